@@ -143,3 +143,15 @@ def test_reset_ends_monitor_at_once(cluster):
         same(watching.do("RESET"), Simple("RESET"))
         asking.do("GET", "wire:watched")
         same(watching.do("PING"), Simple("PONG"))
+
+
+def test_a_client_that_waits_for_an_element_hears_meanwhile_what_has_changed(cluster):
+    with Wire(cluster.resp(1)) as wire, Wire(cluster.resp(0)) as other:
+        wire.do("HELLO", "3")
+        wire.do("CLIENT", "TRACKING", "ON")
+        wire.do("GET", "wire:copied")
+        wire.send("BLPOP", "wire:queue", "0")
+        other.do("SET", "wire:copied", "new")
+        same(wire.reply(), [b"invalidate", [b"wire:copied"]])
+        other.do("RPUSH", "wire:queue", "element")
+        same(wire.reply(), [b"wire:queue", b"element"])

@@ -57,6 +57,25 @@ fn changes_are_told_wherever_their_shards_lie() {
 }
 
 #[test]
+fn a_change_of_leader_hides_no_change() {
+    let mut cluster = cluster_of_five();
+    let keys = [key(&cluster, true), key(&cluster, false)];
+    for victim in 1..5 {
+        cluster.kill(victim);
+        cluster.pass(2_000);
+        told(&mut cluster);
+        for key in &keys {
+            assert_eq!(cluster.call(0, &format!("SET {key} {victim}")), Reply::OK);
+        }
+        cluster.pass(500);
+        let told = told(&mut cluster);
+        assert!(told.iter().any(|told| told == "*") || keys.iter().all(|key| told.contains(key)), "{told:?}");
+        cluster.start(victim);
+        cluster.pass(2_000);
+    }
+}
+
+#[test]
 fn what_expires_is_told_although_nobody_writes() {
     let mut cluster = cluster_of_five();
     for is_here in [true, false] {

@@ -77,7 +77,7 @@ impl RespFront {
             if connection.id != *id {
                 continue;
             }
-            connection.reply(message.clone(), connection.session.version, now.mono);
+            connection.push(message, now.mono);
             if !connection.is_dirty {
                 connection.is_dirty = true;
                 self.dirty.push(at);
