@@ -1,8 +1,8 @@
-// What applications for node do with Redis, done by the packages that they use, on a numbered database of a cluster.
+// What applications for node do with Redis, done by the packages that they use, on the database that DATABASE names.
 'use strict';
 const { assert, same, nodes, run } = require('../clients/expect.js');
 
-const at = { host: nodes[0].host, port: nodes[0].port, db: 1 };
+const at = { host: nodes[0].host, port: nodes[0].port, db: Number(process.env.DATABASE) };
 const other = { ...at, port: nodes[1].port };
 const wait = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 
@@ -76,7 +76,7 @@ run({
   'connect-redis: a session is kept': async () => {
     const { createClient } = require('redis');
     const { RedisStore } = require('connect-redis');
-    const client = await createClient({ url: `redis://${at.host}:${at.port}/1` }).connect();
+    const client = await createClient({ url: `redis://${at.host}:${at.port}/${at.db}` }).connect();
     const store = new RedisStore({ client, prefix: 'fw:session:' });
     await store.set('one', { cookie: { originalMaxAge: 60000 }, name: 'ann' });
     same((await store.get('one')).name, 'ann');

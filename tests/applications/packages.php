@@ -1,5 +1,5 @@
 <?php
-// What applications in PHP do with Redis, done by the extension `redis`, on a numbered database of a cluster.
+// What applications in PHP do with Redis, done by the extension `redis`, on the database that DATABASE names.
 // Each test prints `ok NAME` or `not ok NAME: WHY`. The arguments are the addresses of the nodes.
 
 declare(strict_types=1);
@@ -9,7 +9,7 @@ declare(strict_types=1);
 // A visit of the session's page, in a process of its own, as a web server does it.
 if (($argv[2] ?? '') === 'visit') {
     ini_set('session.save_handler', 'redis');
-    ini_set('session.save_path', "tcp://$host:$port?database=1&prefix=php:session:");
+    ini_set('session.save_path', "tcp://$host:$port?prefix=php:session:&database=" . getenv('DATABASE'));
     ini_set('redis.session.locking_enabled', '1');
     ini_set('redis.session.lock_retries', '-1');
     ini_set('redis.session.lock_wait_time', '2000');
@@ -33,7 +33,7 @@ function connect(string $host, string $port): Redis
 {
     $redis = new Redis();
     $redis->connect($host, (int) $port);
-    $redis->select(1);
+    $redis->select((int) getenv('DATABASE'));
     return $redis;
 }
 

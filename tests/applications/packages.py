@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""What applications do with Redis, done by the packages that they use, on a numbered database of a cluster.
+"""What applications do with Redis, done by the packages that they use, on the database that DATABASE names.
 
 Each test does the main job of one package. It prints `ok NAME` or `not ok NAME: WHY`, as the scripts for node do.
 Needs the packages that .ci/run installs for it; the arguments are the addresses of the nodes.
@@ -21,7 +21,7 @@ NODES = sys.argv[1:]
 PORT = int(NODES[0].rsplit(":", 1)[1])
 # Workers tell each step, and tell it to people.
 logging.disable(logging.WARNING)
-URL = f"redis://127.0.0.1:{PORT}/1"
+URL = f"redis://127.0.0.1:{PORT}/{os.environ['DATABASE']}"
 
 
 def until(condition, seconds=15):

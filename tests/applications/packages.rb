@@ -1,6 +1,6 @@
 # frozen_string_literal: true
 
-# What applications in Ruby do with Redis, done by the packages that they use, on a numbered database of a cluster.
+# What applications in Ruby do with Redis, done by the packages that they use, on the database that DATABASE names.
 # Each test prints `ok NAME` or `not ok NAME: WHY`. Needs Debian's packages that .ci/run installs; the arguments are
 # the addresses of the nodes.
 
@@ -13,7 +13,7 @@ require 'active_support/notifications'
 require 'tempfile'
 
 Redis.sadd_returns_boolean = false
-URLS = ARGV.map { |address| "redis://#{address}/1" }.freeze
+URLS = ARGV.map { |address| "redis://#{address}/#{ENV.fetch('DATABASE')}" }.freeze
 
 # The workers are a process of their own, as in an application.
 WORKERS = <<~RUBY

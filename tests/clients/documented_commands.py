@@ -54,7 +54,7 @@ def test_command_finds_the_keys(cluster):
 
 
 def test_no_other_command_of_redis_is_half_there(cluster):
-    names = ["VADD", "HEXPIRE", "DEBUG", "SWAPDB", "MOVE", "MIGRATE", "WAITAOF", "HTTL", "MSETEX"]
+    names = ["VADD", "HGETEX", "DEBUG", "SWAPDB", "MOVE", "MIGRATE", "WAITAOF", "HSETEX", "MSETEX"]
     with Wire(cluster.resp(0)) as wire:
         wire.raw(b"".join(encode([name, "a", "b", "c"]) for name in names))
         for name in names:

@@ -7,17 +7,20 @@
 //! value belong together all the same. The versions of the answers show whether somebody wrote the
 //! key between them; then it is read again.
 
+use crate::access::Access;
 use crate::arguments::Export;
 use crate::exit::{Exit, Failure};
 use crate::keys::{at_once, beginning_with, each_page};
-use crate::transfer::pages::Pages;
+use crate::transfer::pages::{Pages, expiries};
 use crate::transfer::progress::{self, Progress};
 use crate::transfer::{Content, Kind, Part, groups, line, quoted};
+use crate::view::View;
 use crate::{output, reach};
 use client::blocking::Client;
 use client::core::Command;
 use client::{Bytes, ErrorKind, Reply};
 use proto::hlc::Timestamp;
+use proto::versions::Versions;
 use std::os::unix::ffi::OsStrExt;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -28,7 +31,8 @@ const WRITE_BYTES: usize = 64 * 1024;
 
 pub(crate) fn run(arguments: &Export) -> Result<Exit, Failure> {
     let client = reach::client(&arguments.access)?;
-    let exporter = Exporter { client, out: Mutex::default() };
+    let exporter =
+        Exporter { fields_expire: fields_expire(&arguments.access)?, client, out: Mutex::default() };
     let mut progress = Progress::new(true);
     let prefixes: Vec<&[u8]> = arguments.prefixes.iter().map(|prefix| prefix.as_bytes()).collect();
     let patterns: Vec<Option<Vec<u8>>> = match &prefixes[..] {
@@ -53,6 +57,12 @@ pub(crate) fn run(arguments: &Export) -> Result<Exit, Failure> {
         progress.say(format_args!("not exported: {line}; a backup has them"));
     }
     Ok(Exit::Done)
+}
+
+/// Whether the cluster has a version in which fields of hashes expire.
+fn fields_expire(access: &Access) -> Result<bool, Failure> {
+    let status = reach::ask(access, &[b"QUARTET", b"STATUS"], reach::Kind::Question)?;
+    Ok(View::from_reply(&status).map_err(Failure::bad_input)?.protocol >= Versions::FIELD_EXPIRY)
 }
 
 /// The other databases that have keys, in words.
@@ -85,6 +95,7 @@ fn apart(mut prefixes: Vec<&[u8]>) -> Vec<&[u8]> {
 
 struct Exporter {
     client: Client,
+    fields_expire: bool,
     out: Mutex<Out>,
 }
 
@@ -155,7 +166,12 @@ impl Exporter {
             }
             let content = pages.answered(reply);
             let content = content.map_err(|why| Failure::bad_input(format!("{}: {why}", quoted(key))))?;
-            if let Some(content) = content {
+            let Some(content) = content else { continue };
+            let expiries = match self.fields_expire {
+                true => expiries(key, &content, |question| self.ask(question).map(|(reply, _)| reply))?,
+                false => None,
+            };
+            for content in [content].into_iter().chain(expiries) {
                 number += 1;
                 let part = Part { key: key.clone(), number, expires_at_ms, content, line: None };
                 out.get_or_insert_with(|| self.written()).add(&part)?;

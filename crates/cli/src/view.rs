@@ -10,6 +10,9 @@ use serde::Deserialize;
 pub struct View {
     /// The id of the cluster, in hexadecimal.
     pub cluster: String,
+    /// The version of the protocol between nodes.
+    #[serde(default)]
+    pub protocol: u8,
     /// The node that answered.
     pub node: u64,
     /// The version of the program on that node.

@@ -8,6 +8,7 @@
 //! Invariants: there is no clock, thread, socket, file or random source here. The same inputs give
 //! the same outputs, byte for byte. Only `consensus` names the Raft library.
 
+mod by_group;
 pub mod clock;
 pub mod cluster_time;
 pub mod config;

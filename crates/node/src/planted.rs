@@ -174,4 +174,46 @@ planted! {
     RestoredMarksStay,
     /// A group that goes on by force has its last snapshot, without the log behind it.
     RecoveredWithoutLog,
+    /// A transaction is committed although a shard has refused to prepare its part.
+    CommittedWithoutAll,
+    /// The shard that decides tells a participant "aborted" without writing that into its log.
+    RefusalNotWritten,
+    /// A transaction is prepared or committed after its latest time.
+    PreparesTooLate,
+    /// The shard that decides forgets a commit before all participants have it.
+    ForgottenEarly,
+    /// A client whose commit has no answer is told that nothing was applied.
+    AbsenceToldAsRefusal,
+    /// A commit may be earlier than the time at which a part was prepared.
+    TimestampOfFirstPart,
+    /// A participant carries its part out at its own time, which may be before the commit.
+    TimestampPerShard,
+    /// A leader proposes writes, strong and weak ones, while a part waits for its outcome.
+    WriteThroughLock,
+    /// Transactions that hold each other's shards go on waiting.
+    WaitsInAnyOrder,
+    /// A leader answers linearizable reads while a part waits for its outcome.
+    PreparedKeyRead,
+    /// The safe time passes a part that waits for its outcome.
+    SafeTimeShowsHalf,
+    /// The effects of a script meet a key that has expired since it was prepared.
+    LockedKeyExpires,
+    /// What is made of a copy does not wait for the tentative writes that its original rests on.
+    DotsStayInTheirShard,
+    /// Only the client's node compares the versions of what a script has read.
+    WatchedByTheFront,
+    /// A shard in which a transaction only watches is free again as soon as it has compared.
+    WatchedNotLocked,
+    /// A command begins while a transaction before it on its connection is under way.
+    PipelineOvertakes,
+    /// A snapshot lacks prepared parts and commits.
+    LocksNotInSnapshot,
+    /// A script over several shards trusts its copies.
+    LooksOnce,
+    /// A new leader is not told who waits for an element.
+    LinesDieWithLeader,
+    /// An element that a transaction or a script brings wakes nobody.
+    WokenByPushesOnly,
+    /// A client that waits in two shards pops at both at once.
+    TwoPopsAtOnce,
 }

@@ -1,9 +1,7 @@
 //! Commands that need all their keys in one place, though these are in several shards.
 
-mod cluster;
-
+use crate::cluster::{Cluster, text};
 use bytes::Bytes;
-use cluster::{Cluster, text};
 use proto::commands::parse_request;
 use proto::error::ErrorKind;
 use proto::ids::{ConnectionId, GroupId};

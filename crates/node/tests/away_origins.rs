@@ -2,9 +2,7 @@
 //!
 //! One of the stories is told with a planted bug too, and then it must end otherwise.
 
-mod cluster;
-
-use cluster::{Cluster, text};
+use crate::cluster::{Cluster, text};
 use directory::state::Change;
 use node::io::Input;
 use node::planted::Planted;

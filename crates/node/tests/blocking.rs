@@ -1,9 +1,7 @@
 //! Clients that wait for an element, and messages between clients, in a small cluster.
 
-mod cluster;
-
+use crate::cluster::{Cluster, text};
 use bytes::Bytes;
-use cluster::{Cluster, text};
 use node::io::Input;
 use proto::command::Request;
 use proto::commands::parse_request;

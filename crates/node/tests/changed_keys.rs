@@ -1,10 +1,8 @@
 //! A node whose clients keep copies learns which keys change: of the shards here, and of all
 //! others.
 
-mod cluster;
-
+use crate::cluster::Cluster;
 use bytes::Bytes;
-use cluster::Cluster;
 use node::io::Input;
 use proto::reply::Reply;
 use proto::slots::slot_of;

@@ -4,9 +4,7 @@
 //! Some cores run in one thread, each with a clock of its own. `node::cluster_time` has tests of
 //! how the time is chosen, and the simulator (`crates/sim`) has the hostile version.
 
-mod cluster;
-
-use cluster::{Cluster, text};
+use crate::cluster::{Cluster, text};
 use node::core::Core;
 use node::event::Event;
 use proto::ids::NodeId;

@@ -1,9 +1,7 @@
 //! The state of all shards as of one time, as backups take it. Some tests run with a planted bug
 //! too, and then they must notice it.
 
-mod cluster;
-
-use cluster::Cluster;
+use crate::cluster::Cluster;
 use node::core::Core;
 use node::group::cut::{Cut, KeptState};
 use node::io::Input;
@@ -147,7 +145,7 @@ fn tentative_writes_that_a_cut_lacks_are_counted_before_and_after_they_are_resol
     cluster.part(&[]);
     cluster.until("all keep it", |cluster| cluster.cores.iter().flatten().all(is_kept));
     assert_eq!(left_out(&cluster), Some(5));
-    assert_eq!(cluster.call(0, "GET n"), cluster::text("7"));
+    assert_eq!(cluster.call(0, "GET n"), crate::cluster::text("7"));
     cluster.until("all are resolved", |cluster| {
         cluster.cores.iter().flatten().all(|core| core.held_operations() == 0)
     });

@@ -1,9 +1,7 @@
 //! Full and hanging disks, and how a node responds. The simulator (`crates/sim`) has the hostile
 //! version.
 
-mod cluster;
-
-use cluster::{Cluster, text};
+use crate::cluster::{Cluster, text};
 use node::io::Input;
 use proto::error::ErrorKind;
 use proto::ids::{GroupId, ShardId};

@@ -1,9 +1,7 @@
 //! The figures that nodes count for INFO. Each thing counts once in the cluster: at the node that
 //! the client asked, or at the shard's leader.
 
-mod cluster;
-
-use cluster::Cluster;
+use crate::cluster::Cluster;
 use node::core::figures::Figures;
 use proto::outcome::Lookups;
 use proto::reply::Reply;

@@ -3,9 +3,7 @@
 //!
 //! The simulator (`crates/sim`) has the hostile version. Here a failure is easy to read.
 
-mod cluster;
-
-use cluster::{Cluster, text};
+use crate::cluster::{Cluster, text};
 use node::core::Core;
 use node::io::Input;
 use proto::error::ErrorKind;

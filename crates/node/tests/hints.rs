@@ -5,10 +5,8 @@
 //! apply the rules for hints entry by entry to a state machine. The simulator (`crates/sim`) has
 //! the hostile version of both.
 
-mod cluster;
-
+use crate::cluster::{Cluster, text};
 use bytes::Bytes;
-use cluster::{Cluster, text};
 use node::core::Core;
 use node::io::Input;
 use node::state_machine::arbitration::Verdict;

@@ -1,9 +1,7 @@
 //! Events about keys: which write tells what, once, to clients of every node.
 
-mod cluster;
-
+use crate::cluster::Cluster;
 use bytes::Bytes;
-use cluster::Cluster;
 use directory::state::Change;
 use node::io::Input;
 use proto::ids::ConnectionId;

@@ -1,8 +1,6 @@
 //! Large values and tables are cut into pieces to be sent, written and answered.
 
-mod cluster;
-
-use cluster::Cluster;
+use crate::cluster::Cluster;
 use proto::limits::SNAPSHOT_CHUNK_BYTES;
 use proto::outcome::Outcome;
 use proto::peer::Message;

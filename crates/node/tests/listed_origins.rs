@@ -2,10 +2,8 @@
 //!
 //! Some of the stories are told with a planted bug too, and then they must end otherwise.
 
-mod cluster;
-
+use crate::cluster::{Cluster, text};
 use bytes::Bytes;
-use cluster::{Cluster, text};
 use node::core::Core;
 use node::planted::Planted;
 use proto::error::ErrorKind;

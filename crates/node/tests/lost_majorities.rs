@@ -1,8 +1,6 @@
 //! Groups that have lost a majority of their replicas for good, and go on from what one node has.
 
-mod cluster;
-
-use cluster::{Cluster, text};
+use crate::cluster::{Cluster, text};
 use directory::state::Change;
 use node::core::Core;
 use node::io::Input;

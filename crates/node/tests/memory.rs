@@ -1,9 +1,7 @@
 //! The memory limit holds for all commands, because the leader weighs what they add before it
 //! proposes them.
 
-mod cluster;
-
-use cluster::Cluster;
+use crate::cluster::Cluster;
 use proto::error::ErrorKind;
 use proto::outcome::Outcome;
 

@@ -1,10 +1,8 @@
 //! Which replicas a node has is what its own log says, whatever the founding set says. The number
 //! of a replica distinguishes it from those that the node had before.
 
-mod cluster;
-
+use crate::cluster::{Cluster, text};
 use bytes::Bytes;
-use cluster::{Cluster, text};
 use node::config::Config;
 use node::core::Core;
 use node::core::recovery::StartError;

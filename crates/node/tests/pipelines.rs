@@ -1,9 +1,7 @@
 //! Many commands of one connection under way at once: their order, their cost, and how long they
 //! may take.
 
-mod cluster;
-
-use cluster::{Cluster, text};
+use crate::cluster::{Cluster, text};
 use node::core::Core;
 use proto::outcome::Outcome;
 use proto::reply::Reply;

@@ -1,10 +1,8 @@
 //! Replicas whose states differ although their logs agree, because memory was damaged before the
 //! checksum was made. Here one node's copy of a value is changed on the way to it.
 
-mod cluster;
-
+use crate::cluster::{Cluster, text};
 use bytes::Bytes;
-use cluster::{Cluster, text};
 use node::core::Core;
 use node::planted::Planted;
 use proto::error::ErrorKind;
@@ -19,7 +17,7 @@ const HONEST: &[u8] = b"honest-value";
 const BROKEN: &[u8] = b"broken-value";
 
 /// Changes the value in every entry that is sent to one of these nodes.
-fn break_at(victims: &'static [usize]) -> cluster::Tampers {
+fn break_at(victims: &'static [usize]) -> crate::cluster::Tampers {
     Box::new(move |to, message| {
         let Message::Consensus { message, .. } = message else { return };
         if !victims.contains(&to) || message.kind != ConsensusKind::Append {

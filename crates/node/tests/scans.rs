@@ -1,8 +1,6 @@
 //! SCAN over the shards of a cluster.
 
-mod cluster;
-
-use cluster::Cluster;
+use crate::cluster::Cluster;
 use proto::outcome::Outcome;
 use proto::reply::Reply;
 use std::collections::BTreeSet;

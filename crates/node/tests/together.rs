@@ -1,57 +1,21 @@
 //! What takes effect together: transactions, watched keys, and scripts, in a small cluster.
-//!
-//! The scripts here are in a language of this file: commands on keys, one a line. `?` in a command
-//! stands for the answer of the one before it, plus one.
 
-mod cluster;
-
+use crate::cluster::lines::words;
+use crate::cluster::{Cluster, text};
 use bytes::Bytes;
-use cluster::{Cluster, text};
 use proto::command::{Command, Request};
 use proto::commands::{parse, parse_in};
 use proto::database::Database;
-use proto::error::ErrorKind;
 use proto::hlc::Timestamp;
 use proto::log_entry::ClientNumber;
 use proto::ops::Watch;
 use proto::outcome::Outcome;
 use proto::reply::Reply;
-use proto::script::{Data, Interpreter, Script};
-
-struct Lines;
-
-fn words(line: &str) -> Vec<Bytes> {
-    line.split(' ').map(|word| Bytes::copy_from_slice(word.as_bytes())).collect()
-}
-
-impl Interpreter for Lines {
-    fn run(&mut self, script: &Script, data: &mut dyn Data) -> Result<Reply, Reply> {
-        let source = String::from_utf8(script.source.to_vec()).expect("text");
-        let mut last = Reply::Nil;
-        for line in source.split(';') {
-            if line == "forever" {
-                return Err(Reply::error("ERR too long"));
-            }
-            if line == "much" {
-                let set = [Bytes::from("SET"), Bytes::from("much"), Bytes::from(vec![b'x'; 1 << 20])];
-                last = (0..9).map(|_| data.call(&set)).last().expect("nine answers");
-                continue;
-            }
-            let before = match &last {
-                Reply::Bulk(bytes) => std::str::from_utf8(bytes).expect("text").parse().unwrap_or(0),
-                Reply::Int(number) => *number,
-                _ => 0,
-            };
-            last = data.call(&words(&line.replace('?', &(before + 1).to_string())));
-        }
-        Ok(last)
-    }
-}
+use proto::script::Script;
 
 fn started(nodes: u16, shards: u32) -> Cluster {
     let mut cluster = Cluster::new(nodes, shards);
     cluster.ready();
-    cluster.cores.iter_mut().flatten().for_each(|core| core.run_scripts_with(Box::new(Lines)));
     cluster
 }
 
@@ -105,11 +69,6 @@ fn a_transaction_has_all_answers_and_an_error_stops_nothing() {
     assert!(matches!(&replies[1], Reply::Error(text) if text.starts_with("ERR value is not an integer")));
     assert_eq!(replies[2..], [Reply::Int(1), Reply::Array(vec![text("v"), text("1")]), Reply::Int(1)]);
     assert_eq!(cluster.call(0, "GET {a}n"), text("1"));
-    let Command::Script(script) = eval("SET a 1;SET b 1;SET c 1", Database::MAIN) else { panic!("a script") };
-    let script = Command::Script(Box::new(Script { keys: words("a b c"), ..*script }));
-    let Outcome::Failed(refusal) = outcome(&mut cluster, 0, script) else { panic!("several shards") };
-    assert!(refusal.kind == ErrorKind::Invalid && refusal.message.contains("several shards"));
-    assert_eq!(cluster.call(0, "EXISTS a b c"), Reply::Int(0));
 }
 
 #[test]
@@ -216,7 +175,6 @@ fn a_script_whose_leader_dies_takes_effect_once() {
         let expected = text(&(round + 1).to_string());
         assert_eq!(reply(cluster.outcome_of(at, request, "a script")), expected, "round {round}");
         cluster.start(leader);
-        cluster.cores[leader].as_mut().expect("it runs").run_scripts_with(Box::new(Lines));
         cluster.ready();
     }
     assert_eq!(cluster.call(0, "GET n"), text("6"));

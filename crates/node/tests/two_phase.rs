@@ -1,10 +1,9 @@
 //! Transactions over several shards, in a small cluster whose nodes die and whose messages get
 //! lost.
 
-mod cluster;
-
+use crate::cluster::lines::{transaction, words};
+use crate::cluster::{Cluster, text};
 use bytes::Bytes;
-use cluster::{Cluster, text};
 use node::core::Core;
 use node::group::cut::Cut;
 use node::io::Input;
@@ -14,14 +13,12 @@ use proto::commands::{parse, parse_in};
 use proto::database::Database;
 use proto::error::ErrorKind;
 use proto::hlc::Timestamp;
-use proto::ids::{ConnectionId, Incarnation, NodeId, ShardId, Slot};
-use proto::log_entry::{Deed, LogEntry, StreamPosition};
-use proto::ops::{Transaction, Watch};
+use proto::ids::{ConnectionId, ShardId};
+use proto::ops::Watch;
 use proto::outcome::Outcome;
 use proto::peer::Message;
 use proto::reply::Reply;
 use proto::slots::slot_of;
-use proto::two_phase::{Prepare, TransactionId};
 use proto::versions::Versions;
 use std::cell::Cell;
 use std::rc::Rc;
@@ -30,10 +27,6 @@ use storage::state::Value;
 
 /// Keys of four shards, the first ones of a cluster with four.
 const KEYS: [&str; 4] = ["a", "b", "c", "d"];
-
-fn words(line: &str) -> Vec<Bytes> {
-    line.split(' ').map(|word| Bytes::copy_from_slice(word.as_bytes())).collect()
-}
 
 fn started(nodes: u16, shards: u32) -> Cluster {
     let mut cluster = Cluster::new(nodes, shards);
@@ -46,11 +39,6 @@ fn settled(cluster: &mut Cluster) {
     cluster.until("the newest protocol", |cluster| {
         cluster.cores.iter().flatten().all(|core| core.directory().protocol() >= Versions::TWO_PHASE)
     });
-}
-
-fn transaction(watches: Vec<Watch>, lines: &[&str]) -> Request {
-    let commands = lines.iter().map(|line| parse(&words(line)).expect(line)).collect();
-    Request::new(Command::Transaction { watches, commands })
 }
 
 fn exec(cluster: &mut Cluster, at: usize, lines: &[&str]) -> Outcome {
@@ -284,31 +272,6 @@ fn a_session_that_has_seen_one_part_sees_them_all() {
         }
         assert_eq!(replies(cluster.outcome_of(0, request, "a transaction")).len(), 4);
     }
-}
-
-/// A leader may change meanwhile, and its own entries move the time on.
-#[test]
-fn until_its_outcome_a_prepared_part_holds_the_safe_time_back() {
-    let mut machine = StateMachine::shard(Slot(0), 16_384).with_founders(vec![NodeId(1)]);
-    let mut enter = |entry: &LogEntry| {
-        machine.apply(&postcard::to_stdvec(entry).expect("it is memory"));
-        (machine.safe_time(), machine.last())
-    };
-    let id = TransactionId { latest: Timestamp(100), ..TransactionId::default() };
-    let prepare = Prepare { id, transaction: Transaction::default() };
-    let position = StreamPosition {
-        coordinator: NodeId(1),
-        incarnation: Incarnation(1),
-        number: 1,
-        previous: 0,
-        acknowledged: 0,
-    };
-    let deed = Deed::Prepare(Box::new(prepare));
-    let prepared = LogEntry::Write { proposed: Timestamp(10), position, client: None, deed };
-    assert_eq!(enter(&prepared), (Timestamp(9), Timestamp(10)));
-    assert_eq!(enter(&LogEntry::Empty { proposed: Timestamp(20) }), (Timestamp(9), Timestamp(20)));
-    let decided = LogEntry::Decided { proposed: Timestamp(30), id, committed: Some(Timestamp(15)) };
-    assert_eq!(enter(&decided), (Timestamp(30), Timestamp(30)));
 }
 
 /// What a node keeps of a key for a backup.

@@ -1,9 +1,7 @@
 //! A cluster whose nodes are upgraded one after the other. The next version is one that the nodes
 //! only say they speak: it has nothing new.
 
-mod cluster;
-
-use cluster::{Cluster, text};
+use crate::cluster::{Cluster, text};
 use node::core::Core;
 use proto::reply::Reply;
 use proto::versions::Versions;

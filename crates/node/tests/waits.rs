@@ -1,9 +1,7 @@
 //! WAIT and ACKS: the number of nodes that have a write. Every answered number is certain, also
 //! with a cut and with lost messages.
 
-mod cluster;
-
-use cluster::Cluster;
+use crate::cluster::Cluster;
 use node::io::Input;
 use proto::ids::{ConnectionId, NodeId};
 use proto::outcome::Outcome;

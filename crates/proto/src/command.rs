@@ -13,7 +13,8 @@ use crate::ids::Slot;
 use crate::level::{Ladder, Level};
 use crate::log_entry::ClientNumber;
 use crate::ops::{
-    ItemPart, KeyRead, KeySpaceRead, KeyWrite, Read, Step, StringRead, StringWrite, TypeFilter, Watch, Write,
+    HashRead, HashWrite, ItemPart, KeyRead, KeySpaceRead, KeyWrite, Read, Step, StringRead, StringWrite,
+    TypeFilter, Watch, Write,
 };
 use crate::script::Script;
 use crate::slots::slot_of;
@@ -83,7 +84,7 @@ pub enum Command {
     FlushAll,
     /// FLUSHDB of database 0; atomic within a shard only.
     FlushMain,
-    /// EXEC: all of them take effect, or none. Their keys must be in one shard.
+    /// EXEC: all of them take effect, or none.
     Transaction {
         /// If one of these keys has changed, nothing happens.
         watches: Vec<Watch>,
@@ -103,7 +104,7 @@ pub enum Command {
         /// The part.
         part: ItemPart,
     },
-    /// EVAL. The keys that it uses must be in one shard.
+    /// EVAL.
     Script(Box<Script>),
     /// A command that waits for an element, after everything before it is answered.
     Blocking(Box<Blocking>),
@@ -263,6 +264,14 @@ impl Command {
             )
         };
         let is_later = match self {
+            Command::Read { read: Read::Hash(HashRead::Ttl { .. } | HashRead::ScanNames { .. }), .. }
+            | Command::Write {
+                write: Write::Hash(HashWrite::Expire { .. } | HashWrite::Persist { .. }),
+                ..
+            } => return Versions::FIELD_EXPIRY,
+            Command::Transaction { commands, .. } => {
+                return commands.iter().map(Command::protocol).fold(Versions::TOGETHER, u8::max);
+            }
             Command::Read { read, .. } => is_later_read(read),
             Command::Write { write, .. } => is_later_write(write),
             Command::Across(across) => match &across.step {
@@ -273,7 +282,6 @@ impl Command {
             other => matches!(
                 other,
                 Command::FlushMain
-                    | Command::Transaction { .. }
                     | Command::Watch { .. }
                     | Command::Script(_)
                     | Command::Blocking(_)

@@ -52,6 +52,17 @@ pub const MAX_POPPED_BYTES: usize = MAX_VALUE_BYTES + 1024 * 1024;
 /// replica does this when it applies the entry, and nothing else meanwhile.
 pub const MAX_COMBINED_ELEMENTS: usize = 1_000_000;
 
+/// The latest expiry of a hash's field, in milliseconds since the Unix epoch. It is Redis's.
+pub const MAX_FIELD_EXPIRY_MS: u64 = (1 << 46) - 1;
+/// Fields that one entry of a log removes because they have expired. The next entries remove the
+/// others. The number is part of the meaning of entries, and cannot be changed.
+pub const MAX_FIELDS_EXPIRED_AT_ONCE: usize = 1_024;
+
+/// Keys that a script over several shards uses.
+pub const MAX_COPIED_KEYS: usize = 4_096;
+/// Scripts of which a node remembers whether they stay in the shard of the keys that they declare.
+/// With one more it forgets them all.
+pub const MAX_OBSERVED_SCRIPTS: usize = 16_384;
 /// Bytes of the values that a command over several shards copies from one of them.
 pub const MAX_COPIED_BYTES: usize = 32 * 1024 * 1024;
 

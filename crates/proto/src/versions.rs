@@ -14,7 +14,7 @@ pub struct Versions {
 
 impl Versions {
     /// Those of this build.
-    pub const OURS: Versions = Versions { oldest: 6, newest: 10 };
+    pub const OURS: Versions = Versions { oldest: 6, newest: 11 };
     /// The version of a cluster that has never gone on to another: the first that can be upgraded
     /// node by node.
     pub const FIRST: u8 = 6;
@@ -27,6 +27,10 @@ impl Versions {
     /// The version from which on nodes complete each other's watermarks, and tell which keys
     /// change.
     pub const COMPLETED: u8 = 10;
+    /// The version from which on fields of hashes expire.
+    pub const FIELD_EXPIRY: u8 = 11;
+    /// The version from which on a node proposes its own removal.
+    pub const LEAVES_ITSELF: u8 = 11;
 
     /// Whether there is a version that both speak.
     pub fn meet(self, other: Versions) -> bool {

@@ -104,6 +104,17 @@ fn hashes() -> Vec<(&'static str, HashWrite)> {
         ("hdel", HashWrite::Delete { key: b("h"), fields: vec![b("f")] }),
         ("hincrby", HashWrite::IncrBy { key: b("h"), field: b("f"), delta: 3 }),
         ("hincrbyfloat", HashWrite::IncrByFloat { key: b("h"), field: b("f"), delta: b("-0.5") }),
+        (
+            "hexpire",
+            HashWrite::Expire {
+                key: b("h"),
+                fields: vec![b("f")],
+                ms: 1_500,
+                is_relative: true,
+                condition: ExpireCondition { gt: true, ..ExpireCondition::default() },
+            },
+        ),
+        ("hpersist", HashWrite::Persist { key: b("h"), fields: vec![b("f")] }),
     ]
 }
 

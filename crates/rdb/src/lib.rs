@@ -24,6 +24,7 @@ pub use stream::{Counters, Group, Pending};
 
 use bytes::Bytes;
 use packed::{Form, Packed};
+use proto::commands::number::parse_u64;
 use proto::limits::{MAX_IMPORT_PACKED_BYTES, MAX_VALUE_BYTES};
 use std::io::BufRead;
 use stream::StreamForm;
@@ -86,8 +87,8 @@ pub trait Elements {
     /// Ends the reading.
     fn leave_packed(&mut self, bytes: u64) -> Result<(), Self::Error>;
 
-    /// A field was passed over that expires by itself.
-    fn leave_expiring(&mut self);
+    /// The field that comes next expires at this millisecond since the Unix epoch.
+    fn expiry(&mut self, field: Bytes, at_ms: u64);
 }
 
 /// The type of a value by the byte before it; `None` if nobody knows it.
@@ -124,10 +125,7 @@ pub fn read<R: BufRead, E: Elements>(input: &mut Input<R>, byte: u8, to: &mut E)
         19 => stream::read(input, StreamForm::Second, to),
         21 => stream::read(input, StreamForm::Third, to),
         // Hashes some of whose fields expire by themselves, since Redis 7.4.
-        24 => {
-            input.pass(8)?;
-            expiring_pairs(input, to)
-        }
+        24 => expiring_pairs(input, to),
         25 => {
             input.pass(8)?;
             unpack_with(input, Form::Listpack, true, to)
@@ -149,14 +147,15 @@ fn pairs<R: BufRead, E: Elements>(input: &mut Input<R>, to: &mut E) -> Result<()
 }
 
 fn expiring_pairs<R: BufRead, E: Elements>(input: &mut Input<R>, to: &mut E) -> Result<(), E::Error> {
+    let first_ms = u64::from_le_bytes(input.array()?);
     for _ in 0..input.number()? {
-        let expires = input.number()? != 0;
+        // 0 is no expiry, and 1 the earliest of the hash.
+        let later_ms = input.number()?.checked_sub(1);
         let (field, value) = (input.string(MAX_VALUE_BYTES)?, input.string(MAX_VALUE_BYTES)?);
-        if expires {
-            to.leave_expiring();
-        } else {
-            to.add(field, Some(value))?;
+        if let (Some(later_ms), Text::Whole(field)) = (later_ms, &field) {
+            to.expiry(field.clone(), first_ms.saturating_add(later_ms));
         }
+        to.add(field, Some(value))?;
     }
     Ok(())
 }
@@ -218,11 +217,10 @@ fn unpack_with<R: BufRead, E: Elements>(
     while let Some(first) = packed.next().map_err(|()| damaged())? {
         let mut more = || packed.next().ok().flatten().ok_or_else(damaged);
         let second = if to.has_pairs() { Some(Text::Whole(more()?)) } else { None };
-        if has_expiries && more()? != "0" {
-            to.leave_expiring();
-        } else {
-            to.add(Text::Whole(first), second)?;
+        if has_expiries && let at_ms @ 1.. = parse_u64(&more()?).ok_or_else(damaged)? {
+            to.expiry(first.clone(), at_ms);
         }
+        to.add(Text::Whole(first), second)?;
     }
     Ok(())
 }

@@ -1,7 +1,8 @@
 //! Writes values as Redis does.
 //!
 //! Collections have their plainest form: every version of Redis from 5 on reads it. Only streams
-//! are in the form of Redis 7.0, because earlier ones lack counters.
+//! are in the form of Redis 7.0, because earlier ones lack counters, and hashes with fields that
+//! expire in that of 7.4.
 
 use crate::crc;
 
@@ -9,18 +10,20 @@ use crate::crc;
 const VERSION: u16 = 9;
 /// The same with a stream.
 const VERSION_OF_STREAMS: u16 = 10;
+/// The same with fields that expire.
+const VERSION_OF_EXPIRIES: u16 = 12;
 
 /// The payload of `DUMP`, while it is being written.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Payload {
     bytes: Vec<u8>,
-    has_stream: bool,
+    version: u16,
 }
 
 impl Payload {
     /// Begins with a string.
     pub fn string(content: &[u8]) -> Payload {
-        let mut payload = Payload { bytes: vec![0], has_stream: false };
+        let mut payload = Payload { bytes: vec![0], version: VERSION };
         payload.text(content);
         payload
     }
@@ -40,6 +43,15 @@ impl Payload {
         Payload::collection(4, len)
     }
 
+    /// The same with fields that expire, the first one at this time. Before each field stands a
+    /// number: 0, or 1 more than the milliseconds by which it expires later.
+    pub fn expiring_hash(len: usize, first_ms: u64) -> Payload {
+        let mut payload = Payload { bytes: vec![24], version: VERSION_OF_EXPIRIES };
+        payload.raw(&first_ms.to_le_bytes());
+        payload.number(len as u64);
+        payload
+    }
+
     /// Begins with a sorted set of so many members. Each is a text and a score.
     pub fn sorted_set(len: usize) -> Payload {
         Payload::collection(5, len)
@@ -48,11 +60,11 @@ impl Payload {
     /// Begins with a stream of so many nodes. Each is a text with an id and one with a
     /// [`Listpack`].
     pub fn stream(nodes: usize) -> Payload {
-        Payload { has_stream: true, ..Payload::collection(19, nodes) }
+        Payload { version: VERSION_OF_STREAMS, ..Payload::collection(19, nodes) }
     }
 
     fn collection(kind: u8, len: usize) -> Payload {
-        let mut payload = Payload { bytes: vec![kind], has_stream: false };
+        let mut payload = Payload { bytes: vec![kind], version: VERSION };
         payload.number(len as u64);
         payload
     }
@@ -91,8 +103,7 @@ impl Payload {
 
     /// The whole payload, with its version and checksum.
     pub fn end(mut self) -> Vec<u8> {
-        let version = if self.has_stream { VERSION_OF_STREAMS } else { VERSION };
-        self.bytes.extend(version.to_le_bytes());
+        self.bytes.extend(self.version.to_le_bytes());
         self.bytes.extend(crc(0, &self.bytes).to_le_bytes());
         self.bytes
     }

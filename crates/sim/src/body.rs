@@ -15,7 +15,7 @@ use crate::describe;
 use crate::founders;
 use crate::machine::{Process, Program, lane_index};
 use crate::schedule::{Instant, MILLISECOND};
-use crate::together::Idle;
+use crate::transacting::Scripts;
 use crate::verdict::Failure;
 use crate::world::{Answer, Event, World, id_of, number_of};
 use bytes::Bytes;
@@ -87,7 +87,7 @@ impl World {
         }
         match Core::start(config, &mut self.machines[node].disk, clocks_now) {
             Ok(mut core) => {
-                core.run_scripts_with(Box::new(Idle));
+                core.run_scripts_with(Box::new(Scripts));
                 self.machines[node].is_misdirected = false;
                 self.judges.started(node, &core);
                 self.begin_process(node, Program::Core(Box::new(core)));

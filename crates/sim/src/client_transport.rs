@@ -93,6 +93,11 @@ impl World {
         {
             return;
         }
+        if let Some(Err(failure)) =
+            self.transacting.as_mut().map(|all| all.answered(answer.connection, &answer.outcome))
+        {
+            return self.fail(failure);
+        }
         let machine = &mut self.machines[node];
         let paused_until = machine.paused_until;
         let Some(process) = machine.process(number) else { return };

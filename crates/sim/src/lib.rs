@@ -60,6 +60,7 @@ pub mod stories;
 pub mod tentative_mix;
 mod together;
 pub mod trace;
+mod transacting;
 pub mod verdict;
 pub mod work_story;
 pub mod workload;

@@ -172,6 +172,9 @@ pub fn run_with(params: Params, options: Options) -> Ended {
 }
 
 fn phases(world: &mut World, judged: &mut Judged) -> u64 {
+    if world.params.left.only_clients.is_none() {
+        world.begin_transacting();
+    }
     world.run_until(Instant(world.params.safety_ns));
     let healed_at = world.now();
     if world.failure.is_none() {
@@ -203,6 +206,7 @@ fn phases(world: &mut World, judged: &mut Judged) -> u64 {
         }
     }
     if world.failure.is_none() {
+        world.transacting = None;
         crate::disasters::strike(world);
     }
     healing_ns

@@ -7,7 +7,7 @@
 //! move the element to another shard. No element may be handed out twice. `judges::contents` looks
 //! at the streams.
 //!
-//! Not here: transactions of clients that know of them (`node/tests/together.rs`).
+//! Not here: transactions of clients that know of them (`transacting`).
 
 use bytes::Bytes;
 use proto::blocking::Blocking;
@@ -19,7 +19,7 @@ use proto::limits::SLOT_COUNT;
 use proto::ops::{End, KeyRead, ListRead, ListWrite, NewId, Place, Read, Step, StreamWrite, Write};
 use proto::outcome::Outcome;
 use proto::reply::Reply;
-use proto::script::{Data, Interpreter, Script};
+use proto::script::Script;
 use proto::slots::slot_of;
 use proto::stream_id::StreamId;
 use std::collections::{BTreeMap, BTreeSet};
@@ -200,14 +200,5 @@ fn idle() -> Script {
         database: Database::MAIN,
         may_write: false,
         seed: 0,
-    }
-}
-
-/// Runs scripts that do nothing.
-pub(crate) struct Idle;
-
-impl Interpreter for Idle {
-    fn run(&mut self, _: &Script, _: &mut dyn Data) -> Result<Reply, Reply> {
-        Ok(Reply::Int(1))
     }
 }

@@ -26,6 +26,7 @@ use crate::schedule::{Instant, MILLISECOND, SECOND, Schedule};
 use crate::silent_link_faults::Trouble;
 use crate::together::Together;
 use crate::trace::{Trace, TraceParams};
+use crate::transacting::Transacting;
 use crate::verdict::Failure;
 use crate::workload::Workload;
 use crate::write_gaps::Writers;
@@ -70,6 +71,8 @@ pub(crate) enum Event {
     OriginDies { node: usize, process: u64 },
     /// The writers of `write_gaps` may send.
     WritersAsk,
+    /// The clients of `transacting` may send.
+    TransactingAsk,
     /// The operator sees to nodes that come and go.
     OperatorLooks,
     /// A backup begins or goes on.
@@ -125,6 +128,7 @@ pub struct World {
     pub(crate) workload: Workload,
     /// Requests that are sent as transactions.
     pub(crate) together: Together,
+    pub(crate) transacting: Option<Transacting>,
     pub(crate) plan: Option<Plan>,
     /// The writers of `write_gaps`, beside the workload.
     pub(crate) writers: Option<Writers>,
@@ -185,6 +189,7 @@ impl World {
             operator: Operator::new(seed.fork("operator", 0), &params, now),
             faults_due: 0,
             writers: None,
+            transacting: None,
             judges: Judges::new(),
             coverage: Coverage::default(),
             trace: Trace::new(nodes, trace),
@@ -285,6 +290,7 @@ impl World {
             }
             Event::OriginDies { node, process } => self.origin_dies(node, process),
             Event::WritersAsk => self.writers_ask(),
+            Event::TransactingAsk => self.transacting_ask(),
             Event::BacksUp => self.backs_up(),
             Event::OperatorLooks => self.operator_looks(),
             Event::FaultBegins(fault) => self.fault_begins(*fault),

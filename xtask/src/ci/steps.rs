@@ -141,12 +141,12 @@ fn from_source() -> Vec<Step> {
             name: "planted bugs are caught",
             path: Some("crates/sim/tests/planted.rs"),
             commands: &[
-                "cargo nextest run --cargo-profile ci --locked -p sim -p node --features sim/planted,node/planted --test planted --test planted_stories --test listed_origins --test quarantine --test cuts --test away_origins --test own_replicas",
+                "cargo nextest run --cargo-profile ci --locked -p sim -p node --features sim/planted,node/planted --test planted --test planted_stories --test scenarios",
             ],
             fallback: Some((
                 NEXTEST,
                 &[
-                    "cargo test --profile ci --locked -p sim -p node --features sim/planted,node/planted --test planted --test planted_stories --test listed_origins --test quarantine --test cuts --test away_origins --test own_replicas",
+                    "cargo test --profile ci --locked -p sim -p node --features sim/planted,node/planted --test planted --test planted_stories --test scenarios",
                 ],
             )),
             ..Step::DEFAULT

@@ -37,15 +37,6 @@ impl Remark {
         Remark::of_key(Exit::Refused, line, key, &why)
     }
 
-    /// About fields of a hash that expire by themselves. Without their expiry they would stay for
-    /// ever, and nobody wants that of a login or a code.
-    pub(crate) fn expiring(key: &[u8], fields: u64) -> Remark {
-        let why = format!(
-            "{fields} of its fields left out: they expire by themselves, and here only whole keys do"
-        );
-        Remark::of_key(Exit::Refused, None, key, &why)
-    }
-
     /// About a key of a type that Quartet does not have.
     pub(crate) fn foreign(key: &[u8], kind: &str) -> Remark {
         Remark::of_key(Exit::Refused, None, key, &format!("left out: Quartet has no type {kind}"))

@@ -9,7 +9,7 @@ use super::found::{Found, Remark, Take};
 use super::server::{Lost, Server, words};
 use crate::exit::{Exit, Failure};
 use crate::reply::text_of;
-use crate::transfer::pages::Pages;
+use crate::transfer::pages::{Pages, expiries};
 use crate::transfer::{Content, Kind, Part, groups, now_ms};
 use crate::view::View;
 use client::{Bytes, Reply};
@@ -153,7 +153,7 @@ impl Running {
         take: &mut Take<'_>,
     ) -> Result<(), Failure> {
         let mut pages = Pages::of(key.clone(), kind);
-        let (mut number, mut expiring) = (0, 0);
+        let mut number = 0;
         while let Some(question) = pages.question() {
             let reply = match self.server.ask(question) {
                 Ok(reply) => reply,
@@ -164,23 +164,19 @@ impl Running {
                     return take(Found::Left(Remark::of_key(Exit::Refused, None, key, why)));
                 }
             };
-            let mut content = match pages.answered(reply) {
+            let content = match pages.answered(reply) {
                 Ok(Some(content)) => content,
                 Ok(None) => continue,
                 Err(why) => return take(Found::Left(changed(key, &why))),
             };
-            if let Content::Hash(pairs) = &mut content {
-                expiring += self.drop_expiring(key, pairs)?;
-            }
-            if content.len() > 0 {
+            let expiries = expiries(key, &content, |question| self.ask_of_fields(question))?;
+            for content in [content].into_iter().chain(expiries) {
                 number += 1;
                 let key = key.clone();
                 take(Found::Part(Part { key, number, expires_at_ms, content, line: None }))?;
             }
         }
-        if expiring > 0 {
-            take(Found::Left(Remark::expiring(key, expiring)))?;
-        }
+
         if kind == Kind::Stream {
             let groups = groups::read(key, |question| self.ask(question))?;
             if !groups.is_empty() {
@@ -191,22 +187,14 @@ impl Running {
         Ok(())
     }
 
-    /// Drops the fields that expire by themselves, and returns how many they were.
-    fn drop_expiring(&mut self, key: &Bytes, pairs: &mut Vec<(Bytes, Bytes)>) -> Result<u64, Failure> {
+    /// Asks when fields expire, until the server has said that it does not know the command.
+    fn ask_of_fields(&mut self, question: Vec<Bytes>) -> Result<Reply, Failure> {
         if !self.has_expiring_fields {
-            return Ok(0);
+            return Ok(Reply::Nil);
         }
-        let mut question = words(&[b"HPTTL", key, b"FIELDS", pairs.len().to_string().as_bytes()]);
-        question.extend(pairs.iter().map(|(field, _)| field.clone()));
-        let Reply::Array(times) = self.ask(question)? else {
-            // The server does not know the command, so it has no such fields.
-            self.has_expiring_fields = false;
-            return Ok(0);
-        };
-        let mut times = times.into_iter();
-        let before = pairs.len();
-        pairs.retain(|_| !matches!(times.next(), Some(Reply::Int(0..))));
-        Ok((before - pairs.len()) as u64)
+        let reply = self.ask(question)?;
+        self.has_expiring_fields = !matches!(&reply, Reply::Error(text) if text.starts_with("ERR"));
+        Ok(reply)
     }
 }
 

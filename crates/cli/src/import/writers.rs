@@ -198,6 +198,7 @@ impl Lane {
             }
             Content::Stream(entries) => self.append(&whose, entries),
             Content::Groups(groups) => self.make_groups(&whose, groups),
+            Content::Expiries(fields) => self.expire_fields(&whose.key, fields),
         }
     }
 
@@ -224,6 +225,17 @@ impl Lane {
             return Ok(!self.shared.client.perform(is_there)?.truth()?);
         }
         self.send(vec![word("DEL"), key()]).map(|_| true)
+    }
+
+    /// Gives fields their expiries, with one command for those that have the same.
+    fn expire_fields(&self, key: &Bytes, mut fields: Vec<(Bytes, u64)>) -> Result<Written, Error> {
+        fields.sort_by_key(|(_, at_ms)| *at_ms);
+        for same in fields.chunk_by(|one, next| one.1 == next.1).flat_map(|all| all.chunks(COMMAND_WORDS)) {
+            let (at_ms, count) = (same[0].1.to_string(), same.len().to_string());
+            let head = [word("HPEXPIREAT"), key.clone(), at_ms.into(), word("FIELDS"), count.into()];
+            self.send(head.into_iter().chain(same.iter().map(|(field, _)| field.clone())).collect())?;
+        }
+        Ok(Written::Whole)
     }
 
     /// Appends entries to a stream, each with the id that it had.

@@ -6,7 +6,8 @@
 //! ```
 //!
 //! The value of a stream is an object too: `{"5-0":["name","ann"]}`. So are its groups of
-//! consumers, in a line of their own of the type `groups` (`super::groups` has the lists).
+//! consumers, in a line of their own of the type `groups` (`super::groups` has the lists). A line of
+//! the type `expiries` says when fields of the hash before it expire.
 //!
 //! Text is text. If the key is no UTF-8, it stands as base64 in a field of another name, and so
 //! does the value: then all its keys and texts are base64. So no text can be taken for bytes.
@@ -47,6 +48,7 @@ impl Serialize for Written<'_> {
         }
         let is_text = match content {
             Content::String(value) => is_text(value),
+            Content::Expiries(pairs) => pairs.iter().all(|(field, _)| is_text(field)),
             Content::List(elements) | Content::Set(elements) => elements.iter().all(is_text),
             Content::Hash(pairs) => pairs.iter().all(|(field, value)| is_text(field) && is_text(value)),
             Content::SortedSet(pairs) => pairs.iter().all(|(member, _)| is_text(member)),
@@ -78,6 +80,9 @@ impl Serialize for Shown<'_> {
             }
             Content::SortedSet(pairs) => {
                 serializer.collect_map(pairs.iter().map(|(member, score)| (shown(member), Number(*score))))
+            }
+            Content::Expiries(pairs) => {
+                serializer.collect_map(pairs.iter().map(|(field, at_ms)| (shown(field), at_ms)))
             }
             Content::Groups(groups) => serializer.collect_map(
                 groups.iter().map(|(name, flat)| (shown(name), flat.iter().map(shown).collect::<Vec<_>>())),
@@ -131,11 +136,14 @@ pub(crate) fn read(line: &[u8]) -> Result<Part, String> {
         _ => return Err("write the value as value or, in base64, as value_base64".to_owned()),
     };
     let kind = Kind::named(&read.kind).ok_or_else(|| {
-        format!("{:?} is no type; write string, list, set, hash, zset, stream or groups", read.kind)
+        format!("{:?} is no type; write string, list, set, hash, zset, stream, groups or expiries", read.kind)
     })?;
     let number = read.part.unwrap_or(1);
     if number == 0 || number > 1 && kind == Kind::String {
         return Err("part counts the lines of one list, set, hash or zset, from 1".to_owned());
+    }
+    if number == 1 && kind == Kind::Expiries {
+        return Err("expiries are a further part of a hash; write them behind it, with part".to_owned());
     }
     if read.expires_at_ms.is_some_and(|at| i64::try_from(at).is_err()) {
         return Err("expires_at_ms counts milliseconds since 1970, and this is too late".to_owned());
@@ -269,11 +277,18 @@ fn content(kind: Kind, value: Value, is_text: bool) -> Result<Content, String> {
             };
             Content::Groups(pairs.into_iter().map(group).collect::<Result<_, _>>()?)
         }
+        (Kind::Expiries, Value::Pairs(pairs)) => {
+            let pair = |(field, time)| match time {
+                Scalar::Number(at_ms @ 0.0..) => Ok((bytes(field)?, at_ms as u64)),
+                _ => Err(format!("write the expiry of {field:?} as milliseconds since 1970")),
+            };
+            Content::Expiries(pairs.into_iter().map(pair).collect::<Result<_, _>>()?)
+        }
         (Kind::String, _) => return Err("write the value of a string as text".to_owned()),
         (Kind::List | Kind::Set, _) => {
             return Err(format!("write the value of a {} as an array of texts", kind.name()));
         }
-        (Kind::Hash | Kind::SortedSet | Kind::Stream | Kind::Groups, _) => {
+        (Kind::Hash | Kind::SortedSet | Kind::Stream | Kind::Groups | Kind::Expiries, _) => {
             return Err(format!("write the value of a {} as an object", kind.name()));
         }
     })

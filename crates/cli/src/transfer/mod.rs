@@ -45,11 +45,21 @@ pub(crate) enum Kind {
     Stream,
     /// No type of its own: the groups of consumers of a stream, as the last part of its key.
     Groups,
+    /// No type of its own: when fields of a hash expire, behind the part that has them.
+    Expiries,
 }
 
 impl Kind {
-    const ALL: [Kind; 7] =
-        [Kind::String, Kind::List, Kind::Set, Kind::Hash, Kind::SortedSet, Kind::Stream, Kind::Groups];
+    const ALL: [Kind; 8] = [
+        Kind::String,
+        Kind::List,
+        Kind::Set,
+        Kind::Hash,
+        Kind::SortedSet,
+        Kind::Stream,
+        Kind::Groups,
+        Kind::Expiries,
+    ];
 
     /// The name that `TYPE` answers, and that lines have.
     pub(crate) fn name(self) -> &'static str {
@@ -61,6 +71,7 @@ impl Kind {
             Kind::SortedSet => "zset",
             Kind::Stream => "stream",
             Kind::Groups => "groups",
+            Kind::Expiries => "expiries",
         }
     }
 
@@ -71,7 +82,11 @@ impl Kind {
 
     /// The type of the key to which it belongs.
     pub(crate) fn of_key(self) -> Kind {
-        if self == Kind::Groups { Kind::Stream } else { self }
+        match self {
+            Kind::Groups => Kind::Stream,
+            Kind::Expiries => Kind::Hash,
+            other => other,
+        }
     }
 
     /// Whether its elements are pairs: fields with values, members with scores.
@@ -92,6 +107,8 @@ pub(crate) enum Content {
     Stream(Vec<(Bytes, Vec<Bytes>)>),
     /// The names of groups, each with its list.
     Groups(Vec<groups::Group>),
+    /// Fields with milliseconds since the Unix epoch.
+    Expiries(Vec<(Bytes, u64)>),
 }
 
 impl Content {
@@ -115,6 +132,7 @@ impl Content {
                 let scored = |(member, score): (Bytes, Bytes)| Some((member, Score::parse(&score)?));
                 Content::SortedSet(pairs(&mut flat).into_iter().map(scored).collect::<Option<_>>()?)
             }
+            Kind::Expiries => return None,
             Kind::Stream | Kind::Groups => {
                 let mut entries = Vec::new();
                 while let Some(id) = flat.next() {
@@ -136,6 +154,7 @@ impl Content {
             Content::SortedSet(_) => Kind::SortedSet,
             Content::Stream(_) => Kind::Stream,
             Content::Groups(_) => Kind::Groups,
+            Content::Expiries(_) => Kind::Expiries,
         }
     }
 
@@ -145,6 +164,7 @@ impl Content {
             Content::String(_) => 1,
             Content::List(elements) | Content::Set(elements) => elements.len(),
             Content::Hash(pairs) => pairs.len(),
+            Content::Expiries(pairs) => pairs.len(),
             Content::SortedSet(pairs) => pairs.len(),
             Content::Stream(entries) | Content::Groups(entries) => entries.len(),
         }
@@ -155,6 +175,7 @@ impl Content {
         const PER_ELEMENT: usize = 64;
         let content: usize = match self {
             Content::String(value) => value.len(),
+            Content::Expiries(pairs) => pairs.iter().map(|(field, _)| field.len()).sum(),
             Content::List(elements) | Content::Set(elements) => elements.iter().map(Bytes::len).sum(),
             Content::Hash(pairs) => pairs.iter().map(|(field, value)| field.len() + value.len()).sum(),
             Content::SortedSet(pairs) => pairs.iter().map(|(member, _)| member.len()).sum(),

@@ -43,6 +43,7 @@ impl Pages {
             Kind::String => Place::Whole,
             Kind::List => Place::Index(0),
             Kind::Stream | Kind::Groups => Place::Entry(StreamId::ZERO),
+            Kind::Expiries => Place::End,
             Kind::Set | Kind::Hash | Kind::SortedSet => Place::Cursor(Bytes::from_static(b"0")),
         };
         Pages { key, kind, place, elements: FIRST_ELEMENTS }
@@ -135,6 +136,26 @@ impl Pages {
         self.elements = (PART_BYTES / per_element.max(1)).clamp(1, MOST_ELEMENTS);
         Ok(Some(content))
     }
+}
+
+/// When the fields of a part of a hash expire. `None` if none does, or if the server knows of no
+/// such thing.
+pub(crate) fn expiries<E>(
+    key: &Bytes,
+    part: &Content,
+    ask: impl FnOnce(Vec<Bytes>) -> Result<Reply, E>,
+) -> Result<Option<Content>, E> {
+    let Content::Hash(pairs) = part else { return Ok(None) };
+    let fields = || pairs.iter().map(|(field, _)| field.clone());
+    let head = ["HPEXPIRETIME".into(), key.clone(), "FIELDS".into(), pairs.len().to_string().into()];
+    let Reply::Array(times) = ask(head.into_iter().chain(fields()).collect())? else { return Ok(None) };
+    let expiring = fields().zip(times).filter_map(|(field, time)| match time {
+        Reply::Int(at_ms @ 0..) => Some((field, at_ms.unsigned_abs())),
+        // It has gone since it was read, and must not stay for ever.
+        Reply::Int(-2) => Some((field, 0)),
+        _ => None,
+    });
+    Ok(Some(Content::Expiries(expiring.collect())).filter(|content| content.len() > 0))
 }
 
 /// A node refuses an answer beyond its limit in these words.

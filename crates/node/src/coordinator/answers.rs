@@ -300,6 +300,10 @@ impl Coordinator {
             flight.later.iter().for_each(|part| connection.end(part.group, flight.nature));
         }
         let mut outcome = plan::gather(flight.gather, writes, outcomes);
+        if let Some(scripts) = flight.scripts {
+            let is_alone = self.crossings.are_at(flight.connection, flight.request);
+            self.crossings.homes.observe(scripts, &mut outcome, is_alone);
+        }
         if let (Outcome::Done { certificate, .. }, false, Level::Sequential) = (&mut outcome, writes, level) {
             certificate.as_of = place;
         }

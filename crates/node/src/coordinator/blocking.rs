@@ -15,6 +15,7 @@
 use crate::coordinator::waiting::RequestPart;
 use crate::coordinator::{Answer, Coordinator, plain};
 use crate::core::outbox::Outbox;
+use crate::planted::Planted;
 use directory::routing::Routing;
 use proto::blocking::{Blocking, WaitingStep, awaited};
 use proto::command::{Across, Command, Request};
@@ -168,7 +169,7 @@ impl Coordinator {
     /// Tries the next operation, or waits if there is none to try.
     fn try_next(&mut self, id: u64, now: Mono, routing: &Routing) {
         let Some(client) = self.blocked.clients.get_mut(&id) else { return };
-        if client.trying.is_some() {
+        if client.trying.is_some() && !self.planted.is(Planted::TwoPopsAtOnce) {
             return;
         }
         let Some(at) = client.to_try.pop_front() else {
@@ -209,12 +210,10 @@ impl Coordinator {
         }
     }
 
-    /// Goes on with the clients whose pops were answered, and with commands over several shards.
-    /// Returns whether there were any.
+    /// Goes on with the clients whose pops were answered. Returns whether there were any.
     pub fn go_on_waiting(&mut self, now: Mono, routing: &Routing) -> bool {
-        let crossed = self.go_on_crossing(now, routing);
         let tried = std::mem::take(&mut self.blocked.tried);
-        let any = crossed || !tried.is_empty();
+        let any = !tried.is_empty();
         for mut answer in tried {
             let Some(id) = self.blocked.of(answer.connection, answer.request) else { continue };
             let Some(client) = self.blocked.clients.get_mut(&id) else { continue };

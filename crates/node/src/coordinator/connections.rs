@@ -24,6 +24,7 @@
 //!
 //! Invariant: waiting requests begin in the order in which they came.
 
+use crate::coordinator::across::ScriptHash;
 use crate::coordinator::in_flight::LadderPosition;
 use crate::coordinator::plan::{Gather, Operation};
 use crate::coordinator::streams::PartId;
@@ -60,6 +61,10 @@ pub(crate) struct Planned {
     pub(crate) operations: Vec<(GroupId, Operation)>,
     /// For which others it waits, and which wait for it.
     pub(crate) nature: Nature,
+    /// Its scripts, if they may use other shards than they say.
+    pub(crate) scripts: Option<ScriptHash>,
+    /// Whether they run alone for that reason.
+    pub(crate) may_leave: bool,
     /// Its position on its ladder. If a rung has begun, the request waits for its session only.
     pub(crate) climb: LadderPosition,
     /// The end of the present rung.

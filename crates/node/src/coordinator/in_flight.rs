@@ -8,6 +8,7 @@
 //! For writes, linearizable and sequential are the same. Levels at which a command has no meaning
 //! are no rungs of its ladder.
 
+use crate::coordinator::across::ScriptHash;
 use crate::coordinator::connections::Nature;
 use crate::coordinator::plan::Gather;
 use crate::coordinator::reads::AnsweredRead;
@@ -85,6 +86,8 @@ pub(crate) struct RequestInFlight {
     /// The number that the client gave to the write. A lower rung sends the write with the same
     /// number.
     pub(crate) client: Option<ClientNumber>,
+    /// Its scripts, if they may use other shards than they say.
+    pub(crate) scripts: Option<ScriptHash>,
     pub(crate) wants_token: bool,
     /// Whether it is a write that returns an old value. That counts as a lookup.
     pub(crate) answers_old_value: bool,

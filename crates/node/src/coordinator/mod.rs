@@ -7,7 +7,7 @@
 //! written.
 //!
 //! `blocking` has the clients that wait for an element, `two_phase` the transactions over several
-//! shards, and `across` the other commands whose keys are in several.
+//! shards, and `across` the scripts and commands whose keys are in several.
 //!
 //! `connections` decides which requests of a connection wait for each other, and `waiting` for what
 //! else a request waits before it begins. `in_flight` keeps the ladder of a request, and its
@@ -17,7 +17,7 @@
 //! counts from the request's arrival, or from the newest answer to an earlier request of its
 //! connection. A session joins what an operation saw when that is answered, and not before.
 
-mod across;
+pub(crate) mod across;
 pub(crate) mod answers;
 mod blocking;
 pub mod connections;
@@ -33,7 +33,7 @@ mod two_phase;
 pub(crate) mod wait_command;
 pub(crate) mod waiting;
 
-use crate::coordinator::across::Crossings;
+use crate::coordinator::across::{Crossings, ScriptHash, needs_copies};
 use crate::coordinator::blocking::BlockedClients;
 use crate::coordinator::connections::{Connection, Nature, Planned, Waiting};
 use crate::coordinator::in_flight::{
@@ -54,7 +54,7 @@ use crate::tentative::watermarks::Folds;
 use bytes::Bytes;
 use directory::routing::Routing;
 use proto::blocking::Blocking;
-use proto::command::{Across, Command, InSession, Request};
+use proto::command::{Command, InSession, Request};
 use proto::error::{ErrorKind, Failure};
 use proto::ids::{ConnectionId, GroupId, Incarnation, NodeId, RequestId};
 use proto::level::Level;
@@ -271,10 +271,11 @@ impl Coordinator {
                 let blocking = Blocking::clone(blocking);
                 return self.begin_blocking(id, request, (body, blocking), session, now, routing);
             }
-            Command::Across(across) if planned.operations.len() > 1 => {
-                let across = Across::clone(across);
-                let until = planned.climb.deadline();
-                return self.begin_crossing(id, request, (body, across), (session, until), now, routing);
+            command if planned.may_leave || needs_copies(command, &planned) => {
+                let is_tried_at_home = !needs_copies(command, &planned);
+                let part =
+                    RequestPart { connection: id, request, body, session, until: planned.climb.deadline() };
+                return self.begin_crossing(part, is_tried_at_home, now, routing);
             }
             Command::Wait { nodes, timeout_ms } => {
                 let until = now + Duration::from_millis(*timeout_ms);
@@ -282,7 +283,7 @@ impl Coordinator {
             }
             _ => {}
         }
-        let Planned { gather, operations, nature, climb, until, .. } = planned;
+        let Planned { gather, operations, nature, climb, until, scripts, .. } = planned;
         let deadline = climb.deadline();
         let until = until.unwrap_or(deadline);
         let flight = self.next_flight;
@@ -331,6 +332,7 @@ impl Coordinator {
                 max_staleness_ms: body.max_staleness_ms,
                 acks: body.acks.unwrap_or(1),
                 client: body.client.take(),
+                scripts,
                 wants_token: body.wants_token,
                 answers_old_value: writes
                     .iter()
@@ -430,7 +432,9 @@ impl Coordinator {
     /// The coordinator has learnt of another leader of some group.
     pub fn leader_changed(&mut self) {
         self.look_at_all = true;
-        self.blocked.leaders_moved();
+        if !self.planted.is(Planted::LinesDieWithLeader) {
+            self.blocked.leaders_moved();
+        }
     }
 
     /// Sends everything that is unsent, or was without an answer for too long.
@@ -463,6 +467,7 @@ impl Coordinator {
         }
         self.look_at_waits(now);
         self.look_at_blocked(now);
+        self.look_at_crossings(now);
         self.look_at_waiting(now, routing);
     }
 
@@ -585,7 +590,18 @@ pub(crate) fn planned(me: NodeId, seed: u64, body: &Request, routing: &Routing) 
             Nature::Weak(keeps_order.then_some(strongest))
         }
     };
-    Ok(Planned { gather, operations, nature, climb, until: None, hindrance: None, unfolded: None })
+    let scripts = ScriptHash::of(body, routing);
+    Ok(Planned {
+        scripts,
+        may_leave: false,
+        gather,
+        operations,
+        nature,
+        climb,
+        until: None,
+        hindrance: None,
+        unfolded: None,
+    })
 }
 
 /// The certificate of an answer that is not about one key.

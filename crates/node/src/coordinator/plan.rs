@@ -20,6 +20,9 @@ use proto::versions::Versions;
 use std::collections::{BTreeMap, BTreeSet};
 use storage::state::Cursor;
 
+/// Why a command of a later version is refused.
+pub(crate) const TOO_EARLY: &str = "some node still runs an earlier version, which does not have this; upgrade all nodes first (`quartet status` names their versions)";
+
 /// A part of a command, for one group.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Operation {
@@ -49,6 +52,8 @@ pub enum Gather {
     Draw(u64),
     /// A transaction over several shards: each of its commands has an answer of its own.
     Each(Vec<AnswerFrom>),
+    /// A program over several shards. No part is sent: the coordinator runs it on copies (`across`).
+    OnCopies,
     /// The coordinator asks the first part, and then more of them until so many keys were looked at
     /// (`scanning`).
     Scan {
@@ -73,6 +78,12 @@ pub fn plan(
     routing: &Routing,
     seed: u64,
 ) -> Result<(Gather, Vec<(GroupId, Operation)>), Failure> {
+    // The fronts know what to do about the versions up to that of transactions.
+    if routing.protocol() < Versions::OURS.newest
+        && command.protocol() > routing.protocol().max(Versions::TOGETHER)
+    {
+        return Err(Failure::new(ErrorKind::Retry, TOO_EARLY));
+    }
     let group_of = |slot: Slot| routing.shard_of(slot).group();
     let everywhere = |operation: Operation| -> Vec<(GroupId, Operation)> {
         routing.map().shards.iter().map(|placement| (placement.shard.group(), operation.clone())).collect()
@@ -204,7 +215,7 @@ pub fn plan(
         }
         Command::Transaction { .. } | Command::Script(_) => together::plan(command, routing, seed)?,
     };
-    if client.is_some() && parts.len() > 1 {
+    if client.is_some() && (parts.len() > 1 || gather == Gather::OnCopies) {
         return Err(invalid(
             "a numbered write must stay within one shard; give the keys one {hash tag}, or send them one by one",
         ));
@@ -255,7 +266,7 @@ pub fn gather(how: Gather, writes: bool, mut outcomes: Vec<Outcome>) -> Outcome 
         return plain(error.clone());
     }
     let reply = match how {
-        Gather::Single | Gather::Each(_) => Reply::Nil,
+        Gather::Single | Gather::Each(_) | Gather::OnCopies => Reply::Nil,
         Gather::AllOk => Reply::OK,
         Gather::Sum => {
             Reply::Int(replies.iter().map(|reply| if let Reply::Int(n) = reply { *n } else { 0 }).sum())

@@ -2,7 +2,8 @@
 //!
 //! If all keys are in one shard, they are one entry of its log. Numbered databases are in one shard
 //! each, and so are keys with one hash tag. A transaction over several shards is committed in two
-//! phases (`two_phase`). A script must stay within one.
+//! phases (`two_phase`). If it has a script, or a command that needs keys of several shards, the
+//! coordinator runs it on copies first (`across`).
 
 use crate::coordinator::invalid;
 use crate::coordinator::plan::{self, AnswerFrom, Gather, Operation};
@@ -20,10 +21,8 @@ use proto::two_phase::{Commit, Prepare, TransactionId};
 use proto::versions::Versions;
 use std::collections::BTreeMap;
 
-const SEVERAL: &str = "these keys are in several shards, and a script must stay within one: use a numbered database (SELECT 1, or redis://host/1), or give the keys one {hash tag}";
 const TOO_EARLY: &str = "these keys are in several shards, and some node still runs an earlier version, which has no transactions over several; upgrade all nodes first";
-const SEVERAL_IN_ONE: &str =
-    "the keys of this command are in several shards, and inside a transaction they must be in one";
+const KEY_SPACE: &str = "a command on all keys cannot be in one transaction with a script, or with a command whose keys are in several shards; send it on its own, or use a numbered database (SELECT 1)";
 const SCAN: &str = "SCAN cannot be part of a transaction over several shards";
 
 /// The groups to which a transaction or a script goes, and what it does there.
@@ -32,40 +31,60 @@ pub(super) fn plan(
     routing: &Routing,
     seed: u64,
 ) -> Result<(Gather, Vec<(GroupId, Operation)>), Failure> {
-    let (watches, commands) = match command {
-        Command::Transaction { watches, commands } => (watches.clone(), &commands[..]),
-        script => (Vec::new(), std::slice::from_ref(script)),
-    };
+    let program = program(command, seed)?;
     let group_of = |slot: Slot| routing.shard_of(slot).group();
-    let mut slots: Vec<Slot> = watches.iter().map(|watch| slot_of(&watch.key)).collect();
-    let mut parts = Vec::with_capacity(commands.len());
-    for (command, nth) in commands.iter().zip(0..) {
-        let seed = seed.wrapping_add(nth);
-        match command {
-            Command::Script(script) => {
+    let is_one_group = |slots: &[Slot]| slots.iter().all(|slot| group_of(*slot) == group_of(slots[0]));
+    let mut slots: Vec<Slot> = program.watches.iter().map(|watch| slot_of(&watch.key)).collect();
+    let (mut needs_copies, mut is_of_key_space) = (false, false);
+    for command in commands(command) {
+        match (command, command.slots()) {
+            (Command::Script(script), _) => {
+                needs_copies = true;
                 slots.extend(script.database.slot());
                 slots.extend(script.keys.iter().map(|key| slot_of(&script.database.stored(key))));
-                parts.push(Part::Script(Script { seed, ..Script::clone(script) }));
             }
-            other => {
-                // Such a command is about the whole key space.
-                let all = || routing.map().shards.iter().map(|placement| placement.first_slot).collect();
-                slots.extend(other.slots().unwrap_or_else(all));
-                let step = other.clone().into_step().ok_or_else(|| invalid("this is no command on keys"))?;
-                parts.push(Part::Step(step.seeded(seed)));
+            (_, Some(own)) => {
+                needs_copies |=
+                    matches!(command, Command::Across(_) | Command::Blocking(_)) && !is_one_group(&own);
+                slots.extend(own);
+            }
+            (_, None) => {
+                is_of_key_space = true;
+                slots.extend(routing.map().shards.iter().map(|placement| placement.first_slot));
             }
         }
     }
-    let mut groups = slots.into_iter().map(group_of);
-    let first = groups.next();
-    if !groups.all(|group| Some(group) == first) {
-        let has_script = parts.iter().any(|part| matches!(part, Part::Script(_)));
-        return if has_script { Err(invalid(SEVERAL)) } else { several(watches, commands, routing, seed) };
+    let group = group_of(slots.first().copied().unwrap_or(Slot(0)));
+    match needs_copies {
+        _ if is_one_group(&slots) => Ok((Gather::Single, vec![(group, Operation::Together(deed(program)))])),
+        true if is_of_key_space => Err(invalid(KEY_SPACE)),
+        true => Ok((Gather::OnCopies, vec![(group, Operation::Together(Deed::Nothing))])),
+        false => several(program.watches, commands(command), routing, seed),
     }
-    let is_transaction = matches!(command, Command::Transaction { .. });
-    let group = first.unwrap_or_else(|| group_of(Slot(0)));
-    let deed = deed(Program { watches, parts, is_transaction });
-    Ok((Gather::Single, vec![(group, Operation::Together(deed))]))
+}
+
+/// The commands of a transaction, or the command itself.
+pub(super) fn commands(command: &Command) -> &[Command] {
+    match command {
+        Command::Transaction { commands, .. } => commands,
+        other => std::slice::from_ref(other),
+    }
+}
+
+/// A transaction or a script, for a place that has all its keys.
+pub(super) fn program(command: &Command, seed: u64) -> Result<Program, Failure> {
+    let part = |(command, nth): (&Command, u64)| match (command, seed.wrapping_add(nth)) {
+        (Command::Script(script), seed) => Some(Part::Script(Script { seed, ..Script::clone(script) })),
+        (other, seed) => Some(Part::Step(other.clone().into_step()?.seeded(seed))),
+    };
+    let parts: Option<Vec<Part>> = commands(command).iter().zip(0..).map(part).collect();
+    let parts = parts.ok_or_else(|| invalid("this is no command on keys"))?;
+    Ok(match command {
+        Command::Transaction { watches, .. } => {
+            Program { watches: watches.clone(), parts, is_transaction: true }
+        }
+        _ => Program { watches: Vec::new(), parts, is_transaction: false },
+    })
 }
 
 /// A transaction over several shards. The last of them commits. The coordinator fills in the id.
@@ -93,21 +112,15 @@ fn several(
                 (Gather::Single, Vec::new())
             }
             Command::Blocking(blocking) => {
-                let mut groups = blocking.slots().into_iter().map(group_of);
-                let group = groups.next();
-                let one = groups.all(|other| Some(other) == group);
-                let step = Blocking::clone(blocking).into_one().filter(|_| one);
-                let (Some(group), Some(step)) = (group, step) else { return Err(invalid(SEVERAL_IN_ONE)) };
-                (Gather::Single, vec![(group, step)])
+                let group = blocking.slots().first().copied().map(group_of);
+                (Gather::Single, group.zip(Blocking::clone(blocking).into_one()).into_iter().collect())
             }
             other => {
                 let (how, operations) = plan::plan(other, None, routing, seed)?;
                 if matches!(how, Gather::Scan { .. }) {
                     return Err(invalid(SCAN));
                 }
-                if matches!(other, Command::Across(_)) && operations.len() > 1 {
-                    return Err(invalid(SEVERAL_IN_ONE));
-                }
+
                 let mut steps = Vec::with_capacity(operations.len());
                 for (group, operation) in operations {
                     match operation {

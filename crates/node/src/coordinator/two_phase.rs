@@ -17,6 +17,7 @@ use crate::coordinator::streams::{PartId, Stream, no_quorum};
 use crate::core::disk_health::no_room;
 use crate::core::outbox::Outbox;
 use crate::marks::{Mark, reached};
+use crate::planted::Planted;
 use directory::routing::Routing;
 use proto::error::{ErrorKind, Failure};
 use proto::hlc::Timestamp;
@@ -157,7 +158,12 @@ impl Coordinator {
         let stream = self.streams.entry(part.group).or_insert_with(|| Stream::new(part.group));
         let waiter = PartId { flight: flight_id, part: at };
         // The commit must be later than all that was prepared.
-        let session = flight.session.hlc.max(flight.saw.session.hlc);
+        let prepared = if self.planted.is(Planted::TimestampOfFirstPart) {
+            Timestamp::ZERO
+        } else {
+            flight.saw.session.hlc
+        };
+        let session = flight.session.hlc.max(prepared);
         match stream.add(waiter, transacting.deeds[at].clone(), None, session, flight.deadline) {
             Ok(number) => part.what = What::Write(number),
             Err(failure) => self.give_up_two_phase(flight_id, Outcome::Failed(failure)),
@@ -169,7 +175,9 @@ impl Coordinator {
         let Some(transacting) = self.two_phase.under_way.get_mut(&part.flight) else { return false };
         let is_last = part.part + 1 == transacting.deeds.len();
         match (transacting.stage, outcome) {
-            (Stage::Prepares, Outcome::Done { reply: Reply::Int(_), .. }) => {
+            (Stage::Prepares, Outcome::Done { reply, .. })
+                if matches!(reply, Reply::Int(_)) || self.planted.is(Planted::CommittedWithoutAll) =>
+            {
                 transacting.outcomes[part.part] = Some(outcome.clone());
                 let (count, asked) = (transacting.deeds.len(), transacting.asked);
                 let prepared = transacting.outcomes.iter().flatten().count();
@@ -244,7 +252,10 @@ impl Coordinator {
         if now < flight.deadline {
             flight.until = flight.deadline;
             self.deadlines.insert((flight.until, flight_id));
-            if transacting.stage == Stage::Prepares && !transacting.is_in_order {
+            if transacting.stage == Stage::Prepares
+                && !transacting.is_in_order
+                && !self.planted.is(Planted::WaitsInAnyOrder)
+            {
                 self.attempt_in_order(flight_id, now);
             }
             return true;
@@ -255,6 +266,9 @@ impl Coordinator {
             Stage::Prepares => self.give_up_two_phase(flight_id, Outcome::Failed(no_quorum())),
             Stage::Commits if last.as_ref().is_some_and(|failure| failure.kind != ErrorKind::Unknown) => {
                 self.give_up_two_phase(flight_id, Outcome::Failed(no_quorum()));
+            }
+            Stage::Commits if self.planted.is(Planted::AbsenceToldAsRefusal) => {
+                self.end_two_phase(flight_id, &Outcome::Failed(no_quorum()))
             }
             Stage::Commits | Stage::Finishes => {
                 self.end_two_phase(flight_id, &Outcome::Failed(Failure::unknown()));

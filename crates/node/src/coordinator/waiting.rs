@@ -11,6 +11,7 @@
 //!
 //! Invariant: the coordinator looks only at the first waiting request of a connection.
 
+use crate::coordinator::across::needs_copies;
 use crate::coordinator::connections::{Connection, Nature, Planned, Waiting};
 use crate::coordinator::in_flight::behind;
 use crate::coordinator::plan::Gather;
@@ -65,6 +66,9 @@ impl Coordinator {
         let of_connection = part.body.session == InSession::Connection;
         let session = if of_connection { &mut connection.session } else { &mut part.session };
         self.watermarks.fold_session(session);
+        if self.planted.is(Planted::DotsStayInTheirShard) {
+            session.dots = Dots::NONE;
+        }
         if let Some(failure) = hindrance(session, planned.nature, planned.climb.level()) {
             match now >= part.until {
                 true => self.refuse_part(&part, failure),
@@ -112,7 +116,8 @@ impl Coordinator {
     /// Begins the requests of a connection that may begin.
     pub(crate) fn advance(&mut self, id: ConnectionId, now: Mono, routing: &Routing) {
         loop {
-            if self.blocked.has(id) || self.two_phase.have(id) || self.crossings.have(id) {
+            let is_transacting = self.two_phase.have(id) && !self.planted.is(Planted::PipelineOvertakes);
+            if self.blocked.has(id) || is_transacting || self.crossings.have(id) {
                 return;
             }
             let Some(connection) = self.connections.get_mut(&id) else { return };
@@ -146,13 +151,16 @@ impl Coordinator {
             }
             let Some(connection) = self.connections.get_mut(&id) else { return };
             let command = &connection.waiting[0].body.command;
+            let is_alone = connection.is_quiet() && connection.waiting.len() == 1;
+            planned.may_leave =
+                planned.scripts.is_some_and(|scripts| is_alone || !self.crossings.homes.stays(scripts));
             let may_begin = match command {
                 // The token must contain everything before it.
                 Command::SessionToken | Command::Blocking(_) | Command::ToSubscribers(_) => {
                     connection.is_quiet()
                 }
                 Command::Wait { .. } => connection.is_quiet() && connection.wait.is_none(),
-                Command::Across(_) if planned.operations.len() > 1 => connection.is_quiet(),
+                _ if planned.may_leave || needs_copies(command, &planned) => connection.is_quiet(),
                 _ if matches!(planned.gather, Gather::Each(_)) => connection.is_quiet(),
                 _ => connection.may_begin(&planned.operations, planned.nature),
             };

@@ -145,7 +145,7 @@ impl Core {
         if !self.changed.is_followed && self.changed.remembered.is_empty() {
             return;
         }
-        for (id, group) in &self.groups {
+        for (id, group) in self.groups.iter() {
             let Some(shard) = group.machine.as_shard().filter(|_| self.changed.are_wanted(*id)) else {
                 continue;
             };

@@ -3,6 +3,8 @@
 //! No part sees the core itself. Its context lists what it may touch, and is defined beside the
 //! part (`GroupContext` in `group`, for example). This file puts the contexts together.
 
+use crate::coordinator::Coordinator;
+use crate::coordinator::across::ProgramContext;
 use crate::core::Core;
 use crate::core::disk_health::{DiskContext, DiskHealth, growth_refusal};
 use crate::group::rebuild::{RebuildContext, RebuildingReplicas};
@@ -34,6 +36,7 @@ impl Core {
             knows_time: self.time.is_known_for_logs(),
             step: self.time.newest_step(),
             scripts: &mut self.scripts,
+            protocol: self.routing.protocol(),
             tentative: &self.tentative,
             told: self.told,
             changed: &mut self.changed,
@@ -41,6 +44,20 @@ impl Core {
             stepped_at: self.stepped_at,
         };
         Some(body(group, &mut ctx))
+    }
+
+    /// Runs `body` on the coordinator with the context of its scripts.
+    pub(super) fn with_coordinator<R>(
+        &mut self,
+        body: impl FnOnce(&mut Coordinator, &mut ProgramContext<'_>) -> R,
+    ) -> R {
+        let mut ctx = ProgramContext {
+            now: self.now,
+            routing: &self.routing,
+            groups: &self.groups,
+            scripts: &mut self.scripts,
+        };
+        body(&mut self.coordinator, &mut ctx)
     }
 
     /// Runs `body` on the tentative writes with their context. Afterwards the coordinator gets the

@@ -40,7 +40,7 @@ impl Core {
         if self.now.mono >= until {
             return self.cut(None);
         }
-        for (id, group) in &self.groups {
+        for (id, group) in self.groups.iter() {
             let leader = group.view().leader;
             if matches!(group.cut, Some(Cut::Wanted(_))) && leader.0 != 0 {
                 self.outbox.send(leader.node(), Message::TimeWanted { group: *id, at: at.next() });

@@ -49,6 +49,8 @@ pub(super) struct Comings {
     /// When a leader here last reported its configuration.
     reported: BTreeMap<GroupId, Mono>,
     planned: Mono,
+    /// Whether this node was told to leave the cluster (`leaving`).
+    pub(super) is_to_leave: bool,
     /// When this node last proposed the next version of the protocol.
     raised: Mono,
     /// Since when each silent node has been silent.
@@ -72,6 +74,7 @@ impl Core {
         self.start_again_to_refound();
         self.begin_new_replicas();
         self.ask_to_go();
+        self.leave_if_empty();
         self.change_members();
         self.plan_members();
     }
@@ -190,7 +193,7 @@ impl Core {
         let Some(group) = self.groups.get_mut(&id) else { return };
         match group.may_go(replica) {
             Some(at) => self.outbox.send(from, Message::Go { group: id, replica, at }),
-            None => drop(self.dirty.insert(id)),
+            None => self.dirty.insert(id),
         }
     }
 

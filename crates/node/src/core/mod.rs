@@ -10,8 +10,8 @@
 //! * `peer_messages`, `belonging`, `relaying`, `announce`: messages of peers, links and relayed
 //!   frames, announcements;
 //! * `sealing`, `snapshot_files`, `recovery`: log batches, files of snapshots, the start;
-//! * `replicas`, `membership`, `directory_copy`: replicas that are rebuilt, come and go, this
-//!   node's copy of the directory;
+//! * `replicas`, `membership`, `leaving`, `directory_copy`: replicas that are rebuilt, come and go,
+//!   this node's copy of the directory;
 //! * `refounding`: groups that have lost their majority for good;
 //! * `cuts`: the state as of one time, for backups; `restoring`: a new cluster that begins with it;
 //! * `subscribers`, `changed_keys`: messages for clients;
@@ -40,6 +40,7 @@ mod cuts;
 mod directory_copy;
 pub mod disk_health;
 pub mod figures;
+mod leaving;
 mod membership;
 pub mod memory;
 pub mod outbox;
@@ -57,6 +58,7 @@ mod snapshot_files;
 pub mod status;
 mod subscribers;
 
+use crate::by_group::{GroupMap, GroupSet};
 use crate::clock::Clock;
 use crate::cluster_time::ClusterTime;
 use crate::config::Config;
@@ -91,7 +93,7 @@ use proto::peer::Message;
 use proto::script::Interpreter;
 use proto::subscribers::ToSubscribers;
 use proto::time::{Mono, Now};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 use storage::disk::{DiskError, DiskJob, DiskOp, JobId, JobResult, Lane};
 use storage::folder::Folder;
@@ -147,7 +149,7 @@ pub struct Core {
     clock: Clock,
     log: Log,
     lease: LeaseTerms,
-    groups: BTreeMap<GroupId, Group>,
+    groups: GroupMap<Group>,
     /// The number of this node's data folder, and how far it is set up.
     folder: Folder,
     /// The replicas that have lost their state. Their groups are not among `groups`.
@@ -157,16 +159,16 @@ pub struct Core {
     wanted_cut: Option<WantedCut>,
     /// How often a leader has named entries that a replica here had acknowledged and does not have.
     proofs_of_loss: u32,
-    dirty: BTreeSet<GroupId>,
+    dirty: GroupSet,
     /// Groups that have answered reads under their lease since the last look at the clock.
-    leased: BTreeSet<GroupId>,
-    unsealed: BTreeSet<GroupId>,
+    leased: GroupSet,
+    unsealed: GroupSet,
     /// Those of `unsealed` with entries that a client or a leader waits for.
-    awaited: BTreeSet<GroupId>,
+    awaited: GroupSet,
     /// Groups whose leader here has not sent its followers the newest commit index.
-    untold: BTreeSet<GroupId>,
+    untold: GroupSet,
     /// Groups with large reads that are left for the next drain.
-    postponed: BTreeSet<GroupId>,
+    postponed: GroupSet,
     /// How many elements this drain may still look at for large reads.
     effort: usize,
     batching: Batching,
@@ -229,7 +231,7 @@ impl Core {
             Input::LinkDown { node } => self.link_down(node),
             Input::DiskDone { job, result } => self.disk_done(job, result),
             Input::DiskSpace { free_bytes } => self.disk_health.report(free_bytes),
-            Input::Change { change } => self.propose_to_directory(&change),
+            Input::Change { change } => self.order(&change),
             Input::FollowChanges { is_on } => self.follow_changes(is_on),
             Input::RecoverDirectory { lost } => self.recover_directory(&lost),
             Input::Cut { at } => self.cut(at),
@@ -255,7 +257,7 @@ impl Core {
             // other inputs come first.
             if leased.is_empty() {
                 self.effort = EFFORT_PER_DRAIN;
-                self.dirty.append(&mut self.postponed);
+                self.dirty.extend(&mut self.postponed);
             }
             for id in leased {
                 self.with_group(id, |group, ctx| group.judge_leased(ctx));
@@ -322,6 +324,7 @@ impl Core {
             }
             self.begin_received_snapshots();
             moved |= self.coordinator.take_turns();
+            moved |= self.with_coordinator(Coordinator::go_on_crossing);
             moved |= self.coordinator.go_on_waiting(self.now.mono, &self.routing);
             for (connection, request, order) in self.coordinator.take_orders() {
                 moved = true;
@@ -546,7 +549,7 @@ impl Core {
             self.report_transfer(group, to, false);
         }
         let patience = self.config.tick * 3;
-        for (id, group) in &mut self.groups {
+        for (id, group) in self.groups.iter_mut() {
             group.replica().set_preferred(self.leadership.preferred(*id) == Some(self.me));
             group.replica().tick();
             group.leader_state.reads.retry(now, patience);

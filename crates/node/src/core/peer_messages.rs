@@ -181,7 +181,7 @@ impl Core {
             }
             Message::TimeWanted { group, at } => self.time_wanted(group, at),
             Message::Snapshot { group, step } => self.snapshot_step(from, group, step),
-            Message::ProposeDirectory { change } => self.propose_directory(change),
+            Message::ProposeDirectory { change } => self.change_arrived(change),
             Message::DirectoryWanted { have } => self.directory_wanted(from, have),
             Message::DirectoryCopy { index, state } => self.directory_copied(from, index, &state),
             Message::Waiting { group, step } => self.waiting_step(from, group, step),
@@ -349,7 +349,7 @@ impl Core {
             reached(Mark::WriteRefusedForMemory);
         }
         match group.leader_state.accept(forward, refused, mark, self.now.mono) {
-            Acceptance::Accepted => drop(self.dirty.insert(id)),
+            Acceptance::Accepted => self.dirty.insert(id),
             Acceptance::Gap { after } => {
                 reached(Mark::WriteAfterGap);
                 return Err(WhyNotTaken::Gap { after });

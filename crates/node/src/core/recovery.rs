@@ -9,6 +9,7 @@
 //! Its own log says which replicas the node has. The founding set says it at the first start only,
 //! and for folders of earlier versions, whose log holds nothing about replicas.
 
+use crate::by_group::{GroupMap, GroupSet};
 use crate::clock::Clock;
 use crate::cluster_time::ClusterTime;
 use crate::config::Config;
@@ -46,7 +47,7 @@ use proto::peer::SnapshotPoint;
 use proto::session::TokenKey;
 use proto::time::Now;
 use proto::versions::Versions;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 use storage::disk::{Disk, DiskError};
@@ -130,7 +131,7 @@ struct Found {
     directory: (LogIndex, DirectoryState),
     /// For each group, the snapshot that the log marks.
     marks: BTreeMap<GroupId, LogIndex>,
-    groups: BTreeMap<GroupId, Group>,
+    groups: GroupMap<Group>,
     rebuilding: RebuildingReplicas,
     /// What to tell of groups that go on without their lost majority.
     refounded: Vec<Event>,
@@ -169,7 +170,7 @@ impl Core {
             log,
             lease: LeaseTerms::of(&config),
             dirty: groups.keys().copied().collect(),
-            leased: BTreeSet::new(),
+            leased: GroupSet::default(),
             groups,
             folder,
             rebuilding,
@@ -177,9 +178,9 @@ impl Core {
             comings: Comings::default(),
             wanted_cut: None,
             proofs_of_loss: 0,
-            unsealed: BTreeSet::new(),
-            awaited: BTreeSet::new(),
-            untold: BTreeSet::new(),
+            unsealed: GroupSet::default(),
+            awaited: GroupSet::default(),
+            untold: GroupSet::default(),
             batching: Batching::new(now.mono),
             outbox,
             coordinator,
@@ -200,7 +201,7 @@ impl Core {
             next_tick: now.mono,
             next_announce: now.mono,
             announce_soon: true,
-            postponed: BTreeSet::new(),
+            postponed: GroupSet::default(),
             effort: 0,
             memory: Memory::new(config.memory_limit_bytes),
             remains: Remains::default(),
@@ -232,7 +233,7 @@ impl Found {
         let mark = |(id, group): (&GroupId, &RecoveredGroup)| group.mark.map(|(index, _)| (*id, index));
         let marks: BTreeMap<GroupId, LogIndex> = recovered.groups.iter().filter_map(mark).collect();
         snapshot::remove_stale(disk, &marks)?;
-        let (mut groups, mut rebuilding) = (BTreeMap::new(), RebuildingReplicas::default());
+        let (mut groups, mut rebuilding) = (GroupMap::default(), RebuildingReplicas::default());
         let (mut partials, mut refounded) = (BTreeMap::new(), Vec::new());
         let mut clock = Clock::default();
         clock.set_wall_guessed(true);
@@ -367,7 +368,7 @@ fn recover_tentative(
     me: NodeId,
     folder: Folder,
     journal: RecoveredGroup,
-    groups: &BTreeMap<GroupId, Group>,
+    groups: &GroupMap<Group>,
 ) -> Result<(Tentative, Timestamp), StartError> {
     let shards: Vec<GroupId> = groups.keys().copied().filter(|id| *id != GroupId::DIRECTORY).collect();
     let decided = |id| {

@@ -56,7 +56,7 @@ impl Core {
 
     /// Frames for this node may be lost. Raft and the transfers of snapshots start over.
     fn lost_frames(&mut self, node: NodeId) {
-        for (id, group) in &mut self.groups {
+        for (id, group) in self.groups.iter_mut() {
             if let Some(replica) = group.replica_ref().replica_on(node) {
                 group.replica().report_unreachable(replica);
             }

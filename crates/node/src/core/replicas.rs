@@ -19,7 +19,7 @@ impl Core {
     pub(super) fn rebuild_wanted(&mut self, id: GroupId, replica: ReplicaId, rebuild: Rebuild, base: u64) {
         match self.with_group(id, |group, ctx| group.take_in(replica, rebuild, base, ctx)) {
             None | Some(TakenIn::No) => {}
-            Some(TakenIn::Proposed) => drop(self.dirty.insert(id)),
+            Some(TakenIn::Proposed) => self.dirty.insert(id),
             Some(TakenIn::Applied) => self.feed(replica, id),
         }
     }

@@ -6,6 +6,7 @@
 //! Invariant: at most one batch is in flight, for which the log provides. Records that are queued
 //! meanwhile go into the next one.
 
+use crate::by_group::GroupSet;
 use crate::core::{Core, Purpose};
 use crate::group::Group;
 use proto::ids::GroupId;
@@ -31,10 +32,9 @@ impl Core {
         let before = self.log.statistics().bytes;
         let Some((number, ops)) = self.log.seal() else { return };
         let works: Vec<(GroupId, u64)> = std::mem::take(&mut self.unsealed)
-            .into_iter()
             .filter_map(|id| self.groups.get(&id).and_then(Group::newest_in_log).map(|work| (id, work)))
             .collect();
-        self.awaited.clear();
+        self.awaited = GroupSet::default();
         self.disk_health.sync_begins(self.now.mono);
         self.batching.sealed(self.now.mono, waiters);
         let (retire, journal) = (self.snapshots.take_retiring(), self.tentative.seal());

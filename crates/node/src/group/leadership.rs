@@ -8,6 +8,7 @@
 //! The views of two nodes may differ for a moment. A transfer to the wrong node costs a moment, and
 //! never safety.
 
+use crate::by_group::GroupMap;
 use crate::group::Group;
 use directory::planner;
 use directory::routing::Routing;
@@ -76,7 +77,7 @@ impl Leadership {
         at_once: bool,
         settle: Duration,
         now: Mono,
-        groups: &mut BTreeMap<GroupId, Group>,
+        groups: &mut GroupMap<Group>,
         reaches: impl Fn(NodeId) -> bool,
     ) -> Vec<(GroupId, NodeId)> {
         if !at_once && now - self.since < settle {

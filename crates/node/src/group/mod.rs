@@ -24,7 +24,7 @@ pub(crate) mod state_digests;
 pub mod waiting_pops;
 
 pub(crate) mod reading;
-mod scripts;
+pub(crate) mod scripts;
 mod telling;
 pub(crate) mod two_phase;
 
@@ -90,6 +90,8 @@ pub struct GroupContext<'a> {
     pub step: Step,
     /// Runs scripts; `None` if this node runs none.
     pub scripts: &'a mut Option<Box<dyn Interpreter>>,
+    /// The version of the protocol that the cluster uses.
+    pub protocol: u8,
     /// The unresolved tentative writes of this node.
     pub tentative: &'a Tentative,
     /// Which events about keys are told.
@@ -337,7 +339,7 @@ impl Group {
 
     /// If the next entry would remove very many expired items at once, queues an `Expire` before
     /// it. Further ones follow until no overdue item is left. It also comes by itself if clients
-    /// are told when a key expires.
+    /// are told when a key expires, and when a field does.
     fn spread_expiry(&mut self, ctx: &GroupContext<'_>) {
         let Some(ShardMachine { state, .. }) = self.machine.as_shard() else { return };
         let at_ms = ctx.clock.peek(ctx.now.wall_ms).wall_ms();
@@ -347,14 +349,15 @@ impl Group {
         let is_told = ctx.told.are_told() && ctx.told.have(KeyEvents::EXPIRED);
         // What waits removes them itself.
         let is_due = || if self.leader_state.proposals_wait() { is_much() } else { is_told };
-        if state.overdue_len() > 0 || comes() && is_due() {
+        let has_due_fields = state.next_field_expiry_ms().is_some_and(|next| next <= at_ms);
+        if state.overdue_len() > 0 || has_due_fields || comes() && is_due() {
             self.leader_state.expire(state.last(), most);
         }
     }
 
     fn propose(&mut self, ctx: &mut GroupContext<'_>) {
         self.propose_outcomes(ctx);
-        if self.awaits_outcome() {
+        if self.awaits_outcome() && !ctx.planted.is(Planted::WriteThroughLock) {
             return;
         }
         self.spread_expiry(ctx);
@@ -389,9 +392,12 @@ impl Group {
                     let copy = sandbox.take().filter(|sandbox| sandbox.is_after(entries));
                     let (done, mut copy) = match &forward.deed {
                         Deed::Run(program) => {
-                            let fresh = || (entries == 0 && is_quiet).then(|| Sandbox::new(&shard.state, at));
+                            let fresh = || {
+                                (entries == 0 && is_quiet)
+                                    .then(|| Sandbox::new(&shard.state, at, ctx.protocol))
+                            };
                             let Some(mut copy) = copy.or_else(fresh) else { return (Room::Unsure, None) };
-                            let done = copy.run(program, scripts);
+                            let done = copy.run(program, scripts, None);
                             (Some(Deed::Together(Box::new(done))), Some(copy))
                         }
                         _ => (None, copy),

@@ -71,7 +71,7 @@ impl Group {
         let waits = !ctx.planted.is(Planted::ReadBeforeApplied);
         let applied = if waits { self.applied.0 } else { LogIndex(u64::MAX) };
         let StateMachine::Shard(shard) = &self.machine else { return };
-        if shard.two_phase.prepared().is_some() {
+        if shard.two_phase.prepared().is_some() && !ctx.planted.is(Planted::PreparedKeyRead) {
             return; // its transaction may be committed already
         }
         let ready = self.leader_state.reads.take_answerable(applied, |read| {

@@ -4,9 +4,14 @@
 //! wait run one after the other, each on what those before it have written, and enter the log as
 //! one batch. The log gets the writes and the answer, so no replica runs a script.
 //!
+//! A script that meets a key of another shard has no effect here. The client's node then runs it in
+//! a sandbox of its own, on copies of the keys (`coordinator::across`).
+//!
 //! Not here: the language (`proto::script::Interpreter`), and the entry
 //! (`state_machine::together`).
 
+use crate::coordinator::plan::TOO_EARLY;
+use crate::state_machine::split::apply_split;
 use crate::state_machine::{apply, arbitration, query};
 use bytes::Bytes;
 use proto::commands::{Family, lookup, parse_in};
@@ -14,17 +19,29 @@ use proto::hlc::Timestamp;
 use proto::ids::Slot;
 use proto::limits::{MAX_SCRIPT_EFFECT_BYTES, SLOT_COUNT};
 use proto::log_entry::Deed;
-use proto::ops::{KeyWrite, NewId, ScriptResult, Step, StreamWrite, Transaction, Write};
+use proto::ops::{KeyWrite, NewId, ScriptResult, SelectionWrite, Step, StreamWrite, Transaction, Write};
 use proto::reply::Reply;
 use proto::script::{Data, Interpreter, Part, Program, Script};
 use proto::stream_id::StreamId;
 use proto::subscribers::Publication;
+use proto::versions::Versions;
 use std::collections::BTreeSet;
-use storage::state::ShardState;
+use storage::state::{Item, ShardState};
+
+/// The answer of a program that has met a key of another shard. Only a client that numbers its
+/// writes gets to see it.
+pub(crate) const ELSEWHERE: &str = "ERR this script uses a key of another shard, and a numbered write must stay within one; nothing was applied: give the keys one {hash tag}, or use a numbered database (SELECT 1)";
+/// The refusal of a command that does not name its keys, where a sandbox lacks some.
+const KEY_SPACE: &str = "this command looks at all shards, which a script cannot; send it on its own, or use a numbered database (SELECT 1)";
+
+/// Gives a sandbox the value of a key when a program first uses it.
+pub(crate) type Originals<'a> = &'a mut dyn FnMut(&Bytes) -> Option<Item>;
 
 /// A copy of the shard, on which the scripts of one batch run.
 #[derive(Debug)]
-pub(super) struct Sandbox {
+pub(crate) struct Sandbox {
+    /// The version of the protocol that the cluster uses.
+    protocol: u8,
     state: ShardState,
     at: Timestamp,
     /// How many entries of the batch it contains.
@@ -33,8 +50,20 @@ pub(super) struct Sandbox {
 
 impl Sandbox {
     /// The state as it is, with nothing under way. `at`: the time of the next entry.
-    pub(super) fn new(state: &ShardState, at: Timestamp) -> Sandbox {
-        Sandbox { state: state.overlay_at(at), at: at.max(state.last().next()), entries: 0 }
+    pub(super) fn new(state: &ShardState, at: Timestamp, protocol: u8) -> Sandbox {
+        Sandbox { protocol, state: state.overlay_at(at), at: at.max(state.last().next()), entries: 0 }
+    }
+
+    /// One for keys of any shard, which has none yet.
+    pub(crate) fn empty(at: Timestamp, protocol: u8) -> Sandbox {
+        let mut state = ShardState::new(Slot(0), SLOT_COUNT);
+        state.advance(at);
+        Sandbox { protocol, state, at, entries: 0 }
+    }
+
+    /// The keys, as programs have left them.
+    pub(crate) fn state(&self) -> &ShardState {
+        &self.state
     }
 
     /// Whether it is the state after so many entries of the batch.
@@ -63,14 +92,23 @@ impl Sandbox {
         apply::apply(&mut self.state, self.at, write).reply
     }
 
-    /// Carries a program out. The entry has what it returns.
-    pub(super) fn run(
-        &mut self,
+    /// Carries a program out. The entry has what it returns. With `originals`, each write in that is
+    /// of one key.
+    pub(crate) fn run<'a>(
+        &'a mut self,
         program: &Program,
         interpreter: &mut Option<Box<dyn Interpreter>>,
+        originals: Option<Originals<'a>>,
     ) -> Transaction {
         self.entries += 1;
-        let mut run = Run { sandbox: self, steps: Vec::new(), bytes: 0, looked_at: BTreeSet::new() };
+        let mut run = Run {
+            sandbox: self,
+            originals,
+            is_elsewhere: false,
+            steps: Vec::new(),
+            bytes: 0,
+            looked_at: BTreeSet::new(),
+        };
         let replies: Result<Vec<Reply>, Reply> = program
             .parts
             .iter()
@@ -84,6 +122,7 @@ impl Sandbox {
             .collect();
         // A script may go on after the refusal of a write, but not keep a part.
         let replies = if run.bytes > MAX_SCRIPT_EFFECT_BYTES { Err(too_much()) } else { replies };
+        let replies = if run.is_elsewhere { Err(Reply::error(ELSEWHERE)) } else { replies };
         let (steps, looked_at) = (run.steps, run.looked_at.into_iter().collect());
         let (steps, script) = match replies {
             Ok(mut replies) => {
@@ -93,7 +132,7 @@ impl Sandbox {
             }
             Err(refusal) => {
                 // The copy has what is not to take effect. The next program needs another one.
-                self.entries = usize::MAX;
+                run.sandbox.entries = usize::MAX;
                 (Vec::new(), ScriptResult { reply: refusal, looked_at: Vec::new() })
             }
         };
@@ -110,6 +149,9 @@ fn too_much() -> Reply {
 /// One program at work.
 struct Run<'a> {
     sandbox: &'a mut Sandbox,
+    originals: Option<Originals<'a>>,
+    /// Whether it has met a key of another shard.
+    is_elsewhere: bool,
     steps: Vec<Step>,
     bytes: usize,
     looked_at: BTreeSet<Bytes>,
@@ -121,22 +163,41 @@ impl Run<'_> {
         let (first, count) = (state.first_slot().0, state.slot_count());
         match slots {
             Some(slots) => slots.iter().all(|slot| slot.0.wrapping_sub(first) < count),
-            None => count == SLOT_COUNT,
+            None => count == SLOT_COUNT && self.originals.is_none(),
+        }
+    }
+
+    fn look_at(&mut self, keys: Vec<&Bytes>) {
+        for key in keys {
+            if self.looked_at.insert(key.clone())
+                && let Some(item) = self.originals.as_mut().and_then(|original| original(key))
+            {
+                self.sandbox.state.put(key, item);
+            }
         }
     }
 
     fn carry_out(&mut self, step: Step) -> Reply {
         match step {
+            _ if self.originals.is_some() && !names_its_keys(&step) => {
+                Reply::error(format!("ERR {KEY_SPACE}"))
+            }
             publish @ Step::Publish(_) => {
                 self.steps.push(publish);
                 Reply::Int(0)
             }
             Step::Read(read) => {
-                self.looked_at.extend(query::keys_of(&read).unwrap_or_default().into_iter().cloned());
+                self.look_at(query::keys_of(&read).unwrap_or_default());
                 query::read(&self.sandbox.state, self.sandbox.at.wall_ms(), &read).reply
             }
             Step::Write(write) => {
-                self.looked_at.extend(arbitration::keys_of(&write).into_iter().cloned());
+                self.look_at(arbitration::keys_of(&write));
+                if self.originals.is_some() {
+                    let (reply, writes) = apply_split(&mut self.sandbox.state, self.sandbox.at, &write);
+                    self.steps
+                        .extend(writes.into_iter().map(|write| Step::Write(as_answered(write, &reply))));
+                    return reply;
+                }
                 let reply = self.sandbox.write(&write);
                 if !reply.is_error() {
                     self.steps.push(Step::Write(as_answered(write, &reply)));
@@ -144,6 +205,15 @@ impl Run<'_> {
                 reply
             }
         }
+    }
+}
+
+fn names_its_keys(step: &Step) -> bool {
+    match step {
+        Step::Read(read) => query::keys_of(read).is_some(),
+        Step::Write(Write::Selection(SelectionWrite::Sorted { query, .. })) => !query.looks_elsewhere(),
+        Step::Write(write) => !arbitration::keys_of(write).is_empty(),
+        Step::Publish(_) => true,
     }
 }
 
@@ -224,10 +294,15 @@ impl Data for OfScript<'_, '_> {
             Ok(command) => command,
             Err(refusal) => return as_scripts_know_it(refusal),
         };
+        if command.protocol() > self.run.sandbox.protocol.max(Versions::TOGETHER) {
+            return Reply::error(format!("TRYAGAIN {TOO_EARLY}"));
+        }
         if !self.run.has(command.slots()) {
-            return Reply::error(
-                "ERR this key is in another shard than the script: name its keys after EVAL and give them one {hash tag}, or use a numbered database (SELECT 1)",
-            );
+            if command.slots().is_none() {
+                return Reply::error(format!("ERR {KEY_SPACE}"));
+            }
+            self.run.is_elsewhere = true;
+            return Reply::error(ELSEWHERE);
         }
         let Some(step) = command.into_step() else {
             return Reply::error(NOT_ALLOWED);

@@ -10,6 +10,7 @@
 //!
 //! Not here: sending and receiving snapshots (`snapshot_transfer`).
 
+use crate::by_group::GroupMap;
 use crate::group::Group;
 use proto::ids::{GroupId, LogIndex};
 use proto::limits::SNAPSHOT_CHUNK_BYTES;
@@ -72,7 +73,7 @@ impl Snapshots {
     /// snapshot is being written (`occupied`) waits, because both would write one file.
     pub fn begin_if_due(
         &mut self,
-        groups: &BTreeMap<GroupId, Group>,
+        groups: &GroupMap<Group>,
         log: &Log,
         min_log_bytes: u64,
         pressing: Pressing,

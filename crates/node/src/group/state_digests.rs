@@ -16,6 +16,7 @@
 //! This does not find damage in values that no write touches. The hash of a slot is updated with
 //! each change, and not computed again from its values.
 
+use crate::by_group::GroupMap;
 use crate::core::outbox::Outbox;
 use crate::event::Event;
 use crate::group::Group;
@@ -66,7 +67,7 @@ pub(crate) struct DigestContext<'a> {
     /// Which nodes replicate a group.
     pub(crate) routing: &'a Routing,
     /// The groups of this node, read-only.
-    pub(crate) groups: &'a BTreeMap<GroupId, Group>,
+    pub(crate) groups: &'a GroupMap<Group>,
     /// Messages to send.
     pub(crate) outbox: &'a mut Outbox,
     /// Events to report.
@@ -166,7 +167,7 @@ impl Digests {
         self.next = ctx.now + INTERVAL;
         self.rounds += 1;
         let mut resting = Vec::new();
-        for (id, group) in ctx.groups {
+        for (id, group) in ctx.groups.iter() {
             let known = self.groups.entry(*id).or_default();
             let applied = group.applied();
             if std::mem::replace(&mut known.stood, applied) == applied

@@ -10,6 +10,7 @@
 
 use super::{Group, GroupContext};
 use crate::marks::{Mark, reached};
+use crate::planted::Planted;
 use crate::state_machine::two_phase::Fate;
 use bytes::Bytes;
 use proto::hlc::Timestamp;
@@ -60,7 +61,8 @@ impl Group {
     /// Proposes outcomes, and what the shard may forget.
     pub(super) fn propose_outcomes(&mut self, ctx: &mut GroupContext<'_>) {
         while let Some((id, committed)) = self.leader_state.two_phase.outcomes.pop_first() {
-            let proposed = ctx.clock.next(ctx.now.wall_ms).max(committed.unwrap_or_default());
+            let earliest = committed.filter(|_| !ctx.planted.is(Planted::TimestampPerShard));
+            let proposed = ctx.clock.next(ctx.now.wall_ms).max(earliest.unwrap_or_default());
             if !self.replica.0.propose(vec![encoded(&LogEntry::Decided { proposed, id, committed })]) {
                 self.leader_state.two_phase.outcomes.insert(id, committed);
                 return;
@@ -86,6 +88,7 @@ impl Group {
                     Fate::Refused => None,
                     // It would be refused.
                     Fate::Open if shard.state.last() > id.latest => None,
+                    Fate::Open if shard.arbitration.planted.is(Planted::RefusalNotWritten) => None,
                     Fate::Open => {
                         leader.outcomes.entry(id).or_insert(None);
                         return None; // the participant asks again
@@ -117,7 +120,8 @@ impl Group {
         leader.finished.retain(|id, _| committed.contains_key(id));
         leader.forgets.retain(|id| committed.contains_key(id));
         let lacks = |leader: &TwoPhaseLeader, id: &TransactionId, participant: &GroupId| {
-            leader.finished.get(id).is_none_or(|finished| !finished.contains(participant))
+            !ctx.planted.is(Planted::ForgottenEarly)
+                && leader.finished.get(id).is_none_or(|finished| !finished.contains(participant))
         };
         let is_over = |id: &TransactionId, participants: &[GroupId]| {
             !leader.forgets.contains(id)

@@ -54,7 +54,7 @@ pub fn grows(write: &Write) -> bool {
         ),
         Write::Key(write) => matches!(write, KeyWrite::Copy { .. } | KeyWrite::Restore { .. }),
         Write::Set(write) => matches!(write, SetWrite::Add { .. } | SetWrite::Store { .. }),
-        Write::Hash(write) => !matches!(write, HashWrite::Delete { .. }),
+        Write::Hash(write) => !matches!(write, HashWrite::Delete { .. } | HashWrite::Persist { .. }),
         Write::SortedSet(write) => matches!(
             write,
             SortedSetWrite::Add { .. } | SortedSetWrite::StoreRange { .. } | SortedSetWrite::Store { .. }
@@ -114,6 +114,8 @@ pub(crate) fn single_key(write: &Write) -> Option<&Bytes> {
         Write::Hash(write) => match write {
             HashWrite::Set { key, .. }
             | HashWrite::SetNx { key, .. }
+            | HashWrite::Expire { key, .. }
+            | HashWrite::Persist { key, .. }
             | HashWrite::Delete { key, .. }
             | HashWrite::IncrBy { key, .. }
             | HashWrite::IncrByFloat { key, .. } => Some(key),

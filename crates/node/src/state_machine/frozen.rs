@@ -8,6 +8,7 @@ use super::dedup::DedupTable;
 use super::origins::Origins;
 use super::two_phase::TwoPhase;
 use crate::group::rebuild::Rebuilds;
+use crate::planted::Planted;
 use bytes::Bytes;
 use directory::state::DirectoryState;
 use proto::hlc::Timestamp;
@@ -88,7 +89,8 @@ impl StateMachine {
                     rebuilds: &shard.rebuilds,
                     origins: &shard.origins,
                 };
-                match shard.two_phase.is_empty() {
+                match shard.two_phase.is_empty() || shard.arbitration.planted.is(Planted::LocksNotInSnapshot)
+                {
                     true => encode(&tables),
                     false => encode(&(tables, &shard.two_phase)),
                 }

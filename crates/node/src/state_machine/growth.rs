@@ -42,6 +42,7 @@ fn words(write: &Write) -> u64 {
         Write::String(StringWrite::MSet { pairs } | StringWrite::MSetNx { pairs }) => pairs.len(),
         Write::Set(SetWrite::Add { members, .. }) => members.len(),
         Write::Hash(HashWrite::Set { fields, .. }) => fields.len(),
+        Write::Hash(HashWrite::Expire { fields, .. }) => fields.len(),
         Write::List(ListWrite::Push { values, .. }) => values.len(),
         Write::SortedSet(SortedSetWrite::Add { members, .. }) => members.len(),
         Write::Stream(StreamWrite::ReadGroup { count, .. }) => (*count).clamp(1, MOST_GIVEN) as usize,

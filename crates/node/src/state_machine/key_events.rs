@@ -90,6 +90,14 @@ impl ShardMachine {
         }
     }
 
+    /// Tells that fields of a hash have expired.
+    pub(super) fn tell_expired_fields(&mut self, key: &[u8]) {
+        self.tell(KeyEvents::HASH, "hexpired", key);
+        if self.state.get(key).is_none() {
+            self.tell(KeyEvents::GENERIC, "del", key);
+        }
+    }
+
     fn tell(&mut self, class: KeyEvents, event: &'static str, key: &[u8]) {
         let database = Database::of(key);
         if !self.told.have(class) || database == Database::SCRIPTS {
@@ -229,6 +237,11 @@ fn name(
             let event = match write {
                 HashWrite::Set { .. } | HashWrite::SetNx { .. } => "hset",
                 HashWrite::Delete { .. } => "hdel",
+                HashWrite::Expire { ms, is_relative, .. } => {
+                    let is_ahead = |after: Look| *ms > if *is_relative { 0 } else { after.version.wall_ms() };
+                    if after.is_some_and(is_ahead) { "hexpire" } else { "hdel" }
+                }
+                HashWrite::Persist { .. } => "hpersist",
                 HashWrite::IncrBy { .. } => "hincrby",
                 HashWrite::IncrByFloat { .. } => "hincrbyfloat",
             };

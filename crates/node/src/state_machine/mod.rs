@@ -11,11 +11,13 @@
 pub mod apply;
 pub mod arbitration;
 pub mod dedup;
+mod expiring;
 mod frozen;
 pub(crate) mod growth;
 mod key_events;
 pub mod origins;
 pub mod query;
+pub(crate) mod split;
 mod together;
 pub mod two_phase;
 pub mod types;
@@ -41,7 +43,7 @@ use proto::outcome::{Certificate, Outcome};
 use proto::subscribers::Publication;
 use proto::tentative::{Dot, Dots, Origin};
 use proto::two_phase::TransactionId;
-use storage::state::{Expired, ShardState};
+use storage::state::ShardState;
 
 /// The result of applying an entry.
 #[derive(Clone, Debug, PartialEq)]
@@ -245,7 +247,10 @@ impl StateMachine {
         match self {
             StateMachine::Shard(shard) => {
                 shard.expire(at, entry.as_ref());
-                if let (Some(touched), Some(entry)) = (&mut shard.touched, &entry) {
+                if let (Some(touched), Some(entry)) = (&mut shard.touched, &entry)
+                    && (!shard.arbitration.planted.is(Planted::WokenByPushesOnly)
+                        || matches!(entry, LogEntry::Write { deed: Deed::Apply(_), .. }))
+                {
                     touched.keys.extend(written_by(entry, &shard.two_phase).into_iter().cloned());
                     touched.is_everything |= empties(entry, &shard.two_phase);
                 }
@@ -425,47 +430,10 @@ impl StateMachine {
     }
 }
 
-/// While overdue items are left, every entry removes this many. No entry gives an expiry to more
-/// than one key, so overdue items do not pile up. The number is part of the meaning of entries:
-/// with another one the same log would make other states.
-const REMOVED_MEANWHILE: usize = 2;
-
 impl ShardMachine {
     /// By when this origin was listed. `None` if it is not: then it takes no writes of this shard.
     pub(crate) fn listed_by(&self, origin: Origin) -> Option<Timestamp> {
         self.origins.get(origin).map(|listing| listing.since.unwrap_or_else(|| self.state.last()))
-    }
-
-    /// Moves the time on to an entry's timestamp. From now on every expired key is absent.
-    ///
-    /// Arbitration records a key when its item is removed. That is now, unless very many keys
-    /// expire together, and in any case before the entry writes the key.
-    fn expire(&mut self, at: Timestamp, entry: Option<&LogEntry>) {
-        let are_left = self.state.overdue_len() > 0;
-        self.state.advance(at);
-        if self.state.overdue_len() == 0 {
-            return;
-        }
-        if are_left {
-            reached(Mark::ExpirySpread);
-        }
-        let written = entry.map_or_else(Vec::new, |entry| written_by(entry, &self.two_phase));
-        let mut expired: Vec<Expired> =
-            written.into_iter().filter_map(|key| self.state.settle(key)).collect();
-        expired.extend(self.state.sweep(match entry {
-            Some(LogEntry::Expire { most, .. }) if are_left => REMOVED_MEANWHILE.max(*most as usize),
-            Some(LogEntry::Expire { most, .. }) => *most as usize,
-            // After a step forward very many keys may expire together.
-            Some(LogEntry::Stepped { .. }) => REMOVED_MEANWHILE,
-            _ if are_left => REMOVED_MEANWHILE,
-            _ => usize::MAX,
-        }));
-        self.expired_keys += expired.len() as u64;
-        expired.iter().for_each(|expired| self.tell_expired(&expired.key));
-        if let Some(touched) = &mut self.touched {
-            touched.expired.extend(expired.iter().map(|expired| Bytes::copy_from_slice(&expired.key)));
-        }
-        arbitration::note_expired(&mut self.arbitration, expired);
     }
 
     fn write(

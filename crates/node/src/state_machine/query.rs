@@ -82,7 +82,7 @@ pub fn read(state: &ShardState, now_ms: u64, read: &Read) -> Answered {
         Read::String(read) => strings::read(state, read),
         Read::Key(read) => keys::read(state, now_ms, read),
         Read::Set(read) => sets::read(state, read),
-        Read::Hash(read) => hashes::read(state, read),
+        Read::Hash(read) => hashes::read(state, now_ms, read),
         Read::List(read) => lists::read(state, read),
         Read::SortedSet(read) => sorted_sets::read(state, read),
         Read::Stream(read) => streams::read(state, now_ms, read),
@@ -128,7 +128,7 @@ pub fn needs_empty_entry(state: &ShardState, now_ms: u64, read: &Read) -> bool {
         return false;
     }
     let due =
-        |key: &Bytes| state.get(key).and_then(|item| item.expires_at_ms()).is_some_and(|at| at <= now_ms);
+        |key: &Bytes| state.get(key).and_then(|item| item.changes_at_ms()).is_some_and(|at| at <= now_ms);
     match concerns(read) {
         Concerns::Keys(keys) => keys.iter().any(due),
         Concerns::Pair(first, second) => due(first) || due(second),
@@ -189,6 +189,8 @@ fn concerns(read: &Read) -> Concerns<'_> {
             | HashRead::Exists { key, .. }
             | HashRead::StrLen { key, .. }
             | HashRead::Scan { key, .. }
+            | HashRead::ScanNames { key, .. }
+            | HashRead::Ttl { key, .. }
             | HashRead::RandomField { key, .. } => one(key),
         },
         Read::List(read) => match read {

@@ -10,6 +10,7 @@
 
 use super::ShardMachine;
 use crate::marks::{Mark, reached};
+use crate::planted::Planted;
 use crate::state_machine::Applied;
 use proto::error::{ErrorKind, Failure};
 use proto::hlc::Timestamp;
@@ -116,12 +117,15 @@ impl ShardMachine {
     /// is true from its own time on.
     pub fn safe_time(&self) -> Timestamp {
         let before = |prepared: &Prepared| Timestamp(prepared.at.0 - 1);
-        self.two_phase.prepared().map_or(self.state.last(), before)
+        let prepared =
+            self.two_phase.prepared().filter(|_| !self.arbitration.planted.is(Planted::SafeTimeShowsHalf));
+        prepared.map_or(self.state.last(), before)
     }
 
     /// Why no part of this transaction may be carried out here any more, if so.
     fn hindrance(&self, at: Timestamp, id: &TransactionId) -> Option<&'static str> {
-        let is_late = at > id.latest || self.two_phase.refused.contains(&(id.latest, *id));
+        let is_late = at > id.latest && !self.arbitration.planted.is(Planted::PreparesTooLate)
+            || self.two_phase.refused.contains(&(id.latest, *id));
         if is_late {
             return Some("this transaction over several shards came too late; nothing of it was applied");
         }
@@ -141,7 +145,9 @@ impl ShardMachine {
         }
         reached(Mark::TransactionPrepared);
         let transaction = Transaction { watches: Vec::new(), ..part.transaction };
-        self.two_phase.prepared = Some(Box::new(Prepared { id: part.id, at, transaction }));
+        if !(transaction.steps.is_empty() && self.arbitration.planted.is(Planted::WatchedNotLocked)) {
+            self.two_phase.prepared = Some(Box::new(Prepared { id: part.id, at, transaction }));
+        }
         (done(Reply::Int(1), Timestamp::ZERO, at), dots)
     }
 

@@ -7,6 +7,7 @@
 //!
 //! The coordinator is not in the list. The core passes new watermarks to it when the call is over.
 
+use crate::by_group::{GroupMap, GroupSet};
 use crate::clock::Clock;
 use crate::cluster_time::ClusterTime;
 use crate::config::Config;
@@ -25,7 +26,6 @@ use proto::ids::GroupId;
 use proto::ops::Write;
 use proto::tentative::Watermark;
 use proto::time::Now;
-use std::collections::{BTreeMap, BTreeSet};
 use storage::log::Log;
 
 /// The parts of the node that one call may touch.
@@ -55,7 +55,7 @@ pub(crate) struct TentativeContext<'a> {
     /// The replicas of this node that are being rebuilt.
     pub(crate) rebuilding: &'a RebuildingReplicas,
     /// Groups that the core pumps in the next round of its drain.
-    pub(crate) dirty: &'a mut BTreeSet<GroupId>,
+    pub(crate) dirty: &'a mut GroupSet,
     /// The durable snapshots of this node. The journal may drop what they contain.
     pub(crate) snapshots: &'a Snapshots,
     /// New watermarks, for the coordinator.
@@ -80,7 +80,7 @@ impl TentativeContext<'_> {
 }
 
 /// The groups of this node, as far as tentative writes may touch them.
-pub(crate) struct Groups<'a>(pub(crate) &'a mut BTreeMap<GroupId, Group>);
+pub(crate) struct Groups<'a>(pub(crate) &'a mut GroupMap<Group>);
 
 impl Groups<'_> {
     /// The state of a shard that this node replicates.

@@ -2,7 +2,9 @@
 //!
 //! The simulator (`crates/sim`) has the hostile version.
 
-#![allow(dead_code)] // not every test file uses all of it
+#![allow(dead_code)] // the fuzz targets use only a part of it
+
+pub(crate) mod lines;
 
 use bytes::Bytes;
 use directory::address::Address;
@@ -186,7 +188,8 @@ impl Cluster {
     }
 
     pub(crate) fn start(&mut self, at: usize) {
-        let core = self.begin(at).expect("starts");
+        let mut core = self.begin(at).expect("starts");
+        core.run_scripts_with(Box::new(lines::Lines));
         self.cores[at] = Some(core);
         let node = NodeId(at as u64 + 1);
         for other in 0..self.cores.len() {
@@ -358,6 +361,23 @@ impl Cluster {
 
     pub(crate) fn ready(&mut self) {
         self.until("every node is ready", |cluster| cluster.cores.iter().flatten().all(Core::is_ready));
+    }
+
+    /// The same cluster, ready and at the newest version of the protocol.
+    pub(crate) fn upgraded(mut self) -> Cluster {
+        self.ready();
+        self.until("the newest protocol", |cluster| {
+            cluster.cores.iter().flatten().all(|core| core.directory().protocol() == Versions::OURS.newest)
+        });
+        self
+    }
+
+    /// The answer to a request that must have one.
+    pub(crate) fn reply_to(&mut self, at: usize, request: u64) -> Reply {
+        match self.outcome_of(at, request, "an answer") {
+            Outcome::Done { reply, .. } => reply,
+            Outcome::Failed(failure) => panic!("{failure:?}"),
+        }
     }
 
     pub(crate) fn send(&mut self, at: usize, line: &str) -> u64 {

@@ -91,8 +91,19 @@ pub(super) fn hstrlen(_: &Row, argv: &[Bytes]) -> Parsed {
 }
 
 pub(super) fn hscan(_: &Row, argv: &[Bytes]) -> Parsed {
-    let scan = element_scan(argv)?;
-    read(&argv[1], Read::Hash(HashRead::Scan { key: argv[1].clone(), scan }))
+    let (mut others, mut has_values, mut rest) = (argv[..3].to_vec(), true, argv[3..].iter());
+    while let Some(word) = rest.next() {
+        if is(word, "NOVALUES") {
+            has_values = false;
+        } else {
+            others.extend([word].into_iter().chain(rest.next()).cloned());
+        }
+    }
+    let (key, scan) = (argv[1].clone(), element_scan(&others)?);
+    read(
+        &argv[1],
+        Read::Hash(if has_values { HashRead::Scan { key, scan } } else { HashRead::ScanNames { key, scan } }),
+    )
 }
 
 pub(super) fn hrandfield(_: &Row, argv: &[Bytes]) -> Parsed {

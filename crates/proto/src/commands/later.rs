@@ -12,21 +12,18 @@ use super::Row;
 /// Commands and subcommands that are not here yet, sorted, in lower case.
 #[rustfmt::skip] // as many names a line as fit
 pub const LATER: &[&str] = &[
-    "acl", "bgrewriteaof", "bgsave", 
-    "client|pause", 
-    "client|unpause", "cluster|addslots", "cluster|addslotsrange", "cluster|bumpepoch",
-    "cluster|count-failure-reports", "cluster|delslots", "cluster|delslotsrange", "cluster|failover",
-    "cluster|flushslots", "cluster|forget", "cluster|links", "cluster|meet", "cluster|myshardid",
-    "cluster|replicas", "cluster|replicate", "cluster|reset", "cluster|saveconfig",
-    "cluster|set-config-epoch", "cluster|setslot", "cluster|slaves", "cluster|slot-stats", "config|rewrite",
-    "debug", "delex", "digest", "failover", "function|dump",
-    "function|restore", "hexpire",
-    "hexpireat", "hexpiretime", "hgetdel", "hgetex", "hpersist", "hpexpire", "hpexpireat", "hpexpiretime",
-    "hpttl", "hsetex", "httl", "increx", "lastsave", "latency|graph", "latency|histogram", "lolwut", "memory|doctor",
-    "memory|malloc-stats", "memory|purge", "memory|stats", "migrate", "module", "move", "msetex", "pfdebug",
-    "pfselftest", "psync", "replconf", "replicaof", "restore-asking", "save", "shutdown",
-    "slaveof", "swapdb", "sync", "vadd", "vcard", "vdim", "vemb", "vgetattr", "vinfo", "vismember", "vlinks",
-    "vrandmember", "vrange", "vrem", "vsetattr", "vsim", "waitaof", "xackdel", "xdelex",
+    "acl", "bgrewriteaof", "bgsave", "client|pause", "client|unpause", "cluster|addslots",
+    "cluster|addslotsrange", "cluster|bumpepoch", "cluster|count-failure-reports", "cluster|delslots",
+    "cluster|delslotsrange", "cluster|failover", "cluster|flushslots", "cluster|forget", "cluster|links",
+    "cluster|meet", "cluster|myshardid", "cluster|replicas", "cluster|replicate", "cluster|reset",
+    "cluster|saveconfig", "cluster|set-config-epoch", "cluster|setslot", "cluster|slaves",
+    "cluster|slot-stats", "config|rewrite", "debug", "delex", "digest", "failover", "function|dump",
+    "function|restore", "hgetdel", "hgetex", "hsetex", "increx", "lastsave", "latency|graph",
+    "latency|histogram", "lolwut", "memory|doctor", "memory|malloc-stats", "memory|purge", "memory|stats",
+    "migrate", "module", "move", "msetex", "pfdebug", "pfselftest", "psync", "replconf", "replicaof",
+    "restore-asking", "save", "shutdown", "slaveof", "swapdb", "sync", "vadd", "vcard", "vdim", "vemb",
+    "vgetattr", "vinfo", "vismember", "vlinks", "vrandmember", "vrange", "vrem", "vsetattr", "vsim",
+    "waitaof", "xackdel", "xdelex",
 ];
 
 fn is_later(name: &[u8]) -> bool {

@@ -24,6 +24,7 @@ mod blocking;
 pub mod consistency;
 mod counted_keys;
 mod describe;
+mod field_expiries;
 mod hashes;
 mod help;
 mod key_specs;

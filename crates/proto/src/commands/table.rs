@@ -4,8 +4,8 @@
 //! key positions are Redis 7's, because clients route by them.
 
 use super::{
-    Family, KeyRange, Row, bitmaps, blocking, consistency, hashes, keys, lists, scripts, selections, sets,
-    sorted_set_ranges, sorted_sets, stream_groups, streams, strings, subscribers, wait,
+    Family, KeyRange, Row, bitmaps, blocking, consistency, field_expiries, hashes, keys, lists, scripts,
+    selections, sets, sorted_set_ranges, sorted_sets, stream_groups, streams, strings, subscribers, wait,
 };
 
 const NONE: KeyRange = KeyRange::NONE;
@@ -137,6 +137,9 @@ pub(super) static ROWS: &[Row] = &[
     row("hdel", -3, &["write", "fast"], at(1, 1, 1), "hash", "2.0.0", Family::Data(hashes::hdel), "Deletes fields of a hash."),
     row("hello", -1, &["noscript", "loading", "stale", "fast", "no_auth", "allow_busy"], NONE, "connection", "6.0.0", Family::Connection, "Chooses the protocol version; may give password and name."),
     row("hexists", 3, &["readonly", "fast"], at(1, 1, 1), "hash", "2.0.0", Family::Data(hashes::hexists), "Answers whether a hash has a field."),
+    row("hexpire", -6, &["write", "denyoom", "fast"], at(1, 1, 1), "hash", "7.4.0", Family::Data(field_expiries::expire), "Sets the expiry of fields in seconds from now."),
+    row("hexpireat", -6, &["write", "denyoom", "fast"], at(1, 1, 1), "hash", "7.4.0", Family::Data(field_expiries::expire), "Sets the expiry of fields in Unix seconds."),
+    row("hexpiretime", -5, &["readonly", "fast"], at(1, 1, 1), "hash", "7.4.0", Family::Data(field_expiries::time_to_live), "Answers the expiry of fields in Unix seconds."),
     row("hget", 3, &["readonly", "fast"], at(1, 1, 1), "hash", "2.0.0", Family::Data(hashes::hget), "Answers a field's value."),
     row("hgetall", 2, &["readonly"], at(1, 1, 1), "hash", "2.0.0", Family::Data(hashes::hgetall), "Answers all fields of a hash and their values."),
     row("hincrby", 4, &["write", "denyoom", "fast"], at(1, 1, 1), "hash", "2.0.0", Family::Data(hashes::hincrby), "Adds to an integer in a field."),
@@ -145,11 +148,17 @@ pub(super) static ROWS: &[Row] = &[
     row("hlen", 2, &["readonly", "fast"], at(1, 1, 1), "hash", "2.0.0", Family::Data(hashes::hlen), "Answers how many fields a hash has."),
     row("hmget", -3, &["readonly", "fast"], at(1, 1, 1), "hash", "2.0.0", Family::Data(hashes::hmget), "Answers the values of several fields."),
     row("hmset", -4, &["write", "denyoom", "fast"], at(1, 1, 1), "hash", "2.0.0", Family::Data(hashes::hmset), "Sets several fields; the old form of HSET."),
+    row("hpersist", -5, &["write", "fast"], at(1, 1, 1), "hash", "7.4.0", Family::Data(field_expiries::persist), "Takes the expiry of fields away."),
+    row("hpexpire", -6, &["write", "denyoom", "fast"], at(1, 1, 1), "hash", "7.4.0", Family::Data(field_expiries::expire), "Sets the expiry of fields in milliseconds from now."),
+    row("hpexpireat", -6, &["write", "denyoom", "fast"], at(1, 1, 1), "hash", "7.4.0", Family::Data(field_expiries::expire), "Sets the expiry of fields in Unix milliseconds."),
+    row("hpexpiretime", -5, &["readonly", "fast"], at(1, 1, 1), "hash", "7.4.0", Family::Data(field_expiries::time_to_live), "Answers the expiry of fields in Unix milliseconds."),
+    row("hpttl", -5, &["readonly", "fast"], at(1, 1, 1), "hash", "7.4.0", Family::Data(field_expiries::time_to_live), "Answers the time to live of fields in milliseconds."),
     row("hrandfield", -2, &["readonly"], at(1, 1, 1), "hash", "6.2.0", Family::Data(hashes::hrandfield), "Answers random fields of a hash."),
     row("hscan", -3, &["readonly"], at(1, 1, 1), "hash", "2.8.0", Family::Data(hashes::hscan), "Answers some fields of a hash and where to go on."),
     row("hset", -4, &["write", "denyoom", "fast"], at(1, 1, 1), "hash", "2.0.0", Family::Data(hashes::hset), "Sets fields of a hash."),
     row("hsetnx", 4, &["write", "denyoom", "fast"], at(1, 1, 1), "hash", "2.0.0", Family::Data(hashes::hsetnx), "Sets a field if it is not there."),
     row("hstrlen", 3, &["readonly", "fast"], at(1, 1, 1), "hash", "3.2.0", Family::Data(hashes::hstrlen), "Answers the length of a field's value in bytes."),
+    row("httl", -5, &["readonly", "fast"], at(1, 1, 1), "hash", "7.4.0", Family::Data(field_expiries::time_to_live), "Answers the time to live of fields in seconds."),
     row("hvals", 2, &["readonly"], at(1, 1, 1), "hash", "2.0.0", Family::Data(hashes::hvals), "Answers the values of all fields."),
     row("incr", 2, &["write", "denyoom", "fast"], at(1, 1, 1), "string", "1.0.0", Family::Data(strings::incr), "Adds one to an integer."),
     row("incrby", 3, &["write", "denyoom", "fast"], at(1, 1, 1), "string", "1.0.0", Family::Data(strings::incrby), "Adds to an integer."),

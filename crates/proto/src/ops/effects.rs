@@ -115,7 +115,9 @@ impl Write {
                 HashWrite::IncrBy { field, .. } | HashWrite::IncrByFloat { field, .. } => {
                     Meaning::AddsToElement(field)
                 }
-                HashWrite::SetNx { .. } => return None,
+                HashWrite::SetNx { .. } | HashWrite::Expire { .. } | HashWrite::Persist { .. } => {
+                    return None;
+                }
             },
             Write::List(ListWrite::Push { only_if_present: false, .. }) => Meaning::Adds,
             // The answer of XADD is an id, and an id is never taken back.

@@ -3,6 +3,7 @@
 
 #![allow(missing_docs)] // the fields are the arguments of the commands that the variants name
 
+use super::keys::{ExpireCondition, TtlUnit};
 use super::sets::ElementScan;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -20,6 +21,10 @@ pub enum HashWrite {
     IncrBy { key: Bytes, field: Bytes, delta: i64 },
     /// HINCRBYFLOAT. `delta` is as the client wrote it; the parser has checked that it is a number.
     IncrByFloat { key: Bytes, field: Bytes, delta: Bytes },
+    /// HEXPIRE and its kin. `ms` counts from the commit timestamp, or from the Unix epoch.
+    Expire { key: Bytes, fields: Vec<Bytes>, ms: u64, is_relative: bool, condition: ExpireCondition },
+    /// HPERSIST.
+    Persist { key: Bytes, fields: Vec<Bytes> },
 }
 
 /// A read of hashes.
@@ -46,4 +51,8 @@ pub enum HashRead {
     /// HRANDFIELD, with or without a count. With a negative one a field may come more than once.
     /// `seed` selects the fields.
     RandomField { key: Bytes, count: Option<i64>, with_values: bool, seed: u64 },
+    /// HTTL and its kin.
+    Ttl { key: Bytes, fields: Vec<Bytes>, unit: TtlUnit },
+    /// HSCAN with NOVALUES.
+    ScanNames { key: Bytes, scan: ElementScan },
 }

@@ -87,7 +87,9 @@ impl Write {
                     | HashWrite::IncrByFloat { key, field, delta: value } => {
                         key.len() + field.len() + value.len()
                     }
-                    HashWrite::Delete { key, fields } => key.len() + all(fields),
+                    HashWrite::Delete { key, fields }
+                    | HashWrite::Expire { key, fields, .. }
+                    | HashWrite::Persist { key, fields } => key.len() + all(fields),
                     HashWrite::IncrBy { key, field, .. } => key.len() + field.len(),
                 },
                 Write::List(write) => match write {
@@ -209,13 +211,17 @@ impl Read {
                     HashRead::Get { key, field }
                     | HashRead::Exists { key, field }
                     | HashRead::StrLen { key, field } => key.len() + field.len(),
-                    HashRead::MGet { key, fields } => key.len() + all(fields),
+                    HashRead::MGet { key, fields } | HashRead::Ttl { key, fields, .. } => {
+                        key.len() + all(fields)
+                    }
                     HashRead::GetAll { key }
                     | HashRead::Keys { key }
                     | HashRead::Values { key }
                     | HashRead::Len { key }
                     | HashRead::RandomField { key, .. } => key.len(),
-                    HashRead::Scan { key, scan: step } => key.len() + scan(step),
+                    HashRead::Scan { key, scan: step } | HashRead::ScanNames { key, scan: step } => {
+                        key.len() + scan(step)
+                    }
                 },
                 Read::List(read) => match read {
                     ListRead::Range { key, .. } | ListRead::Len { key } | ListRead::Index { key, .. } => {

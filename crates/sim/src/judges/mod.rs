@@ -182,7 +182,8 @@ impl World {
 
     /// Whether everything has come to rest after the healing. An error names what is missing.
     pub fn is_converged(&self) -> Result<(), Failure> {
-        convergence::check(self)
+        convergence::check(self)?;
+        self.is_transacted()
     }
 
     /// Judges the contents of the nodes after everything has come to rest.

@@ -215,7 +215,7 @@ impl SlotAssembler {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state::{Blob, Collection, Elements, Field, Item, List, ListEnd, Member, SortedSet};
+    use crate::state::{Blob, Collection, Elements, Field, Hash, Item, List, ListEnd, Member, SortedSet};
     use proto::score::Score;
 
     fn slot_with(values: &[usize]) -> (Slot, Arc<SlotState>) {
@@ -280,7 +280,7 @@ mod tests {
             name[..4].copy_from_slice(&number.to_le_bytes());
             name
         };
-        let (mut set, mut hash) = (Elements::default(), Elements::default());
+        let (mut set, mut hash) = (Elements::default(), Hash::default());
         let (mut list, mut sorted) = (List::default(), SortedSet::default());
         for number in 0..elements {
             set.insert(Member::new(&name(number)));

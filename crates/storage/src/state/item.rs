@@ -9,10 +9,11 @@
 //! value of a collection      | elements of this record u32 le | element | element …      (`elements`, `list`, `stream`)
 //! ```
 //!
-//! Kind 1 is a string, 2 a set, 3 a hash, 4 a list, 5 a sorted set, 6 a stream. Flag 1: the item
+//! Kind 1 is a string, 2 a set, 3 a hash, 4 a list, 5 a sorted set, 6 a stream. Kind 7 is a hash
+//! with a field that expires: behind each field stands its expiry (u64 le), or 0. Flag 1: the item
 //! has an expiry. Flag 2: the value was edited in place (`Item::edited`). Flag 4: the record
 //! continues the collection of the record before it. No other flag is defined. Version history: 1,
-//! the first. Kinds 2 to 6 and flag 4 came later, and a build that does not have them refuses them.
+//! the first. Kinds 2 to 7 and flag 4 came later, and a build that does not have them refuses them.
 //!
 //! A string is one record. A collection is as many as it needs: a record ends with the element that
 //! brings its elements to `RECORD_BYTES`. So an item has exactly one encoding, and no record is
@@ -23,13 +24,14 @@
 
 use super::blob::Blob;
 use super::elements::{Element, Elements, Field, Member, put_piece};
+use super::hash::Hash;
 use super::list::{List, ListEnd};
 use super::sorted_set::SortedSet;
 use super::stream::{Part, Stream};
 use super::value::{Collection, Value};
 use bytes::{BufMut, Bytes, BytesMut};
 use proto::hlc::Timestamp;
-use proto::limits::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
+use proto::limits::{MAX_FIELD_EXPIRY_MS, MAX_KEY_BYTES, MAX_VALUE_BYTES};
 use std::fmt;
 use std::num::NonZeroU64;
 use std::sync::Arc;
@@ -42,6 +44,7 @@ const KIND_HASH: u8 = 3;
 const KIND_LIST: u8 = 4;
 const KIND_SORTED_SET: u8 = 5;
 const KIND_STREAM: u8 = 6;
+const KIND_EXPIRING_HASH: u8 = 7;
 const FLAG_EXPIRES: u8 = 1;
 const FLAG_EDITED: u8 = 2;
 const FLAG_CONTINUES: u8 = 4;
@@ -94,6 +97,16 @@ impl Item {
         self.expires_at_ms.map(NonZeroU64::get)
     }
 
+    /// The earliest expiry of a field, if the value is a hash.
+    pub(super) fn field_expiry_ms(&self) -> Option<u64> {
+        Hash::of(&self.value)?.first_expiry_ms()
+    }
+
+    /// When it changes by itself, because it expires or one of its fields does.
+    pub fn changes_at_ms(&self) -> Option<u64> {
+        self.expires_at_ms().into_iter().chain(self.field_expiry_ms()).min()
+    }
+
     /// Bytes of the value that are outside of the item.
     pub(super) fn heap_bytes(&self) -> usize {
         self.value.heap_bytes()
@@ -106,6 +119,7 @@ impl Item {
         rest.put_u8(match &self.value {
             Value::String(_) => KIND_STRING,
             Value::Set(_) => KIND_SET,
+            Value::Hash(hash) if hash.first_expiry_ms().is_some() => KIND_EXPIRING_HASH,
             Value::Hash(_) => KIND_HASH,
             Value::List(_) => KIND_LIST,
             Value::SortedSet(_) => KIND_SORTED_SET,
@@ -163,6 +177,12 @@ pub fn encode_record(out: &mut BytesMut, key: &[u8], item: &Item, from: usize) -
             None
         }
         Value::Set(set) => encode_run(out, from, set.iter_from(from), Element::encode),
+        Value::Hash(hash) if hash.first_expiry_ms().is_some() => {
+            encode_run(out, from, hash.iter_from(from), |field, out| {
+                field.encode(out);
+                out.put_u64_le(hash.expiry_ms(field.name().as_slice()).unwrap_or(0));
+            })
+        }
         Value::Hash(hash) => encode_run(out, from, hash.iter_from(from), Element::encode),
         Value::List(list) => {
             encode_run(out, from, list.range(from..usize::MAX), |element, out| put_piece(out, element))
@@ -276,7 +296,7 @@ pub fn decode_record(input: &mut &[u8]) -> Result<Record, ItemError> {
     let kind = number::<1>(&mut rest)? as u8;
     let flag = match kind {
         KIND_STRING => FLAG_EDITED,
-        KIND_SET..=KIND_STREAM => FLAG_CONTINUES,
+        KIND_SET..=KIND_EXPIRING_HASH => FLAG_CONTINUES,
         _ => return Err(ItemError::Kind(kind)),
     };
     let flags = number::<1>(&mut rest)? as u8;
@@ -291,7 +311,8 @@ pub fn decode_record(input: &mut &[u8]) -> Result<Record, ItemError> {
     let key = Bytes::copy_from_slice(piece(&mut rest, MAX_KEY_BYTES)?);
     let value = match kind {
         KIND_SET => decode_run::<Elements<Member>, _>(&mut rest, Element::decode, Elements::push)?,
-        KIND_HASH => decode_run::<Elements<Field>, _>(&mut rest, Element::decode, Elements::push)?,
+        KIND_HASH => decode_run(&mut rest, |input| Ok((Field::decode(input)?, None)), Hash::push)?,
+        KIND_EXPIRING_HASH => decode_run(&mut rest, decode_expiring, Hash::push)?,
         KIND_LIST => decode_run(&mut rest, decode_element, push_back)?,
         KIND_SORTED_SET => decode_run(&mut rest, Element::decode, SortedSet::push)?,
         KIND_STREAM => decode_stream(&mut rest, flags & FLAG_CONTINUES != 0)?,
@@ -301,6 +322,14 @@ pub fn decode_record(input: &mut &[u8]) -> Result<Record, ItemError> {
     let item = Item::new(value, version, expires_at_ms);
     let item = if flags & FLAG_EDITED == 0 { item } else { item.edited() };
     Ok(Record { key, item, continues: flags & FLAG_CONTINUES != 0 })
+}
+
+fn decode_expiring(input: &mut &[u8]) -> Result<(Field, Option<u64>), ItemError> {
+    match (Field::decode(input)?, number::<8>(input)?) {
+        (field, 0) => Ok((field, None)),
+        (field, at_ms @ ..=MAX_FIELD_EXPIRY_MS) => Ok((field, Some(at_ms))),
+        _ => Err(ItemError::Flags),
+    }
 }
 
 fn decode_element(input: &mut &[u8]) -> Result<Blob, ItemError> {
@@ -351,7 +380,9 @@ impl Item {
         }
         match (&mut self.value, &record.value) {
             (Value::Set(into), Value::Set(more)) => all(Arc::make_mut(into), more),
-            (Value::Hash(into), Value::Hash(more)) => all(Arc::make_mut(into), more),
+            (Value::Hash(into), Value::Hash(more)) => more.iter().all(|field| {
+                Arc::make_mut(into).push((field.clone(), more.expiry_ms(field.name().as_slice())))
+            }),
             (Value::List(into), Value::List(more)) => {
                 more.iter().all(|element| push_back(Arc::make_mut(into), element.clone()))
             }
@@ -421,6 +452,32 @@ mod tests {
         let item = Item::new(Value::String(Blob::from(&b"val"[..])), Timestamp(0x0102), Some(0x0304));
         let expected = b"\x01\x01\x01\x02\x01\0\0\0\0\0\0\x04\x03\0\0\0\0\0\0\x01\0\0\0k\x03\0\0\0val";
         assert_eq!(&encoded(b"k", &item)[..], expected);
+    }
+
+    #[test]
+    fn the_bytes_of_a_field_that_expires_are_fixed() {
+        let mut hash = Hash::default();
+        hash.insert(Field::new(b"f", b"v"));
+        hash.expire(b"f", 0x0304);
+        let item = Item::new(hash.into_value(), Timestamp(2), None);
+        let expected =
+            b"\x01\x07\0\x02\0\0\0\0\0\0\0\x01\0\0\0k\x01\0\0\0\x01\0\0\0f\x01\0\0\0v\x04\x03\0\0\0\0\0\0";
+        assert_eq!(&encoded(b"k", &item)[..], expected);
+        assert_eq!(decode_item(expected), Ok(item));
+    }
+
+    #[test]
+    fn expiries_of_fields_survive_several_records_and_count_in_the_digest() {
+        let mut hash = Hash::default();
+        for number in 0..300_u64 {
+            hash.insert(Field::new(&number.to_le_bytes(), &[1; 1_000]));
+            hash.expire(&(number / 2).to_le_bytes(), 5 + number);
+        }
+        let item = |hash: &Hash| Item::new(hash.clone().into_value(), Timestamp(2), None);
+        let before = item(&hash);
+        assert_eq!(decode_item(&encode_item(b"k", &before)).as_ref(), Ok(&before));
+        hash.expire(&7_u64.to_le_bytes(), 9_000);
+        assert_ne!(item(&hash).digest(b"k"), before.digest(b"k"));
     }
 
     #[test]

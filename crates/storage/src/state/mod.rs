@@ -24,6 +24,8 @@ mod cursor;
 mod databases;
 mod elements;
 mod expiries;
+mod field_expiries;
+mod hash;
 mod item;
 mod list;
 mod remains;
@@ -37,6 +39,7 @@ mod value;
 pub use blob::Blob;
 pub use cursor::Cursor;
 pub use elements::{Element, Elements, Field, Member, Scored};
+pub use hash::Hash;
 pub use item::{Item, ItemError, Record, decode_item, decode_record, encode_item, encode_record};
 pub use list::{List, ListEnd, Run};
 pub use remains::Remains;
@@ -48,9 +51,11 @@ pub use stream_group::{Consumer, Given, Group};
 pub use value::{Collection, Value};
 
 use expiries::Expiries;
+use field_expiries::FieldExpiries;
 use proto::database::Database;
 use proto::hlc::Timestamp;
 use proto::ids::Slot;
+use proto::limits::MAX_FIELDS_EXPIRED_AT_ONCE;
 use proto::slots::slot_of;
 use std::sync::Arc;
 
@@ -71,6 +76,7 @@ pub struct ShardState {
     first: Slot,
     slots: Vec<Arc<SlotState>>,
     expiry: Expiries,
+    field_expiries: FieldExpiries,
     last: Timestamp,
     /// The number of items, overdue ones included.
     len: usize,
@@ -86,6 +92,7 @@ impl ShardState {
             first,
             slots: vec![empty; usize::from(count)],
             expiry: Expiries::default(),
+            field_expiries: FieldExpiries::default(),
             last: Timestamp::ZERO,
             len: 0,
             bytes: 0,
@@ -182,12 +189,13 @@ impl ShardState {
         self.settle(key);
         let slot = slot_of(key);
         let index = self.index(slot);
-        let expires_at_ms = item.expires_at_ms();
+        let (expires_at_ms, field_expiry_ms) = (item.expires_at_ms(), item.field_expiry_ms());
         let content = Arc::make_mut(&mut self.slots[index]);
         self.bytes -= content.bytes();
         let old = content.put(key, item);
         self.bytes += content.bytes();
         self.len += usize::from(old.is_none());
+        self.field_expiries.moved(key, old.as_ref().and_then(Item::field_expiry_ms), field_expiry_ms);
         let old_expiry = old.as_ref().and_then(Item::expires_at_ms);
         if old_expiry != expires_at_ms {
             self.forget_expiry(slot, key, old_expiry);
@@ -215,7 +223,9 @@ impl ShardState {
         let content = Arc::make_mut(&mut self.slots[index]);
         self.bytes -= content.bytes();
         let (result, emptied) = content.edit(key, |item| {
+            let before_ms = item.field_expiry_ms();
             let (result, changed) = change(&mut item.value);
+            self.field_expiries.moved(key, before_ms, item.field_expiry_ms());
             if changed {
                 item.version = at;
             }
@@ -255,6 +265,7 @@ impl ShardState {
         }
         self.bytes += content.bytes();
         let old = old?;
+        self.field_expiries.moved(key, old.field_expiry_ms(), None);
         self.forget_expiry(slot, key, old.expires_at_ms());
         self.remains.take_value(&old.value);
         Some(old)
@@ -323,9 +334,9 @@ impl ShardState {
         Some(expired)
     }
 
-    /// The earliest expiry that has not come, in milliseconds since the Unix epoch.
+    /// The earliest expiry of a key or a field that is there, in milliseconds since the Unix epoch.
     pub fn next_expiry_ms(&self) -> Option<u64> {
-        self.expiry.next_ms()
+        self.expiry.next_ms().into_iter().chain(self.next_field_expiry_ms()).min()
     }
 
     /// How many keys have an expiry, and the sum of these expiries in milliseconds since the Unix
@@ -352,6 +363,7 @@ impl ShardState {
             self.remains.take_slot(std::mem::replace(content, Arc::new(empty)));
         }
         self.remains.take_expiries(self.expiry.take());
+        self.field_expiries = FieldExpiries::default();
         self.len = 0;
         self.bytes = 0;
     }
@@ -378,10 +390,16 @@ impl ShardState {
     /// on.
     pub fn overlay(&self) -> ShardState {
         let (slots, expiry) = (self.slots.clone(), self.expiry.counts());
-        ShardState { slots, expiry, remains: Remains::default(), ..*self }
+        ShardState {
+            slots,
+            expiry,
+            field_expiries: FieldExpiries::default(),
+            remains: Remains::default(),
+            ..*self
+        }
     }
 
-    /// The same, without the items that expire up to this time.
+    /// The same, without the items and fields that expire up to this time.
     pub fn overlay_at(&self, at: Timestamp) -> ShardState {
         let mut copy = self.overlay();
         for (due_ms, slot, position) in self.expiry.due_by(at.wall_ms()) {
@@ -389,6 +407,8 @@ impl ShardState {
                 .filter(|(_, item)| item.expires_at_ms() == Some(due_ms));
             due.for_each(|(key, _)| drop(copy.take_out(key, at)));
         }
+        let most = MAX_FIELDS_EXPIRED_AT_ONCE;
+        copy.remove_fields(&self.field_expiries.due_by(at, most), at, most);
         copy
     }
 
@@ -415,13 +435,15 @@ impl ShardState {
     pub fn replace_slot(&mut self, slot: Slot, content: Arc<SlotState>) {
         let index = self.index(slot);
         let old = std::mem::replace(&mut self.slots[index], content);
-        for (position, _, item) in old.iter_from(0) {
+        for (position, key, item) in old.iter_from(0) {
+            self.field_expiries.moved(key, item.field_expiry_ms(), None);
             if let Some(at) = item.expires_at_ms() {
                 self.expiry.remove((at, slot.0, position));
             }
         }
         let new = &self.slots[index];
-        for (position, _, item) in new.iter_from(0) {
+        for (position, key, item) in new.iter_from(0) {
+            self.field_expiries.moved(key, None, item.field_expiry_ms());
             if let Some(at) = item.expires_at_ms() {
                 self.expiry.insert((at, slot.0, position));
             }

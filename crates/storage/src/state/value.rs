@@ -6,7 +6,8 @@
 //! empty one. A stream is never empty: its counters count as an element.
 
 use super::blob::Blob;
-use super::elements::{Elements, Field, Member};
+use super::elements::{Elements, Member};
+use super::hash::Hash;
 use super::list::List;
 use super::remains::Piecemeal;
 use super::sorted_set::SortedSet;
@@ -24,7 +25,7 @@ pub enum Value {
     /// Members without order.
     Set(Arc<Elements<Member>>),
     /// Fields with values.
-    Hash(Arc<Elements<Field>>),
+    Hash(Arc<Hash>),
     /// Elements in the order in which they were put.
     List(Arc<List>),
     /// Members with scores.
@@ -97,9 +98,7 @@ impl Value {
             Value::Set(set) => {
                 Arc::into_inner(set).map(|set| Box::new(set.into_nodes()) as _).into_iter().collect()
             }
-            Value::Hash(hash) => {
-                Arc::into_inner(hash).map(|hash| Box::new(hash.into_nodes()) as _).into_iter().collect()
-            }
+            Value::Hash(hash) => Arc::into_inner(hash).map(Hash::into_nodes).unwrap_or_default(),
             Value::List(list) => {
                 Arc::into_inner(list).map(|list| Box::new(list.into_nodes()) as _).into_iter().collect()
             }
@@ -141,7 +140,7 @@ macro_rules! collections {
 
 collections! {
     Elements<Member> => Set,
-    Elements<Field> => Hash,
+    Hash => Hash,
     List => List,
     SortedSet => SortedSet,
     Stream => Stream,

@@ -28,7 +28,8 @@ pub(super) struct Gather<'a, 'b> {
     bytes: usize,
     number: u64,
     too_long: u64,
-    expiring: u64,
+    /// Of the fields in `flat`.
+    expiries: Vec<(Bytes, u64)>,
     groups: Vec<Group>,
 }
 
@@ -42,7 +43,7 @@ impl<'a, 'b> Gather<'a, 'b> {
             bytes: 0,
             number: 0,
             too_long: 0,
-            expiring: 0,
+            expiries: Vec::new(),
             groups: Vec::new(),
         }
     }
@@ -53,14 +54,24 @@ impl<'a, 'b> Gather<'a, 'b> {
             return Ok(());
         }
         self.bytes = 0;
-        self.number += 1;
         let Owner { key, expires_at_ms } = owner.clone();
         let Some(content) = Content::of_flat(self.kind, std::mem::take(&mut self.flat)) else {
             let why = "one of its scores is no number, so the rest of it was left out";
             self.owner = None;
             return (self.take)(Found::Left(Remark::of_key(Exit::Refused, None, &key, why)));
         };
-        (self.take)(Found::Part(Part { key, number: self.number, expires_at_ms, content, line: None }))
+        let expiries = Content::Expiries(std::mem::take(&mut self.expiries));
+        for content in [content, expiries].into_iter().filter(|content| content.len() > 0) {
+            self.number += 1;
+            (self.take)(Found::Part(Part {
+                key: key.clone(),
+                number: self.number,
+                expires_at_ms,
+                content,
+                line: None,
+            }))?;
+        }
+        Ok(())
     }
 
     /// Passes on what is left, with remarks on what was left out.
@@ -76,9 +87,7 @@ impl<'a, 'b> Gather<'a, 'b> {
         if self.too_long > 0 {
             (self.take)(Found::Left(Remark::too_long(None, key, self.too_long)))?;
         }
-        if self.expiring > 0 {
-            (self.take)(Found::Left(Remark::expiring(key, self.expiring)))?;
-        }
+
         Ok(())
     }
 }
@@ -142,7 +151,9 @@ impl Elements for Gather<'_, '_> {
         (self.take)(Found::Left(Remark::of_key(Exit::Refused, None, key, &why)))
     }
 
-    fn leave_expiring(&mut self) {
-        self.expiring += 1;
+    fn expiry(&mut self, field: Bytes, at_ms: u64) {
+        if self.owner.is_some() {
+            self.expiries.push((field, at_ms));
+        }
     }
 }

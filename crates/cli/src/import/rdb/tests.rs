@@ -160,14 +160,13 @@ fn the_encodings_of_earlier_versions_are_read() {
 }
 
 #[test]
-fn fields_that_expire_by_themselves_are_left_out_by_count() {
+fn fields_that_expire_by_themselves_come_with_their_expiries() {
     let file = read_all(REDIS_7_4, None);
     file.end.as_ref().expect("a sound file");
     for key in ["hash:table", "hash:packed"] {
-        file.has(key, json!({"name": "ann"}));
-        assert!(
-            file.remarks.iter().any(|text| text.contains(key) && text.contains("1 of its fields left out"))
-        );
+        let [fields, expiries] = &file.keys[key][..] else { panic!("fields and expiries") };
+        assert_eq!((fields.content.len(), expiries.number), (2, 2));
+        assert_eq!(expiries.content, Content::Expiries(vec![("code".into(), LATE_MS)]), "{key}");
     }
     file.has("string:after", json!("last"));
 }

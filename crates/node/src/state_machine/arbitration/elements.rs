@@ -20,7 +20,11 @@ pub(super) fn named(write: &Write) -> Option<Vec<&Bytes>> {
     Some(match write {
         Write::Set(SetWrite::Add { members, .. } | SetWrite::Remove { members, .. })
         | Write::SortedSet(SortedSetWrite::Remove { members, .. })
-        | Write::Hash(HashWrite::Delete { fields: members, .. }) => members.iter().collect(),
+        | Write::Hash(
+            HashWrite::Delete { fields: members, .. }
+            | HashWrite::Expire { fields: members, .. }
+            | HashWrite::Persist { fields: members, .. },
+        ) => members.iter().collect(),
         Write::SortedSet(SortedSetWrite::Add { members, .. }) => {
             members.iter().map(|(_, member)| member).collect()
         }

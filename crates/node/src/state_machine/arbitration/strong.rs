@@ -304,3 +304,10 @@ pub(crate) fn note_expired(arbitration: &mut Arbitration, expired: Vec<Expired>)
         arbitration.keys.put(&key, mark);
     }
 }
+
+/// Records that fields of a hash have expired. Its new version must not count as a strong write.
+pub(crate) fn note_expired_fields(arbitration: &mut Arbitration, hash: &Expired) {
+    let mut mark = arbitration.keys.take(&hash.key).unwrap_or_else(|| KeyHistory::new(hash.version));
+    mark.decided_at = mark.decided_at.max(hash.at);
+    arbitration.keys.put(&hash.key, mark);
+}

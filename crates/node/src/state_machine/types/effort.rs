@@ -10,12 +10,12 @@ use proto::ops::{
     BitmapRead, HashRead, ItemPart, KeyRead, KeySpaceRead, ListRead, Read, SelectionRead, SetRead,
     SortedSetRead, StreamRead, StringRead,
 };
-use storage::state::{Elements, Field, List, ShardState, Stream};
+use storage::state::{Hash, List, ShardState, Stream};
 
 /// See the module's description.
 pub(crate) fn effort(state: &ShardState, read: &Read) -> usize {
     let combined = |keys: &[Bytes]| keys.iter().map(|key| members(state, key)).sum();
-    let fields = |key: &Bytes| look::<Elements<Field>>(state, key).ok().flatten().map_or(0, Elements::len);
+    let fields = |key: &Bytes| look::<Hash>(state, key).ok().flatten().map_or(0, |hash| hash.len());
     let list = |key: &Bytes| look::<List>(state, key).ok().flatten().map_or(0, List::len);
     let entries = |key: &Bytes| look::<Stream>(state, key).ok().flatten().map_or(0, Stream::len);
     let drawn = |count: &Option<i64>| count.map_or(1, i64::unsigned_abs) as usize;
@@ -51,9 +51,9 @@ pub(crate) fn effort(state: &ShardState, read: &Read) -> usize {
         },
         Read::Hash(read) => match read {
             HashRead::GetAll { key } | HashRead::Keys { key } | HashRead::Values { key } => fields(key),
-            HashRead::MGet { fields, .. } => fields.len(),
+            HashRead::MGet { fields, .. } | HashRead::Ttl { fields, .. } => fields.len(),
             HashRead::RandomField { count, .. } => drawn(count),
-            HashRead::Scan { scan, .. } => scan.count as usize,
+            HashRead::Scan { scan, .. } | HashRead::ScanNames { scan, .. } => scan.count as usize,
             _ => 1,
         },
         Read::List(read) => match read {

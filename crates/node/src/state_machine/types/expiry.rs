@@ -67,18 +67,22 @@ pub(super) fn expire_at(
     condition: ExpireCondition,
 ) -> Reply {
     let Some(item) = state.get(key) else { return Reply::Int(0) };
-    let present = item.expires_at_ms();
-    let earlier_than_present = present.is_none_or(|present| at_ms < 0 || at_ms.unsigned_abs() < present);
-    let later_than_present = present.is_some_and(|present| at_ms > 0 && at_ms.unsigned_abs() > present);
-    let refused = condition.nx && present.is_some()
-        || condition.xx && present.is_none()
-        || condition.gt && !later_than_present
-        || condition.lt && !earlier_than_present;
-    if refused {
+    let at_ms = u64::try_from(at_ms).unwrap_or(0);
+    if !is_met(condition, item.expires_at_ms(), at_ms) {
         return Reply::Int(0);
     }
-    replace(state, ts, key, due(ts, u64::try_from(at_ms).unwrap_or(0)));
+    replace(state, ts, key, due(ts, at_ms));
     Reply::Int(1)
+}
+
+/// Whether a new expiry may take the place of the present one.
+pub(super) fn is_met(condition: ExpireCondition, present_ms: Option<u64>, at_ms: u64) -> bool {
+    match present_ms {
+        None => !condition.xx && !condition.gt,
+        Some(present_ms) => {
+            !condition.nx && (!condition.gt || at_ms > present_ms) && (!condition.lt || at_ms < present_ms)
+        }
+    }
 }
 
 pub(super) fn persist(state: &mut ShardState, ts: Timestamp, key: &[u8]) -> Reply {

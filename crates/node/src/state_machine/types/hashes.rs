@@ -2,15 +2,14 @@
 
 use super::collection::{bounded, bounded_pairs, bulk, count, edit, either, look, scan};
 use super::draw::Draw;
+use super::field_expiry;
 use super::long_double::LongDouble;
 use bytes::Bytes;
 use proto::commands::number::parse_i64;
 use proto::hlc::Timestamp;
 use proto::ops::{HashRead, HashWrite};
 use proto::reply::Reply;
-use storage::state::{Blob, Element, Elements, Field, ShardState};
-
-type Hash = Elements<Field>;
+use storage::state::{Blob, Element, Field, Hash, ShardState};
 
 pub(crate) fn apply(state: &mut ShardState, ts: Timestamp, write: &HashWrite) -> Reply {
     either(match write {
@@ -19,17 +18,22 @@ pub(crate) fn apply(state: &mut ShardState, ts: Timestamp, write: &HashWrite) ->
         HashWrite::Delete { key, fields } => delete(state, ts, key, fields),
         HashWrite::IncrBy { key, field, delta } => increase(state, ts, key, field, *delta),
         HashWrite::IncrByFloat { key, field, delta } => increase_float(state, ts, key, field, delta),
+        HashWrite::Expire { key, fields, ms, is_relative, condition } => {
+            let at_ms = if *is_relative { ts.wall_ms().saturating_add(*ms) } else { *ms };
+            field_expiry::expire(state, ts, key, fields, at_ms, *condition)
+        }
+        HashWrite::Persist { key, fields } => field_expiry::persist(state, ts, key, fields),
     })
 }
 
-pub(crate) fn read(state: &ShardState, read: &HashRead) -> Reply {
-    either(answer(state, read))
+pub(crate) fn read(state: &ShardState, now_ms: u64, read: &HashRead) -> Reply {
+    either(answer(state, now_ms, read))
 }
 
-fn answer(state: &ShardState, read: &HashRead) -> Result<Reply, Reply> {
+fn answer(state: &ShardState, now_ms: u64, read: &HashRead) -> Result<Reply, Reply> {
     let all = |key: &Bytes| -> Result<_, Reply> {
         let hash: Option<&Hash> = look(state, key)?;
-        Ok(hash.into_iter().flat_map(Hash::iter))
+        Ok(hash.into_iter().flat_map(|hash| hash.iter()))
     };
     let one = |key: &Bytes, field: &Bytes| -> Result<Option<&Blob>, Reply> {
         Ok(look::<Hash>(state, key)?.and_then(|hash| value_of(hash, field)))
@@ -44,15 +48,23 @@ fn answer(state: &ShardState, read: &HashRead) -> Result<Reply, Reply> {
         HashRead::GetAll { key } => bounded_pairs(all(key)?.map(shown)).map(Reply::Map),
         HashRead::Keys { key } => bounded(all(key)?.map(|field| bulk(field.name()))).map(Reply::Array),
         HashRead::Values { key } => bounded(all(key)?.map(|field| bulk(&field.value))).map(Reply::Array),
-        HashRead::Len { key } => Ok(count(look(state, key)?.map_or(0, Hash::len))),
+        HashRead::Len { key } => Ok(count(look::<Hash>(state, key)?.map_or(0, |hash| hash.len()))),
         HashRead::Exists { key, field } => Ok(Reply::Int(i64::from(one(key, field)?.is_some()))),
         HashRead::StrLen { key, field } => {
             Ok(count(one(key, field)?.map_or(0, |value| value.as_slice().len())))
         }
-        HashRead::Scan { key, scan: step } => scan(look::<Hash>(state, key)?, step, |field| {
-            let (name, value) = shown(field);
-            vec![name, value]
-        }),
+        HashRead::Ttl { key, fields, unit } => {
+            Ok(field_expiry::time_to_live(look(state, key)?, now_ms, fields, *unit))
+        }
+        HashRead::ScanNames { key, scan: step } => {
+            scan(look::<Hash>(state, key)?.map(|hash| &**hash), step, |field| vec![bulk(field.name())])
+        }
+        HashRead::Scan { key, scan: step } => {
+            scan(look::<Hash>(state, key)?.map(|hash| &**hash), step, |field| {
+                let (name, value) = shown(field);
+                vec![name, value]
+            })
+        }
         HashRead::RandomField { key, count: None, seed, .. } => {
             let hash: Option<&Hash> = look(state, key)?;
             let drawn = hash.and_then(|hash| hash.at(Draw::new(*seed).below(hash.len())));
@@ -108,7 +120,7 @@ fn set_if_absent(
 }
 
 fn put(state: &mut ShardState, ts: Timestamp, key: &[u8], field: &[u8], value: &[u8]) {
-    edit(state, ts, key, |hash: &mut Hash| (drop(hash.insert(Field::new(field, value))), true));
+    edit(state, ts, key, |hash: &mut Hash| (hash.update(Field::new(field, value)), true));
 }
 
 fn delete(state: &mut ShardState, ts: Timestamp, key: &[u8], fields: &[Bytes]) -> Result<Reply, Reply> {

@@ -19,6 +19,7 @@ mod draw;
 pub(crate) mod effort;
 mod encoding;
 pub(crate) mod expiry;
+mod field_expiry;
 mod geo;
 pub mod glob;
 pub(crate) mod hashes;

@@ -76,8 +76,17 @@ fn payload(value: &Value) -> Vec<u8> {
             payload
         }
         Value::Hash(hash) => {
-            let mut payload = Payload::hash(hash.len());
+            let first_ms = hash.first_expiry_ms();
+            let mut payload = match first_ms {
+                Some(first_ms) => Payload::expiring_hash(hash.len(), first_ms),
+                None => Payload::hash(hash.len()),
+            };
             for field in hash.iter() {
+                if let Some(first_ms) = first_ms {
+                    payload.number(
+                        hash.expiry_ms(field.name().as_slice()).map_or(0, |at_ms| at_ms - first_ms + 1),
+                    );
+                }
                 payload.text(field.name().as_slice());
                 payload.text(field.value.as_slice());
             }
@@ -172,6 +181,8 @@ struct Making<'a> {
     kind: Kind,
     key: &'a Bytes,
     commands: Vec<Vec<Bytes>>,
+    /// The fields that expire, with their times.
+    expiries: Vec<(Bytes, u64)>,
 }
 
 fn word(text: &'static str) -> Bytes {
@@ -242,7 +253,9 @@ impl Elements for Making<'_> {
         Err(Damaged("too much is packed into one string".to_owned()))
     }
 
-    fn leave_expiring(&mut self) {}
+    fn expiry(&mut self, field: Bytes, at_ms: u64) {
+        self.expiries.push((field, at_ms));
+    }
 }
 
 /// The commands that make the value of a payload.
@@ -260,7 +273,7 @@ fn commands(key: &Bytes, payload: &[u8]) -> Result<Vec<Vec<Bytes>>, Reply> {
     let (&byte, rest) = value.split_first().ok_or_else(none)?;
     let mut input = Input::new(rest);
     let kind = rdb::kind_of(byte).filter(|kind| *kind != Kind::Module).ok_or_else(none)?;
-    let mut making = Making { kind, key, commands: Vec::new() };
+    let mut making = Making { kind, key, commands: Vec::new(), expiries: Vec::new() };
     if kind == Kind::String {
         match input.string(MAX_VALUE_BYTES).map_err(bad)? {
             Text::Whole(content) => making.command("SET", [content]),
@@ -271,6 +284,9 @@ fn commands(key: &Bytes, payload: &[u8]) -> Result<Vec<Vec<Bytes>>, Reply> {
     }
     if making.commands.is_empty() || input.byte().is_ok() {
         return Err(none());
+    }
+    for (field, at_ms) in std::mem::take(&mut making.expiries) {
+        making.command("HPEXPIREAT", [Bytes::from(at_ms.to_string()), word("FIELDS"), word("1"), field]);
     }
     Ok(making.commands)
 }

@@ -1,0 +1,161 @@
+//! A map and a set of groups, found by their numbers without any search.
+//!
+//! Every request looks its group up several times, and the numbers of groups are small and dense.
+//! Both iterate in the order of the numbers, as the simulator needs it.
+
+use proto::ids::GroupId;
+use proto::limits::MAX_SHARDS;
+use std::ops::Index;
+
+/// All shards and the directory.
+const GROUPS: usize = MAX_SHARDS as usize + 1;
+const WORDS: usize = GROUPS.div_ceil(64);
+const _: () = assert!(WORDS <= 64);
+
+/// Something for each of some groups.
+#[derive(Debug)]
+pub struct GroupMap<T>(Vec<Option<Box<(GroupId, T)>>>);
+
+impl<T> Default for GroupMap<T> {
+    fn default() -> Self {
+        GroupMap(Vec::new())
+    }
+}
+
+impl<T> GroupMap<T> {
+    pub(crate) fn get(&self, id: &GroupId) -> Option<&T> {
+        self.0.get(id.0 as usize)?.as_deref().map(|(_, value)| value)
+    }
+
+    pub(crate) fn get_mut(&mut self, id: &GroupId) -> Option<&mut T> {
+        self.0.get_mut(id.0 as usize)?.as_deref_mut().map(|(_, value)| value)
+    }
+
+    pub(crate) fn contains_key(&self, id: &GroupId) -> bool {
+        self.get(id).is_some()
+    }
+
+    /// # Panics
+    /// If no cluster has such a group.
+    pub(crate) fn get_or_insert_with(&mut self, id: GroupId, new: impl FnOnce() -> T) -> &mut T {
+        let at = id.0 as usize;
+        if self.0.len() <= at {
+            assert!(at < GROUPS, "there is no group {id}");
+            self.0.resize_with(at + 1, || None);
+        }
+        &mut self.0[at].get_or_insert_with(|| Box::new((id, new()))).1
+    }
+
+    pub(crate) fn insert(&mut self, id: GroupId, value: T) {
+        self.remove(&id);
+        self.get_or_insert_with(id, || value);
+    }
+
+    pub(crate) fn remove(&mut self, id: &GroupId) -> Option<T> {
+        self.0.get_mut(id.0 as usize)?.take().map(|pair| pair.1)
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&GroupId, &T)> + Clone {
+        self.0.iter().flatten().map(|pair| (&pair.0, &pair.1))
+    }
+
+    pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = (&GroupId, &mut T)> {
+        self.0.iter_mut().flatten().map(|pair| (&pair.0, &mut pair.1))
+    }
+
+    pub(crate) fn keys(&self) -> impl Iterator<Item = &GroupId> {
+        self.iter().map(|(id, _)| id)
+    }
+
+    pub(crate) fn values(&self) -> impl Iterator<Item = &T> + Clone {
+        self.iter().map(|(_, value)| value)
+    }
+
+    pub(crate) fn values_mut(&mut self) -> impl Iterator<Item = &mut T> {
+        self.iter_mut().map(|(_, value)| value)
+    }
+}
+
+impl<T> Index<&GroupId> for GroupMap<T> {
+    type Output = T;
+
+    fn index(&self, id: &GroupId) -> &T {
+        self.get(id).expect("the group is there")
+    }
+}
+
+/// Some groups. As an iterator it takes them out, the lowest first.
+#[derive(Debug, Default)]
+pub(crate) struct GroupSet {
+    /// A bit for each word that is not zero.
+    used: u64,
+    words: [u64; WORDS],
+}
+
+impl GroupSet {
+    /// A number that no group can have is left out: it may come from a peer.
+    pub(crate) fn insert(&mut self, id: GroupId) {
+        if let Some(word) = self.words.get_mut(id.0 as usize / 64) {
+            *word |= 1 << (id.0 % 64);
+            self.used |= 1 << (id.0 / 64);
+        }
+    }
+
+    pub(crate) fn remove(&mut self, id: &GroupId) {
+        if let Some(word) = self.words.get_mut(id.0 as usize / 64) {
+            *word &= !(1 << (id.0 % 64));
+            self.used &= !(u64::from(*word == 0) << (id.0 / 64));
+        }
+    }
+
+    pub(crate) fn extend(&mut self, ids: impl IntoIterator<Item = GroupId>) {
+        ids.into_iter().for_each(|id| self.insert(id));
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.used == 0
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        let used = &self.words[..64 - self.used.leading_zeros() as usize];
+        used.iter().map(|word| word.count_ones() as usize).sum()
+    }
+}
+
+impl FromIterator<GroupId> for GroupSet {
+    fn from_iter<I: IntoIterator<Item = GroupId>>(ids: I) -> GroupSet {
+        let mut set = GroupSet::default();
+        set.extend(ids);
+        set
+    }
+}
+
+impl Iterator for GroupSet {
+    type Item = GroupId;
+
+    fn next(&mut self) -> Option<GroupId> {
+        let word = self.used.trailing_zeros();
+        let first = GroupId(word * 64 + self.words.get(word as usize)?.trailing_zeros());
+        self.remove(&first);
+        Some(first)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn both_have_each_group_once_and_in_order() {
+        let (mut set, mut map) = (GroupSet::default(), GroupMap::default());
+        for id in [64, MAX_SHARDS, 0, 63, 64, 200].map(GroupId) {
+            set.insert(id);
+            map.insert(id, id.0);
+        }
+        set.insert(GroupId(u32::MAX));
+        set.remove(&GroupId(200));
+        assert_eq!((map.remove(&GroupId(200)), map.get(&GroupId(u32::MAX)), set.len()), (Some(200), None, 4));
+        let expected = [0, 63, 64, MAX_SHARDS].map(GroupId);
+        assert!(map.keys().eq(&expected) && set.eq(expected));
+    }
+}

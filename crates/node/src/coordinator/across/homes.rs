@@ -1,0 +1,67 @@
+//! Which scripts stay at home: in the shard of the keys that they declare.
+//!
+//! A script that leaves has to begin anew, so nothing behind it on its connection may have begun. If
+//! every script ran alone for that reason, pipelines of scripts would be slow. So one that has
+//! always stayed may run beside others. If it leaves after all, its client is told to try again,
+//! and from then on it runs alone.
+
+use crate::coordinator::together;
+use crate::group::scripts::ELSEWHERE;
+use directory::routing::Routing;
+use proto::command::{Command, Request};
+use proto::database::Database;
+use proto::error::{ErrorKind, Failure};
+use proto::limits::MAX_OBSERVED_SCRIPTS;
+use proto::outcome::Outcome;
+use proto::reply::Reply;
+use std::collections::BTreeMap;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+const SURPRISED: &str = "for the first time this script has used a key of another shard that it does not declare, and it was in a pipeline; nothing of it was applied: send it again";
+
+/// Stands for the texts of a request's scripts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct ScriptHash(u64);
+
+impl ScriptHash {
+    /// `None` if the request has no script that may go on over several shards.
+    pub(crate) fn of(request: &Request, routing: &Routing) -> Option<ScriptHash> {
+        if request.client.is_some() || routing.map().shards.len() == 1 {
+            return None;
+        }
+        let more = |hash: Option<u64>, command: &Command| match command {
+            Command::Script(script) if script.database == Database::MAIN => {
+                Some(xxh3_64_with_seed(&script.source, hash.unwrap_or(0)))
+            }
+            _ => hash,
+        };
+        together::commands(&request.command).iter().fold(None, more).map(ScriptHash)
+    }
+}
+
+/// Whether each script that was observed has always stayed.
+#[derive(Debug, Default)]
+pub(crate) struct Homes(BTreeMap<ScriptHash, bool>);
+
+impl Homes {
+    pub(crate) fn stays(&self, script: ScriptHash) -> bool {
+        self.0.get(&script) == Some(&true)
+    }
+
+    /// A leader has run the script.
+    pub(crate) fn observe(&mut self, script: ScriptHash, outcome: &mut Outcome, is_alone: bool) {
+        let Outcome::Done { reply, .. } = outcome else { return };
+        if self.0.len() >= MAX_OBSERVED_SCRIPTS {
+            self.0.clear();
+        }
+        *self.0.entry(script).or_insert(true) &= !has_left(reply);
+        if has_left(reply) && !is_alone {
+            *outcome = Outcome::Failed(Failure::new(ErrorKind::Retry, SURPRISED));
+        }
+    }
+}
+
+/// Whether a leader says by this answer that the script needs other shards.
+pub(super) fn has_left(reply: &Reply) -> bool {
+    matches!(reply, Reply::Error(text) if text == ELSEWHERE)
+}

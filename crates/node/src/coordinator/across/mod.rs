@@ -1,0 +1,255 @@
+//! What needs all its keys in one place, though these are in several shards.
+//!
+//! 1. The client's node gets copies of the keys, with their versions (`copies`).
+//! 2. It carries out the `command` on them, or the `program`: a script, or a transaction with one.
+//! 3. It writes what has changed in a transaction over these shards, which watches all the keys. If
+//!    nothing has changed, it only compares the versions once more.
+//!
+//! If a key has changed meanwhile, it begins anew. So all takes effect at one moment, or not at
+//! all. Nothing behind it begins on its connection until it is answered. Programs of this node that
+//! name the same key take `turns`, because only one of them could succeed.
+//!
+//! A script need not declare its keys. So one that seems to be of one shard comes here too, and is
+//! first tried there, unless it is known to stay (`homes`).
+
+mod command;
+mod copies;
+mod homes;
+mod program;
+mod turns;
+
+pub(crate) use homes::ScriptHash;
+pub(crate) use program::ProgramContext;
+
+use crate::coordinator::connections::Planned;
+use crate::coordinator::plan::Gather;
+use crate::coordinator::waiting::RequestPart;
+use crate::coordinator::{Answer, Coordinator, together};
+use crate::marks::{Mark, reached};
+use command::CommandRun;
+use directory::routing::Routing;
+use homes::Homes;
+use program::ProgramRun;
+use proto::command::{Command, Request};
+use proto::error::{ErrorKind, Failure};
+use proto::ids::{ConnectionId, RequestId};
+use proto::level::Ladder;
+use proto::outcome::Outcome;
+use proto::reply::Reply;
+use proto::session::Session;
+use proto::time::Mono;
+use proto::versions::Versions;
+use std::collections::BTreeMap;
+use turns::Turns;
+
+const TOO_EARLY: &str = "these keys are in several shards, and some node still runs an earlier version, in which they must be in one; upgrade all nodes first, or give the keys one {hash tag}";
+const TOO_BUSY: &str = "other clients changed these keys all the time; nothing was applied: try again, or give the keys one {hash tag}";
+
+/// What a request is at.
+#[derive(Debug)]
+enum Work {
+    /// The leader of one shard tries it.
+    AtHome,
+    /// It waits for its turn.
+    InLine(Box<ProgramRun>),
+    Program(Box<ProgramRun>),
+    Command(Box<CommandRun>),
+}
+
+/// What follows an answer of the shards.
+#[derive(Debug)]
+enum Next {
+    Ask(Command),
+    /// A key has changed. With this it begins anew.
+    Again(Command),
+    Answer(Reply),
+}
+
+/// A request that is under way.
+#[derive(Debug)]
+struct Crossing {
+    request: RequestId,
+    body: Request,
+    /// The session in which it began, with what it has seen since.
+    session: Session,
+    work: Work,
+    until: Mono,
+}
+
+/// All such requests of this node's clients. A connection has one at a time.
+#[derive(Debug, Default)]
+pub(crate) struct Crossings {
+    under_way: BTreeMap<ConnectionId, Crossing>,
+    /// Answers to the requests that they consist of.
+    answered: Vec<Answer>,
+    turns: Turns,
+    pub(super) homes: Homes,
+}
+
+impl Crossings {
+    /// Whether there is one on this connection. Nothing behind it begins.
+    pub(super) fn have(&self, connection: ConnectionId) -> bool {
+        self.under_way.contains_key(&connection)
+    }
+
+    /// Whether this request is under way.
+    pub(super) fn are_at(&self, connection: ConnectionId, request: RequestId) -> bool {
+        self.under_way.get(&connection).is_some_and(|crossing| crossing.request == request)
+    }
+}
+
+/// Whether the keys that a request names have to be brought together.
+pub(super) fn needs_copies(command: &Command, planned: &Planned) -> bool {
+    matches!(planned.gather, Gather::OnCopies)
+        || matches!(command, Command::Across(_)) && planned.operations.len() > 1
+}
+
+impl Coordinator {
+    /// Begins such a request: everything before it is answered.
+    pub(super) fn begin_crossing(
+        &mut self,
+        part: RequestPart,
+        is_tried_at_home: bool,
+        now: Mono,
+        routing: &Routing,
+    ) {
+        let RequestPart { connection, request, body, session, until } = part;
+        let at_home = is_tried_at_home.then(|| body.command.clone());
+        self.crossings
+            .under_way
+            .insert(connection, Crossing { request, body, session, work: Work::AtHome, until });
+        match at_home {
+            Some(command) => self.ask_for_crossing(connection, command, now, routing),
+            None => self.begin_copying(connection, now, routing),
+        }
+    }
+
+    fn begin_copying(&mut self, connection: ConnectionId, now: Mono, routing: &Routing) {
+        if routing.protocol() < Versions::ACROSS {
+            return self.fail_crossing(connection, Failure::new(ErrorKind::Retry, TOO_EARLY));
+        }
+        let Some(crossing) = self.crossings.under_way.get_mut(&connection) else { return };
+        crossing.body.ladder = Ladder::default();
+        // Each part has a copy of the request, with a command of its own.
+        match std::mem::replace(&mut crossing.body.command, Command::SessionToken) {
+            Command::Across(across) => {
+                reached(Mark::CommandCrossesShards);
+                let run = CommandRun::new(*across);
+                let first = run.first();
+                crossing.work = Work::Command(Box::new(run));
+                self.ask_for_crossing(connection, first, now, routing);
+            }
+            other => match together::program(&other, self.seed) {
+                Ok(program) => {
+                    reached(Mark::ScriptCrossesShards);
+                    let run = ProgramRun::new(program, self.planted);
+                    self.crossings.turns.enter(connection, run.contended_keys());
+                    crossing.work = Work::InLine(Box::new(run));
+                }
+                Err(failure) => self.fail_crossing(connection, failure),
+            },
+        }
+    }
+
+    /// Sends one of the requests that it consists of.
+    fn ask_for_crossing(&mut self, connection: ConnectionId, command: Command, now: Mono, routing: &Routing) {
+        let Some(crossing) = self.crossings.under_way.get(&connection) else { return };
+        let part = RequestPart {
+            connection,
+            request: crossing.request,
+            body: Request { command, ..crossing.body.clone() },
+            session: crossing.session.clone(),
+            until: crossing.until,
+        };
+        self.start_part(part, now, routing);
+    }
+
+    /// Takes an answer if it is for a part of such a request. Returns it otherwise.
+    pub(super) fn crossing_answered(&mut self, answer: Answer) -> Option<Answer> {
+        if !self.crossings.are_at(answer.connection, answer.request) {
+            return Some(answer);
+        }
+        self.crossings.answered.push(answer);
+        None
+    }
+
+    /// Goes on with the requests whose parts were answered, or whose turn has come. Returns whether
+    /// there were any.
+    pub(crate) fn go_on_crossing(&mut self, ctx: &mut ProgramContext<'_>) -> bool {
+        let mut any = false;
+        for answer in std::mem::take(&mut self.crossings.answered) {
+            any = true;
+            if let Some(answer) = self.crossing_goes_on(answer, ctx) {
+                self.close_crossing(answer.connection);
+                self.answered(answer);
+            }
+        }
+        while let Some(connection) = self.crossings.turns.next() {
+            any = true;
+            let Some(crossing) = self.crossings.under_way.get_mut(&connection) else { continue };
+            let Work::InLine(mut run) = std::mem::replace(&mut crossing.work, Work::AtHome) else {
+                unreachable!("only programs take turns, each once")
+            };
+            let first = run.run(ctx);
+            crossing.work = Work::Program(run);
+            self.ask_for_crossing(connection, first, ctx.now.mono, ctx.routing);
+        }
+        any
+    }
+
+    /// Takes the next step. Returns the answer for the client if that was the last one.
+    fn crossing_goes_on(&mut self, mut answer: Answer, ctx: &mut ProgramContext<'_>) -> Option<Answer> {
+        let (connection, now) = (answer.connection, ctx.now.mono);
+        let crossing = self.crossings.under_way.get_mut(&connection)?;
+        crossing.session.dots.join(&answer.achieved.dots);
+        let Outcome::Done { reply, certificate } = &mut answer.outcome else { return Some(answer) };
+        let next = match &mut crossing.work {
+            Work::AtHome if homes::has_left(reply) => {
+                self.begin_copying(connection, now, ctx.routing);
+                return None;
+            }
+            Work::Program(run) if !reply.is_error() => run.answered(reply, ctx),
+            Work::Command(run) if !reply.is_error() => run.answered(reply, certificate.as_of),
+            _ => return Some(answer),
+        };
+        crossing.session.see(certificate.as_of);
+        match next {
+            Next::Answer(result) => {
+                *reply = result;
+                return Some(answer);
+            }
+            _ if now >= crossing.until => self.fail_crossing(connection, too_busy()),
+            Next::Ask(command) => self.ask_for_crossing(connection, command, now, ctx.routing),
+            Next::Again(command) => {
+                reached(Mark::CommandCrossesAgain);
+                self.ask_for_crossing(connection, command, now, ctx.routing);
+            }
+        }
+        None
+    }
+
+    /// Ends the programs whose turn has not come by their deadline.
+    pub(super) fn look_at_crossings(&mut self, now: Mono) {
+        let is_late = |crossing: &Crossing| matches!(crossing.work, Work::InLine(_)) && now >= crossing.until;
+        let late = self.crossings.under_way.iter().filter(|(_, crossing)| is_late(crossing));
+        for connection in late.map(|(connection, _)| *connection).collect::<Vec<_>>() {
+            self.fail_crossing(connection, too_busy());
+        }
+    }
+
+    fn fail_crossing(&mut self, connection: ConnectionId, failure: Failure) {
+        if let Some(request) = self.close_crossing(connection) {
+            self.answered(Answer::at_once(connection, request, Outcome::Failed(failure)));
+        }
+    }
+
+    /// The request of this connection is over, or its client is gone.
+    pub(super) fn close_crossing(&mut self, connection: ConnectionId) -> Option<RequestId> {
+        self.crossings.turns.leave(connection);
+        self.crossings.under_way.remove(&connection).map(|crossing| crossing.request)
+    }
+}
+
+fn too_busy() -> Failure {
+    Failure::new(ErrorKind::Retry, TOO_BUSY)
+}

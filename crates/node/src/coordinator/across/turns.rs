@@ -1,0 +1,74 @@
+//! Programs that name the same key take turns, in the order in which they came.
+//!
+//! Each key has a line, and a program has its turn when it is first in all of its own. It enters
+//! them all at once, so nobody waits in a circle. This only saves work: the shards decide.
+
+use bytes::Bytes;
+use proto::ids::ConnectionId;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+/// The lines of one node.
+#[derive(Debug, Default)]
+pub(super) struct Turns {
+    lines: BTreeMap<Bytes, VecDeque<ConnectionId>>,
+    /// The keys of each, and in how many lines it is not first.
+    places: BTreeMap<ConnectionId, (BTreeSet<Bytes>, usize)>,
+    ready: BTreeSet<ConnectionId>,
+}
+
+impl Turns {
+    pub(super) fn enter(&mut self, connection: ConnectionId, keys: BTreeSet<Bytes>) {
+        let mut behind = 0;
+        for key in &keys {
+            let line = self.lines.entry(key.clone()).or_default();
+            behind += usize::from(!line.is_empty());
+            line.push_back(connection);
+        }
+        self.ready.extend((behind == 0).then_some(connection));
+        self.places.insert(connection, (keys, behind));
+    }
+
+    /// Somebody whose turn has come. Each is named once.
+    pub(super) fn next(&mut self) -> Option<ConnectionId> {
+        self.ready.pop_first()
+    }
+
+    pub(super) fn leave(&mut self, connection: ConnectionId) {
+        let Some((keys, _)) = self.places.remove(&connection) else { return };
+        self.ready.remove(&connection);
+        for key in keys {
+            let line = self.lines.get_mut(&key).expect("it has entered");
+            let place = line.iter().position(|other| *other == connection).expect("it has entered");
+            line.remove(place);
+            match line.front() {
+                None => drop(self.lines.remove(&key)),
+                Some(next) if place == 0 => {
+                    let (_, behind) = self.places.get_mut(next).expect("it has entered");
+                    *behind -= 1;
+                    self.ready.extend((*behind == 0).then_some(*next));
+                }
+                Some(_) => {}
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_turn_comes_when_all_before_with_a_common_key_have_left() {
+        let mut turns = Turns::default();
+        for (keys, id) in ["a", "b", "a b", "b", "b", "c"].into_iter().zip(1..) {
+            turns.enter(ConnectionId(id), keys.split(' ').map(Bytes::from).collect());
+        }
+        for (leaves, next) in
+            [(0, &[1, 2, 6][..]), (2, &[]), (4, &[]), (1, &[3]), (3, &[5]), (5, &[]), (6, &[])]
+        {
+            turns.leave(ConnectionId(leaves));
+            assert_eq!(std::iter::from_fn(|| turns.next()).map(|id| id.0).collect::<Vec<_>>(), next);
+        }
+        assert!(turns.lines.is_empty() && turns.places.is_empty());
+    }
+}

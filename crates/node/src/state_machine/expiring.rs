@@ -1,0 +1,70 @@
+//! What the passing of time does to a shard: before an entry is applied, the keys and fields expire
+//! that are due at its timestamp.
+//!
+//! Not here: the commands that set an expiry (`types::expiry`, `types::field_expiry`).
+
+use super::{ShardMachine, arbitration, written_by};
+use crate::marks::{Mark, reached};
+use bytes::Bytes;
+use proto::hlc::Timestamp;
+use proto::limits::MAX_FIELDS_EXPIRED_AT_ONCE;
+use proto::log_entry::LogEntry;
+use storage::state::Expired;
+
+/// While overdue items are left, every entry removes this many. No entry gives an expiry to more
+/// than one key, so overdue items do not pile up. The number is part of the meaning of entries:
+/// with another one the same log would make other states.
+const REMOVED_MEANWHILE: usize = 2;
+
+impl ShardMachine {
+    /// Moves the time on to an entry's timestamp. From now on every expired key is absent.
+    pub(super) fn expire(&mut self, at: Timestamp, entry: Option<&LogEntry>) {
+        let before_ms = self.state.last().wall_ms();
+        self.expire_keys(at, entry);
+        if let Some(due_ms) = self.state.next_field_expiry_ms().filter(|due_ms| *due_ms <= at.wall_ms()) {
+            // What an earlier entry has left goes with entries of its own, between those of clients.
+            let is_left = due_ms <= before_ms && !matches!(entry, Some(LogEntry::Expire { .. }));
+            self.expire_fields(if is_left { REMOVED_MEANWHILE } else { MAX_FIELDS_EXPIRED_AT_ONCE });
+        }
+    }
+
+    fn expire_fields(&mut self, most: usize) {
+        for hash in self.state.sweep_fields(most) {
+            arbitration::note_expired_fields(&mut self.arbitration, &hash);
+            self.tell_expired_fields(&hash.key);
+            if let Some(touched) = &mut self.touched {
+                touched.expired.push(Bytes::from(hash.key));
+            }
+        }
+    }
+
+    /// Arbitration records a key when its item is removed. That is now, unless very many keys
+    /// expire together, and in any case before the entry writes the key.
+    fn expire_keys(&mut self, at: Timestamp, entry: Option<&LogEntry>) {
+        let are_left = self.state.overdue_len() > 0;
+        self.state.advance(at);
+        if self.state.overdue_len() == 0 {
+            return;
+        }
+        if are_left {
+            reached(Mark::ExpirySpread);
+        }
+        let written = entry.map_or_else(Vec::new, |entry| written_by(entry, &self.two_phase));
+        let mut expired: Vec<Expired> =
+            written.into_iter().filter_map(|key| self.state.settle(key)).collect();
+        expired.extend(self.state.sweep(match entry {
+            Some(LogEntry::Expire { most, .. }) if are_left => REMOVED_MEANWHILE.max(*most as usize),
+            Some(LogEntry::Expire { most, .. }) => *most as usize,
+            // After a step forward very many keys may expire together.
+            Some(LogEntry::Stepped { .. }) => REMOVED_MEANWHILE,
+            _ if are_left => REMOVED_MEANWHILE,
+            _ => usize::MAX,
+        }));
+        self.expired_keys += expired.len() as u64;
+        expired.iter().for_each(|expired| self.tell_expired(&expired.key));
+        if let Some(touched) = &mut self.touched {
+            touched.expired.extend(expired.iter().map(|expired| Bytes::copy_from_slice(&expired.key)));
+        }
+        arbitration::note_expired(&mut self.arbitration, expired);
+    }
+}

@@ -1,0 +1,68 @@
+//! Carries out a write on copies of keys that may be in several shards, and says the same as writes
+//! of one key each. Each shard can apply its own, if the keys are still as their copies were.
+//!
+//! Not here: who makes the copies, and who checks them (`coordinator::across`).
+
+use super::apply::{apply, single_key};
+use super::arbitration::keys_of;
+use bytes::Bytes;
+use proto::hlc::Timestamp;
+use proto::ops::{KeyWrite, ListWrite, SetWrite, SortedSetWrite, StringWrite, Write};
+use proto::reply::Reply;
+use std::collections::BTreeMap;
+use storage::state::{ShardState, encode_item};
+
+/// Applies the write to the copies. Returns its answer, and what has to be written.
+pub(crate) fn apply_split(copies: &mut ShardState, at: Timestamp, write: &Write) -> (Reply, Vec<Write>) {
+    let digest = |copies: &ShardState, key: &Bytes| copies.get(key).map(|item| item.digest(key));
+    let mut changed: BTreeMap<&Bytes, _> =
+        keys_of(write).into_iter().map(|key| (key, digest(copies, key))).collect();
+    let reply = apply(copies, at, write).reply;
+    changed.retain(|key, before| *before != digest(copies, key));
+    let writes = match (write, &reply) {
+        _ if reply.is_error() => Vec::new(),
+        _ if single_key(write).is_some() => vec![write.clone()],
+        // Only the element travels, however large the collection is.
+        (Write::List(ListWrite::Move { from, to, from_end, to_end }), Reply::Bulk(element)) if from != to => {
+            let pop = ListWrite::Pop { key: from.clone(), end: *from_end, count: None };
+            let (key, values, end) = (to.clone(), vec![element.clone()], *to_end);
+            vec![Write::List(pop), Write::List(ListWrite::Push { key, values, end, only_if_present: false })]
+        }
+        (Write::Set(SetWrite::Move { from, to, member }), Reply::Int(1)) if from != to => {
+            let members = vec![member.clone()];
+            let remove = SetWrite::Remove { key: from.clone(), members: members.clone() };
+            vec![Write::Set(remove), Write::Set(SetWrite::Add { key: to.clone(), members })]
+        }
+        (Write::List(ListWrite::Move { .. }), Reply::Bulk(_)) => vec![write.clone()],
+        (Write::List(ListWrite::Move { .. }) | Write::Set(SetWrite::Move { .. }), _) => Vec::new(),
+        (Write::String(StringWrite::MSet { pairs }), _) => {
+            pairs.iter().map(|pair| Write::String(StringWrite::MSet { pairs: vec![pair.clone()] })).collect()
+        }
+        _ => changed
+            .into_keys()
+            .map(|key| pop_of(write, key).unwrap_or_else(|| assignment(copies, key)))
+            .collect(),
+    };
+    (reply, writes)
+}
+
+/// The write that makes a key what its copy is.
+pub(crate) fn assignment(copies: &ShardState, key: &Bytes) -> Write {
+    Write::Key(match copies.get(key) {
+        Some(item) => KeyWrite::Restore { key: key.clone(), item: encode_item(key, item) },
+        None => KeyWrite::Del { keys: vec![key.clone()] },
+    })
+}
+
+/// A pop from the first of several keys, for this one alone.
+fn pop_of(write: &Write, key: &Bytes) -> Option<Write> {
+    let mut write = write.clone();
+    let (Write::List(ListWrite::MultiPop { keys, .. } | ListWrite::PopFirst { keys, .. })
+    | Write::SortedSet(SortedSetWrite::MultiPop { keys, .. } | SortedSetWrite::PopFirst { keys, .. })) =
+        &mut write
+    else {
+        return None;
+    };
+    *keys = vec![key.clone()];
+    Some(write)
+}

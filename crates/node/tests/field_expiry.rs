@@ -1,0 +1,83 @@
+//! Fields of hashes that expire, in a small cluster.
+
+use crate::cluster::lines::{script, transaction};
+use crate::cluster::{Cluster, text};
+use proto::command::Request;
+use proto::error::ErrorKind;
+use proto::limits::MAX_FIELDS_EXPIRED_AT_ONCE;
+use proto::outcome::Outcome;
+use proto::reply::Reply;
+use proto::versions::Versions;
+
+fn numbers(numbers: &[i64]) -> Reply {
+    Reply::Array(numbers.iter().copied().map(Reply::Int).collect())
+}
+
+#[test]
+fn a_field_goes_at_its_time_and_its_hash_with_the_last_one() {
+    let mut cluster = Cluster::new(3, 4).upgraded();
+    cluster.call(0, "HSET a set 1 added 1 kept 1 late 1");
+    assert_eq!(cluster.call(0, "HPEXPIRE a 500 FIELDS 4 set added kept none"), numbers(&[1, 1, 1, -2]));
+    assert_eq!(cluster.call(0, "HEXPIRE a 9 NX FIELDS 2 added late"), numbers(&[0, 1]));
+    cluster.call(0, "HSET a set 2");
+    cluster.call(0, "HINCRBY a added 1");
+    assert_eq!(cluster.call(0, "HPERSIST a FIELDS 2 kept set"), numbers(&[1, -1]));
+    cluster.call(0, "RENAME a b");
+    assert_eq!(cluster.call(1, "HTTL b FIELDS 4 set added kept late"), numbers(&[-1, 1, -1, 9]));
+    let Reply::Array(at) = cluster.call(1, "HPEXPIRETIME b FIELDS 1 added") else { panic!("an array") };
+    cluster.until("its time", |cluster| at == [Reply::Int(cluster.now.wall_ms as i64)]);
+    assert_eq!(cluster.call(2, "HLEN b"), Reply::Int(3));
+    assert_eq!(cluster.call(2, "HEXPIRE b 0 FIELDS 2 set kept"), numbers(&[2, 2]));
+    // A replica that is filled from a snapshot finds the expiry in it.
+    cluster.kill(2);
+    cluster.empty_folder(2);
+    cluster.start(2);
+    cluster.ready();
+    let has_it = |cluster: &Cluster| {
+        cluster.cores[2].iter().any(|core| core.where_key(b"b").local.is_some_and(|local| local.present))
+    };
+    cluster.until("it is filled", has_it);
+    cluster.until("it goes though nobody asks", |cluster| !has_it(cluster));
+    assert_eq!(cluster.call(0, "DBSIZE"), Reply::Int(0));
+}
+
+#[test]
+fn very_many_fields_go_a_part_at_a_time() {
+    let mut cluster = Cluster::new(3, 1).upgraded();
+    let fields: Vec<String> = (0..10 * MAX_FIELDS_EXPIRED_AT_ONCE).map(|number| number.to_string()).collect();
+    cluster.call(0, &format!("HSET h {} v", fields.join(" v ")));
+    cluster.call(0, &format!("HPEXPIRE h 50 FIELDS {} {}", fields.len(), fields.join(" ")));
+    let mut lengths: Vec<Reply> = (0..300).map(|_| cluster.call(0, "HLEN@eventual h")).collect();
+    lengths.dedup();
+    assert!(lengths.len() > 5 && lengths.last() == Some(&Reply::Int(0)), "{lengths:?}");
+}
+
+#[test]
+fn no_tentative_write_loses_to_the_expiry_of_a_field() {
+    let mut cluster = Cluster::new(3, 1).upgraded();
+    cluster.call(0, "HSET h brief 1 other old");
+    cluster.call(0, "HPEXPIRE h 300 FIELDS 1 brief");
+    cluster.pass(100);
+    cluster.part(&[2]);
+    cluster.call(2, "HSET@eventual h other new");
+    cluster.pass(1_500);
+    cluster.part(&[]);
+    cluster.pass(2_000);
+    assert_eq!(cluster.call(0, "HGETALL h"), Reply::Map(vec![(text("other"), text("new"))]));
+}
+
+#[test]
+fn nothing_of_it_reaches_a_log_while_an_older_node_is_a_member() {
+    let mut cluster = Cluster::new(3, 1);
+    cluster.speaks[2] = Versions::FIELD_EXPIRY - 1;
+    cluster.kill(2);
+    cluster.start(2);
+    cluster.ready();
+    cluster.pass(2_000);
+    let line = "HEXPIRE h 1 FIELDS 1 f";
+    assert_eq!(cluster.fails(0, line), ErrorKind::Retry);
+    let request = cluster.send_request(0, transaction(vec![], &[line]));
+    assert!(matches!(cluster.outcome_of(0, request, line), Outcome::Failed(_)));
+    let request = cluster.send_request(0, Request::new(script("h", line)));
+    assert!(matches!(cluster.reply_to(0, request), Reply::Error(text) if text.contains("earlier version")));
+}

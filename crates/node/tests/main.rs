@@ -1,0 +1,39 @@
+//! The tests of this folder, as one program: it is built in a fraction of the time of many.
+
+mod cluster;
+
+mod across;
+mod arbitration;
+mod away_origins;
+mod blocking;
+mod changed_keys;
+mod clocks;
+mod collections;
+mod cuts;
+mod disks;
+mod field_expiry;
+mod figures;
+mod four_levels;
+mod front;
+mod hints;
+mod key_events;
+mod large;
+mod leaving;
+mod listed_origins;
+mod lost_majorities;
+mod memory;
+mod model;
+mod own_replicas;
+mod pipelines;
+mod promises;
+mod quarantine;
+mod scans;
+mod scripts_across;
+mod state_machine;
+mod stored_tables;
+mod three_nodes;
+mod together;
+mod transaction_rules;
+mod two_phase;
+mod versions;
+mod waits;

@@ -1,0 +1,350 @@
+//! One story for each rule of transactions, scripts and waiting clients. Each ends well, and with
+//! the feature `planted` it must end badly with the bug that breaks the rule.
+//!
+//! Three nodes lead the shards of `b`, `c` and `a`. The client is at the leader of `c`. So `b`
+//! prepares, `a` decides, and every step is a message that can get lost.
+
+use crate::cluster::lines::{script, transaction, words};
+use crate::cluster::{Cluster, text};
+use node::planted::Planted;
+use node::state_machine::StateMachine;
+use proto::command::Request;
+use proto::commands::parse;
+use proto::error::ErrorKind;
+use proto::hlc::Timestamp;
+use proto::ids::{GroupId, Incarnation, NodeId, ShardId, Slot};
+use proto::log_entry::{Deed, LogEntry, StreamPosition};
+use proto::ops::{Transaction, Watch};
+use proto::outcome::Outcome;
+use proto::peer::Message;
+use proto::reply::Reply;
+use proto::two_phase::{Commit, Prepare, TransactionId};
+use std::cell::Cell;
+use std::rc::Rc;
+
+/// The nodes, and the shards that they lead.
+const B: usize = 0;
+const CLIENT: usize = 1;
+const A: usize = 2;
+const BOTH: [&str; 2] = ["INCR b", "INCR a"];
+
+fn group(node: usize) -> GroupId {
+    ShardId(node as u32).group()
+}
+
+#[track_caller]
+fn only_without(bug: Planted, ends_well: impl Fn(Planted) -> bool) {
+    assert!(ends_well(Planted::Nothing), "the rule is broken");
+    assert!(!bug.is(bug) || !ends_well(bug), "{bug:?} is not caught");
+}
+
+#[track_caller]
+fn story(bug: Planted, ends_well: impl Fn(&mut Cluster) -> bool) {
+    only_without(bug, |planted| {
+        let mut cluster = Cluster::with_bug(3, 3, planted).upgraded();
+        cluster.until("each leads its shard", |cluster| {
+            let routing = cluster.cores[CLIENT].as_ref().expect("it runs").routing();
+            (0..3)
+                .all(|node| routing.group_leader(group(node)).is_some_and(|(_, id)| id.0 == node as u64 + 1))
+        });
+        ends_well(&mut cluster)
+    });
+}
+
+fn is_step(message: &Message) -> bool {
+    matches!(message, Message::TwoPhase { .. })
+}
+
+fn is_commit(message: &Message) -> bool {
+    matches!(message, Message::ForwardWrite { forward, .. } if matches!(forward.deed, Deed::Commit(_)))
+}
+
+/// What keeps a node from learning the entries, and the clock, of another one.
+fn is_news(message: &Message, of: usize, at: usize) -> bool {
+    match message {
+        Message::Consensus { group: id, to, .. } => *id == group(of) && to.node().0 == at as u64 + 1,
+        other => matches!(other, Message::Announce(_)),
+    }
+}
+
+/// Sends a request, and lets so much time pass in which such messages are lost.
+fn send_losing(cluster: &mut Cluster, body: Request, lost: fn(&Message) -> bool, ms: u64) {
+    cluster.lost = Some(Box::new(lost));
+    cluster.send_request(CLIENT, body);
+    cluster.pass(ms);
+    cluster.lost = None;
+}
+
+fn in_the_end(cluster: &mut Cluster, line: &str) -> Reply {
+    cluster.pass(2_000);
+    cluster.call(A, line)
+}
+
+fn is_whole(cluster: &mut Cluster) -> bool {
+    in_the_end(cluster, "GET a") == cluster.call(A, "GET b")
+}
+
+fn if_b_is_absent(line: &str) -> Request {
+    transaction(vec![Watch { key: "b".into(), version: None, as_of: Timestamp::ZERO }], &[line])
+}
+
+#[test]
+fn nothing_is_committed_unless_all_have_prepared() {
+    story(Planted::CommittedWithoutAll, |cluster| {
+        cluster.call(A, "SET b 1");
+        cluster.send_request(CLIENT, if_b_is_absent("INCR a"));
+        in_the_end(cluster, "GET a") == Reply::Nil
+    });
+}
+
+#[test]
+fn a_commit_is_refused_after_a_participant_was_told_that_there_is_none() {
+    story(Planted::RefusalNotWritten, |cluster| {
+        send_losing(cluster, transaction(vec![], &BOTH), is_commit, 500);
+        is_whole(cluster)
+    });
+}
+
+#[test]
+fn a_commit_is_remembered_until_all_have_it() {
+    story(Planted::ForgottenEarly, |cluster| {
+        send_losing(cluster, transaction(vec![], &BOTH), is_step, 500);
+        is_whole(cluster)
+    });
+}
+
+#[test]
+fn a_commit_without_an_answer_is_unknown() {
+    story(Planted::AbsenceToldAsRefusal, |cluster| {
+        let has_left = Rc::new(Cell::new(false));
+        let seen = has_left.clone();
+        cluster.tampers = Some(Box::new(move |_, message| seen.set(seen.get() || is_commit(message))));
+        let request = cluster.send_request(CLIENT, transaction(vec![], &BOTH));
+        cluster.until("the commit leaves", |_| has_left.get());
+        cluster.cut = Some(CLIENT);
+        assert_eq!(in_the_end(cluster, "GET b"), text("1"));
+        matches!(cluster.outcome_of(CLIENT, request, "EXEC"), Outcome::Failed(failure) if failure.kind == ErrorKind::Unknown)
+    });
+}
+
+#[test]
+fn a_commit_is_later_than_every_prepared_part() {
+    story(Planted::TimestampOfFirstPart, |cluster| {
+        cluster.ahead_ms[B] = 200;
+        send_losing(
+            cluster,
+            transaction(vec![], &BOTH),
+            |message| is_step(message) || is_news(message, B, A),
+            30,
+        );
+        cluster.call(B, "GET a") == cluster.call(B, "GET@sequential b")
+    });
+}
+
+#[test]
+fn no_part_is_earlier_than_its_commit() {
+    story(Planted::TimestampPerShard, |cluster| {
+        cluster.ahead_ms[A] = 200;
+        send_losing(cluster, transaction(vec![], &BOTH), |message| is_news(message, A, B), 30);
+        let [commit, part] = ["GET a", "GET b"].map(|line| match cluster.outcome(A, line) {
+            Outcome::Done { certificate, .. } => certificate.version,
+            Outcome::Failed(failure) => panic!("{failure:?}"),
+        });
+        commit <= part
+    });
+}
+
+#[test]
+fn writes_wait_for_the_outcome_of_a_prepared_part() {
+    for write in ["APPEND b later", "APPEND@eventual b later"] {
+        story(Planted::WriteThroughLock, |cluster| {
+            send_losing(cluster, transaction(vec![], &BOTH), is_step, 30);
+            assert_eq!(cluster.call(A, "GET a"), text("1"));
+            cluster.call(A, write);
+            in_the_end(cluster, "GET b") == text("1later")
+        });
+    }
+}
+
+#[test]
+fn linearizable_reads_wait_for_it_too() {
+    story(Planted::PreparedKeyRead, |cluster| {
+        send_losing(cluster, transaction(vec![], &BOTH), is_step, 30);
+        cluster.call(A, "GET a") == cluster.call(B, "GET b")
+    });
+}
+
+#[test]
+fn two_transactions_that_hold_each_others_shards_soon_go_on() {
+    story(Planted::WaitsInAnyOrder, |cluster| {
+        let body = transaction(vec![], &["INCR b", "INCR c", "INCR a"]);
+        let sent = [B, CLIENT].map(|at| (at, cluster.send_request(at, body.clone())));
+        cluster.pass(250);
+        sent.iter().all(|request| matches!(cluster.answers.get(request), Some(Outcome::Done { .. })))
+    });
+}
+
+#[test]
+fn a_key_that_is_only_watched_stays_as_it_is_until_the_commit() {
+    story(Planted::WatchedNotLocked, |cluster| {
+        send_losing(cluster, if_b_is_absent("INCR a"), is_commit, 30);
+        cluster.call(A, "SET b 1");
+        cluster.call(A, "GET a") == in_the_end(cluster, "GET a")
+    });
+}
+
+#[test]
+fn a_pipeline_does_not_overtake_its_transaction() {
+    story(Planted::PipelineOvertakes, |cluster| {
+        cluster.send_request(CLIENT, transaction(vec![], &BOTH));
+        cluster.call(CLIENT, "INCR a") == Reply::Int(2)
+    });
+}
+
+#[test]
+fn a_counter_that_expires_between_the_phases_does_not_stay_for_ever() {
+    story(Planted::LockedKeyExpires, |cluster| {
+        cluster.call(A, "SET b 5 PX 200");
+        send_losing(cluster, Request::new(script("a b", "INCR b;INCR a")), is_step, 250);
+        in_the_end(cluster, "MGET a b") == Reply::Array(vec![text("1"), Reply::Nil])
+    });
+}
+
+#[test]
+fn what_a_script_makes_of_a_key_waits_for_the_causes_of_that_key() {
+    story(Planted::DotsStayInTheirShard, |cluster| {
+        cluster.lost = Some(Box::new(
+            |message| matches!(message, Message::Consensus { group: id, .. } if *id == group(A)),
+        ));
+        cluster.call(B, "SET@causal a cause");
+        cluster.call(B, "SET@causal b 1");
+        cluster.pass(50);
+        cluster.send_request(CLIENT, Request::new(script("b c", "GET b;SET c ?")));
+        cluster.pass(200);
+        let early = cluster.call(A, "GET c");
+        cluster.lost = None;
+        (early, in_the_end(cluster, "GET c")) == (Reply::Nil, text("2"))
+    });
+}
+
+#[test]
+fn the_shards_compare_what_a_script_has_read() {
+    story(Planted::WatchedByTheFront, |cluster| {
+        let body = Request::new(script("a b", "GET a;SET a ?;INCR b"));
+        (0..3).for_each(|at| _ = cluster.send_request(at, body.clone()));
+        is_whole(cluster)
+    });
+}
+
+#[test]
+fn a_script_does_not_answer_from_a_replica_that_is_behind() {
+    story(Planted::LooksOnce, |cluster| {
+        cluster.lost = Some(Box::new(|message| is_news(message, B, CLIENT)));
+        cluster.call(A, "SET b new");
+        let request = cluster.send_request(CLIENT, Request::new(script("a b", "GET a;GET b")));
+        cluster.reply_to(CLIENT, request) == text("new")
+    });
+}
+
+/// How many of the lists `a` and `b` are left, if this happens while a client waits at both.
+fn left_after(cluster: &mut Cluster, happens: impl Fn(&mut Cluster)) -> Reply {
+    cluster.send(CLIENT, "BLPOP a b 0");
+    cluster.pass(100);
+    happens(cluster);
+    in_the_end(cluster, "EXISTS a b")
+}
+
+#[test]
+fn a_new_leader_learns_who_waits() {
+    story(Planted::LinesDieWithLeader, |cluster| {
+        Reply::Int(0)
+            == left_after(cluster, |cluster| {
+                cluster.kill(B);
+                cluster.call(A, "RPUSH b element");
+            })
+    });
+}
+
+#[test]
+fn an_element_of_a_transaction_wakes() {
+    story(Planted::WokenByPushesOnly, |cluster| {
+        Reply::Int(0)
+            == left_after(cluster, |cluster| {
+                cluster.send_request(A, transaction(vec![], &["RPUSH b element", "INCR c"]));
+            })
+    });
+}
+
+#[test]
+fn a_client_that_two_shards_wake_takes_one_element() {
+    story(Planted::TwoPopsAtOnce, |cluster| {
+        Reply::Int(1)
+            == left_after(cluster, |cluster| {
+                cluster.send(A, "RPUSH a one");
+                cluster.send(B, "RPUSH b other");
+            })
+    });
+}
+
+// The other rules are those of one state machine.
+
+fn id() -> TransactionId {
+    TransactionId { latest: Timestamp(100), ..TransactionId::default() }
+}
+
+fn part() -> Transaction {
+    let steps = parse(&words("INCR a")).expect("it is one").into_step().into_iter().collect();
+    Transaction { steps, ..Transaction::default() }
+}
+
+fn entry(at: u64, deed: Deed) -> LogEntry {
+    let position = StreamPosition {
+        coordinator: NodeId(1),
+        incarnation: Incarnation(1),
+        number: 1,
+        previous: 0,
+        acknowledged: 0,
+    };
+    LogEntry::Write { proposed: Timestamp(at), position, client: None, deed }
+}
+
+fn prepared() -> LogEntry {
+    entry(10, Deed::Prepare(Box::new(Prepare { id: id(), transaction: part() })))
+}
+
+fn decided(committed: Option<Timestamp>) -> LogEntry {
+    LogEntry::Decided { proposed: Timestamp(30), id: id(), committed }
+}
+
+/// The state after these entries. Between them it travels in a snapshot.
+fn after(planted: Planted, entries: &[LogEntry]) -> StateMachine {
+    let mut machine = StateMachine::shard(Slot(0), 16_384).with_planted(planted);
+    for entry in entries {
+        let frozen = machine.freeze();
+        assert!(machine.restore(frozen.slots.into_iter().collect(), &frozen.tables));
+        machine.apply(&postcard::to_stdvec(entry).expect("it is memory"));
+    }
+    machine
+}
+
+#[test]
+fn a_commit_is_too_late_when_its_refusal_is_forgotten() {
+    let commit = Deed::Commit(Box::new(Commit { id: id(), participants: Vec::new(), transaction: part() }));
+    let entries = [decided(None), entry(200, commit)];
+    only_without(Planted::PreparesTooLate, |planted| after(planted, &entries).freeze().keys() == 0);
+}
+
+#[test]
+fn a_snapshot_has_the_prepared_part() {
+    let entries = [prepared(), decided(Some(Timestamp(15)))];
+    only_without(Planted::LocksNotInSnapshot, |planted| after(planted, &entries).freeze().keys() == 1);
+}
+
+/// A leader may change meanwhile, and its own entries move the time on.
+#[test]
+fn until_its_outcome_a_prepared_part_holds_the_safe_time_back() {
+    let entries = [prepared(), LogEntry::Empty { proposed: Timestamp(20) }, decided(Some(Timestamp(15)))];
+    only_without(Planted::SafeTimeShowsHalf, |planted| {
+        [1, 2, 3].map(|count| after(planted, &entries[..count]).safe_time().0) == [9, 9, 30]
+    });
+}
