@@ -1,14 +1,14 @@
 #!/bin/bash
-# Measures Quartet against etcd and Redis on this machine and prints the tables of docs/benchmarks.md.
+# Measures Quartet against etcd and Redis on this machine and prints tables of docs/benchmarks.md; benches/compare has the others.
 #
-#   benches/run.sh [table|memory|failover|snapshot|levels|bigset|overload|recovery]...      default: table memory
+#   benches/run.sh [memory|failover|snapshot|levels|bigset|overload|recovery]...      default: memory
 #
-# RUNS=3 SECS=5 KEYS=100000 CONNS="1 16 64 256" LOADED=1000000 change the effort; QUARTET=path names a built binary.
+# RUNS=3 SECS=5 KEYS=100000 LOADED=1000000 change the effort; QUARTET=path names a built binary.
 # etcd is three nodes and is left out if it is not installed; Redis is ONE node with appendfsync always.
 # Tables go to stdout, progress to stderr. Contestants take turns within each run, each with fresh data. Only processes that were started here are ever signalled.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
-RUNS=${RUNS:-3} SECS=${SECS:-5} KEYS=${KEYS:-100000} CONNS=${CONNS:-1 16 64 256} LOADED=${LOADED:-1000000}
+RUNS=${RUNS:-3} SECS=${SECS:-5} KEYS=${KEYS:-100000} LOADED=${LOADED:-1000000}
 need() { command -v "$1" >/dev/null || { echo "run.sh: $1 is needed" >&2; exit 2; }; }
 need jq; need redis-cli; need redis-server
 contestants="quartet redis"; command -v etcd >/dev/null && command -v etcdctl >/dev/null && contestants="quartet etcd redis"
@@ -63,34 +63,9 @@ trap 'stop; rm -rf "$W"' EXIT
 trap 'exit 130' INT TERM
 alone=""
 load() { ${alone:+taskset -c 1} "$LOAD" --proto "$proto" --addrs "$addrs" --pids "$pids" --keys "$KEYS" --secs "$SECS" "$@"; }
-syncs() { local sum=0 a; for a in ${addrs//,/ }; do sum=$((sum + $(redis-cli -h "${a%:*}" -p "${a#*:}" QUARTET STATUS | jq .log.syncs))); done; echo "$sum"; }
 
 median='def median: sort | if length % 2 == 1 then .[(length - 1) / 2] else (.[length / 2 - 1] + .[length / 2]) / 2 end; def two: . * 100 | round / 100;'
 
-measure() { # contestant, run; appends one JSON line for each figure
-  local c before after line
-  start "$1"; load --op load --conns 64 >/dev/null
-  for c in $CONNS; do
-    before=0 after=0; [ "$1" = quartet ] && before=$(syncs)
-    # No warm-up: then the writes that were counted are the writes that the syncs were for.
-    line=$(load --op set --conns "$c" --warmup 0); [ "$1" = quartet ] && after=$(syncs)
-    jq -c --arg who "$1" --argjson run "$2" --argjson syncs $((after - before)) '. + {who: $who, run: $run, syncs_per_1000: ($syncs * 1000 / ([.done, 1] | max))}' <<<"$line" >>"$W/figures"
-    load --op get --conns "$c" | jq -c --arg who "$1" --argjson run "$2" '. + {who: $who, run: $run}' >>"$W/figures"
-  done
-  stop
-}
-table() {
-  local run who; : >"$W/figures"
-  for run in $(seq "$RUNS"); do for who in $contestants; do echo "run $run of $RUNS: $who" >&2; measure "$who" "$run"; done; done
-  jq -rs "$median"' . as $all
-    | "| op | connections | store | ops/s | ratio: Quartet to it | p50 µs | p99 µs | p99.9 µs | errors, absent | CPU s per million | syncs per 1,000 |", "|---|--:|---|--:|--:|--:|--:|--:|--:|--:|--:|",
-    (group_by([.op, .conns, .who])[] | .[0] as $f
-      # The ratio is of figures from the same run; the median of the ratios, not the ratio of the medians.
-      | [.[] | . as $o | $all[] | select(.who == "quartet" and .op == $o.op and .conns == $o.conns and .run == $o.run) | .ops_per_s / ([$o.ops_per_s, 1] | max)] as $ratios
-      | [$f.op, $f.conns, $f.who, (map(.ops_per_s) | median | round), ($ratios | median | two), (map(.p50_us) | median | round), (map(.p99_us) | median | round), (map(.p999_us) | median | round),
-         "\(map(.errors) | add), \(map(.absent) | add)", (map(.server_cpu_s_per_million) | median | two),
-         (if $f.who == "quartet" and $f.op == "set" then (map(.syncs_per_1000) | median | two) else "" end)] | "| " + (map(tostring) | join(" | ")) + " |")' "$W/figures"
-}
 memory() {
   local who
   echo "| store | keys | MiB resident, all nodes | load, keys/s |"; echo "|---|--:|--:|--:|"
@@ -138,5 +113,5 @@ snapshot() {
 
 echo "$(date -u +%F), $(nproc) CPUs, $(uname -sr), $("$QUARTET" --version); load average before: $(cut -d' ' -f1 /proc/loadavg)"
 echo
-[ $# -gt 0 ] || set -- table memory
-for part in "$@"; do case $part in table | memory | failover | snapshot | levels | bigset | overload | recovery) $part; echo ;; *) sed -n '2,8p' "${BASH_SOURCE[0]}"; exit 2 ;; esac; done
+[ $# -gt 0 ] || set -- memory
+for part in "$@"; do case $part in memory | failover | snapshot | levels | bigset | overload | recovery) $part; echo ;; *) sed -n '2,8p' "${BASH_SOURCE[0]}"; exit 2 ;; esac; done

@@ -230,6 +230,26 @@ def test_limits_by_moving_window():
         assert allowed == [True] * 5 + [False] * 3, allowed
 
 
+def test_flask_limiter_refuses_the_fourth_request():
+    from flask import Flask
+    from flask_limiter import Limiter
+
+    application = Flask("fw")
+    limiter = Limiter(lambda: "visitor", app=application, storage_uri=URL, strategy="moving-window")
+    application.route("/")(limiter.limit("3 per minute")(lambda: "hello"))
+    assert [application.test_client().get("/").status_code for _ in range(4)] == [200, 200, 200, 429]
+
+
+def test_redlock_has_one_holder():
+    from redlock import Redlock
+
+    one, other = Redlock([URL], retry_count=1), Redlock([URL], retry_count=1)
+    lock = one.lock("fw:redlock", 60_000)
+    assert lock and not other.lock("fw:redlock", 60_000)
+    one.unlock(lock)
+    assert other.lock("fw:redlock", 60_000)
+
+
 def test_channels_layer():
     from channels_redis.core import RedisChannelLayer
     from channels_redis.pubsub import RedisPubSubChannelLayer

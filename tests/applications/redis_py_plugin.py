@@ -8,8 +8,13 @@ import pytest
 
 
 @pytest.hookimpl(tryfirst=True)
+def pytest_sessionstart():
+    # INFO says that this is a cluster. Then the tests would wait for six nodes, and use the client for clusters.
+    sys.modules["tests.conftest"].wait_for_cluster_creation = lambda *_: None
+
+
+@pytest.hookimpl(tryfirst=True)
 def pytest_collection():
-    # INFO says that this is a cluster, and then the tests would use the client for clusters.
     sys.modules["tests.conftest"].REDIS_INFO["cluster_enabled"] = False
 
 

@@ -1,13 +1,15 @@
 #!/usr/bin/env python3
 """What applications do with Redis, done by the packages that they use, on a cluster of three nodes.
 
-The files `packages.*` do the main job of each package, on a numbered database. `killed_leader.js` fills a queue, and the leader of that database is killed while it works.
+The files `packages.*` do the main job of each package, in database 0, which is in all shards, and in database 1, which is in one.
+Those named `killed_leader.*` fill queues, and the leader of their database is killed while they work. `redis-py` are that library's own tests.
 
 Needs QUARTET_BIN, and the packages that .ci/run installs below target/gate/applications. `run.py WORD` runs the tests whose name contains WORD.
 """
 
 import json
 import os
+import re
 import signal
 import subprocess
 import sys
@@ -17,7 +19,7 @@ from pathlib import Path
 HERE = Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / "clients"))
 
-from cluster import Cluster  # noqa: E402: it is in a folder beside this one
+from cluster import Cluster  # noqa: E402 - it is in a folder beside this one
 from wire import Wire  # noqa: E402
 
 PACKAGES = HERE.parents[1] / "target/gate/applications"
@@ -26,8 +28,8 @@ LIMIT_S = 180
 DATABASE_1 = b"{\x00\x01\x34}"
 
 
-def start(command, addresses):
-    environment = {**os.environ, "PYTHONPATH": str(PACKAGES / "python"), "NODE_PATH": str(PACKAGES / "node/node_modules")}
+def start(command, addresses, database=1):
+    environment = {**os.environ, "DATABASE": str(database), "PYTHONPATH": str(PACKAGES / "python"), "NODE_PATH": str(PACKAGES / "node/node_modules")}
     process = subprocess.Popen([*command, *addresses], env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
     end = threading.Timer(LIMIT_S, process.kill)
     end.daemon = True
@@ -46,7 +48,7 @@ def report(process, seen=lambda line: None):
     return passed, failed + (process.wait() != 0 or passed + failed == 0)
 
 
-def under_kills(cluster):
+def under_kills(cluster, command):
     """Kills the node that leads database 1 once half of the work is done. The clients are at another one."""
     with Wire(cluster.resp(0)) as wire:
         leader = json.loads(wire.do("QUARTET", "WHERE", DATABASE_1 + b"k"))["leader"]
@@ -59,8 +61,33 @@ def under_kills(cluster):
             os.kill(pid, signal.SIGKILL)
             killed.append(pid)
 
-    passed, failed = report(start(["node", str(HERE / "killed_leader.js")], others), seen)
+    passed, failed = report(start(command, others), seen)
     return passed, failed + (not killed)
+
+
+def redis_py(cluster):
+    """Its tests of commands, pipelines, locks and scripts. Those of SORT look keys up by patterns, which takes a numbered database."""
+    environment = {**os.environ, "PYTHONPATH": os.pathsep.join([str(PACKAGES / "python"), str(HERE)])}
+    files = [f"tests/test_{name}.py" for name in ["commands", "pipeline", "lock", "scripting"]]
+    options = ["-q", "--tb=short", "--disable-warnings", "-p", "redis_py_plugin", "-m", "not (onlycluster or redismod or replica)"]
+    for database, names in [(0, "not test_sort_"), (1, "test_sort_")]:
+        url = f"redis://{cluster.nodes[0]['resp']}/{database}"
+        command = [sys.executable, "-B", "-m", "pytest", *options, "-k", names, "--redis-url", url, *files]
+        ran = subprocess.run(command, cwd=PACKAGES / "redis-py", env=environment, capture_output=True, text=True, timeout=LIMIT_S)
+        print(ran.stdout, ran.stderr, flush=True)
+        yield sum(map(int, re.findall(r"(\d+) passed", ran.stdout))), int(ran.returncode != 0)
+
+
+def on_a_cluster(tests):
+    cluster = Cluster()
+    try:
+        return list(tests(cluster))
+    finally:
+        try:
+            cluster.stop()
+        except RuntimeError as error:
+            # One of its nodes was killed.
+            print(str(error).splitlines()[0])
 
 
 def main():
@@ -68,21 +95,20 @@ def main():
     if not os.access(os.environ["QUARTET_BIN"], os.X_OK):
         sys.exit("QUARTET_BIN must name the quartet binary")
     word = " ".join(sys.argv[1:])
-    cluster = Cluster()
-    addresses = [node["resp"] for node in cluster.nodes]
-    results = []
-    try:
-        for script, program in [("packages.py", [sys.executable]), ("packages.js", ["node"]), ("packages.rb", ["ruby"]), ("packages.php", ["php"])]:
-            if word in script:
-                results.append(report(start([*program, str(HERE / script)], addresses)))
-        if word in "killed_leader.js":
-            results.append(under_kills(cluster))
-    finally:
-        try:
-            cluster.stop()
-        except RuntimeError as error:
-            # One of its nodes was killed.
-            print(str(error).splitlines()[0])
+    programs = {".py": sys.executable, ".js": "node", ".rb": "ruby", ".php": "php"}
+
+    def commands(name):
+        return [[programs[path.suffix], str(path)] for path in sorted(HERE.glob(f"{name}.*")) if word in path.name]
+
+    def packages(cluster):
+        addresses = [node["resp"] for node in cluster.nodes]
+        return [report(start(command, addresses, database)) for database in (1, 0) for command in commands("packages")]
+
+    results = on_a_cluster(packages)
+    if word in "redis-py":
+        results += on_a_cluster(redis_py)
+    for command in commands("killed_leader"):
+        results += on_a_cluster(lambda cluster, command=command: [under_kills(cluster, command)])
     passed, failed = (sum(column) for column in zip(*results, strict=True))
     print(f"{passed} passed, {failed} failed, 0 skipped")
     return 1 if failed else 0

@@ -92,7 +92,7 @@ impl Alone {
                 self.said.push(message);
             }
             self.coordinator.take_turns();
-            let answers = self.coordinator.take_answers(self.now, &self.routing);
+            let answers: Vec<_> = self.coordinator.take_answers(self.now, &self.routing).collect();
             let is_still = answers.is_empty() && before == self.said.len();
             self.answers.extend(answers.into_iter().map(|answer| (answer.request.0, answer)));
             if is_still {

@@ -102,8 +102,7 @@ impl Frame {
         out.put_u64_le(self.destination.0);
         out.put_u64_le(self.first_sent_ms);
         out.put_u64_le(0); // length and checksum, filled in below
-        let mut out =
-            postcard::to_extend(&self.messages, out).expect("writing messages to memory cannot fail");
+        let mut out = crate::encoding::appended(out, &self.messages);
         let length = u32::try_from(out.len() - HEADER_BYTES).expect("a frame is far below 4 GiB");
         out[32..36].copy_from_slice(&length.to_le_bytes());
         let checksum = checksum_of(&out);

@@ -10,6 +10,7 @@ pub mod changed_keys;
 pub mod command;
 pub mod commands;
 pub mod database;
+pub mod encoding;
 pub mod error;
 pub mod frame;
 pub mod geo;

@@ -14,6 +14,7 @@ use crate::processes;
 use crate::session::{Outcome, Session};
 use crate::zipf::{Zipf, scattered};
 use mio::{Events, Poll, Token};
+use proto::slots::slot_of;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
@@ -40,7 +41,10 @@ pub enum Choice {
 pub struct Load {
     /// The connections are spread over them in turn.
     pub addresses: Vec<SocketAddr>,
-    /// How many.
+    /// For each slot the place of its leader among the addresses. Unless this is empty, a connection
+    /// draws uniform keys of its own node, as a client does that follows `CLUSTER SLOTS`.
+    pub leaders: Vec<usize>,
+    /// How many connections.
     pub connections: usize,
     /// Requests on their way on each of them.
     pub pipeline: usize,
@@ -99,6 +103,8 @@ struct Run<'a> {
     free: Vec<usize>,
     spread: Spread,
     zipf: Zipf,
+    /// For each address the keys that it leads.
+    led: Vec<Vec<u64>>,
     /// Keys that are there, with those that were added.
     keys: u64,
 }
@@ -114,7 +120,11 @@ impl Run<'_> {
         let connections = addresses.map(open).collect::<Result<Vec<_>, _>>()?;
         let (asked, free, spread) = (Vec::new(), Vec::new(), Spread::new());
         let zipf = Zipf::new(if load.choice == Choice::Uniform { 1 } else { load.keys });
-        Ok(Run { load, connections, poll, asked, free, spread, zipf, keys: load.keys })
+        let mut led = vec![Vec::new(); load.addresses.len()];
+        for number in (0..load.keys).take_while(|_| !load.leaders.is_empty()) {
+            led[load.leaders[usize::from(slot_of(&key(&[], number)).0)]].push(number);
+        }
+        Ok(Run { led, load, connections, poll, asked, free, spread, zipf, keys: load.keys })
     }
 
     fn tag(&mut self, asked: Asked) -> u64 {
@@ -139,7 +149,10 @@ impl Run<'_> {
                 self.keys += 1;
                 self.keys - 1
             }
-            Choice::Uniform => self.spread.below(self.keys),
+            Choice::Uniform => match &self.led[connection % self.led.len()][..] {
+                [] => self.spread.below(self.keys),
+                own => own[self.spread.below(own.len() as u64) as usize],
+            },
             Choice::Zipfian => scattered(self.zipf.draw(&mut self.spread), self.keys),
             Choice::Latest => self.keys - 1 - self.zipf.draw(&mut self.spread),
         };

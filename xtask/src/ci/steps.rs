@@ -96,6 +96,14 @@ fn from_source() -> Vec<Step> {
             ..Step::DEFAULT
         },
         Step {
+            name: "lints of Python",
+            tools: &[Tool::Program("python3"), Tool::PythonModule("ruff")],
+            commands: &[
+                "python3 -m ruff check --no-cache --select E4,E7,E9,F,B benches tests/applications tests/instructions",
+            ],
+            ..Step::DEFAULT
+        },
+        Step {
             name: "documentation",
             environment: &[("RUSTDOCFLAGS", "-D warnings")],
             commands: &["cargo doc --profile ci --locked --workspace --no-deps"],
@@ -129,6 +137,12 @@ fn from_source() -> Vec<Step> {
         Step {
             name: "documentation tests",
             commands: &["cargo test --profile ci --locked --workspace --doc"],
+            ..Step::DEFAULT
+        },
+        Step {
+            name: "budget of instructions",
+            tools: &[Tool::Program("python3"), Tool::Program("valgrind")],
+            commands: &["python3 tests/instructions/run.py {target}/ci/examples/hot_paths"],
             ..Step::DEFAULT
         },
         Step {

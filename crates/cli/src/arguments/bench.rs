@@ -78,6 +78,9 @@ pub(crate) struct Bench {
     /// Who is measured
     #[arg(long, value_enum, default_value = "quartet")]
     pub(crate) store: Store,
+    /// Ask each node only for keys that it leads, as a cluster client does
+    #[arg(long)]
+    pub(crate) follow_slots: bool,
     /// The keys are there already
     #[arg(long)]
     pub(crate) no_fill: bool,

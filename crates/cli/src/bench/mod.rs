@@ -25,6 +25,11 @@ const WARMUP: Duration = Duration::from_secs(1);
 pub(crate) fn run(arguments: &Bench) -> Result<Exit, Failure> {
     let password = reach::password(&arguments.access)?;
     let load = load_of(arguments, addresses(arguments)?);
+    if arguments.follow_slots && (arguments.store != BenchStore::Quartet || load.choice != Choice::Uniform) {
+        return Err(Failure::bad_input(
+            "--follow-slots is for Quartet with uniform keys; leave it out, or use --load put, get or mixed",
+        ));
+    }
     let level = match (arguments.store, arguments.consistency) {
         (BenchStore::Quartet, level) if level != Level::Linearizable => Some(level.name()),
         _ => None,
@@ -70,8 +75,9 @@ fn broken(why: String) -> Failure {
     Failure::new(Exit::Unreachable, why)
 }
 
-/// Of a Quartet all nodes that are up; of others those that were named.
-fn addresses(arguments: &Bench) -> Result<Vec<SocketAddr>, Failure> {
+/// Of a Quartet all nodes that are up; of others those that were named. With them `Load::leaders`.
+fn addresses(arguments: &Bench) -> Result<(Vec<SocketAddr>, Vec<usize>), Failure> {
+    let mut leaders = Vec::new();
     let access = &arguments.access;
     let named = match arguments.store {
         BenchStore::Quartet => {
@@ -79,7 +85,12 @@ fn addresses(arguments: &Bench) -> Result<Vec<SocketAddr>, Failure> {
             let view = view.map_err(|_| {
                 Failure::bad_input("this is no Quartet; name what it is with --store redis or --store etcd")
             })?;
-            view.nodes.into_iter().filter(|node| node.state == "up").map(|node| node.resp).collect()
+            let up = || view.nodes.iter().filter(|node| node.state == "up");
+            for shard in view.shards.iter().filter(|_| arguments.follow_slots) {
+                let leader = up().position(|node| Some(node.id) == shard.leader);
+                leaders.resize(usize::from(shard.last_slot) + 1, leader.unwrap_or(0));
+            }
+            up().map(|node| node.resp.clone()).collect()
         }
         _ if access.at.is_empty() => {
             return Err(Failure::bad_input("name its addresses with --at HOST:PORT,…"));
@@ -90,10 +101,10 @@ fn addresses(arguments: &Bench) -> Result<Vec<SocketAddr>, Failure> {
         let found = address.to_socket_addrs().ok().and_then(|mut found| found.next());
         found.ok_or_else(|| Failure::bad_input(format!("{address:?} is no HOST:PORT that can be found")))
     };
-    named.into_iter().map(resolved).collect()
+    Ok((named.into_iter().map(resolved).collect::<Result<_, _>>()?, leaders))
 }
 
-fn load_of(arguments: &Bench, addresses: Vec<SocketAddr>) -> Load {
+fn load_of(arguments: &Bench, (addresses, leaders): (Vec<SocketAddr>, Vec<usize>)) -> Load {
     let (reads, is_ycsb) = match arguments.load {
         BenchLoad::Put => (0.0, false),
         BenchLoad::Get => (1.0, false),
@@ -110,6 +121,7 @@ fn load_of(arguments: &Bench, addresses: Vec<SocketAddr>) -> Load {
     };
     Load {
         addresses,
+        leaders,
         connections: arguments.connections as usize,
         pipeline: arguments.pipeline as usize,
         reads,

@@ -28,6 +28,9 @@ fn a_cluster_is_measured_and_every_answer_is_counted() {
     );
     assert_eq!(cluster.client().execute(&["DBSIZE"]), Ok(client::Reply::Int(300)));
 
+    expect_exit(&bench(&["--load", "get", "--no-fill", "--follow-slots"]), 0);
+    expect_exit(&bench(&["--load", "a", "--follow-slots"]), 2);
+
     let gone = cluster.node(3).resp.clone();
     cluster.kill(3);
     let output = cluster.quartet(&["bench", "--store", "redis", "--at", &gone, "--for", "1s"]);

@@ -5,10 +5,10 @@ use crate::support::workload::Load;
 
 #[test]
 fn a_rolling_restart_under_load_fails_no_operation() {
-    let mut cluster = TestCluster::start(3);
+    let mut cluster = TestCluster::start(5);
     let client = cluster.client();
     let load = Load::start(&client, "rolling");
-    for id in 1..=3 {
+    for id in 1..=5 {
         load.goes_on(300);
         cluster.stop(id).expect("it stops well");
         load.goes_on(300);

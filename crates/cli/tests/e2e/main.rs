@@ -22,6 +22,7 @@ mod faults;
 mod founding;
 mod full_disk;
 mod graceful;
+mod growth;
 mod healing_store;
 mod hostile;
 mod http;

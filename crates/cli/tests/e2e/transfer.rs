@@ -117,6 +117,9 @@ fn an_export_of_all_types_makes_another_cluster_that_answers_alike() {
         assert!(Instant::now() < end, "a key outlives its time to live");
     }
 
+    let ask = |client: &Client, line| client.execute(&words(line)).expect("it answers");
+    ask(&old, "HPEXPIREAT wide 4102444800001 FIELDS 2 field-7 field-5999");
+
     let exported = from.quartet(&["export"]);
     expect_exit(&exported, 0);
     assert!(stderr(&exported).contains("17 keys exported"), "{}", stderr(&exported));
@@ -131,6 +134,13 @@ fn an_export_of_all_types_makes_another_cluster_that_answers_alike() {
     expect_exit(&imported, 0);
     assert!(stderr(&imported).contains("17 keys imported"), "{}", stderr(&imported));
     answer_alike(asks(&old), asks(&new));
+    let expiries =
+        |key| new.execute(&["HPEXPIRETIME", key, "FIELDS", "3", "field-7", "field-8", "field-5999"]);
+    let expected = Ok(Reply::Array([4_102_444_800_001, -1, 4_102_444_800_001].map(Reply::Int).into()));
+    assert_eq!(expiries("wide"), expected);
+    let Reply::Bulk(payload) = ask(&old, "DUMP wide") else { panic!("a payload") };
+    new.execute(&[&b"RESTORE"[..], b"wide", b"0", &payload, b"REPLACE"]).expect("restored");
+    assert_eq!(expiries("wide"), expected);
 
     // Again, from a file and over a part of the keys.
     let file = to.folder.path().join("lines");

@@ -87,6 +87,22 @@ impl Coordinator {
         self.read_arrived(part, answered);
     }
 
+    /// The core has answered a read itself, in a session without dots that has this time now. Returns
+    /// the token, if it is wanted.
+    pub(crate) fn answered_directly(
+        &mut self,
+        id: ConnectionId,
+        time: Timestamp,
+        lookups: Lookups,
+        wants_token: bool,
+    ) -> Option<String> {
+        self.lookups.join(lookups);
+        if time > Timestamp::ZERO {
+            self.connections.entry(id).or_default().session.see(time);
+        }
+        wants_token.then(|| self.key.seal(&Session::at(time)))
+    }
+
     /// Takes the answer to a read, if its turn has come.
     fn read_arrived(&mut self, id: PartId, answered: AnsweredRead) {
         match self.turn(id, &answered.outcome) {
@@ -225,6 +241,7 @@ impl Coordinator {
             Untaken::Write(number) => {
                 if let Some(stream) = self.streams.get_mut(&group) {
                     stream.refused(from, own, number, why, now);
+                    self.unsent.insert(group);
                 }
             }
         }
@@ -349,21 +366,19 @@ impl Coordinator {
     }
 
     /// Returns the answers that are ready. Connections that waited for them go on.
-    pub fn take_answers(&mut self, now: Mono, routing: &Routing) -> Vec<Answer> {
-        let mut all = Vec::new();
-        while !self.answers.is_empty() {
-            let answers = std::mem::take(&mut self.answers);
-            for answer in &answers {
-                if let (Outcome::Done { .. }, Some(connection)) =
-                    (&answer.outcome, self.connections.get_mut(&answer.connection))
-                {
-                    connection.served = now;
-                }
-                self.advance(answer.connection, now, routing);
+    pub fn take_answers(&mut self, now: Mono, routing: &Routing) -> std::vec::Drain<'_, Answer> {
+        // What goes on may be answered at once.
+        let mut next = 0;
+        while let Some(answer) = self.answers.get(next) {
+            next += 1;
+            if let (Outcome::Done { .. }, Some(connection)) =
+                (&answer.outcome, self.connections.get_mut(&answer.connection))
+            {
+                connection.served = now;
             }
-            all.extend(answers);
+            self.advance(answer.connection, now, routing);
         }
-        all
+        self.answers.drain(..)
     }
 }
 

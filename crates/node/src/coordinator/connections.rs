@@ -193,6 +193,11 @@ impl Connection {
         self.busy.is_empty()
     }
 
+    /// Whether nothing waits, and nothing is in flight at this group.
+    pub(crate) fn is_free_at(&self, group: GroupId) -> bool {
+        self.waiting.is_empty() && self.busy.iter().all(|busy| busy.group != group)
+    }
+
     /// Whether these operations may begin beside those in flight.
     pub(crate) fn may_begin(&self, operations: &[(GroupId, Operation)], nature: Nature) -> bool {
         self.busy.is_empty()

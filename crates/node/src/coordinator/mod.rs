@@ -33,6 +33,7 @@ mod two_phase;
 pub(crate) mod wait_command;
 pub(crate) mod waiting;
 
+use crate::by_group::{GroupMap, GroupSet};
 use crate::coordinator::across::{Crossings, ScriptHash, needs_copies};
 use crate::coordinator::blocking::BlockedClients;
 use crate::coordinator::connections::{Connection, Nature, Planned, Waiting};
@@ -94,15 +95,18 @@ impl Answer {
 pub struct Coordinator {
     pub(crate) me: NodeId,
     pub(crate) incarnation: Incarnation,
-    pub(crate) connections: BTreeMap<ConnectionId, Connection>,
-    pub(crate) in_flight: BTreeMap<u64, RequestInFlight>,
+    pub(crate) connections: BTreeMap<ConnectionId, Box<Connection>>,
+    /// Boxed, because a B-tree moves its values whenever one comes or goes.
+    pub(crate) in_flight: BTreeMap<u64, Box<RequestInFlight>>,
     /// The number of the next request in flight, or of the next WAIT.
     pub(crate) next_flight: u64,
     pub(crate) deadlines: BTreeSet<(Mono, u64)>,
     /// Connections whose first waiting request waits for its session, each with the end of its
     /// present rung.
     pub(crate) wakes: BTreeSet<(Mono, ConnectionId)>,
-    pub(crate) streams: BTreeMap<GroupId, Stream>,
+    pub(crate) streams: GroupMap<Stream>,
+    /// The groups whose streams may have something to send.
+    pub(crate) unsent: GroupSet,
     /// Whether to look also at streams without new entries. Their leader may have changed or been
     /// silent for too long.
     look_at_all: bool,
@@ -149,7 +153,8 @@ impl Coordinator {
             next_flight: 1,
             deadlines: BTreeSet::new(),
             wakes: BTreeSet::new(),
-            streams: BTreeMap::new(),
+            streams: GroupMap::default(),
+            unsent: GroupSet::default(),
             look_at_all: false,
             reads: FrontReads::default(),
             tentative: FrontTentative::default(),
@@ -316,7 +321,7 @@ impl Coordinator {
         self.deadlines.insert((until, flight));
         self.in_flight.insert(
             flight,
-            RequestInFlight {
+            Box::new(RequestInFlight {
                 connection: id,
                 request,
                 gather,
@@ -338,7 +343,7 @@ impl Coordinator {
                     .iter()
                     .any(|deed| matches!(deed, Deed::Apply(write) if write.answers_old_value())),
                 saw: Saw::default(),
-            },
+            }),
         );
         if missing == 0 {
             return self.finish(flight);
@@ -380,7 +385,8 @@ impl Coordinator {
                 failed.push((waiter, no_room()));
                 continue;
             }
-            let stream = self.streams.entry(group).or_insert_with(|| Stream::new(group));
+            self.unsent.insert(group);
+            let stream = self.streams.get_or_insert_with(group, || Stream::new(group));
             let client = flight.client.clone();
             match stream.add(waiter, deed, client, flight.session.hlc, flight.deadline) {
                 Ok(place) => {
@@ -440,10 +446,15 @@ impl Coordinator {
     /// Sends everything that is unsent, or was without an answer for too long.
     pub fn send(&mut self, now: Mono, routing: &Routing, outbox: &mut Outbox) {
         let all = std::mem::take(&mut self.look_at_all);
-        for (group, stream) in &mut self.streams {
+        if all {
+            self.unsent.extend(self.streams.keys().copied());
+        }
+        for group in std::mem::take(&mut self.unsent) {
+            let Some(stream) = self.streams.get_mut(&group) else { continue };
             if stream.has_unsent() || (all && !stream.is_empty()) {
-                let leader = routing.group_leader(*group).map(|(_, leader)| leader);
+                let leader = routing.group_leader(group).map(|(_, leader)| leader);
                 stream.send(leader, self.incarnation, now, outbox);
+                self.unsent.extend(stream.has_unsent().then_some(group));
             }
         }
         self.reads.send(self.incarnation, now, routing, outbox);

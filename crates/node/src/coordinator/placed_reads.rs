@@ -56,7 +56,8 @@ impl Coordinator {
         let part = &mut flight.parts[waiter.part];
         let What::Read { read, id: asked, .. } = &part.what else { return };
         self.reads.forget(*asked);
-        let stream = self.streams.entry(group).or_insert_with(|| Stream::new(group));
+        self.unsent.insert(group);
+        let stream = self.streams.get_or_insert_with(group, || Stream::new(group));
         let added = stream.add(waiter, Deed::reading(read), None, Timestamp::ZERO, flight.until);
         match added {
             Ok(number) => {

@@ -58,7 +58,7 @@ struct FrontRead {
 /// All reads of this node's clients without an answer.
 #[derive(Debug, Default)]
 pub struct FrontReads {
-    reads: BTreeMap<u64, FrontRead>,
+    reads: BTreeMap<u64, Box<FrontRead>>,
     unsent: BTreeSet<u64>,
     newest: u64,
 }
@@ -87,7 +87,7 @@ impl FrontReads {
     fn insert(&mut self, read: FrontRead) -> u64 {
         self.newest += 1;
         self.unsent.insert(self.newest);
-        self.reads.insert(self.newest, read);
+        self.reads.insert(self.newest, Box::new(read));
         self.newest
     }
 
@@ -116,6 +116,9 @@ impl FrontReads {
 
     /// Sends the unsent reads for which a node can be reached.
     pub fn send(&mut self, incarnation: Incarnation, now: Mono, routing: &Routing, outbox: &mut Outbox) {
+        if self.unsent.is_empty() {
+            return;
+        }
         let mut still_unsent = BTreeSet::new();
         for id in std::mem::take(&mut self.unsent) {
             let Some(read) = self.reads.get_mut(&id) else { continue };

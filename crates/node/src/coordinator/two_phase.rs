@@ -155,7 +155,8 @@ impl Coordinator {
             return self.give_up_two_phase(flight_id, Outcome::Failed(no_room()));
         }
         let part = &mut flight.parts[at];
-        let stream = self.streams.entry(part.group).or_insert_with(|| Stream::new(part.group));
+        self.unsent.insert(part.group);
+        let stream = self.streams.get_or_insert_with(part.group, || Stream::new(part.group));
         let waiter = PartId { flight: flight_id, part: at };
         // The commit must be later than all that was prepared.
         let prepared = if self.planted.is(Planted::TimestampOfFirstPart) {

@@ -23,7 +23,8 @@ use crate::tentative::watermarks::Folds;
 use directory::routing::Routing;
 use proto::command::{Command, InSession, Request};
 use proto::error::{ErrorKind, Failure};
-use proto::ids::{ConnectionId, RequestId};
+use proto::hlc::Timestamp;
+use proto::ids::{ConnectionId, GroupId, RequestId};
 use proto::level::Level;
 use proto::limits::MAX_SESSION_DOTS;
 use proto::outcome::Outcome;
@@ -113,11 +114,27 @@ impl Coordinator {
         }
     }
 
+    /// Whether a request is under way behind which nothing of its connection begins.
+    fn is_held(&self, id: ConnectionId) -> bool {
+        let is_transacting = self.two_phase.have(id) && !self.planted.is(Planted::PipelineOvertakes);
+        self.blocked.has(id) || is_transacting || self.crossings.have(id)
+    }
+
+    /// The time of a connection's session, if a read of this group has nothing to wait for there.
+    pub(crate) fn time_if_free(&self, id: ConnectionId, group: GroupId) -> Option<Timestamp> {
+        match self.connections.get(&id) {
+            _ if self.is_held(id) => None,
+            None => Some(Timestamp::ZERO),
+            Some(known) => {
+                (known.is_free_at(group) && known.session.dots.is_empty()).then_some(known.session.hlc)
+            }
+        }
+    }
+
     /// Begins the requests of a connection that may begin.
     pub(crate) fn advance(&mut self, id: ConnectionId, now: Mono, routing: &Routing) {
         loop {
-            let is_transacting = self.two_phase.have(id) && !self.planted.is(Planted::PipelineOvertakes);
-            if self.blocked.has(id) || is_transacting || self.crossings.have(id) {
+            if self.is_held(id) {
                 return;
             }
             let Some(connection) = self.connections.get_mut(&id) else { return };

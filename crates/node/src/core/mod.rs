@@ -20,7 +20,7 @@
 //! A drain takes these steps, in order:
 //!
 //! 1. `judge_leased`: with the new look at the clock, each leader judges the answers that it has
-//!    read under its lease.
+//!    read under its lease. Then `answer_arrived`: reads that need not wait (`direct_reads`).
 //! 2. `timers`: deadlines of requests, ticks and announcements that are due.
 //! 3. `settle`: rounds until nothing moves. In each, the coordinator sends parts of requests, the
 //!    core handles messages of this node to itself, pumps the groups with news, and takes answers.
@@ -37,6 +37,7 @@ mod belonging;
 pub(crate) mod changed_keys;
 mod contexts;
 mod cuts;
+mod direct_reads;
 mod directory_copy;
 pub mod disk_health;
 pub mod figures;
@@ -87,7 +88,8 @@ use crate::subscriptions::Subscriptions;
 use crate::tentative::Tentative;
 use directory::routing::Routing;
 use directory::state::DirectoryState;
-use proto::ids::{GroupId, LogIndex, NodeId};
+use proto::command::Request;
+use proto::ids::{ConnectionId, GroupId, LogIndex, NodeId, RequestId};
 use proto::key_events::KeyEvents;
 use proto::peer::Message;
 use proto::script::Interpreter;
@@ -173,6 +175,8 @@ pub struct Core {
     effort: usize,
     batching: Batching,
     outbox: Outbox,
+    /// Requests since the last drain, from the first read on.
+    arrived: Vec<(ConnectionId, RequestId, Request)>,
     coordinator: Coordinator,
     tentative: Tentative,
     scripts: Option<Box<dyn Interpreter>>,
@@ -213,14 +217,14 @@ impl Core {
         self.stepped_at = now.mono;
         match input {
             Input::Tick => {}
-            Input::Request { connection, request, body } => {
-                self.coordinator.request(connection, request, body, now.mono, &self.routing);
-            }
+            Input::Request { connection, request, body } => self.request(connection, request, body),
             Input::ConnectionClosed { connection } => {
+                self.pass_on_arrived();
                 self.coordinator.close(connection);
                 self.subscriptions.close(connection);
             }
             Input::Unblock { connection, with_error } => {
+                self.pass_on_arrived();
                 self.coordinator.unblock(connection, with_error, now.mono);
             }
             Input::Subscribe { connection, subscription, is_on } => {
@@ -261,8 +265,11 @@ impl Core {
             }
             for id in leased {
                 self.with_group(id, |group, ctx| group.judge_leased(ctx));
-                self.dirty.insert(id);
+                if self.groups.get(&id).is_some_and(|group| !group.leader_state.reads.is_empty()) {
+                    self.dirty.insert(id);
+                }
             }
+            self.answer_arrived();
             self.timers();
             self.settle();
             if !self.untold.is_empty() && self.is_idle() {
@@ -317,10 +324,12 @@ impl Core {
             for id in std::mem::take(&mut self.dirty) {
                 moved = true;
                 self.pump(id);
-                self.with_tentative(|tentative, ctx| {
-                    tentative.tentative_applied(ctx, id);
-                    tentative.serve_weak(ctx, id);
-                });
+                if self.tentative.is_busy_with(id) {
+                    self.with_tentative(|tentative, ctx| {
+                        tentative.tentative_applied(ctx, id);
+                        tentative.serve_weak(ctx, id);
+                    });
+                }
             }
             self.begin_received_snapshots();
             moved |= self.coordinator.take_turns();
@@ -330,7 +339,9 @@ impl Core {
                 moved = true;
                 self.order_subscribers(order, Some((connection, request)));
             }
-            for answer in self.coordinator.take_answers(self.now.mono, &self.routing) {
+            let answers = self.coordinator.take_answers(self.now.mono, &self.routing);
+            self.out.reserve(answers.len());
+            for answer in answers {
                 moved = true;
                 self.out.push(Output::Answer {
                     connection: answer.connection,

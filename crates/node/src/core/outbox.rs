@@ -20,6 +20,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// The outbox closes a frame once it holds about this much.
 const FRAME_TARGET_BYTES: usize = 4 * 1024 * 1024;
+/// Between two drains it keeps room for so many messages to each peer.
+const KEPT_MESSAGES: usize = 1_024;
 
 /// The messages of one drain.
 #[derive(Debug, Default)]
@@ -113,15 +115,17 @@ impl Outbox {
 
     /// Makes frames of all queued messages.
     pub fn flush(&mut self, now: Now, out: &mut Vec<Output>) {
-        for (to, messages) in std::mem::take(&mut self.direct) {
+        for (to, mut messages) in std::mem::take(&mut self.direct) {
             if self.hops.get(&to) == Some(&to) {
                 // It joins this drain's frame for the same link.
                 self.waiting.entry(to).or_default().extend(messages);
             } else {
-                out.push(self.frame(now, to, to, messages, 0));
+                out.push(self.frame(now, to, to, &mut messages, 0));
             }
         }
-        for (to, messages) in std::mem::take(&mut self.waiting) {
+        // The lists stay for the next drain, with their room.
+        let mut waiting = std::mem::take(&mut self.waiting);
+        for (&to, messages) in waiting.iter_mut().filter(|(_, messages)| !messages.is_empty()) {
             let bytes: usize = messages.iter().map(weight_bytes).sum();
             let hop = self.hops.get(&to).copied().unwrap_or(to);
             if bytes <= FRAME_TARGET_BYTES {
@@ -130,17 +134,18 @@ impl Outbox {
             }
             let mut part = Vec::new();
             let mut bytes = 0;
-            for message in messages {
+            for message in std::mem::take(messages) {
                 let weight = weight_bytes(&message);
                 if bytes + weight > FRAME_TARGET_BYTES && !part.is_empty() {
-                    out.push(self.frame(now, to, hop, std::mem::take(&mut part), bytes));
+                    out.push(self.frame(now, to, hop, &mut part, bytes));
                     bytes = 0;
                 }
                 bytes += weight;
                 part.push(message);
             }
-            out.push(self.frame(now, to, hop, part, bytes));
+            out.push(self.frame(now, to, hop, &mut part, bytes));
         }
+        self.waiting = waiting;
     }
 
     fn frame(
@@ -148,7 +153,7 @@ impl Outbox {
         now: Now,
         to: NodeId,
         hop: NodeId,
-        messages: Vec<Message>,
+        messages: &mut Vec<Message>,
         messages_bytes: usize,
     ) -> Output {
         self.sent += messages.len() as u64;
@@ -160,9 +165,13 @@ impl Outbox {
             destination: to,
             hops_left: u8::try_from(relays).unwrap_or(u8::MAX),
             first_sent_ms: now.mono.0 / 1_000_000,
-            messages,
+            messages: std::mem::take(messages),
         };
-        Output::Send { to: hop, frame: frame.encode(messages_bytes) }
+        let bytes = frame.encode(messages_bytes);
+        *messages = frame.messages;
+        messages.clear();
+        messages.shrink_to(KEPT_MESSAGES);
+        Output::Send { to: hop, frame: bytes }
     }
 }
 

@@ -170,6 +170,7 @@ impl Core {
             log,
             lease: LeaseTerms::of(&config),
             dirty: groups.keys().copied().collect(),
+            arrived: Vec::new(),
             leased: GroupSet::default(),
             groups,
             folder,

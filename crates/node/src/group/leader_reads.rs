@@ -135,6 +135,11 @@ impl LeaseTerms {
 }
 
 impl Reads {
+    /// Whether a lease of this term holds at this moment.
+    pub(crate) fn has_lease(&self, now: Mono, term: Term) -> bool {
+        self.lease.is_some_and(|(of, until)| of == term && now < until)
+    }
+
     /// Takes in a read.
     ///
     /// A read with dots may wait for long, and its coordinator sends it again. Such a repetition is
@@ -200,7 +205,7 @@ impl Reads {
             return;
         };
         let earlier = std::mem::take(&mut self.rounds).into_iter().flat_map(|round| round.reads);
-        for read in earlier.chain(std::mem::take(&mut self.waiting)) {
+        for read in earlier.chain(self.waiting.drain(..)) {
             reached(Mark::ReadByLease);
             self.proven.push(ProvenRead { read, index: decided, valid_until: Some(until) });
         }
@@ -220,7 +225,7 @@ impl Reads {
     /// the nodes that wait for them. A read whose lease is over waits for a round.
     pub fn judge(&mut self, now: Mono) -> Vec<(NodeId, Message)> {
         let mut good = Vec::with_capacity(self.held.len());
-        for Held { read, answer, until } in std::mem::take(&mut self.held) {
+        for Held { read, answer, until } in self.held.drain(..) {
             if now < until {
                 good.push((read.coordinator, answer));
             } else {

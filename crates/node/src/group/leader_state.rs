@@ -16,6 +16,7 @@ use crate::group::rebuild::Rebuild;
 use crate::group::two_phase::TwoPhaseLeader;
 use crate::marks::{Mark, reached};
 use bytes::Bytes;
+use proto::encoding::appended;
 use proto::error::Failure;
 use proto::hlc::Timestamp;
 use proto::ids::{Incarnation, NodeId, ReplicaId, Term};
@@ -452,10 +453,7 @@ impl LeaderState {
 fn into_entry(proposal: Proposal, now: Mono, proposed: Timestamp) -> (Bytes, Proposal) {
     // The weight includes the entry's head, so the buffer never grows.
     let room_bytes = weight(&proposal);
-    let encode = |entry: &LogEntry| {
-        let buffer = Vec::with_capacity(room_bytes);
-        Bytes::from(postcard::to_extend(entry, buffer).expect("encoding to memory cannot fail"))
-    };
+    let encode = |entry: &LogEntry| Bytes::from(appended(Vec::with_capacity(room_bytes), entry));
     match proposal {
         Proposal::Empty { at } => (encode(&LogEntry::Empty { proposed }), Proposal::Empty { at }),
         Proposal::Expire(most) => (encode(&LogEntry::Expire { proposed, most }), Proposal::Expire(most)),

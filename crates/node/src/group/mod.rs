@@ -453,8 +453,9 @@ impl Group {
             let state = HardState { vote, ..state };
             ctx.log.push(Record::HardState { group: self.id, state });
         }
-        let (mut early, mut late): (Vec<_>, Vec<_>) =
-            work.after_persist.into_iter().partition(|(_, message)| self.may_overtake(needs_log, message));
+        let mut late = work.after_persist;
+        let mut early: Vec<_> =
+            late.extract_if(.., |(_, message)| self.may_overtake(needs_log, message)).collect();
         if ctx.planted.is(Planted::ReplyBeforeSync) {
             early.append(&mut late);
         }

@@ -24,7 +24,7 @@ use proto::tentative::Dots;
 use proto::time::Mono;
 
 /// A read that looks at no more elements than this is always answered at once.
-const SMALL_EFFORT: usize = 256;
+pub(crate) const SMALL_EFFORT: usize = 256;
 /// Answers a read that stands in a coordinator's stream of writes, from the state as it is at that
 /// entry.
 pub(super) fn at_its_place(
@@ -48,6 +48,15 @@ pub(super) fn at_its_place(
 }
 
 impl Group {
+    /// Whether a lease proves that nothing is committed at this moment which the state here lacks.
+    pub(crate) fn is_newest_at(&self, now: Mono) -> bool {
+        let view = self.view();
+        view.serves
+            && !self.replica.0.frozen()
+            && self.applied.0 >= view.decided
+            && self.leader_state.reads.has_lease(now, view.term)
+    }
+
     /// Proves the waiting reads by the lease, or begins a round for them.
     pub(super) fn begin_reads(&mut self, view: View, ctx: &mut GroupContext<'_>) {
         let reads = &mut self.leader_state.reads;

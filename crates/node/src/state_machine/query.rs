@@ -20,7 +20,7 @@ use proto::outcome::Lookups;
 use proto::reply::Reply;
 use proto::slots::slot_of;
 use proto::tentative::Dots;
-use storage::state::ShardState;
+use storage::state::{Item, ShardState, Value};
 
 /// The result of a read.
 #[derive(Clone, Debug, PartialEq)]
@@ -78,6 +78,14 @@ pub fn keys_of(read: &Read) -> Option<Vec<&Bytes>> {
 /// Answers a read from the values alone, without dots. `now_ms` is the replica's clock, no earlier
 /// than the state's last entry. Times to live count from it.
 pub fn read(state: &ShardState, now_ms: u64, read: &Read) -> Answered {
+    // The most common read of all looks its key up once.
+    if let Read::String(StringRead::Get { key }) = read
+        && let Some(Item { value: Value::String(content), version, .. }) = state.get(key)
+    {
+        let (reply, mut lookups) = (Reply::Bulk(content.to_bytes()), Lookups::default());
+        lookups.add(true);
+        return Answered { reply, version: *version, seen: *version, dots: Dots::NONE, lookups };
+    }
     let reply = match read {
         Read::String(read) => strings::read(state, read),
         Read::Key(read) => keys::read(state, now_ms, read),

@@ -121,7 +121,7 @@ impl Tentative {
         self.newest = self.newest.max(own);
         self.durable = self.durable.max(own);
         self.own.saw(last);
-        let shard = self.shards.entry(id).or_default();
+        let shard = self.shards.get_or_insert_with(id, Default::default);
         marks.iter().for_each(|mark| shard.holdings.recover_mark(mark));
         if ctx.config.planted.is(Planted::CoverageInSnapshot) {
             let known = machine.origins.iter().filter(|origin| *origin != self.origin);

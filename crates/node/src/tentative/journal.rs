@@ -22,6 +22,7 @@
 use super::Tentative;
 use crate::marks::{Mark, reached};
 use bytes::Bytes;
+use proto::encoding::appended;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex, Term};
 use proto::peer::{ConsensusEntry, EntryKind};
@@ -115,7 +116,9 @@ impl Journal {
     /// Appends an entry, and returns its index.
     pub fn push(&mut self, log: &mut Log, kept: &Kept) -> LogIndex {
         self.newest = LogIndex(self.newest.0 + 1);
-        let data = Bytes::from(postcard::to_stdvec(kept).expect("encoding to memory cannot fail"));
+        /// Most records fit, and their buffer never grows.
+        const USUAL_BYTES: usize = 256;
+        let data = Bytes::from(appended(Vec::with_capacity(USUAL_BYTES), kept));
         let (index, term, context) = (self.newest, Term(0), Bytes::new());
         let entry = ConsensusEntry { index, term, kind: EntryKind::Normal, data, context };
         log.push(Record::Entries { group: JOURNAL, entries: vec![entry] });

@@ -53,7 +53,7 @@ impl Tentative {
     /// Asks the leaders of the shards that have left something behind here. Called once a tick.
     pub(super) fn ask_about_left_behind(&mut self, ctx: &mut TentativeContext<'_>) {
         let (now, origin) = (ctx.now.mono, self.origin);
-        for (id, shard) in &mut self.shards {
+        for (id, shard) in self.shards.iter_mut() {
             let is_left = ctx.groups.shard(*id).is_none() && !ctx.rebuilding.contains(*id);
             if !is_left || now - shard.asked < ASK_AGAIN {
                 continue;

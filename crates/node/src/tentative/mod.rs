@@ -47,6 +47,7 @@ pub use weak_requests::{Waiting, Weak, WeakRequest};
 pub(crate) use context::{Groups, TentativeContext};
 pub(crate) use replicate::Stretch;
 
+use crate::by_group::GroupMap;
 use crate::core::seen_forwards::Once;
 use crate::planted::Planted;
 use crate::state_machine::ShardMachine;
@@ -97,7 +98,7 @@ pub struct Tentative {
     /// The newest of its numbers that is durable here.
     durable: u64,
     journal: Journal,
-    shards: BTreeMap<GroupId, Shard>,
+    shards: GroupMap<Shard>,
     own: OwnFold,
     hints: Hints,
     /// The watermarks of all origins.
@@ -150,13 +151,13 @@ impl Tentative {
     ) -> Result<(Tentative, Timestamp), String> {
         let origin = Origin::of_folder(node, folder);
         let (journal, kept) = Journal::recover(found)?;
-        let mut shards: BTreeMap<GroupId, Shard> = BTreeMap::new();
+        let mut shards: GroupMap<Shard> = GroupMap::default();
         let (mut newest, mut own, mut clock) = (0, OwnFold::default(), Timestamp::ZERO);
         for group in groups {
             let Some((marks, last)) = decided(*group) else { continue };
             newest = newest.max(marks.of(origin));
             own.saw(last);
-            let shard = shards.entry(*group).or_default();
+            let shard = shards.get_or_insert_with(*group, Default::default);
             marks.iter().for_each(|mark| shard.holdings.recover_mark(mark));
         }
         let mut tentative = Tentative {
@@ -178,7 +179,7 @@ impl Tentative {
             match kept {
                 Kept::Operation(group, operation) => {
                     // Without a replica here, the writes were left behind (`left_behind`).
-                    let shard = tentative.shards.entry(group).or_default();
+                    let shard = tentative.shards.get_or_insert_with(group, Default::default);
                     let dot = operation.dot;
                     clock = clock.max(operation.time).max(operation.dep_hlc);
                     if dot.origin == origin {
@@ -225,6 +226,13 @@ impl Tentative {
     /// Everything that belongs to a shard; `None` if this node does not replicate it.
     pub fn shard(&self, group: GroupId) -> Option<&Shard> {
         self.shards.get(&group)
+    }
+
+    /// Whether anything here waits for this shard's entries. Without weak requests nothing does.
+    pub(crate) fn is_busy_with(&self, group: GroupId) -> bool {
+        self.shards.get(&group).is_some_and(|shard| {
+            !(shard.holdings.is_empty() && shard.waiting.is_empty() && shard.hinters.is_empty())
+        })
     }
 
     /// The log closes a batch. Returns the journal's newest entry in it.

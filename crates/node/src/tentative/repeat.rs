@@ -29,7 +29,7 @@ const OTHERS_PATIENCE: Duration = Duration::from_millis(300);
 impl Tentative {
     /// A link is new. Each side finds out what the other one lacks.
     pub(crate) fn link_up(&mut self, ctx: &mut TentativeContext<'_>, node: NodeId) {
-        for (id, shard) in &mut self.shards {
+        for (id, shard) in self.shards.iter_mut() {
             if ctx.routing.replicas(*id).contains(&node) {
                 shard.sent.insert(node, shard.holdings.acknowledged(node));
                 let covered = shard.holdings.all_covered();

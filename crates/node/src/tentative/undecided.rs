@@ -317,8 +317,9 @@ impl Undecided {
             return dropped;
         }
         for (origin, stock) in &mut self.stocks {
-            let rest = stock.operations.split_off(&(marks.of(*origin) + 1));
-            for (number, held) in std::mem::replace(&mut stock.operations, rest) {
+            let mark = marks.of(*origin);
+            while let Some(first) = stock.operations.first_entry().filter(|first| *first.key() <= mark) {
+                let (number, held) = first.remove_entry();
                 let dot = Dot { origin: *origin, number };
                 self.count -= 1;
                 self.bytes -= weight(&held.operation);

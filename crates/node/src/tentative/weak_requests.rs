@@ -332,7 +332,12 @@ impl Tentative {
 
     /// The tentative writes for the overlay of a read. A read of the key space gets none, because
     /// it shows committed keys only.
-    fn overlay<'a>(&'a self, id: GroupId, read: &'a Read, machine: &ShardMachine) -> Vec<&'a Operation> {
+    pub(crate) fn overlay<'a>(
+        &'a self,
+        id: GroupId,
+        read: &'a Read,
+        machine: &ShardMachine,
+    ) -> Vec<&'a Operation> {
         let Some(shard) = self.shards.get(&id).filter(|shard| !shard.holdings.is_empty()) else {
             return Vec::new();
         };

@@ -27,6 +27,7 @@ mod describe;
 mod field_expiries;
 mod hashes;
 mod help;
+mod index;
 mod key_specs;
 mod keys;
 mod later;
@@ -140,9 +141,11 @@ impl Row {
 
     /// Its subcommands, in the order of the table.
     pub fn subcommands(&self) -> &'static [Row] {
-        let rows = table();
-        let Ok(at) = rows.binary_search_by(|row| row.name.cmp(self.name)) else { return &[] };
-        let rest = &rows[at + 1..];
+        if matches!(self.family, Family::Data(_)) {
+            return &[];
+        }
+        let Some(at) = index::place_of(self.name.as_bytes()) else { return &[] };
+        let rest = &table()[at + 1..];
         let count = rest.iter().take_while(|row| row.container() == Some(self.name)).count();
         &rest[..count]
     }
@@ -185,12 +188,7 @@ pub fn table() -> &'static [Row] {
 /// `container|subcommand`. The name of a data command may end in a level: `get@sequential`.
 pub fn lookup(name: &[u8]) -> Option<&'static Row> {
     let (name, level) = consistency::split(name);
-    let mut lower = [0; 48];
-    let lower = lower.get_mut(..name.len())?;
-    lower.copy_from_slice(name);
-    lower.make_ascii_lowercase();
-    let rows = table();
-    let row = rows.binary_search_by(|row| row.name.as_bytes().cmp(lower)).ok().map(|at| &rows[at])?;
+    let row = &table()[index::place_of(name)?];
     (level.is_none() || row.takes_level()).then_some(row)
 }
 

@@ -127,7 +127,12 @@ impl Options {
             return Err(Reply::error("ERR syntax error, LIMIT cannot be used without the special ~ option"));
         }
         let limit = if self.roughly { self.limit.unwrap_or(ROUGHLY_TRIMMED) } else { 0 };
-        Ok(Some(Trim { kept, roughly: self.roughly, limit }))
+        // A rough trim cuts off whole hundreds. Programs rely on one to nothing leaving nothing.
+        Ok(Some(Trim {
+            roughly: self.roughly && (kept != Kept::Newest(0) || self.limit.is_some()),
+            kept,
+            limit,
+        }))
     }
 }
 

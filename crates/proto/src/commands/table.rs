@@ -1,4 +1,4 @@
-//! The rows, sorted by name: a binary search finds one without allocating.
+//! The rows, sorted by name, so subcommands follow their container.
 //!
 //! One row is one line: name, arity, flags, keys, group, since, family, summary. Arities, flags and
 //! key positions are Redis 7's, because clients route by them.

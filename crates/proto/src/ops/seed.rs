@@ -14,6 +14,17 @@ impl Write {
 }
 
 impl Read {
+    /// Whether it selects at random, and so needs a seed.
+    pub fn draws(&self) -> bool {
+        matches!(
+            self,
+            Read::Set(SetRead::RandomMember { .. })
+                | Read::SortedSet(SortedSetRead::RandomMember { .. })
+                | Read::Hash(HashRead::RandomField { .. })
+                | Read::Key(KeyRead::Database { read: KeySpaceRead::RandomKey { .. }, .. })
+        )
+    }
+
     /// The same operation with this seed, if it selects at random.
     pub fn seeded(mut self, with: u64) -> Read {
         match &mut self {

@@ -114,7 +114,9 @@ impl Remains {
     /// Takes over what another one has not freed yet.
     pub fn absorb(&mut self, other: &mut Remains) {
         self.bytes += std::mem::take(&mut other.bytes);
-        self.wholes.append(&mut other.wholes);
+        if !other.wholes.is_empty() {
+            self.wholes.append(&mut other.wholes);
+        }
     }
 
     /// Frees about so many elements.

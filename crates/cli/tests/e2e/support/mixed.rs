@@ -32,6 +32,8 @@ pub(crate) struct Mixed {
     stop: Arc<AtomicBool>,
     done: Arc<AtomicU64>,
     threads: Vec<JoinHandle<Vec<Record>>>,
+    /// The times of the history count from here.
+    pub(crate) birth: Instant,
 }
 
 struct Worker {
@@ -71,7 +73,7 @@ impl Mixed {
                 std::thread::spawn(move || worker.run(&stop, &done))
             })
             .collect();
-        Mixed { stop, done, threads }
+        Mixed { stop, done, threads, birth }
     }
 
     /// Waits until this many more operations have succeeded.
@@ -86,7 +88,7 @@ impl Mixed {
 
     /// Stops the load, and demands that a correct store could have answered so at every level.
     #[track_caller]
-    pub(crate) fn finish_and_judge(self) {
+    pub(crate) fn finish_and_judge(self) -> Vec<Record> {
         self.stop.store(true, Ordering::Relaxed);
         let records: Vec<Record> =
             self.threads.into_iter().flat_map(|thread| thread.join().expect("a worker panicked")).collect();
@@ -112,6 +114,7 @@ impl Mixed {
             std::fs::write(&path, &text).expect("the temporary folder can be written");
             panic!("{report}\nthe history is in {}", path.display());
         }
+        records
     }
 }
 

@@ -27,7 +27,7 @@ impl Ports {
                 OpenOptions::new().create(true).truncate(false).write(true).open(path).expect("a lock file");
             let free = |offset| TcpListener::bind(("127.0.0.1", base + offset)).is_ok();
             if lock.try_lock().is_ok()
-                && (0..7).all(|node| [0, 100, 200].iter().all(|front| free(node + front)))
+                && (0..10).all(|node| [0, 100, 200].iter().all(|front| free(node + front)))
             {
                 return Ports { base, _lock: lock };
             }

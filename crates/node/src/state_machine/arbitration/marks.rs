@@ -148,11 +148,14 @@ impl Marks {
 
     /// Sets a key's history.
     pub(super) fn put(&mut self, key: &[u8], mark: KeyHistory) {
-        self.take(key);
         let key = Bytes::copy_from_slice(key);
-        self.order.insert(mark.place(&key));
+        let place = mark.place(&key);
         self.weight += mark.weight(&key);
-        self.keys.insert(key, Arc::new(mark));
+        if let Some(old) = self.keys.insert(key.clone(), Arc::new(mark)) {
+            self.order.remove(&old.place(&key));
+            self.weight -= old.weight(&key);
+        }
+        self.order.insert(place);
     }
 
     /// The keys that have a history.

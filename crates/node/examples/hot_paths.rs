@@ -1,0 +1,88 @@
+//! Runs one piece of a request's way again and again, so that its instructions can be counted:
+//! `hot_paths PIECE TIMES`. `tests/instructions` holds them to a budget.
+
+#[path = "../tests/cluster/mod.rs"]
+mod cluster;
+
+use cluster::Cluster;
+use cluster::lines::words;
+use node::coordinator::plan::plan;
+use node::state_machine::apply::apply;
+use proto::command::{Command, Request};
+use proto::commands::parse_request;
+use proto::frame::Frame;
+use proto::hlc::Timestamp;
+use proto::ids::{ConnectionId, NodeId, Slot};
+use proto::limits::SLOT_COUNT;
+use proto::outcome::Outcome;
+use proto::versions::Versions;
+use std::cell::RefCell;
+use std::hint::black_box;
+use std::rc::Rc;
+use storage::state::ShardState;
+
+const CLIENTS: usize = 64;
+const KEYS: usize = 1_024;
+
+fn requests(name: &str, value: &str) -> Vec<Request> {
+    let one = |number| parse_request(&words(format!("{name} key:{number:012} {value}").trim_end()));
+    (0..KEYS).map(|number| one(number).expect("it is a command").request).collect()
+}
+
+/// Clients at all three nodes send so many requests, each one at a time.
+fn serve(cluster: &mut Cluster, requests: &[Request], times: usize) {
+    for some in requests.chunks(CLIENTS).cycle().take(times / CLIENTS) {
+        for (client, body) in some.iter().enumerate() {
+            cluster.send_by(client % 3, ConnectionId(client as u64), body.clone());
+        }
+        cluster.until("all answers", |cluster| cluster.answers.len() == CLIENTS);
+        assert!(
+            std::mem::take(&mut cluster.answers)
+                .values()
+                .all(|outcome| matches!(outcome, Outcome::Done { .. }))
+        );
+    }
+}
+
+/// One frame with all messages between nodes that one request of each client causes.
+fn frame_of(cluster: &mut Cluster, requests: &[Request]) -> Frame {
+    let messages = Rc::new(RefCell::new(Vec::new()));
+    let seen = messages.clone();
+    cluster.tampers = Some(Box::new(move |_, message| seen.borrow_mut().push(message.clone())));
+    serve(cluster, requests, CLIENTS);
+    let (version, source, destination) = (Versions::OURS.newest, NodeId(1), NodeId(2));
+    Frame { version, source, destination, hops_left: 0, first_sent_ms: 0, messages: messages.take() }
+}
+
+#[allow(clippy::disallowed_methods, reason = "this is a program, and no part of the core")]
+fn main() {
+    let arguments: Vec<String> = std::env::args().collect();
+    let [_, piece, times] = &arguments[..] else { panic!("use: hot_paths PIECE TIMES") };
+    let (times, value): (usize, _) = (times.parse().expect("TIMES is a number"), "v".repeat(100));
+    let (mut cluster, sets) = (Cluster::new(3, 32).upgraded(), requests("SET", &value));
+    serve(&mut cluster, &sets, KEYS);
+    let commands = sets.iter().map(|set| &set.command).cycle().take(times);
+    match piece.as_str() {
+        "parse" => {
+            let argv = words(&format!("SET key:000000000001 {value}"));
+            (0..times).for_each(|_| drop(black_box(parse_request(black_box(&argv)))));
+        }
+        "route" => {
+            let routing = cluster.cores[0].as_ref().expect("it runs").routing();
+            commands.for_each(|command| drop(black_box(plan(command, None, routing, 0))));
+        }
+        "apply" => {
+            let mut state = ShardState::new(Slot(0), SLOT_COUNT);
+            for (command, at) in commands.zip(1..) {
+                let Command::Write { write, .. } = command else { panic!("SET writes") };
+                black_box(apply(&mut state, Timestamp(at), write));
+            }
+        }
+        "encode" => {
+            let frame = frame_of(&mut cluster, &sets);
+            (0..times / CLIENTS).for_each(|_| drop(black_box(Frame::decode(&frame.encode(64 * 1024)))));
+        }
+        set if set.starts_with("SET") => serve(&mut cluster, &requests(set, &value), times),
+        get => serve(&mut cluster, &requests(get, ""), times),
+    }
+}

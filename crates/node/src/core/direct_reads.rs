@@ -1,0 +1,105 @@
+//! The short way of a read that this node can answer at once, from its own replica
+//! (`docs/decisions/0060`).
+//!
+//! Requests wait from their step until the drain, in their order. Its look at the clock is later
+//! than their arrival, and nothing is applied before they are read. So if a lease holds at that
+//! look, the answers are true at that moment, however long the process sleeps afterwards.
+//!
+//! Invariant: a read takes this way only if the long one would not make it wait. Any doubt sends it
+//! there: dots, tentative writes of its keys, an expiry, a prepared part, a large answer.
+
+use crate::core::Core;
+use crate::group::reading::SMALL_EFFORT;
+use crate::io::Output;
+use crate::marks::{Mark, reached};
+use crate::planted::Planted;
+use crate::state_machine::query;
+use crate::state_machine::types::effort::effort;
+use proto::command::{Command, InSession, Request};
+use proto::ids::{ConnectionId, RequestId};
+use proto::level::Level;
+use proto::outcome::{Achieved, Certificate, Outcome};
+
+impl Core {
+    /// A client's request has arrived.
+    pub(super) fn request(&mut self, connection: ConnectionId, request: RequestId, body: Request) {
+        if self.arrived.is_empty() && !matches!(body.command, Command::Read { .. }) {
+            self.coordinator.request(connection, request, body, self.now.mono, &self.routing);
+        } else {
+            self.arrived.push((connection, request, body));
+        }
+    }
+
+    /// Hands the requests that have arrived to the coordinator, before another input about a
+    /// connection.
+    pub(super) fn pass_on_arrived(&mut self) {
+        for (connection, request, body) in self.arrived.drain(..) {
+            self.coordinator.request(connection, request, body, self.now.mono, &self.routing);
+        }
+    }
+
+    /// The same at the beginning of a drain, without those that can be answered now.
+    pub(super) fn answer_arrived(&mut self) {
+        let mut arrived = std::mem::take(&mut self.arrived);
+        self.out.reserve(arrived.len());
+        for (connection, request, body) in arrived.drain(..) {
+            match self.read_directly(connection, &body) {
+                Some((outcome, achieved)) => {
+                    self.out.push(Output::Answer { connection, request, outcome, achieved })
+                }
+                None => self.coordinator.request(connection, request, body, self.now.mono, &self.routing),
+            }
+        }
+        self.arrived = arrived;
+    }
+
+    fn read_directly(&mut self, connection: ConnectionId, body: &Request) -> Option<(Outcome, Achieved)> {
+        let Command::Read { slot, read } = &body.command else { return None };
+        let (id, level) = (self.routing.shard_of(*slot).group(), body.ladder.rungs().first()?.level);
+        let group = self.groups.get(&id)?;
+        let shard = group.machine.as_shard()?;
+        let is_stale = self.config.planted.is(Planted::LeaseByAnEarlierClock);
+        let may_answer = match level {
+            Level::Linearizable => group.is_newest_at(if is_stale { self.stepped_at } else { self.now.mono }),
+            Level::Sequential => true,
+            Level::Causal | Level::Eventual => self.tentative.overlay(id, read, shard).is_empty(),
+        };
+        let is_plain = || {
+            body.session == InSession::Connection
+                && body.max_staleness_ms.is_none()
+                && body.deadline_ms != Some(0)
+                && !read.is_of_the_key_space()
+                && !read.draws()
+                && body.command.protocol() <= self.routing.protocol()
+        };
+        if !may_answer
+            || !is_plain()
+            || !self.time.is_known_for_logs()
+            || shard.two_phase.prepared().is_some()
+        {
+            return None;
+        }
+        let (safe, session) = (shard.state.last(), self.coordinator.time_if_free(connection, id)?);
+        let now_ms = self.clock.peek(self.now.wall_ms).max(safe).wall_ms();
+        if matches!(level, Level::Sequential | Level::Causal) && safe < session
+            || query::needs_empty_entry(&shard.state, now_ms, read)
+            || effort(&shard.state, read) > SMALL_EFFORT
+        {
+            return None;
+        }
+        let answered =
+            Some(query::answer(shard, now_ms, read)).filter(|answered| answered.dots.is_empty())?;
+        reached(Mark::ReadAnsweredDirectly);
+        let session = if level == Level::Eventual { session } else { session.max(answered.seen) };
+        let token =
+            self.coordinator.answered_directly(connection, session, answered.lookups, body.wants_token);
+        let as_of = if level == Level::Sequential { session } else { safe };
+        let age_ms =
+            if level == Level::Linearizable { 0 } else { self.now.wall_ms.saturating_sub(safe.wall_ms()) };
+        let certificate = Certificate { version: answered.version, as_of, served_by: self.me };
+        Some((
+            Outcome::Done { reply: answered.reply, certificate },
+            Achieved { level, age_ms, token, ..Achieved::default() },
+        ))
+    }
+}
