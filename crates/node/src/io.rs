@@ -13,7 +13,8 @@
 //!    has stepped the batch, and after the drain before has ended. The reason is that a process may
 //!    sleep at any moment, and its sockets may then hold messages that are younger than an earlier
 //!    look at the clock. The core keeps answers that it has read under a lease until the next
-//!    drain. While `Core::needs_lease_recheck()` is true, the driver drains again at once.
+//!    drain, unless it has applied nothing since that look (`core/direct_reads.rs`). While
+//!    `Core::needs_lease_recheck()` is true, the driver drains again at once.
 //! 5. `Core::next_deadline()` is the next moment at which the core needs an `Input::Tick`, whatever
 //!    else happens.
 //! 6. A failed sync is not an error value: the core puts out `Output::Fatal`, and the driver stops

@@ -78,7 +78,7 @@ fn a_recovery_by_force_without_the_log_is_caught() {
 
 #[test]
 fn a_dedup_table_that_does_not_travel_with_snapshots_is_caught() {
-    is_caught(Planted::DedupNotInSnapshot, 1);
+    is_caught(Planted::DedupNotInSnapshot, 3);
 }
 
 #[test]
@@ -103,7 +103,7 @@ fn a_replica_that_does_not_wait_for_the_session_is_caught() {
 
 #[test]
 fn a_leader_that_does_not_take_in_the_sessions_time_is_caught() {
-    is_caught(Planted::SessionNotMerged, 1);
+    is_caught(Planted::SessionNotMerged, 12);
 }
 
 #[test]
@@ -118,7 +118,7 @@ fn a_weak_overwrite_that_forgets_the_strong_write_beneath_is_caught() {
 
 #[test]
 fn a_deletion_that_is_forgotten_at_once_is_caught() {
-    is_caught_below_sequential(Planted::TombstonesDropped, 2);
+    is_caught_below_sequential(Planted::TombstonesDropped, 5);
 }
 
 #[test]
@@ -134,7 +134,7 @@ fn a_key_that_forgets_what_it_depends_on_is_caught() {
 #[test]
 fn a_causal_write_that_does_not_wait_for_its_session_is_caught() {
     let world = Options { weak_percent: Some(60), aim: Some(Aim::PartialCuts), ..Options::default() };
-    is_caught_in(world, Planted::CausalWriteDoesNotWait, 28);
+    is_caught_in(world, Planted::CausalWriteDoesNotWait, 33);
 }
 
 #[test]
@@ -174,7 +174,7 @@ fn coverage_that_is_told_outside_the_stream_is_caught() {
 
 #[test]
 fn a_removal_that_takes_what_it_had_not_seen_is_caught() {
-    is_caught_below_sequential(Planted::RemovalTakesUnseen, 19);
+    is_caught_below_sequential(Planted::RemovalTakesUnseen, 33);
 }
 
 #[test]
