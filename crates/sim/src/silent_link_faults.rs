@@ -24,6 +24,8 @@ pub struct Trouble {
     nodes: usize,
     /// For each direction, until when frames are held up.
     clogged: Vec<Instant>,
+    /// When the last clog lets its frames go. Those on their way stay so when everything is mended.
+    pub unclogged_at: Instant,
     /// For each direction, until when frames vanish.
     swallowed: Vec<Instant>,
     /// Until when requests for votes come late.
@@ -35,13 +37,21 @@ impl Trouble {
     /// No such fault.
     pub fn new(nodes: usize, random: Random) -> Trouble {
         let none = vec![Instant(0); nodes * nodes];
-        Trouble { nodes, clogged: none.clone(), swallowed: none, late_votes: Instant(0), random }
+        Trouble {
+            nodes,
+            clogged: none.clone(),
+            unclogged_at: Instant(0),
+            swallowed: none,
+            late_votes: Instant(0),
+            random,
+        }
     }
 
     /// Holds up, until then, the frames from a node to some of the others, or from them to it.
     pub fn clog(&mut self, node: usize, until: Instant) {
         let directions = self.some_directions(node);
         directions.into_iter().for_each(|at| self.clogged[at] = until);
+        self.unclogged_at = self.unclogged_at.max(until);
     }
 
     /// Lets vanish, until then, the frames from a node to some of the others, or from them to it.

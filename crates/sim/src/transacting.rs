@@ -1,8 +1,8 @@
 //! Clients that know of transactions, beside the workload, and their judges.
 //!
 //! Some raise three counters together, which are in several shards if the world has several: by a
-//! transaction, or by a script that reads and then writes. They also read all three at once, and one
-//! after the other in a session. Each transaction puts an element into one of two queues. Other
+//! transaction, or by a script that reads and then writes. They also read all three at once, and
+//! one after the other in a session. Each transaction puts an element into one of two queues. Other
 //! clients wait at both, for ever.
 //!
 //! * Nobody sees the counters differ, and a session never sees one behind another.

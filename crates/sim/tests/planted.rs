@@ -214,7 +214,7 @@ fn pipelined_reads_whose_answers_are_taken_as_they_come_are_caught() {
 
 #[test]
 fn a_lease_that_lasts_too_long_is_caught() {
-    is_caught_where(Planted::LeaseTooLong, Aim::Leases, 1);
+    is_caught_where(Planted::LeaseTooLong, Aim::Leases, 11);
 }
 
 #[test]

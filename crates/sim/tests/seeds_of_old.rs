@@ -72,3 +72,9 @@ fn a_leader_may_be_removed_before_it_has_stored_the_change() {
 fn nobody_waits_for_a_word_of_a_node_that_was_removed() {
     passes(100_089);
 }
+
+/// The simulator took the world for being at rest while a clogged link still held a write.
+#[test]
+fn a_world_is_not_at_rest_while_frames_are_held_up() {
+    passes_in(101_191, Options { aim: Some(Aim::Members), ..Options::default() });
+}

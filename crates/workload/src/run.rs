@@ -41,8 +41,9 @@ pub enum Choice {
 pub struct Load {
     /// The connections are spread over them in turn.
     pub addresses: Vec<SocketAddr>,
-    /// For each slot the place of its leader among the addresses. Unless this is empty, a connection
-    /// draws uniform keys of its own node, as a client does that follows `CLUSTER SLOTS`.
+    /// For each slot the place of its leader among the addresses. Unless this is empty, a
+    /// connection draws uniform keys of its own node, as a client does that follows `CLUSTER
+    /// SLOTS`.
     pub leaders: Vec<usize>,
     /// How many connections.
     pub connections: usize,

@@ -255,7 +255,7 @@ mod tests {
             "STRLEN gone" => Reply::Int(0),
             "GET s" => Reply::bulk("v"),
             "HSCAN h 0 COUNT 256" => page(&["name", "ann", "code", "123"]),
-            "HPTTL h FIELDS 2 name code" => Reply::Array(vec![Reply::Int(-1), Reply::Int(5_000)]),
+            "HPEXPIRETIME h FIELDS 2 name code" => Reply::Array(vec![Reply::Int(-1), Reply::Int(5_000)]),
             _ => Reply::error(format!("ERR {question}")),
         }
     }
@@ -307,20 +307,24 @@ mod tests {
     }
 
     #[test]
-    fn a_running_server_is_read_and_fields_that_expire_are_left_out() {
+    fn a_running_server_is_read_with_the_expiries_of_fields() {
         let (parts, remarks) = read(answer);
-        let [hash, string] = &parts[..] else { panic!("{parts:?}") };
-        assert_eq!(hash.content, Content::Hash(vec![("name".into(), "ann".into())]));
+        let [hash, expiries, string] = &parts[..] else { panic!("{parts:?}") };
+        assert_eq!(
+            hash.content,
+            Content::Hash(vec![("name".into(), "ann".into()), ("code".into(), "123".into())])
+        );
+        assert_eq!(expiries.content, Content::Expiries(vec![("code".into(), 5_000)]));
         assert!(hash.expires_at_ms.is_some_and(|at| at > now_ms() && at <= now_ms() + 60_000));
         assert_eq!((&string.content, string.expires_at_ms), (&Content::String("v".into()), None));
-        assert_eq!(remarks.len(), 2, "{remarks:?}");
-        assert!(remarks[0].contains("1 of its fields left out") && remarks[1].contains("type ReJSON-RL"));
+        assert_eq!(remarks.len(), 1, "{remarks:?}");
+        assert!(remarks[0].contains("type ReJSON-RL"));
     }
 
     #[test]
     fn a_key_expires_at_the_very_millisecond_at_which_it_did_before() {
         let (parts, _) = read(answer_with_times);
         let times: Vec<Option<u64>> = parts.iter().map(|part| part.expires_at_ms).collect();
-        assert_eq!(times, [Some(4_102_444_800_000), None]);
+        assert_eq!(times, [Some(4_102_444_800_000), Some(4_102_444_800_000), None]);
     }
 }

@@ -6,8 +6,8 @@
 //! ```
 //!
 //! The value of a stream is an object too: `{"5-0":["name","ann"]}`. So are its groups of
-//! consumers, in a line of their own of the type `groups` (`super::groups` has the lists). A line of
-//! the type `expiries` says when fields of the hash before it expire.
+//! consumers, in a line of their own of the type `groups` (`super::groups` has the lists). A line
+//! of the type `expiries` says when fields of the hash before it expire.
 //!
 //! Text is text. If the key is no UTF-8, it stands as base64 in a field of another name, and so
 //! does the value: then all its keys and texts are base64. So no text can be taken for bytes.

@@ -87,8 +87,8 @@ impl Coordinator {
         self.read_arrived(part, answered);
     }
 
-    /// The core has answered a read itself, in a session without dots that has this time now. Returns
-    /// the token, if it is wanted.
+    /// The core has answered a read itself, in a session without dots that has this time now.
+    /// Returns the token, if it is wanted.
     pub(crate) fn answered_directly(
         &mut self,
         id: ConnectionId,

@@ -52,7 +52,8 @@ pub enum Gather {
     Draw(u64),
     /// A transaction over several shards: each of its commands has an answer of its own.
     Each(Vec<AnswerFrom>),
-    /// A program over several shards. No part is sent: the coordinator runs it on copies (`across`).
+    /// A program over several shards. No part is sent: the coordinator runs it on copies
+    /// (`across`).
     OnCopies,
     /// The coordinator asks the first part, and then more of them until so many keys were looked at
     /// (`scanning`).

@@ -1,7 +1,7 @@
 //! A drained node that is to be removed proposes that itself, when it holds nothing any more.
 //!
-//! Only the node knows whether it still has a replica, or a tentative write that nobody else has. So
-//! the order goes to it and not to the directory. If the order is lost, it can be given again.
+//! Only the node knows whether it still has a replica, or a tentative write that nobody else has.
+//! So the order goes to it and not to the directory. If the order is lost, it can be given again.
 //!
 //! Not here: the removal by force, and that of a node which does not answer.
 

@@ -92,8 +92,8 @@ impl Sandbox {
         apply::apply(&mut self.state, self.at, write).reply
     }
 
-    /// Carries a program out. The entry has what it returns. With `originals`, each write in that is
-    /// of one key.
+    /// Carries a program out. The entry has what it returns. With `originals`, each write in that
+    /// is of one key.
     pub(crate) fn run<'a>(
         &'a mut self,
         program: &Program,

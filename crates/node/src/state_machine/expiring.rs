@@ -22,7 +22,8 @@ impl ShardMachine {
         let before_ms = self.state.last().wall_ms();
         self.expire_keys(at, entry);
         if let Some(due_ms) = self.state.next_field_expiry_ms().filter(|due_ms| *due_ms <= at.wall_ms()) {
-            // What an earlier entry has left goes with entries of its own, between those of clients.
+            // What an earlier entry has left goes with entries of its own, between those of
+            // clients.
             let is_left = due_ms <= before_ms && !matches!(entry, Some(LogEntry::Expire { .. }));
             self.expire_fields(if is_left { REMOVED_MEANWHILE } else { MAX_FIELDS_EXPIRED_AT_ONCE });
         }

@@ -1,5 +1,5 @@
-//! The language of scripts in these tests: commands on keys, with `;` between them. `?` in a command
-//! stands for the answer of the one before it, plus one.
+//! The language of scripts in these tests: commands on keys, with `;` between them. `?` in a
+//! command stands for the answer of the one before it, plus one.
 
 use bytes::Bytes;
 use proto::command::{Command, Request};

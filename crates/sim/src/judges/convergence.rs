@@ -13,6 +13,9 @@ use proto::ids::GroupId;
 use std::collections::BTreeMap;
 
 pub(super) fn check(world: &World) -> Result<(), Failure> {
+    if world.now() < world.trouble.unclogged_at {
+        return Err(Failure::liveness("frames that were held up arrive", "a write may be among them"));
+    }
     if !world.workload.is_done() {
         return Err(Failure::liveness("clients get their answers", world.workload.missing()));
     }

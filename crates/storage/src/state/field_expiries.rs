@@ -39,8 +39,8 @@ impl ShardState {
         self.field_expiries.0.first().map(|(at_ms, _)| *at_ms)
     }
 
-    /// Removes at most so many fields whose expiry has come. Returns the hashes that lost some, each
-    /// with the version that it had before.
+    /// Removes at most so many fields whose expiry has come. Returns the hashes that lost some,
+    /// each with the version that it had before.
     pub fn sweep_fields(&mut self, most: usize) -> Vec<Expired> {
         self.remove_fields(&self.field_expiries.due_by(self.last, most), self.last, most)
     }

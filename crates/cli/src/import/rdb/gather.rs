@@ -5,7 +5,7 @@ use crate::import::found::{Found, Remark, Take};
 use crate::transfer::groups::{self, Group};
 use crate::transfer::{Content, Kind, Part};
 use client::Bytes;
-use proto::limits::{MAX_IMPORT_PACKED_BYTES, MAX_VALUE_BYTES};
+use proto::limits::{MAX_FIELD_EXPIRY_MS, MAX_IMPORT_PACKED_BYTES, MAX_VALUE_BYTES};
 use rdb::{Elements, Text};
 
 /// A part ends with the element that brings it to one of these.
@@ -153,7 +153,7 @@ impl Elements for Gather<'_, '_> {
 
     fn expiry(&mut self, field: Bytes, at_ms: u64) {
         if self.owner.is_some() {
-            self.expiries.push((field, at_ms));
+            self.expiries.push((field, at_ms.min(MAX_FIELD_EXPIRY_MS)));
         }
     }
 }

@@ -166,7 +166,7 @@ fn fields_that_expire_by_themselves_come_with_their_expiries() {
     for key in ["hash:table", "hash:packed"] {
         let [fields, expiries] = &file.keys[key][..] else { panic!("fields and expiries") };
         assert_eq!((fields.content.len(), expiries.number), (2, 2));
-        assert_eq!(expiries.content, Content::Expiries(vec![("code".into(), LATE_MS)]), "{key}");
+        assert_eq!(expiries.content, Content::Expiries(vec![("code".into(), 1_800_000_000_000)]), "{key}");
     }
     file.has("string:after", json!("last"));
 }

@@ -1,7 +1,7 @@
 //! Which scripts stay at home: in the shard of the keys that they declare.
 //!
-//! A script that leaves has to begin anew, so nothing behind it on its connection may have begun. If
-//! every script ran alone for that reason, pipelines of scripts would be slow. So one that has
+//! A script that leaves has to begin anew, so nothing behind it on its connection may have begun.
+//! If every script ran alone for that reason, pipelines of scripts would be slow. So one that has
 //! always stayed may run beside others. If it leaves after all, its client is told to try again,
 //! and from then on it runs alone.
 

@@ -1,5 +1,6 @@
-//! Setting and reading the expiry of a hash's fields. Each command answers one number for each field
-//! that it names. An expiry that has come by the entry's own timestamp deletes the field at once.
+//! Setting and reading the expiry of a hash's fields. Each command answers one number for each
+//! field that it names. An expiry that has come by the entry's own timestamp deletes the field at
+//! once.
 //!
 //! Not here: the removal of fields whose time has come (`state_machine::expiring`).
 
