@@ -40,15 +40,16 @@ fn only_without(bug: Planted, ends_well: impl Fn(Planted) -> bool) {
 
 #[track_caller]
 fn story(bug: Planted, ends_well: impl Fn(&mut Cluster) -> bool) {
-    only_without(bug, |planted| {
-        let mut cluster = Cluster::with_bug(3, 3, planted).upgraded();
-        cluster.until("each leads its shard", |cluster| {
-            let routing = cluster.cores[CLIENT].as_ref().expect("it runs").routing();
-            (0..3)
-                .all(|node| routing.group_leader(group(node)).is_some_and(|(_, id)| id.0 == node as u64 + 1))
-        });
-        ends_well(&mut cluster)
+    only_without(bug, |planted| ends_well(&mut each_leads_its_shard(planted)));
+}
+
+fn each_leads_its_shard(planted: Planted) -> Cluster {
+    let mut cluster = Cluster::with_bug(3, 3, planted).upgraded();
+    cluster.until("each leads its shard", |cluster| {
+        let routing = cluster.cores[CLIENT].as_ref().expect("it runs").routing();
+        (0..3).all(|node| routing.group_leader(group(node)).is_some_and(|(_, id)| id.0 == node as u64 + 1))
     });
+    cluster
 }
 
 fn is_step(message: &Message) -> bool {
@@ -182,6 +183,18 @@ fn two_transactions_that_hold_each_others_shards_soon_go_on() {
         cluster.pass(250);
         sent.iter().all(|request| matches!(cluster.answers.get(request), Some(Outcome::Done { .. })))
     });
+}
+
+#[test]
+fn transactions_that_have_held_each_others_shards_do_not_do_so_again() {
+    let mut cluster = each_leads_its_shard(Planted::Nothing);
+    let body = transaction(vec![], &["INCR b", "INCR c", "INCR a"]);
+    for within_ms in [250, 80, 80] {
+        let sent = [B, CLIENT].map(|at| (at, cluster.send_request(at, body.clone())));
+        cluster.pass(within_ms);
+        assert!(sent.iter().all(|request| cluster.answers.contains_key(request)), "within {within_ms} ms");
+    }
+    assert_eq!(cluster.call(A, "GET b"), Reply::bulk("6"));
 }
 
 #[test]

@@ -6,7 +6,8 @@
 //!
 //! Two transactions may each have one shard and wait for that of the other. So if not all have
 //! prepared after a moment, the coordinator gives that attempt up, and asks one shard after the
-//! other, in the order of their numbers. Nobody waits in a circle then.
+//! other, in the order of their numbers. Nobody waits in a circle then. Its next transactions ask
+//! in that order from their beginning, for a while.
 //!
 //! Nothing behind a transaction begins on its connection until it is answered. If this node dies,
 //! the participants ask the shard that decides (`group::two_phase`).
@@ -34,6 +35,9 @@ use std::time::Duration;
 
 /// So long may all shards take that are asked at once.
 const AT_ONCE: Duration = Duration::from_millis(100);
+/// For so long after that no transaction asks them at once: each circle stops its shards for
+/// `AT_ONCE`.
+const IN_ORDER: Duration = Duration::from_secs(10);
 /// The clocks of the shards may be so far ahead of this node's.
 const CLOCKS_APART_MS: u64 = 60_000;
 
@@ -58,6 +62,7 @@ struct Transacting {
     stage: Stage,
     /// Whether one shard is asked after the other.
     is_in_order: bool,
+    is_second_attempt: bool,
     /// How many shards were asked, from the first on.
     asked: usize,
     outcomes: Vec<Option<Outcome>>,
@@ -71,6 +76,7 @@ pub(crate) struct TwoPhaseCommits {
     connections: BTreeSet<ConnectionId>,
     /// What the leaders of shards have to be told.
     steps: Vec<(GroupId, TwoPhaseStep)>,
+    in_order_until: Mono,
 }
 
 impl TwoPhaseCommits {
@@ -99,7 +105,8 @@ impl Coordinator {
             outcomes: vec![None; deeds.len()],
             deeds,
             stage: Stage::Prepares,
-            is_in_order: false,
+            is_in_order: now < self.two_phase.in_order_until,
+            is_second_attempt: false,
             asked: 0,
         };
         self.two_phase.connections.insert(flight.connection);
@@ -116,7 +123,7 @@ impl Coordinator {
             coordinator: self.me,
             incarnation: self.incarnation,
             // A request has two attempts at most.
-            number: 2 * flight_id + u64::from(transacting.is_in_order),
+            number: 2 * flight_id + u64::from(transacting.is_second_attempt),
             decider: flight.parts.last().map_or(GroupId::DIRECTORY, |part| part.group),
             latest: Timestamp::from_wall_ms(self.wall_ms + left_ms + CLOCKS_APART_MS),
         };
@@ -141,6 +148,11 @@ impl Coordinator {
         self.tell_participants(flight_id, None);
         if let Some(transacting) = self.two_phase.under_way.get_mut(&flight_id) {
             (transacting.stage, transacting.is_in_order) = (Stage::Prepares, true);
+            transacting.is_second_attempt = true;
+            // A single participant is in order anyway.
+            if transacting.deeds.len() > 2 {
+                self.two_phase.in_order_until = now + IN_ORDER;
+            }
         }
         self.attempt(flight_id, now);
     }
@@ -203,7 +215,7 @@ impl Coordinator {
             // It met another one, or a shard was without a leader for too long. Nothing was
             // applied.
             (Stage::Prepares | Stage::Commits, Outcome::Failed(failure))
-                if failure.kind == ErrorKind::Retry && !transacting.is_in_order =>
+                if failure.kind == ErrorKind::Retry && !transacting.is_second_attempt =>
             {
                 self.attempt_in_order(part.flight, now);
             }
