@@ -257,6 +257,10 @@ impl DirectoryState {
             return ChangeOutcome::Refused(Refusal::SettingTooLarge);
         }
         let former = self.settings.insert(name.to_owned(), value.to_owned());
+        // Earlier versions may have left some.
+        if self.protocol() >= Versions::LEAVES_ITSELF {
+            self.forget_removed();
+        }
         if former.as_deref() == Some(value) { ChangeOutcome::Unchanged } else { ChangeOutcome::Applied }
     }
 

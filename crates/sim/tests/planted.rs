@@ -159,7 +159,7 @@ fn a_read_that_does_not_join_the_dots_that_it_shows_is_caught() {
 
 #[test]
 fn an_absent_key_that_counts_as_one_that_never_was_is_caught() {
-    is_caught_below_sequential(Planted::AbsentIsVersionZero, 1);
+    is_caught_below_sequential(Planted::AbsentIsVersionZero, 2);
 }
 
 #[test]
@@ -169,12 +169,12 @@ fn an_expiry_that_a_replicas_clock_judges_is_caught() {
 
 #[test]
 fn coverage_that_is_told_outside_the_stream_is_caught() {
-    is_caught_below_sequential(Planted::CoverageOutsideTheStream, 121);
+    is_caught_where(Planted::CoverageOutsideTheStream, Aim::Members, 582);
 }
 
 #[test]
 fn a_removal_that_takes_what_it_had_not_seen_is_caught() {
-    is_caught_below_sequential(Planted::RemovalTakesUnseen, 33);
+    is_caught_below_sequential(Planted::RemovalTakesUnseen, 40);
 }
 
 #[test]
@@ -204,7 +204,7 @@ fn a_read_without_proof_of_leadership_is_caught() {
 
 #[test]
 fn an_answer_under_a_lease_that_ended_while_its_process_slept_is_caught() {
-    is_caught_where(Planted::LeaseByAnEarlierClock, Aim::Leases, 145);
+    is_caught_where(Planted::LeaseByAnEarlierClock, Aim::Leases, 4);
 }
 
 #[test]
@@ -214,7 +214,7 @@ fn pipelined_reads_whose_answers_are_taken_as_they_come_are_caught() {
 
 #[test]
 fn a_lease_that_lasts_too_long_is_caught() {
-    is_caught_where(Planted::LeaseTooLong, Aim::Leases, 11);
+    is_caught_where(Planted::LeaseTooLong, Aim::Leases, 13);
 }
 
 #[test]
@@ -239,7 +239,7 @@ fn voters_that_change_though_nobody_answers_are_caught() {
 
 #[test]
 fn a_new_replica_that_thinks_it_has_everything_is_caught() {
-    is_caught_where(Planted::CoverageInSnapshot, Aim::Members, 172);
+    is_caught_where(Planted::CoverageInSnapshot, Aim::Members, 111);
 }
 
 #[test]

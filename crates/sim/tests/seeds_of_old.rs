@@ -78,3 +78,10 @@ fn nobody_waits_for_a_word_of_a_node_that_was_removed() {
 fn a_world_is_not_at_rest_while_frames_are_held_up() {
     passes_in(101_191, Options { aim: Some(Aim::Members), ..Options::default() });
 }
+
+/// A node was lost before the cluster used its newest protocol. The old one kept the removed node
+/// as a member, and the new one waited for every member.
+#[test]
+fn a_removed_node_does_not_hold_the_protocol_back() {
+    passes_in(103_870, Options { aim: Some(Aim::Members), ..Options::default() });
+}

@@ -288,7 +288,11 @@ impl Core {
     /// Whether every member speaks a later version of the protocol than the cluster uses. It will
     /// use that soon.
     fn is_going_on(&self) -> bool {
-        self.may_go_on() && self.directory.members.keys().all(|node| self.spoken_by(*node).is_some())
+        // Earlier versions may keep a removed node as a member. It will never say what it speaks.
+        let membership = &self.directory.membership;
+        let is_gone = |node: NodeId| membership.removed.contains(&node) && !membership.has_replicas(node);
+        let mut members = self.directory.members.keys();
+        self.may_go_on() && members.all(|node| self.spoken_by(*node).is_some() || is_gone(*node))
     }
 
     /// Whether no member is known to speak no later version of the protocol than the cluster uses.
