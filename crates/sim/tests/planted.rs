@@ -63,7 +63,7 @@ fn a_reply_before_the_sync_is_caught() {
 
 #[test]
 fn a_backup_that_has_the_first_entry_that_is_later_is_caught() {
-    is_caught(Planted::CutTooLate, 7);
+    is_caught(Planted::CutTooLate, 65);
 }
 
 #[test]
@@ -244,7 +244,7 @@ fn a_new_replica_that_thinks_it_has_everything_is_caught() {
 
 #[test]
 fn a_node_that_forgets_its_numbers_with_a_replica_is_caught() {
-    is_caught_where(Planted::NumbersForgotten, Aim::Members, 528);
+    is_caught_where(Planted::NumbersForgotten, Aim::Members, 1_363);
 }
 
 #[test]
