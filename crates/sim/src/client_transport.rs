@@ -93,8 +93,10 @@ impl World {
         {
             return;
         }
-        if let Some(Err(failure)) =
-            self.transacting.as_mut().map(|all| all.answered(answer.connection, &answer.outcome))
+        if let Some(Err(failure)) = self
+            .transacting
+            .as_mut()
+            .map(|all| all.answered(answer.request, answer.connection, &answer.outcome))
         {
             return self.fail(failure);
         }

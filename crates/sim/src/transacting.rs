@@ -48,6 +48,8 @@ struct Client {
     node: usize,
     process: u64,
     connection: ConnectionId,
+    /// The number of its newest request. The answer of a node that sleeps comes by twice.
+    request: RequestId,
     /// Its request, and the least that the answer may show.
     awaits: Option<(Asked, i64)>,
     /// The most that its session has seen.
@@ -111,12 +113,19 @@ impl Transacting {
     }
 
     /// Judges an answer, if it is for one of these clients.
-    pub(crate) fn answered(&mut self, connection: ConnectionId, outcome: &Outcome) -> Result<(), Failure> {
+    pub(crate) fn answered(
+        &mut self,
+        request: RequestId,
+        connection: ConnectionId,
+        outcome: &Outcome,
+    ) -> Result<(), Failure> {
         let Some(client) = self.clients.iter_mut().flatten().find(|client| client.connection == connection)
         else {
             return Ok(());
         };
-        let Some((asked, least)) = client.awaits.take() else { return Ok(()) };
+        let Some((asked, least)) = client.awaits.take_if(|_| client.request == request) else {
+            return Ok(());
+        };
         let replies = match outcome {
             Outcome::Done { reply: Reply::Array(replies), .. } => &replies[..],
             Outcome::Done { reply, .. } => std::slice::from_ref(reply),
@@ -179,8 +188,14 @@ impl World {
                 all.clients[at].take().filter(|client| serves(client.node) == Some(client.process));
             let (node, connection) =
                 (all.random.index(self.nodes()), ConnectionId(FIRST_CONNECTION + all.count));
-            let anew =
-                serves(node).map(|process| Client { node, process, connection, awaits: None, seen: 0 });
+            let anew = serves(node).map(|process| Client {
+                node,
+                process,
+                connection,
+                request: RequestId(0),
+                awaits: None,
+                seen: 0,
+            });
             let Some(mut client) = connected.or(anew) else { continue };
             if client.awaits.is_none() {
                 let (asked, body) = if at < RAISERS {
@@ -190,13 +205,14 @@ impl World {
                 };
                 all.possible += i64::from(asked == Asked::Raise);
                 let acknowledged = all.raised.last().filter(|_| asked != Asked::ReadOne);
+                client.request = RequestId(all.count);
                 client.awaits = Some((asked, client.seen.max(acknowledged.copied().unwrap_or(0))));
                 self.note(client.node, "asked", || {
                     format!("connection {}: {:?}", client.connection.0, body.command)
                 });
                 self.enqueue(
                     client.node,
-                    Input::Request { connection: client.connection, request: RequestId(all.count), body },
+                    Input::Request { connection: client.connection, request: client.request, body },
                 );
             }
             all.clients[at] = Some(client);

@@ -85,3 +85,9 @@ fn a_world_is_not_at_rest_while_frames_are_held_up() {
 fn a_removed_node_does_not_hold_the_protocol_back() {
     passes_in(103_870, Options { aim: Some(Aim::Members), ..Options::default() });
 }
+
+/// The judge of transactions took the answer of a node that slept for that of the next request too.
+#[test]
+fn an_answer_is_judged_once() {
+    passes_in(105_333, Options { aim: Some(Aim::Members), ..Options::default() });
+}
