@@ -486,16 +486,6 @@ impl Connection {
         }
     }
 
-    /// A message that no command has asked for. It waits for the answers to the commands in flight,
-    /// but not for the element for which the client may wait for ever.
-    pub(super) fn push(&mut self, message: &Reply, now: Mono) {
-        if self.pipeline.unanswered == 1 && matches!(self.awaited, Some((_, Awaited::Element))) {
-            self.out.push(message, self.session.version);
-        } else {
-            self.reply(message.clone(), self.session.version, now);
-        }
-    }
-
     /// Writes as much as the socket takes, and returns how much that was. If the client is gone,
     /// the replies are dropped.
     pub(super) fn write(&mut self, now: Mono) -> usize {

@@ -93,7 +93,7 @@ use proto::limits::{
 use proto::outcome::{Achieved, Outcome};
 use proto::resp::ProtocolError;
 use proto::time::{Mono, Now};
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -163,6 +163,8 @@ pub(crate) struct RespFront {
     shared: Shared,
     /// Clients that wait until all nodes know which events about keys are told.
     asked_events: Vec<AskedEvents>,
+    /// The places of connections whose messages wait behind a blocking command, and until when.
+    held_messages: BTreeMap<usize, Mono>,
     /// Clients that watch the commands of others.
     monitors: Vec<ConnectionId>,
     /// Limits the log lines about refused clients.
@@ -204,6 +206,7 @@ impl RespFront {
             me,
             shared,
             asked_events: Vec::new(),
+            held_messages: BTreeMap::new(),
             monitors: Vec::new(),
             throttle: Throttle::default(),
             fault_commands: Vec::new(),
@@ -280,6 +283,7 @@ impl RespFront {
     /// Writes every reply that is ready, with one call for each connection.
     pub(crate) fn flush(&mut self, core: &mut Core, now: Now) {
         self.look_at_copies(core, now);
+        self.release_messages(now.mono);
         let mut dirty = std::mem::take(&mut self.dirty);
         for at in dirty.drain(..) {
             let Some(mut connection) = self.connections[at].take() else { continue };

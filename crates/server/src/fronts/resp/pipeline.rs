@@ -218,6 +218,20 @@ impl Pipeline {
         self.waiting.push_back(pending);
     }
 
+    /// Takes out the messages behind a command behind which no other has begun. `None` while it is
+    /// not the first, or is answered.
+    pub(super) fn take_behind(&mut self, request: RequestId) -> Option<Vec<Reply>> {
+        self.waiting.front().filter(|pending| self.first == request.0 && pending.answer.is_none())?;
+        let mut messages = Vec::new();
+        for pending in self.waiting.drain(1..) {
+            if let Some(Answer::Reply(message)) = pending.answer {
+                self.held_reply_bytes -= message.weight_bytes();
+                messages.push(message);
+            }
+        }
+        Some(messages)
+    }
+
     /// Takes an answer. Returns false if no command waits for it.
     pub(super) fn answer(
         &mut self,

@@ -5,7 +5,7 @@
 //! can do little else, because its answers could not be told from messages.
 
 use super::RespFront;
-use super::connection::Connection;
+use super::connection::{Awaited, Connection};
 use super::connection_commands::Said;
 use bytes::Bytes;
 use node::core::Core;
@@ -16,7 +16,12 @@ use proto::limits::{MAX_SUBSCRIBER_UNREAD_BYTES, MAX_SUBSCRIPTIONS};
 use proto::reply::Reply;
 use proto::resp::Version;
 use proto::subscribers::Subscription;
-use proto::time::Now;
+use proto::time::{Mono, Now};
+use std::time::Duration;
+
+/// So long does a message wait behind a command that waits for an element. If that command has
+/// caused it, the answer is about to come, and belongs before it.
+const BEHIND_ELEMENT: Duration = Duration::from_millis(100);
 
 impl RespFront {
     /// SUBSCRIBE, UNSUBSCRIBE and their kin. Each channel has an answer of its own.
@@ -69,6 +74,25 @@ impl RespFront {
         Said::Nothing
     }
 
+    /// Lets messages pass a command whose element may never come.
+    pub(super) fn release_messages(&mut self, now: Mono) {
+        self.held_messages.retain(|at, until| {
+            let Some(Some(connection)) = self.connections.get_mut(*at) else { return false };
+            let Some((request, Awaited::Element)) = connection.awaited else { return false };
+            if now < *until {
+                return true;
+            }
+            let Some(messages) = connection.pipeline.take_behind(request) else { return true };
+            for message in messages {
+                connection.out.push(&message, connection.session.version);
+            }
+            if !std::mem::replace(&mut connection.is_dirty, true) {
+                self.dirty.push(*at);
+            }
+            false
+        });
+    }
+
     /// Hands a message to clients. One that reads too slowly is cut off.
     pub(crate) fn push(&mut self, to: &[ConnectionId], message: &Reply, core: &mut Core, now: Now) {
         for id in to {
@@ -77,7 +101,10 @@ impl RespFront {
             if connection.id != *id {
                 continue;
             }
-            connection.push(message, now.mono);
+            connection.reply(message.clone(), connection.session.version, now.mono);
+            if let Some((_, Awaited::Element)) = connection.awaited {
+                self.held_messages.entry(at).or_insert(now.mono + BEHIND_ELEMENT);
+            }
             if !connection.is_dirty {
                 connection.is_dirty = true;
                 self.dirty.push(at);
