@@ -64,13 +64,14 @@ mod tests {
     fn monotonic_time_begins_at_zero_runs_as_fast_as_any_other_and_never_goes_back() {
         let clock = Clock::start();
         assert!(clock.mono() < Mono::default() + Duration::from_secs(1));
-        let (begun, then) = (std::time::Instant::now(), clock.mono());
+        let (then, begun) = (clock.mono(), std::time::Instant::now());
         let mut last = then;
         while begun.elapsed() < Duration::from_millis(20) {
             let now = clock.mono();
             assert!(now >= last);
             last = now;
         }
+        last = clock.mono(); // the thread may have slept since
         assert!(last - then >= Duration::from_millis(19), "{:?}", last - then);
     }
 }
