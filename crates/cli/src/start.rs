@@ -56,6 +56,7 @@ fn config(arguments: &Start) -> Result<Config, Failure> {
     config.bootstrap_expect = arguments.bootstrap_expect;
     config.replicas = arguments.replicas;
     config.shards = arguments.shards;
+    config.cores = arguments.cores;
     config.password = secret(&arguments.requirepass_file, REQUIREPASS)?;
     config.secret = secret(&arguments.cluster_secret_file, CLUSTER_SECRET)?;
     config.zone.clone_from(&arguments.zone);

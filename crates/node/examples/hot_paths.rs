@@ -51,7 +51,15 @@ fn frame_of(cluster: &mut Cluster, requests: &[Request]) -> Frame {
     cluster.tampers = Some(Box::new(move |_, message| seen.borrow_mut().push(message.clone())));
     serve(cluster, requests, CLIENTS);
     let (version, source, destination) = (Versions::OURS.newest, NodeId(1), NodeId(2));
-    Frame { version, source, destination, hops_left: 0, first_sent_ms: 0, messages: messages.take() }
+    Frame {
+        version,
+        source,
+        destination,
+        cores: Default::default(),
+        hops_left: 0,
+        first_sent_ms: 0,
+        messages: messages.take(),
+    }
 }
 
 #[allow(clippy::disallowed_methods, reason = "this is a program, and no part of the core")]

@@ -61,6 +61,13 @@ impl Clock {
         self.last
     }
 
+    /// Merges the clock of another core of this node.
+    pub(crate) fn merge_sibling(&mut self, other: &Clock) {
+        self.last = self.last.max(other.last);
+        self.newest_operation = self.newest_operation.max(other.newest_operation);
+        self.newest_seen = self.newest_seen.max(other.newest_seen);
+    }
+
     /// Merges a committed timestamp.
     pub fn merge_decided(&mut self, seen: Timestamp) {
         self.last = self.last.max(seen);

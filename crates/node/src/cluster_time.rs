@@ -119,7 +119,7 @@ impl Step {
 }
 
 /// The time of one node.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct ClusterTime {
     me: NodeId,
     incarnation: Incarnation,

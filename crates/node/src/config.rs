@@ -10,7 +10,7 @@ use std::time::Duration;
 use storage::identity::Identity;
 use storage::log::SegmentSizes;
 
-/// The settings of one core.
+/// The settings that all cores of a node share.
 #[derive(Clone, Debug)]
 pub struct Config {
     /// Cluster and node of the data folder, and the number of this start.
@@ -19,6 +19,8 @@ pub struct Config {
     pub founding: FoundingSet,
     /// This node, with its present addresses.
     pub member: Member,
+    /// How many cores the node runs in this start, from 1 to `MAX_CORES`.
+    pub cores: u8,
     /// The seed for election timeouts and other draws.
     pub seed: u64,
     /// Above so much data, this node refuses writes that grow it. `None` means no limit.
@@ -75,6 +77,7 @@ impl Config {
             identity,
             founding,
             member,
+            cores: 1,
             seed,
             memory_limit_bytes: None,
             disk_reserve_bytes: DISK_RESERVE_BYTES,

@@ -19,19 +19,23 @@
 //!    else happens.
 //! 6. A failed sync is not an error value: the core puts out `Output::Fatal`, and the driver stops
 //!    the process.
+//! 7. A node may have several cores (`siblings`). All inputs about one connection go to the same
+//!    core. That is the first, unless `Core::may_spread_clients()`. Links, disks and `Input::Stop` are
+//!    the first core's alone: the others put out nothing but mail and what is for their clients.
 
 use bytes::Bytes;
 use directory::state;
 use proto::changed_keys::Change;
 use proto::command::Request;
 use proto::hlc::Timestamp;
-use proto::ids::{ConnectionId, NodeId, RequestId};
+use proto::ids::{ConnectionId, CoreId, NodeId, RequestId};
 use proto::outcome::{Achieved, Outcome};
 use proto::reply::Reply;
 use proto::subscribers::Subscription;
 use storage::disk::{DiskJob, JobId, JobResult};
 
 use crate::event::Event;
+use crate::siblings::mail::Mail;
 
 /// An input, from the driver to the core.
 #[derive(Debug)]
@@ -80,6 +84,8 @@ pub enum Input {
         /// The peer.
         node: NodeId,
     },
+    /// Another core of this node has put out this mail.
+    Mail(Mail),
     /// A disk job ended.
     DiskDone {
         /// The job.
@@ -172,6 +178,13 @@ pub enum Output {
         to: NodeId,
         /// Header and payload.
         frame: Bytes,
+    },
+    /// Hand mail to another core of this node, behind all earlier mail.
+    Mail {
+        /// The core.
+        to: CoreId,
+        /// For `Input::Mail`.
+        mail: Mail,
     },
     /// Run a job and hand its result back as `Input::DiskDone`.
     Disk(DiskJob),

@@ -22,6 +22,8 @@ pub mod kinds;
 pub mod marks;
 mod mesh;
 pub mod planted;
+pub mod shared_log;
+pub mod siblings;
 pub mod state_machine;
 pub(crate) mod subscriptions;
 pub mod tentative;

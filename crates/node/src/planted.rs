@@ -216,4 +216,10 @@ planted! {
     WokenByPushesOnly,
     /// A client that waits in two shards pops at both at once.
     TwoPopsAtOnce,
+    /// Records count as durable as soon as the first core has them.
+    DurableWhenHandedOver,
+    /// The first core makes the node's watermark of its own writes alone.
+    WatermarkOfOneCore,
+    /// A core goes on to a sibling's number before its own earlier writes are durable.
+    NumberedBeforeDurable,
 }

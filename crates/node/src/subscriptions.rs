@@ -9,9 +9,10 @@
 
 use crate::core::outbox::Outbox;
 use crate::io::Output;
+use crate::siblings::mail::Letter;
 use crate::state_machine::types::glob;
 use bytes::Bytes;
-use proto::ids::{ConnectionId, Incarnation, NodeId, RequestId};
+use proto::ids::{ConnectionId, CoreId, Incarnation, NodeId, RequestId};
 use proto::peer::Message;
 use proto::reply::Reply;
 use proto::subscribers::{Publication, SubscribersStep, Subscription, ToSubscribers};
@@ -22,11 +23,17 @@ use std::time::Duration;
 /// A node that has not answered in so long is left out.
 const PATIENCE: Duration = Duration::from_millis(300);
 
+/// A client, with the core that has it. The first core knows the subscribers of all cores, and the
+/// others their own.
+type Client = (CoreId, ConnectionId);
+/// A request of a client.
+pub(crate) type Asker = (CoreId, ConnectionId, RequestId);
+
 /// An order that was sent to other nodes.
 #[derive(Debug)]
 struct Sent {
     order: ToSubscribers,
-    asker: Option<(ConnectionId, RequestId)>,
+    asker: Option<Asker>,
     missing: BTreeSet<NodeId>,
     replies: Vec<Reply>,
     until: Mono,
@@ -35,8 +42,8 @@ struct Sent {
 /// See the module's description.
 #[derive(Debug, Default)]
 pub(crate) struct Subscriptions {
-    subscribers: BTreeMap<Subscription, BTreeSet<ConnectionId>>,
-    by_connection: BTreeMap<ConnectionId, BTreeSet<Subscription>>,
+    subscribers: BTreeMap<Subscription, BTreeSet<Client>>,
+    by_connection: BTreeMap<Client, BTreeSet<Subscription>>,
     patterns: usize,
     orders: BTreeMap<u64, Sent>,
     last: u64,
@@ -46,7 +53,7 @@ pub(crate) struct Subscriptions {
 
 impl Subscriptions {
     /// A client subscribes, or does not any more.
-    pub(crate) fn set(&mut self, connection: ConnectionId, subscription: Subscription, is_on: bool) {
+    pub(crate) fn set(&mut self, connection: Client, subscription: Subscription, is_on: bool) {
         let known = self.subscribers.len();
         let own = self.by_connection.entry(connection).or_default();
         let clients = self.subscribers.entry(subscription.clone()).or_default();
@@ -73,17 +80,15 @@ impl Subscriptions {
         (self.subscribers.len() - self.patterns, self.patterns)
     }
 
-    /// The client has closed its connection.
-    pub(crate) fn close(&mut self, connection: ConnectionId) {
-        for subscription in self.by_connection.remove(&connection).unwrap_or_default() {
-            self.set(connection, subscription, false);
-        }
+    /// All that a client has subscribed to.
+    pub(crate) fn of(&self, client: Client) -> BTreeSet<Subscription> {
+        self.by_connection.get(&client).cloned().unwrap_or_default()
     }
 
     /// Carries an order out for the clients of this node.
-    fn carry_out(&self, order: &ToSubscribers, out: &mut Vec<Output>) -> Reply {
+    fn carry_out(&self, order: &ToSubscribers, outbox: &mut Outbox, out: &mut Vec<Output>) -> Reply {
         match order {
-            ToSubscribers::Publish(publication) => Reply::Int(self.hand_out(publication, out) as i64),
+            ToSubscribers::Publish(publication) => Reply::Int(self.hand_out(publication, outbox, out) as i64),
             ToSubscribers::Channels { pattern, is_sharded } => {
                 let channels = self.subscribers.keys().filter_map(|subscription| match subscription {
                     Subscription::Channel(channel) if !is_sharded => Some(channel),
@@ -111,13 +116,30 @@ impl Subscriptions {
         }
     }
 
-    fn hand_out(&self, publication: &Publication, out: &mut Vec<Output>) -> usize {
+    /// Hands a message to the subscribers of this core. A sibling that has some gets it once, and
+    /// looks again: its client may just have left. Returns how many there are in all.
+    pub(crate) fn hand_out(
+        &self,
+        publication: &Publication,
+        outbox: &mut Outbox,
+        out: &mut Vec<Output>,
+    ) -> usize {
         let Publication { channel, message, is_sharded } = publication;
         let (channel_word, message_word) = (Reply::Bulk(channel.clone()), Reply::Bulk(message.clone()));
         let mut receivers = 0;
-        let mut push = |clients: &BTreeSet<ConnectionId>, words: Vec<Reply>| {
+        let me = outbox.coordinator().core();
+        let mut told = BTreeSet::new();
+        let mut push = |clients: &BTreeSet<Client>, words: Vec<Reply>| {
             receivers += clients.len();
-            out.push(Output::Push { to: clients.iter().copied().collect(), message: Reply::Push(words) });
+            let mut to = Vec::new();
+            for (core, connection) in clients {
+                if *core == me {
+                    to.push(*connection);
+                } else if told.insert(*core) {
+                    outbox.post(*core, Letter::Publish(publication.clone()));
+                }
+            }
+            out.push(Output::Push { to, message: Reply::Push(words) });
         };
         if let Some(clients) = self.subscribers.get(&of_channel(channel, *is_sharded)) {
             let kind = if *is_sharded { "smessage" } else { "message" };
@@ -141,13 +163,13 @@ impl Subscriptions {
     pub(crate) fn order(
         &mut self,
         order: ToSubscribers,
-        asker: Option<(ConnectionId, RequestId)>,
+        asker: Option<Asker>,
         others: BTreeSet<NodeId>,
         (incarnation, now): (Incarnation, Mono),
         outbox: &mut Outbox,
         out: &mut Vec<Output>,
     ) -> Option<Reply> {
-        let reply = self.carry_out(&order, out);
+        let reply = self.carry_out(&order, outbox, out);
         if others.is_empty() {
             return Some(shown(&order, gathered(vec![reply])));
         }
@@ -169,6 +191,7 @@ impl Subscriptions {
         incarnation: Incarnation,
         number: u64,
         order: &ToSubscribers,
+        outbox: &mut Outbox,
         out: &mut Vec<Output>,
     ) -> Option<Reply> {
         let newest = self.newest.entry(from).or_default();
@@ -176,16 +199,11 @@ impl Subscriptions {
             return None;
         }
         *newest = (incarnation, number);
-        Some(self.carry_out(order, out))
+        Some(self.carry_out(order, outbox, out))
     }
 
     /// Another node has answered. Returns who gets the whole answer, if it was the last one.
-    pub(crate) fn told(
-        &mut self,
-        from: NodeId,
-        number: u64,
-        reply: Reply,
-    ) -> Option<((ConnectionId, RequestId), Reply)> {
+    pub(crate) fn told(&mut self, from: NodeId, number: u64, reply: Reply) -> Option<(Asker, Reply)> {
         let sent = self.orders.get_mut(&number)?;
         if sent.missing.remove(&from) {
             sent.replies.push(reply);
@@ -194,7 +212,7 @@ impl Subscriptions {
     }
 
     /// The next order that has waited for long enough.
-    pub(crate) fn overdue(&mut self, now: Mono) -> Option<((ConnectionId, RequestId), Reply)> {
+    pub(crate) fn overdue(&mut self, now: Mono) -> Option<(Asker, Reply)> {
         while let Some((number, _)) = self.orders.first_key_value().filter(|(_, sent)| now >= sent.until) {
             let number = *number;
             if let Some(answer) = self.end(number) {
@@ -204,7 +222,7 @@ impl Subscriptions {
         None
     }
 
-    fn end(&mut self, number: u64) -> Option<((ConnectionId, RequestId), Reply)> {
+    fn end(&mut self, number: u64) -> Option<(Asker, Reply)> {
         let sent = self.orders.remove(&number)?;
         Some((sent.asker?, shown(&sent.order, gathered(sent.replies))))
     }
@@ -264,7 +282,8 @@ mod tests {
     fn publish(subscriptions: &Subscriptions, channel: &'static str, is_sharded: bool) -> (i64, usize) {
         let mut out = Vec::new();
         let publication = Publication { channel: name(channel), message: name("m"), is_sharded };
-        match subscriptions.carry_out(&ToSubscribers::Publish(publication), &mut out) {
+        match subscriptions.carry_out(&ToSubscribers::Publish(publication), &mut Outbox::default(), &mut out)
+        {
             Reply::Int(receivers) => (receivers, out.len()),
             other => panic!("{other:?}"),
         }
@@ -273,7 +292,7 @@ mod tests {
     #[test]
     fn a_message_goes_to_its_channel_and_to_patterns_and_to_nobody_who_has_left() {
         let mut subscriptions = Subscriptions::default();
-        let (one, two) = (ConnectionId(1), ConnectionId(2));
+        let (one, two) = ((CoreId::FIRST, ConnectionId(1)), (CoreId::FIRST, ConnectionId(2)));
         subscriptions.set(one, Subscription::Channel(name("news")), true);
         subscriptions.set(two, Subscription::Channel(name("news")), true);
         subscriptions.set(two, Subscription::Pattern(name("n*")), true);
@@ -281,7 +300,10 @@ mod tests {
         assert_eq!(publish(&subscriptions, "news", false), (3, 2));
         assert_eq!(publish(&subscriptions, "none", false), (1, 1));
         assert_eq!(publish(&subscriptions, "news", true), (1, 1));
-        subscriptions.close(two);
+        subscriptions
+            .of(two)
+            .into_iter()
+            .for_each(|subscription| subscriptions.set(two, subscription, false));
         assert_eq!(
             (publish(&subscriptions, "news", false), publish(&subscriptions, "none", false)),
             ((1, 1), (0, 0))
@@ -307,7 +329,16 @@ mod tests {
         let mut subscriptions = Subscriptions::default();
         let order = ToSubscribers::Patterns;
         let mut is_taken = |start, number| {
-            subscriptions.ordered(NodeId(2), Incarnation(start), number, &order, &mut Vec::new()).is_some()
+            subscriptions
+                .ordered(
+                    NodeId(2),
+                    Incarnation(start),
+                    number,
+                    &order,
+                    &mut Outbox::default(),
+                    &mut Vec::new(),
+                )
+                .is_some()
         };
         assert!(is_taken(1, 4) && !is_taken(1, 4) && !is_taken(1, 3) && is_taken(1, 5));
         assert!(is_taken(2, 1) && !is_taken(1, 9), "an earlier start");

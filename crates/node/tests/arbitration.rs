@@ -13,7 +13,7 @@ use proptest::prelude::*;
 use proto::command::Command;
 use proto::commands;
 use proto::hlc::Timestamp;
-use proto::ids::{Incarnation, NodeId, Slot};
+use proto::ids::{CoordinatorId, Incarnation, NodeId, Slot};
 use proto::limits::{MAX_CONFLICTS, SLOT_COUNT};
 use proto::log_entry::{ClientNumber, Deed, LogEntry, StreamPosition};
 use proto::ops::{HashRead, KeyRead, KeyWrite, Read, SetRead, StringRead, StringWrite, Write};
@@ -88,7 +88,7 @@ impl Shard {
         let (coordinator, incarnation, previous) = (NodeId(9), Incarnation(1), self.written);
         self.written += 1;
         let position = StreamPosition {
-            coordinator,
+            coordinator: CoordinatorId(coordinator.0),
             incarnation,
             number: self.written,
             previous,

@@ -3,11 +3,12 @@
 
 use crate::cluster::Cluster;
 use node::core::figures::Figures;
+use node::core::whole_node::WholeNode;
 use proto::outcome::Lookups;
 use proto::reply::Reply;
 
 fn figures(cluster: &Cluster, at: usize) -> Figures {
-    cluster.cores[at].as_ref().expect("it runs").figures(cluster.now)
+    WholeNode(vec![cluster.cores[at].as_ref().expect("it runs")]).figures(cluster.now)
 }
 
 #[test]

@@ -14,7 +14,9 @@ use node::coordinator::{Answer, Coordinator};
 use node::core::outbox::Outbox;
 use proto::error::ErrorKind;
 use proto::hlc::Timestamp;
-use proto::ids::{ClusterId, ConnectionId, GroupId, Incarnation, NodeId, RequestId, ShardId, Term};
+use proto::ids::{
+    ClusterId, ConnectionId, CoordinatorId, GroupId, Incarnation, NodeId, RequestId, ShardId, Term,
+};
 use proto::level::Level;
 use proto::outcome::{Certificate, Lookups, Outcome, State};
 use proto::peer::{Demand, Message, Untaken, WhyNotTaken};
@@ -75,7 +77,7 @@ impl Alone {
         }
         Alone {
             now: Mono(1_000_000_000),
-            coordinator: Coordinator::new(ME, START, 1, key()),
+            coordinator: Coordinator::new(CoordinatorId(ME.0), START, 1, key()),
             outbox: Outbox::new(ME),
             routing,
             said: Vec::new(),

@@ -14,7 +14,7 @@ use node::state_machine::{Applied, StateMachine};
 use proto::error::ErrorKind;
 use proto::frame::Frame;
 use proto::hlc::Timestamp;
-use proto::ids::{Incarnation, NodeId, Slot};
+use proto::ids::{CoordinatorId, Incarnation, NodeId, Slot};
 use proto::limits::SLOT_COUNT;
 use proto::log_entry::{Deed, LogEntry, StreamPosition};
 use proto::ops::{StringRead, Write};
@@ -353,7 +353,7 @@ impl Shard {
         let (coordinator, incarnation, previous) = (NodeId(9), Incarnation(1), self.written);
         self.written += 1;
         let position = StreamPosition {
-            coordinator,
+            coordinator: CoordinatorId(coordinator.0),
             incarnation,
             number: self.written,
             previous,

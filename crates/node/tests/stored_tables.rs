@@ -12,7 +12,7 @@ use node::state_machine::{Applied, StateMachine};
 use proto::command::Command;
 use proto::commands;
 use proto::hlc::Timestamp;
-use proto::ids::{Incarnation, NodeId, ReplicaId, Slot};
+use proto::ids::{CoordinatorId, Incarnation, NodeId, ReplicaId, Slot};
 use proto::limits::SLOT_COUNT;
 use proto::log_entry::{ClientNumber, Deed, LogEntry, StreamPosition};
 use proto::ops::Write;
@@ -51,7 +51,7 @@ impl Life {
     fn strong(&mut self, client: Option<ClientNumber>, deed: Deed) -> Outcome {
         self.1 += 1;
         let position = StreamPosition {
-            coordinator: NodeId(9),
+            coordinator: CoordinatorId(9),
             incarnation: Incarnation(2),
             number: self.1,
             previous: self.1 - 1,

@@ -12,7 +12,7 @@ use proto::command::Request;
 use proto::commands::parse;
 use proto::error::ErrorKind;
 use proto::hlc::Timestamp;
-use proto::ids::{GroupId, Incarnation, NodeId, ShardId, Slot};
+use proto::ids::{CoordinatorId, GroupId, Incarnation, ShardId, Slot};
 use proto::log_entry::{Deed, LogEntry, StreamPosition};
 use proto::ops::{Transaction, Watch};
 use proto::outcome::Outcome;
@@ -312,7 +312,7 @@ fn part() -> Transaction {
 
 fn entry(at: u64, deed: Deed) -> LogEntry {
     let position = StreamPosition {
-        coordinator: NodeId(1),
+        coordinator: CoordinatorId(1),
         incarnation: Incarnation(1),
         number: 1,
         previous: 0,

@@ -7,3 +7,4 @@
 pub mod event_text;
 pub mod logging;
 pub mod metrics;
+pub mod tally;

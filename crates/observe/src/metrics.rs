@@ -1,10 +1,10 @@
 //! Every number that a node counts, in the text format of Prometheus.
 //!
-//! Counting must cost next to nothing on the request path. So a front asks once for the
-//! [`CommandMetrics`] of a command and keeps them; after that a count is one atomic addition.
-//! Numbers that can be read off the node's status (terms, lags, memory) are not counted here. They
-//! are set when somebody asks for the metrics.
+//! Counting must cost next to nothing on the request path. So each front keeps a [`Tally`], which is
+//! added when somebody asks for the metrics. Numbers that can be read off the node's status (terms,
+//! lags, memory) are set then, too.
 
+use crate::tally::{Latencies, Tally, bounds_s};
 use node::event::Event;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::encoding::text::encode;
@@ -63,28 +63,13 @@ struct GroupLabels {
     group: u32,
 }
 
-/// The counters of one command of one front. The front keeps them.
-#[derive(Clone, Debug)]
-pub struct CommandMetrics {
-    by_outcome: [Counter; 4],
-    latency_seconds: Histogram,
-}
-
-impl CommandMetrics {
-    /// Counts one request that took this long.
-    pub fn count(&self, outcome: OutcomeClass, took: Duration) {
-        self.by_outcome[outcome as usize].inc();
-        self.latency_seconds.observe(took.as_secs_f64());
-    }
-}
-
 /// All metrics of a node. Shared between the loop, the disk threads and the HTTP front.
 #[derive(Debug)]
 pub struct Metrics {
     registry: Registry,
     requests: Family<RequestLabels, Counter>,
     answers: Family<LevelLabels, Counter>,
-    latency_seconds: Family<CommandLabels, Histogram, fn() -> Histogram>,
+    latency_seconds: Family<CommandLabels, Latencies>,
     log_sync_seconds: Histogram,
     log_bytes: Counter,
     elections_won: Counter,
@@ -127,11 +112,6 @@ pub struct Metrics {
     pub connections_refused: Counter,
 }
 
-/// 50 µs to about 13 s, doubling.
-fn latency_histogram() -> Histogram {
-    Histogram::new((0..19).map(|exponent| 50e-6 * f64::from(1 << exponent)))
-}
-
 impl Default for Metrics {
     fn default() -> Metrics {
         Metrics::new()
@@ -150,8 +130,8 @@ impl Metrics {
             registry: Registry::with_prefix("quartet"),
             requests: Family::default(),
             answers: Family::default(),
-            latency_seconds: Family::new_with_constructor(latency_histogram),
-            log_sync_seconds: latency_histogram(),
+            latency_seconds: Family::default(),
+            log_sync_seconds: Histogram::new(bounds_s()),
             log_bytes: Counter::default(),
             elections_won: Counter::default(),
             leaderships_lost: Counter::default(),
@@ -274,20 +254,22 @@ impl Metrics {
         r.register("connections_refused", "Client connections refused", self.connections_refused.clone());
     }
 
-    /// The counters of one command, to be kept.
-    pub fn command(&self, front: &'static str, command: &'static str) -> CommandMetrics {
-        let outcomes = ["ok", "error", "refused", "unknown"];
-        CommandMetrics {
-            by_outcome: outcomes.map(|outcome| {
-                self.requests.get_or_create(&RequestLabels { front, command, outcome }).clone()
-            }),
-            latency_seconds: self.latency_seconds.get_or_create(&CommandLabels { front, command }).clone(),
+    /// Adds what a front has counted.
+    pub fn add(&self, front: &'static str, tally: &Tally) {
+        for (command, counted) in &tally.commands {
+            for (outcome, count) in ["ok", "error", "refused", "unknown"].into_iter().zip(counted.by_outcome)
+            {
+                self.requests.get_or_create(&RequestLabels { front, command, outcome }).inc_by(count);
+            }
+            self.latency_seconds.get_or_create(&CommandLabels { front, command }).add(counted);
         }
-    }
-
-    /// Counts an answer by the level that it met.
-    pub fn answered(&self, front: &'static str, level: Level) {
-        self.answers.get_or_create(&LevelLabels { front, level: level.name() }).inc();
+        for level in Level::ALL.into_iter().filter(|level| tally.answers[*level as usize] > 0) {
+            self.answers
+                .get_or_create(&LevelLabels { front, level: level.name() })
+                .inc_by(tally.answers[level as usize]);
+        }
+        self.client_bytes_in.inc_by(tally.input_bytes);
+        self.client_bytes_out.inc_by(tally.output_bytes);
     }
 
     /// A log batch of this many bytes was written and synced in this time.
@@ -359,10 +341,12 @@ mod tests {
     #[test]
     fn what_is_counted_is_shown() {
         let metrics = Metrics::new();
-        let set = metrics.command("resp", "set");
-        set.count(OutcomeClass::Ok, Duration::from_micros(70));
-        set.count(OutcomeClass::Unknown, Duration::from_secs(2));
-        metrics.answered("http", Level::Sequential);
+        let (mut resp, mut http) = (Tally::default(), Tally::default());
+        resp.count("set", OutcomeClass::Ok, Duration::from_micros(70));
+        resp.count("set", OutcomeClass::Unknown, Duration::from_secs(2));
+        http.answered(Level::Sequential);
+        metrics.add("resp", &resp);
+        metrics.add("http", &http);
         metrics.log_synced(Duration::from_millis(1), 4096);
         metrics.group(3, 7, 2);
         let text = metrics.text();

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! byte  0        4      5     6        8               16              24              32           36        40
-//!       | magic  | ver  | hops| zero   | source node   | destination   | first sent ms | length     | crc32c  | payload …
+//!       | magic  | ver  | hops| cores  | source node   | destination   | first sent ms | length     | crc32c  | payload …
 //!       | "QTF1" | u8   | u8  | u16    | u64 le        | u64 le        | u64 le        | u32 le     | u32 le  |
 //! ```
 //!
@@ -11,7 +11,7 @@
 //! `postcard` of `Vec<Message>` (`peer`). `hops` counts the relays that are still allowed. A
 //! receiver refuses a version that it does not speak (`versions`).
 
-use crate::ids::NodeId;
+use crate::ids::{CoreId, NodeId};
 use crate::limits::MAX_FRAME_BYTES;
 use crate::peer::Message;
 use crate::versions::Versions;
@@ -23,6 +23,30 @@ pub const HEADER_BYTES: usize = 40;
 const MAGIC: &[u8; 4] = b"QTF1";
 const HOPS_AT: usize = 5;
 
+/// The cores at both ends of a frame. The header has five bits for each field, the first one lowest.
+/// Between nodes with one core all are zero, and earlier versions do not read them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct FrameCores {
+    /// The core that made the frame.
+    pub source: CoreId,
+    /// The core that it is for.
+    pub destination: CoreId,
+    /// The last core that the source's node has.
+    pub last: CoreId,
+}
+
+impl FrameCores {
+    fn bits(self) -> u16 {
+        u16::from(self.source.0) | u16::from(self.destination.0) << 5 | u16::from(self.last.0) << 10
+    }
+
+    fn of(frame: &[u8]) -> FrameCores {
+        let bits = u16::from_le_bytes([frame[6], frame[7]]);
+        let core = |shift: u16| CoreId((bits >> shift & 31) as u8);
+        FrameCores { source: core(0), destination: core(5), last: core(10) }
+    }
+}
+
 /// The part of a frame that a relay reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Addresses {
@@ -30,6 +54,8 @@ pub struct Addresses {
     pub source: NodeId,
     /// The node that it is for.
     pub destination: NodeId,
+    /// Their cores.
+    pub cores: FrameCores,
     /// Relays that are still allowed.
     pub hops_left: u8,
 }
@@ -43,6 +69,8 @@ pub struct Frame {
     pub source: NodeId,
     /// The node that it is for.
     pub destination: NodeId,
+    /// Their cores.
+    pub cores: FrameCores,
     /// Relays that are still allowed.
     pub hops_left: u8,
     /// When the source first sent the frame, in milliseconds on its monotonic clock.
@@ -97,7 +125,7 @@ impl Frame {
         out.put_slice(MAGIC);
         out.put_u8(self.version);
         out.put_u8(self.hops_left);
-        out.put_u16_le(0);
+        out.put_u16_le(self.cores.bits());
         out.put_u64_le(self.source.0);
         out.put_u64_le(self.destination.0);
         out.put_u64_le(self.first_sent_ms);
@@ -118,6 +146,7 @@ impl Frame {
         Ok(Addresses {
             source: NodeId(number_at(bytes, 8)),
             destination: NodeId(number_at(bytes, 16)),
+            cores: FrameCores::of(bytes),
             hops_left: bytes[HOPS_AT],
         })
     }
@@ -178,6 +207,7 @@ impl Frame {
             version: bytes[4],
             source: NodeId(number_at(bytes, 8)),
             destination: NodeId(number_at(bytes, 16)),
+            cores: FrameCores::of(bytes),
             hops_left: bytes[HOPS_AT],
             first_sent_ms: number_at(bytes, 24),
             messages,

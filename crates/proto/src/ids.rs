@@ -27,6 +27,15 @@ id!(
     NodeId(u64)
 );
 id!(
+    /// One core of a node, from 0.
+    CoreId(u8)
+);
+id!(
+    /// The coordinator of one core: `core × 2^20 + node`. So that of a node's first core has the
+    /// node's own number, which is what earlier versions have stored.
+    CoordinatorId(u64)
+);
+id!(
     /// One life of a replica. The replicas of the founding have number 0. No later number is ever
     /// used again, so nothing that a node remembers of one replica is taken for that of the next.
     ReplicaNumber(u64)
@@ -91,6 +100,33 @@ impl fmt::Debug for ClusterId {
 
 /// All node ids are below this.
 const NODES: u64 = 1 << 20;
+
+impl CoreId {
+    /// The core that also has what a node has only once: links, log and directory.
+    pub const FIRST: CoreId = CoreId(0);
+
+    /// Its place in a list of all cores.
+    pub fn index(self) -> usize {
+        usize::from(self.0)
+    }
+}
+
+impl CoordinatorId {
+    /// The coordinator of this core of this node.
+    pub fn of(node: NodeId, core: CoreId) -> CoordinatorId {
+        CoordinatorId(u64::from(core.0) * NODES + node.0 % NODES)
+    }
+
+    /// Its node.
+    pub fn node(self) -> NodeId {
+        NodeId(self.0 % NODES)
+    }
+
+    /// Its core.
+    pub fn core(self) -> CoreId {
+        CoreId((self.0 / NODES % u64::from(crate::limits::MAX_CORES)) as u8)
+    }
+}
 
 impl ReplicaNumber {
     /// The number of every replica that the founding has made.

@@ -168,6 +168,10 @@ pub const SNAPSHOT_CHUNK_BYTES: usize = 256 * 1024;
 
 /// Nodes of one cluster.
 pub const MAX_NODES: usize = 64;
+/// Cores of one node. A frame has five bits for each core that it names.
+pub const MAX_CORES: u8 = 32;
+/// Bytes of frames that wait for one core. Further frames are dropped, as by a link that is full.
+pub const MAX_CORE_QUEUE_BYTES: usize = 64 * 1024 * 1024;
 /// Shards of one cluster.
 pub const MAX_SHARDS: u32 = 1_024;
 /// Replicas of one shard.

@@ -6,7 +6,7 @@
 //! `max(proposed, last + 1)` (`docs/protocol.md`, *Time*, rule 2).
 
 use crate::hlc::Timestamp;
-use crate::ids::{Incarnation, NodeId, ReplicaId};
+use crate::ids::{CoordinatorId, Incarnation, ReplicaId};
 use crate::ops::{Read, Transaction, Write};
 use crate::script::Program;
 use crate::tentative::{Operation, Origin, Watermark};
@@ -25,7 +25,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StreamPosition {
     /// The node that holds the client's connection.
-    pub coordinator: NodeId,
+    pub coordinator: CoordinatorId,
     /// The start of that node.
     pub incarnation: Incarnation,
     /// The write's number in this stream, from 1.
@@ -308,7 +308,7 @@ mod tests {
             write,
         };
         let position = StreamPosition {
-            coordinator: NodeId(1),
+            coordinator: CoordinatorId(1),
             incarnation: Incarnation(1),
             number: 1,
             previous: 0,

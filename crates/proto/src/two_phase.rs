@@ -5,7 +5,7 @@
 //! into its log until it has the outcome.
 
 use crate::hlc::Timestamp;
-use crate::ids::{GroupId, Incarnation, NodeId};
+use crate::ids::{CoordinatorId, GroupId, Incarnation};
 use crate::ops::Transaction;
 use crate::outcome::Outcome;
 use crate::tentative::Dots;
@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct TransactionId {
     /// The node of the client.
-    pub coordinator: NodeId,
+    pub coordinator: CoordinatorId,
     /// The start of that node.
     pub incarnation: Incarnation,
     /// The node's number for it.

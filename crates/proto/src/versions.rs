@@ -14,7 +14,7 @@ pub struct Versions {
 
 impl Versions {
     /// Those of this build.
-    pub const OURS: Versions = Versions { oldest: 6, newest: 11 };
+    pub const OURS: Versions = Versions { oldest: 6, newest: 12 };
     /// The version of a cluster that has never gone on to another: the first that can be upgraded
     /// node by node.
     pub const FIRST: u8 = 6;
@@ -31,6 +31,8 @@ impl Versions {
     pub const FIELD_EXPIRY: u8 = 11;
     /// The version from which on a node proposes its own removal.
     pub const LEAVES_ITSELF: u8 = 11;
+    /// The version from which on each core of a node may have clients.
+    pub const CORES: u8 = 12;
 
     /// Whether there is a version that both speak.
     pub fn meet(self, other: Versions) -> bool {

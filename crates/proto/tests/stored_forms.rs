@@ -9,7 +9,7 @@ use bytes::Bytes;
 use proto::commands;
 use proto::database::Database;
 use proto::hlc::Timestamp;
-use proto::ids::{ClusterId, GroupId, Incarnation, NodeId, ReplicaId};
+use proto::ids::{ClusterId, CoordinatorId, GroupId, Incarnation, NodeId, ReplicaId};
 use proto::log_entry::{ClientNumber, Deed, LogEntry, StreamPosition};
 use proto::ops::{
     AddOptions, Aggregate, Combination, Condition, End, ExpireCondition, HashWrite, KeyRead, KeyWrite,
@@ -240,7 +240,7 @@ fn parsed(line: &str) -> Write {
 fn samples() -> Vec<(String, LogEntry)> {
     let proposed = at(1_700_000_000_000).next();
     let position = StreamPosition {
-        coordinator: NodeId(3),
+        coordinator: CoordinatorId(3),
         incarnation: Incarnation(12),
         number: 1_000,
         previous: 998,
@@ -297,7 +297,7 @@ fn samples() -> Vec<(String, LogEntry)> {
         script: Some(ScriptResult { reply: Reply::Int(7), looked_at: vec![b("k")] }),
     };
     let id = TransactionId {
-        coordinator: NodeId(3),
+        coordinator: CoordinatorId(3),
         incarnation: Incarnation(12),
         number: 8,
         decider: GroupId(5),

@@ -35,8 +35,8 @@ pub(crate) const RESP: usize = LINKS + Links::TOKENS;
 /// with Redis, because all clients may connect at once after a failover. Linux allows fewer if
 /// `net.core.somaxconn` does.
 const BACKLOG: i32 = 511;
-const EVENTS_PER_POLL: usize = 1024;
-const SCRATCH_BYTES: usize = 256 * 1024;
+pub(crate) const EVENTS_PER_POLL: usize = 1024;
+pub(crate) const SCRATCH_BYTES: usize = 256 * 1024;
 
 /// The parts that outlive the founding round.
 pub(crate) struct Body {

@@ -3,7 +3,7 @@
 use crate::refusal::Refusal;
 use directory::Address;
 use proto::level::Ladder;
-use proto::limits::{MAX_LEVEL_PORTS, MAX_NODES, MAX_REPLICAS, MAX_SHARDS, MAX_ZONE_BYTES};
+use proto::limits::{MAX_CORES, MAX_LEVEL_PORTS, MAX_NODES, MAX_REPLICAS, MAX_SHARDS, MAX_ZONE_BYTES};
 use std::net::{IpAddr, Ipv6Addr};
 use std::path::PathBuf;
 
@@ -42,6 +42,8 @@ pub struct Config {
     pub replicas: Option<u32>,
     /// Number of shards; 32 unless given. Counts when the cluster is founded.
     pub shards: Option<u32>,
+    /// How many cores serve; see [`Config::wanted_cores`].
+    pub cores: Option<u8>,
     /// The password of all clients.
     pub password: Option<Vec<u8>>,
     /// The secret that peers prove to each other.
@@ -73,6 +75,7 @@ impl Config {
             bootstrap_expect: None,
             replicas: None,
             shards: None,
+            cores: None,
             password: None,
             secret: None,
             zone: None,
@@ -116,6 +119,14 @@ impl Config {
     /// Shards of a cluster that this node founds.
     pub fn wanted_shards(&self) -> u32 {
         self.shards.unwrap_or(32)
+    }
+
+    /// The cores of this start. Unless they are given, there is one for each processor that the process
+    /// may use but one, which is left to the disk threads and the kernel. More than one for each shard
+    /// would have little to do.
+    pub fn wanted_cores(&self, shards: u32) -> u8 {
+        let processors = std::thread::available_parallelism().map_or(1, usize::from);
+        self.cores.unwrap_or((processors - 1).min(shards as usize).clamp(1, MAX_CORES.into()) as u8)
     }
 
     /// Refuses settings that cannot work, with a sentence that names the remedy.
@@ -178,6 +189,9 @@ impl Config {
         }
         if !(1..=MAX_SHARDS).contains(&shards) {
             return refuse(format!("--shards {shards}: choose 1 to {MAX_SHARDS}"));
+        }
+        if let Some(cores) = self.cores.filter(|cores| !(1..=MAX_CORES).contains(cores)) {
+            return refuse(format!("--cores {cores}: choose 1 to {MAX_CORES}"));
         }
         if let Some(expect) = self.bootstrap_expect {
             if !(1..=MAX_NODES).contains(&expect) {

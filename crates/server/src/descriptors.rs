@@ -13,9 +13,11 @@ use rustix::process::{Resource, getrlimit, setrlimit};
 pub(crate) const FAREWELLS: usize = 64;
 /// Ports, clocks, pipes, name lookups, `/proc`.
 const SUNDRIES: usize = 64;
+/// A poll, a copy of it and a waker for each core.
+const POLLS: usize = 3 * proto::limits::MAX_CORES as usize;
 /// Descriptors that the node keeps for itself: links, the files of both disk threads, and clients
 /// that are being refused.
-const OWN: usize = Links::TOKENS + 2 * MAX_OPEN_FILES + 2 * FAREWELLS + SUNDRIES;
+const OWN: usize = Links::TOKENS + 2 * MAX_OPEN_FILES + 2 * FAREWELLS + SUNDRIES + POLLS;
 
 /// Raises the limit as far as this process may, and returns how many clients may be connected at
 /// once.

@@ -4,6 +4,8 @@
 //! While a sync is in flight the loop goes on with the next batch: nothing here waits for a disk.
 //! The core decides when; this file only moves bytes and reads the clock.
 //!
+//! It is the loop of the first core. Further cores have threads of their own (`cores`).
+//!
 //! A graceful stop goes in steps:
 //!
 //! 1. The driver accepts no new connections.
@@ -15,20 +17,21 @@
 //! answered is durable by then: an unfinished disk job costs no answered write.
 
 use crate::body::{Body, LINKS, RESP, SIGNALS};
+use crate::cores::{OtherCores, Seat};
 use crate::disk_threads::DiskThreads;
 use crate::faults::{Asker, FaultCommand, PendingFaults};
-use crate::fronts::resp::{RespFront, is_foreign};
+use crate::fronts::resp::{AskedFault, is_foreign};
 use crate::greeter::Greeter;
 use crate::links::LinkEvent;
 use crate::refusal::Refusal;
-use crate::unready::Unready;
+use crate::unready::{self, Unready};
 use directory::founding::{Founding, Input as FoundingInput, Output as FoundingOutput, Stage};
 use mio::Token;
 use node::core::Core;
+use node::core::whole_node::WholeNode;
 use node::io::{Input, Output};
 use proto::ids::NodeId;
 use proto::time::{Mono, Now};
-use std::mem::ManuallyDrop;
 use std::time::Duration;
 
 /// How long the core may take to hand its leaderships over and to sync.
@@ -70,19 +73,20 @@ enum Phase {
 /// A node that serves.
 pub(crate) struct Driver {
     body: Body,
-    /// Never dropped: the process ends with it, and to free a large state takes seconds.
-    core: ManuallyDrop<Core>,
+    seat: Seat,
+    others: OtherCores,
     /// The founding round, if this node took part in it.
     founding: Option<Box<Founding>>,
     greeter: Greeter,
     me: NodeId,
-    resp: RespFront,
     lanes: DiskThreads,
     phase: Phase,
     next_founding_tick: Mono,
     link_events: Vec<LinkEvent>,
     /// Fault commands in flight.
     desk: PendingFaults,
+    /// Those that clients of other cores have just given.
+    asked_elsewhere: Vec<AskedFault>,
     unready: Unready,
     /// Until then clients may be left waiting; `None` once the node has been ready.
     settles_until: Option<Mono>,
@@ -92,27 +96,28 @@ impl Driver {
     /// Puts the parts together. Links to all members are made from now on.
     pub(crate) fn new(
         mut body: Body,
-        core: Core,
+        (seat, others): (Seat, OtherCores),
         founding: Option<Box<Founding>>,
         greeter: Greeter,
-        resp: RespFront,
+
         lanes: DiskThreads,
         me: NodeId,
     ) -> Driver {
         let now = body.clock.mono();
-        body.links.follow(core.directory(), now);
+        body.links.follow(seat.core.directory(), now);
         Driver {
             body,
-            core: ManuallyDrop::new(core),
+            seat,
+            others,
             founding,
             greeter,
             me,
-            resp,
             lanes,
             phase: Phase::Serving,
             next_founding_tick: now,
             link_events: Vec::new(),
             desk: PendingFaults::new(me),
+            asked_elsewhere: Vec::new(),
             unready: Unready::new(now),
             settles_until: Some(now + LONGEST_SETTLING),
         }
@@ -132,17 +137,18 @@ impl Driver {
             }
             self.read(now)?;
             self.drain()?;
+            self.speak_for_all_cores()?;
             self.founding(now.mono)?;
             self.faults(now.mono);
             self.body.links.flush(now.mono);
+            self.seat.flush();
             let now = self.body.clock.now();
-            self.resp.flush(&mut self.core, now);
-            if let Some(ready) = ready.take_if(|_| self.core.is_ready() && !self.is_settling(now.mono)) {
+            if let Some(ready) = ready.take_if(|_| self.seat.core.is_ready() && !self.is_settling(now.mono)) {
                 self.settles_until = None;
                 ready();
             }
-            if self.phase == Phase::Serving {
-                self.unready.look(&self.core, now);
+            if self.phase == Phase::Serving && self.unready.look(&self.seat.core, now) {
+                self.with_all(|seats, now| unready::tell(&whole(seats).status(now)));
             }
             if self.is_over(now) {
                 break;
@@ -155,8 +161,9 @@ impl Driver {
                 return Ok(());
             }
         }
-        let Driver { mut body, lanes, resp, .. } = self;
-        drop(resp); // this frees descriptors, and a disk thread may wait for one
+        let Driver { mut body, lanes, seat, others, .. } = self;
+        drop(others.borrow(&seat));
+        drop(seat); // this frees descriptors, and a disk thread may wait for one
         if finish(lanes, &mut body) {
             body.signals.end_at_once(true);
             drop(body.calls);
@@ -168,7 +175,7 @@ impl Driver {
     /// How long the loop may sleep.
     fn rest(&self) -> Duration {
         let now = self.body.clock.mono();
-        let has_clients = self.resp.wants_a_turn() && !self.is_settling(now);
+        let has_clients = self.seat.resp.wants_a_turn() && !self.is_settling(now);
         if has_clients || self.body.links.wants_a_turn() {
             return Duration::ZERO;
         }
@@ -178,14 +185,19 @@ impl Driver {
             Phase::Draining { .. } => now + DRAIN_GLANCE,
         };
         let desk = self.desk.deadline().unwrap_or(stop);
-        let first =
-            [self.core.next_deadline(), self.body.links.deadline(now), self.next_founding_tick, stop, desk];
+        let first = [
+            self.seat.core.next_deadline(),
+            self.body.links.deadline(now),
+            self.next_founding_tick,
+            stop,
+            desk,
+        ];
         first.into_iter().fold(now + LONGEST_SLEEP, Mono::min) - now
     }
 
     /// Whether clients wait until the cluster uses the version of the protocol that all speak.
     fn is_settling(&self, now: Mono) -> bool {
-        self.settles_until.is_some_and(|until| now < until) && self.core.may_go_on()
+        self.settles_until.is_some_and(|until| now < until) && self.seat.core.may_go_on()
     }
 
     /// Hands each event to its part; returns how many signals came.
@@ -194,7 +206,7 @@ impl Driver {
         for event in &self.body.events {
             let Token(token) = event.token();
             if token >= RESP {
-                self.resp.ready(token, event.into());
+                self.seat.resp.ready(token, event.into());
             } else if token >= LINKS {
                 self.body.links.ready(token, event.into());
             } else if token == SIGNALS {
@@ -206,21 +218,22 @@ impl Driver {
 
     /// Steps the core with everything that has arrived.
     fn read(&mut self, now: Now) -> Result<(), Refusal> {
-        self.resp.trace().set_now(now);
         let is_settling = self.is_settling(now.mono);
         let Body { links, poll, scratch, calls, .. } = &mut self.body;
         links.turn(poll.registry(), now.mono, scratch, &mut self.link_events);
+        // After the sockets: what a sibling did before these bytes were sent comes before them.
+        self.seat.take_posts(now);
         for event in self.link_events.drain(..) {
             match event {
-                LinkEvent::Up(node) => self.core.step(now, Input::LinkUp { node }),
-                LinkEvent::Down(node) => self.core.step(now, Input::LinkDown { node }),
+                LinkEvent::Up(node) => self.seat.core.step(now, Input::LinkUp { node }),
+                LinkEvent::Down(node) => self.seat.core.step(now, Input::LinkDown { node }),
                 LinkEvent::Frame { from, bytes } => {
-                    self.resp.trace().received(&bytes);
-                    self.core.step(now, Input::Frame { from, bytes });
+                    self.seat.resp.trace().received(&bytes);
+                    self.seat.core.step(now, Input::Frame { from, bytes });
                 }
                 LinkEvent::Founding(message) => match (&message.stage, &mut self.founding) {
                     (Stage::Joining, _) => {
-                        self.greeter.greet(&message.founder, &mut self.core, links, now);
+                        self.greeter.greet(&message.founder, &mut self.seat.core, links, now);
                     }
                     (stage, _) if stage.is_about_joining() => {}
                     (_, None) => {}
@@ -235,20 +248,18 @@ impl Driver {
             }
         }
         while let Some((job, result)) = self.lanes.finished() {
-            self.core.step(now, Input::DiskDone { job, result });
+            self.seat.core.step(now, Input::DiskDone { job, result });
         }
         if let Some(free_bytes) = self.lanes.free_bytes() {
-            self.core.step(now, Input::DiskSpace { free_bytes });
+            self.seat.core.step(now, Input::DiskSpace { free_bytes });
         }
         if !is_settling {
-            self.resp.turn(poll.registry(), &mut self.core, now, scratch);
+            self.seat.read_clients(now, scratch);
         }
-        calls.turn(&mut self.core, now);
-        for order in self.resp.orders() {
-            self.core.step(now, order);
-        }
-        if now.mono >= self.core.next_deadline() {
-            self.core.step(now, Input::Tick);
+        calls.turn(&mut self.seat.core, now);
+        self.seat.take_posts(now);
+        if now.mono >= self.seat.core.next_deadline() {
+            self.seat.core.step(now, Input::Tick);
         }
         Ok(())
     }
@@ -257,7 +268,7 @@ impl Driver {
     /// need a later look at the clock.
     fn drain(&mut self) -> Result<(), Refusal> {
         self.carry_out()?;
-        while self.core.needs_lease_recheck() {
+        while self.seat.core.needs_lease_recheck() {
             self.carry_out()?;
         }
         Ok(())
@@ -268,37 +279,32 @@ impl Driver {
     fn carry_out(&mut self) -> Result<(), Refusal> {
         let clock = self.body.clock;
         let now = clock.now();
-        let outputs = self.core.drain(now);
+        let outputs = self.seat.core.drain(now);
         // Not earlier than anything that was read in this turn: a slow link holds its frames from
         // this moment on.
         let sent = clock.mono();
         for output in outputs {
             match output {
-                Output::Answer { connection, request, outcome, achieved } => {
-                    if is_foreign(connection) {
-                        let answer = (outcome, achieved);
-                        self.body.calls.answer(&mut self.core, connection, answer, clock.now());
-                    } else {
-                        self.resp.answer(connection, request, outcome, achieved, sent);
-                    }
+                Output::Answer { connection, outcome, achieved, .. } if is_foreign(connection) => {
+                    self.body.calls.answer(&mut self.seat.core, connection, (outcome, achieved), clock.now());
                 }
-                Output::Changed { changes } => {
-                    self.resp.changed(&changes, &mut self.core, clock.now());
-                }
-                Output::Push { to, message } => self.resp.push(&to, &message, &mut self.core, clock.now()),
+                Output::Answer { .. }
+                | Output::Changed { .. }
+                | Output::Push { .. }
+                | Output::Mail { .. } => self.seat.deliver(output, sent),
                 Output::Send { to, frame } => {
-                    self.resp.trace().sent(&frame);
+                    self.seat.resp.trace().sent(&frame);
                     self.body.links.send(to, frame, sent);
                 }
                 Output::Relay { to, frame } => self.body.links.relay(to, frame, sent),
                 Output::Disk(job) => self.lanes.submit(job),
                 Output::Event(event) => {
-                    self.resp.trace().noticed(&event);
+                    self.seat.resp.trace().noticed(&event);
                     self.body.metrics.observe(&event);
                     observe::event_text::log(&event);
                 }
                 Output::MembersChanged => {
-                    self.body.links.follow(self.core.directory(), now.mono);
+                    self.body.links.follow(self.seat.core.directory(), now.mono);
                 }
                 Output::Stopped => self.begin_drain(clock.now()),
                 Output::Fatal { message } => return Err(Refusal::new(message)),
@@ -309,14 +315,54 @@ impl Driver {
         Ok(())
     }
 
+    /// Runs `body` on the seats of all cores, while their threads wait.
+    fn with_all<R>(&mut self, body: impl FnOnce(&mut [&mut Seat], Now) -> R) -> R {
+        let mut lent = self.others.borrow(&self.seat);
+        let mut seats: Vec<&mut Seat> = [&mut self.seat].into_iter().chain(&mut lent).collect();
+        let result = body(&mut seats, self.body.clock.now());
+        self.others.give_back(lent);
+        result
+    }
+
+    /// Answers the commands and calls that are about the whole node.
+    fn speak_for_all_cores(&mut self) -> Result<(), Refusal> {
+        if !(self.seat.is_wanted || self.seat.resp.wants_all_cores() || self.body.calls.want_all_cores()) {
+            return Ok(());
+        }
+        let mut lent = self.others.borrow(&self.seat);
+        self.exchange_mail(&mut lent)?;
+        let mut seats: Vec<&mut Seat> = [&mut self.seat].into_iter().chain(&mut lent).collect();
+        let now = self.body.clock.now();
+        Seat::run_parked(&mut seats, now);
+        seats.iter_mut().for_each(|seat| seat.resp.add_to_metrics());
+        self.body.calls.report(&whole(&seats), now);
+        // What a command has set holds on every core before its client goes on.
+        self.exchange_mail(&mut lent)?;
+        self.exchange_mail(&mut lent)?;
+        self.asked_elsewhere.extend(lent.iter_mut().flat_map(|seat| seat.resp.fault_commands()));
+        self.seat.is_wanted = false;
+        self.others.give_back(lent);
+        Ok(())
+    }
+
+    /// Each core takes its mail and sends some, the first one last.
+    fn exchange_mail(&mut self, lent: &mut [Seat]) -> Result<(), Refusal> {
+        for seat in lent {
+            seat.take_posts(self.body.clock.now());
+            seat.drain();
+        }
+        self.seat.take_posts(self.body.clock.now());
+        self.drain()
+    }
+
     /// Goes on answering nodes that come late to the founding round.
     fn founding(&mut self, now: Mono) -> Result<(), Refusal> {
         if now < self.next_founding_tick {
             return self.answer_founders(now);
         }
         self.next_founding_tick = now + FOUNDING_TICK;
-        self.greeter.tell_zone(self.me, &mut self.core, self.body.clock.now());
-        self.greeter.knock(&self.core, &mut self.body.links, now);
+        self.greeter.tell_zone(self.me, &mut self.seat.core, self.body.clock.now());
+        self.greeter.knock(&self.seat.core, &mut self.body.links, now);
         if let Some(founding) = &mut self.founding {
             founding.step(now, FoundingInput::Tick);
         }
@@ -339,14 +385,15 @@ impl Driver {
 
     /// Sends fault commands to the nodes, and their results to the clients that asked.
     fn faults(&mut self, now: Mono) {
-        let asked = self.resp.fault_commands();
+        let mut asked = self.seat.resp.fault_commands();
+        asked.append(&mut self.asked_elsewhere);
         let asked = asked
             .into_iter()
             .map(|(connection, request, command)| (Asker::Resp(connection, request), command));
         let asked: Vec<(Asker, FaultCommand)> = asked.chain(self.body.calls.fault_commands()).collect();
         let links = &mut self.body.links;
         for (asker, command) in asked {
-            let members = self.core.directory().members.keys().copied().collect();
+            let members = self.seat.core.directory().members.keys().copied().collect();
             let is_allowed = links.faults().is_allowed();
             self.desk.begin(asker, command, &members, is_allowed, now);
         }
@@ -357,20 +404,23 @@ impl Driver {
                 self.desk.answered(node, number, answer, now);
             }
         }
+        if let Some(view) = links.faults().take_news().map(std::sync::Arc::new) {
+            self.with_all(|seats, _| seats.iter_mut().for_each(|seat| seat.resp.show_faults(view.clone())));
+            self.body.calls.show_faults(view);
+        }
         for ended in self.desk.ended() {
-            ended.silent.iter().for_each(|node| links.forget_orders(*node));
+            ended.silent.iter().for_each(|node| self.body.links.forget_orders(*node));
             match ended.asker {
                 Asker::Resp(connection, request) => {
-                    self.resp.answer_fault(connection, request, ended.result, now);
+                    let core = self.seat.resp.core_of(connection).index();
+                    self.with_all(|seats, _| {
+                        seats[core].resp.answer_fault(connection, request, ended.result, now);
+                        seats[core].flush();
+                    });
                 }
                 // If the receiver is gone, the client has hung up.
                 Asker::Http(answer) => drop(answer.send(ended.result)),
             }
-        }
-        if let Some(view) = links.faults().take_news() {
-            let view = std::sync::Arc::new(view);
-            self.resp.show_faults(view.clone());
-            self.body.calls.show_faults(view);
         }
     }
 
@@ -381,12 +431,14 @@ impl Driver {
     fn stand_still(&mut self, span: Duration) -> bool {
         tracing::warn!("fault: this node stands still for {} ms", span.as_millis());
         let begun = self.body.clock.mono();
+        let seats = self.others.borrow(&self.seat);
         let _still = self.body.http.stand_still();
         let mut signals = 0;
         while signals == 0 && self.body.clock.mono() - begun < span {
             std::thread::sleep(PAUSE_GLANCE.min(span));
             signals = self.body.signals.take();
         }
+        self.others.give_back(seats);
         tracing::warn!("fault: this node goes on");
         signals == 0 || self.begin_stop(self.body.clock.now(), signals)
     }
@@ -399,16 +451,15 @@ impl Driver {
         }
         tracing::info!("stopping: handing leadership over and finishing what is under way");
         self.phase = Phase::Stopping { until: now.mono + STOP_TIMEOUT };
-        self.resp.stop_accepting(self.body.poll.registry());
+        self.seat.resp.stop_accepting(self.body.poll.registry());
         self.body.http.stop_accepting();
-        self.core.step(now, Input::Stop);
+        self.seat.core.step(now, Input::Stop);
         true
     }
 
     fn begin_drain(&mut self, now: Now) {
         if !matches!(self.phase, Phase::Draining { .. }) {
             self.phase = Phase::Draining { until: now.mono + DRAIN_TIMEOUT };
-            self.resp.drain(&mut self.core, now);
         }
     }
 
@@ -424,11 +475,18 @@ impl Driver {
                 false
             }
             Phase::Draining { until } => {
-                self.resp.drain(&mut self.core, now);
-                (self.resp.is_empty() && self.body.calls.is_empty()) || now.mono >= until
+                let is_empty = self.with_all(|seats, now| {
+                    seats.iter_mut().for_each(|seat| seat.resp.drain(&mut seat.core, now));
+                    seats.iter().all(|seat| seat.resp.is_empty())
+                });
+                (is_empty && self.body.calls.is_empty()) || now.mono >= until
             }
         }
     }
+}
+
+fn whole<'a>(seats: &'a [&mut Seat]) -> WholeNode<&'a Core> {
+    WholeNode(seats.iter().map(|seat| &*seat.core).collect())
 }
 
 /// Waits until the disk threads have finished their jobs. Returns false if a signal came first, or

@@ -19,6 +19,7 @@ pub mod backup;
 mod body;
 mod clock;
 pub mod config;
+mod cores;
 mod descriptors;
 mod disk;
 mod disk_threads;

@@ -4,12 +4,15 @@
 use crate::advertised;
 use crate::body::{Body, RESP};
 use crate::config::Config;
+use crate::cores::OtherCores;
 use crate::disk::FolderDisk;
 use crate::disk_threads::DiskThreads;
 use crate::driver::Driver;
 use crate::faults::FaultView;
 use crate::founding;
-use crate::fronts::resp::{Copies, Door, KnownScripts, Latency, Rates, RespFront, Settings, Shared, SlowLog};
+use crate::fronts::resp::{
+    Buffers, Copies, Door, KnownScripts, Latency, Rates, RespFront, Settings, Shared, SlowLog,
+};
 use crate::greeter::Greeter;
 use crate::links::Me;
 use crate::lock::FolderLock;
@@ -23,14 +26,13 @@ use node::core::Core;
 use node::core::figures::Figures;
 use proto::commands::consistency::Consistency;
 use proto::ids::{Incarnation, NodeId};
-use proto::level::Level;
 use std::mem::ManuallyDrop;
 use std::sync::Arc;
 use storage::directory_copy;
 use storage::identity::{self, Identity};
 
-/// Cores of a node. The data folder keeps the number for ever.
-const CORES: u16 = 1;
+/// The logs of a data folder. All cores share one.
+const LOGS: u16 = 1;
 
 /// Runs a node until a signal stops it, which counts as success. Once the node serves, `/readyz`
 /// answers 200 and a log line names its addresses.
@@ -86,11 +88,12 @@ pub fn run(mut config: Config) -> Result<(), Refusal> {
     };
     let me = member.node;
     let served = format!("serves Redis clients at {} and HTTP at {}", member.resp, member.http);
-    let core = start_core(&config, &mut disk, &body, identity, set, member)?;
+    let cores = start_cores(&config, &mut disk, &body, identity, set, member)?;
     let lanes = DiskThreads::start(&config.data, &body.waker, &body.metrics).map_err(cannot_start)?;
-    let resp = resp_front(&config, &mut body, me)?;
-    let ended =
-        Driver::new(body, core, founding, greeter, resp, lanes, me).run(|| tracing::info!("{served}"));
+    let cores = with_fronts(cores, &config, &mut body)
+        .and_then(|cores| OtherCores::start(cores, &body))
+        .map_err(cannot_start)?;
+    let ended = Driver::new(body, cores, founding, greeter, lanes, me).run(|| tracing::info!("{served}"));
     if let Some(refusal) = ended.as_ref().err().filter(|refusal| refusal.starts_again()) {
         if refusal.empties_folder() {
             rebuild::mark(&config.data)?;
@@ -122,7 +125,7 @@ fn store_first(disk: &mut FolderDisk, set: &FoundingSet, node: NodeId) -> Result
         cluster: set.cluster,
         node,
         incarnation: Incarnation(1),
-        cores: CORES,
+        cores: LOGS,
         founding: stored.encode(),
     };
     identity::store(disk, &identity).map_err(|error| Refusal::new(error.to_string()))?;
@@ -140,9 +143,9 @@ fn first(disk: &mut FolderDisk, set: FoundingSet, founding: Box<Founding>) -> Re
 
 /// Another start of a node whose folder has an identity.
 fn again(config: &mut Config, disk: &mut FolderDisk, mut identity: Identity) -> Result<Known, Refusal> {
-    if identity.cores != CORES {
+    if identity.cores != LOGS {
         return Err(Refusal::new(format!(
-            "the data folder was made for {} cores, and this Quartet runs {CORES}; start the version that made it",
+            "the data folder has {} logs, and this Quartet keeps {LOGS}; start the version that made it",
             identity.cores
         )));
     }
@@ -169,23 +172,29 @@ fn again(config: &mut Config, disk: &mut FolderDisk, mut identity: Identity) -> 
     Ok((identity, set, founding))
 }
 
-fn start_core(
+fn start_cores(
     config: &Config,
     disk: &mut FolderDisk,
     body: &Body,
     identity: Identity,
     set: FoundingSet,
     member: Member,
-) -> Result<Core, Refusal> {
+) -> Result<Vec<Core>, Refusal> {
     let mut settings = node::config::Config::new(identity, set, member, crate::random::number());
     settings.memory_limit_bytes = config.memory_limit_bytes;
-    let mut core =
-        Core::start(settings, disk, body.clock.now()).map_err(|error| Refusal::new(error.to_string()))?;
-    core.run_scripts_with(Box::new(scripts::LuaScripts::default()));
-    Ok(core)
+    settings.cores = config.wanted_cores(settings.founding.shards);
+    let mut cores = Core::start_all(&settings, disk, body.clock.now())
+        .map_err(|error| Refusal::new(error.to_string()))?;
+    cores.iter_mut().for_each(|core| core.run_scripts_with(Box::new(scripts::LuaScripts::default())));
+    Ok(cores)
 }
 
-fn resp_front(config: &Config, body: &mut Body, me: NodeId) -> Result<RespFront, Refusal> {
+/// Gives each core its Redis front. That of the first has the ports.
+fn with_fronts(
+    cores: Vec<Core>,
+    config: &Config,
+    body: &mut Body,
+) -> std::io::Result<Vec<(Core, RespFront)>> {
     let listener = body.resp_listener.take().expect("the front is made once");
     let run_id: [u8; 20] = crate::random::bytes();
     let settings = Settings::new(
@@ -195,24 +204,21 @@ fn resp_front(config: &Config, body: &mut Body, me: NodeId) -> Result<RespFront,
         config.password.is_some(),
         body.max_clients,
     );
-    let shared = Shared {
+    let (slow_log, buffers) = (SlowLog::new(&settings), Buffers::default());
+    let shared = || Shared {
         password: body.password.clone(),
-        slow_log: SlowLog::new(&settings),
+        slow_log: slow_log.clone(),
+        buffers: buffers.clone(),
         latency: Latency::default(),
         copies: Copies::default(),
-        settings,
+        settings: settings.clone(),
         max_clients: body.max_clients,
         metrics: body.metrics.clone(),
         started: body.clock.mono(),
         run_id: run_id.iter().map(|byte| format!("{byte:02x}")).collect(),
         listening: body.resp_address,
-        commands_processed: 0,
-        answers_by_level: [0; Level::ALL.len()],
-        connections_received: 0,
-        connections_refused: 0,
-        input_bytes: 0,
-        output_bytes: 0,
-        error_replies: 0,
+        counts: Default::default(),
+        counts_before: Default::default(),
         rates: Rates::default(),
         figures_before: Figures::default(),
         faults: Arc::new(FaultView::default()),
@@ -228,5 +234,10 @@ fn resp_front(config: &Config, body: &mut Body, me: NodeId) -> Result<RespFront,
             consistency: Consistency { ladder: Some(ladder), ..Consistency::default() },
         });
     }
-    RespFront::new(doors, RESP, body.poll.registry(), me, body.open.clone(), shared).map_err(cannot_start)
+    let with_front = |core| {
+        let doors = std::mem::take(&mut doors);
+        let front = RespFront::new(doors, RESP, body.poll.registry(), &core, body.open.clone(), shared())?;
+        Ok((core, front))
+    };
+    cores.into_iter().map(with_front).collect()
 }

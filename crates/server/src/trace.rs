@@ -23,6 +23,9 @@ use std::time::Duration;
 pub(crate) struct Record {
     /// When, by this node's wall clock.
     at_ms: u64,
+    /// The same more exactly, for the order of the records of several cores.
+    #[serde(skip)]
+    at: Mono,
     /// The frame that was sent or received; none for anything else.
     frame: Option<String>,
     /// Whether the frame came from another node.
@@ -58,6 +61,21 @@ impl Trace {
     /// Ends it, and returns all records.
     pub(crate) fn end(&mut self) -> Records {
         std::mem::take(self).kept
+    }
+
+    /// Takes over the records of another core.
+    pub(crate) fn collect(&mut self, other: &mut Trace) {
+        let Records { records, lost, .. } = &mut self.kept;
+        records.append(&mut other.kept.records);
+        records.sort_by_key(|record| record.at);
+        *lost +=
+            std::mem::take(&mut other.kept.lost) + records.len().saturating_sub(MAX_TRACE_RECORDS) as u64;
+        records.truncate(MAX_TRACE_RECORDS);
+    }
+
+    /// Records for as long as another core does.
+    pub(crate) fn follow(&mut self, other: &Trace) {
+        (self.until, self.kept.node) = (other.until, other.kept.node);
     }
 
     /// The time at which whatever comes next happens.
@@ -135,7 +153,7 @@ impl Trace {
         }
         let end = text.floor_char_boundary(MAX_TRACE_TEXT_BYTES);
         text.truncate(end);
-        self.kept.records.push(Record { at_ms: self.now.wall_ms, frame, came, text });
+        self.kept.records.push(Record { at_ms: self.now.wall_ms, at: self.now.mono, frame, came, text });
     }
 }
 
@@ -180,7 +198,16 @@ mod tests {
     fn frame(source: u64, destination: u64, messages: Vec<Message>) -> Bytes {
         let (source, destination) = (NodeId(source), NodeId(destination));
         let version = proto::versions::Versions::FIRST;
-        Frame { version, source, destination, hops_left: 0, first_sent_ms: 7, messages }.encode(0)
+        Frame {
+            version,
+            source,
+            destination,
+            cores: Default::default(),
+            hops_left: 0,
+            first_sent_ms: 7,
+            messages,
+        }
+        .encode(0)
     }
 
     #[test]

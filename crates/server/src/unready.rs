@@ -33,17 +33,17 @@ impl Unready {
         Unready { next_glance: now + GLANCE, next_line: Some(now + PATIENCE), has_told: false }
     }
 
-    /// Looks once a second, and logs a line if one is due.
-    pub(crate) fn look(&mut self, core: &Core, now: Now) {
+    /// Looks once a second. Returns whether it is time to [`tell`] what the node waits for.
+    pub(crate) fn look(&mut self, core: &Core, now: Now) -> bool {
         if now.mono < self.next_glance {
-            return;
+            return false;
         }
         self.next_glance = now.mono + GLANCE;
-        match self.judge(core.is_ready(), now.mono) {
-            Word::Nothing => {}
-            Word::Waits => tracing::warn!("{}", waits_for(&core.status(now))),
-            Word::Ready => tracing::info!("ready again: every shard has a leader that this node hears"),
+        let word = self.judge(core.is_ready(), now.mono);
+        if word == Word::Ready {
+            tracing::info!("ready again: every shard has a leader that this node hears");
         }
+        word == Word::Waits
     }
 
     fn judge(&mut self, is_ready: bool, now: Mono) -> Word {
@@ -64,6 +64,11 @@ enum Word {
     Nothing,
     Waits,
     Ready,
+}
+
+/// Logs why a node is not ready.
+pub(crate) fn tell(status: &Status) {
+    tracing::warn!("{}", waits_for(status));
 }
 
 /// Why a node is not ready, as far as its status shows it.

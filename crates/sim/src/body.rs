@@ -9,6 +9,7 @@
 //! Invariant: a core is given only its own machine's clocks, and never the result of an earlier
 //! process's disk job. A frame, however, may reach a later process than the one it was sent to.
 
+use crate::cores::Cores;
 use crate::coverage::FrameFate;
 use crate::coverage::Mishap;
 use crate::describe;
@@ -85,12 +86,15 @@ impl World {
         {
             config.planted = self.planted;
         }
-        match Core::start(config, &mut self.machines[node].disk, clocks_now) {
-            Ok(mut core) => {
-                core.run_scripts_with(Box::new(Scripts));
+        let mut random = self.machines[node].random.fork("cores", self.processes);
+        config.cores = self.params.draw_cores(&mut random);
+        match Core::start_all(&config, &mut self.machines[node].disk, clocks_now) {
+            Ok(mut cores) => {
+                cores.iter_mut().for_each(|core| core.run_scripts_with(Box::new(Scripts)));
+                let cores = Cores::new(cores, random);
                 self.machines[node].is_misdirected = false;
-                self.judges.started(node, &core);
-                self.begin_process(node, Program::Core(Box::new(core)));
+                self.judges.started(node, &cores.node);
+                self.begin_process(node, Program::Core(Box::new(cores)));
             }
             Err(_) if self.machines[node].disk.capacity_bytes.is_some() => self.waits_for_space(node),
             // The error message asks for `quartet rebuild`, and the operator runs it.
@@ -238,7 +242,10 @@ impl World {
                 Output::Send { to, frame } | Output::Relay { to, frame } => self.send_frame(node, to, frame),
                 Output::Disk(job) => self.begin_job(node, job),
                 Output::Event(observation) => self.observe(node, observation),
-                Output::MembersChanged | Output::Push { .. } | Output::Changed { .. } => {}
+                Output::MembersChanged
+                | Output::Mail { .. }
+                | Output::Push { .. }
+                | Output::Changed { .. } => {}
                 Output::Stopped => {
                     self.note(node, "stopped", String::new);
                     self.end_process(node, false);

@@ -32,6 +32,7 @@ pub mod batch;
 mod body;
 mod client_transport;
 pub mod clocks;
+pub mod cores;
 pub mod coverage;
 mod describe;
 pub mod disasters;

@@ -9,11 +9,11 @@
 //! not begun.
 
 use crate::clocks::Clocks;
+use crate::cores::{Cores, Node};
 use crate::random::Random;
 use crate::schedule::Instant;
 use crate::sim_disk::SimDisk;
 use directory::founding::Founding;
-use node::core::Core;
 use node::io::Input;
 use proto::ids::ConnectionId;
 use proto::time::Now;
@@ -25,7 +25,7 @@ pub enum Program {
     /// It looks for the other founders of its cluster.
     Founding(Box<Founding>),
     /// It serves.
-    Core(Box<Core>),
+    Core(Box<Cores>),
 }
 
 /// One process of a node, from its start to its end.
@@ -122,10 +122,10 @@ impl Process {
         }
     }
 
-    /// Its core, if it serves.
-    pub fn core(&self) -> Option<&Core> {
+    /// Its cores, if it serves.
+    pub fn core(&self) -> Option<&Node> {
         match &self.program {
-            Program::Core(core) => Some(core),
+            Program::Core(cores) => Some(&cores.node),
             Program::Founding(_) => None,
         }
     }
@@ -163,8 +163,8 @@ impl Machine {
         self.process.as_mut().filter(|process| process.number == number)
     }
 
-    /// The core that serves here.
-    pub fn core(&self) -> Option<&Core> {
+    /// The cores that serve here.
+    pub fn core(&self) -> Option<&Node> {
         self.process.as_ref()?.core()
     }
 

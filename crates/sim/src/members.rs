@@ -9,6 +9,7 @@
 //!
 //! Invariant: nodes join one after the other, so node number `n` (from 0) gets the id `n + 1`.
 
+use crate::cores::Node;
 use crate::coverage::Mishap;
 use crate::disasters::Disaster;
 use crate::founders;
@@ -19,7 +20,6 @@ use crate::verdict::Failure;
 use crate::world::{Event, World, id_of};
 use directory::founding::StoredFounding;
 use directory::state::{Change, DirectoryState};
-use node::core::Core;
 use node::io::Input;
 use proto::ids::{Incarnation, LogIndex};
 use std::fmt;
@@ -107,7 +107,7 @@ impl World {
             .filter(|node| Some(*node) != self.operator.going)
             .collect();
         let Some(asked) = (!members.is_empty()).then(|| *self.operator.random.pick(&members)) else { return };
-        let (index, directory) = self.machines[asked].core().expect("it serves").directory_copy();
+        let (index, directory) = self.machines[asked].core().expect("it serves").first().directory_copy();
         let directory = directory.clone();
         if let Some(node) = self.operator.going {
             return self.goes(node, asked, &directory);
@@ -132,7 +132,7 @@ impl World {
             let what = format!("the newcomer {node} got the id {id}");
             return self.fail(Failure::safety("ids are given out once and in order", what));
         }
-        let set = self.machines[asked].core().expect("it serves").founding().clone();
+        let set = self.machines[asked].core().expect("it serves").first().founding().clone();
         let cluster = set.cluster;
         let founding = StoredFounding { set, founded: true }.encode();
         let identity = Identity { cluster, node: id, incarnation: Incarnation(0), cores: 1, founding };
@@ -184,7 +184,7 @@ impl World {
         let is_lost = self.machines[node].is_lost;
         let is_member = directory.members.contains_key(&id);
         // It may still hold what only it has, such as hints, and with a replica it takes more.
-        let is_empty = |core: &Core| core.undecided() == 0 && core.views().next().is_none();
+        let is_empty = |core: &Node| core.undecided() == 0 && core.views().next().is_none();
         let holds_nothing = self.machines[node].core().is_some_and(is_empty);
         if !is_member && (is_lost || holds_nothing) {
             if !is_lost {
@@ -212,8 +212,11 @@ impl World {
     /// Whether every group has all its copies, as far as a node knows. In a cluster that grows, the
     /// only copy must not be lost.
     pub(crate) fn has_all_copies(&self) -> bool {
-        let copies =
-            self.machines.iter().filter_map(|machine| machine.core()).map(|core| core.directory_copy());
+        let copies = self
+            .machines
+            .iter()
+            .filter_map(|machine| machine.core())
+            .map(|core| core.first().directory_copy());
         let newest = copies.max_by_key(|(index, _)| *index).map(|(_, directory)| directory);
         let is_whole = |directory: &DirectoryState| {
             let mut groups = directory.membership.groups.values();

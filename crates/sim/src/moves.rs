@@ -61,7 +61,7 @@ pub(crate) fn move_replica(world: &mut World, detail: u64) {
         (0..world.nodes()).filter(|node| world.machines[*node].core().is_some()).collect();
     let Some(node) = serving.get(pick(serving.len(), 0)).copied() else { return };
     let Some(core) = world.machines[node].core() else { return };
-    let directory = core.directory().clone();
+    let directory = core.first().directory().clone();
     let groups = &directory.membership.groups;
     let Some((group, placement)) = groups.iter().nth(pick(groups.len(), 11)) else { return };
     let free: Vec<NodeId> =

@@ -44,11 +44,13 @@ pub enum Without {
     Pipelines,
     /// Large values.
     LargeValues,
+    /// Several cores in a node.
+    Cores,
 }
 
 impl Without {
     /// All kinds of trouble.
-    pub const ALL: [Without; 13] = [
+    pub const ALL: [Without; 14] = [
         Without::Loss,
         Without::Duplication,
         Without::Reordering,
@@ -62,6 +64,7 @@ impl Without {
         Without::Snapshots,
         Without::Pipelines,
         Without::LargeValues,
+        Without::Cores,
     ];
 
     fn word(self) -> &'static str {
@@ -79,6 +82,7 @@ impl Without {
             Without::Snapshots => "snapshots",
             Without::Pipelines => "pipelines",
             Without::LargeValues => "large-values",
+            Without::Cores => "cores",
         }
     }
 
@@ -101,6 +105,7 @@ impl Without {
             }
             Without::Pipelines => params.workload.pipeline = 1,
             Without::LargeValues => params.workload.cold_value_bytes = 16,
+            Without::Cores => params.most_cores = 1,
         }
     }
 }
@@ -145,7 +150,7 @@ pub const USAGE: &str = "  --only-faults 3,7   only these faults of the plan, by
   --until 12.5s       the healing comes then
   --nodes N, --shards N, --hot-keys N
                       a smaller cluster, less data
-  --no loss,skew      without loss, duplication, reordering, latency, drift, skew, memory, founding, batching, slow-disks, snapshots, pipelines, large-values
+  --no loss,skew      without loss, duplication, reordering, latency, drift, skew, memory, founding, batching, slow-disks, snapshots, pipelines, large-values, cores
   --variant K         the same world with other chances";
 
 /// A span of time in nanoseconds: `12.5s` or `300ms`.

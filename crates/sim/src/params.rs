@@ -71,6 +71,8 @@ pub struct Params {
     pub seed: u64,
     /// Nodes of the cluster.
     pub nodes: usize,
+    /// A node has at most so many cores. Each start draws their number anew.
+    pub most_cores: u8,
     /// Shards.
     pub shards: u32,
     /// Replicas of each shard.
@@ -159,6 +161,7 @@ impl Params {
         let mut params = Params {
             seed,
             nodes,
+            most_cores: *random.fork("cores", 0).pick(&[1, 1, 1, 1, 2, 4]),
             shards: draw.between(1, 8) as u32,
             replicas,
             founding_by_messages: draw.chance(1, 4),
@@ -231,6 +234,15 @@ impl Params {
         params
     }
 
+    /// The cores of a node for one start. Where it may have several, it mostly has.
+    pub(crate) fn draw_cores(&self, random: &mut Random) -> u8 {
+        if self.most_cores == 1 || random.chance(1, 8) {
+            1
+        } else {
+            random.between(2, self.most_cores.into()) as u8
+        }
+    }
+
     /// The number of nodes that found the cluster.
     pub fn founders(&self) -> usize {
         self.nodes - self.members.newcomers
@@ -273,6 +285,9 @@ impl fmt::Display for Params {
         )?;
         if let Some(limit) = self.memory_limit_bytes {
             write!(f, ", memory limit {} KiB", limit / 1_024)?;
+        }
+        if self.most_cores > 1 {
+            write!(f, ", up to {} cores", self.most_cores)?;
         }
         write!(f, "{}{}{}", self.moves, self.members, self.disasters)?;
         writeln!(f, "{}", if self.lease { ", leases" } else { "" })?;

@@ -94,6 +94,8 @@ pub struct Options {
     /// Of a hundred operations so many are weak, whatever the seed has drawn; 0 is a world without
     /// any.
     pub weak_percent: Option<u64>,
+    /// Nodes have up to so many cores, whatever the seed says.
+    pub most_cores: Option<u8>,
     /// Where worlds are aimed, whatever the seed has drawn.
     pub aim: Option<Aim>,
     /// The bug that is planted.
@@ -120,6 +122,7 @@ pub fn run(seed: u64, options: Options) -> Ended {
 /// Runs a seed with changes to its world.
 pub fn run_changed(seed: u64, overrides: &Overrides, options: Options) -> Ended {
     let mut params = Params::draw_aimed(seed, options.weak_percent, options.aim);
+    params.most_cores = options.most_cores.unwrap_or(params.most_cores);
     overrides.apply(&mut params);
     run_with(params, options)
 }

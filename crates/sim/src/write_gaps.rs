@@ -195,7 +195,7 @@ fn writers_of(world: &World) -> Vec<Writer> {
     let mut tags = BTreeMap::new();
     for number in 0u32.. {
         let tag = format!("{{gap-{number}}}");
-        tags.entry(core.routing().shard_of(slot_of(tag.as_bytes()))).or_insert(tag);
+        tags.entry(core.first().routing().shard_of(slot_of(tag.as_bytes()))).or_insert(tag);
         if tags.len() == world.params.shards as usize {
             break;
         }

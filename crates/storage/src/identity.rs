@@ -31,7 +31,7 @@ pub struct Identity {
     pub node: NodeId,
     /// How often the node was started, this time included.
     pub incarnation: Incarnation,
-    /// The node's cores, each with a log of its own. Fixed for the folder's life.
+    /// How many logs the folder has. Always 1: the cores of a node share their log.
     pub cores: u16,
     /// The record of the founding round, as `directory::founding` encodes it.
     pub founding: Bytes,

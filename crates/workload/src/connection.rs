@@ -91,6 +91,12 @@ impl Connection {
         self.flights.push_back(Flight { id, tag, since: Instant::now() });
     }
 
+    /// Asks for the values of the keys with these numbers.
+    pub fn scan(&mut self, numbers: std::ops::Range<u64>, tag: u64) {
+        let id = self.session.scan(numbers, &mut self.output);
+        self.flights.push_back(Flight { id, tag, since: Instant::now() });
+    }
+
     /// Asks to put a member into a set, or to remove it.
     pub fn toggle(&mut self, set: &[u8], member: &[u8], is_in: bool) {
         let id = self.session.toggle(set, member, is_in, &mut self.output);

@@ -74,10 +74,13 @@ impl Session {
         self.call(b"/etcdserverpb.KV/Put", false, &message, output)
     }
 
-    /// Appends a read and returns its id.
-    pub fn range(&mut self, key: &[u8], output: &mut Vec<u8>) -> u64 {
+    /// Appends a read, of a key or of all from there up to before `end`, and returns its id.
+    pub fn range(&mut self, key: &[u8], end: Option<&[u8]>, output: &mut Vec<u8>) -> u64 {
         let mut message = Vec::with_capacity(key.len() + 8);
         bytes_field(&mut message, 1, key);
+        if let Some(end) = end {
+            bytes_field(&mut message, 2, end);
+        }
         if self.serializable {
             message.extend_from_slice(&[7 << 3, 1]); // field 7, `serializable`, is a varint
         }

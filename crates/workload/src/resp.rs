@@ -1,10 +1,11 @@
-//! RESP2, as much as `SET`, `GET`, `SADD` and `SREM` need. Requests are arrays of bulk strings, and
+//! RESP2, as much as the loads of this crate need. Requests are arrays of bulk strings, and
 //! answers come in the order of the requests.
 //!
 //! Not here: nested answers, RESP3, redirections. Every node of Quartet serves every key, and there
 //! is only one Redis.
 
 use crate::session::{Answer, Outcome};
+use std::collections::VecDeque;
 use std::io::Write;
 
 /// Counts requests and answers: the n-th answer belongs to the n-th request.
@@ -14,6 +15,10 @@ pub struct Session {
     password: Option<String>,
     /// The answer to the password is still to come.
     awaits_welcome: bool,
+    /// After each write, WAIT for so many replicas.
+    copies: Option<u8>,
+    /// The requests whose WAIT is still to be answered, each with the answer to its write.
+    waits: VecDeque<(u64, Option<Outcome>)>,
     asked: u64,
     answered: u64,
 }
@@ -22,7 +27,20 @@ impl Session {
     /// A connection whose requests are at this level.
     pub fn new(level: Option<&str>, password: Option<String>) -> Session {
         let suffix = level.map(|level| format!("@{level}")).unwrap_or_default();
-        Session { suffix, awaits_welcome: password.is_some(), password, asked: 0, answered: 0 }
+        Session {
+            suffix,
+            awaits_welcome: password.is_some(),
+            password,
+            copies: None,
+            waits: VecDeque::new(),
+            asked: 0,
+            answered: 0,
+        }
+    }
+
+    /// The same, where a write counts only when so many replicas have it.
+    pub fn waiting_for(self, copies: Option<u8>) -> Session {
+        Session { copies, ..self }
     }
 
     /// Appends the password, if there is one.
@@ -35,7 +53,19 @@ impl Session {
 
     /// Appends a write and returns its id.
     pub fn set(&mut self, key: &[u8], value: &[u8], output: &mut Vec<u8>) -> u64 {
-        self.ask("SET", &[key, value], output)
+        let id = self.ask("SET", &[key, value], output);
+        if let Some(copies) = self.copies {
+            let copies = copies.to_string();
+            write!(output, "*3\r\n$4\r\nWAIT\r\n${}\r\n{copies}\r\n$1\r\n0\r\n", copies.len())
+                .expect("a vector takes every byte");
+            self.waits.push_back((id, None));
+        }
+        id
+    }
+
+    /// Appends a read of several keys and returns its id. Its outcome is that of the first.
+    pub fn get_all(&mut self, keys: &[Vec<u8>], output: &mut Vec<u8>) -> u64 {
+        self.ask("MGET", &keys.iter().map(Vec::as_slice).collect::<Vec<_>>(), output)
     }
 
     /// Appends a read and returns its id.
@@ -66,7 +96,7 @@ impl Session {
     /// The input is not of the protocol.
     pub fn read(&mut self, input: &[u8], answers: &mut Vec<Answer>) -> Result<usize, String> {
         let mut used = 0;
-        while let Some((outcome, length)) = answer(&input[used..])? {
+        while let Some((mut outcome, length)) = answer(&input[used..])? {
             used += length;
             if std::mem::take(&mut self.awaits_welcome) {
                 match outcome {
@@ -76,6 +106,17 @@ impl Session {
             }
             if self.answered == self.asked {
                 return Err("an answer to nothing".to_owned());
+            }
+            if let Some((_, written)) = self.waits.front_mut().filter(|(id, _)| *id == self.answered) {
+                match written.take() {
+                    None => {
+                        *written = Some(outcome);
+                        continue;
+                    }
+                    Some(Outcome::Written) => {}
+                    Some(refused) => outcome = refused,
+                }
+                self.waits.pop_front();
             }
             answers.push((self.answered, outcome));
             self.answered += 1;
@@ -92,6 +133,19 @@ fn answer(input: &[u8]) -> Result<Option<(Outcome, usize)>, String> {
     match input[0] {
         b'+' | b':' => Ok(Some((Outcome::Written, head))),
         b'-' => Ok(Some((Outcome::Refused(text.into_owned()), head))),
+        b'*' => {
+            let count: usize = text.parse().map_err(|_| format!("an array of length {text}"))?;
+            let (mut first, mut whole) = (None, head);
+            for _ in 0..count {
+                if input.get(whole) == Some(&b'*') {
+                    return Err("a nested answer, which these commands do not have".to_owned());
+                }
+                let Some((outcome, length)) = answer(&input[whole..])? else { return Ok(None) };
+                first.get_or_insert(outcome);
+                whole += length;
+            }
+            Ok(Some((first.unwrap_or(Outcome::Absent), whole)))
+        }
         b'$' if text == "-1" => Ok(Some((Outcome::Absent, head))),
         b'$' => {
             let length: usize = text.parse().map_err(|_| format!("a bulk string of length {text}"))?;
@@ -102,5 +156,25 @@ fn answer(input: &[u8]) -> Result<Option<(Outcome, usize)>, String> {
             Ok(Some((Outcome::Value(input[head..head + length].to_vec()), whole)))
         }
         _ => Err(format!("an answer that these commands do not have: {}{text}", char::from(input[0]))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_write_counts_when_its_wait_is_answered_and_a_range_when_it_is_whole() {
+        let (mut session, mut answers) = (Session::new(None, None).waiting_for(Some(1)), Vec::new());
+        session.set(b"a", b"1", &mut Vec::new());
+        session.set(b"b", b"2", &mut Vec::new());
+        session.get_all(&[b"a".to_vec(), b"b".to_vec()], &mut Vec::new());
+        assert_eq!((session.read(b"+OK\r\n", &mut answers), answers.len()), (Ok(5), 0));
+        assert_eq!(session.read(b":1\r\n-OOM\r\n:1\r\n*2\r\n$1\r\n1\r\n", &mut answers), Ok(14));
+        assert_eq!(session.read(b"*2\r\n$1\r\n1\r\n$-1\r\n", &mut answers), Ok(16));
+        assert_eq!(
+            answers,
+            [(0, Outcome::Written), (1, Outcome::Refused("OOM".into())), (2, Outcome::Value(b"1".to_vec()))]
+        );
     }
 }

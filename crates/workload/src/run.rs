@@ -24,6 +24,8 @@ const PATIENCE: Duration = Duration::from_secs(30);
 const LOADED_AT_ONCE: usize = 16;
 /// Requests that may be due and not sent. Beyond that the servers cannot do what is asked.
 const MAX_DUE: u64 = 1_000_000;
+/// A range has up to so many keys, as in YCSB.
+const LONGEST_SCAN: u64 = 100;
 
 /// Which keys come how often.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,6 +55,8 @@ pub struct Load {
     pub reads: f64,
     /// Whether a write first reads its key.
     pub reads_before_writes: bool,
+    /// Whether a read is of a range of keys, and a write of a new one.
+    pub scans: bool,
     /// Which keys.
     pub choice: Choice,
     /// So many keys are there at the beginning.
@@ -146,7 +150,7 @@ impl Run<'_> {
     fn ask(&mut self, connection: usize, due: Instant) {
         let is_read = (self.spread.below(1 << 32) as f64) < self.load.reads * (1_u64 << 32) as f64;
         let number = match self.load.choice {
-            Choice::Latest if !is_read => {
+            choice if !is_read && (choice == Choice::Latest || self.load.scans) => {
                 self.keys += 1;
                 self.keys - 1
             }
@@ -154,12 +158,16 @@ impl Run<'_> {
                 [] => self.spread.below(self.keys),
                 own => own[self.spread.below(own.len() as u64) as usize],
             },
-            Choice::Zipfian => scattered(self.zipf.draw(&mut self.spread), self.keys),
+            Choice::Zipfian => scattered(self.zipf.draw(&mut self.spread), self.load.keys),
             Choice::Latest => self.keys - 1 - self.zipf.draw(&mut self.spread),
         };
         let then_writes = !is_read && self.load.reads_before_writes;
         if is_read || then_writes {
             let tag = self.tag(Asked { due, number, then_writes });
+            if self.load.scans {
+                let end = self.keys.min(number + 1 + self.spread.below(LONGEST_SCAN));
+                return self.connections[connection].scan(number..end, tag);
+            }
             self.connections[connection].get(&key(&[], number), tag);
         } else {
             self.write(connection, number, due);

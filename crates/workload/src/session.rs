@@ -4,7 +4,9 @@
 //! There are two protocols, in an enum. An answer carries the id that the request returned. Not
 //! here: sockets, clocks, retries.
 
+use crate::keys::key;
 use crate::{etcd, resp};
+use std::ops::Range;
 
 /// The answer to one request.
 #[derive(Debug, PartialEq, Eq)]
@@ -51,7 +53,20 @@ impl Session {
     pub fn get(&mut self, key: &[u8], output: &mut Vec<u8>) -> u64 {
         match self {
             Session::Resp(session) => session.get(key, output),
-            Session::Etcd(session) => session.range(key, output),
+            Session::Etcd(session) => session.range(key, None, output),
+        }
+    }
+
+    /// Appends a read of the keys with these numbers and returns its id. Only etcd keeps keys in their
+    /// order; the others are asked for each by its name.
+    pub fn scan(&mut self, numbers: Range<u64>, output: &mut Vec<u8>) -> u64 {
+        match self {
+            Session::Resp(session) => {
+                session.get_all(&numbers.map(|number| key(&[], number)).collect::<Vec<_>>(), output)
+            }
+            Session::Etcd(session) => {
+                session.range(&key(&[], numbers.start), Some(&key(&[], numbers.end)), output)
+            }
         }
     }
 

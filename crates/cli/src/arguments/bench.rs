@@ -34,6 +34,8 @@ pub(crate) enum Load {
     C,
     /// YCSB D: 95 % reads of the newest keys, 5 % new ones
     D,
+    /// YCSB E: 95 % reads of up to 100 keys in a row, 5 % new keys
+    E,
     /// YCSB F: half reads, half writes that first read
     F,
 }
@@ -81,6 +83,9 @@ pub(crate) struct Bench {
     /// Ask each node only for keys that it leads, as a cluster client does
     #[arg(long)]
     pub(crate) follow_slots: bool,
+    /// Send WAIT for so many replicas behind each write
+    #[arg(long, value_name = "N")]
+    pub(crate) wait: Option<u8>,
     /// The keys are there already
     #[arg(long)]
     pub(crate) no_fill: bool,

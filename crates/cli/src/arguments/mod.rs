@@ -76,6 +76,7 @@ fn with_tip(mut error: clap::Error) -> clap::Error {
 }
 
 #[derive(Debug, Subcommand)]
+#[allow(clippy::large_enum_variant)] // there is one in a process
 pub(crate) enum Command {
     /// Run one node
     #[command(after_help = examples::START)]
@@ -246,6 +247,10 @@ pub(crate) struct Start {
     /// Shards; chosen when the cluster forms, and kept [default: 32]
     #[arg(long, value_name = "N")]
     pub(crate) shards: Option<u32>,
+    /// Threads that serve, each with its own shards and clients; may differ from start to start
+    /// [default: all processors but one]
+    #[arg(long, value_name = "N", env = "QUARTET_CORES")]
+    pub(crate) cores: Option<u8>,
     /// The machine, rack or building in which this node stands: copies of a shard go to different
     /// ones
     #[arg(long, value_name = "NAME")]

@@ -30,13 +30,18 @@ pub(crate) fn run(arguments: &Bench) -> Result<Exit, Failure> {
             "--follow-slots is for Quartet with uniform keys; leave it out, or use --load put, get or mixed",
         ));
     }
+    if arguments.wait.is_some() && arguments.store == BenchStore::Etcd {
+        return Err(Failure::bad_input(
+            "etcd has no WAIT, and always waits for a majority; leave --wait out",
+        ));
+    }
     let level = match (arguments.store, arguments.consistency) {
         (BenchStore::Quartet, level) if level != Level::Linearizable => Some(level.name()),
         _ => None,
     };
     let session = |address: SocketAddr| match arguments.store {
         BenchStore::Etcd => Session::Etcd(etcd::Session::new(address.to_string(), false)),
-        _ => Session::Resp(resp::Session::new(level, password.clone())),
+        _ => Session::Resp(resp::Session::new(level, password.clone()).waiting_for(arguments.wait)),
     };
     let mut progress = Progress::new(false);
     if !arguments.no_fill {
@@ -110,7 +115,7 @@ fn load_of(arguments: &Bench, (addresses, leaders): (Vec<SocketAddr>, Vec<usize>
         BenchLoad::Get => (1.0, false),
         BenchLoad::Mixed => (0.5, false),
         BenchLoad::A | BenchLoad::F => (0.5, true),
-        BenchLoad::B | BenchLoad::D => (0.95, true),
+        BenchLoad::B | BenchLoad::D | BenchLoad::E => (0.95, true),
         BenchLoad::C => (1.0, true),
     };
     let choice = match (arguments.load, arguments.distribution) {
@@ -125,6 +130,7 @@ fn load_of(arguments: &Bench, (addresses, leaders): (Vec<SocketAddr>, Vec<usize>
         connections: arguments.connections as usize,
         pipeline: arguments.pipeline as usize,
         reads,
+        scans: arguments.load == BenchLoad::E,
         reads_before_writes: arguments.load == BenchLoad::F,
         choice,
         keys: arguments.keys,

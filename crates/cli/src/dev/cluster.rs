@@ -9,6 +9,7 @@ use super::occupied;
 use super::plan::{NodePlan, Plan};
 use crate::view::View;
 use client::blocking::Connection;
+use proto::limits::MAX_CORES;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fmt;
 use std::fs::OpenOptions;
@@ -147,6 +148,10 @@ impl Cluster {
         let mut command = Command::new(&words[0]);
         command.args(&words[1..]);
         command.args(["--exit-with-parent", &std::process::id().to_string()]);
+        // The nodes share this machine's processors with each other and with their clients.
+        let share = (std::thread::available_parallelism().map_or(1, usize::from) / (self.plan.nodes + 1))
+            .clamp(1, MAX_CORES.into());
+        command.env("QUARTET_CORES", std::env::var("QUARTET_CORES").unwrap_or_else(|_| share.to_string()));
         command.envs(self.plan.environment.iter().map(|(name, value)| (name, value)));
         command.stdin(Stdio::null()).stdout(Stdio::null()).process_group(0);
         if !self.plan.verbose {

@@ -88,6 +88,7 @@ fn peer_messages() -> Vec<u8> {
         version: Versions::FIRST,
         source,
         destination,
+        cores: Default::default(),
         hops_left: 1,
         first_sent_ms: 1,
         messages: Vec::new(),

@@ -57,7 +57,7 @@ use directory::routing::Routing;
 use proto::blocking::Blocking;
 use proto::command::{Command, InSession, Request};
 use proto::error::{ErrorKind, Failure};
-use proto::ids::{ConnectionId, GroupId, Incarnation, NodeId, RequestId};
+use proto::ids::{ConnectionId, CoordinatorId, GroupId, Incarnation, NodeId, RequestId};
 use proto::level::Level;
 use proto::limits::{DEFAULT_DEADLINE_MS, MAX_DEADLINE_MS};
 use proto::log_entry::Deed;
@@ -93,7 +93,7 @@ impl Answer {
 /// All requests of this node's clients.
 #[derive(Debug)]
 pub struct Coordinator {
-    pub(crate) me: NodeId,
+    pub(crate) me: CoordinatorId,
     pub(crate) incarnation: Incarnation,
     pub(crate) connections: BTreeMap<ConnectionId, Box<Connection>>,
     /// Boxed, because a B-tree moves its values whenever one comes or goes.
@@ -142,9 +142,9 @@ pub struct Coordinator {
 }
 
 impl Coordinator {
-    /// The coordinator of this start of node `me`. `key` seals session tokens, and `seed` draws
+    /// The coordinator `me`, in this start of its node. `key` seals session tokens, and `seed` draws
     /// random choices such as that of RANDOMKEY.
-    pub fn new(me: NodeId, incarnation: Incarnation, seed: u64, key: TokenKey) -> Coordinator {
+    pub fn new(me: CoordinatorId, incarnation: Incarnation, seed: u64, key: TokenKey) -> Coordinator {
         Coordinator {
             me,
             incarnation,

@@ -155,7 +155,7 @@ impl Stream {
             if self.sent == 0 { self.before_pending } else { self.pending[self.sent - 1].number };
         for pending in self.pending.iter_mut().skip(self.sent) {
             let position = StreamPosition {
-                coordinator: outbox.me(),
+                coordinator: outbox.coordinator(),
                 incarnation,
                 number: pending.number,
                 previous,

@@ -56,7 +56,7 @@ pub(crate) struct RequestPart {
 impl Coordinator {
     /// Begins a part of a request, or keeps it until its session has no dots.
     pub(super) fn start_part(&mut self, mut part: RequestPart, now: Mono, routing: &Routing) {
-        let planned = planned(self.me, self.seed, &part.body, routing);
+        let planned = planned(self.me.node(), self.seed, &part.body, routing);
         let mut planned = match planned {
             Ok(planned) => planned,
             Err(failure) => return self.refuse_part(&part, failure),
@@ -149,7 +149,7 @@ impl Coordinator {
             let is_late = now >= due;
             let planned = match connection.planned.take() {
                 Some(planned) => Ok(planned),
-                None => planned(self.me, self.seed, body, routing),
+                None => planned(self.me.node(), self.seed, body, routing),
             };
             let mut planned = match planned {
                 Ok(planned) if is_late => {

@@ -10,20 +10,25 @@
 use crate::core::Core;
 use crate::event::Event;
 use crate::planted::Planted;
+use crate::siblings::mail::{Letter, Report};
 use bytes::Bytes;
 use directory::state::Change;
-use proto::ids::{GroupId, NodeId};
+use proto::ids::{CoreId, GroupId, NodeId};
 use proto::peer::{Announce, ClockReading, Message};
+use proto::tentative::Watermark;
 
 impl Core {
-    /// Looks at peers and leaderships, then sends the announcement.
+    /// Looks at peers and leaderships, then sends the announcement. Only the first core sends one;
+    /// the others report to it.
     pub(super) fn announce(&mut self) {
         let now = self.now.mono;
-        let news = self.time.look(now, self.directory.members.len(), self.clock.newest());
-        self.events.extend(news);
-        let fresh = self.mesh.fresh();
-        self.tell_links(&fresh);
-        self.outbox.fell_silent(self.peers.tick(now, self.config.silence, &mut self.events));
+        if self.layout.is_first() {
+            let news = self.time.look(now, self.directory.members.len(), self.clock.newest());
+            self.events.extend(news);
+            let fresh = self.mesh.fresh();
+            self.tell_links(&fresh);
+            self.outbox.fell_silent(self.peers.tick(now, self.config.silence, &mut self.events));
+        }
         let mut eligible = self.peers.eligible();
         eligible.retain(|node| self.outbox.reaches(*node));
         if self.stopping.is_none() && self.may_lead() {
@@ -43,18 +48,51 @@ impl Core {
             self.dirty.insert(group);
             self.events.push(Event::TransferBegun { group, to });
         }
-        self.register();
         self.look_at_members();
+        if self.config.planted.is(Planted::CoverageOutsideTheStream) {
+            self.with_tentative(|tentative, ctx| tentative.tell_coverage(ctx));
+        }
+        let led = self.groups.iter().filter(|(_, group)| group.view().leads);
+        let report = Report {
+            directory: self.directory_index,
+            leads: led.map(|(id, group)| (*id, group.view().term)).collect(),
+            is_ready: self.are_replicas_ready(),
+            is_empty: self.groups.keys().next().is_none() && self.tentative.held() == 0,
+            closed: self.with_tentative(|tentative, ctx| tentative.folds_of_closed(ctx)),
+        };
+        if !self.layout.is_first() {
+            return self.outbox.post(CoreId::FIRST, Letter::Report(report));
+        }
+        self.cores[0].report = report;
+        self.register();
+        self.look_at_cluster();
+        self.send_announcement();
+    }
+
+    /// The report of each core, or `None` for one that has not acted on the newest directory.
+    pub(super) fn reports(&self) -> impl Iterator<Item = Option<&Report>> {
+        self.cores
+            .iter()
+            .map(|core| Some(&core.report).filter(|report| report.directory == self.directory_index))
+    }
+
+    /// The last watermarks of earlier folders that the shards of all cores have closed.
+    fn closed_everywhere(&self) -> Vec<Watermark> {
+        let of_all = |own: &Watermark| {
+            self.reports().try_fold(*own, |all, report| {
+                let more = report?.closed.iter().find(|more| more.origin == all.origin)?;
+                Some(Watermark { at: all.at.max(more.at), ..all })
+            })
+        };
+        self.cores[0].report.closed.iter().filter_map(of_all).collect()
+    }
+
+    fn send_announcement(&mut self) {
         let announce = Announce {
             incarnation: self.config.identity.incarnation,
             clock: self.clock.newest(),
             reading: ClockReading::default(),
-            leads: self
-                .groups
-                .iter()
-                .filter(|(_, group)| group.view().leads)
-                .map(|(id, group)| (*id, group.view().term))
-                .collect(),
+            leads: self.cores.iter().flat_map(|core| &core.report.leads).copied().collect(),
             stopping: self.stopping.is_some(),
             unfit: !self.may_lead(),
             directory: self.directory_index,
@@ -62,21 +100,18 @@ impl Core {
             speaks: self.config.speaks,
         };
         let peers: Vec<NodeId> = self.outbox.reachable().collect();
-        let watermarks = self.with_tentative(|tentative, ctx| tentative.folds_of_closed(ctx));
+        let watermarks = self.closed_everywhere();
         if !watermarks.is_empty() {
             self.with_tentative(|tentative, ctx| {
                 tentative.folded(ctx, ctx.outbox.me(), watermarks.clone());
             });
         }
         for node in peers {
-            let reading = self.time.reading_for(node, now);
+            let reading = self.time.reading_for(node, self.now.mono);
             self.outbox.send(node, Message::Announce(Announce { reading, ..announce.clone() }));
             if !watermarks.is_empty() {
                 self.outbox.send(node, Message::Watermark { watermarks: watermarks.clone() });
             }
-        }
-        if self.config.planted.is(Planted::CoverageOutsideTheStream) {
-            self.with_tentative(|tentative, ctx| tentative.tell_coverage(ctx));
         }
     }
 

@@ -14,16 +14,17 @@
 
 use crate::core::Core;
 use crate::io::Output;
+use crate::siblings::mail::Letter;
 use crate::state_machine::Touched;
 use proto::changed_keys::{Change, ChangedKeysStep};
 use proto::hlc::Timestamp;
-use proto::ids::{GroupId, NodeId};
+use proto::ids::{CoreId, GroupId, NodeId};
 use proto::limits::MAX_REMEMBERED_CHANGES;
 use proto::peer::Message;
 use proto::slots::slot_of;
 use proto::time::Mono;
 use proto::versions::Versions;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 /// How often this node asks for the changes of a shard that it does not replicate.
@@ -50,16 +51,25 @@ struct Known {
 /// See the module's description.
 #[derive(Debug, Default)]
 pub struct ChangedKeys {
-    is_followed: bool,
+    /// The cores with such clients. Each core tells them of its own shards.
+    followers: BTreeSet<CoreId>,
     news: Vec<Change>,
+    /// The times up to which the news go.
+    up_to: BTreeMap<GroupId, Timestamp>,
+    /// The times up to which siblings have told of their shards.
+    at_siblings: BTreeMap<GroupId, Timestamp>,
     remembered: BTreeMap<GroupId, Remembered>,
     elsewhere: BTreeMap<GroupId, Known>,
 }
 
 impl ChangedKeys {
+    fn is_followed(&self) -> bool {
+        !self.followers.is_empty()
+    }
+
     /// Whether somebody wants to know what changes in this shard.
     pub(crate) fn are_wanted(&self, id: GroupId) -> bool {
-        self.is_followed || self.remembered.contains_key(&id)
+        self.is_followed() || self.remembered.contains_key(&id)
     }
 
     /// An entry of this time has touched these keys.
@@ -82,7 +92,8 @@ impl ChangedKeys {
                 remembered.since = oldest.at;
             }
         }
-        if self.is_followed {
+        if self.is_followed() {
+            self.up_to.insert(id, change.at);
             self.news.push(change);
         }
     }
@@ -105,11 +116,23 @@ fn anything(at: Timestamp) -> Change {
 }
 
 impl Core {
-    /// A client wants to know which keys change, or nobody does any more.
-    pub(super) fn follow_changes(&mut self, is_on: bool) {
-        self.changed.is_followed = is_on;
-        self.changed.elsewhere.clear();
-        self.changed.news.clear();
+    /// A client of this core or of a sibling wants to know which keys change, or none does there any
+    /// more.
+    pub(super) fn follow_changes(&mut self, core: CoreId, is_on: bool) {
+        let changed = &mut self.changed;
+        if is_on {
+            changed.followers.insert(core);
+            changed.up_to.extend(self.groups.iter().map(|(id, group)| (*id, group.machine.last())));
+            changed.up_to.extend(changed.elsewhere.iter().map(|(id, known)| (*id, known.up_to)));
+        } else if changed.followers.remove(&core) && changed.followers.is_empty() {
+            changed.elsewhere.clear();
+        }
+    }
+
+    /// A sibling tells what has changed in its shards.
+    pub(super) fn changed_at_sibling(&mut self, changes: Vec<Change>, up_to: BTreeMap<GroupId, Timestamp>) {
+        self.changed.at_siblings.extend(up_to);
+        self.out.push(Output::Changed { changes });
     }
 
     /// Whether a key may have changed after this time, as far as this node knows. Changes that it
@@ -118,6 +141,9 @@ impl Core {
         let id = self.routing.shard_of(slot_of(key)).group();
         match self.groups.get(&id).and_then(|group| group.machine.as_shard()) {
             Some(shard) => shard.state.version_of(key) > since,
+            None if !self.layout.has(id) => {
+                self.changed.at_siblings.get(&id).is_none_or(|up_to| *up_to > since)
+            }
             None => self.changed.elsewhere.get(&id).is_some_and(|known| known.up_to > since),
         }
     }
@@ -132,8 +158,15 @@ impl Core {
 
     /// Hands the changes out that are new.
     pub(super) fn tell_changes(&mut self) {
-        if !self.changed.news.is_empty() {
-            let changes = std::mem::take(&mut self.changed.news);
+        if self.changed.up_to.is_empty() {
+            return;
+        }
+        let (changes, up_to) =
+            (std::mem::take(&mut self.changed.news), std::mem::take(&mut self.changed.up_to));
+        for core in self.changed.followers.iter().filter(|core| **core != self.layout.me) {
+            self.outbox.post(*core, Letter::Changed(changes.clone(), up_to.clone()));
+        }
+        if self.changed.followers.contains(&self.layout.me) && !changes.is_empty() {
             self.out.push(Output::Changed { changes });
         }
     }
@@ -142,7 +175,7 @@ impl Core {
     pub(super) fn look_at_changes(&mut self) {
         let now = self.now.mono;
         self.changed.remembered.retain(|_, remembered| now - remembered.asked < REMEMBERED_FOR);
-        if !self.changed.is_followed && self.changed.remembered.is_empty() {
+        if !self.changed.is_followed() && self.changed.remembered.is_empty() {
             return;
         }
         for (id, group) in self.groups.iter() {
@@ -156,11 +189,11 @@ impl Core {
                 self.outbox.send(leader, Message::TimeWanted { group: *id, at });
             }
         }
-        if !self.changed.is_followed || self.routing.protocol() < Versions::COMPLETED {
+        if !self.changed.is_followed() || self.routing.protocol() < Versions::COMPLETED {
             return;
         }
         let shards = self.routing.map().shards.iter().map(|placement| placement.shard.group());
-        for id in shards.filter(|id| !self.groups.contains_key(id)) {
+        for id in shards.filter(|id| self.layout.has(*id) && !self.groups.contains_key(id)) {
             let known = self.changed.elsewhere.entry(id).or_default();
             if now - known.asked < ASK_AGAIN {
                 continue;
@@ -192,10 +225,11 @@ impl Core {
                 self.outbox.send(from, Message::ChangedKeys { group: id, step });
             }
             ChangedKeysStep::Told { after, up_to, changes } => {
-                let is_followed = self.changed.is_followed;
+                let is_followed = self.changed.is_followed();
                 let known = self.changed.elsewhere.get_mut(&id).filter(|_| is_followed);
                 if let Some(known) = known.filter(|known| known.up_to == after) {
                     known.up_to = known.up_to.max(up_to);
+                    self.changed.up_to.insert(id, known.up_to);
                     self.changed.news.extend(changes);
                 }
             }

@@ -132,7 +132,7 @@ impl Core {
         let mut ctx = DiskContext {
             now: self.now.mono,
             config: &self.config,
-            log: &mut self.log,
+            log: self.log.keeper(),
             events: &mut self.events,
         };
         body(&mut self.disk_health, &mut ctx)

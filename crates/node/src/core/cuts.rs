@@ -67,6 +67,11 @@ impl Core {
         self.wanted_cut.map_or(0, |cut| self.tentative.hints_taken_by(cut.at) as u64)
     }
 
+    /// Whether a backup wants a cut.
+    pub fn keeps_cut(&self) -> bool {
+        self.wanted_cut.is_some()
+    }
+
     /// The cut of a shard here.
     pub fn cut_of(&self, shard: ShardId) -> Option<&Cut> {
         self.groups.get(&shard.group())?.cut.as_ref()

@@ -7,6 +7,7 @@
 use crate::core::Core;
 use crate::io::Output;
 use crate::marks::{Mark, reached};
+use crate::siblings::mail::Letter;
 use bytes::Bytes;
 use directory::state::DirectoryState;
 use proto::ids::{GroupId, LogIndex, NodeId};
@@ -57,13 +58,18 @@ impl Core {
             return self.out.push(Output::Fatal { message });
         }
         self.outbox.set_version(used.min(Versions::OURS.newest));
+        if self.layout.is_first() {
+            self.outbox.post_to_all(|| Letter::Directory(index, Box::new(state.clone())));
+        }
         if state != self.directory {
             self.routing.update(&state);
             self.coordinator.leader_changed();
             self.told = key_events(&state);
             self.directory = state;
-            self.housekeeping(directory_copy::store_ops(index, &self.directory.encode()));
-            self.out.push(Output::MembersChanged);
+            if self.layout.is_first() {
+                self.housekeeping(directory_copy::store_ops(index, &self.directory.encode()));
+                self.out.push(Output::MembersChanged);
+            }
         }
     }
 

@@ -43,7 +43,7 @@ const SOON: Duration = Duration::from_secs(60);
 const CAP_AFTER: Duration = Duration::from_millis(200);
 
 /// The state of the disk.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct DiskHealth {
     free_bytes: Option<u64>,
     /// Set while a file has found no room, whatever the driver reports.
@@ -61,7 +61,7 @@ pub struct DiskHealth {
 }
 
 /// A file found no room.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Refused {
     /// The core tries no other file before.
     until: Mono,

@@ -4,10 +4,12 @@
 //! answered, and an expired key at the leader that applied its expiry. So the figures of all nodes
 //! can be added up.
 
+use super::whole_node::WholeNode;
 use crate::core::Core;
 use proto::database::Database;
 use proto::outcome::Lookups;
 use proto::time::Now;
+use std::borrow::Borrow;
 
 /// The figures of one node. Those that only rise count from its start.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -36,11 +38,12 @@ pub struct Figures {
     pub messages_received: u64,
 }
 
-impl Core {
+impl<C: Borrow<Core>> WholeNode<C> {
     /// The figures at this moment.
     pub fn figures(&self, now: Now) -> Figures {
         let (mut expired_keys, mut expiring_keys, mut sum_ms) = (0, 0, 0);
-        for group in self.groups.values() {
+        let groups = || self.cores().flat_map(|core| core.groups.values());
+        for group in groups() {
             expired_keys += group.expired_keys;
             if let Some(shard) = group.machine.as_shard() {
                 let (count, sum) = shard.state.expiries();
@@ -48,7 +51,7 @@ impl Core {
                 sum_ms += sum;
             }
         }
-        let shards = || self.groups.values().filter_map(|group| group.machine.as_shard());
+        let shards = || groups().filter_map(|group| group.machine.as_shard());
         let mut numbered_keys = [(0, 0); 16];
         for ((keys, expiring), database) in numbered_keys.iter_mut().zip(Database::numbered()) {
             for shard in shards() {
@@ -57,17 +60,22 @@ impl Core {
             }
         }
         let mean_ms = sum_ms.checked_div(u128::from(expiring_keys)).unwrap_or(0);
+        let mut lookups = Lookups::default();
+        self.cores().for_each(|core| lookups.join(core.coordinator.lookups));
         Figures {
-            lookups: self.coordinator.lookups,
+            lookups,
             expired_keys,
             expiring_keys,
             mean_ttl_ms: u64::try_from(mean_ms).unwrap_or(u64::MAX).saturating_sub(now.wall_ms),
-            waiting_clients: self.coordinator.waits.count() + self.coordinator.blocked.count(),
-            subscriptions: self.subscriptions.counts(),
+            waiting_clients: self
+                .cores()
+                .map(|core| core.coordinator.waits.count() + core.coordinator.blocked.count())
+                .sum(),
+            subscriptions: self.first().subscriptions.counts(),
             numbered_keys,
-            linked_nodes: self.mesh.linked().len(),
-            messages_sent: self.outbox.sent,
-            messages_received: self.mesh.received,
+            linked_nodes: self.first().mesh.linked().len(),
+            messages_sent: self.cores().map(|core| core.outbox.sent).sum(),
+            messages_received: self.cores().map(|core| core.mesh.received).sum(),
         }
     }
 }

@@ -35,7 +35,9 @@ impl Core {
 
     pub(super) fn leave_if_empty(&mut self) {
         self.comings.is_to_leave &= self.directory.membership.draining.contains(&self.me);
-        if self.comings.is_to_leave && self.groups.keys().next().is_none() && self.tentative.held() == 0 {
+        if self.comings.is_to_leave
+            && self.reports().all(|report| report.is_some_and(|report| report.is_empty))
+        {
             self.propose_to_directory(&self.own_removal());
         }
     }

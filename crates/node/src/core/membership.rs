@@ -69,13 +69,17 @@ fn is_due(said: &mut BTreeMap<GroupId, Mono>, id: GroupId, now: Mono) -> bool {
 }
 
 impl Core {
-    /// Looks at everything that is to come or go.
+    /// Looks at the replicas of this core that are to come or go.
     pub(super) fn look_at_members(&mut self) {
-        self.start_again_to_refound();
         self.begin_new_replicas();
         self.ask_to_go();
-        self.leave_if_empty();
         self.change_members();
+    }
+
+    /// The first core looks at what the whole node or the cluster has to do.
+    pub(super) fn look_at_cluster(&mut self) {
+        self.start_again_to_refound();
+        self.leave_if_empty();
         self.plan_members();
     }
 
@@ -144,7 +148,7 @@ impl Core {
             }
         }
         let mut new = Vec::new();
-        for (id, placement) in placements {
+        for (id, placement) in placements.iter().filter(|(id, _)| self.layout.has(**id)) {
             let Some(replica) = placement.on(self.me) else { continue };
             let is_gone = self.log.gone(*id).is_some_and(|gone| replica <= gone)
                 && !self.config.planted.is(Planted::LateCopyMakesReplica);

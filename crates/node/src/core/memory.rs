@@ -12,15 +12,17 @@
 //! each such leader, or one write if that is larger. Writes that add next to nothing are always
 //! accepted, and so are tentative writes that another node has taken.
 //!
+//! The cores of a node share the margin. Each may have one write under way that is larger.
+//!
 //! Groups with a waiting write take turns, so that a large write gets its chance between many small
 //! ones.
 
 use crate::state_machine::growth::{Growth, weigh};
 use bytes::Bytes;
-use proto::ids::{GroupId, LogIndex};
+use proto::ids::{CoreId, GroupId, LogIndex};
 use proto::limits::MAX_MEMORY_MARGIN_BYTES;
 use proto::ops::Write;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use storage::state::{Remains, ShardState};
 
 /// If there are more pairs of keys to compare than this, the write waits.
@@ -52,6 +54,12 @@ pub struct Memory {
     limit_bytes: Option<u64>,
     /// Bytes of the groups' data.
     used_bytes: u64,
+    /// The same of the node's other cores, as each has told it last.
+    elsewhere: BTreeMap<CoreId, u64>,
+    /// Their sum.
+    elsewhere_bytes: u64,
+    /// What this core has told them.
+    told_bytes: Option<u64>,
     /// Bytes that the writes which leaders here have proposed may add.
     under_way_bytes: u64,
     /// Bytes of deleted data that is not yet freed.
@@ -72,7 +80,29 @@ impl Memory {
 
     /// Whether the data has reached the limit.
     pub fn is_full(&self) -> bool {
-        self.limit_bytes.is_some_and(|limit| self.used_bytes >= limit)
+        self.limit_bytes.is_some_and(|limit| self.used_bytes + self.elsewhere_bytes >= limit)
+    }
+
+    /// A sibling's groups have so much data.
+    pub(super) fn set_elsewhere(&mut self, core: CoreId, bytes: u64) {
+        self.elsewhere.insert(core, bytes);
+        self.elsewhere_bytes = self.elsewhere.values().sum();
+        self.is_news = true;
+    }
+
+    /// The bytes of this core's data, if its siblings need them: near the limit after any change, and
+    /// otherwise after a large one.
+    pub(super) fn news_for_siblings(&mut self) -> Option<u64> {
+        let (limit, used) = (self.limit_bytes?, self.used_bytes);
+        let is_news = self.told_bytes.is_none_or(|told| {
+            let is_near = told.max(used) + self.elsewhere_bytes + 2 * margin(limit) >= limit;
+            told.abs_diff(used) > if is_near { 0 } else { self.share_of_margin(limit) / 4 }
+        });
+        is_news.then(|| *self.told_bytes.insert(used))
+    }
+
+    fn share_of_margin(&self, limit_bytes: u64) -> u64 {
+        margin(limit_bytes) / (self.elsewhere.len() as u64 + 1)
     }
 
     /// Begins a new count. Groups that wait ask again.
@@ -105,14 +135,16 @@ impl Memory {
     fn room(&mut self, group: GroupId, growth_bytes: u64) -> Room {
         let Some(limit) = self.limit_bytes else { return Room::There };
         let margin = margin(limit);
-        if self.used_bytes >= limit || self.used_bytes.saturating_add(growth_bytes) > limit + margin {
+        let used_bytes = self.used_bytes + self.elsewhere_bytes;
+        if used_bytes >= limit || used_bytes.saturating_add(growth_bytes) > limit + margin {
             self.leave(group);
             return Room::Missing;
         }
-        let busy_bytes = self.used_bytes + self.under_way_bytes + self.remains_bytes;
+        let busy_bytes = used_bytes + self.under_way_bytes + self.remains_bytes;
         let fits = busy_bytes < limit
             && busy_bytes.saturating_add(growth_bytes) <= limit + margin
-            && (self.under_way_bytes == 0 || self.under_way_bytes.saturating_add(growth_bytes) <= margin);
+            && (self.under_way_bytes == 0
+                || self.under_way_bytes.saturating_add(growth_bytes) <= self.share_of_margin(limit));
         if fits && self.turns.front().is_none_or(|first| *first == group) {
             self.leave(group);
             self.under_way_bytes += growth_bytes;

@@ -1,4 +1,4 @@
-//! The core of a node: inputs in, outputs out (`io` has the contract).
+//! A core of a node: inputs in, outputs out (`io` has the contract).
 //!
 //! The core takes each input to its place and keeps the order of a drain. The work is done in the
 //! parts that it owns: the `coordinator` (clients), the `group`s (consensus and state), `tentative`
@@ -9,13 +9,14 @@
 //!
 //! * `peer_messages`, `belonging`, `relaying`, `announce`: messages of peers, links and relayed
 //!   frames, announcements;
-//! * `sealing`, `snapshot_files`, `recovery`: log batches, files of snapshots, the start;
+//! * `sealing`, `snapshot_files`, `disk_jobs`, `recovery`: log batches, snapshots, the start;
 //! * `replicas`, `membership`, `leaving`, `directory_copy`: replicas that are rebuilt, come and go,
 //!   this node's copy of the directory;
 //! * `refounding`: groups that have lost their majority for good;
 //! * `cuts`: the state as of one time, for backups; `restoring`: a new cluster that begins with it;
 //! * `subscribers`, `changed_keys`: messages for clients;
-//! * `report`, `figures`: the view from outside.
+//! * `letters`: the mail of the node's other cores;
+//! * `report`, `figures`, `whole_node`: the view from outside.
 //!
 //! A drain takes these steps, in order:
 //!
@@ -30,6 +31,7 @@
 //!    waited for its company (`batching`). While the log syncs, the core steps the next inputs.
 //! 6. `flush`: the outbox makes one frame for each peer, or several if it is large.
 //! 7. `free_some`: the core frees a part of the deleted data.
+//! 8. `send_mail`: one mail for each sibling.
 
 mod announce;
 mod batching;
@@ -40,8 +42,10 @@ mod cuts;
 mod direct_reads;
 mod directory_copy;
 pub mod disk_health;
+mod disk_jobs;
 pub mod figures;
 mod leaving;
+mod letters;
 mod membership;
 pub mod memory;
 pub mod outbox;
@@ -58,6 +62,7 @@ pub mod seen_forwards;
 mod snapshot_files;
 pub mod status;
 mod subscribers;
+pub mod whole_node;
 
 use crate::by_group::{GroupMap, GroupSet};
 use crate::clock::Clock;
@@ -67,11 +72,14 @@ use crate::coordinator::Coordinator;
 use crate::core::batching::Batching;
 use crate::core::changed_keys::ChangedKeys;
 use crate::core::cuts::WantedCut;
-use crate::core::disk_health::{DiskHealth, fatal_disk_message};
+use crate::core::disk_health::DiskHealth;
+use crate::core::disk_jobs::Purpose;
+use crate::core::letters::CoreState;
 use crate::core::membership::Comings;
 use crate::core::memory::Memory;
 use crate::core::outbox::Outbox;
 use crate::core::peers::Peers;
+use crate::core::sealing::Handovers;
 use crate::event::Event;
 use crate::group::leader_reads::LeaseTerms;
 use crate::group::leadership::Leadership;
@@ -83,13 +91,16 @@ use crate::group::{Group, Logged};
 use crate::io::{Input, Output};
 use crate::mesh::Mesh;
 use crate::planted::Planted;
+use crate::shared_log::SharedLog;
+use crate::siblings::Layout;
+use crate::siblings::mail::Letter;
 use crate::state_machine::StateMachine;
 use crate::subscriptions::Subscriptions;
 use crate::tentative::Tentative;
 use directory::routing::Routing;
 use directory::state::DirectoryState;
 use proto::command::Request;
-use proto::ids::{ConnectionId, GroupId, LogIndex, NodeId, RequestId};
+use proto::ids::{ConnectionId, CoreId, GroupId, LogIndex, NodeId, RequestId};
 use proto::key_events::KeyEvents;
 use proto::peer::Message;
 use proto::script::Interpreter;
@@ -97,9 +108,8 @@ use proto::subscribers::ToSubscribers;
 use proto::time::{Mono, Now};
 use std::collections::BTreeMap;
 use std::time::Duration;
-use storage::disk::{DiskError, DiskJob, DiskOp, JobId, JobResult, Lane};
+use storage::disk::{JobId, Lane};
 use storage::folder::Folder;
-use storage::log::{BatchNumber, Log};
 use storage::state::Remains;
 
 /// A stopping node waits for at most so long until its leaderships are handed over and its clients
@@ -113,35 +123,14 @@ const EFFORT_PER_DRAIN: usize = 16_384;
 /// While deleted data is left to be freed, there is a drain this often.
 const FREE_AGAIN_AFTER: Duration = Duration::from_millis(1);
 
-/// The purpose of a disk job.
-#[derive(Debug)]
-enum Purpose {
-    /// A log batch. `works` has the newest work of each group in it, `retire` the removal of files
-    /// that the batch makes superfluous.
-    Batch {
-        number: BatchNumber,
-        bytes: u64,
-        works: Vec<(GroupId, u64)>,
-        /// The newest entry of the tentative journal.
-        journal: LogIndex,
-        /// Replicas whose rebuild is durable with this batch.
-        finish_rebuild: Vec<GroupId>,
-        retire: Vec<DiskOp>,
-    },
-    /// A new log segment.
-    LogMaintenance,
-    /// A piece of a snapshot that this node makes.
-    OwnSnapshot,
-    /// A piece of a received snapshot's file.
-    ReceivedSnapshot(GroupId),
-    /// A job that nothing waits for.
-    Housekeeping,
-}
-
 /// The deterministic state machine of one core.
 pub struct Core {
     config: Config,
     me: NodeId,
+    layout: Layout,
+    /// All cores of the node.
+    cores: Vec<CoreState>,
+    handovers: Handovers,
     /// The monotonic clock, and the time that this node goes by (`cluster_time`), not its wall
     /// clock.
     now: Now,
@@ -149,7 +138,7 @@ pub struct Core {
     /// The monotonic clock at the last input. Only a planted bug goes by it.
     stepped_at: Mono,
     clock: Clock,
-    log: Log,
+    log: SharedLog,
     lease: LeaseTerms,
     groups: GroupMap<Group>,
     /// The number of this node's data folder, and how far it is set up.
@@ -194,7 +183,7 @@ pub struct Core {
     snapshots: Snapshots,
     transfers: SnapshotTransfers,
     jobs: BTreeMap<JobId, Purpose>,
-    next_job: u64,
+    last_job: u64,
     next_tick: Mono,
     next_announce: Mono,
     announce_soon: bool,
@@ -221,25 +210,38 @@ impl Core {
             Input::ConnectionClosed { connection } => {
                 self.pass_on_arrived();
                 self.coordinator.close(connection);
-                self.subscriptions.close(connection);
+                self.unsubscribe_all(connection);
             }
             Input::Unblock { connection, with_error } => {
                 self.pass_on_arrived();
                 self.coordinator.unblock(connection, with_error, now.mono);
             }
             Input::Subscribe { connection, subscription, is_on } => {
-                self.subscriptions.set(connection, subscription, is_on);
+                self.subscribe(connection, subscription, is_on);
             }
             Input::Frame { from, bytes } => self.frame(from, &bytes),
             Input::LinkUp { node } => self.link_up(node),
             Input::LinkDown { node } => self.link_down(node),
             Input::DiskDone { job, result } => self.disk_done(job, result),
             Input::DiskSpace { free_bytes } => self.disk_health.report(free_bytes),
+            Input::Mail(mail) => self.take_mail(now, mail),
+            Input::Change { .. } | Input::RecoverDirectory { .. } if !self.layout.is_first() => {
+                self.pass_on(CoreId::FIRST, input)
+            }
             Input::Change { change } => self.order(&change),
-            Input::FollowChanges { is_on } => self.follow_changes(is_on),
+            Input::FollowChanges { is_on } => {
+                self.outbox.post_to_all(|| Letter::Follows(is_on));
+                self.follow_changes(self.layout.me, is_on);
+            }
             Input::RecoverDirectory { lost } => self.recover_directory(&lost),
-            Input::Cut { at } => self.cut(at),
+            Input::Cut { at } => {
+                self.outbox.post_to_all(|| Letter::Cut(at));
+                self.cut(at);
+            }
             Input::Stop => {
+                if self.layout.is_first() {
+                    self.outbox.post_to_all(|| Letter::Input(Box::new(Input::Stop)));
+                }
                 self.stopping.get_or_insert(now.mono);
                 self.announce_soon = true;
             }
@@ -281,6 +283,9 @@ impl Core {
             self.free_some();
         }
         self.out.extend(self.events.drain(..).map(Output::Event));
+        if !self.layout.is_alone() {
+            self.send_mail();
+        }
         std::mem::take(&mut self.out)
     }
 
@@ -292,7 +297,7 @@ impl Core {
         let next = self.next_tick.min(self.next_announce);
         let next = if self.remains.is_empty() { next } else { next.min(self.now.mono + FREE_AGAIN_AFTER) };
         let next = self.coordinator.next_deadline().map_or(next, |deadline| deadline.min(next));
-        if self.log.has_queued() && !self.log.in_flight() {
+        if self.log.has_queued() && !self.is_syncing() {
             next.min(self.batching.deadline(self.waiters()))
         } else {
             next
@@ -319,7 +324,7 @@ impl Core {
             let mut moved = false;
             while let Some(message) = self.outbox.next_loopback() {
                 moved = true;
-                self.message(self.me, message);
+                self.message(self.coordinator.me, message);
             }
             for id in std::mem::take(&mut self.dirty) {
                 moved = true;
@@ -337,7 +342,7 @@ impl Core {
             moved |= self.coordinator.go_on_waiting(self.now.mono, &self.routing);
             for (connection, request, order) in self.coordinator.take_orders() {
                 moved = true;
-                self.order_subscribers(order, Some((connection, request)));
+                self.order_subscribers(order, Some((self.layout.me, connection, request)));
             }
             let answers = self.coordinator.take_answers(self.now.mono, &self.routing);
             self.out.reserve(answers.len());
@@ -350,12 +355,16 @@ impl Core {
                     achieved: answer.achieved,
                 });
             }
-            if !moved {
+            if !moved && self.tentative.has_origin_news() {
+                self.with_tentative(Tentative::tell_origin_news);
+            } else if !moved {
                 break;
             }
         }
         self.transfers.send(&mut self.outbox);
-        if let Some(ops) = self.log.maintenance() {
+        if self.layout.is_first()
+            && let Some(ops) = self.log.keeper().maintenance()
+        {
             self.job(Lane::Bulk, ops, Purpose::LogMaintenance);
         }
     }
@@ -363,7 +372,7 @@ impl Core {
     /// Whether nothing is under way whose messages would soon carry the commit index to the
     /// followers.
     fn is_idle(&self) -> bool {
-        self.coordinator.is_idle() && !self.log.in_flight() && !self.log.has_queued()
+        self.coordinator.is_idle() && !self.is_syncing() && !self.log.has_queued()
     }
 
     /// Leaders send their followers the commit index if no append has carried it
@@ -409,8 +418,8 @@ impl Core {
         if group.replica_ref().untold() {
             self.untold.insert(id);
         }
-        if view.leader.0 != 0 && self.routing.learn_leader(id, view.term, view.leader.node()) {
-            self.coordinator.leader_changed();
+        if view.leader.0 != 0 {
+            self.learn_leader(id, view.term, view.leader.node());
         }
         if before.is_some_and(|before| before.leads != view.leads) {
             self.announce_soon = true;
@@ -453,78 +462,6 @@ impl Core {
         group.replica().compact(to);
     }
 
-    fn job(&mut self, lane: Lane, ops: Vec<DiskOp>, purpose: Purpose) {
-        let id = JobId(self.next_job);
-        self.next_job += 1;
-        self.jobs.insert(id, purpose);
-        self.out.push(Output::Disk(DiskJob { id, lane, ops }));
-    }
-
-    /// Begins a job that nothing waits for, if there are operations.
-    fn housekeeping(&mut self, ops: Vec<DiskOp>) {
-        if !ops.is_empty() {
-            self.job(Lane::Bulk, ops, Purpose::Housekeeping);
-        }
-    }
-
-    fn disk_done(&mut self, job: JobId, result: JobResult) {
-        let Some(purpose) = self.jobs.remove(&job) else { return };
-        if let Err(error) = result {
-            // Other files can be made again. Only a log batch leaves a doubt about what is durable.
-            if error.full && !matches!(purpose, Purpose::Batch { .. }) {
-                return self.space_ran_out(&purpose, &error);
-            }
-            // Rule 6 of the contract (`io`): it is unknown what a failed write or sync has left
-            // behind, so this start of the node is over.
-            self.fatal = true;
-            self.out.push(Output::Fatal { message: fatal_disk_message(&error) });
-            return;
-        }
-        match purpose {
-            Purpose::Batch { number, bytes, works, journal, finish_rebuild, retire } => {
-                self.log.completed(number);
-                self.disk_health.sync_ends();
-                self.events.push(Event::LogSynced { bytes });
-                for (id, work) in works {
-                    self.with_group(id, |group, ctx| group.persisted(work, ctx));
-                    self.install_restored(id);
-                    self.dirty.insert(id);
-                }
-                finish_rebuild.into_iter().for_each(|id| self.finish_rebuild(id));
-                self.with_tentative(|tentative, ctx| tentative.journal_durable(ctx, journal));
-                self.housekeeping(retire);
-            }
-            Purpose::LogMaintenance => {
-                self.log.maintenance_done(true);
-            }
-            Purpose::OwnSnapshot => self.own_snapshot_piece(),
-            Purpose::ReceivedSnapshot(group) => self.received_snapshot_piece(group),
-            Purpose::Housekeeping => {}
-        }
-    }
-
-    /// A job other than a log batch found no space. Its purpose waits until there is some.
-    fn space_ran_out(&mut self, purpose: &Purpose, error: &DiskError) {
-        self.with_disk_health(|disk_health, ctx| disk_health.ran_out(ctx, error));
-        let ops = match purpose {
-            Purpose::LogMaintenance => {
-                self.log.maintenance_done(false);
-                self.log.remove_unprepared()
-            }
-            Purpose::OwnSnapshot => self.snapshots.abandon(),
-            Purpose::ReceivedSnapshot(group) => self.transfers.abandon_writing(*group),
-            Purpose::Housekeeping | Purpose::Batch { .. } => Vec::new(),
-        };
-        self.housekeeping(ops);
-    }
-
-    /// Judges the disk, once a tick.
-    fn look_at_the_disk(&mut self) {
-        self.announce_soon |= self.with_disk_health(|disk_health, ctx| disk_health.tick(ctx));
-        // As long as another node may lead, it can take the writes that this one cannot.
-        self.coordinator.has_no_room = self.disk_health.is_out() && self.peers.eligible().is_empty();
-    }
-
     /// Frees a part of the deleted data.
     fn free_some(&mut self) {
         self.remains.absorb(self.snapshots.remains());
@@ -552,7 +489,9 @@ impl Core {
 
     fn tick(&mut self) {
         let now = self.now.mono;
-        self.look_at_links();
+        if self.layout.is_first() {
+            self.look_at_links();
+        }
         self.look_at_orders();
         self.look_at_changes();
         self.coordinator.timers(now, &self.routing);
@@ -582,7 +521,8 @@ impl Core {
         }
         self.memory.begin_count();
         self.groups.values_mut().for_each(|group| group.recount(&mut self.memory));
-        self.events.extend(self.memory.end_count().map(|reached| Event::MemoryLimit { reached }));
+        let change = self.memory.end_count().filter(|_| self.layout.is_first());
+        self.events.extend(change.map(|reached| Event::MemoryLimit { reached }));
         self.look_at_the_disk();
         self.with_rebuilding(|rebuilding, ctx| rebuilding.ask(ctx));
         self.forget_condemned();
@@ -592,6 +532,9 @@ impl Core {
         self.begin_own_snapshot();
         self.go_past_cut();
         self.stop_if_done();
+        if self.layout.is_first() {
+            self.show_view();
+        }
     }
 
     /// A stopping node is done when it leads nothing, its clients are answered and its log is
@@ -601,15 +544,16 @@ impl Core {
         let now = self.now.mono;
         let others_live = !self.peers.eligible().is_empty();
         let leads = others_live && self.groups.values().any(|group| group.view().leads);
-        let log_busy = self.jobs.values().any(|purpose| matches!(purpose, Purpose::Batch { .. }));
-        let busy = leads || self.coordinator.under_way() > 0 || log_busy;
+
+        let busy = leads || self.coordinator.under_way() > 0 || self.is_syncing();
         if busy {
             self.leaderless_since = None;
         } else {
             self.leaderless_since.get_or_insert(now);
         }
         let lingered = self.leaderless_since.is_some_and(|quiet| now - quiet >= STOP_LINGER);
-        if lingered || now - since > STOP_PATIENCE {
+        let is_last = !self.layout.is_first() || self.cores[1..].iter().all(|core| core.has_stopped);
+        if lingered && is_last || now - since > STOP_PATIENCE {
             self.stopped = true;
             self.out.push(Output::Stopped);
         }

@@ -1,14 +1,16 @@
-//! The outbox: it gathers the messages of a drain and makes one frame for each peer.
+//! The outbox: it gathers the messages of a drain and makes one frame for each core of a peer.
 //!
-//! A message of the node to itself is never in a frame. It waits in the loopback queue, and the
-//! core handles it in the same drain. So the code is the same whether the leader is here or
-//! elsewhere. The outbox drops messages for a peer that it cannot reach, directly or through others
-//! (`mesh`). The node that needs an answer sends again.
+//! A message of the node to itself is never in a frame. It waits in the loopback queue, and the core
+//! handles it in the same drain; or it goes to a sibling as a letter. So the code is the same whether
+//! the leader is here or elsewhere. The outbox drops messages for a peer that it cannot reach,
+//! directly or through others (`mesh`). The node that needs an answer sends again.
 
 use crate::io::Output;
+use crate::siblings::Layout;
+use crate::siblings::mail::Letter;
 use proto::changed_keys::ChangedKeysStep;
-use proto::frame::Frame;
-use proto::ids::NodeId;
+use proto::frame::{Frame, FrameCores};
+use proto::ids::{CoordinatorId, CoreId, NodeId};
 use proto::outcome::Outcome;
 use proto::peer::{Message, SnapshotStep};
 use proto::subscribers::{SubscribersStep, ToSubscribers};
@@ -23,17 +25,28 @@ const FRAME_TARGET_BYTES: usize = 4 * 1024 * 1024;
 /// Between two drains it keeps room for so many messages to each peer.
 const KEPT_MESSAGES: usize = 1_024;
 
+/// How frames get to other nodes.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Routes {
+    /// The first hop to each node that can be reached.
+    hops: BTreeMap<NodeId, NodeId>,
+    silent: BTreeSet<NodeId>,
+    /// The last core of each node that has several. If this is wrong, that node passes messages on.
+    last_cores: BTreeMap<NodeId, CoreId>,
+}
+
 /// The messages of one drain.
 #[derive(Debug, Default)]
 pub struct Outbox {
     me: NodeId,
-    waiting: BTreeMap<NodeId, Vec<Message>>,
+    layout: Layout,
+    waiting: BTreeMap<(NodeId, CoreId), Vec<Message>>,
+    /// For each core of this node.
+    letters: Vec<Vec<Letter>>,
     /// For direct peers, and only over their own link.
     direct: BTreeMap<NodeId, Vec<Message>>,
     loopback: VecDeque<Message>,
-    /// The first hop to each node that can be reached.
-    hops: BTreeMap<NodeId, NodeId>,
-    silent: BTreeSet<NodeId>,
+    pub(super) routes: Routes,
     /// The version in which frames are written. Every member reads it.
     version: u8,
     /// Messages that were sent to other nodes since the start.
@@ -46,6 +59,24 @@ impl Outbox {
         Outbox { me, version: Versions::FIRST, ..Outbox::default() }
     }
 
+    /// The same for one of several cores.
+    pub(super) fn of_core(me: NodeId, layout: Layout) -> Outbox {
+        Outbox { layout, letters: (0..layout.count()).map(|_| Vec::new()).collect(), ..Outbox::new(me) }
+    }
+
+    /// The coordinator of this core.
+    pub fn coordinator(&self) -> CoordinatorId {
+        CoordinatorId::of(self.me, self.layout.me)
+    }
+
+    /// A frame of this node has named its last core.
+    pub(super) fn set_last_core(&mut self, node: NodeId, last: CoreId) {
+        match last {
+            CoreId::FIRST => self.routes.last_cores.remove(&node),
+            _ => self.routes.last_cores.insert(node, last),
+        };
+    }
+
     /// The node whose outbox this is.
     pub fn me(&self) -> NodeId {
         self.me
@@ -53,8 +84,8 @@ impl Outbox {
 
     /// Sets the nodes that can be reached from now on, each with its first hop.
     pub fn set_hops(&mut self, hops: &BTreeMap<NodeId, NodeId>) {
-        self.hops.clone_from(hops);
-        self.waiting.retain(|node, _| hops.contains_key(node));
+        self.routes.hops.clone_from(hops);
+        self.waiting.retain(|(node, _), _| hops.contains_key(node));
     }
 
     /// Sets the version in which frames are written from now on.
@@ -64,42 +95,76 @@ impl Outbox {
 
     /// Whether this node can be reached now.
     pub fn reaches(&self, node: NodeId) -> bool {
-        node == self.me || self.hops.contains_key(&node)
+        node == self.me || self.routes.hops.contains_key(&node)
     }
 
     /// A peer has fallen silent, or its frames arrive again.
     pub fn set_silent(&mut self, node: NodeId, silent: bool) {
         if silent {
-            self.silent.insert(node);
+            self.routes.silent.insert(node);
         } else {
-            self.silent.remove(&node);
+            self.routes.silent.remove(&node);
         }
     }
 
     /// These peers have fallen silent.
     pub fn fell_silent(&mut self, nodes: impl IntoIterator<Item = NodeId>) {
-        self.silent.extend(nodes);
+        self.routes.silent.extend(nodes);
     }
 
     /// Whether the coordinator may hand a client's request to this node. It may not if the peer is
     /// silent, even if a way still leads there. Such a peer would probably not answer, and a
     /// request that was handed over cannot be tried in another way.
     pub fn may_hand_to(&self, node: NodeId) -> bool {
-        self.reaches(node) && !self.silent.contains(&node)
+        self.reaches(node) && !self.routes.silent.contains(&node)
     }
 
     /// The peers that can be reached.
     pub fn reachable(&self) -> impl Iterator<Item = NodeId> + '_ {
-        self.hops.keys().copied()
+        self.routes.hops.keys().copied()
     }
 
-    /// Queues a message.
+    /// Queues a message that is no answer to a coordinator.
+    #[inline]
     pub fn send(&mut self, to: NodeId, message: Message) {
-        if to == self.me {
+        debug_assert!(self.layout.recipient(&message).is_some(), "{message:?} is for a coordinator");
+        let last = if to == self.me { Some(&self.layout.last) } else { self.routes.last_cores.get(&to) };
+        let core = last.and_then(|last| Layout { last: *last, ..self.layout }.recipient(&message));
+        self.queue(to, core.unwrap_or_default(), message);
+    }
+
+    /// Queues an answer.
+    pub fn answer(&mut self, to: CoordinatorId, message: Message) {
+        self.queue(to.node(), to.core(), message);
+    }
+
+    fn queue(&mut self, to: NodeId, core: CoreId, message: Message) {
+        if to != self.me {
+            if self.routes.hops.contains_key(&to) {
+                self.waiting.entry((to, core)).or_default().push(message);
+            }
+        } else if core == self.layout.me {
             self.loopback.push_back(message);
-        } else if self.hops.contains_key(&to) {
-            self.waiting.entry(to).or_default().push(message);
+        } else if core <= self.layout.last {
+            // An earlier start may have had more cores. Nobody waits for their answers.
+            self.post(core, Letter::Message(self.coordinator(), message));
         }
+    }
+
+    /// Queues a letter for a sibling.
+    pub(crate) fn post(&mut self, to: CoreId, letter: Letter) {
+        self.letters[to.index()].push(letter);
+    }
+
+    /// Queues a letter for each sibling.
+    pub(crate) fn post_to_all(&mut self, letter: impl Fn() -> Letter) {
+        self.layout.siblings().for_each(|to| self.post(to, letter()));
+    }
+
+    /// Takes the letters for a sibling, if there are any.
+    pub(super) fn take_letters(&mut self, to: CoreId) -> Option<Vec<Letter>> {
+        let letters = Some(&mut self.letters[to.index()]).filter(|letters| !letters.is_empty())?;
+        Some(std::mem::replace(letters, Vec::with_capacity(letters.len().min(KEPT_MESSAGES))))
     }
 
     /// Queues a message for a direct peer, which no other node may relay. The driver drops it if
@@ -116,18 +181,18 @@ impl Outbox {
     /// Makes frames of all queued messages.
     pub fn flush(&mut self, now: Now, out: &mut Vec<Output>) {
         for (to, mut messages) in std::mem::take(&mut self.direct) {
-            if self.hops.get(&to) == Some(&to) {
+            if self.routes.hops.get(&to) == Some(&to) {
                 // It joins this drain's frame for the same link.
-                self.waiting.entry(to).or_default().extend(messages);
+                self.waiting.entry((to, CoreId::FIRST)).or_default().extend(messages);
             } else {
-                out.push(self.frame(now, to, to, &mut messages, 0));
+                out.push(self.frame(now, (to, CoreId::FIRST), to, &mut messages, 0));
             }
         }
         // The lists stay for the next drain, with their room.
         let mut waiting = std::mem::take(&mut self.waiting);
         for (&to, messages) in waiting.iter_mut().filter(|(_, messages)| !messages.is_empty()) {
             let bytes: usize = messages.iter().map(weight_bytes).sum();
-            let hop = self.hops.get(&to).copied().unwrap_or(to);
+            let hop = self.routes.hops.get(&to.0).copied().unwrap_or(to.0);
             if bytes <= FRAME_TARGET_BYTES {
                 out.push(self.frame(now, to, hop, messages, bytes));
                 continue;
@@ -151,18 +216,19 @@ impl Outbox {
     fn frame(
         &mut self,
         now: Now,
-        to: NodeId,
+        (to, core): (NodeId, CoreId),
         hop: NodeId,
         messages: &mut Vec<Message>,
         messages_bytes: usize,
     ) -> Output {
         self.sent += messages.len() as u64;
         // A way through n nodes has at most n - 2 relays.
-        let relays = if hop == to { 0 } else { self.hops.len() - 1 };
+        let relays = if hop == to { 0 } else { self.routes.hops.len().saturating_sub(1) };
         let frame = Frame {
             version: self.version,
             source: self.me,
             destination: to,
+            cores: FrameCores { source: self.layout.me, destination: core, last: self.layout.last },
             hops_left: u8::try_from(relays).unwrap_or(u8::MAX),
             first_sent_ms: now.mono.0 / 1_000_000,
             messages: std::mem::take(messages),

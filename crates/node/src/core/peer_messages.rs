@@ -16,6 +16,7 @@ use crate::group::rebuild::Rebuild;
 use crate::io::Output;
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
+use crate::siblings::mail::Letter;
 use crate::state_machine::ShardMachine;
 use crate::state_machine::apply::grows;
 use crate::state_machine::dedup::Place;
@@ -23,9 +24,9 @@ use crate::tentative::{Stretch, Weak, WeakRequest};
 use bytes::Bytes;
 use proto::blocking::WaitingStep;
 use proto::error::Failure;
-use proto::frame::Frame;
+use proto::frame::{Addresses, Frame};
 use proto::hlc::Timestamp;
-use proto::ids::{GroupId, Incarnation, NodeId, ReplicaId};
+use proto::ids::{CoordinatorId, GroupId, Incarnation, NodeId, ReplicaId};
 use proto::limits::MAX_DEADLINE_MS;
 use proto::log_entry::{Deed, StreamPosition};
 use proto::outcome::{Lookups, Outcome};
@@ -42,10 +43,17 @@ const PROOFS_OF_LOSS: u32 = 3;
 impl Core {
     /// A frame has arrived on the link of `from`, which made it or relayed it.
     pub(super) fn frame(&mut self, from: NodeId, bytes: &Bytes) {
+        self.cores[self.layout.me.index()].taken_bytes += bytes.len() as u64;
         match Frame::addresses(bytes) {
             Ok(addresses) if addresses.destination != self.me => {
                 self.mesh.heard(from, self.now.mono);
                 return self.relay(from, addresses, bytes);
+            }
+            Ok(Addresses { cores, .. })
+                if cores.destination != self.layout.me && cores.destination <= self.layout.last =>
+            {
+                self.mesh.heard(from, self.now.mono);
+                return self.pass_frame_on(cores.destination, from, bytes.clone());
             }
             Ok(_) => {}
             Err(why) => return self.refuse(from, why.to_string()),
@@ -58,22 +66,37 @@ impl Core {
         if source != from && (source == self.me || !self.directory.members.contains_key(&source)) {
             return self.refuse(from, format!("it passed on a frame of node {source}, which is no member"));
         }
-        self.mesh.heard(from, self.now.mono);
-        if self.peers.heard(source, self.now.mono, &mut self.events) {
-            self.outbox.set_silent(source, false);
+        if self.layout.is_first() {
+            self.mesh.heard(from, self.now.mono);
+            self.outbox.set_last_core(source, frame.cores.last);
+            if self.peers.heard(source, self.now.mono, &mut self.events) {
+                self.outbox.set_silent(source, false);
+            }
         }
+        let sender = CoordinatorId::of(source, frame.cores.source);
         self.mesh.received += frame.messages.len() as u64;
         for message in frame.messages {
             crate::marks::heard(&message);
             match message {
                 // Only direct peers report from which nodes they receive.
-                Message::Links { states } if source == from => self.links_told(states),
-                Message::Links { .. } => {}
-                message if !self.is_of_its_shard(&message) => {
-                    self.refuse(source, "a request for keys of another shard".to_owned());
+                Message::Links { states } if source == from && self.layout.is_first() => {
+                    self.links_told(states)
                 }
-                message => self.message(source, message),
+                Message::Links { .. } => {}
+                message if self.layout.is_alone() => self.message_of_peer(sender, message),
+                message => match self.layout.recipient(&message).filter(|core| *core != self.layout.me) {
+                    Some(core) => self.outbox.post(core, Letter::Message(sender, message)),
+                    None => self.message_of_peer(sender, message),
+                },
             }
+        }
+    }
+
+    #[inline]
+    pub(super) fn message_of_peer(&mut self, sender: CoordinatorId, message: Message) {
+        match self.is_of_its_shard(&message) {
+            true => self.message(sender, message),
+            false => self.refuse(sender.node(), "a request for keys of another shard".to_owned()),
         }
     }
 
@@ -82,8 +105,8 @@ impl Core {
     }
 
     /// Hands on one message, of a peer or of this node itself.
-    pub(super) fn message(&mut self, from: NodeId, message: Message) {
-        let now = self.now.mono;
+    pub(super) fn message(&mut self, sender: CoordinatorId, message: Message) {
+        let (from, now) = (sender.node(), self.now.mono);
         match message {
             Message::Announce(announce) => self.announced(from, announce),
             Message::Links { .. } => {} // only from other nodes, and handled with their frame
@@ -101,7 +124,7 @@ impl Core {
                 self.coordinator.not_taken(from, from == self.me, group, incarnation, what, why, now);
             }
             Message::ForwardRead { group, id, incarnation, demand, deadline_ms, read } => {
-                let read = PendingRead::new(from, incarnation, id, self.until(deadline_ms), read);
+                let read = PendingRead::new(sender, incarnation, id, self.until(deadline_ms), read);
                 self.read_arrived(group, read, demand);
             }
             Message::ReadAnswer { incarnation, id, outcome, seen, dots, state, age_ms, lookups } => {
@@ -110,7 +133,7 @@ impl Core {
                 let answered = AnsweredRead { outcome, saw, state, age_ms, lookups };
                 self.coordinator.read_answered(incarnation, id, answered);
             }
-            message @ Message::ForwardTentative { .. } => self.forwarded_tentative(from, message),
+            message @ Message::ForwardTentative { .. } => self.forwarded_tentative(sender, message),
             Message::TentativeAnswer { incarnation, id, outcome, session, dot } => {
                 self.coordinator.tentative_answered(from, incarnation, id, outcome, &session, dot);
             }
@@ -134,6 +157,11 @@ impl Core {
                 self.with_tentative(|tentative, ctx| tentative.hints_taken(ctx, from, group, origin, number));
             }
             Message::StateDigests { digests } => {
+                if self.layout.is_first() {
+                    self.outbox.post_to_all(|| {
+                        Letter::Message(sender, Message::StateDigests { digests: digests.clone() })
+                    });
+                }
                 self.with_digests(|known, ctx| known.told(ctx, from, digests));
             }
             Message::RebuildWanted { group, replica, nonce, folder, base } => {
@@ -165,7 +193,7 @@ impl Core {
                 self.with_tentative(|tentative, ctx| tentative.pending_watermark(ctx, from, pending));
             }
             Message::ResolvedWanted { group, origin } => {
-                self.with_tentative(|tentative, ctx| tentative.resolved_wanted(ctx, from, group, origin));
+                self.with_tentative(|tentative, ctx| tentative.resolved_wanted(ctx, sender, group, origin));
             }
             Message::Resolved { group, origin, number, at } => {
                 self.tentative.resolved_elsewhere(group, origin, number, at);
@@ -184,7 +212,7 @@ impl Core {
             Message::ProposeDirectory { change } => self.change_arrived(change),
             Message::DirectoryWanted { have } => self.directory_wanted(from, have),
             Message::DirectoryCopy { index, state } => self.directory_copied(from, index, &state),
-            Message::Waiting { group, step } => self.waiting_step(from, group, step),
+            Message::Waiting { group, step } => self.waiting_step(sender, group, step),
             Message::TwoPhase { group, step } => self.two_phase_step(from, group, step),
             Message::Subscribers { incarnation, number, step } => {
                 self.subscribers_step(from, incarnation, number, step);
@@ -193,14 +221,14 @@ impl Core {
     }
 
     /// A step for a client that waits for an element, at the leader or at the client's node.
-    fn waiting_step(&mut self, from: NodeId, id: GroupId, step: WaitingStep) {
+    fn waiting_step(&mut self, from: CoordinatorId, id: GroupId, step: WaitingStep) {
         if matches!(step, WaitingStep::Noted { .. } | WaitingStep::Ready { .. }) {
-            return self.coordinator.waiting_step(from, id, &step, self.now.mono, &self.routing);
+            return self.coordinator.waiting_step(from.node(), id, &step, self.now.mono, &self.routing);
         }
         // Another node's clients ask again, at the leader that they know by then.
         let Some(group) = self.groups.get_mut(&id).filter(|group| group.view().serves) else { return };
         if let Some(step) = group.waiting_pops.step(from, step) {
-            self.outbox.send(from, Message::Waiting { group: id, step });
+            self.outbox.answer(from, Message::Waiting { group: id, step });
         }
         self.dirty.insert(id);
     }
@@ -208,7 +236,7 @@ impl Core {
     /// A step of a transaction over several shards.
     fn two_phase_step(&mut self, from: NodeId, id: GroupId, step: TwoPhaseStep) {
         if let TwoPhaseStep::Answered { id, participant, outcome, dots } = step {
-            if (id.coordinator, id.incarnation) == (self.me, self.config.identity.incarnation) {
+            if (id.coordinator, id.incarnation) == (self.coordinator.me, self.config.identity.incarnation) {
                 self.coordinator.participant_answered(&id, participant, outcome, &dots);
             }
             return;
@@ -269,7 +297,8 @@ impl Core {
     fn answers_itself(&self, from: NodeId, id: GroupId, number: u64, outcome: &Outcome) -> bool {
         from != self.me
             && matches!(outcome, Outcome::Failed(_))
-            && self.groups.contains_key(&id)
+            && (self.groups.contains_key(&id)
+                || !self.layout.has(id) && self.routing.replicas(id).contains(&self.me))
             && self.coordinator.reads_at(id, number)
     }
 
@@ -278,9 +307,7 @@ impl Core {
         self.clock.merge_told(announce.clock, self.now.wall_ms);
         self.clock.merge_witnessed(self.time.witnessed());
         for (group, term) in &announce.leads {
-            if self.routing.learn_leader(*group, *term, from) {
-                self.coordinator.leader_changed();
-            }
+            self.learn_leader(*group, *term, from);
         }
         if announce.directory > self.directory_index && !self.follows_directory() {
             self.outbox.send(from, Message::DirectoryWanted { have: self.directory_index });
@@ -296,7 +323,7 @@ impl Core {
         let StreamPosition { coordinator, incarnation, number, .. } = forward.position;
         if let Err(why) = self.take_write(id, forward) {
             let what = Untaken::Write(number);
-            self.outbox.send(coordinator, Message::NotTaken { group: id, incarnation, what, why });
+            self.outbox.answer(coordinator, Message::NotTaken { group: id, incarnation, what, why });
         }
     }
 
@@ -328,7 +355,7 @@ impl Core {
         let mark = shard.sessions.mark(position.coordinator, position.incarnation);
         if position.number <= mark {
             if let Some(answer) = answer_from_table(id, shard, &position) {
-                self.outbox.send(position.coordinator, answer);
+                self.outbox.answer(position.coordinator, answer);
             }
             return Ok(());
         }
@@ -396,11 +423,11 @@ impl Core {
     fn read_not_taken(
         &mut self,
         id: GroupId,
-        (coordinator, incarnation, read): (NodeId, Incarnation, u64),
+        (coordinator, incarnation, read): (CoordinatorId, Incarnation, u64),
         why: WhyNotTaken,
     ) {
         let what = Untaken::Read(read);
-        self.outbox.send(coordinator, Message::NotTaken { group: id, incarnation, what, why });
+        self.outbox.answer(coordinator, Message::NotTaken { group: id, incarnation, what, why });
     }
 
     /// The time that a state must have reached to meet a staleness bound.
@@ -429,7 +456,7 @@ impl Core {
     }
 
     /// A causal or eventual write. A second copy of the same message has no effect.
-    fn forwarded_tentative(&mut self, from: NodeId, message: Message) {
+    fn forwarded_tentative(&mut self, from: CoordinatorId, message: Message) {
         let Message::ForwardTentative { group, id, incarnation, deadline_ms, session, client, acks, write } =
             message
         else {

@@ -12,7 +12,7 @@ use proto::time::Mono;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Peer {
     heard: Mono,
     silent: bool,
@@ -20,7 +20,7 @@ struct Peer {
 }
 
 /// The state of all peers.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Peers {
     peers: BTreeMap<NodeId, Peer>,
 }

@@ -20,11 +20,13 @@ use crate::core::batching::Batching;
 use crate::core::changed_keys::ChangedKeys;
 use crate::core::directory_copy::{key_events, outdated};
 use crate::core::disk_health::DiskHealth;
+use crate::core::letters::CoreState;
 use crate::core::membership::Comings;
 use crate::core::memory::Memory;
 use crate::core::outbox::Outbox;
 use crate::core::peers::Peers;
 use crate::core::refounding::{self, refound};
+use crate::core::sealing::Handovers;
 use crate::event::Event;
 use crate::group::Group;
 use crate::group::leader_reads::LeaseTerms;
@@ -36,13 +38,15 @@ use crate::group::state_digests::Digests;
 use crate::marks::{Mark, reached};
 use crate::mesh::Mesh;
 use crate::planted::Planted;
+use crate::shared_log::{Journals, SharedLog};
+use crate::siblings::Layout;
 use crate::state_machine::StateMachine;
 use crate::subscriptions::Subscriptions;
 use crate::tentative::{JOURNAL, Tentative};
 use directory::routing::Routing;
 use directory::state::DirectoryState;
 use proto::hlc::Timestamp;
-use proto::ids::{GroupId, LogIndex, NodeId, ReplicaId, ReplicaNumber, Slot, Term};
+use proto::ids::{CoreId, GroupId, LogIndex, NodeId, ReplicaId, ReplicaNumber, Slot, Term};
 use proto::peer::SnapshotPoint;
 use proto::session::TokenKey;
 use proto::time::Now;
@@ -123,42 +127,57 @@ impl From<DiskError> for StartError {
     }
 }
 
-/// All that a start reads from the data folder.
+/// All that a start reads from the data folder for one core.
 struct Found {
     folder: Folder,
-    log: Log,
+    layout: Layout,
+    log: SharedLog,
     /// The newest copy of the directory, or the one on which its founders agreed.
     directory: (LogIndex, DirectoryState),
     /// For each group, the snapshot that the log marks.
     marks: BTreeMap<GroupId, LogIndex>,
+    replicas: Replicas,
+    tentative: Tentative,
+    clock: Clock,
+}
+
+/// The replicas of one core.
+#[derive(Default)]
+struct Replicas {
     groups: GroupMap<Group>,
     rebuilding: RebuildingReplicas,
     /// What to tell of groups that go on without their lost majority.
     refounded: Vec<Event>,
     /// The slots that interrupted transfers have left behind.
     partials: BTreeMap<GroupId, (Partial, BTreeMap<Slot, Arc<SlotState>>)>,
-    tentative: Tentative,
-    clock: Clock,
 }
 
 impl Core {
-    /// Recovers a core from its data folder.
+    /// Recovers a node with one core from its data folder.
     pub fn start(config: Config, disk: &mut dyn Disk, now: Now) -> Result<Core, StartError> {
-        let found = Found::read(&config, disk, now)?;
-        let mut core = Core::assemble(config, found, now);
-        core.refresh_directory();
-        core.events.extend(core.rebuilding.begun(&core.routing));
-        Ok(core)
+        Ok(Core::start_all(&Config { cores: 1, ..config }, disk, now)?.remove(0))
+    }
+
+    /// Recovers all cores of a node, however many have written its data folder.
+    pub fn start_all(config: &Config, disk: &mut dyn Disk, now: Now) -> Result<Vec<Core>, StartError> {
+        let begin = |found| {
+            let mut core = Core::assemble(config.clone(), found, now);
+            core.refresh_directory();
+            core.events.extend(core.rebuilding.begun(&core.routing));
+            core
+        };
+        Ok(Found::read(config, disk, now)?.into_iter().map(begin).collect())
     }
 
     fn assemble(config: Config, found: Found, now: Now) -> Core {
-        let Found { folder, log, directory, marks, groups, rebuilding, .. } = found;
-        let Found { refounded, partials, tentative, clock, .. } = found;
+        let Found { folder, layout, log, directory, marks, replicas, tentative, clock } = found;
+        let Replicas { groups, rebuilding, refounded, partials } = replicas;
         let (me, incarnation) = (config.identity.node, config.identity.incarnation);
         let key = TokenKey::new(config.identity.cluster, config.founding.token_key);
-        let mut outbox = Outbox::new(me);
+        let mut outbox = Outbox::of_core(me, layout);
         outbox.set_version(directory.1.protocol().min(Versions::OURS.newest));
-        let mut coordinator = Coordinator::new(me, incarnation, config.seed, key);
+        let seed = config.seed.wrapping_add(layout.me.0.into());
+        let mut coordinator = Coordinator::new(outbox.coordinator(), incarnation, seed, key);
         coordinator.planted = config.planted;
         Core {
             tentative,
@@ -198,7 +217,10 @@ impl Core {
             snapshots: Snapshots::new(marks),
             transfers: SnapshotTransfers::new(incarnation.0, partials),
             jobs: BTreeMap::new(),
-            next_job: 1,
+            last_job: 0,
+            layout,
+            cores: (0..layout.count()).map(|_| CoreState::default()).collect(),
+            handovers: Handovers::default(),
             next_tick: now.mono,
             next_announce: now.mono,
             announce_soon: true,
@@ -220,7 +242,7 @@ impl Core {
 
 impl Found {
     /// Reads the folder in order: the log, then the snapshot of each group.
-    fn read(config: &Config, disk: &mut dyn Disk, now: Now) -> Result<Found, StartError> {
+    fn read(config: &Config, disk: &mut dyn Disk, now: Now) -> Result<Vec<Found>, StartError> {
         let me = config.identity.node;
         let folder = folder_of(disk)?;
         let (mut log, mut recovered) = open_log(config, disk, folder)?;
@@ -234,11 +256,13 @@ impl Found {
         let mark = |(id, group): (&GroupId, &RecoveredGroup)| group.mark.map(|(index, _)| (*id, index));
         let marks: BTreeMap<GroupId, LogIndex> = recovered.groups.iter().filter_map(mark).collect();
         snapshot::remove_stale(disk, &marks)?;
-        let (mut groups, mut rebuilding) = (GroupMap::default(), RebuildingReplicas::default());
-        let (mut partials, mut refounded) = (BTreeMap::new(), Vec::new());
+        let layout =
+            Layout { me: CoreId::FIRST, last: CoreId(config.cores - 1), shards: config.founding.shards };
+        let mut cores: Vec<Replicas> = (0..config.cores).map(|_| Replicas::default()).collect();
         let mut clock = Clock::default();
         clock.set_wall_guessed(true);
         for id in all_groups(&genesis) {
+            let Replicas { groups, rebuilding, refounded, partials } = &mut cores[layout.core_of(id).index()];
             let mut found = recovered.groups.remove(&id).unwrap_or_default();
             let founders = founders(id, &genesis);
             // The directory may have moved a replica away from a folder that was emptied. Others
@@ -287,11 +311,26 @@ impl Found {
             groups.insert(id, group);
         }
         sync_births(&mut log, disk)?;
-        let (tentative, newest) = recover_tentative(me, folder, journal, &groups)?;
-        let newest = if config.planted.is(Planted::ClockBackOnRestart) { Timestamp::ZERO } else { newest };
-        clock.merge_operation(newest, now.wall_ms);
+        let (journals, dealt) = Journals::deal(journal, layout);
+        let mut tentatives = Vec::new();
+        for (journal, core) in dealt.into_iter().zip(&cores) {
+            let (tentative, newest) = recover_tentative(me, folder, journal, &core.groups)?;
+            if !config.planted.is(Planted::ClockBackOnRestart) {
+                clock.merge_operation(newest, now.wall_ms);
+            }
+            tentatives.push(tentative);
+        }
+        Tentative::join(&mut tentatives, layout);
+        let others = layout.siblings().map(|me| Layout { me, ..layout });
+        let mut logs: Vec<_> = others.map(|layout| (layout, SharedLog::handing_to(&log, layout))).collect();
+        logs.insert(0, (layout, SharedLog::keeping(log, journals)));
         let directory = copy.unwrap_or((LogIndex(0), genesis));
-        Ok(Found { folder, log, directory, marks, groups, rebuilding, refounded, partials, tentative, clock })
+        let found =
+            logs.into_iter().zip(cores).zip(tentatives).map(|(((layout, log), replicas), tentative)| {
+                let (directory, marks) = (directory.clone(), marks.clone());
+                Found { folder, layout, log, directory, marks, replicas, tentative, clock }
+            });
+        Ok(found.collect())
     }
 }
 

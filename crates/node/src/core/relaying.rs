@@ -10,6 +10,7 @@
 
 use crate::core::Core;
 use crate::event::Event;
+use crate::siblings::mail::{Letter, WayChange};
 use bytes::Bytes;
 use proto::frame::{Addresses, Frame};
 use proto::ids::NodeId;
@@ -27,7 +28,7 @@ impl Core {
     /// there.
     pub(super) fn link_down(&mut self, node: NodeId) {
         self.mesh.set_linked(node, false, self.now.mono);
-        self.lost_frames(node);
+        self.way_changed(node, WayChange::Broken);
         self.look_at_links();
     }
 
@@ -36,21 +37,34 @@ impl Core {
         let (changes, hears_others) = self.mesh.look(self.now.mono);
         if !(changes.gained.is_empty() && changes.lost.is_empty() && changes.rerouted.is_empty()) {
             self.outbox.set_hops(self.mesh.hops());
+            self.show_view();
         }
-        for node in changes.lost {
-            self.coordinator.tentative.link_down(node, self.now.mono);
-            self.lost_frames(node);
-        }
-        for node in changes.gained {
-            self.coordinator.tentative.link_up(node);
-            self.with_tentative(|tentative, ctx| tentative.link_up(ctx, node));
-            self.announce_soon = true;
-        }
+        changes.lost.into_iter().for_each(|node| self.way_changed(node, WayChange::Lost));
+        changes.gained.into_iter().for_each(|node| self.way_changed(node, WayChange::Gained));
         for (node, via) in changes.rerouted {
             self.events.push(Event::Rerouted { node, via });
         }
         if hears_others {
             self.tell_links(&[]);
+        }
+    }
+
+    /// The way to a node has changed. Every core acts on that.
+    pub(super) fn way_changed(&mut self, node: NodeId, change: WayChange) {
+        if self.layout.is_first() {
+            self.outbox.post_to_all(|| Letter::Way(node, change));
+        }
+        match change {
+            WayChange::Broken => self.lost_frames(node),
+            WayChange::Lost => {
+                self.coordinator.tentative.link_down(node, self.now.mono);
+                self.lost_frames(node);
+            }
+            WayChange::Gained => {
+                self.coordinator.tentative.link_up(node);
+                self.with_tentative(|tentative, ctx| tentative.link_up(ctx, node));
+                self.announce_soon = true;
+            }
         }
     }
 

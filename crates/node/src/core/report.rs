@@ -1,5 +1,7 @@
 //! The view into a core from outside: status, routing, the directory, and probes for the simulator.
 //!
+//! A core knows its own replicas only; `whole_node` puts those of all together.
+//!
 //! Nothing here changes the behaviour of the core. `take_applied` empties a record that only the
 //! simulator reads.
 
@@ -21,6 +23,7 @@ use proto::reply::Reply;
 use proto::slots::slot_of;
 use proto::tentative::Dot;
 use proto::time::Now;
+use storage::log::Log;
 use storage::state::Value;
 
 /// The state of one group, for the invariants of the simulator.
@@ -151,13 +154,14 @@ impl Core {
                     })
             })
         };
-        let own_ready = self.groups.values().all(|group| {
-            let view = group.view();
-            view.leader.0 != 0 && (!view.leads || view.serves)
-        });
-        own_ready
-            && self.rebuilding.is_empty()
+        self.are_replicas_ready()
+            && self.cores[1..].iter().all(|core| core.report.is_ready)
             && self.routing.map().shards.iter().all(|placement| led(placement.shard.group()))
+    }
+
+    pub(super) fn are_replicas_ready(&self) -> bool {
+        let mut views = self.groups.values().map(Group::view);
+        self.rebuilding.is_empty() && views.all(|view| view.leader.0 != 0 && (!view.leads || view.serves))
     }
 
     /// How far this node's wall clock is ahead of a majority's, in milliseconds. `None` unless it
@@ -220,13 +224,14 @@ impl Core {
 
     /// Everything that `quartet status` shows.
     pub fn status(&self, now: Now) -> Status {
-        let statistics = self.log.statistics();
+        let statistics = self.log.kept().map(Log::statistics).unwrap_or_default();
         Status {
             cluster: self.config.identity.cluster,
             node: self.me,
             incarnation: self.config.identity.incarnation.0,
             version: env!("CARGO_PKG_VERSION"),
             protocol: self.directory.protocol(),
+            cores: self.layout.count(),
             ready: self.is_ready(),
             stopping: self.stopping.is_some(),
             nodes: self.directory.members.keys().map(|node| self.node_status(*node, now)).collect(),
@@ -305,7 +310,7 @@ impl Core {
         }
     }
 
-    fn shard_status(&self, placement: &directory::map::ShardPlacement) -> ShardStatus {
+    pub(super) fn shard_status(&self, placement: &directory::map::ShardPlacement) -> ShardStatus {
         let seats = self.directory.membership.groups.get(&placement.shard.group());
         let nodes = |replicas: &[ReplicaId]| replicas.iter().map(|replica| replica.node()).collect();
         ShardStatus {

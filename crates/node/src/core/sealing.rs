@@ -1,45 +1,151 @@
 //! The next log batch: its content, its waiters, and the disk job that makes it durable.
 //!
-//! All groups and the tentative journal share one batch. `batching` decides when it may be sealed.
-//! Once it is durable, `Core::disk_done` goes on.
+//! All groups and the tentative journal share one batch, those of all cores. `batching` decides when
+//! it may be sealed.
 //!
 //! Invariant: at most one batch is in flight, for which the log provides. Records that are queued
 //! meanwhile go into the next one.
 
+use super::{Core, Purpose};
 use crate::by_group::GroupSet;
-use crate::core::{Core, Purpose};
+use crate::event::Event;
 use crate::group::Group;
-use proto::ids::GroupId;
-use storage::disk::Lane;
+use crate::planted::Planted;
+use crate::siblings::mail::Letter;
+use proto::ids::{CoreId, GroupId, LogIndex};
+use std::collections::{BTreeMap, VecDeque};
+use storage::disk::{DiskOp, Lane};
+use storage::log::{BatchNumber, Log, Record};
+
+/// A batch on its way to the disk.
+#[derive(Debug)]
+pub(super) struct Batch {
+    number: BatchNumber,
+    bytes: u64,
+    own: Part,
+    /// How many letters of each sibling it has.
+    letters: BTreeMap<CoreId, usize>,
+}
+
+/// What follows for one core when its records are durable.
+#[derive(Debug)]
+struct Part {
+    /// The newest work of each group.
+    works: Vec<(GroupId, u64)>,
+    /// The newest entry of the tentative journal.
+    journal: LogIndex,
+    /// Replicas whose rebuild is durable.
+    finish_rebuild: Vec<GroupId>,
+    /// The removal of files that are superfluous then.
+    retire: Vec<DiskOp>,
+}
+
+/// Records that other cores hand to the first.
+#[derive(Debug, Default)]
+pub(super) struct Handovers {
+    /// At another core: a part for each letter that is not durable yet.
+    parts: VecDeque<Part>,
+    /// At the first: how many letters of each sibling are queued.
+    letters: BTreeMap<CoreId, usize>,
+    /// The answers to tentative writes that wait for these.
+    answers: usize,
+}
 
 impl Core {
     /// The waiters of the next batch: groups with entries for which a client or a peer waits, and
     /// tentative writes that this node has taken.
     pub(super) fn waiters(&self) -> usize {
-        self.awaited.len() + self.tentative.unsealed_answers()
+        self.awaited.len() + self.tentative.unsealed_answers() + self.handovers.answers
     }
 
-    /// Seals all queued records as one batch, unless one is in flight or this one waits for
-    /// company.
+    /// Whether records are on their way to the disk.
+    pub(super) fn is_syncing(&self) -> bool {
+        self.log.kept().is_some_and(Log::in_flight) || !self.handovers.parts.is_empty()
+    }
+
+    /// Seals all queued records as one batch, unless one is in flight or this one waits for company.
     pub(super) fn seal(&mut self) {
-        if self.log.has_queued() {
-            self.batching.queued(self.now.mono);
+        if !self.log.has_queued() {
+            return;
         }
+        if !self.layout.is_first() {
+            return self.hand_records_over();
+        }
+        self.batching.queued(self.now.mono);
         let waiters = self.waiters();
         if !self.batching.may_seal(self.now.mono, waiters) {
             return;
         }
-        let before = self.log.statistics().bytes;
-        let Some((number, ops)) = self.log.seal() else { return };
-        let works: Vec<(GroupId, u64)> = std::mem::take(&mut self.unsealed)
-            .filter_map(|id| self.groups.get(&id).and_then(Group::newest_in_log).map(|work| (id, work)))
-            .collect();
+        let log = self.log.keeper();
+        let before = log.statistics().bytes;
+        let Some((number, ops)) = log.seal() else { return };
+        let bytes = log.statistics().bytes - before;
         self.awaited = GroupSet::default();
         self.disk_health.sync_begins(self.now.mono);
         self.batching.sealed(self.now.mono, waiters);
-        let (retire, journal) = (self.snapshots.take_retiring(), self.tentative.seal());
-        let finish_rebuild = self.rebuilding.take_persisted();
-        let bytes = self.log.statistics().bytes - before;
-        self.job(Lane::Log, ops, Purpose::Batch { number, bytes, works, journal, finish_rebuild, retire });
+        let (own, letters) = (self.close_part(), std::mem::take(&mut self.handovers).letters);
+        self.job(Lane::Log, ops, Purpose::Batch(Batch { number, bytes, own, letters }));
+    }
+
+    fn hand_records_over(&mut self) {
+        let (awaited, answers) = (std::mem::take(&mut self.awaited), self.tentative.unsealed_answers());
+        self.outbox
+            .post(CoreId::FIRST, Letter::Records { records: self.log.take_records(), awaited, answers });
+        let part = self.close_part();
+        self.handovers.parts.push_back(part);
+    }
+
+    /// The first core queues the records of a sibling.
+    pub(super) fn take_records(
+        &mut self,
+        from: CoreId,
+        records: Vec<Record>,
+        awaited: GroupSet,
+        answers: usize,
+    ) {
+        records.into_iter().for_each(|record| self.log.push_for(from, record));
+        if self.config.planted.is(Planted::DurableWhenHandedOver) {
+            return self.outbox.post(from, Letter::Durable(1));
+        }
+        *self.handovers.letters.entry(from).or_default() += 1;
+        self.handovers.answers += answers;
+        self.awaited.extend(awaited);
+    }
+
+    fn close_part(&mut self) -> Part {
+        let newest = |id| self.groups.get(&id).and_then(Group::newest_in_log).map(|work| (id, work));
+        Part {
+            works: std::mem::take(&mut self.unsealed).filter_map(newest).collect(),
+            journal: self.tentative.seal(),
+            finish_rebuild: self.rebuilding.take_persisted(),
+            retire: self.snapshots.take_retiring(),
+        }
+    }
+
+    pub(super) fn batch_durable(&mut self, Batch { number, bytes, own, letters }: Batch) {
+        self.log.keeper().completed(number);
+        self.disk_health.sync_ends();
+        self.events.push(Event::LogSynced { bytes });
+        letters.into_iter().for_each(|(core, count)| self.outbox.post(core, Letter::Durable(count)));
+        self.part_durable(own);
+    }
+
+    /// The records of so many more letters of this core are durable.
+    pub(super) fn records_durable(&mut self, letters: usize) {
+        for _ in 0..letters {
+            let part = self.handovers.parts.pop_front().expect("each letter has its part");
+            self.part_durable(part);
+        }
+    }
+
+    fn part_durable(&mut self, Part { works, journal, finish_rebuild, retire }: Part) {
+        for (id, work) in works {
+            self.with_group(id, |group, ctx| group.persisted(work, ctx));
+            self.install_restored(id);
+            self.dirty.insert(id);
+        }
+        finish_rebuild.into_iter().for_each(|id| self.finish_rebuild(id));
+        self.with_tentative(|tentative, ctx| tentative.journal_durable(ctx, journal));
+        self.housekeeping(retire);
     }
 }

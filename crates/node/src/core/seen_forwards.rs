@@ -9,7 +9,7 @@
 //!
 //! Not here: copies from before a restart of this node. No link outlives that.
 
-use proto::ids::{Incarnation, NodeId};
+use proto::ids::{CoordinatorId, Incarnation};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// How many numbers are remembered one by one for each coordinator.
@@ -28,12 +28,12 @@ struct Met {
 /// The forwards of all coordinators.
 #[derive(Debug, Default)]
 pub struct Once {
-    coordinators: BTreeMap<NodeId, Met>,
+    coordinators: BTreeMap<CoordinatorId, Met>,
 }
 
 impl Once {
     /// Whether this forward arrives for the first time. Afterwards it counts as received.
-    pub fn is_first(&mut self, coordinator: NodeId, incarnation: Incarnation, id: u64) -> bool {
+    pub fn is_first(&mut self, coordinator: CoordinatorId, incarnation: Incarnation, id: u64) -> bool {
         let met = self.coordinators.entry(coordinator).or_default();
         if incarnation < met.incarnation {
             return false;
@@ -60,7 +60,7 @@ mod tests {
     #[test]
     fn a_second_copy_is_known_again_and_a_new_start_counts_anew() {
         let mut once = Once::default();
-        let mut first = |start, id| once.is_first(NodeId(1), Incarnation(start), id);
+        let mut first = |start, id| once.is_first(CoordinatorId(1), Incarnation(start), id);
         assert!(first(1, 7) && first(1, 3) && !first(1, 7) && !first(1, 3));
         assert!(first(2, 3) && !first(1, 9), "of the earlier start nothing is taken any more");
         for id in 10..10 + MAX_REMEMBERED as u64 {

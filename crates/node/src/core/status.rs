@@ -17,6 +17,8 @@ pub struct Status {
     pub version: &'static str,
     /// The version of the protocol between nodes that the cluster uses.
     pub protocol: u8,
+    /// How many cores it runs.
+    pub cores: usize,
     /// Whether it is ready: it rebuilds no replica, and has a leader for every group.
     pub ready: bool,
     /// Whether it is stopping.

@@ -1,18 +1,43 @@
 //! Orders for the clients of all nodes: to whom the core sends them, and who gets the answers.
 
 use crate::core::Core;
-use proto::ids::{ConnectionId, Incarnation, NodeId, RequestId};
+use crate::siblings::mail::Letter;
+use crate::subscriptions::Asker;
+use proto::ids::{ConnectionId, CoreId, Incarnation, NodeId};
 use proto::peer::Message;
-use proto::subscribers::{SubscribersStep, ToSubscribers};
+use proto::reply::Reply;
+use proto::subscribers::{SubscribersStep, Subscription, ToSubscribers};
 use proto::versions::Versions;
 
 impl Core {
+    /// A client of this core subscribes, or does not any more.
+    pub(super) fn subscribe(&mut self, connection: ConnectionId, subscription: Subscription, is_on: bool) {
+        if !self.layout.is_first() {
+            self.outbox.post(CoreId::FIRST, Letter::Subscribe(connection, subscription.clone(), is_on));
+        }
+        self.subscriptions.set((self.layout.me, connection), subscription, is_on);
+    }
+
+    /// The client has closed its connection.
+    pub(super) fn unsubscribe_all(&mut self, connection: ConnectionId) {
+        for subscription in self.subscriptions.of((self.layout.me, connection)) {
+            self.subscribe(connection, subscription, false);
+        }
+    }
+
+    /// Answers the client that gave an order.
+    pub(super) fn tell_asker(&mut self, asker @ (core, connection, request): Asker, reply: Reply) {
+        match core == self.layout.me {
+            true => self.coordinator.told((connection, request), reply),
+            false => self.outbox.post(core, Letter::Told(asker, reply)),
+        }
+    }
+
     /// Sends an order to the clients of this node, and of all others that it reaches.
-    pub(super) fn order_subscribers(
-        &mut self,
-        order: ToSubscribers,
-        asker: Option<(ConnectionId, RequestId)>,
-    ) {
+    pub(super) fn order_subscribers(&mut self, order: ToSubscribers, asker: Option<Asker>) {
+        if !self.layout.is_first() {
+            return self.outbox.post(CoreId::FIRST, Letter::Order(order, asker));
+        }
         let now = self.now.mono;
         let is_reached = |node: &&NodeId| {
             **node != self.me
@@ -23,7 +48,7 @@ impl Core {
         let times = (self.config.identity.incarnation, now);
         let answer = self.subscriptions.order(order, asker, others, times, &mut self.outbox, &mut self.out);
         if let (Some(reply), Some(asker)) = (answer, asker) {
-            self.coordinator.told(asker, reply);
+            self.tell_asker(asker, reply);
         }
     }
 
@@ -37,7 +62,14 @@ impl Core {
     ) {
         match step {
             SubscribersStep::Order(order) => {
-                let reply = self.subscriptions.ordered(from, incarnation, number, &order, &mut self.out);
+                let reply = self.subscriptions.ordered(
+                    from,
+                    incarnation,
+                    number,
+                    &order,
+                    &mut self.outbox,
+                    &mut self.out,
+                );
                 if let Some(reply) = reply {
                     let step = SubscribersStep::Told(reply);
                     self.outbox.send(from, Message::Subscribers { incarnation, number, step });
@@ -45,7 +77,7 @@ impl Core {
             }
             SubscribersStep::Told(reply) if incarnation == self.config.identity.incarnation => {
                 if let Some((asker, reply)) = self.subscriptions.told(from, number, reply) {
-                    self.coordinator.told(asker, reply);
+                    self.tell_asker(asker, reply);
                 }
             }
             SubscribersStep::Told(_) => {}
@@ -55,7 +87,7 @@ impl Core {
     /// Answers the orders to which some node has not answered in time.
     pub(super) fn look_at_orders(&mut self) {
         while let Some((asker, reply)) = self.subscriptions.overdue(self.now.mono) {
-            self.coordinator.told(asker, reply);
+            self.tell_asker(asker, reply);
         }
     }
 }

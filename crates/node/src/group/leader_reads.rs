@@ -26,7 +26,7 @@
 use crate::config::Config;
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
-use proto::ids::{Incarnation, LogIndex, NodeId, Term};
+use proto::ids::{CoordinatorId, Incarnation, LogIndex, Term};
 use proto::ops::Read;
 use proto::peer::Message;
 use proto::tentative::Dots;
@@ -37,7 +37,7 @@ use std::time::Duration;
 #[derive(Clone, Debug)]
 pub struct PendingRead {
     /// The node whose client waits.
-    pub coordinator: NodeId,
+    pub coordinator: CoordinatorId,
     /// The start of that node.
     pub incarnation: Incarnation,
     /// The number of the read there.
@@ -59,7 +59,7 @@ pub struct PendingRead {
 impl PendingRead {
     /// A read that has just arrived.
     pub fn new(
-        coordinator: NodeId,
+        coordinator: CoordinatorId,
         incarnation: Incarnation,
         id: u64,
         deadline: Mono,
@@ -223,7 +223,7 @@ impl Reads {
 
     /// Judges the held answers by a new reading of the clock. Returns those that may leave, with
     /// the nodes that wait for them. A read whose lease is over waits for a round.
-    pub fn judge(&mut self, now: Mono) -> Vec<(NodeId, Message)> {
+    pub fn judge(&mut self, now: Mono) -> Vec<(CoordinatorId, Message)> {
         let mut good = Vec::with_capacity(self.held.len());
         for Held { read, answer, until } in self.held.drain(..) {
             if now < until {
@@ -322,7 +322,7 @@ mod tests {
 
     fn read() -> PendingRead {
         PendingRead {
-            coordinator: NodeId(1),
+            coordinator: CoordinatorId(1),
             incarnation: Incarnation(1),
             id: 1,
             after_write: 0,

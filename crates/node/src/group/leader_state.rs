@@ -19,7 +19,7 @@ use bytes::Bytes;
 use proto::encoding::appended;
 use proto::error::Failure;
 use proto::hlc::Timestamp;
-use proto::ids::{Incarnation, NodeId, ReplicaId, Term};
+use proto::ids::{CoordinatorId, Incarnation, ReplicaId, Term};
 use proto::limits::{MAX_STREAM_WINDOW, MAX_UNDECIDED_BYTES_PER_GROUP};
 use proto::log_entry::{Deed, LogEntry, StreamPosition};
 use proto::peer::{ForwardedWrite, Untaken};
@@ -131,7 +131,7 @@ enum Expiring {
 pub struct LeaderState {
     proposals: VecDeque<Proposal>,
     proposal_bytes: usize,
-    accepted: BTreeMap<NodeId, (Incarnation, u64)>,
+    accepted: BTreeMap<CoordinatorId, (Incarnation, u64)>,
     /// For each origin the newest tentative write that waits, or was proposed in this leadership.
     submitted: Dots,
     /// The newest timestamp that was proposed in this leadership.
@@ -427,7 +427,7 @@ impl LeaderState {
 
     /// Ends a leadership. Returns every write that was not proposed and every read, to be sent back
     /// to their coordinators.
-    pub fn give_up(&mut self) -> Vec<(NodeId, Incarnation, Untaken)> {
+    pub fn give_up(&mut self) -> Vec<(CoordinatorId, Incarnation, Untaken)> {
         let mut back = Vec::new();
         for proposal in self.proposals.drain(..) {
             if let Proposal::Write { forward, .. } = proposal {
@@ -514,7 +514,7 @@ mod tests {
 
     fn forward(number: u64, previous: u64) -> ForwardedWrite {
         let position = StreamPosition {
-            coordinator: NodeId(1),
+            coordinator: CoordinatorId(1),
             incarnation: Incarnation(1),
             number,
             previous,
@@ -640,6 +640,6 @@ mod tests {
         leader_state.accept(forward(1, 0), None, 0, Mono(0));
         let (_, taken) = leader_state.next_batch(Mono(0), || Timestamp(1), |_, _| (Room::There, None));
         leader_state.put_back(taken);
-        assert_eq!(leader_state.give_up(), vec![(NodeId(1), Incarnation(1), Untaken::Write(1))]);
+        assert_eq!(leader_state.give_up(), vec![(CoordinatorId(1), Incarnation(1), Untaken::Write(1))]);
     }
 }

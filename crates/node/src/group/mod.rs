@@ -44,6 +44,7 @@ use crate::group::snapshot_transfer::{Complete, WantedSnapshot};
 use crate::group::state_digests::EVERY_ENTRIES;
 use crate::group::waiting_pops::WaitingPops;
 use crate::planted::Planted;
+use crate::shared_log::SharedLog;
 use crate::state_machine::{Applied, ShardMachine, StateMachine, Touched};
 use crate::tentative::Tentative;
 use bytes::Bytes;
@@ -58,7 +59,7 @@ use proto::subscribers::Publication;
 use proto::time::{Mono, Now};
 use proto::two_phase::TwoPhaseStep;
 use std::collections::VecDeque;
-use storage::log::{HardState, Log, Record};
+use storage::log::{HardState, Record};
 
 /// The parts of the node that a group may touch during one call.
 pub struct GroupContext<'a> {
@@ -69,7 +70,7 @@ pub struct GroupContext<'a> {
     /// The hybrid logical clock.
     pub clock: &'a mut Clock,
     /// The log that all groups of this node share.
-    pub log: &'a mut Log,
+    pub log: &'a mut SharedLog,
     /// Messages to send, also to this node itself.
     pub outbox: &'a mut Outbox,
     /// Events to report.
@@ -333,7 +334,7 @@ impl Group {
     fn send_back(&mut self, leader: NodeId, ctx: &mut GroupContext<'_>) {
         let why = WhyNotTaken::NotLeader { leader };
         for (coordinator, incarnation, what) in self.leader_state.give_up() {
-            ctx.outbox.send(coordinator, Message::NotTaken { group: self.id, incarnation, what, why });
+            ctx.outbox.answer(coordinator, Message::NotTaken { group: self.id, incarnation, what, why });
         }
     }
 

@@ -128,7 +128,7 @@ impl Group {
             };
             match proven.valid_until {
                 Some(until) => self.leader_state.reads.hold(proven.read, message, until),
-                None => ctx.outbox.send(proven.read.coordinator, message),
+                None => ctx.outbox.answer(proven.read.coordinator, message),
             }
         }
     }
@@ -139,7 +139,7 @@ impl Group {
         let is_judged = !ctx.planted.is(Planted::LeaseByAnEarlierClock);
         let now = if is_judged { ctx.now.mono } else { Mono(0) };
         for (coordinator, answer) in self.leader_state.reads.judge(now) {
-            ctx.outbox.send(coordinator, answer);
+            ctx.outbox.answer(coordinator, answer);
         }
     }
 
@@ -183,7 +183,7 @@ impl Group {
                 age_ms: ctx.now.wall_ms.saturating_sub(safe.wall_ms()),
                 lookups: answered.lookups,
             };
-            ctx.outbox.send(waiting.read.coordinator, message);
+            ctx.outbox.answer(waiting.read.coordinator, message);
         }
         let Some(at) = self.safe_reads.to_ask_for(now) else { return };
         let view = self.view();

@@ -23,6 +23,7 @@ use crate::group::snapshot_transfer::{Complete, Offer, SnapshotTransfers};
 use crate::group::snapshots::Snapshots;
 use crate::group::{Group, GroupContext};
 use crate::planted::Planted;
+use crate::shared_log::SharedLog;
 use crate::state_machine::StateMachine;
 use crate::tentative::Tentative;
 use bytes::Bytes;
@@ -34,7 +35,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use storage::folder::Folder;
-use storage::log::{HardState, Log, Record};
+use storage::log::{HardState, Record};
 
 /// A replica repeats its request after this long.
 const ASK_AGAIN: Duration = Duration::from_millis(250);
@@ -102,7 +103,7 @@ pub(crate) struct RebuildContext<'a> {
     /// A planted bug, to prove that a test finds it.
     pub(crate) planted: Planted,
     /// The log that all groups of this node share.
-    pub(crate) log: &'a mut Log,
+    pub(crate) log: &'a mut SharedLog,
     /// Messages to send.
     pub(crate) outbox: &'a mut Outbox,
     /// Snapshots on their way to and from other nodes.

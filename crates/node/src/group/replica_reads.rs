@@ -141,14 +141,14 @@ impl SafeReads {
 mod tests {
     use super::*;
     use bytes::Bytes;
-    use proto::ids::{Incarnation, NodeId};
+    use proto::ids::{CoordinatorId, Incarnation};
     use proto::ops::{Read, StringRead};
 
     const MS: u64 = 1_000_000;
 
     fn read(id: u64) -> PendingRead {
         PendingRead {
-            coordinator: NodeId(1),
+            coordinator: CoordinatorId(1),
             incarnation: Incarnation(1),
             id,
             after_write: 0,

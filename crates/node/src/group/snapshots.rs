@@ -12,13 +12,14 @@
 
 use crate::by_group::GroupMap;
 use crate::group::Group;
+use crate::shared_log::SharedLog;
 use proto::ids::{GroupId, LogIndex};
 use proto::limits::SNAPSHOT_CHUNK_BYTES;
 use proto::peer::SnapshotPoint;
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use storage::disk::DiskOp;
-use storage::log::{Log, Record};
+use storage::log::Record;
 use storage::snapshot::{self, SnapshotWriter};
 use storage::state::Remains;
 
@@ -74,7 +75,7 @@ impl Snapshots {
     pub fn begin_if_due(
         &mut self,
         groups: &GroupMap<Group>,
-        log: &Log,
+        log: &SharedLog,
         min_log_bytes: u64,
         pressing: Pressing,
         occupied: impl Fn(GroupId) -> bool,
@@ -126,7 +127,7 @@ impl Snapshots {
     }
 
     /// The file is durable. Records the snapshot in the log, and returns its group and index.
-    pub fn finished(&mut self, log: &mut Log) -> Option<(GroupId, LogIndex)> {
+    pub fn finished(&mut self, log: &mut SharedLog) -> Option<(GroupId, LogIndex)> {
         let taking = self.taking.take()?;
         let (group, index) = (taking.group, taking.point.index);
         match index.cmp(&self.durable(group)) {

@@ -14,7 +14,7 @@ impl Group {
         let me = ctx.outbox.me();
         match applied {
             Applied::Write { position, outcome, dots, .. }
-                if self.led.is_some() || position.coordinator == me =>
+                if self.led.is_some() || position.coordinator.node() == me =>
             {
                 let answer = Message::WriteAnswer {
                     group: self.id,
@@ -24,23 +24,23 @@ impl Group {
                     dots,
                     lookups: Lookups::default(),
                 };
-                ctx.outbox.send(position.coordinator, answer);
+                ctx.outbox.answer(position.coordinator, answer);
             }
             Applied::Finished { id, outcome, dots } if id.decider != self.id => {
                 let participant = self.id;
                 if self.led.is_some() {
                     self.steps.push((id.decider, TwoPhaseStep::Finished { id, participant }));
                 }
-                if self.led.is_some() || id.coordinator == me {
+                if self.led.is_some() || id.coordinator.node() == me {
                     let outcome = outcome.map(|outcome| served_by(outcome, me));
                     let step = TwoPhaseStep::Answered { id, participant, outcome, dots };
-                    ctx.outbox.send(id.coordinator, Message::TwoPhase { group: id.decider, step });
+                    ctx.outbox.answer(id.coordinator, Message::TwoPhase { group: id.decider, step });
                 }
             }
-            Applied::Read { position, read } if self.led.is_some() || position.coordinator == me => {
+            Applied::Read { position, read } if self.led.is_some() || position.coordinator.node() == me => {
                 let StateMachine::Shard(shard) = &self.machine else { return };
                 if let Some(answer) = reading::at_its_place(self.id, shard, position, &read, me) {
-                    ctx.outbox.send(position.coordinator, answer);
+                    ctx.outbox.answer(position.coordinator, answer);
                 }
             }
             Applied::Gap { position, mark } if self.led.is_some() => {
@@ -50,7 +50,7 @@ impl Group {
                     what: Untaken::Write(position.number),
                     why: WhyNotTaken::Gap { after: mark },
                 };
-                ctx.outbox.send(position.coordinator, message);
+                ctx.outbox.answer(position.coordinator, message);
             }
             Applied::Tentative { verdict: Verdict::TooEarly, .. } => self.leader_state.forget_submitted(),
             _ => {}

@@ -15,7 +15,7 @@
 use crate::core::outbox::Outbox;
 use bytes::Bytes;
 use proto::blocking::{Awaited, WaitingStep};
-use proto::ids::{GroupId, Incarnation, NodeId};
+use proto::ids::{CoordinatorId, GroupId, Incarnation};
 use proto::peer::Message;
 use proto::time::Mono;
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,8 +25,8 @@ use storage::state::{ShardState, Value};
 /// A client that was woken has its turn for so long.
 const TURN: Duration = Duration::from_millis(50);
 
-/// A client: its node, that node's start, and its number there.
-type Client = (NodeId, Incarnation, u64);
+/// A client: its coordinator, that node's start, and its number there.
+type Client = (CoordinatorId, Incarnation, u64);
 /// A place in a line: those that have missed their turn stand behind the others.
 type Place = (u32, u64, Client);
 
@@ -73,13 +73,13 @@ impl WaitingPops {
     }
 
     /// A node says that a client waits, or does not any more.
-    pub fn step(&mut self, node: NodeId, step: WaitingStep) -> Option<WaitingStep> {
+    pub fn step(&mut self, coordinator: CoordinatorId, step: WaitingStep) -> Option<WaitingStep> {
         match step {
             WaitingStep::Wanted { incarnation, wait, since_ms, keys } => {
-                let client = (node, incarnation, wait);
+                let client = (coordinator, incarnation, wait);
                 self.remove(client);
                 // Of an earlier start nobody waits any more.
-                let stale = self.waits.range((node, Incarnation(0), 0)..(node, incarnation, 0));
+                let stale = self.waits.range((coordinator, Incarnation(0), 0)..(coordinator, incarnation, 0));
                 let stale: Vec<Client> = stale.map(|(client, _)| *client).collect();
                 stale.into_iter().for_each(|client| self.remove(client));
                 for (key, what) in &keys {
@@ -91,7 +91,7 @@ impl WaitingPops {
                 Some(WaitingStep::Noted { incarnation, wait })
             }
             WaitingStep::Over { incarnation, wait } => {
-                self.remove((node, incarnation, wait));
+                self.remove((coordinator, incarnation, wait));
                 None
             }
             WaitingStep::Noted { .. } | WaitingStep::Ready { .. } => None,
@@ -157,9 +157,9 @@ impl WaitingPops {
                 }
                 wait.woken = Some(now);
                 self.turns.insert((now, client));
-                let (node, incarnation, wait) = client;
+                let (coordinator, incarnation, wait) = client;
                 let step = WaitingStep::Ready { incarnation, wait };
-                outbox.send(node, Message::Waiting { group, step });
+                outbox.answer(coordinator, Message::Waiting { group, step });
             }
         }
     }

@@ -15,7 +15,7 @@
 use bytes::Bytes;
 use proto::error::{ErrorKind, Failure};
 use proto::hlc::Timestamp;
-use proto::ids::{Incarnation, NodeId};
+use proto::ids::{CoordinatorId, Incarnation};
 use proto::limits::{
     MAX_DEDUP_REPLY_BYTES, MAX_NUMBERED_CLIENTS, MAX_NUMBERED_REPLY_BYTES, MAX_REPLIES_PER_CLIENT,
     MAX_REPLY_BYTES_PER_CLIENT, NUMBERED_CLIENT_KEPT_MS,
@@ -42,7 +42,7 @@ pub enum Place {
 /// Both parts of one shard's table.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct DedupTable {
-    coordinators: BTreeMap<NodeId, Coordinator>,
+    coordinators: BTreeMap<CoordinatorId, Coordinator>,
     clients: BTreeMap<Bytes, Client>,
     /// Clients by the commit timestamp of their last write, the oldest first.
     by_age: BTreeSet<(Timestamp, Bytes)>,
@@ -105,12 +105,12 @@ impl DedupTable {
     }
 
     /// Whether something of a newer start of the coordinator is applied.
-    pub fn is_stale(&self, coordinator: NodeId, incarnation: Incarnation) -> bool {
+    pub fn is_stale(&self, coordinator: CoordinatorId, incarnation: Incarnation) -> bool {
         self.coordinators.get(&coordinator).is_some_and(|row| row.incarnation > incarnation)
     }
 
     /// The number up to which a coordinator's stream is applied; 0 if nothing of this start is.
-    pub fn mark(&self, coordinator: NodeId, incarnation: Incarnation) -> u64 {
+    pub fn mark(&self, coordinator: CoordinatorId, incarnation: Incarnation) -> u64 {
         self.coordinators
             .get(&coordinator)
             .filter(|row| row.incarnation == incarnation)
@@ -118,7 +118,7 @@ impl DedupTable {
     }
 
     /// The planted bug: nothing is known of a coordinator any more.
-    pub(super) fn forget_coordinator(&mut self, coordinator: NodeId) {
+    pub(super) fn forget_coordinator(&mut self, coordinator: CoordinatorId) {
         self.coordinators.remove(&coordinator);
     }
 
@@ -236,7 +236,13 @@ mod tests {
     use proto::reply::Reply;
 
     fn position(number: u64, previous: u64, acknowledged: u64) -> StreamPosition {
-        StreamPosition { coordinator: NodeId(1), incarnation: Incarnation(1), number, previous, acknowledged }
+        StreamPosition {
+            coordinator: CoordinatorId(1),
+            incarnation: Incarnation(1),
+            number,
+            previous,
+            acknowledged,
+        }
     }
 
     fn done(number: i64) -> Outcome {
@@ -284,7 +290,7 @@ mod tests {
         let later = StreamPosition { incarnation: Incarnation(2), ..position(1, 0, 0) };
         sessions.applied(&later, done(1));
         assert_eq!(sessions.place(&position(1, 0, 0)), Place::Stale);
-        assert_eq!(sessions.mark(NodeId(1), Incarnation(2)), 1);
+        assert_eq!(sessions.mark(CoordinatorId(1), Incarnation(2)), 1);
     }
 
     #[test]

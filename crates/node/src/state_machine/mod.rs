@@ -35,7 +35,7 @@ use bytes::Bytes;
 use directory::state::{Change, DirectoryState};
 use proto::error::Failure;
 use proto::hlc::Timestamp;
-use proto::ids::{NodeId, ReplicaId, Slot};
+use proto::ids::{CoordinatorId, NodeId, ReplicaId, Slot};
 use proto::key_events::KeyEvents;
 use proto::log_entry::{ClientNumber, Deed, LogEntry, StreamPosition};
 use proto::ops::{KeyWrite, Write};
@@ -277,7 +277,7 @@ impl StateMachine {
                         shard.arbitration.close(origin);
                         shard.origins.close(origin);
                         if shard.arbitration.planted.is(Planted::FrontRowDropped) {
-                            shard.sessions.forget_coordinator(origin.node);
+                            shard.sessions.forget_coordinator(CoordinatorId(origin.node.0));
                         }
                         Applied::Quietly
                     }

@@ -126,7 +126,7 @@ impl Tentative {
             |write| single_key(write).is_some_and(|key| ctx.routing.shard_of(slot_of(key)).group() == id);
         if !writes.iter().all(is_ours) {
             let why = format!("a write for group {id} of keys that are not there");
-            ctx.events.push(Event::PeerRefused { node: request.coordinator, why });
+            ctx.events.push(Event::PeerRefused { node: request.coordinator.node(), why });
             return Err(Hindrance::Over);
         }
         let seen = request.session.as_ref().map(|session| session.hlc).unwrap_or_default();
@@ -200,7 +200,7 @@ impl Tentative {
         let (mut last, mut at) = (None, self.journal.newest());
         for write in writes {
             let seen = hidden_strong_time(machine, &write).max(listed);
-            self.newest += 1;
+            self.newest = self.layout.number_after(self.newest);
             let dot = Dot { origin, number: self.newest };
             let operation = Operation {
                 dot,
@@ -226,7 +226,7 @@ impl Tentative {
         let answer = answer(request.incarnation, request.id, outcome, session.unwrap_or_default(), last);
         let coordinator = request.coordinator;
         if ctx.config.planted.is(Planted::OutboxAnsweredBeforeSync) {
-            return ctx.outbox.send(coordinator, answer);
+            return ctx.outbox.answer(coordinator, answer);
         }
         let (number, copies) = (self.newest, *copies);
         self.unanswered.push_back(Unanswered { at, group: id, number, copies, coordinator, answer });
@@ -240,7 +240,7 @@ pub(super) fn refuse(ctx: &mut TentativeContext<'_>, request: &WeakRequest, outc
         // The client has now seen the state, or the result of its numbered write's first attempt.
         session.see(certificate.version.max(certificate.as_of));
     }
-    ctx.outbox.send(request.coordinator, answer(request.incarnation, request.id, outcome, session, None));
+    ctx.outbox.answer(request.coordinator, answer(request.incarnation, request.id, outcome, session, None));
 }
 
 fn certificate(ctx: &TentativeContext<'_>, machine: &ShardMachine, version: Timestamp) -> Certificate {

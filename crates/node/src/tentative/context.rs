@@ -18,6 +18,7 @@ use crate::group::Group;
 use crate::group::leader_state::{LeaderState, Refusal};
 use crate::group::rebuild::RebuildingReplicas;
 use crate::group::snapshots::Snapshots;
+use crate::shared_log::SharedLog;
 use crate::state_machine::ShardMachine;
 use crate::state_machine::apply::grows;
 use directory::routing::Routing;
@@ -26,7 +27,6 @@ use proto::ids::GroupId;
 use proto::ops::Write;
 use proto::tentative::Watermark;
 use proto::time::Now;
-use storage::log::Log;
 
 /// The parts of the node that one call may touch.
 pub(crate) struct TentativeContext<'a> {
@@ -43,7 +43,7 @@ pub(crate) struct TentativeContext<'a> {
     /// Why nothing may grow the data, if that is so.
     pub(crate) refusal: Option<Refusal>,
     /// The log that all groups of this node share. The tentative journal is part of it.
-    pub(crate) log: &'a mut Log,
+    pub(crate) log: &'a mut SharedLog,
     /// Messages to send, also to this node itself.
     pub(crate) outbox: &'a mut Outbox,
     /// Events to report.

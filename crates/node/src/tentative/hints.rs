@@ -64,7 +64,7 @@ struct Hinted {
 pub(super) struct Hints {
     origin: Origin,
     /// The newest number that was used.
-    newest: u64,
+    pub(super) newest: u64,
     shards: BTreeMap<GroupId, Hinted>,
 }
 
@@ -213,7 +213,7 @@ impl Tentative {
         let hinted = shards.entry(id).or_default();
         let (mut last, mut at) = (None, self.journal.newest());
         for write in writes {
-            *newest += 1;
+            *newest = self.layout.number_after(*newest);
             let dot = Dot { origin: *origin, number: *newest };
             let operation = Operation {
                 dot,

@@ -21,6 +21,7 @@
 
 use super::Tentative;
 use crate::marks::{Mark, reached};
+use crate::shared_log::SharedLog;
 use bytes::Bytes;
 use proto::encoding::appended;
 use proto::hlc::Timestamp;
@@ -29,7 +30,7 @@ use proto::peer::{ConsensusEntry, EntryKind};
 use proto::tentative::{Dot, Operation};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use storage::log::{Log, Record, RecoveredGroup};
+use storage::log::{Record, RecoveredGroup};
 
 /// The group under which the journal stands in the log. No shard has this id.
 pub const JOURNAL: GroupId = GroupId(u32::MAX);
@@ -63,6 +64,16 @@ pub enum Kept {
 }
 
 impl Kept {
+    /// The shard that the entry is about.
+    pub(crate) fn shard(&self) -> Option<GroupId> {
+        match self {
+            Kept::Operation(id, _) | Kept::Promise(id, _) | Kept::Hint(id, _) | Kept::Handed(id, _) => {
+                Some(*id)
+            }
+            Kept::Numbers { .. } => None,
+        }
+    }
+
     /// About how many bytes the entry takes in the log.
     fn weight_bytes(&self) -> usize {
         match self {
@@ -114,7 +125,7 @@ impl Journal {
     }
 
     /// Appends an entry, and returns its index.
-    pub fn push(&mut self, log: &mut Log, kept: &Kept) -> LogIndex {
+    pub fn push(&mut self, log: &mut SharedLog, kept: &Kept) -> LogIndex {
         self.newest = LogIndex(self.newest.0 + 1);
         /// Most records fit, and their buffer never grows.
         const USUAL_BYTES: usize = 256;
@@ -209,7 +220,7 @@ impl Journal {
 
     /// Writes a new mark behind which everything live stands. It does so if the mark releases much,
     /// or if the journal has `outgrown` its bound or keeps the log's oldest segment.
-    pub fn tidy(&mut self, log: &mut Log, outgrown: bool, snapshot: &impl Fn(GroupId) -> LogIndex) {
+    pub fn tidy(&mut self, log: &mut SharedLog, outgrown: bool, snapshot: &impl Fn(GroupId) -> LogIndex) {
         let first = self.first_live(snapshot);
         let mark = LogIndex((first.0 - 1).min(self.durable.0));
         let step = if outgrown || log.pinned_by() == Some(JOURNAL) { 1 } else { MARK_STEP };
@@ -251,7 +262,7 @@ impl Tentative {
     /// the log need not keep. Called once a tick.
     pub(super) fn tidy(
         &mut self,
-        log: &mut Log,
+        log: &mut SharedLog,
         takes_entries: bool,
         outgrown: bool,
         snapshot: impl Fn(GroupId) -> LogIndex,
@@ -268,7 +279,7 @@ impl Tentative {
     ///
     /// If unresolved writes are half of the log or more, they stay where they are. To move them
     /// would release little, and soon they would keep the oldest segment again.
-    fn write_again(&mut self, log: &mut Log, snapshot: &impl Fn(GroupId) -> LogIndex) {
+    fn write_again(&mut self, log: &mut SharedLog, snapshot: &impl Fn(GroupId) -> LogIndex) {
         let Some((JOURNAL, last)) = log.pin() else { return };
         if self.held_bytes() >= log.disk_bytes() / 2 {
             return;
@@ -442,7 +453,7 @@ mod tests {
     /// The tentative writes of a node with one shard, and its log.
     struct Node {
         tentative: Tentative,
-        log: Log,
+        log: SharedLog,
         /// The last entry of another group, which needs none of its entries.
         filled: LogIndex,
         /// Whether the disk has room.
@@ -454,7 +465,9 @@ mod tests {
             let (cluster, node, incarnation) = (ClusterId([1; 16]), NodeId(1), Incarnation(1));
             let owner = LogOwner { cluster, node, incarnation, core: 0 };
             let sizes = SegmentSizes { first_bytes: 64 << 10, largest_bytes: 64 << 10 };
-            let (log, _) = Log::open_sized(&mut Nowhere, &owner, sizes).expect("this disk never fails");
+            let (log, _) =
+                storage::log::Log::open_sized(&mut Nowhere, &owner, sizes).expect("this disk never fails");
+            let log = SharedLog::keeping(log, None);
             let resolved = |_| Some((Dots::NONE, Timestamp::ZERO));
             let found = RecoveredGroup::default();
             let (tentative, _) = Tentative::recover(node, 1, found, &[SHARD], resolved).expect("it is empty");
@@ -478,12 +491,12 @@ mod tests {
         /// The log's batch is durable, and all maintenance that follows is done.
         fn sync(&mut self) {
             let newest = self.tentative.journal.newest();
-            if let Some((batch, _)) = self.log.seal() {
-                self.log.completed(batch);
+            if let Some((batch, _)) = self.log.keeper().seal() {
+                self.log.keeper().completed(batch);
             }
             self.tentative.journal.completed(newest);
-            while self.log.maintenance().is_some() {
-                self.log.maintenance_done(true);
+            while self.log.keeper().maintenance().is_some() {
+                self.log.keeper().maintenance_done(true);
             }
         }
 
@@ -522,7 +535,7 @@ mod tests {
         assert_eq!(node.tick(0), 0, "they are on their way to the disk");
         node.sync();
         assert_eq!(node.log.pin(), None);
-        assert!(node.log.statistics().segments <= 2, "all others are released");
+        assert!(node.log.keeper().statistics().segments <= 2, "all others are released");
         assert_eq!(node.tick(0), 0);
     }
 

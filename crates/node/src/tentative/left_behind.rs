@@ -42,7 +42,7 @@ impl Tentative {
     }
 
     /// Writes down what this node could otherwise only learn from the states of its shards.
-    fn keep_numbers(&mut self, ctx: &mut TentativeContext<'_>) {
+    pub(super) fn keep_numbers(&mut self, ctx: &mut TentativeContext<'_>) {
         if ctx.config.planted.is(Planted::NumbersForgotten) {
             return;
         }
@@ -113,7 +113,6 @@ impl Tentative {
             reached(Mark::LeftBehindResolved);
             self.journal.release(id);
             self.keep_numbers(ctx);
-            self.tell_own_fold(ctx);
         }
         if is_over {
             reached(Mark::OriginLeft);

@@ -45,18 +45,20 @@ pub use undecided::Undecided;
 pub use weak_requests::{Waiting, Weak, WeakRequest};
 
 pub(crate) use context::{Groups, TentativeContext};
+pub(crate) use own_watermark::OriginShare;
 pub(crate) use replicate::Stretch;
 
 use crate::by_group::GroupMap;
 use crate::core::seen_forwards::Once;
 use crate::planted::Planted;
+use crate::siblings::Layout;
 use crate::state_machine::ShardMachine;
 use crate::tentative::watermarks::Folds;
 use hints::Hints;
 use own_watermark::OwnFold;
 use pending_watermarks::PendingWatermarks;
 use proto::hlc::Timestamp;
-use proto::ids::{GroupId, Incarnation, LogIndex, NodeId};
+use proto::ids::{CoordinatorId, CoreId, GroupId, Incarnation, LogIndex, NodeId};
 use proto::outcome::Outcome;
 use proto::peer::Message;
 use proto::session::Session;
@@ -72,6 +74,8 @@ enum Pending {
     Operation(GroupId, Dot),
     /// Nothing of this origin up to this dot is missing here.
     Covered(GroupId, Dot),
+    /// No write of this core up to this number is still to become durable.
+    Numbered(u64),
     /// A promise may leave.
     Promise(GroupId, Timestamp),
     /// This node holds a hint.
@@ -85,7 +89,7 @@ struct Unanswered {
     group: GroupId,
     number: u64,
     copies: usize,
-    coordinator: NodeId,
+    coordinator: CoordinatorId,
     answer: Message,
 }
 
@@ -93,9 +97,12 @@ struct Unanswered {
 #[derive(Debug)]
 pub struct Tentative {
     origin: Origin,
+    layout: Layout,
+    /// Whether the journal needs a new `Kept::Numbers` before it releases anything.
+    owes_numbers: bool,
     /// The newest number that this origin has used.
     newest: u64,
-    /// The newest of its numbers that is durable here.
+    /// The newest of its numbers that is durable, with all earlier ones of this core.
     durable: u64,
     journal: Journal,
     shards: GroupMap<Shard>,
@@ -162,6 +169,8 @@ impl Tentative {
         }
         let mut tentative = Tentative {
             origin,
+            layout: Layout::default(),
+            owes_numbers: false,
             newest,
             durable: 0,
             journal,
@@ -175,6 +184,7 @@ impl Tentative {
             sealed: LogIndex(0),
             unanswered: VecDeque::new(),
         };
+        let mut numbers = (0, Timestamp::ZERO);
         for (at, kept) in kept {
             match kept {
                 Kept::Operation(group, operation) => {
@@ -208,14 +218,28 @@ impl Tentative {
                     tentative.hints.decided(group, number, &mut tentative.journal);
                 }
                 Kept::Numbers { newest, resolved_by } => {
+                    // Only the last such entry stays. If another core wrote it, it may say less.
+                    let before = std::mem::replace(&mut numbers, (newest, resolved_by));
+                    tentative.owes_numbers |= before.0 > newest || before.1 > resolved_by;
                     tentative.newest = tentative.newest.max(newest);
                     tentative.own.saw(resolved_by);
                 }
             }
         }
         tentative.durable = tentative.newest;
-        tentative.own.numbered(tentative.newest);
+
         Ok((tentative, clock))
+    }
+
+    /// Makes one origin of what the cores of a node have recovered: all go on from the newest number
+    /// that any of them has found.
+    pub(crate) fn join(cores: &mut [Tentative], layout: Layout) {
+        let newest = cores.iter().map(|core| core.newest).max().unwrap_or(0);
+        let newest_hint = cores.iter().map(|core| core.hints.newest).max().unwrap_or(0);
+        for (core, me) in cores.iter_mut().zip(0..) {
+            core.layout = Layout { me: CoreId(me), ..layout };
+            (core.newest, core.durable, core.hints.newest) = (newest, newest, newest_hint);
+        }
     }
 
     /// This node's origin with its newest durable number.

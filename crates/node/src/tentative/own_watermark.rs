@@ -5,16 +5,22 @@
 //! to *n* are resolved, at times up to *t*. Every node that receives the watermark may pass it on
 //! (`watermarks`). Then the time *t* replaces a dot up to *n*.
 //!
+//! The cores of a node are one origin, so sessions do not grow with them. Each core uses numbers of
+//! its own (`Layout::number_after`). When it hears that a sibling's number is durable, it leaves out
+//! its own up to there. That needs no sync: after a crash all go on from the newest durable number.
+//! The first core makes the watermark, of the lowest number up to which each core has all resolved.
+//!
 //! Invariant: a watermark leaves nothing out. No write up to its number is unresolved.
 
 use super::replicate::LAST_NUMBER;
-use super::{Tentative, TentativeContext};
+use super::{Pending, Tentative, TentativeContext};
 use crate::event::Event;
+use crate::planted::Planted;
+use crate::siblings::mail::Letter;
 use proto::hlc::Timestamp;
-use proto::ids::{GroupId, NodeId};
-use proto::limits::MAX_UNRESOLVED_SHARDS;
+use proto::ids::{CoreId, GroupId, NodeId};
 use proto::peer::Message;
-use proto::tentative::{Dot, Origin, PendingWatermark, Watermark};
+use proto::tentative::{PendingWatermark, Watermark};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The record of this origin's own writes.
@@ -23,21 +29,34 @@ pub(super) struct OwnFold {
     undecided: BTreeSet<u64>,
     /// The shards with durable writes that are unresolved, each with the number of the newest one.
     shards: BTreeMap<GroupId, u64>,
-    newest: u64,
     at: Timestamp,
-    told: u64,
+    /// At the first core: what each sibling has told last.
+    siblings: BTreeMap<CoreId, OriginShare>,
+    /// At the first core: the newest durable number that it has heard of, and the newest that it has
+    /// passed on.
+    heard: u64,
+    passed_on: u64,
+    /// The numbers that were told last: durable, and resolved.
+    told: (u64, u64),
+}
+
+/// How far the writes of one core are.
+#[derive(Debug)]
+pub(crate) struct OriginShare {
+    /// All up to this number are durable, and the core takes no more of them.
+    durable: u64,
+    /// All up to this number are resolved.
+    resolved: u64,
+    /// Those that are resolved were so by this time.
+    at: Timestamp,
+    /// The shards that have the others, each with its newest number.
+    unresolved: Vec<(GroupId, u64)>,
 }
 
 impl OwnFold {
     /// The origin has taken a write.
     pub(super) fn took(&mut self, number: u64) {
         self.undecided.insert(number);
-        self.newest = self.newest.max(number);
-    }
-
-    /// The origin has used the numbers up to this one.
-    pub(super) fn numbered(&mut self, newest: u64) {
-        self.newest = self.newest.max(newest);
     }
 
     /// A write of this origin may have been resolved at this time.
@@ -62,15 +81,6 @@ impl OwnFold {
         self.saw(at);
     }
 
-    /// The watermark for all writes up to the newest durable one, with what it lacks; `None` if
-    /// that is too much to tell.
-    pub(super) fn pending(&self, newest: Dot) -> Option<PendingWatermark> {
-        let watermark = Watermark { origin: newest.origin, number: newest.number, at: self.at };
-        let unresolved = || self.shards.iter().map(|(id, number)| (*id, *number)).collect();
-        (self.shards.len() <= MAX_UNRESOLVED_SHARDS)
-            .then(|| PendingWatermark { watermark, unresolved: unresolved() })
-    }
-
     /// The latest time at which a write of this origin may have been resolved.
     pub(super) fn latest(&self) -> Timestamp {
         self.at
@@ -81,30 +91,99 @@ impl OwnFold {
         self.undecided.clear();
     }
 
-    /// The present watermark.
-    pub(super) fn fold(&self, origin: Origin) -> Option<Watermark> {
-        let number = self.undecided.first().map_or(self.newest, |first| first - 1);
-        (number > 0).then_some(Watermark { origin, number, at: self.at })
-    }
-
-    /// The same, if it has not been sent yet.
-    pub(super) fn news(&mut self, origin: Origin) -> Option<Watermark> {
-        let watermark = self.fold(origin).filter(|watermark| watermark.number > self.told)?;
-        self.told = watermark.number;
-        Some(watermark)
+    /// Up to where all writes of this core are resolved, if those up to this number are durable.
+    fn resolved(&self, durable: u64) -> u64 {
+        self.undecided.first().map_or(durable, |first| durable.min(first - 1))
     }
 }
 
 impl Tentative {
-    /// Sends a new watermark to every node, this one included. After a start the first one is
-    /// always new, even if nothing was resolved since.
-    pub(super) fn tell_own_fold(&mut self, ctx: &mut TentativeContext<'_>) {
-        let Some(watermark) = self.own.news(self.origin) else { return };
-        self.learn_fold(ctx, watermark);
-        let peers: Vec<NodeId> = ctx.outbox.reachable().collect();
-        for peer in peers {
-            ctx.outbox.send(peer, Message::Watermark { watermarks: vec![watermark] });
+    /// The numbers up to which all writes are durable, and resolved. The first core speaks for all.
+    fn progress(&self) -> (u64, u64) {
+        if self.layout.is_first() && self.own.siblings.len() + 1 < self.layout.count() {
+            return (0, 0);
         }
+        let own = (self.durable, self.own.resolved(self.durable));
+        self.own.siblings.values().fold(own, |all, one| (all.0.min(one.durable), all.1.min(one.resolved)))
+    }
+
+    fn watermark(&self, number: u64) -> Watermark {
+        let at = self.own.siblings.values().map(|share| share.at).fold(self.own.at, Timestamp::max);
+        Watermark { origin: self.origin, number, at }
+    }
+
+    /// Whether there is something for [`Tentative::tell_origin_news`].
+    pub(crate) fn has_origin_news(&self) -> bool {
+        self.durable.max(self.own.heard) > self.own.passed_on || self.progress() != self.own.told
+    }
+
+    /// Tells how far this origin's writes are: the first core to every node, the others to the first.
+    /// After a start that is always news, even if nothing was resolved since.
+    pub(crate) fn tell_origin_news(&mut self, ctx: &mut TentativeContext<'_>) {
+        let (durable, resolved) = self.progress();
+        let told = std::mem::replace(&mut self.own.told, (durable, resolved));
+        let newest = self.durable.max(self.own.heard);
+        let is_newer = std::mem::replace(&mut self.own.passed_on, newest) < newest;
+        let mut unresolved: Vec<(GroupId, u64)> =
+            self.own.shards.iter().map(|(id, number)| (*id, *number)).collect();
+        if !self.layout.is_first() {
+            let share = OriginShare { durable, resolved, at: self.own.at, unresolved };
+            return ctx.outbox.post(CoreId::FIRST, Letter::Share(share));
+        }
+        if is_newer {
+            ctx.outbox.post_to_all(|| Letter::Numbered(newest));
+        }
+        if durable > told.0 {
+            unresolved.extend(self.own.siblings.values().flat_map(|share| &share.unresolved));
+            Tentative::tell_pending_watermark(
+                ctx,
+                &PendingWatermark { watermark: self.watermark(durable), unresolved },
+            );
+        }
+        if resolved > told.1 {
+            let watermark = self.watermark(resolved);
+            self.learn_fold(ctx, watermark);
+            let peers: Vec<NodeId> = ctx.outbox.reachable().collect();
+            for peer in peers {
+                ctx.outbox.send(peer, Message::Watermark { watermarks: vec![watermark] });
+            }
+        }
+    }
+
+    /// The first core hears how far the writes of a sibling are.
+    pub(crate) fn take_share(
+        &mut self,
+        ctx: &mut TentativeContext<'_>,
+        from: CoreId,
+        mut share: OriginShare,
+    ) {
+        if ctx.config.planted.is(Planted::WatermarkOfOneCore) {
+            share.resolved = share.durable;
+        }
+        self.numbered(ctx, share.durable);
+        self.own.heard = self.own.heard.max(share.durable);
+        self.own.siblings.insert(from, share);
+    }
+
+    /// A sibling's write with this number is durable. This core takes none up to there any more.
+    pub(crate) fn numbered(&mut self, ctx: &mut TentativeContext<'_>, number: u64) {
+        self.newest = self.newest.max(number);
+        let is_whole = self.own.undecided.range(self.durable + 1..).next().is_none_or(|next| *next > number);
+        if is_whole || ctx.config.planted.is(Planted::NumberedBeforeDurable) {
+            self.durable_up_to(ctx, number);
+        } else {
+            self.pending.push_back((self.journal.newest(), Pending::Numbered(number)));
+        }
+    }
+
+    /// Requests whose sessions have this number lack nothing of this origin here any more.
+    pub(super) fn durable_up_to(&mut self, ctx: &mut TentativeContext<'_>, number: u64) {
+        self.durable = self.durable.max(number);
+        let waits = self
+            .shards
+            .iter()
+            .filter(|(id, shard)| !shard.waiting.is_empty() || ctx.groups.has_reads_with_dots(**id));
+        ctx.dirty.extend(waits.map(|(id, _)| *id));
     }
 
     /// A node sends watermarks, its own or those of others.
@@ -126,9 +205,13 @@ impl Tentative {
         }
     }
 
-    fn learn_fold(&mut self, ctx: &mut TentativeContext<'_>, watermark: Watermark) {
+    /// Takes in a watermark that was checked.
+    pub(crate) fn learn_fold(&mut self, ctx: &mut TentativeContext<'_>, watermark: Watermark) {
         if self.watermarks.learn(watermark) {
             ctx.learnt.push(watermark);
+            if self.layout.is_first() {
+                ctx.outbox.post_to_all(|| Letter::Watermark(watermark));
+            }
             // Requests that wait for a dot of this origin may go on.
             let waits = self.shards.iter().filter(|(_, shard)| !shard.waiting.is_empty());
             ctx.dirty.extend(waits.map(|(id, _)| *id));
@@ -137,7 +220,7 @@ impl Tentative {
 
     /// This node's watermark, for its announcements.
     pub(crate) fn own_fold(&self) -> Option<Watermark> {
-        self.own.fold(self.origin)
+        Some(self.watermark(self.progress().1)).filter(|watermark| watermark.number > 0)
     }
 }
 
@@ -146,22 +229,20 @@ mod tests {
     use super::*;
 
     const SHARD: GroupId = GroupId(1);
-    const ORIGIN: Origin = Origin { node: NodeId(1), core: 0, incarnation: 1 };
 
     #[test]
-    fn only_a_prefix_is_told_and_once() {
+    fn only_a_durable_prefix_counts_as_resolved() {
         let mut own = OwnFold::default();
-        assert_eq!(own.news(ORIGIN), None);
         (1..=3).for_each(|number| own.took(number));
         own.durable(SHARD, 2);
         own.durable(GroupId(2), 3);
         own.decided(SHARD, 2, Timestamp(20));
-        let pending = own.pending(Dot { origin: ORIGIN, number: 3 }).expect("it is short");
-        assert_eq!((pending.watermark.number, &pending.unresolved[..]), (3, &[(GroupId(2), 3)][..]));
+        assert_eq!(own.shards, BTreeMap::from([(GroupId(2), 3)]));
         own.decided(GroupId(2), 3, Timestamp(30));
-        assert_eq!(own.news(ORIGIN), None, "the first is undecided");
+        assert_eq!(own.resolved(3), 0, "the first is undecided");
         own.decided(SHARD, 1, Timestamp(25));
-        assert_eq!(own.news(ORIGIN), Some(Watermark { origin: ORIGIN, number: 3, at: Timestamp(30) }));
-        assert_eq!(own.news(ORIGIN), None);
+        assert_eq!((own.resolved(3), own.latest()), (3, Timestamp(30)));
+        own.took(7);
+        assert_eq!(own.resolved(3), 3, "after a crash, 4 to 6 may still be used");
     }
 }

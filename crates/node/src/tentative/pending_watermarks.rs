@@ -23,7 +23,7 @@ use crate::planted::Planted;
 use crate::state_machine::ShardMachine;
 use directory::routing::Routing;
 use proto::hlc::Timestamp;
-use proto::ids::{GroupId, NodeId};
+use proto::ids::{CoordinatorId, GroupId, NodeId};
 use proto::limits::{MAX_FOLDS_OF_ORIGIN, MAX_UNRESOLVED_SHARDS};
 use proto::peer::Message;
 use proto::tentative::{Origin, PendingWatermark, Watermark};
@@ -82,19 +82,14 @@ impl PendingWatermarks {
 }
 
 impl Tentative {
-    /// Tells the replicas of these shards, which receive new writes of this origin, what its
-    /// watermark still lacks.
-    pub(super) fn tell_pending_watermark(
-        &mut self,
-        ctx: &mut TentativeContext<'_>,
-        shards: &BTreeSet<GroupId>,
-    ) {
-        if ctx.routing.protocol() < Versions::COMPLETED {
+    /// Tells the replicas of the shards with unresolved writes of this origin what its watermark still
+    /// lacks.
+    pub(super) fn tell_pending_watermark(ctx: &mut TentativeContext<'_>, pending: &PendingWatermark) {
+        if ctx.routing.protocol() < Versions::COMPLETED || pending.unresolved.len() > MAX_UNRESOLVED_SHARDS {
             return;
         }
-        let Some(pending) = self.own.pending(self.own()) else { return };
-        let replicas: BTreeSet<NodeId> =
-            shards.iter().flat_map(|id| ctx.routing.replicas(*id)).copied().collect();
+        let mut replicas: BTreeSet<NodeId> = BTreeSet::new();
+        replicas.extend(pending.unresolved.iter().flat_map(|(id, _)| ctx.routing.replicas(*id)));
         for node in replicas {
             if node != ctx.outbox.me() && ctx.outbox.reaches(node) {
                 ctx.outbox.send(node, Message::PendingWatermark(pending.clone()));
@@ -157,7 +152,7 @@ impl Tentative {
             for peer in peers {
                 ctx.outbox.send(peer, Message::Watermark { watermarks: whole.clone() });
             }
-            self.folded(ctx, ctx.outbox.me(), whole);
+            ctx.outbox.send(ctx.outbox.me(), Message::Watermark { watermarks: whole });
         }
     }
 
@@ -166,13 +161,13 @@ impl Tentative {
     pub(crate) fn resolved_wanted(
         &self,
         ctx: &mut TentativeContext<'_>,
-        from: NodeId,
+        from: CoordinatorId,
         id: GroupId,
         origin: Origin,
     ) {
         if let Some((machine, _)) = ctx.groups.led(id) {
             let (number, at) = (resolved(machine, ctx.routing, origin), machine.state.last());
-            ctx.outbox.send(from, Message::Resolved { group: id, origin, number, at });
+            ctx.outbox.answer(from, Message::Resolved { group: id, origin, number, at });
         }
     }
 

@@ -62,7 +62,9 @@ impl Tentative {
         self.ask_for_acknowledgements(ctx);
         self.ask_about_left_behind(ctx);
         self.complete_watermarks(ctx);
-        self.tell_own_fold(ctx);
+        if std::mem::take(&mut self.owes_numbers) {
+            self.keep_numbers(ctx);
+        }
         self.hand_over_all(ctx);
         let snapshots = &ctx.snapshots;
         let outgrown = ctx.log.bytes_since_snapshot(JOURNAL) > ctx.config.snapshot_min_log_bytes;

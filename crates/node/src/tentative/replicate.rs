@@ -70,6 +70,7 @@ impl Tentative {
                         shard.holdings.cover(dot.origin, dot.number);
                     }
                 }
+                Pending::Numbered(number) => self.durable_up_to(ctx, number),
                 Pending::Promise(group, gc_floor) => self.promise_durable(ctx, group, gc_floor),
                 Pending::Hint(group, dot) => {
                     hinted.insert(group);
@@ -85,18 +86,15 @@ impl Tentative {
             let number = shard.holdings.covered(origin);
             ctx.outbox.send(origin.node, Message::TentativeStored { group, origin, number });
         }
-        let mut own = BTreeSet::new();
+
         for (group, origin) in touched {
             ctx.dirty.insert(group);
             if origin == self.origin {
-                own.insert(group);
                 self.spread(ctx, group);
                 self.hand_in(ctx, group, origin, true);
             }
         }
-        if !own.is_empty() {
-            self.tell_pending_watermark(ctx, &own);
-        }
+
         self.answer_taken(ctx);
     }
 
@@ -117,7 +115,7 @@ impl Tentative {
                 reached(Mark::AnswerAwaitsCopies);
             }
             if is_ready {
-                ctx.outbox.send(waiting.coordinator, waiting.answer.clone());
+                ctx.outbox.answer(waiting.coordinator, waiting.answer.clone());
             }
             !is_ready
         });
@@ -332,8 +330,7 @@ impl Tentative {
         }
     }
 
-    /// A shard has applied entries. Resolved writes leave the overlay, and the new watermark
-    /// leaves.
+    /// A shard has applied entries. Resolved writes leave the overlay.
     pub(crate) fn tentative_applied(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
         let (Some(view), Some(machine)) = (ctx.groups.view(id), ctx.groups.shard(id)) else { return };
         let marks = machine.arbitration.marks();
@@ -345,7 +342,6 @@ impl Tentative {
             if ctx.config.planted.is(Planted::FoldIsNoPrefix) {
                 self.own.forget_undecided();
             }
-            self.tell_own_fold(ctx);
         }
     }
 

@@ -22,7 +22,7 @@ use crate::planted::Planted;
 use crate::state_machine::ShardMachine;
 use crate::state_machine::arbitration::overlay;
 use proto::hlc::Timestamp;
-use proto::ids::{GroupId, Incarnation, NodeId};
+use proto::ids::{CoordinatorId, GroupId, Incarnation, NodeId};
 use proto::limits::MAX_WAITING_TENTATIVE;
 use proto::log_entry::ClientNumber;
 use proto::ops::{KeyRead, Meaning, Read, Write};
@@ -42,7 +42,7 @@ pub(super) const ASK_AGAIN: Duration = Duration::from_millis(50);
 #[derive(Debug)]
 pub struct WeakRequest {
     /// The node that asks for its client.
-    pub coordinator: NodeId,
+    pub coordinator: CoordinatorId,
     /// The start of that node.
     pub incarnation: Incarnation,
     /// The number of the request there.
@@ -130,7 +130,7 @@ impl Tentative {
         let why = match self.shards.get_mut(&id).filter(|_| is_here) {
             // This node's own coordinator asks a node without a replica only if it reaches no
             // replica. If the map still has one here that has just gone, it asks elsewhere.
-            None if request.coordinator == ctx.outbox.me()
+            None if request.coordinator.node() == ctx.outbox.me()
                 && !ctx.routing.replicas(id).contains(&ctx.outbox.me())
                 && matches!(request.what, Weak::Write { .. })
                 && !ctx.rebuilding.contains(id) =>
@@ -201,7 +201,7 @@ impl Tentative {
                 let outcome = Outcome::Failed(crate::coordinator::in_flight::behind());
                 let session = request.session.unwrap_or_default();
                 let answer = super::answer(request.incarnation, request.id, outcome, session, None);
-                ctx.outbox.send(request.coordinator, answer);
+                ctx.outbox.answer(request.coordinator, answer);
             }
         }
     }
@@ -280,7 +280,7 @@ impl Tentative {
             age_ms: ctx.now.wall_ms.saturating_sub(safe.wall_ms()),
             lookups: shown.lookups,
         };
-        ctx.outbox.send(request.coordinator, message);
+        ctx.outbox.answer(request.coordinator, message);
         Ok(())
     }
 }
@@ -297,7 +297,7 @@ pub(super) fn not_taken(
         Weak::Write { .. } => Untaken::Tentative(request.id),
     };
     let incarnation = request.incarnation;
-    ctx.outbox.send(request.coordinator, Message::NotTaken { group: id, incarnation, what, why });
+    ctx.outbox.answer(request.coordinator, Message::NotTaken { group: id, incarnation, what, why });
 }
 
 /// Whether WAIT asks with this read on which nodes writes are (`coordinator::wait_command`).

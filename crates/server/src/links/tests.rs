@@ -107,6 +107,7 @@ fn frame(from: u64, to: u64) -> Bytes {
         version: Versions::FIRST,
         source: NodeId(from),
         destination: NodeId(to),
+        cores: Default::default(),
         hops_left: 1,
         first_sent_ms: 0,
         messages: Vec::new(),

@@ -133,7 +133,7 @@ impl World {
             (0..self.nodes()).filter(|node| self.machines[*node].core().is_some()).collect();
         let Some(first) = serving.first() else { return };
         let core = self.machines[*first].core().expect("it serves");
-        let (at, count) = (core.time_for_cut(LEAD), core.directory().map.shards.len());
+        let (at, count) = (core.first().time_for_cut(LEAD), core.first().directory().map.shards.len());
         self.note(*first, "backup", || format!("as of {at}"));
         serving.into_iter().for_each(|node| self.enqueue(node, Input::Cut { at: Some(at) }));
         let backup = Backup { at, shards: BTreeMap::new() };
@@ -146,7 +146,7 @@ impl World {
         let UnderWay { backup, count, compared, .. } = under_way;
         for (node, machine) in self.machines.iter().enumerate() {
             let Some(core) = machine.core() else { continue };
-            for place in &core.directory().map.shards {
+            for place in &core.first().directory().map.shards {
                 let Some(Cut::Kept(kept)) = core.cut_of(place.shard) else { continue };
                 if kept.at != backup.at || !compared.insert((node, place.shard)) {
                     continue;

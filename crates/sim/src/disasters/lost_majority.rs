@@ -5,6 +5,7 @@
 //! others has.
 
 use super::{until, work};
+use crate::cores::Node;
 use crate::coverage::Mishap;
 use crate::judges::Judges;
 use crate::random::Random;
@@ -12,7 +13,6 @@ use crate::schedule::{Instant, SECOND};
 use crate::verdict::Failure;
 use crate::world::{World, id_of};
 use directory::state::Change;
-use node::core::Core;
 use node::io::Input;
 use proto::ids::{GroupId, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -52,7 +52,7 @@ pub(super) fn strike(world: &mut World, random: &mut Random) {
 
 /// Whether one of the nodes leads a group.
 fn is_led(world: &World, group: GroupId) -> bool {
-    let mut views = world.machines.iter().filter_map(|machine| machine.core()).flat_map(Core::views);
+    let mut views = world.machines.iter().filter_map(|machine| machine.core()).flat_map(Node::views);
     views.any(|(id, view, _)| id == group && view.serves)
 }
 
@@ -73,7 +73,8 @@ impl Orders {
         let Some(asked) = world.machines.iter().position(|machine| machine.core().is_some()) else {
             return false;
         };
-        let groups = world.machines[asked].core().expect("it serves").directory().membership.groups.clone();
+        let groups =
+            world.machines[asked].core().expect("it serves").first().directory().membership.groups.clone();
         if !is_led(world, GroupId::DIRECTORY) {
             let order = Input::RecoverDirectory { lost: self.lost.clone() };
             self.order(world, asked, GroupId::DIRECTORY, order);
@@ -92,7 +93,7 @@ impl Orders {
     fn order(&mut self, world: &mut World, asked: usize, group: GroupId, order: Input) {
         let is_new = self.given.get(&group).is_none_or(|given| world.now() >= given.after(ASK_AGAIN_NS));
         let core = world.machines[asked].core().expect("it serves");
-        if is_new && core.why_not_recover(group).is_none() {
+        if is_new && core.first().why_not_recover(group).is_none() {
             self.given.insert(group, world.now());
             world.note(asked, "recovers", || format!("group {group}"));
             world.enqueue(asked, order);

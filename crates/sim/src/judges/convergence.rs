@@ -5,9 +5,9 @@
 //! *Spread* means that no shard could move its leadership to another of its replicas and make the
 //! two nodes more equal: no leader's node leads two shards more than another replica's.
 
+use crate::cores::Node;
 use crate::verdict::Failure;
 use crate::world::{World, id_of, number_of};
-use node::core::Core;
 use node::core::report::Probe;
 use proto::ids::GroupId;
 use std::collections::BTreeMap;
@@ -24,7 +24,8 @@ pub(super) fn check(world: &World) -> Result<(), Failure> {
     }
     let mut groups: BTreeMap<GroupId, Vec<(usize, Probe)>> = BTreeMap::new();
     if let Some(node) = world.operator.is_busy_with() {
-        let directory = world.machines.iter().find_map(|machine| machine.core()).map(Core::directory);
+        let directory =
+            world.machines.iter().find_map(|machine| machine.core()).map(|core| core.first().directory());
         let groups = directory.into_iter().flat_map(|directory| &directory.membership.groups);
         let left: Vec<_> = groups.filter(|(_, placement)| placement.on(id_of(node)).is_some()).collect();
         let explanation = format!("node {} is in {left:?}", id_of(node));
@@ -80,9 +81,9 @@ pub(super) fn check(world: &World) -> Result<(), Failure> {
 }
 
 /// Whether a node has just the replicas that the directory gives it, and none is to change.
-fn settled(node: usize, core: &Core) -> Result<(), Failure> {
+fn settled(node: usize, core: &Node) -> Result<(), Failure> {
     let wrong = |what: String| Err(Failure::liveness("changes of replicas come to an end", what));
-    for (group, placement) in &core.directory().membership.groups {
+    for (group, placement) in &core.first().directory().membership.groups {
         if let Some(next) = &placement.next {
             return wrong(format!("group {group} is to get {next:?}, as node {} has it", id_of(node)));
         }
@@ -100,7 +101,7 @@ fn settled(node: usize, core: &Core) -> Result<(), Failure> {
 
 fn spread(world: &World, leads: &[i64], leaders: &BTreeMap<GroupId, usize>) -> Result<(), Failure> {
     let Some(core) = world.machines.iter().find_map(|machine| machine.core()) else { return Ok(()) };
-    for placement in &core.routing().voting_map().shards {
+    for placement in &core.first().routing().voting_map().shards {
         let Some(&leader) = leaders.get(&placement.shard.group()) else {
             return Err(Failure::liveness("every shard has replicas", format!("shard {}", placement.shard)));
         };

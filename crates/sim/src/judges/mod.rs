@@ -22,6 +22,7 @@ mod sequentiality;
 mod sessions;
 mod weak;
 
+use crate::cores::Node;
 use crate::schedule::Instant;
 use crate::verdict::Failure;
 use crate::world::{World, id_of};
@@ -103,7 +104,7 @@ impl Judges {
     }
 
     /// Notes that a core has recovered from its disk.
-    pub(crate) fn started(&mut self, node: usize, core: &Core) {
+    pub(crate) fn started(&mut self, node: usize, core: &Node) {
         self.progress.restarted(node);
         for (group, _, applied) in core.views() {
             self.entries.restored(node, group, applied);
@@ -162,7 +163,7 @@ impl World {
         let machine = &mut self.machines[node];
         let Some(process) = &mut machine.process else { return };
         let crate::machine::Program::Core(core) = &mut process.program else { return };
-        let mut seen = self.judges.look(node, core, now);
+        let mut seen = core.node.0.iter_mut().try_for_each(|core| self.judges.look(node, core, now));
         if machine.disk.bytes() > MOST_DISK_BYTES {
             seen = Err(Failure::safety(
                 "disks stay bounded",

@@ -11,6 +11,7 @@ use super::clients::Clients;
 use super::links::Links;
 use super::words;
 use crate::clocks::Clocks;
+use crate::cores::{Cores, Node};
 use crate::founders;
 use crate::machine::{Machine, Process, Program, lane_index};
 use crate::random::Random;
@@ -166,14 +167,14 @@ impl Cluster {
             self.start(node)?;
         }
         let until = self.schedule.now().after(COMING_UP_NS);
-        while !self.machines.iter().all(|machine| machine.core().is_some_and(Core::is_ready)) {
+        while !self.machines.iter().all(|machine| machine.core().is_some_and(Node::is_ready)) {
             if self.schedule.now() > until {
                 return Err("the cluster does not come up".to_owned());
             }
             self.next_event()?;
         }
         self.run(300 * MILLISECOND)?;
-        let views = self.machines.iter().filter_map(Machine::core).flat_map(Core::views);
+        let views = self.machines.iter().filter_map(Machine::core).flat_map(Node::views);
         for (group, view, _) in views {
             let term = self.first_terms.entry(group).or_default();
             *term = (*term).max(view.term);
@@ -209,7 +210,11 @@ impl Cluster {
         let core = Core::start(config, &mut machine.disk, machine.clocks.now(now))
             .map_err(|error| error.to_string())?;
         self.lives += 1;
-        let process = Process::new(self.lives, Program::Core(Box::new(core)), self.machines.len());
+        let process = Process::new(
+            self.lives,
+            Program::Core(Box::new(Cores::new(vec![core], Random::new(0)))),
+            self.machines.len(),
+        );
         self.machines[node].process = Some(process);
         self.step_at(node, now);
         self.update_links(false);
@@ -329,7 +334,10 @@ impl Cluster {
                 }
                 Output::Disk(job) => self.begin_job(node, job),
                 Output::Event(observation) => self.observe(node, &observation),
-                Output::MembersChanged | Output::Push { .. } | Output::Changed { .. } => {}
+                Output::MembersChanged
+                | Output::Mail { .. }
+                | Output::Push { .. }
+                | Output::Changed { .. } => {}
                 Output::Stopped => {
                     self.happened(&format!("{} has stopped", node + 1));
                     self.end_process(node, false);

@@ -169,6 +169,7 @@ impl Cluster {
             version: proto::versions::Versions::FIRST,
             source: id_of(leader),
             destination: id_of(node),
+            cores: Default::default(),
             hops_left: 0,
             first_sent_ms: 0,
             messages: vec![Message::Consensus { group, from, to, message }],
@@ -189,7 +190,7 @@ impl Cluster {
         let group = GroupId(u32::try_from(shard).unwrap_or_default() + 1);
         let (from, to) = (id_of(words::node(from, nodes)?), id_of(words::node(to, nodes)?));
         let at = self.machines.iter().position(|machine| machine.core().is_some()).ok_or("no node runs")?;
-        let directory = self.machines[at].core().ok_or("no node runs")?.directory();
+        let directory = self.machines[at].core().ok_or("no node runs")?.first().directory();
         let placement = directory.membership.groups.get(&group).ok_or("no such shard")?;
         let change = crate::moves::exchange(group, placement, from, to).ok_or("that cannot move")?;
         self.enqueue(at, Input::Change { change });

@@ -5,8 +5,8 @@
 
 use super::cluster::{Cluster, SEGMENT_BYTES};
 use super::show;
+use crate::cores::Node;
 use bytes::Bytes;
-use node::core::Core;
 use proto::ids::{GroupId, Incarnation, LogIndex};
 use proto::log_entry::LogEntry;
 use proto::ops::{KeyRead, Read};
@@ -20,7 +20,7 @@ impl Cluster {
         (1..=self.settings.shards).map(GroupId)
     }
 
-    fn cores(&self) -> impl Iterator<Item = (usize, &Core)> {
+    fn cores(&self) -> impl Iterator<Item = (usize, &Node)> {
         self.machines.iter().enumerate().filter_map(|(at, machine)| Some((at + 1, machine.core()?)))
     }
 
@@ -148,8 +148,8 @@ impl Cluster {
     /// The shard of a key, and the nodes that have its replicas.
     pub(super) fn place(&self, key: &str) -> Result<String, String> {
         let (_, core) = self.cores().next().ok_or("no node runs")?;
-        let shard = core.routing().shard_of(slot_of(key.as_bytes()));
-        let placement = core.routing().placement(shard).ok_or("no such shard")?;
+        let shard = core.first().routing().shard_of(slot_of(key.as_bytes()));
+        let placement = core.first().routing().placement(shard).ok_or("no such shard")?;
         let nodes: Vec<String> = placement.replicas.iter().map(ToString::to_string).collect();
         Ok(format!("{key} is of shard {shard}, at {}\n", nodes.join(" ")))
     }

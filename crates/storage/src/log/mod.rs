@@ -1,7 +1,7 @@
-//! One durable log for all groups of a core. A batch costs one write and one sync, however many
+//! One durable log for all groups of a node. A batch costs one write and one sync, however many
 //! groups it touches.
 //!
-//! A core has no other journal. The log consists of segments: files that are filled with zeros once
+//! A node has no other journal. The log consists of segments: files that are filled with zeros once
 //! and then recycled, so that a sync changes no metadata. [`Log::push`] queues records, and
 //! [`Log::seal`] makes a batch of them: disk operations that end in a sync. Exactly one batch is in
 //! flight, so a crash can tear the last batch and no other. An invalid batch with another one

@@ -24,7 +24,7 @@ use std::collections::BTreeMap;
 /// With no more segments than these, [`Log::pinned_by`] names no group.
 const PIN_AFTER_SEGMENTS: usize = 4;
 
-/// The log of one core. See the module `log`.
+/// The log of one node. See the module `log`.
 pub struct Log {
     owner: LogOwner,
     sizes: SegmentSizes,
@@ -414,7 +414,7 @@ impl Log {
     }
 
     /// The group's newest mark, durable or not.
-    fn mark(&self, group: GroupId) -> LogIndex {
+    pub fn mark(&self, group: GroupId) -> LogIndex {
         self.fronts.get(&group).map_or(LogIndex(0), |front| front.mark)
     }
 

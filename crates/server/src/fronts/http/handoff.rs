@@ -6,8 +6,10 @@ use crate::fronts::resp::{class_of, foreign_connection, members};
 use bytes::Bytes;
 use mio::Waker;
 use node::core::Core;
+use node::core::whole_node::WholeNode;
 use node::io::Input;
-use observe::metrics::{CommandMetrics, Metrics, OutcomeClass};
+use observe::metrics::{Metrics, OutcomeClass};
+use observe::tally::Tally;
 use proto::command::Request;
 use proto::error::{ErrorKind, Failure};
 use proto::ids::{ConnectionId, RequestId};
@@ -51,9 +53,11 @@ pub(crate) struct Handoff {
 pub(crate) struct Calls {
     calls: Receiver<Call>,
     under_way: HashMap<ConnectionId, UnderWay>,
+    /// Calls that are about the replicas of all cores.
+    reports: Vec<Call>,
     births: u64,
     metrics: Arc<Metrics>,
-    counters: HashMap<&'static str, CommandMetrics>,
+    tally: Tally,
     fault_commands: Vec<(Asker, FaultCommand)>,
     faults: Arc<FaultView>,
 }
@@ -70,9 +74,10 @@ pub(crate) fn channel(waker: Arc<Waker>, metrics: Arc<Metrics>) -> (Handoff, Cal
     let calls = Calls {
         calls: receiver,
         under_way: HashMap::new(),
+        reports: Vec::new(),
         births: 0,
         metrics,
-        counters: HashMap::new(),
+        tally: Tally::default(),
         fault_commands: Vec::new(),
         faults: Arc::default(),
     };
@@ -146,19 +151,13 @@ impl Calls {
                     core.step(now, Input::Request { connection, request: RequestId(1), body: request });
                 }
                 // If the receiver is gone, the client has hung up, and nobody wants the answer.
-                Call::Status { answer } => {
-                    let (status, faults) = (core.status(now), &*self.faults);
-                    let text = serde_json::to_string(&StatusWithFaults { status: &status, faults });
-                    drop(answer.send(text.ok()));
-                }
                 Call::Ready { answer } => drop(answer.send(if core.is_ready() {
                     Ok(if core.clock_ahead_ms().is_some() { CLOCK_IS_WRONG } else { "" })
                 } else {
                     Err("a shard has no leader that this node knows, or the node has not caught up"
                         .to_owned())
                 })),
-                Call::Metrics { answer } => drop(answer.send(self.text(core, now))),
-                Call::Members { answer } => drop(answer.send(Some(members::overview(core, now).to_string()))),
+                Call::Status { .. } | Call::Metrics { .. } | Call::Members { .. } => self.reports.push(call),
                 Call::Member { words, answer } => {
                     let change = members::change(&words, core.directory());
                     drop(answer.send(match change {
@@ -171,6 +170,26 @@ impl Calls {
                     }));
                 }
                 Call::Fault { command, answer } => self.fault_commands.push((Asker::Http(answer), command)),
+            }
+        }
+    }
+
+    /// Whether calls wait for [`Calls::report`].
+    pub(crate) fn want_all_cores(&self) -> bool {
+        !self.reports.is_empty()
+    }
+
+    /// Answers the calls that are about the whole node.
+    pub(crate) fn report(&mut self, node: &WholeNode<&Core>, now: Now) {
+        for call in std::mem::take(&mut self.reports) {
+            match call {
+                Call::Status { answer } => {
+                    let status = StatusWithFaults { status: &node.status(now), faults: &self.faults };
+                    drop(answer.send(serde_json::to_string(&status).ok()));
+                }
+                Call::Metrics { answer } => drop(answer.send(self.text(node, now))),
+                Call::Members { answer } => drop(answer.send(Some(members::overview(node, now).to_string()))),
+                _ => unreachable!("`turn` has answered the others"),
             }
         }
     }
@@ -207,11 +226,9 @@ impl Calls {
             Outcome::Done { .. } => OutcomeClass::Ok,
             Outcome::Failed(failure) => class_of(failure.kind),
         };
-        let metrics = &self.metrics;
-        let counters = self.counters.entry(call.name).or_insert_with(|| metrics.command("http", call.name));
-        counters.count(class, now.mono - call.started);
+        self.tally.count(call.name, class, now.mono - call.started);
         if matches!(outcome, Outcome::Done { .. }) {
-            metrics.answered("http", achieved.level);
+            self.tally.answered(achieved.level);
         }
         drop(call.answer.send((outcome, achieved)));
         core.step(now, Input::ConnectionClosed { connection });
@@ -233,15 +250,18 @@ impl Calls {
     }
 
     /// The counters, and the numbers that are read off the node's status.
-    fn text(&mut self, core: &Core, now: Now) -> String {
-        let status = core.status(now);
+    fn text(&mut self, node: &WholeNode<&Core>, now: Now) -> String {
+        self.metrics.add("http", &std::mem::take(&mut self.tally));
+        let status = node.status(now);
         let groups = status.shards.iter().filter_map(|shard| shard.local.as_ref()).chain(&status.directory);
         for group in groups {
             self.metrics.group(group.group.0, group.term.0, group.lag);
         }
         self.metrics.state_bytes.set(i64::try_from(status.data_bytes).unwrap_or(i64::MAX));
         let received = &self.metrics.snapshot_bytes_in;
-        received.inc_by(core.snapshot_bytes_received().saturating_sub(received.get()));
+        received.inc_by(
+            node.cores().map(Core::snapshot_bytes_received).sum::<u64>().saturating_sub(received.get()),
+        );
         self.metrics.undecided.set(i64::try_from(status.undecided).unwrap_or(i64::MAX));
         self.metrics.hints.set(i64::try_from(status.hints).unwrap_or(i64::MAX));
         self.metrics.text()

@@ -33,13 +33,6 @@ pub(crate) struct Reading {
     answer: (u64, Bytes),
 }
 
-impl Reading {
-    /// Whether the node still keeps the state that is read.
-    pub(super) fn is_kept(&self, core: &Core) -> bool {
-        core.cut_of(self.shard).is_some()
-    }
-}
-
 impl fmt::Debug for Reading {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Reading").field("at", &self.at).field("shard", &self.shard).finish_non_exhaustive()
@@ -71,9 +64,9 @@ pub(super) fn run(argv: &[Bytes], context: &mut Context<'_>) -> Reply {
 
 /// What this node has of the cut.
 fn state(context: &Context<'_>) -> Reply {
-    let map = &context.core.directory().map;
+    let (node, map) = (context.node(), &context.core.directory().map);
     let shards = map.shards.iter().filter_map(|place| {
-        let cut = context.core.cut_of(place.shard)?;
+        let cut = node.cut_of(place.shard)?;
         let mut shown = serde_json::json!({
             "shard": place.shard.0,
             "first_slot": place.first_slot.0,
@@ -89,15 +82,15 @@ fn state(context: &Context<'_>) -> Reply {
             shown["index"] = kept.point.index.0.into();
             shown["keys"] = kept.content.keys().into();
             shown["digest"] = format!("{:032x}", kept.content.digest()).into();
-            shown["left_out"] = context.core.left_out_of_cut(place.shard).into();
+            shown["left_out"] = node.of(place.shard.group()).left_out_of_cut(place.shard).into();
         }
         Some(shown)
     });
     let all = serde_json::json!({
         "node": context.core.node().0,
         "shards": shards.collect::<Vec<_>>(),
-        "undecided": context.core.held_operations(),
-        "hints_left_out": context.core.hints_left_out_of_cut(),
+        "undecided": node.undecided(),
+        "hints_left_out": node.cores().map(Core::hints_left_out_of_cut).sum::<u64>(),
         "replicas": map.replication_factor,
         "count": map.shards.len(),
     });
@@ -106,7 +99,8 @@ fn state(context: &Context<'_>) -> Reply {
 
 /// The bytes of a shard's file from this offset on; none at its end.
 fn read(shard: ShardId, offset: u64, context: &mut Context<'_>) -> Reply {
-    let Some(Cut::Kept(kept)) = context.core.cut_of(shard) else {
+    let node = context.node();
+    let Some(Cut::Kept(kept)) = node.cut_of(shard) else {
         return Reply::error("ERR this node keeps no such state; see QUARTET BACKUP STATE");
     };
     let KeptState { at, point, content, .. } = &**kept;

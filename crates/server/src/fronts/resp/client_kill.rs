@@ -1,8 +1,8 @@
 //! CLIENT KILL and CLIENT UNBLOCK: what one client does to others of this node.
 
-use super::RespFront;
 use super::connection::{Awaited, Connection};
 use super::connection_commands::Said;
+use super::{RespFront, Sibling};
 use bytes::Bytes;
 use node::core::Core;
 use node::io::Input;
@@ -88,6 +88,7 @@ impl RespFront {
         connection: &Connection,
         argv: &[Bytes],
         core: &mut Core,
+        others: &mut [Sibling<'_>],
         now: Now,
     ) -> Said {
         let by_address = match &argv[2..] {
@@ -99,16 +100,10 @@ impl RespFront {
             Ok(wanted) => wanted,
             Err(refusal) => return Said::Reply(refusal),
         };
-        let meant = |at: &usize| {
-            let other = self.connections[*at].as_deref();
-            other.is_some_and(|other| other.leaving.is_none() && wanted.is_meant(other, now.mono))
-        };
-        let others: Vec<usize> = (0..self.connections.len()).filter(meant).collect();
         let is_itself = !wanted.spares_itself && wanted.is_meant(connection, now.mono);
-        let count = others.len() + usize::from(is_itself);
-        others
-            .into_iter()
-            .for_each(|at| self.end(at, core, now, "another client asked for it (CLIENT KILL)"));
+        let elsewhere: usize =
+            others.iter_mut().map(|other| other.front.kill(&wanted, other.core, now)).sum();
+        let count = self.kill(&wanted, core, now) + elsewhere + usize::from(is_itself);
         let reply = match (is_old_form, count) {
             (true, 0) => Reply::error("ERR No such client"),
             (true, _) => Reply::OK,
@@ -117,8 +112,25 @@ impl RespFront {
         if is_itself { Said::Last(reply) } else { Said::Reply(reply) }
     }
 
+    /// Closes the connections of this front that are meant, and returns how many.
+    fn kill(&mut self, wanted: &Wanted, core: &mut Core, now: Now) -> usize {
+        let is_meant = |at: &usize| {
+            let other = self.connections[*at].as_deref();
+            other.is_some_and(|other| other.leaving.is_none() && wanted.is_meant(other, now.mono))
+        };
+        let meant: Vec<usize> = (0..self.connections.len()).filter(is_meant).collect();
+        meant.iter().for_each(|at| self.end(*at, core, now, "another client asked for it (CLIENT KILL)"));
+        meant.len()
+    }
+
     /// CLIENT UNBLOCK: ends the wait of a client.
-    pub(super) fn client_unblock(&mut self, argv: &[Bytes], core: &mut Core, now: Now) -> Said {
+    pub(super) fn client_unblock(
+        &mut self,
+        argv: &[Bytes],
+        core: &mut Core,
+        others: &mut [Sibling<'_>],
+        now: Now,
+    ) -> Said {
         let with_error = match &argv[3..] {
             [] => false,
             [word] if word.eq_ignore_ascii_case(b"timeout") => false,
@@ -130,6 +142,12 @@ impl RespFront {
         let Some(id) = parse_u64(&argv[2]) else {
             return Said::Reply(Reply::error("ERR value is not an integer or out of range"));
         };
+        let is_found = self.unblock(id, with_error, core, now)
+            || others.iter_mut().any(|other| other.front.unblock(id, with_error, other.core, now));
+        Said::Reply(Reply::Int(is_found.into()))
+    }
+
+    fn unblock(&self, id: u64, with_error: bool, core: &mut Core, now: Now) -> bool {
         let waits =
             |other: &&Connection| other.id.0 == id && matches!(other.awaited, Some((_, Awaited::Element)));
         let waiting =
@@ -137,6 +155,6 @@ impl RespFront {
         if let Some(connection) = waiting {
             core.step(now, Input::Unblock { connection, with_error });
         }
-        Said::Reply(Reply::Int(waiting.is_some().into()))
+        waiting.is_some()
     }
 }

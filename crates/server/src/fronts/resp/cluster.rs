@@ -14,7 +14,6 @@ use proto::ids::{ClusterId, NodeId};
 use proto::limits::SLOT_COUNT;
 use proto::reply::Reply;
 use proto::slots::slot_of;
-use proto::time::Now;
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
@@ -25,7 +24,7 @@ pub(super) fn run(row: &Row, argv: &[Bytes], context: &Context<'_>, me: NodeId) 
         "cluster|slots" => slots(core),
         "cluster|shards" => shards(core),
         "cluster|nodes" => Reply::Verbatim("txt", nodes(core, me)),
-        "cluster|info" => Reply::Verbatim("txt", info(core, context.now)),
+        "cluster|info" => Reply::Verbatim("txt", info(context)),
         "cluster|myid" => Reply::bulk(id_of(core.directory().cluster, me)),
         "cluster|keyslot" => Reply::Int(i64::from(slot_of(&argv[2]).0)),
         _ => help("cluster"),
@@ -111,8 +110,8 @@ fn nodes(core: &Core, me: NodeId) -> String {
     out
 }
 
-fn info(core: &Core, now: Now) -> String {
-    let figures = core.figures(now);
+fn info(context: &Context<'_>) -> String {
+    let (core, figures) = (context.core, context.node().figures(context.now));
     let directory = core.directory();
     let is_led = |shard: &directory::ShardPlacement| core.routing().leader_hint(shard.shard).is_some();
     let state = if directory.map.shards.iter().all(is_led) { "ok" } else { "fail" };

@@ -161,6 +161,8 @@ pub(super) struct Connection {
     pub head: Option<Head>,
     /// When the bytes of the input arrived: pairs of a number of bytes and a time.
     arrivals: VecDeque<(usize, Mono)>,
+    /// That command waits for the other cores.
+    pub is_parked: bool,
     /// It is queued for a turn.
     pub is_queued: bool,
     /// It is in the line of those that wait for a place.
@@ -229,6 +231,7 @@ impl Connection {
             leaving: None,
             head: None,
             arrivals: VecDeque::new(),
+            is_parked: false,
             is_queued: false,
             is_in_line: false,
             is_dirty: false,
@@ -265,6 +268,7 @@ impl Connection {
         !self.is_closing
             && (!self.wants_new_session || self.pipeline.is_empty())
             && self.awaited.is_none()
+            && !self.is_parked
             && self.pipeline.request_bytes < MAX_CONNECTION_REQUEST_BYTES
             && self.out.len_bytes() < self.unread_allowance
             && self.pipeline.has_room()

@@ -271,8 +271,7 @@ fn client_list(connection: &Connection, argv: &[Bytes], context: &Context<'_>) -
         _ => return Reply::error("ERR syntax error"),
     }
     let mut text = String::new();
-    let others = context.others.iter().filter_map(|other| other.as_deref());
-    for client in others.filter(|other| other.leaving.is_none()).chain([connection]) {
+    for client in context.others().filter(|other| other.leaving.is_none()).chain([connection]) {
         if wanted.as_ref().is_none_or(|wanted| wanted.contains(&client.id.0)) {
             text.push_str(&client.describe(now));
             text.push('\n');

@@ -9,12 +9,14 @@ use super::rates::Rates;
 use super::scripts::KnownScripts;
 use super::settings::Settings;
 use super::slow_log::SlowLog;
+use super::{Buffers, Sibling};
 use crate::faults::FaultView;
 use crate::fronts::password::Password;
 use crate::trace::Trace;
 use bytes::Bytes;
 use node::core::Core;
 use node::core::figures::Figures;
+use node::core::whole_node::WholeNode;
 use node::io::Input;
 use observe::metrics::Metrics;
 use proto::level::Level;
@@ -23,7 +25,37 @@ use proto::time::{Mono, Now};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-/// Shared by all connections.
+/// The counters of INFO, since the start.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Counts {
+    pub commands_processed: u64,
+    pub connections_received: u64,
+    pub connections_refused: u64,
+    pub input_bytes: u64,
+    pub output_bytes: u64,
+    pub error_replies: u64,
+    /// Answers from the state, by the level that they met.
+    pub answers_by_level: [u64; Level::ALL.len()],
+}
+
+impl Counts {
+    /// Each counter with the same one of `other`.
+    pub(super) fn with(self, other: Counts, both: fn(u64, u64) -> u64) -> Counts {
+        Counts {
+            commands_processed: both(self.commands_processed, other.commands_processed),
+            connections_received: both(self.connections_received, other.connections_received),
+            connections_refused: both(self.connections_refused, other.connections_refused),
+            input_bytes: both(self.input_bytes, other.input_bytes),
+            output_bytes: both(self.output_bytes, other.output_bytes),
+            error_replies: both(self.error_replies, other.error_replies),
+            answers_by_level: std::array::from_fn(|at| {
+                both(self.answers_by_level[at], other.answers_by_level[at])
+            }),
+        }
+    }
+}
+
+/// Shared by all connections of one core.
 #[derive(Debug)]
 pub(crate) struct Shared {
     /// The password of all clients, if there is one.
@@ -40,21 +72,12 @@ pub(crate) struct Shared {
     pub run_id: String,
     /// The address of the node's own port.
     pub listening: SocketAddr,
-    /// Commands since the start, or since CONFIG RESETSTAT.
-    pub commands_processed: u64,
-    /// Answers from the state by the level that they met, since the start or since CONFIG
-    /// RESETSTAT.
-    pub answers_by_level: [u64; Level::ALL.len()],
-    /// Connections since the start, or since CONFIG RESETSTAT.
-    pub connections_received: u64,
-    /// Connections refused since the start, or since CONFIG RESETSTAT.
-    pub connections_refused: u64,
-    /// Bytes from clients since the start, or since CONFIG RESETSTAT.
-    pub input_bytes: u64,
-    /// Bytes to clients since the start, or since CONFIG RESETSTAT.
-    pub output_bytes: u64,
-    /// Error replies since the start, or since CONFIG RESETSTAT.
-    pub error_replies: u64,
+    /// What this front has counted.
+    pub counts: Counts,
+    /// The sums of all fronts, as they were at CONFIG RESETSTAT.
+    pub counts_before: Counts,
+    /// The bytes that clients hold.
+    pub buffers: Buffers,
     /// How many commands, bytes from clients and bytes to them come in a second.
     pub rates: Rates,
     /// The core's counters as they were at CONFIG RESETSTAT.
@@ -86,12 +109,21 @@ impl Shared {
         reply
     }
 
-    /// CONFIG RESETSTAT. `figures`: the core's counters until now.
-    pub(crate) fn reset_statistics(&mut self, figures: Figures) {
-        (self.commands_processed, self.connections_received, self.connections_refused) = (0, 0, 0);
-        self.answers_by_level.fill(0);
-        (self.input_bytes, self.output_bytes, self.error_replies) = (0, 0, 0);
-        self.figures_before = figures;
+    /// Takes over what the node has once, before a command about all cores.
+    pub(super) fn collect(&mut self, other: &mut Shared) {
+        self.slow_log.collect(&mut other.slow_log);
+        self.latency.collect(&mut other.latency);
+        self.trace.collect(&mut other.trace);
+        self.reading = self.reading.take().or(other.reading.take());
+    }
+
+    /// Follows what such a command has set at another core.
+    pub(super) fn follow(&mut self, other: &Shared) {
+        self.settings.clone_from(&other.settings);
+        self.slow_log.follow(&self.settings);
+        self.latency.follow(&self.settings);
+        self.trace.follow(&other.trace);
+        (self.counts_before, self.figures_before) = (other.counts_before, other.figures_before);
     }
 }
 
@@ -99,10 +131,40 @@ impl Shared {
 pub(super) struct Context<'a> {
     /// Both clocks.
     pub now: Now,
-    /// The node.
+    /// The core of this connection.
     pub core: &'a Core,
-    /// All connections but the one whose command this is: its entry is empty.
-    pub others: &'a [Option<Box<Connection>>],
+    /// Its connections but the one whose command this is: its entry is empty.
+    pub connections: &'a [Option<Box<Connection>>],
+    /// The other cores, if the command is about them too (`siblings`).
+    pub siblings: &'a [Sibling<'a>],
     /// Shared by all connections.
     pub shared: &'a mut Shared,
+}
+
+impl<'a> Context<'a> {
+    /// All cores.
+    pub(super) fn node(&self) -> WholeNode<&'a Core> {
+        let mut cores: Vec<&Core> = self.siblings.iter().map(|other| &*other.core).collect();
+        cores.insert(self.core.layout().me.index(), self.core);
+        WholeNode(cores)
+    }
+
+    /// The fronts of all cores.
+    pub(super) fn fronts(&self) -> impl Iterator<Item = &Shared> {
+        self.siblings.iter().map(|other| &other.front.shared).chain([&*self.shared])
+    }
+
+    /// The sums of their counters.
+    pub(super) fn counts(&self) -> Counts {
+        self.fronts().fold(Counts::default(), |sum, front| sum.with(front.counts, u64::saturating_add))
+    }
+
+    /// All other clients of the node.
+    pub(super) fn others(&self) -> impl Iterator<Item = &Connection> {
+        self.siblings
+            .iter()
+            .flat_map(|other| &other.front.connections)
+            .chain(self.connections)
+            .filter_map(Option::as_deref)
+    }
 }

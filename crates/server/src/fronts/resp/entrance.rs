@@ -5,9 +5,10 @@
 //! descriptors ([`crate::descriptors`]).
 
 use super::connection::Connection;
-use super::{PLACE_BITS, RespFront};
+use super::{Note, PLACE_BITS, RespFront};
 use mio::net::TcpStream;
 use mio::{Interest, Registry, Token};
+use node::core::Core;
 use proto::commands::consistency::Consistency;
 use proto::ids::ConnectionId;
 use proto::reply::Reply;
@@ -24,11 +25,22 @@ pub(super) const FAREWELL: Duration = Duration::from_secs(5);
 pub(super) const FAREWELLS: usize = crate::descriptors::FAREWELLS;
 const FULL: &str = "ERR max number of clients reached";
 
+/// A client that was accepted, and counts among the open ones.
+#[derive(Debug)]
+pub(crate) struct Newcomer {
+    stream: TcpStream,
+    remote: SocketAddr,
+    consistency: Consistency,
+    /// No other client of this start has it. It says which core has the client.
+    number: u64,
+    is_refused: bool,
+}
+
 impl RespFront {
-    pub(super) fn accept(&mut self, registry: &Registry, now: Mono) {
+    pub(super) fn accept(&mut self, registry: &Registry, core: &Core, now: Mono) {
         for _ in 0..ACCEPTS_PER_TURN {
             let Some((stream, remote, consistency)) = self.doors.accept() else { return };
-            self.admit(stream, remote, consistency, registry, now);
+            self.admit(stream, remote, consistency, registry, core, now);
         }
     }
 
@@ -38,12 +50,13 @@ impl RespFront {
         remote: SocketAddr,
         consistency: Consistency,
         registry: &Registry,
+        core: &Core,
         now: Mono,
     ) {
         let (open, most) = (self.open.load(Ordering::Relaxed), self.shared.max_clients);
         let is_full = open >= most;
         if is_full {
-            self.shared.connections_refused += 1;
+            self.shared.counts.connections_refused += 1;
             self.shared.metrics.connections_refused.inc();
             if let Some(others) = self.throttle.admit(now) {
                 tracing::warn!(
@@ -55,6 +68,22 @@ impl RespFront {
                 return;
             }
         }
+        self.open.fetch_add(1, Ordering::Relaxed);
+        let mut serving = self.layout.serving();
+        let next = serving.nth((self.births % serving.len() as u64) as usize);
+        let to = next.filter(|_| core.may_spread_clients()).unwrap_or_default();
+        self.births += 1;
+        let number = self.births * self.layout.count() as u64 + u64::from(to.0);
+        let newcomer = Newcomer { stream, remote, consistency, number, is_refused: is_full };
+        match to == self.layout.me {
+            true => self.welcome(newcomer, registry, now),
+            false => self.notes.push((to, Note::Newcomer(newcomer))),
+        }
+    }
+
+    /// Makes a connection of this front.
+    pub(super) fn welcome(&mut self, newcomer: Newcomer, registry: &Registry, now: Mono) {
+        let Newcomer { mut stream, remote, consistency, number, is_refused } = newcomer;
         let at = self.free.pop().unwrap_or_else(|| {
             self.connections.push(None);
             self.connections.len() - 1
@@ -64,22 +93,23 @@ impl RespFront {
         let interest = interest | Interest::PRIORITY; // for urgent data: see `readiness`
         if registry.register(&mut stream, Token(self.first_connection_token + at), interest).is_err() {
             self.free.push(at);
+            self.open.fetch_sub(1, Ordering::Relaxed);
             return;
         }
         tune(&stream, self.shared.settings.seconds("tcp-keepalive"));
-        self.births += 1;
+
         self.shared.metrics.connected_clients.inc();
-        self.open.fetch_add(1, Ordering::Relaxed);
-        let id = ConnectionId(self.births << PLACE_BITS | at as u64);
+
+        let id = ConnectionId(number << PLACE_BITS | at as u64);
         let is_authenticated = self.shared.password.is_none();
         let mut connection = Connection::new(id, stream, remote, consistency, is_authenticated, now);
-        if is_full {
+        if is_refused {
             connection.reply(Reply::error(FULL), connection.session.version, now);
             connection.is_closing = true;
             connection.is_dirty = true;
             self.dirty.push(at);
         } else {
-            self.shared.connections_received += 1;
+            self.shared.counts.connections_received += 1;
             self.shared.metrics.connections_accepted.inc();
             connection.is_queued = true;
             self.turns.push_back((at, connection.id));

@@ -1,6 +1,7 @@
 //! The way of one command: to the core, into the connection's transaction, or to an answer of the
 //! front itself.
 
+use super::Sibling;
 use super::connection::{Awaited, Connection, Head, ReplyMode};
 use super::connection_commands::Said;
 use super::context::Context;
@@ -16,7 +17,7 @@ use node::core::Core;
 use node::io::Input;
 use observe::metrics::OutcomeClass;
 use proto::command::{Command, Request};
-use proto::commands::{Family, Parsed, Row, parse_request_in, resolve};
+use proto::commands::{Family, Parsed, Row, parse_request_in, resolve, table};
 use proto::ids::RequestId;
 use proto::reply::Reply;
 use proto::time::{Mono, Now};
@@ -37,14 +38,26 @@ pub(super) struct Asked {
 }
 
 impl RespFront {
-    /// Begins a command.
-    pub(super) fn execute(&mut self, connection: &mut Connection, head: Head, core: &mut Core, now: Now) {
+    /// Begins a command. `others` is empty, unless the command was parked.
+    pub(super) fn execute(
+        &mut self,
+        connection: &mut Connection,
+        head: Head,
+        core: &mut Core,
+        others: &mut [Sibling<'_>],
+        now: Now,
+    ) {
+        let row = resolve(&head.argv);
+        if others.is_empty() && row.as_ref().is_ok_and(|row| self.must_park(connection, row)) {
+            (connection.head, connection.is_parked) = (Some(head), true);
+            return self.parked.push((super::place_of(connection.id), connection.id));
+        }
         if std::mem::take(&mut connection.wants_new_session) {
             // RESET came before this command, and everything before RESET is answered. So the core
             // may drop the session.
             core.step(now, Input::ConnectionClosed { connection: connection.id });
         }
-        self.shared.commands_processed += 1;
+        self.shared.counts.commands_processed += 1;
         connection.last_command = now.mono;
         let version = connection.session.version;
         let skipped = connection.session.replies == ReplyMode::SkipNext;
@@ -64,7 +77,7 @@ impl RespFront {
         }
         let setting = Setting::of(&head.argv);
         let mut is_aloud = false;
-        let reply = match resolve(&head.argv) {
+        let reply = match row {
             Err(refusal) => {
                 connection.session.transaction.breaks();
                 Some(refusal)
@@ -85,7 +98,7 @@ impl RespFront {
                 } else {
                     let line = self.line(connection, row, &head.argv);
                     let words = self.shared.slow_log.keeps_all().then(|| head.argv.clone());
-                    let said = self.carry_out(connection, row, head, asked, core, now);
+                    let said = self.carry_out(connection, head, asked, core, others, now);
                     // A command that was put back begins again.
                     if let Some(line) = line.filter(|_| connection.head.is_none()) {
                         self.show(line, core, now);
@@ -123,12 +136,13 @@ impl RespFront {
     fn carry_out(
         &mut self,
         connection: &mut Connection,
-        row: &'static Row,
         head: Head,
         asked: Asked,
         core: &mut Core,
+        others: &mut [Sibling<'_>],
         now: Now,
     ) -> Said {
+        let row = &table()[asked.row];
         if is_new(row)
             && let Some(refusal) = too_early(core)
         {
@@ -163,7 +177,7 @@ impl RespFront {
                 said
             }
             Family::Transaction => {
-                let said = self.transaction(connection, row, asked, core, now);
+                let said = self.transaction(connection, row, asked, core, others, now);
                 connection.keep_words(head.argv, &said);
                 said
             }
@@ -179,11 +193,15 @@ impl RespFront {
             Family::Server if row.name == "config|set" && key_events::is_named(argv) => {
                 self.set_events(connection, argv, asked, core, now)
             }
-            Family::Connection if row.name == "client|kill" => self.client_kill(connection, argv, core, now),
-            Family::Connection if row.name == "client|unblock" => self.client_unblock(argv, core, now),
+            Family::Connection if row.name == "client|kill" => {
+                self.client_kill(connection, argv, core, others, now)
+            }
+            Family::Connection if row.name == "client|unblock" => {
+                self.client_unblock(argv, core, others, now)
+            }
             Family::Server if row.name == "monitor" => Said::Reply(self.monitor(connection)),
             Family::Connection | Family::Server | Family::Cluster => {
-                self.own_command(connection, row, argv, core, now)
+                self.own_command(connection, row, argv, core, others, now)
             }
         }
     }
@@ -195,15 +213,17 @@ impl RespFront {
         row: &'static Row,
         argv: &[Bytes],
         core: &Core,
+        others: &[Sibling<'_>],
         now: Now,
     ) -> Said {
-        if let Some(reply) = self.tracking_command(connection, row, argv) {
+        if let Some(reply) = self.tracking_command(connection, row, argv, others) {
             return Said::Reply(reply);
         }
         if row.name == "reset" {
             self.stop_tracking(connection.id);
         }
-        let mut context = Context { now, core, others: &self.connections, shared: &mut self.shared };
+        let mut context =
+            Context { now, core, connections: &self.connections, siblings: others, shared: &mut self.shared };
         match row.family {
             Family::Connection => connection_commands::run(connection, row, argv, &context),
             Family::Cluster => Said::Reply(cluster::run(row, argv, &context, self.me)),
@@ -253,7 +273,7 @@ impl RespFront {
             Command::Blocking(_) => Some(Awaited::Element),
             Command::SessionResume { .. } => Some(Awaited::Session { is_told: !asked.is_silent }),
             Command::Script(script) => {
-                self.shared.scripts.keep(&script.source);
+                self.keep_script(&script.source);
                 None
             }
             _ => None,

@@ -17,7 +17,7 @@ use std::sync::Arc;
 pub(super) const NAME: &str = "quartet|fault";
 
 /// A command for `crate::faults::PendingFaults`.
-pub(super) type AskedFault = (ConnectionId, RequestId, FaultCommand);
+pub(crate) type AskedFault = (ConnectionId, RequestId, FaultCommand);
 
 impl RespFront {
     /// Takes the command; answers at once if it makes no sense.

@@ -39,8 +39,8 @@ pub(super) fn text(asked: &[Bytes], context: &Context<'_>) -> String {
         asked.iter().map(|name| String::from_utf8_lossy(name).to_ascii_lowercase()).collect();
     let all = asked.is_empty()
         || asked.iter().any(|name| ["all", "default", "everything"].contains(&name.as_str()));
-    let status = context.core.status(context.now);
-    let figures = context.core.figures(context.now);
+    let status = context.node().status(context.now);
+    let figures = context.node().figures(context.now);
     let mut out = String::new();
     for section in DEFAULT {
         if all || asked.iter().any(|name| name == section) {
@@ -69,11 +69,11 @@ fn fields(section: &str, status: &Status, figures: &Figures, context: &Context<'
     match section {
         "server" => server(status, context),
         "clients" => vec![
-            field("connected_clients", context.others.iter().flatten().count() + 1),
+            field("connected_clients", context.others().count() + 1),
             field("cluster_connections", figures.linked_nodes),
             field("maxclients", context.shared.settings.value("maxclients")),
             field("blocked_clients", figures.waiting_clients),
-            field("tracking_clients", context.shared.copies.counts()[0]),
+            field("tracking_clients", tracking(context)[0]),
         ],
         "memory" => memory(status),
         "persistence" => vec![
@@ -133,6 +133,7 @@ fn server(status: &Status, context: &Context<'_>) -> Vec<Field> {
     vec![
         field("redis_version", REDIS_VERSION),
         field("quartet_version", status.version),
+        field("quartet_cores", status.cores),
         field("redis_git_sha1", "00000000"),
         field("redis_git_dirty", 0),
         field("redis_mode", "cluster"),
@@ -177,24 +178,30 @@ fn answers_at(level: Level) -> &'static str {
     }
 }
 
+fn tracking(context: &Context<'_>) -> [usize; 4] {
+    std::array::from_fn(|at| context.fronts().map(|front| front.copies.counts()[at]).sum())
+}
+
 fn stats(figures: &Figures, context: &Context<'_>) -> Vec<Field> {
     let shared = &*context.shared;
     let before = &shared.figures_before;
-    let [commands, input_bytes, output_bytes] = shared.rates.per_second;
+    let [commands, input_bytes, output_bytes] =
+        std::array::from_fn(|at| context.fronts().map(|front| front.rates.per_second[at]).sum::<f64>());
+    let counts = context.counts().with(shared.counts_before, u64::saturating_sub);
     let kilobytes = |bytes: f64| format!("{:.2}", bytes / 1024.0);
-    let [_, tracked_keys, copies, prefixes] = shared.copies.counts();
+    let [_, tracked_keys, copies, prefixes] = tracking(context);
     let mut fields = vec![
-        field("total_connections_received", shared.connections_received),
-        field("total_commands_processed", shared.commands_processed),
+        field("total_connections_received", counts.connections_received),
+        field("total_commands_processed", counts.commands_processed),
     ];
-    fields.extend(Level::ALL.map(|level| field(answers_at(level), shared.answers_by_level[level as usize])));
+    fields.extend(Level::ALL.map(|level| field(answers_at(level), counts.answers_by_level[level as usize])));
     fields.extend([
         field("instantaneous_ops_per_sec", commands.round()),
         field("instantaneous_input_kbps", kilobytes(input_bytes)),
         field("instantaneous_output_kbps", kilobytes(output_bytes)),
-        field("total_net_input_bytes", shared.input_bytes),
-        field("total_net_output_bytes", shared.output_bytes),
-        field("rejected_connections", shared.connections_refused),
+        field("total_net_input_bytes", counts.input_bytes),
+        field("total_net_output_bytes", counts.output_bytes),
+        field("rejected_connections", counts.connections_refused),
         field("expired_keys", figures.expired_keys - before.expired_keys),
         field("evicted_keys", 0),
         field("keyspace_hits", figures.lookups.hits - before.lookups.hits),
@@ -206,7 +213,7 @@ fn stats(figures: &Figures, context: &Context<'_>) -> Vec<Field> {
         field("tracking_total_items", copies),
         field("tracking_total_prefixes", prefixes),
         field("unexpected_error_replies", 0),
-        field("total_error_replies", shared.error_replies),
+        field("total_error_replies", counts.error_replies),
     ]);
     fields
 }

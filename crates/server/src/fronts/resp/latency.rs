@@ -56,6 +56,14 @@ impl Latency {
         }
     }
 
+    /// Takes over the spikes of another core.
+    pub(super) fn collect(&mut self, other: &mut Latency) {
+        let mut all: Vec<Spike> = self.spikes.drain(..).chain(other.spikes.drain(..)).collect();
+        all.sort_by_key(|spike| spike.at_s);
+        all.into_iter().for_each(|spike| self.note(spike));
+        self.longest_ms = self.longest_ms.max(std::mem::take(&mut other.longest_ms));
+    }
+
     /// LATENCY LATEST.
     pub(super) fn latest(&self) -> Reply {
         let one = |last: &Spike| {

@@ -9,6 +9,7 @@ use directory::moves;
 use directory::placement::Seats;
 use directory::state::{Change, ChangeOutcome, DirectoryState};
 use node::core::Core;
+use node::core::whole_node::WholeNode;
 use proto::ids::NodeId;
 use proto::reply::Reply;
 use proto::time::Now;
@@ -57,9 +58,9 @@ pub(super) fn plan(core: &Core) -> serde_json::Value {
 }
 
 /// The same, with all members as this node sees them.
-pub(crate) fn overview(core: &Core, now: Now) -> serde_json::Value {
-    let mut all = plan(core);
-    all["nodes"] = serde_json::to_value(core.status(now).nodes).expect("texts and numbers are valid JSON");
+pub(crate) fn overview(node: &WholeNode<&Core>, now: Now) -> serde_json::Value {
+    let mut all = plan(node.first());
+    all["nodes"] = serde_json::to_value(node.status(now).nodes).expect("texts and numbers are valid JSON");
     all
 }
 

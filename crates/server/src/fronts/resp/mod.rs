@@ -8,6 +8,7 @@
 //!   `subscribing`, `tracking`: messages for clients.
 //! * `connection_commands`, `server_commands`, `info`, `settings`, `cluster`, `faults`: commands
 //!   that never reach the core. `context`, `rates`: the data that they read.
+//! * `siblings`, `buffers`: the fronts of the node's other cores.
 //! * `refused`: the effect of a refused command on those behind it.
 //! * `admission`: which commands may begin, and which have waited too long. `scheduling`: the order
 //!   of the connections' turns.
@@ -26,6 +27,7 @@
 mod admission;
 mod answers;
 mod backup;
+mod buffers;
 mod client_kill;
 mod cluster;
 mod connection;
@@ -53,20 +55,24 @@ mod scheduling;
 mod scripts;
 mod server_commands;
 mod settings;
+mod siblings;
 mod slow_log;
 mod subscribing;
 mod tracking;
 mod transactions;
 
 pub(crate) use answers::class_of;
+pub(crate) use buffers::Buffers;
 pub(crate) use context::Shared;
 pub(crate) use copies::Copies;
 pub(crate) use early_clients::EarlyClients;
+pub(crate) use faults::AskedFault;
 pub(crate) use latency::Latency;
 pub(crate) use listeners::Door;
 pub(crate) use rates::Rates;
 pub(crate) use scripts::KnownScripts;
 pub(crate) use settings::Settings;
+pub(crate) use siblings::{Note, Sibling};
 pub(crate) use slow_log::SlowLog;
 
 use crate::links::Throttle;
@@ -75,16 +81,17 @@ use crate::trace::Trace;
 use admission::Admission;
 use connection::{Connection, Over, ReplyMode, SMALL_BYTES};
 use entrance::{FAREWELL, FAREWELLS};
-use faults::AskedFault;
 use key_events::AskedEvents;
 use listeners::Listeners;
 use mio::Registry;
 use node::core::Core;
 use node::io::Input;
-use observe::metrics::{CommandMetrics, OutcomeClass};
+use node::siblings::Layout;
+use observe::metrics::OutcomeClass;
+use observe::tally::Tally;
 use pipeline::Left;
 use proto::commands::{Family, Row, table};
-use proto::ids::{ConnectionId, NodeId, RequestId};
+use proto::ids::{ConnectionId, CoreId, NodeId, RequestId};
 use proto::level::Level;
 use proto::limits::{
     MAX_CONNECTION_UNREAD_BYTES, MAX_CONNECTIONS, MAX_CROWDED_CONNECTION_UNREAD_BYTES, MAX_NODE_REPLY_BYTES,
@@ -93,7 +100,7 @@ use proto::limits::{
 use proto::outcome::{Achieved, Outcome};
 use proto::resp::ProtocolError;
 use proto::time::{Mono, Now};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -133,7 +140,7 @@ pub(crate) fn is_foreign(connection: ConnectionId) -> bool {
 /// A connection in a list: its index, and its id, because an index is used again.
 type Ticket = (usize, ConnectionId);
 
-/// All connections of Redis clients.
+/// The connections of Redis clients that one core has.
 #[derive(Debug)]
 pub(crate) struct RespFront {
     doors: Listeners,
@@ -153,13 +160,18 @@ pub(crate) struct RespFront {
     /// Set once the node takes no more commands: until then it says so.
     drains_until: Option<Mono>,
     open: Arc<AtomicUsize>,
-    request_bytes: usize,
-    reply_bytes: usize,
     /// The one connection that may go on with a large command while the budget is used up.
     privileged: Option<usize>,
     last_sweep: Mono,
-    counters: Vec<Option<CommandMetrics>>,
+    tally: Tally,
     me: NodeId,
+    layout: Layout,
+    /// What the fronts of other cores are to be told.
+    notes: Vec<(CoreId, Note)>,
+    /// Connections whose next command is about all cores.
+    parked: Vec<Ticket>,
+    /// Other cores with clients that watch all commands.
+    monitoring_cores: BTreeSet<CoreId>,
     shared: Shared,
     /// Clients that wait until all nodes know which events about keys are told.
     asked_events: Vec<AskedEvents>,
@@ -179,7 +191,7 @@ impl RespFront {
         doors: Vec<Door>,
         first_token: usize,
         registry: &Registry,
-        me: NodeId,
+        core: &Core,
         open: Arc<AtomicUsize>,
         shared: Shared,
     ) -> io::Result<RespFront> {
@@ -198,12 +210,15 @@ impl RespFront {
             dirty: Vec::new(),
             drains_until: None,
             open,
-            request_bytes: 0,
-            reply_bytes: 0,
+
             privileged: None,
             last_sweep: Mono::default(),
-            counters: vec![None; table().len()],
-            me,
+            tally: Tally::default(),
+            me: core.node(),
+            layout: core.layout(),
+            notes: Vec::new(),
+            parked: Vec::new(),
+            monitoring_cores: BTreeSet::new(),
             shared,
             asked_events: Vec::new(),
             held_messages: BTreeMap::new(),
@@ -251,6 +266,7 @@ impl RespFront {
             || !self.rested.is_empty()
             || !self.line.is_empty() && self.admission.has_room()
             || !self.dirty.is_empty()
+            || !self.notes.is_empty()
             || self.doors.want_a_turn()
     }
 
@@ -294,9 +310,9 @@ impl RespFront {
         if self.dirty.is_empty() {
             self.dirty = dirty; // keeps its capacity
         }
-        if self.reply_bytes > MAX_NODE_REPLY_BYTES {
-            self.close_fattest(core, now);
-        }
+        self.close_fattest(core, now);
+        self.shared.buffers.requests.exchange();
+        self.shared.buffers.replies.exchange();
     }
 
     /// No new connections from now on.
@@ -350,10 +366,12 @@ impl RespFront {
     }
 
     fn count(&mut self, number: usize, class: OutcomeClass, took: Duration) {
-        let metrics = &self.shared.metrics;
-        self.counters[number]
-            .get_or_insert_with(|| metrics.command("resp", table()[number].name))
-            .count(class, took);
+        self.tally.count(table()[number].name, class, took);
+    }
+
+    /// Adds what this front has counted to the metrics.
+    pub(crate) fn add_to_metrics(&mut self) {
+        self.shared.metrics.add("resp", &std::mem::take(&mut self.tally));
     }
 
     /// Counts an answer from the state by the level that it met. Commands that take no level are
@@ -361,8 +379,8 @@ impl RespFront {
     fn count_level(&mut self, number: usize, level: Option<Level>) {
         let row = &table()[number];
         if let Some(level) = level.filter(|_| row.takes_level() || matches!(row.family, Family::Wrapper)) {
-            self.shared.answers_by_level[level as usize] += 1;
-            self.shared.metrics.answered("resp", level);
+            self.shared.counts.answers_by_level[level as usize] += 1;
+            self.tally.answered(level);
         }
     }
 
@@ -390,7 +408,7 @@ impl RespFront {
                 Left::Local => {}
             }
         }
-        self.shared.error_replies += std::mem::take(&mut connection.out.errors);
+        self.shared.counts.error_replies += std::mem::take(&mut connection.out.errors);
         // Before the replies leave: the client may send on as soon as it has them.
         let received = connection.session.refused.is_unsent().then(|| connection.received());
         let n = connection.write(now.mono);
@@ -400,8 +418,8 @@ impl RespFront {
         {
             connection.session.refused.sent(received);
         }
-        self.shared.output_bytes += n as u64;
-        self.shared.metrics.client_bytes_out.inc_by(n as u64);
+        self.shared.counts.output_bytes += n as u64;
+        self.tally.output_bytes += n as u64;
     }
 
     /// Puts a connection back after its turn, and queues its next turn if it needs one; or ends it.
@@ -419,8 +437,8 @@ impl RespFront {
         } else {
             (connection.request_bytes(), connection.reply_bytes(), connection.pipeline.unanswered)
         };
-        self.request_bytes = self.request_bytes + held.0 - connection.accounted.0;
-        self.reply_bytes = self.reply_bytes + held.1 - connection.accounted.1;
+        self.shared.buffers.requests.count(held.0, connection.accounted.0);
+        self.shared.buffers.replies.count(held.1, connection.accounted.1);
         self.admission.count(held.2, connection.accounted.2);
         connection.accounted = held;
         connection.unread_allowance = self.unread_allowance();
@@ -437,7 +455,7 @@ impl RespFront {
             return;
         }
         let waits_for_budget = is_large
-            && self.request_bytes > MAX_NODE_REQUEST_BYTES
+            && self.shared.buffers.requests.bytes() > MAX_NODE_REQUEST_BYTES
             && self.privileged.is_some_and(|other| other != at);
         let may_begin =
             connection.has_commands() && (!connection.is_in_line || connection.pipeline.unanswered == 0);
@@ -465,9 +483,10 @@ impl RespFront {
         self.doors.look_again();
         self.forget_monitors();
         let shared = &mut self.shared;
-        let totals = [shared.commands_processed, shared.input_bytes, shared.output_bytes];
+        let totals =
+            [shared.counts.commands_processed, shared.counts.input_bytes, shared.counts.output_bytes];
         shared.rates.look(now.mono, totals);
-        let is_full = self.request_bytes > MAX_NODE_REQUEST_BYTES;
+        let is_full = self.shared.buffers.requests.bytes() > MAX_NODE_REQUEST_BYTES;
         let longest_rest = self.shared.settings.seconds("timeout");
         let allowance = self.unread_allowance();
         for at in 0..self.connections.len() {
@@ -510,7 +529,7 @@ impl RespFront {
 
     /// How many reply bytes any one connection may leave unread now.
     fn unread_allowance(&self) -> usize {
-        if self.reply_bytes < MAX_NODE_REPLY_BYTES / 2 {
+        if self.shared.buffers.replies.bytes() < MAX_NODE_REPLY_BYTES / 2 {
             MAX_CONNECTION_UNREAD_BYTES
         } else {
             MAX_CROWDED_CONNECTION_UNREAD_BYTES
@@ -518,7 +537,10 @@ impl RespFront {
     }
 
     fn close_fattest(&mut self, core: &mut Core, now: Now) {
-        while self.reply_bytes > MAX_NODE_REPLY_BYTES {
+        // Within its share a front leaves that to the others.
+        while self.shared.buffers.replies.bytes() > MAX_NODE_REPLY_BYTES
+            && self.shared.buffers.replies.own_bytes > MAX_NODE_REPLY_BYTES / self.layout.count()
+        {
             let fattest = (0..self.connections.len())
                 .filter_map(|at| {
                     self.connections[at].as_ref().map(|connection| (connection.reply_bytes(), at))

@@ -4,7 +4,7 @@
 //! that reads too slowly is cut off, as subscribers are.
 
 use super::connection::Connection;
-use super::{RespFront, place_of};
+use super::{Note, RespFront, place_of};
 use crate::clock;
 use bytes::Bytes;
 use node::core::Core;
@@ -24,6 +24,8 @@ impl RespFront {
         connection.session.is_monitor = true;
         if !self.monitors.contains(&connection.id) {
             self.monitors.push(connection.id);
+            let me = self.layout.me;
+            self.note_to_all(|| Note::Monitors(me, true));
         }
         Reply::OK
     }
@@ -31,11 +33,18 @@ impl RespFront {
     /// The line about a command, if somebody watches and it may be shown.
     pub(super) fn line(&self, connection: &Connection, row: &Row, argv: &[Bytes]) -> Option<String> {
         let is_hidden = || ["admin", "no_auth"].iter().any(|flag| row.flags.contains(flag));
-        (!self.monitors.is_empty() && !is_hidden()).then(|| line(connection, argv))
+        let is_watched = !self.monitors.is_empty() || !self.monitoring_cores.is_empty();
+        (is_watched && !is_hidden()).then(|| line(connection, argv))
     }
 
     /// Shows a line to those who watch.
     pub(super) fn show(&mut self, line: String, core: &mut Core, now: Now) {
+        self.notes.extend(self.monitoring_cores.iter().map(|core| (*core, Note::Line(line.clone()))));
+        self.show_here(line, core, now);
+    }
+
+    /// The same for the clients of this core.
+    pub(super) fn show_here(&mut self, line: String, core: &mut Core, now: Now) {
         let connections = &self.connections;
         // The connection at work is not at its place.
         let watches = |id: &&ConnectionId| {
@@ -48,10 +57,14 @@ impl RespFront {
     /// Forgets those who have gone, or have given up watching.
     pub(super) fn forget_monitors(&mut self) {
         let connections = &self.connections;
+        let (me, had_some) = (self.layout.me, !self.monitors.is_empty());
         self.monitors.retain(|id| {
             let connection = connections[place_of(*id)].as_ref();
             connection.is_some_and(|connection| connection.id == *id && connection.session.is_monitor)
         });
+        if had_some && self.monitors.is_empty() {
+            self.note_to_all(|| Note::Monitors(me, false));
+        }
     }
 }
 

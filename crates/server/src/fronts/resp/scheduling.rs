@@ -37,8 +37,8 @@ impl RespFront {
     /// Accepts, reads, and steps the core with whole commands.
     pub(crate) fn turn(&mut self, registry: &Registry, core: &mut Core, now: Now, scratch: &mut [u8]) {
         // Whoever read it for a backup is gone.
-        drop(self.shared.reading.take_if(|reading| !reading.is_kept(core)));
-        self.accept(registry, now.mono);
+        drop(self.shared.reading.take_if(|_| !core.keeps_cut()));
+        self.accept(registry, core, now.mono);
         self.look_at_events(core, now);
         self.admission.tick(!self.line.is_empty(), now.mono);
         // Each of these connections usually sends one command. They are few commands in all, and
@@ -72,7 +72,7 @@ impl RespFront {
     }
 
     /// The connection of a ticket, if it is still there.
-    fn take(&mut self, (at, id): Ticket) -> Option<Box<Connection>> {
+    pub(super) fn take(&mut self, (at, id): Ticket) -> Option<Box<Connection>> {
         self.connections[at].take_if(|connection| connection.id == id)
     }
 
@@ -122,7 +122,7 @@ impl RespFront {
                     {
                         let head = connection.head.take().expect("just parsed");
                         (quota, turn.left) = (quota - 1, turn.left - 1);
-                        self.execute(connection, head, turn.core, now);
+                        self.execute(connection, head, turn.core, &mut [], now);
                     }
                     Ok(_) => break,
                     Err(error) => Self::refuse(connection, &error, now),
@@ -131,7 +131,8 @@ impl RespFront {
             if !self.reads_on(connection) || read >= READ_PER_TURN_BYTES {
                 return Ok(());
             }
-            if self.request_bytes + read > MAX_NODE_REQUEST_BYTES && connection.request_bytes() > SMALL_BYTES
+            if self.shared.buffers.requests.bytes() + read > MAX_NODE_REQUEST_BYTES
+                && connection.request_bytes() > SMALL_BYTES
             {
                 match self.privileged {
                     None => self.privileged = Some(at),
@@ -147,8 +148,8 @@ impl RespFront {
                 }
                 n => {
                     read += n;
-                    self.shared.input_bytes += n as u64;
-                    self.shared.metrics.client_bytes_in.inc_by(n as u64);
+                    self.shared.counts.input_bytes += n as u64;
+                    self.tally.input_bytes += n as u64;
                 }
             }
         }

@@ -7,7 +7,7 @@ use super::connection::{Awaited, Connection, Head};
 use super::connection_commands::Said;
 use super::execution::Asked;
 use super::pipeline::Instead;
-use super::{RespFront, functions};
+use super::{Note, RespFront, functions};
 use bytes::Bytes;
 use node::core::Core;
 use proto::command::Command;
@@ -41,11 +41,13 @@ pub(crate) struct KnownScripts {
 }
 
 impl KnownScripts {
-    /// Keeps a script, by the name that `SCRIPT LOAD` answers.
-    pub(super) fn keep(&mut self, source: &Bytes) {
-        if !self.sources.contains(source) {
+    /// Keeps a script, by the name that `SCRIPT LOAD` answers. Returns whether it is new.
+    pub(super) fn keep(&mut self, source: &Bytes) -> bool {
+        let is_new = !self.sources.contains(source);
+        if is_new {
             self.keep_as(Bytes::from(scripts::name_of(source)), source);
         }
+        is_new
     }
 
     fn keep_as(&mut self, name: Bytes, source: &Bytes) {
@@ -90,6 +92,13 @@ fn on_scripts(write: Write) -> Command {
 }
 
 impl RespFront {
+    /// Keeps a script for the clients of all cores.
+    pub(super) fn keep_script(&mut self, source: &Bytes) {
+        if self.shared.scripts.keep(source) {
+            self.note_to_all(|| Note::Script(source.clone()));
+        }
+    }
+
     /// EVALSHA: the same as EVAL with the text, once that is known here.
     pub(super) fn evalsha(
         &mut self,
@@ -145,7 +154,7 @@ impl RespFront {
         let (command, instead) = match row.name {
             "script|load" => {
                 let name = scripts::name_of(&argv[2]);
-                self.shared.scripts.keep(&argv[2]);
+                self.keep_script(&argv[2]);
                 let set = StringWrite::Set {
                     key: stored(name.as_bytes()),
                     value: argv[2].clone(),
@@ -158,6 +167,7 @@ impl RespFront {
             }
             "script|flush" => {
                 self.shared.scripts = KnownScripts::default();
+                self.note_to_all(|| Note::ForgetScripts);
                 (functions::on_scripts(FORGET, Vec::new()), Instead::Nothing)
             }
             "script|exists" => {

@@ -32,7 +32,8 @@ pub(super) fn run(row: &Row, argv: &[Bytes], context: &mut Context<'_>) -> Reply
         }
         "config|set" => context.shared.set(rest),
         "config|resetstat" => {
-            context.shared.reset_statistics(context.core.figures(context.now));
+            context.shared.figures_before = context.node().figures(context.now);
+            context.shared.counts_before = context.counts();
             Reply::OK
         }
         "info" => Reply::Verbatim("txt", info::text(&argv[1..], context)),
@@ -47,10 +48,10 @@ pub(super) fn run(row: &Row, argv: &[Bytes], context: &mut Context<'_>) -> Reply
         "role" => Reply::Array(vec![Reply::bulk("master"), Reply::Int(0), Reply::Array(Vec::new())]),
         "time" => time(clock::wall_us()),
         "quartet|status" => {
-            let (status, faults) = (context.core.status(context.now), &*context.shared.faults);
+            let (status, faults) = (context.node().status(context.now), &*context.shared.faults);
             json(&StatusWithFaults { status: &status, faults })
         }
-        "quartet|plan" if argv.len() == 2 => json(&members::plan(context.core)),
+        "quartet|plan" if argv.len() == 2 => json(&members::plan(context.node().first())),
         "quartet|backup" => backup::run(argv, context),
         "quartet|trace" => trace(argv, context),
         "quartet|member" | "quartet|plan" => match members::change(argv, context.core.directory()) {
@@ -60,7 +61,7 @@ pub(super) fn run(row: &Row, argv: &[Bytes], context: &mut Context<'_>) -> Reply
             }
             Err(refusal) => refusal,
         },
-        "quartet|recover" => match recovery::order(argv, context.core) {
+        "quartet|recover" => match recovery::order(argv, context.node().first()) {
             Ok(order) => {
                 context.shared.orders.push(order);
                 Reply::OK
@@ -68,7 +69,7 @@ pub(super) fn run(row: &Row, argv: &[Bytes], context: &mut Context<'_>) -> Reply
             Err(refusal) => refusal,
         },
         "quartet|where" => match argv.get(2) {
-            Some(key) => json(&context.core.where_key(key)),
+            Some(key) => json(&context.node().where_key(key)),
             None => Reply::error("ERR wrong number of arguments for 'quartet|where' command"),
         },
         name => match name.split_once('|').map_or((name, "help"), |(container, sub)| (container, sub)) {

@@ -105,14 +105,14 @@ const FIXED: &[(&str, &str, &str)] = &[
 ];
 
 /// A value that describes this node, and why it cannot be set.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Fact {
     value: String,
     why: &'static str,
 }
 
 /// All settings of a node as CONFIG shows them.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Settings {
     knobs: BTreeMap<&'static str, String>,
     facts: BTreeMap<&'static str, Fact>,

@@ -14,6 +14,8 @@ use proto::commands::number::parse_i64;
 use proto::limits::MAX_SLOW_COMMANDS;
 use proto::reply::Reply;
 use std::collections::VecDeque;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 /// As Redis cuts them.
@@ -22,13 +24,14 @@ const MOST_WORD_BYTES: usize = 128;
 const ANSWERED_AT_ONCE: i64 = 10;
 
 /// The slow commands, newest first, as SLOWLOG GET shows them.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct SlowLog {
     /// `None`: nothing is kept.
     slower_than: Option<Duration>,
     most: usize,
-    ever: i64,
-    kept: VecDeque<Reply>,
+    /// The next number, which the copies for other cores share.
+    ever: Arc<AtomicI64>,
+    kept: VecDeque<(i64, Reply)>,
 }
 
 impl SlowLog {
@@ -61,15 +64,23 @@ impl SlowLog {
         if row.flags.contains(&"no_auth") || row.name == "config|set" {
             return;
         }
-        self.kept.push_front(Reply::Array(vec![
-            Reply::Int(self.ever),
+        let number = self.ever.fetch_add(1, Ordering::Relaxed);
+        let entry = Reply::Array(vec![
+            Reply::Int(number),
             Reply::Int((clock::wall_us() / 1_000_000) as i64),
             Reply::Int(took.as_micros() as i64),
             Reply::Array(shown(words)),
             Reply::bulk(connection.remote.to_string()),
             Reply::Bulk(connection.session.name.clone()),
-        ]));
-        self.ever += 1;
+        ]);
+        self.kept.push_front((number, entry));
+        self.kept.truncate(self.most);
+    }
+
+    /// Takes over the entries of another core.
+    pub(super) fn collect(&mut self, other: &mut SlowLog) {
+        self.kept.append(&mut other.kept);
+        self.kept.make_contiguous().sort_by_key(|(number, _)| -number);
         self.kept.truncate(self.most);
     }
 
@@ -92,7 +103,13 @@ impl SlowLog {
             Some(Some(count @ 0..)) => count,
             Some(_) => return Reply::error("ERR count should be greater than or equal to -1"),
         };
-        Reply::Array(self.kept.iter().take(usize::try_from(count).unwrap_or(usize::MAX)).cloned().collect())
+        Reply::Array(
+            self.kept
+                .iter()
+                .take(usize::try_from(count).unwrap_or(usize::MAX))
+                .map(|(_, entry)| entry.clone())
+                .collect(),
+        )
     }
 }
 

@@ -3,9 +3,9 @@
 //! `copies` knows who has copies of what. Here are the commands, and the way of the messages: to
 //! the client itself, or to another connection of it.
 
-use super::RespFront;
 use super::connection::Connection;
 use super::copies::{Mode, News};
+use super::{Note, RespFront, Sibling};
 use bytes::Bytes;
 use node::core::Core;
 use node::io::Input;
@@ -31,11 +31,12 @@ impl RespFront {
         connection: &Connection,
         row: &Row,
         argv: &[Bytes],
+        others: &[Sibling<'_>],
     ) -> Option<Reply> {
         let id = connection.id;
         let copies = &mut self.shared.copies;
         Some(match row.name {
-            "client|tracking" => self.track(connection, argv).unwrap_or_else(Reply::error),
+            "client|tracking" => self.track(connection, argv, others).unwrap_or_else(Reply::error),
             "client|caching" => {
                 let is_on = match &argv[2].to_ascii_lowercase()[..] {
                     b"yes" => true,
@@ -97,7 +98,12 @@ impl RespFront {
     }
 
     /// CLIENT TRACKING.
-    fn track(&mut self, connection: &Connection, argv: &[Bytes]) -> Result<Reply, String> {
+    fn track(
+        &mut self,
+        connection: &Connection,
+        argv: &[Bytes],
+        others: &[Sibling<'_>],
+    ) -> Result<Reply, String> {
         let is = |word: &Bytes, name: &str| word.eq_ignore_ascii_case(name.as_bytes());
         let syntax = || "ERR syntax error".to_owned();
         let (mut mode, mut prefixes, mut is_broadcast) = (Mode::default(), Vec::new(), false);
@@ -109,7 +115,10 @@ impl RespFront {
                 if mode.redirect.is_some() {
                     return Err("ERR A client can only redirect to a single other client".to_owned());
                 }
-                if id != connection.id && !self.is_connected(id) {
+                if id != connection.id
+                    && !self.is_connected(id)
+                    && !others.iter().any(|other| other.front.is_connected(id))
+                {
                     return Err("ERR The client ID you want redirect to does not exist".to_owned());
                 }
                 mode.redirect = Some(id);
@@ -204,26 +213,52 @@ impl RespFront {
                 News::Everything => Reply::NilArray,
             };
             let redirect = self.shared.copies.mode(id).and_then(|mode| mode.redirect);
-            let to = redirect.unwrap_or(id);
-            if !self.is_connected(to) {
-                self.shared.copies.breaks(id);
-                let to = Reply::Int(i64::try_from(to.0).unwrap_or(i64::MAX));
-                let message = Reply::Push(vec![Reply::bulk("tracking-redir-broken"), to]);
-                if self.speaks(id) == Some(Version::Resp3) {
-                    self.push(&[id], &message, core, now);
-                }
-                continue;
-            }
-            let reader = self.connections[super::place_of(to)].as_deref();
-            let has_subscribed = reader.is_some_and(|reader| !reader.session.subscriptions.is_empty());
-            let message = match self.speaks(to) {
-                Some(Version::Resp3) => vec![Reply::bulk("invalidate"), keys],
-                // Otherwise it could not tell the message from an answer.
-                _ if has_subscribed => vec![Reply::bulk("message"), Reply::bulk(CHANNEL), keys],
-                _ => continue,
-            };
-            self.push(&[to], &Reply::Push(message), core, now);
+            self.invalidate(id, redirect.unwrap_or(id), keys, core, now);
         }
+    }
+
+    /// Tells a reader that the connection for its messages is gone.
+    pub(super) fn redirect_broken(
+        &mut self,
+        reader: ConnectionId,
+        to: ConnectionId,
+        core: &mut Core,
+        now: Now,
+    ) {
+        if self.core_of(reader) != self.layout.me {
+            return self.notes.push((self.core_of(reader), Note::RedirectBroken { reader, to }));
+        }
+        self.shared.copies.breaks(reader);
+        let to = Reply::Int(i64::try_from(to.0).unwrap_or(i64::MAX));
+        if self.speaks(reader) == Some(Version::Resp3) {
+            self.push(&[reader], &Reply::Push(vec![Reply::bulk("tracking-redir-broken"), to]), core, now);
+        }
+    }
+
+    /// Sends one such message, to the connection that the reader has chosen.
+    pub(super) fn invalidate(
+        &mut self,
+        reader: ConnectionId,
+        to: ConnectionId,
+        keys: Reply,
+        core: &mut Core,
+        now: Now,
+    ) {
+        if self.core_of(to) != self.layout.me {
+            return self.notes.push((self.core_of(to), Note::Invalidate { reader, to, keys }));
+        }
+        if !self.is_connected(to) {
+            return self.redirect_broken(reader, to, core, now);
+        }
+        let reader = self.connections[super::place_of(to)].as_deref();
+        let has_subscribed = reader.is_some_and(|reader| !reader.session.subscriptions.is_empty());
+        let message = match self.speaks(to) {
+            Some(Version::Resp3) => vec![Reply::bulk("invalidate"), keys],
+            // Otherwise it could not tell the message from an answer.
+            _ if has_subscribed => vec![Reply::bulk("message"), Reply::bulk(CHANNEL), keys],
+            _ => return,
+        };
+        self.push(&[to], &Reply::Push(message), core, now);
     }
 
     fn speaks(&self, id: ConnectionId) -> Option<Version> {

@@ -4,11 +4,11 @@
 //! As in Redis, a command that cannot be queued breaks the transaction: EXEC then does nothing. A
 //! command with wrong options is queued, and has its error among the answers.
 
-use super::RespFront;
 use super::connection::Connection;
 use super::connection_commands::Said;
 use super::execution::Asked;
 use super::pipeline::Instead;
+use super::{RespFront, Sibling};
 use bytes::Bytes;
 use node::core::Core;
 use proto::command::{Command, Request};
@@ -51,6 +51,14 @@ struct Queue {
 }
 
 impl Transaction {
+    /// Whether such a command of the front itself waits for EXEC.
+    pub(super) fn has_own(&self, is_such: fn(&Row) -> bool) -> bool {
+        self.queue
+            .iter()
+            .flat_map(|queue| &queue.commands)
+            .any(|queued| matches!(queued, Queued::Own(row, _) if is_such(row)))
+    }
+
     /// Whether a command waits for EXEC.
     pub(super) fn keeps(&self, row: &Row) -> bool {
         let is_kept =
@@ -166,6 +174,7 @@ impl RespFront {
         row: &Row,
         asked: Asked,
         core: &mut Core,
+        others: &[Sibling<'_>],
         now: Now,
     ) -> Said {
         let database = connection.session.database;
@@ -185,12 +194,19 @@ impl RespFront {
                 *transaction = Transaction::default();
                 Reply::OK
             }
-            ("exec", true) => return self.exec(connection, asked, core, now),
+            ("exec", true) => return self.exec(connection, asked, core, others, now),
             (name, _) => Reply::error(format!("ERR {} without MULTI", name.to_ascii_uppercase())),
         })
     }
 
-    fn exec(&mut self, connection: &mut Connection, asked: Asked, core: &mut Core, now: Now) -> Said {
+    fn exec(
+        &mut self,
+        connection: &mut Connection,
+        asked: Asked,
+        core: &mut Core,
+        others: &[Sibling<'_>],
+        now: Now,
+    ) -> Said {
         let Transaction { queue, watches, is_watch_lost } =
             std::mem::take(&mut connection.session.transaction);
         let queue = queue.unwrap_or_default();
@@ -204,7 +220,7 @@ impl RespFront {
                 Queued::Data(command) => commands.push(command),
                 Queued::Known(reply) => known.push((at, reply)),
                 Queued::Own(row, argv) => {
-                    let reply = match self.own_command(connection, row, &argv, core, now) {
+                    let reply = match self.own_command(connection, row, &argv, core, others, now) {
                         Said::Reply(reply) | Said::Aloud(reply) | Said::Last(reply) => reply,
                         Said::Nothing => Reply::OK,
                     };

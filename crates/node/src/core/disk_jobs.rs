@@ -1,0 +1,101 @@
+//! Disk jobs: what each is for, and how the core goes on when one has ended.
+//!
+//! The jobs of all cores go through the first one. The number of a job says whose it is.
+
+use super::Core;
+use super::disk_health::fatal_disk_message;
+use super::sealing::Batch;
+use crate::io::{Input, Output};
+use proto::ids::GroupId;
+use storage::disk::{DiskJob, DiskOp, JobId, JobResult, Lane};
+
+/// The purpose of a disk job.
+#[derive(Debug)]
+pub(super) enum Purpose {
+    /// A log batch.
+    Batch(Batch),
+    /// A new log segment.
+    LogMaintenance,
+    /// A piece of a snapshot that this node makes.
+    OwnSnapshot,
+    /// A piece of a received snapshot's file.
+    ReceivedSnapshot(GroupId),
+    /// A job that nothing waits for.
+    Housekeeping,
+}
+
+impl Core {
+    pub(super) fn job(&mut self, lane: Lane, ops: Vec<DiskOp>, purpose: Purpose) {
+        self.last_job = self.layout.number_after(self.last_job);
+        let id = JobId(self.last_job);
+        self.jobs.insert(id, purpose);
+        self.out.push(Output::Disk(DiskJob { id, lane, ops }));
+    }
+
+    /// Begins a job that nothing waits for, if there are operations.
+    pub(super) fn housekeeping(&mut self, ops: Vec<DiskOp>) {
+        if !ops.is_empty() {
+            self.job(Lane::Bulk, ops, Purpose::Housekeeping);
+        }
+    }
+
+    pub(super) fn disk_done(&mut self, job: JobId, result: JobResult) {
+        let is_batch = matches!(self.jobs.get(&job), Some(Purpose::Batch(_)));
+        if let Err(error) = &result
+            && error.full
+            && !is_batch
+            && self.layout.is_first()
+        {
+            self.with_disk_health(|disk_health, ctx| disk_health.ran_out(ctx, error));
+            self.show_view();
+        }
+        let owner = self.layout.core_of_number(job.0);
+        if owner != self.layout.me {
+            return self.pass_on(owner, Input::DiskDone { job, result });
+        }
+        let Some(purpose) = self.jobs.remove(&job) else { return };
+        if let Err(error) = result {
+            // Other files can be made again. Only a log batch leaves a doubt about what is durable.
+            if error.full && !is_batch {
+                return self.space_ran_out(&purpose);
+            }
+            // Rule 6 of the contract (`io`): it is unknown what a failed write or sync has left
+            // behind, so this start of the node is over.
+            self.fatal = true;
+            self.out.push(Output::Fatal { message: fatal_disk_message(&error) });
+            return;
+        }
+        match purpose {
+            Purpose::Batch(batch) => self.batch_durable(batch),
+            Purpose::LogMaintenance => {
+                self.log.keeper().maintenance_done(true);
+            }
+            Purpose::OwnSnapshot => self.own_snapshot_piece(),
+            Purpose::ReceivedSnapshot(group) => self.received_snapshot_piece(group),
+            Purpose::Housekeeping => {}
+        }
+    }
+
+    /// A job other than a log batch found no space. Its purpose waits until there is some.
+    fn space_ran_out(&mut self, purpose: &Purpose) {
+        let ops = match purpose {
+            Purpose::LogMaintenance => {
+                self.log.keeper().maintenance_done(false);
+                self.log.keeper().remove_unprepared()
+            }
+            Purpose::OwnSnapshot => self.snapshots.abandon(),
+            Purpose::ReceivedSnapshot(group) => self.transfers.abandon_writing(*group),
+            Purpose::Housekeeping | Purpose::Batch(_) => Vec::new(),
+        };
+        self.housekeeping(ops);
+    }
+
+    /// Judges the disk, once a tick.
+    pub(super) fn look_at_the_disk(&mut self) {
+        if self.layout.is_first() {
+            self.announce_soon |= self.with_disk_health(|disk_health, ctx| disk_health.tick(ctx));
+        }
+        // As long as another node may lead, it can take the writes that this one cannot.
+        self.coordinator.has_no_room = self.disk_health.is_out() && self.peers.eligible().is_empty();
+    }
+}

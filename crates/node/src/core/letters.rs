@@ -1,0 +1,163 @@
+//! The mail of siblings: the core hands each letter to the part that it is for, and sends its own.
+
+use super::Core;
+use crate::io::{Input, Output};
+use crate::siblings::Layout;
+use crate::siblings::mail::{Letter, Mail, NodeView, Report};
+use bytes::Bytes;
+use proto::ids::{CoreId, GroupId, NodeId, Term};
+use proto::limits::MAX_CORE_QUEUE_BYTES;
+use proto::time::Now;
+use proto::versions::Versions;
+
+/// What the first core knows of one core. Each other core has only its own bytes here.
+#[derive(Debug, Default)]
+pub(super) struct CoreState {
+    pub(super) report: Report,
+    pub(super) has_stopped: bool,
+    /// Bytes of the frames that were passed on to it.
+    passed_bytes: u64,
+    /// Bytes of those that it has taken.
+    pub(super) taken_bytes: u64,
+}
+
+impl Core {
+    /// The cores of this node, and which one this is.
+    pub fn layout(&self) -> Layout {
+        self.layout
+    }
+
+    /// Whether other cores than the first may have clients. Earlier versions would take all
+    /// coordinators of a node for one.
+    pub fn may_spread_clients(&self) -> bool {
+        self.routing.protocol() >= Versions::CORES
+    }
+
+    pub(super) fn take_mail(&mut self, now: Now, Mail { from, clock, frame_bytes, letters }: Mail) {
+        self.clock.merge_sibling(&clock);
+        self.cores[from.index()].taken_bytes = frame_bytes;
+        for letter in letters {
+            match letter {
+                Letter::Message(sender, message) if sender.node() == self.me => self.message(sender, message),
+                Letter::Message(sender, message) => self.message_of_peer(sender, message),
+                Letter::Input(input) => self.step(now, *input),
+                Letter::Leader(group, term, node) if self.layout.is_first() => {
+                    self.learn_leader(group, term, node)
+                }
+                Letter::Leader(group, term, node) => {
+                    self.routing.learn_leader(group, term, node);
+                    self.coordinator.leader_changed();
+                }
+                Letter::Watermark(watermark) => {
+                    self.with_tentative(|tentative, ctx| tentative.learn_fold(ctx, watermark));
+                }
+                Letter::Memory(bytes) => self.memory.set_elsewhere(from, bytes),
+                Letter::Cut(at) => self.cut(at),
+                Letter::Follows(is_on) => self.follow_changes(from, is_on),
+                Letter::Changed(changes, up_to) => self.changed_at_sibling(changes, up_to),
+                Letter::Output(Output::Stopped) => self.cores[from.index()].has_stopped = true,
+                Letter::Output(output) => {
+                    self.fatal |= matches!(output, Output::Fatal { .. } | Output::Forgotten { .. });
+                    self.out.push(output);
+                }
+                Letter::Records { records, awaited, answers } => {
+                    self.take_records(from, records, awaited, answers)
+                }
+                Letter::Report(report) => {
+                    let known = &mut self.cores[from.index()].report;
+                    self.announce_soon |= known.leads != report.leads;
+                    *known = report;
+                }
+                Letter::Share(share) => {
+                    self.with_tentative(|tentative, ctx| tentative.take_share(ctx, from, share))
+                }
+                Letter::Subscribe(connection, subscription, is_on) => {
+                    self.subscriptions.set((from, connection), subscription, is_on);
+                }
+                Letter::Order(order, asker) => self.order_subscribers(order, asker),
+                Letter::Durable(letters) => self.records_durable(letters),
+                Letter::Numbered(number) => {
+                    self.with_tentative(|tentative, ctx| tentative.numbered(ctx, number))
+                }
+                Letter::View(view) => self.take_view(now, *view),
+                Letter::Directory(index, state) => self.adopt_directory(index, *state),
+                Letter::Way(node, change) => self.way_changed(node, change),
+                Letter::Publish(publication) => {
+                    self.subscriptions.hand_out(&publication, &mut self.outbox, &mut self.out);
+                }
+                Letter::Told(asker, reply) => self.tell_asker(asker, reply),
+            }
+        }
+    }
+
+    /// Passes an input on to the core that it is for.
+    pub(super) fn pass_on(&mut self, to: CoreId, input: Input) {
+        self.outbox.post(to, Letter::Input(Box::new(input)));
+    }
+
+    /// The same for a frame. It is dropped if too many wait there.
+    pub(super) fn pass_frame_on(&mut self, to: CoreId, from: NodeId, bytes: Bytes) {
+        let core = &mut self.cores[to.index()];
+        if core.passed_bytes - core.taken_bytes < MAX_CORE_QUEUE_BYTES as u64 {
+            core.passed_bytes += bytes.len() as u64;
+            self.pass_on(to, Input::Frame { from, bytes });
+        }
+    }
+
+    /// A node leads a group. The news goes by way of the first core, so that it reaches no sibling
+    /// before the directory that names that node.
+    pub(super) fn learn_leader(&mut self, group: GroupId, term: Term, node: NodeId) {
+        if self.routing.learn_leader(group, term, node) {
+            self.coordinator.leader_changed();
+            match self.layout.is_first() {
+                true => self.outbox.post_to_all(|| Letter::Leader(group, term, node)),
+                false => self.outbox.post(CoreId::FIRST, Letter::Leader(group, term, node)),
+            }
+        }
+    }
+
+    /// The first core tells the others what it knows: once a tick, and at once if they must act on it.
+    pub(super) fn show_view(&mut self) {
+        for core in self.layout.siblings() {
+            let view = NodeView {
+                time: self.time.clone(),
+                peers: self.peers.clone(),
+                routes: self.outbox.routes.clone(),
+                disk_health: self.disk_health.clone(),
+                log: self.log.figures_for(Layout { me: core, ..self.layout }),
+            };
+            self.outbox.post(core, Letter::View(Box::new(view)));
+        }
+    }
+
+    fn take_view(&mut self, now: Now, NodeView { time, peers, routes, disk_health, log }: NodeView) {
+        (self.time, self.peers, self.outbox.routes, self.disk_health) = (time, peers, routes, disk_health);
+        self.log.set_figures(log);
+        self.set_now(now);
+    }
+
+    /// Puts out the mail of this drain. It comes before all answers: whatever a client does next
+    /// finds it delivered.
+    pub(super) fn send_mail(&mut self) {
+        if let Some(bytes) = self.memory.news_for_siblings() {
+            self.outbox.post_to_all(|| Letter::Memory(bytes));
+        }
+        if !self.layout.is_first() {
+            let is_for_clients = |output: &Output| {
+                matches!(output, Output::Answer { .. } | Output::Push { .. } | Output::Changed { .. })
+            };
+            for output in self.out.extract_if(.., |output| !is_for_clients(output)) {
+                self.outbox.post(CoreId::FIRST, Letter::Output(output));
+            }
+        }
+        let (from, clock) = (self.layout.me, self.clock);
+        let frame_bytes = self.cores[from.index()].taken_bytes;
+        let mail = self.layout.siblings().filter_map(|to| {
+            Some(Output::Mail {
+                to,
+                mail: Mail { from, clock, frame_bytes, letters: self.outbox.take_letters(to)? },
+            })
+        });
+        self.out.splice(..0, mail);
+    }
+}

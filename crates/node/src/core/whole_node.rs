@@ -1,0 +1,105 @@
+//! The view into all cores of a node at once, while none of them takes a step.
+//!
+//! Each function is that of a single core with the same name (`report`), for the replicas of all.
+
+use super::Core;
+use super::report::Probe;
+use super::status::{Status, Whereabouts};
+use crate::consensus::View;
+use crate::group::cut::Cut;
+use proto::ids::{GroupId, LogIndex, ShardId};
+use proto::ops::Read;
+use proto::reply::Reply;
+use proto::slots::slot_of;
+use proto::time::Now;
+use std::borrow::Borrow;
+
+/// All cores of a node in their order, or references to them.
+pub struct WholeNode<C>(pub Vec<C>);
+
+impl<C: Borrow<Core>> WholeNode<C> {
+    /// The first core, which knows the directory and the peers best.
+    pub fn first(&self) -> &Core {
+        self.0[0].borrow()
+    }
+
+    /// All cores.
+    pub fn cores(&self) -> impl Iterator<Item = &Core> {
+        self.0.iter().map(Borrow::borrow)
+    }
+
+    /// The core that has this group.
+    pub fn of(&self, group: GroupId) -> &Core {
+        self.0[self.first().layout.core_of(group).index()].borrow()
+    }
+
+    /// Whether the node is ready.
+    pub fn is_ready(&self) -> bool {
+        self.first().is_ready() && self.cores().all(Core::are_replicas_ready)
+    }
+
+    /// How many unresolved tentative writes it holds.
+    pub fn undecided(&self) -> u64 {
+        self.cores().map(Core::undecided).sum()
+    }
+
+    /// The groups whose replicas are being rebuilt.
+    pub fn rebuilding(&self) -> impl Iterator<Item = GroupId> {
+        self.cores().flat_map(Core::rebuilding)
+    }
+
+    /// The consensus state of its groups.
+    pub fn views(&self) -> impl Iterator<Item = (GroupId, View, LogIndex)> {
+        self.cores().flat_map(Core::views)
+    }
+
+    /// The same with hashes of their states.
+    pub fn probes(&self) -> Vec<Probe> {
+        self.cores().flat_map(Core::probes).collect()
+    }
+
+    /// A hash of a group's state.
+    pub fn digest(&self, group: GroupId) -> Option<u128> {
+        self.of(group).digest(group)
+    }
+
+    /// The answer of the committed state to a read of one key.
+    pub fn look(&self, read: &Read) -> Option<Reply> {
+        self.cores().find_map(|core| core.look(read))
+    }
+
+    /// Where a key is.
+    pub fn where_key(&self, key: &[u8]) -> Whereabouts {
+        self.of(self.first().routing.shard_of(slot_of(key)).group()).where_key(key)
+    }
+
+    /// The cut of a shard.
+    pub fn cut_of(&self, shard: ShardId) -> Option<&Cut> {
+        self.first().routing.placement(shard)?;
+        self.of(shard.group()).cut_of(shard)
+    }
+
+    /// Everything that `quartet status` shows.
+    pub fn status(&self, now: Now) -> Status {
+        let mut all = self.first().status(now);
+        for core in self.cores().skip(1) {
+            all.ready &= core.are_replicas_ready();
+            all.rebuilding += core.rebuilding.len();
+            all.data_bytes += core.data_bytes();
+            all.keys += core.keys();
+            all.requests_under_way += core.coordinator.under_way();
+            all.undecided += core.held_operations();
+            all.hints += core.held_hints();
+            all.transfers.extend(core.transfers.under_way(now.mono));
+            let shards = all.shards.iter_mut().zip(&core.routing.map().shards);
+            for (shard, placement) in shards.filter(|(_, placement)| core.layout.has(placement.shard.group()))
+            {
+                *shard = core.shard_status(placement);
+            }
+        }
+        for node in &mut all.nodes {
+            node.leads = all.shards.iter().filter(|shard| shard.leader == Some(node.id)).count();
+        }
+        all
+    }
+}

@@ -1,0 +1,143 @@
+//! The tentative journals of several cores, as the one journal that the log has.
+//!
+//! Each core numbers its own entries from 1 and sets its own mark. The first core gives each entry
+//! its place in the log's journal. A start deals the entries out again, by their shards.
+//!
+//! Invariant: the log's mark stands before every entry that some core has not released.
+
+use crate::siblings::Layout;
+use crate::tentative::{JOURNAL, Kept};
+use proto::ids::{CoreId, GroupId, LogIndex};
+use proto::peer::ConsensusEntry;
+use std::collections::VecDeque;
+use storage::log::{Record, RecoveredGroup};
+
+/// See the module's description.
+pub(crate) struct Journals {
+    /// The newest entry in the log.
+    newest: LogIndex,
+    cores: Vec<Places>,
+}
+
+/// Where the entries of one core are.
+#[derive(Clone, Default)]
+struct Places {
+    mark: LogIndex,
+    /// For each entry above the mark its index in the log, and its bytes.
+    entries: VecDeque<(LogIndex, u64)>,
+    bytes: u64,
+}
+
+impl Places {
+    fn add(&mut self, entry: &ConsensusEntry) {
+        self.entries.push_back((entry.index, entry.data.len() as u64));
+        self.bytes += entry.data.len() as u64;
+    }
+}
+
+impl Journals {
+    /// Deals out what the log has. Returns the journal of each core.
+    pub(crate) fn deal(found: RecoveredGroup, layout: Layout) -> (Option<Journals>, Vec<RecoveredGroup>) {
+        if layout.is_alone() {
+            return (None, vec![found]);
+        }
+        let newest = found.mark.unwrap_or_default().0;
+        let mut journals = Journals { newest, cores: vec![Places::default(); layout.count()] };
+        let mut dealt = vec![RecoveredGroup::default(); layout.count()];
+        for entry in found.entries {
+            // An entry that makes no sense goes to the first core, which refuses to start.
+            let shard = postcard::from_bytes::<Kept>(&entry.data).ok().and_then(|kept| kept.shard());
+            let core = shard.map_or(CoreId::FIRST, |id| layout.core_of(id)).index();
+            journals.newest = entry.index;
+            journals.cores[core].add(&entry);
+            let index = LogIndex(dealt[core].entries.len() as u64 + 1);
+            dealt[core].entries.push(ConsensusEntry { index, ..entry });
+        }
+        (Some(journals), dealt)
+    }
+
+    /// A record of a core, as it goes into the log.
+    pub(super) fn merge(&mut self, core: CoreId, mut record: Record) -> Record {
+        let places = &mut self.cores[core.index()];
+        match &mut record {
+            Record::Entries { group: JOURNAL, entries } => {
+                for entry in entries {
+                    self.newest.0 += 1;
+                    entry.index = self.newest;
+                    places.add(entry);
+                }
+            }
+            Record::SnapshotMark { group: JOURNAL, index, .. } => {
+                let released = places.entries.drain(..(index.0 - places.mark.0) as usize);
+                places.bytes -= released.map(|(_, bytes)| bytes).sum::<u64>();
+                places.mark = *index;
+                let oldest = self.cores.iter().filter_map(|places| places.entries.front()).min();
+                *index = oldest.map_or(self.newest, |(oldest, _)| LogIndex(oldest.0 - 1));
+            }
+            _ => {}
+        }
+        record
+    }
+
+    /// The mark of a core, and the bytes of its entries since.
+    pub(super) fn grown(&self, core: CoreId) -> (LogIndex, u64) {
+        (self.cores[core.index()].mark, self.cores[core.index()].bytes)
+    }
+
+    /// What keeps the log's oldest segment, in the numbers of this core. `None` if it is the journals
+    /// of others.
+    pub(super) fn pin(&self, core: CoreId, (id, last): (GroupId, LogIndex)) -> Option<(GroupId, LogIndex)> {
+        if id != JOURNAL {
+            return Some((id, last));
+        }
+        let places = &self.cores[core.index()];
+        let count = places.entries.partition_point(|(index, _)| *index <= last);
+        (count > 0).then_some((id, LogIndex(places.mark.0 + count as u64)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use bytes::Bytes;
+    use proto::ids::Term;
+    use proto::peer::EntryKind;
+
+    fn entry(index: u64, group: u32) -> ConsensusEntry {
+        let data = postcard::to_stdvec(&Kept::Handed(GroupId(group), 7)).unwrap().into();
+        ConsensusEntry {
+            index: LogIndex(index),
+            term: Term(0),
+            kind: EntryKind::Normal,
+            data,
+            context: Bytes::new(),
+        }
+    }
+
+    #[test]
+    fn the_log_keeps_what_any_core_needs() {
+        let (first, second) = (CoreId(0), CoreId(1));
+        let entries = vec![entry(11, 1), entry(12, 2), entry(13, 1)];
+        let found =
+            RecoveredGroup { mark: Some((LogIndex(10), Term(0))), entries, ..RecoveredGroup::default() };
+        let (journals, dealt) = Journals::deal(found, Layout { me: first, last: second, shards: 2 });
+        assert_eq!(dealt[0].entries, [entry(1, 2)]);
+        assert_eq!(dealt[1].entries, [entry(1, 1), entry(2, 1)]);
+
+        let mut journals = journals.unwrap();
+        let added = |index| Record::Entries { group: JOURNAL, entries: vec![entry(index, 2)] };
+        let mark = |index| Record::SnapshotMark {
+            group: JOURNAL,
+            index: LogIndex(index),
+            term: Term(0),
+            reset: false,
+        };
+        assert_eq!(journals.merge(first, added(2)), added(14));
+        assert_eq!(journals.merge(second, mark(2)), mark(11));
+        assert_eq!(journals.pin(second, (JOURNAL, LogIndex(13))), None);
+        assert_eq!(journals.pin(first, (JOURNAL, LogIndex(13))), Some((JOURNAL, LogIndex(1))));
+        assert_eq!(journals.merge(first, mark(1)), mark(13));
+        assert_eq!(journals.merge(first, mark(2)), mark(14));
+        assert_eq!(journals.grown(first), (LogIndex(2), 0));
+    }
+}

@@ -1,0 +1,187 @@
+//! The one log of a node, as each of its cores uses it.
+//!
+//! The first core keeps the log. The others hand it their records once a drain, and hear when those
+//! are durable. So one sync serves all cores, a crash cuts the records of all at the same batch, and
+//! a data folder does not depend on their number.
+//!
+//! Not here: when a batch is sealed (`core/sealing.rs`), and its bytes (`storage::log`).
+
+mod journals;
+
+pub(crate) use journals::Journals;
+
+use crate::siblings::Layout;
+use crate::tentative::JOURNAL;
+use proto::ids::{CoreId, GroupId, LogIndex, ReplicaId, ShardId};
+use std::collections::BTreeMap;
+use storage::log::{Log, Record};
+
+/// See the module's description.
+pub struct SharedLog(Role);
+
+enum Role {
+    /// With one core, its journal is that of the log.
+    Keeps(Box<Log>, Option<Journals>),
+    HandsOver {
+        records: Vec<Record>,
+        groups: BTreeMap<GroupId, Pushed>,
+        figures: LogFigures,
+    },
+}
+
+/// What a core knows of its own group without the log.
+#[derive(Clone, Copy, Default)]
+struct Pushed {
+    replica: Option<ReplicaId>,
+    gone: Option<ReplicaId>,
+    mark: LogIndex,
+}
+
+/// What a core needs of the log to decide about snapshots. It may be a tick old.
+#[derive(Debug, Default)]
+pub(crate) struct LogFigures {
+    disk_bytes: u64,
+    pin: Option<(GroupId, LogIndex)>,
+    /// For each group its mark, and the bytes since.
+    grown: BTreeMap<GroupId, (LogIndex, u64)>,
+}
+
+fn shards_of(layout: Layout) -> impl Iterator<Item = GroupId> {
+    (0..layout.shards).map(|shard| ShardId(shard).group()).filter(move |id| layout.has(*id))
+}
+
+impl SharedLog {
+    /// For the first core.
+    pub(crate) fn keeping(log: Log, journals: Option<Journals>) -> SharedLog {
+        SharedLog(Role::Keeps(Box::new(log), journals))
+    }
+
+    /// For another core.
+    pub(crate) fn handing_to(log: &Log, layout: Layout) -> SharedLog {
+        let pushed = |id| (id, Pushed { replica: log.replica(id), gone: log.gone(id), mark: log.mark(id) });
+        let groups = shards_of(layout).map(pushed).chain([(JOURNAL, Pushed::default())]).collect();
+        SharedLog(Role::HandsOver { records: Vec::new(), groups, figures: LogFigures::default() })
+    }
+
+    /// The log itself, at the first core.
+    pub(crate) fn kept(&self) -> Option<&Log> {
+        if let Role::Keeps(log, _) = &self.0 { Some(log) } else { None }
+    }
+
+    /// The same, to seal and to maintain it.
+    pub(crate) fn keeper(&mut self) -> &mut Log {
+        let Role::Keeps(log, _) = &mut self.0 else { panic!("only the first core keeps the log") };
+        log
+    }
+
+    /// Queues a record of this core.
+    pub(crate) fn push(&mut self, record: Record) {
+        let Role::HandsOver { records, groups, .. } = &mut self.0 else {
+            return self.push_for(CoreId::FIRST, record);
+        };
+        match record {
+            Record::Born { group, replica } => groups.entry(group).or_default().replica = Some(replica),
+            Record::Gone { group, replica } => {
+                groups.insert(group, Pushed { gone: Some(replica), ..Pushed::default() });
+            }
+            Record::SnapshotMark { group, index, .. } => groups.entry(group).or_default().mark = index,
+            Record::Entries { .. } | Record::HardState { .. } => {}
+        }
+        records.push(record);
+    }
+
+    /// The first core queues a record of any core.
+    pub(crate) fn push_for(&mut self, core: CoreId, record: Record) {
+        let record = match &mut self.0 {
+            Role::Keeps(_, Some(journals)) => journals.merge(core, record),
+            _ => record,
+        };
+        self.keeper().push(record);
+    }
+
+    /// The records to hand to the first core.
+    pub(crate) fn take_records(&mut self) -> Vec<Record> {
+        match &mut self.0 {
+            Role::Keeps(..) => Vec::new(),
+            Role::HandsOver { records, .. } => std::mem::take(records),
+        }
+    }
+
+    /// See [`Log::has_queued`].
+    pub(crate) fn has_queued(&self) -> bool {
+        match &self.0 {
+            Role::Keeps(log, _) => log.has_queued(),
+            Role::HandsOver { records, .. } => !records.is_empty(),
+        }
+    }
+
+    /// See [`Log::replica`].
+    pub(crate) fn replica(&self, id: GroupId) -> Option<ReplicaId> {
+        match &self.0 {
+            Role::Keeps(log, _) => log.replica(id),
+            Role::HandsOver { groups, .. } => groups.get(&id)?.replica,
+        }
+    }
+
+    /// See [`Log::gone`].
+    pub(crate) fn gone(&self, id: GroupId) -> Option<ReplicaId> {
+        match &self.0 {
+            Role::Keeps(log, _) => log.gone(id),
+            Role::HandsOver { groups, .. } => groups.get(&id)?.gone,
+        }
+    }
+
+    /// See [`Log::disk_bytes`].
+    pub(crate) fn disk_bytes(&self) -> u64 {
+        match &self.0 {
+            Role::Keeps(log, _) => log.disk_bytes(),
+            Role::HandsOver { figures, .. } => figures.disk_bytes,
+        }
+    }
+
+    /// See [`Log::bytes_since_snapshot`]. Of the journal only this core's entries count.
+    pub(crate) fn bytes_since_snapshot(&self, id: GroupId) -> u64 {
+        match &self.0 {
+            Role::Keeps(_, Some(journals)) if id == JOURNAL => journals.grown(CoreId::FIRST).1,
+            Role::Keeps(log, _) => log.bytes_since_snapshot(id),
+            Role::HandsOver { groups, figures, .. } => match (figures.grown.get(&id), groups.get(&id)) {
+                (Some((mark, bytes)), Some(pushed)) if *mark == pushed.mark => *bytes,
+                _ => 0,
+            },
+        }
+    }
+
+    /// See [`Log::pin`].
+    pub(crate) fn pin(&self) -> Option<(GroupId, LogIndex)> {
+        match &self.0 {
+            Role::Keeps(log, None) => log.pin(),
+            Role::Keeps(log, Some(journals)) => journals.pin(CoreId::FIRST, log.pin()?),
+            Role::HandsOver { groups, figures, .. } => {
+                figures.pin.filter(|(id, last)| groups.get(id).is_some_and(|pushed| pushed.mark < *last))
+            }
+        }
+    }
+
+    /// See [`Log::pinned_by`].
+    pub(crate) fn pinned_by(&self) -> Option<GroupId> {
+        self.pin().map(|(id, _)| id)
+    }
+
+    /// The first core makes the figures for a sibling.
+    pub(crate) fn figures_for(&self, sibling: Layout) -> LogFigures {
+        let Role::Keeps(log, Some(journals)) = &self.0 else { return LogFigures::default() };
+        let shards = shards_of(sibling).map(|id| (id, (log.mark(id), log.bytes_since_snapshot(id))));
+        LogFigures {
+            disk_bytes: log.disk_bytes(),
+            pin: log.pin().and_then(|pin| journals.pin(sibling.me, pin)),
+            grown: shards.chain([(JOURNAL, journals.grown(sibling.me))]).collect(),
+        }
+    }
+
+    /// The sibling takes them.
+    pub(crate) fn set_figures(&mut self, new: LogFigures) {
+        if let Role::HandsOver { figures, .. } = &mut self.0 {
+            *figures = new;
+        }
+    }
+}

@@ -1,0 +1,122 @@
+//! What the cores of a node send each other. It is never encoded, and drivers do not look into it.
+//!
+//! Mail has no limit of its own but that for frames (`MAX_CORE_QUEUE_BYTES`). All other letters
+//! follow from requests and disk jobs, which have theirs, or come once a tick.
+
+use crate::by_group::GroupSet;
+use crate::clock::Clock;
+use crate::cluster_time::ClusterTime;
+use crate::core::disk_health::DiskHealth;
+use crate::core::outbox::Routes;
+use crate::core::peers::Peers;
+use crate::io::{Input, Output};
+use crate::shared_log::LogFigures;
+use crate::subscriptions::Asker;
+use crate::tentative::OriginShare;
+use directory::state::DirectoryState;
+use proto::changed_keys::Change;
+use proto::hlc::Timestamp;
+use proto::ids::{ConnectionId, CoordinatorId, CoreId, GroupId, LogIndex, NodeId, Term};
+use proto::peer::Message;
+use proto::reply::Reply;
+use proto::subscribers::{Publication, Subscription, ToSubscribers};
+use proto::tentative::Watermark;
+use std::collections::BTreeMap;
+use storage::log::Record;
+
+/// All that one drain of a core has for one sibling.
+#[derive(Debug)]
+pub struct Mail {
+    pub(crate) from: CoreId,
+    /// The sender's clock. The receiver's does not stay behind it.
+    pub(crate) clock: Clock,
+    /// Bytes of all frames that the sender has taken since its start.
+    pub(crate) frame_bytes: u64,
+    pub(crate) letters: Vec<Letter>,
+}
+
+/// One thing that a core tells another.
+#[derive(Debug)]
+#[allow(clippy::large_enum_variant)] // nearly all are of the large kind
+pub(crate) enum Letter {
+    /// A message of the sender, or of a peer that has sent it to the wrong core.
+    Message(CoordinatorId, Message),
+    /// An input that is the receiver's.
+    Input(Box<Input>),
+    /// This node leads this group in this term.
+    Leader(GroupId, Term, NodeId),
+    /// The sender's shards have so many bytes of data.
+    Memory(u64),
+    /// The cut that a backup wants.
+    Cut(Option<Timestamp>),
+    /// Whether clients of the sender want to know which keys change.
+    Follows(bool),
+    /// These keys have changed. With them, all changes of these shards are told up to these times.
+    Changed(Vec<Change>, BTreeMap<GroupId, Timestamp>),
+
+    /// To the first core: an output for its driver.
+    Output(Output),
+    /// To the first core: records for the next log batch, and their waiters (`core/batching.rs`).
+    Records { records: Vec<Record>, awaited: GroupSet, answers: usize },
+    /// To the first core: the sender's part of an announcement.
+    Report(Report),
+    /// To the first core: how far the sender's own tentative writes are.
+    Share(OriginShare),
+    /// To the first core: a client of the sender subscribes, or does not any more.
+    Subscribe(ConnectionId, Subscription, bool),
+    /// To the first core: an order for the clients of all nodes.
+    Order(ToSubscribers, Option<Asker>),
+
+    /// From the first core: the records of so many more letters are durable.
+    Durable(usize),
+    /// From the first core: a tentative write with this number is durable at some core.
+    Numbered(u64),
+    /// From the first core: a new watermark of any origin.
+    Watermark(Watermark),
+    /// From the first core: what it knows of the node and its peers.
+    View(Box<NodeView>),
+    /// From the first core: a newer copy of the directory.
+    Directory(LogIndex, Box<DirectoryState>),
+    /// From the first core: the way to a node has changed.
+    Way(NodeId, WayChange),
+    /// From the first core: a message for subscribers of the receiver.
+    Publish(Publication),
+    /// From the first core: the answer to an order.
+    Told(Asker, Reply),
+}
+
+/// What has become of the way to a node.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum WayChange {
+    /// There is one now.
+    Gained,
+    /// Its link broke, with the frames on it. There may be another way.
+    Broken,
+    /// There is none any more.
+    Lost,
+}
+
+/// Copies of what only the first core keeps up to date.
+#[derive(Debug)]
+pub(crate) struct NodeView {
+    pub(crate) time: ClusterTime,
+    pub(crate) peers: Peers,
+    pub(crate) routes: Routes,
+    pub(crate) disk_health: DiskHealth,
+    pub(crate) log: LogFigures,
+}
+
+/// What the first core needs of each core to speak for the node.
+#[derive(Debug, Default)]
+pub(crate) struct Report {
+    /// The copy of the directory that the core has acted on.
+    pub(crate) directory: LogIndex,
+    /// The groups that it leads.
+    pub(crate) leads: Vec<(GroupId, Term)>,
+    /// Whether its replicas are whole and have leaders.
+    pub(crate) is_ready: bool,
+    /// Whether it has neither a replica nor a tentative write.
+    pub(crate) is_empty: bool,
+    /// The last watermarks of earlier folders, as far as its shards go.
+    pub(crate) closed: Vec<Watermark>,
+}

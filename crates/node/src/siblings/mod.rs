@@ -1,0 +1,167 @@
+//! The cores of one node, which are each other's *siblings* (`docs/decisions/0061`).
+//!
+//! Each core has its own shards, clients and coordinator. The *first core* also has what a node has
+//! only once: the links, the log, the directory and the time. Cores share no state. They send each
+//! other `mail`, which arrives in its order and is never lost, because they end together.
+//!
+//! This file says which core has what. Not here: what a core does with its mail (`core/letters.rs`),
+//! the one log (`shared_log`), and the one origin (`tentative::own_watermark`).
+
+pub mod mail;
+
+use proto::blocking::WaitingStep;
+use proto::ids::{CoreId, GroupId};
+use proto::peer::Message;
+use proto::two_phase::TwoPhaseStep;
+
+/// With so many cores, links and log are work enough for the first one.
+const DEDICATED_FROM_CORES: u8 = 8;
+
+/// The cores of a node, as one of them sees them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Layout {
+    /// This core.
+    pub me: CoreId,
+    /// The node's last core.
+    pub last: CoreId,
+    /// The shards of the cluster.
+    pub shards: u32,
+}
+
+impl Layout {
+    /// How many cores the node has.
+    pub fn count(self) -> usize {
+        self.last.index() + 1
+    }
+
+    /// Whether this is the first core.
+    pub fn is_first(self) -> bool {
+        self.me == CoreId::FIRST
+    }
+
+    /// Whether it is the only one.
+    pub fn is_alone(self) -> bool {
+        self.last == CoreId::FIRST
+    }
+
+    /// All other cores.
+    pub fn siblings(self) -> impl Iterator<Item = CoreId> {
+        (0..=self.last.0).map(CoreId).filter(move |core| *core != self.me)
+    }
+
+    /// The cores that have shards and clients.
+    pub fn serving(self) -> impl ExactSizeIterator<Item = CoreId> {
+        (u8::from(self.last.0 + 1 >= DEDICATED_FROM_CORES)..=self.last.0).map(CoreId)
+    }
+
+    /// The core that has a group. Each has a run of shards, because leaders go round the nodes: with
+    /// `shard % cores`, one of three cores would have all that its node leads. The first core comes
+    /// last, so it never has more than the others.
+    pub fn core_of(self, group: GroupId) -> CoreId {
+        match group.shard().filter(|shard| !self.is_alone() && shard.0 < self.shards) {
+            Some(shard) => CoreId(self.last.0 - (shard.0 * self.serving().len() as u32 / self.shards) as u8),
+            None => CoreId::FIRST,
+        }
+    }
+
+    /// Whether this core has the group's replica, if the node has one.
+    pub fn has(self, group: GroupId) -> bool {
+        self.core_of(group) == self.me
+    }
+
+    /// The core for a message. `None` for an answer, which goes to the core that has asked.
+    pub(crate) fn recipient(self, message: &Message) -> Option<CoreId> {
+        match message {
+            Message::WriteAnswer { .. }
+            | Message::NotTaken { .. }
+            | Message::ReadAnswer { .. }
+            | Message::TentativeAnswer { .. }
+            | Message::Resolved { .. }
+            | Message::TwoPhase { step: TwoPhaseStep::Answered { .. }, .. }
+            | Message::Waiting { step: WaitingStep::Noted { .. } | WaitingStep::Ready { .. }, .. } => None,
+            Message::Announce(_)
+            | Message::PendingWatermark(_)
+            | Message::StateDigests { .. }
+            | Message::Links { .. }
+            | Message::Watermark { .. }
+            | Message::ProposeDirectory { .. }
+            | Message::DirectoryWanted { .. }
+            | Message::DirectoryCopy { .. }
+            | Message::Subscribers { .. } => Some(CoreId::FIRST),
+            Message::Consensus { group, .. }
+            | Message::ForwardWrite { group, .. }
+            | Message::ForwardRead { group, .. }
+            | Message::TimeWanted { group, .. }
+            | Message::ForwardTentative { group, .. }
+            | Message::ReplicateTentative { group, .. }
+            | Message::TentativeWanted { group, .. }
+            | Message::TentativeStored { group, .. }
+            | Message::ProposeTentative { group, .. }
+            | Message::GcFloorWanted { group, .. }
+            | Message::GcFloorPromise { group, .. }
+            | Message::Snapshot { group, .. }
+            | Message::HandOffHints { group, .. }
+            | Message::HintsTaken { group, .. }
+            | Message::RebuildWanted { group, .. }
+            | Message::LeftoversWanted { group, .. }
+            | Message::NoLeftovers { group, .. }
+            | Message::MayGo { group, .. }
+            | Message::Go { group, .. }
+            | Message::OriginLeaving { group, .. }
+            | Message::OriginState { group, .. }
+            | Message::Waiting { group, .. }
+            | Message::TwoPhase { group, .. }
+            | Message::ResolvedWanted { group, .. }
+            | Message::ChangedKeys { group, .. } => Some(self.core_of(*group)),
+        }
+    }
+
+    /// The next number after this one that no sibling uses.
+    pub fn number_after(self, number: u64) -> u64 {
+        let (next, count) = (number + 1, self.count() as u64);
+        next + (u64::from(self.me.0) + count - next % count) % count
+    }
+
+    /// The core that uses this number.
+    pub fn core_of_number(self, number: u64) -> CoreId {
+        CoreId((number % self.count() as u64) as u8)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proto::ids::ShardId;
+    use proto::limits::MAX_CORES;
+
+    /// How many shards each core has, of every so many.
+    fn shares(cores: u8, shards: u32, every: usize) -> Vec<usize> {
+        let layout = Layout { me: CoreId::FIRST, last: CoreId(cores - 1), shards };
+        let mut counts = vec![0; layout.count()];
+        (0..shards)
+            .step_by(every)
+            .for_each(|shard| counts[layout.core_of(ShardId(shard).group()).index()] += 1);
+        counts
+    }
+
+    #[test]
+    fn shards_and_leaders_are_spread_evenly() {
+        assert_eq!(shares(1, 32, 1), [32]);
+        assert_eq!(shares(3, 32, 1), [10, 11, 11]);
+        assert_eq!(shares(3, 32, 3), [3, 4, 4], "those that one of three nodes leads");
+        assert_eq!(shares(2, 1, 1), [0, 1]);
+        assert_eq!(shares(9, 1_024, 1), [0, 128, 128, 128, 128, 128, 128, 128, 128]);
+    }
+
+    #[test]
+    fn no_two_cores_use_the_same_number() {
+        for (last, me) in (0..MAX_CORES).flat_map(|last| (0..=last).map(move |me| (last, me))) {
+            let layout = Layout { me: CoreId(me), last: CoreId(last), shards: 1 };
+            for number in 0..100 {
+                let next = layout.number_after(number);
+                assert!((1..=layout.count() as u64).contains(&(next - number)));
+                assert_eq!(layout.core_of_number(next), layout.me);
+            }
+        }
+    }
+}

@@ -1,0 +1,123 @@
+//! What one front has counted of its requests since somebody last asked for the metrics.
+//!
+//! These are plain numbers, so the threads of a node share nothing on the path of a request.
+//! [`Metrics::add`](crate::metrics::Metrics::add) takes them over.
+
+use crate::metrics::OutcomeClass;
+use prometheus_client::encoding::{EncodeMetric, MetricEncoder, NoLabelSet};
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::{MetricType, TypedMetric};
+use proto::level::Level;
+use std::sync::atomic::AtomicU64;
+use std::time::Duration;
+
+const SHORTEST_NS: u64 = 50_000;
+/// One for each bound, and one for all that took longer.
+const BUCKETS: usize = 20;
+
+/// The bounds of histograms of time, in seconds: 50 µs to about 13 s, doubling.
+pub(crate) fn bounds_s() -> impl Iterator<Item = f64> {
+    (0..BUCKETS - 1).map(|exponent| SHORTEST_NS as f64 / 1e9 * f64::from(1 << exponent))
+}
+
+/// See the module's description.
+#[derive(Debug, Default)]
+pub struct Tally {
+    pub(crate) commands: Vec<(&'static str, Box<CommandTally>)>,
+    pub(crate) answers: [u64; Level::ALL.len()],
+    /// Bytes from clients.
+    pub input_bytes: u64,
+    /// Bytes to clients.
+    pub output_bytes: u64,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct CommandTally {
+    pub(crate) by_outcome: [u64; 4],
+    buckets: [u64; BUCKETS],
+    sum: Duration,
+}
+
+impl Tally {
+    /// Counts one request that took this long.
+    pub fn count(&mut self, command: &'static str, outcome: OutcomeClass, took: Duration) {
+        // Clients use few commands. If a name has two addresses, it only has two rows here.
+        let known = self.commands.iter().position(|(name, _)| std::ptr::eq(*name, command));
+        let at = known.unwrap_or_else(|| {
+            self.commands.push((command, Box::default()));
+            self.commands.len() - 1
+        });
+        let tally = &mut self.commands[at].1;
+        let doublings = (took.as_nanos() as u64).div_ceil(SHORTEST_NS).next_power_of_two().ilog2();
+        tally.by_outcome[outcome as usize] += 1;
+        tally.buckets[(doublings as usize).min(BUCKETS - 1)] += 1;
+        tally.sum += took;
+    }
+
+    /// Counts an answer by the level that it met.
+    pub fn answered(&mut self, level: Level) {
+        self.answers[level as usize] += 1;
+    }
+}
+
+/// A histogram to which tallies are added. The library's own takes one value at a time, under a lock.
+#[derive(Debug, Default)]
+pub(crate) struct Latencies {
+    buckets: [Counter; BUCKETS],
+    sum_s: Counter<f64, AtomicU64>,
+}
+
+impl Latencies {
+    pub(crate) fn add(&self, tally: &CommandTally) {
+        for (bucket, more) in self.buckets.iter().zip(tally.buckets) {
+            bucket.inc_by(more);
+        }
+        self.sum_s.inc_by(tally.sum.as_secs_f64());
+    }
+}
+
+impl TypedMetric for Latencies {
+    const TYPE: MetricType = MetricType::Histogram;
+}
+
+impl EncodeMetric for Latencies {
+    fn encode(&self, mut encoder: MetricEncoder<'_>) -> std::fmt::Result {
+        let counts = self.buckets.iter().map(Counter::get);
+        let buckets: Vec<(f64, u64)> = bounds_s().chain([f64::MAX]).zip(counts.clone()).collect();
+        encoder.encode_histogram::<NoLabelSet>(self.sum_s.get(), counts.sum(), &buckets, None)
+    }
+
+    fn metric_type(&self) -> MetricType {
+        Self::TYPE
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use prometheus_client::encoding::text::encode;
+    use prometheus_client::metrics::histogram::Histogram;
+    use prometheus_client::registry::{Metric, Registry};
+
+    fn counts(metric: impl Metric) -> Vec<String> {
+        let (mut registry, mut text) = (Registry::default(), String::new());
+        registry.register("took", "", metric);
+        encode(&mut text, &registry).unwrap();
+        text.lines().filter(|line| !line.starts_with("took_sum")).map(str::to_owned).collect()
+    }
+
+    #[test]
+    fn tallies_make_the_histogram_that_the_library_would() {
+        let theirs = Histogram::new((0..19).map(|exponent| 50e-6 * f64::from(1 << exponent)));
+        let ours = Latencies::default();
+        for took in
+            [0, 49, 50, 51, 100, 101, 3_000, 13_000_000, 14_000_000, 900_000_000].map(Duration::from_micros)
+        {
+            let mut tally = Tally::default();
+            tally.count("get", OutcomeClass::Ok, took);
+            ours.add(&tally.commands[0].1);
+            theirs.observe(took.as_secs_f64());
+        }
+        assert_eq!(counts(ours), counts(theirs));
+    }
+}

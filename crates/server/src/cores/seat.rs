@@ -1,0 +1,101 @@
+//! A seat: one core with its Redis clients, and the steps that the turns of all threads have.
+
+use super::mailbox::{Mailbox, Post};
+use crate::clock::Clock;
+use crate::fronts::resp::{RespFront, Sibling};
+use mio::Registry;
+use node::core::Core;
+use node::io::{Input, Output};
+use proto::time::{Mono, Now};
+use std::mem::ManuallyDrop;
+
+/// See the module's description.
+pub(crate) struct Seat {
+    /// Never dropped: the process ends with it, and to free a large state takes seconds.
+    pub core: ManuallyDrop<Core>,
+    pub resp: RespFront,
+    /// Whether a `Post::Lend` has come.
+    pub is_wanted: bool,
+    pub(super) mailbox: Mailbox,
+    pub(super) clock: Clock,
+    registry: Registry,
+}
+
+impl Seat {
+    pub(super) fn new(
+        core: Core,
+        resp: RespFront,
+        mailbox: Mailbox,
+        registry: Registry,
+        clock: Clock,
+    ) -> Seat {
+        Seat { core: ManuallyDrop::new(core), resp, is_wanted: false, mailbox, clock, registry }
+    }
+
+    /// Takes what other threads have sent.
+    pub(crate) fn take_posts(&mut self, now: Now) {
+        self.resp.trace().set_now(now);
+        for post in self.mailbox.take() {
+            match post {
+                Post::Mail(mail) => self.core.step(now, Input::Mail(mail)),
+                Post::Note(note) => self.resp.take_note(note, &self.registry, &mut self.core, now),
+                Post::Lend => self.is_wanted = true,
+            }
+        }
+    }
+
+    /// Steps the core with what clients have sent.
+    pub(crate) fn read_clients(&mut self, now: Now, scratch: &mut [u8]) {
+        self.resp.turn(&self.registry, &mut self.core, now, scratch);
+        self.step_orders(now);
+    }
+
+    fn step_orders(&mut self, now: Now) {
+        self.resp.orders().into_iter().for_each(|order| self.core.step(now, order));
+    }
+
+    /// Runs the commands of all these seats that are about the whole node.
+    pub(crate) fn run_parked(seats: &mut [&mut Seat], now: Now) {
+        for at in 0..seats.len() {
+            let (before, [seat, after @ ..]) = seats.split_at_mut(at) else { return };
+            let others = before.iter_mut().chain(after);
+            let mut others: Vec<_> =
+                others.map(|Seat { core, resp, .. }| Sibling { core, front: resp }).collect();
+            seat.resp.run_parked(&mut seat.core, &mut others, now);
+            seat.step_orders(now);
+        }
+    }
+
+    /// Drains a core that is not the first.
+    pub(crate) fn drain(&mut self) {
+        loop {
+            let outputs = self.core.drain(self.clock.now());
+            let now = self.clock.mono();
+            outputs.into_iter().for_each(|output| self.deliver(output, now));
+            if !self.core.needs_lease_recheck() {
+                return;
+            }
+        }
+    }
+
+    /// Carries out an output for a client or a sibling.
+    pub(crate) fn deliver(&mut self, output: Output, now: Mono) {
+        match output {
+            Output::Answer { connection, request, outcome, achieved } => {
+                self.resp.answer(connection, request, outcome, achieved, now);
+            }
+            Output::Changed { changes } => self.resp.changed(&changes, &mut self.core, self.clock.now()),
+            Output::Push { to, message } => self.resp.push(&to, &message, &mut self.core, self.clock.now()),
+            Output::Mail { to, mail } => self.mailbox.send(to, Post::Mail(mail)),
+            other => unreachable!("{other:?} is for the driver"),
+        }
+    }
+
+    /// Writes the replies. Notes leave first, so whatever a client does next finds them delivered.
+    pub(crate) fn flush(&mut self) {
+        for (to, note) in self.resp.notes() {
+            self.mailbox.send(to, Post::Note(note));
+        }
+        self.resp.flush(&mut self.core, self.clock.now());
+    }
+}

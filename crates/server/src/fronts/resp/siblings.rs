@@ -1,0 +1,122 @@
+//! The fronts of a node's other cores. To clients all of them are one server.
+//!
+//! The first core's front accepts the clients and deals them out in turn. What one front has for the
+//! clients of another goes there as a [`Note`]. A command that is about the whole node is *parked*
+//! until the driver has borrowed all cores (`crate::cores`). Nothing behind it begins before.
+
+use super::connection::Connection;
+use super::entrance::Newcomer;
+use super::{KnownScripts, PLACE_BITS, RespFront};
+use bytes::Bytes;
+use mio::Registry;
+use node::core::Core;
+use proto::commands::{Family, Row};
+use proto::ids::{ConnectionId, CoreId};
+use proto::reply::Reply;
+use proto::time::Now;
+
+/// Another core with its front, while its thread waits.
+pub(crate) struct Sibling<'a> {
+    pub core: &'a mut Core,
+    pub front: &'a mut RespFront,
+}
+
+/// What one front tells another.
+#[derive(Debug)]
+pub(crate) enum Note {
+    /// A client for the receiver.
+    Newcomer(Newcomer),
+    /// Whether clients of this core watch all commands.
+    Monitors(CoreId, bool),
+    /// A command for those who watch.
+    Line(String),
+    /// A client has sent this script.
+    Script(Bytes),
+    /// SCRIPT FLUSH.
+    ForgetScripts,
+    /// A reader must drop its copies of these keys, and wants to hear that on a connection of the receiver.
+    Invalidate { reader: ConnectionId, to: ConnectionId, keys: Reply },
+    /// That connection is gone.
+    RedirectBroken { reader: ConnectionId, to: ConnectionId },
+}
+
+/// Whether a command reads or changes what other cores have.
+pub(super) fn is_about_all_cores(row: &Row) -> bool {
+    match row.family {
+        Family::Server => {
+            !row.name.starts_with("command") && !matches!(row.name, "time" | "role" | "config|get")
+        }
+        Family::Connection => {
+            matches!(row.name, "client|list" | "client|kill" | "client|unblock" | "client|tracking")
+        }
+        Family::Cluster => row.name == "cluster|info",
+        _ => false,
+    }
+}
+
+impl RespFront {
+    /// The core that has a connection.
+    pub(crate) fn core_of(&self, connection: ConnectionId) -> CoreId {
+        self.layout.core_of_number(connection.0 >> PLACE_BITS)
+    }
+
+    /// The notes for other fronts since the last call.
+    pub(crate) fn notes(&mut self) -> Vec<(CoreId, Note)> {
+        std::mem::take(&mut self.notes)
+    }
+
+    pub(super) fn note_to_all(&mut self, note: impl Fn() -> Note) {
+        self.notes.extend(self.layout.siblings().map(|core| (core, note())));
+    }
+
+    /// Takes a note of another front.
+    pub(crate) fn take_note(&mut self, note: Note, registry: &Registry, core: &mut Core, now: Now) {
+        match note {
+            Note::Newcomer(newcomer) => self.welcome(newcomer, registry, now.mono),
+            Note::Monitors(at, true) => drop(self.monitoring_cores.insert(at)),
+            Note::Monitors(at, false) => drop(self.monitoring_cores.remove(&at)),
+            Note::Line(line) => self.show_here(line, core, now),
+            Note::Script(source) => drop(self.shared.scripts.keep(&source)),
+            Note::ForgetScripts => self.shared.scripts = KnownScripts::default(),
+            Note::Invalidate { reader, to, keys } => self.invalidate(reader, to, keys, core, now),
+            Note::RedirectBroken { reader, to } => self.redirect_broken(reader, to, core, now),
+        }
+    }
+
+    /// Whether this command must wait for the other cores.
+    pub(super) fn must_park(&self, connection: &Connection, row: &Row) -> bool {
+        let transaction = &connection.session.transaction;
+        !self.layout.is_alone()
+            && connection.session.is_authenticated
+            && match transaction.is_open() {
+                true => row.name == "exec" && transaction.has_own(is_about_all_cores),
+                false => is_about_all_cores(row),
+            }
+    }
+
+    /// Whether commands are parked.
+    pub(crate) fn wants_all_cores(&self) -> bool {
+        !self.parked.is_empty()
+    }
+
+    /// Runs the parked commands.
+    pub(crate) fn run_parked(&mut self, core: &mut Core, others: &mut [Sibling<'_>], now: Now) {
+        if self.parked.is_empty() {
+            return;
+        }
+        others.iter_mut().for_each(|other| self.shared.collect(&mut other.front.shared));
+        for ticket @ (at, _) in std::mem::take(&mut self.parked) {
+            let Some(mut connection) = self.take(ticket) else { continue };
+            connection.is_parked = false;
+            if let Some(head) = connection.head.take() {
+                self.execute(&mut connection, head, core, others, now);
+            }
+            connection.is_closing |= connection.has_ended && !connection.has_unbegun();
+            if !std::mem::replace(&mut connection.is_dirty, true) {
+                self.dirty.push(at);
+            }
+            self.settle(at, connection, Ok(()), core, now);
+        }
+        others.iter_mut().for_each(|other| other.front.shared.follow(&self.shared));
+    }
+}
