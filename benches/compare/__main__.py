@@ -10,15 +10,14 @@ import os
 import platform
 import resource
 import shutil
-import subprocess
 import sys
-import time
 from collections import defaultdict
-from pathlib import Path
 from statistics import median
 
 import applications
 import stores
+from costs import background, failover, idle, size
+from measuring import bench, sync_us, table
 
 # The name, the arguments of `quartet bench`, and for loads that only Quartet has, the one of the others that stands next to it.
 LOADS = [
@@ -35,26 +34,13 @@ LOADS = [
 ]
 
 
-def table(head, rows):
-    for cells in [head, ["---", *["--:"] * (len(head) - 1)], *rows]:
-        print("| " + " | ".join(cell if isinstance(cell, str) else f"{cell:,.{0 if cell >= 20 else 2}f}" for cell in cells) + " |")
-    print(flush=True)
-
-
-def bench(options, store, words):
-    command = [options.quartet, "bench", "--json", "--store", store.kind, "--at", store.addresses, *words.split()]
-    begun, used_s = time.monotonic(), store.processor_s()
-    found = json.loads(subprocess.run(command, stdout=subprocess.PIPE, check=True).stdout)
-    processors = (store.processor_s() - used_s) / (time.monotonic() - begun)
-    return {**next(iter(found["latencies"].values()), {}), "rate": found["ops_per_s"], "cpu_us": 1e6 * processors / max(found["ops_per_s"], 1)}
-
-
 def speed(options):
-    contestants = {"Quartet": lambda: stores.quartet(options.quartet), "Redis": stores.redis}
+    contestants = {"Quartet": lambda: stores.quartet(options.quartet), "Redis": stores.redis, "Redis, WAIT 1": lambda: stores.redis(replicas=2, flags=["--wait", "1"])}
     contestants |= {"etcd": stores.etcd} if shutil.which("etcd") else {}
     contestants |= {"before": lambda: stores.quartet(options.before)} if options.before else {}
-    runs = defaultdict(list)
+    runs, syncs_us = defaultdict(list), []
     for run in range(options.runs):
+        syncs_us.append(sync_us())
         for who, start in contestants.items():
             print(f"run {run + 1} of {options.runs}: {who}", file=sys.stderr)
             with start() as store:
@@ -73,6 +59,26 @@ def speed(options):
 
     head = ["load, connections", "ops/s", "p50 µs", "p99 µs", *(f"× {who}" for who in others), *(f"CPU µs, {who}" for who in contestants)]
     table(head, [row(name) for name, *_ in LOADS])
+    alone = ", ".join(f"{who} {median(one['p50_us'] for one in runs[who, 'SET, 1']):,.0f}" for who in contestants)
+    print(f"p50 of one client's SET in µs: {alone}; of a bare `fdatasync`: {median(syncs_us):,.0f}\n")
+
+
+def cores(options):
+    """One node with one core, and with more. Both stay up, and take turns load by load."""
+    rows = []
+    loads = [(name, words) for name, words, like in LOADS if not like]
+    for count in options.cores:
+        with stores.alone(options.quartet, 1, 17401) as one, stores.alone(options.quartet, count, 17402) as more:
+            for store in (one, more):
+                bench(options, store, "--keys 100000 --load put --pipeline 16 --for 3s")
+            for name, words in loads:
+                before = more.cores_s()
+                runs = [[bench(options, store, f"--keys 100000 --no-fill --for {options.span} --load {words}") for store in (one, more)] for _ in range(options.runs)]
+                busy_s = [now - then for now, then in zip(more.cores_s(), before, strict=True)]
+                own = [median(first[figure] for first, _ in runs) for figure in ("rate", "cpu_us")]
+                ratios = [median(second[figure] / first[figure] for first, second in runs) for figure in ("rate", "cpu_us")]
+                rows.append([name, *own, str(count), *ratios, min(busy_s) / max(busy_s)])
+    table(["load, connections", "ops/s, one core", "CPU µs", "cores", "× ops/s", "× CPU µs", "idlest to busiest core"], rows)
 
 
 def transactions(options):
@@ -96,47 +102,15 @@ def leader(store, key):
     return store.addresses.split(",").index(address)
 
 
-def idle(options):
-    def sent_bytes():
-        return int(Path("/sys/class/net/lo/statistics/tx_bytes").read_text())
-
-    def row(name, store):
-        time.sleep(2)
-        used_s, before = store.processor_s(), sent_bytes()
-        time.sleep(4)
-        return [name, 100 * (store.processor_s() - used_s) / 4 / 3, (sent_bytes() - before) / 4 / 3 / 1000]
-
-    with stores.quartet(options.quartet) as store:
-        rows = [row("32 shards", store)]
-        clients = [applications.Client(store.ports[number % 3]) for number in range(10_000)]
-        rows.append(row("and 10,000 connections", store))
-        for client in clients:
-            client.socket.sendall(applications.encoded("BLPOP", "queue", 0))
-        rows.append(row("that all wait in `BLPOP`", store))
-    with stores.quartet(options.quartet, shards=1024) as store:
-        rows.append(row("1,024 shards", store))
-    table(["each of three idle nodes", "% of a processor", "kB/s sent"], rows)
-
-
-def size(options):
-    rows = []
-    for who, start in [("Quartet", lambda: stores.quartet(options.quartet)), ("Redis", stores.redis)]:
-        for keys in (options.keys // 10, options.keys):
-            with start() as store:
-                empty = store.resident_bytes()
-                rates = [bench(options, store, f"--keys {keys} --for 3s --load {load}")["rate"] for load in ("get", "put --no-fill")]
-                rows.append([who, keys, (store.resident_bytes() - empty) / keys / len(store.processes), *rates])
-    table(["store", "keys", "bytes a key and node", "GET/s", "SET/s"], rows)
-
-
 def main():
-    questions = {question.__name__: question for question in (speed, transactions, idle, size)}
+    questions = {question.__name__: question for question in (speed, cores, transactions, idle, size, background, failover)}
     parser = argparse.ArgumentParser(prog="python3 benches/compare", description=__doc__)
     parser.add_argument("questions", nargs="+", choices=questions)
     parser.add_argument("--quartet", default="target/release/quartet", type=os.path.abspath, help="the binary")
-    parser.add_argument("--before", type=os.path.abspath, help="another build, as one more contestant of `speed`")
+    parser.add_argument("--before", type=os.path.abspath, help="another build, as one more contestant of `speed` and `failover`")
+    parser.add_argument("--cores", default=[2], type=int, nargs="+", help="what `cores` compares with one")
     parser.add_argument("--runs", default=5, type=int)
-    parser.add_argument("--span", default="1s", help="how long each load of `speed` counts")
+    parser.add_argument("--span", default="1s", help="how long each load of `speed` and `cores` counts")
     parser.add_argument("--keys", default=10_000_000, type=int, help="the larger store of `size`")
     options = parser.parse_args()
     for program in (options.quartet, "redis-server", "redis-cli", "curl"):

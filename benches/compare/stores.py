@@ -8,6 +8,8 @@ import time
 from contextlib import contextmanager
 from pathlib import Path
 
+FOLDER = os.environ.get("BENCH_DIR", "/var/tmp")
+
 
 def says(*command):
     return subprocess.run([str(word) for word in command], capture_output=True, text=True, check=False).stdout
@@ -21,16 +23,36 @@ def until(what, is_true):
         time.sleep(0.1)
 
 
-class Store:
-    """`kind` is its name for `quartet bench --store`."""
+def used_s(task):
+    stat = (task / "stat").read_text().rsplit(")", 1)[1].split()
+    return (int(stat[11]) + int(stat[12])) / os.sysconf("SC_CLK_TCK")
 
-    def __init__(self, kind, ports, processes):
-        self.kind, self.ports, self.processes = kind, ports, processes
+
+def spawn(words, folder):
+    # Three nodes and the generator share the machine.
+    environment = {"QUARTET_CORES": str(min(max(os.cpu_count() // 4, 1), 32)), **os.environ}
+    return subprocess.Popen(words, cwd=folder, env=environment, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+
+
+class Store:
+    """`kind` is its name for `quartet bench --store`, and `flags` are further arguments of that."""
+
+    def __init__(self, kind, ports, processes, folder):
+        self.kind, self.ports, self.processes, self.folder, self.flags = kind, ports, processes, folder, ()
         self.addresses = ",".join(f"127.0.0.1:{port}" for port in ports)
 
     def processor_s(self):
-        stats = [Path(f"/proc/{process.pid}/stat").read_text().rsplit(")", 1)[1].split() for process in self.processes]
-        return sum(int(stat[11]) + int(stat[12]) for stat in stats) / os.sysconf("SC_CLK_TCK")
+        return sum(used_s(Path(f"/proc/{process.pid}")) for process in self.processes)
+
+    def cores_s(self):
+        """The processor time of each core of the first node."""
+        pid = self.processes[0].pid
+        return [used_s(task) for task in sorted(Path(f"/proc/{pid}/task").iterdir()) if task.name == str(pid) or "-core-" in (task / "comm").read_text()]
+
+    def restart(self, node):
+        self.processes[node].kill()
+        self.processes[node].wait()
+        self.processes[node] = spawn(self.processes[node].args, self.folder)
 
     def resident_bytes(self):
         return sum(int(Path(f"/proc/{process.pid}/statm").read_text().split()[1]) for process in self.processes) * os.sysconf("SC_PAGE_SIZE")
@@ -38,15 +60,30 @@ class Store:
 
 @contextmanager
 def running(kind, ports, commands):
-    with tempfile.TemporaryDirectory(dir=os.environ.get("BENCH_DIR", "/var/tmp")) as folder:
-        quiet = {"stdout": subprocess.DEVNULL, "stderr": subprocess.DEVNULL}
-        processes = [subprocess.Popen([program, *words.split()], cwd=folder, **quiet) for program, words in commands]
+    with tempfile.TemporaryDirectory(dir=FOLDER) as folder:
+        processes = [spawn([program, *words.split()], folder) for program, words in commands]
         try:
-            yield Store(kind, ports, processes)
+            yield Store(kind, ports, processes, folder)
         finally:
             for process in processes:
                 process.kill()
                 process.wait()
+
+
+def start(port, more):
+    return f"start --data {port} --resp-port {port} --http-port {port + 100} --peer-port {port + 200} {more}"
+
+
+def status(binary, store):
+    return json.loads(says(binary, "status", "--json", "--at", store.addresses) or "{}")
+
+
+@contextmanager
+def alone(binary, cores, port):
+    """A cluster of one node."""
+    with running("quartet", [port], [(binary, start(port, f"--cores {cores}"))]) as store:
+        until("Quartet", lambda: status(binary, store).get("ready"))
+        yield store
 
 
 @contextmanager
@@ -54,11 +91,10 @@ def quartet(binary, shards=32):
     """Three nodes, when each leads its share."""
     ports = [17401, 17402, 17403]
     founding = f"--shards {shards} --bootstrap-expect 3 --join " + ",".join(f"127.0.0.1:{port + 200}" for port in ports)
-    nodes = [(binary, f"start --data {port} --resp-port {port} --http-port {port + 100} --peer-port {port + 200} {founding}") for port in ports]
+    nodes = [(binary, start(port, founding)) for port in ports]
 
     def is_even():
-        status = json.loads(says(binary, "status", "--json", "--at", store.addresses) or "{}")
-        leaders = [shard["leader"] for shard in status.get("shards", [])]
+        leaders = [shard["leader"] for shard in status(binary, store).get("shards", [])]
         return all(leaders) and all(leaders.count(node) >= shards // 3 for node in (1, 2, 3))
 
     with running("quartet", ports, nodes) as store:
@@ -67,7 +103,7 @@ def quartet(binary, shards=32):
 
 
 @contextmanager
-def redis(replicas=0):
+def redis(replicas=0, flags=()):
     """One node that syncs before each answer, and perhaps replicas of it on the next ports."""
     ports = range(17411, 17412 + replicas)
     durable = "--bind 127.0.0.1 --appendonly yes --appendfsync always --maxclients 11000 --repl-diskless-sync-delay 0"
@@ -75,6 +111,7 @@ def redis(replicas=0):
     nodes = [("redis-server", f"--port {port} --appenddirname {port} --dbfilename {port}.rdb {durable}" + follows * (port > ports[0])) for port in ports]
     with running("redis", ports[:1], nodes) as store:
         until("Redis", lambda: "role:" in (info := says("redis-cli", "-p", ports[0], "info", "replication")) and info.count("online") == replicas)
+        store.flags = flags
         yield store
 
 

@@ -31,6 +31,11 @@ fn a_cluster_is_measured_and_every_answer_is_counted() {
     expect_exit(&bench(&["--load", "get", "--no-fill", "--follow-slots"]), 0);
     expect_exit(&bench(&["--load", "a", "--follow-slots"]), 2);
 
+    let output = bench(&["--load", "e", "--wait", "1", "--json"]);
+    expect_exit(&output, 0);
+    let told: Value = serde_json::from_str(&stdout(&output)).expect("one line of JSON");
+    assert!(told["latencies"]["reads"]["count"].as_u64() > Some(0) && told["absent"] == 0, "{told}");
+
     let gone = cluster.node(3).resp.clone();
     cluster.kill(3);
     let output = cluster.quartet(&["bench", "--store", "redis", "--at", &gone, "--for", "1s"]);
