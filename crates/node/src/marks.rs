@@ -63,6 +63,8 @@ marks! {
     TransactionGivenUp: "a shard refused a transaction over several shards for good",
     CommandCrossesShards: "a command had its keys in several shards, and was carried out on copies",
     ReadAnsweredDirectly: "a node answered a read of its own client from its own replica, on the short way",
+    SiblingReadSentBack: "another core sent a read back",
+    RequestBehindSiblingRead: "a request waited for reads at another core",
     ScriptCrossesShards: "a script used keys of several shards, and ran on copies",
     CommandCrossesAgain: "a key changed while a command over several shards was carried out, and it began anew",
     TransactionInOrder: "a transaction over several shards met another one, and prepared shard by shard",

@@ -205,8 +205,8 @@ impl World {
             #[cfg(feature = "planted")]
             planted: node::planted::Planted::default(),
         };
-        if world.params.workload.brief {
-            world.judges.expect_wrong_clocks();
+        if world.params.workload.brief || world.params.most_cores > 1 {
+            world.judges.expect_times_by_shard();
         }
         world.workload.limit(world.params.left.most_operations);
         for node in 0..nodes {

@@ -16,6 +16,7 @@ mod clients;
 mod command_line;
 mod conflicts;
 mod copies;
+mod cores;
 mod crash;
 mod dev;
 mod faults;

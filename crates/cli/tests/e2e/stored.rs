@@ -47,12 +47,13 @@ const KEPT: &[(&str, &str)] = &[
 struct Nodes(Vec<Child>);
 
 impl Nodes {
-    fn start(folder: &Path) -> Nodes {
-        let start = |node: u32| {
+    fn start(folder: &Path, cores: [u8; 3]) -> Nodes {
+        let start = |node: usize| {
             let log = std::fs::File::create(folder.join(format!("{node}.log"))).expect("a log file");
             let data = folder.join(format!("node-{node}"));
             let mut command = Command::new(QUARTET);
             command.arg("start").arg("--data").arg(data).args(["--listen", &format!("127.77.0.{node}")]);
+            command.args(["--cores", &cores[node - 1].to_string()]);
             command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(log);
             command.spawn().expect("the node starts")
         };
@@ -109,7 +110,7 @@ fn the_folders_of_the_first_release_open_whole_and_are_written_to() {
     let unpacked = Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(folder.path()).status();
     assert!(unpacked.expect("tar runs").success());
 
-    let nodes = Nodes::start(folder.path());
+    let nodes = Nodes::start(folder.path(), [1, 2, 3]);
     for (line, expected) in KEPT {
         comes_to(1, line, expected);
     }
@@ -125,7 +126,7 @@ fn the_folders_of_the_first_release_open_whole_and_are_written_to() {
     assert_eq!(ask(2, "INCR number").as_deref(), Ok("43"));
     assert_eq!(ask(3, "RPUSH list last").as_deref(), Ok("301"));
     drop(nodes);
-    let _nodes = Nodes::start(folder.path());
+    let _nodes = Nodes::start(folder.path(), [4, 1, 2]);
     comes_to(1, "GET number", "43");
     comes_to(1, "LINDEX list -1", "last");
     comes_to(3, "DBSIZE", "19");

@@ -16,15 +16,39 @@ use crate::planted::Planted;
 use crate::state_machine::query;
 use crate::state_machine::types::effort::effort;
 use proto::command::{Command, InSession, Request};
-use proto::ids::{ConnectionId, RequestId};
+use proto::hlc::Timestamp;
+use proto::ids::{ConnectionId, GroupId, RequestId};
 use proto::level::Level;
-use proto::outcome::{Achieved, Certificate, Outcome};
+use proto::ops::Read;
+use proto::outcome::{Achieved, Certificate, Lookups, Outcome};
+use proto::reply::Reply;
+
+/// What a replica needs to know of a read, beside its keys.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct DirectRead {
+    pub(super) group: GroupId,
+    level: Level,
+    /// The time of its session, which has no dots.
+    session: Timestamp,
+}
+
+/// What the replica has found.
+#[derive(Debug)]
+pub(crate) struct Found {
+    reply: Reply,
+    certificate: Certificate,
+    level: Level,
+    /// The time of the session afterwards.
+    session: Timestamp,
+    age_ms: u64,
+    lookups: Lookups,
+}
 
 impl Core {
     /// A client's request has arrived.
     pub(super) fn request(&mut self, connection: ConnectionId, request: RequestId, body: Request) {
         if self.arrived.is_empty() && !matches!(body.command, Command::Read { .. }) {
-            self.coordinator.request(connection, request, body, self.now.mono, &self.routing);
+            self.take_long_way(connection, request, body);
         } else {
             self.arrived.push((connection, request, body));
         }
@@ -33,8 +57,8 @@ impl Core {
     /// Hands the requests that have arrived to the coordinator, before another input about a
     /// connection.
     pub(super) fn pass_on_arrived(&mut self) {
-        for (connection, request, body) in self.arrived.drain(..) {
-            self.coordinator.request(connection, request, body, self.now.mono, &self.routing);
+        for (connection, request, body) in std::mem::take(&mut self.arrived) {
+            self.take_long_way(connection, request, body);
         }
     }
 
@@ -43,19 +67,52 @@ impl Core {
         let mut arrived = std::mem::take(&mut self.arrived);
         self.out.reserve(arrived.len());
         for (connection, request, body) in arrived.drain(..) {
-            match self.read_directly(connection, &body) {
-                Some((outcome, achieved)) => {
-                    self.out.push(Output::Answer { connection, request, outcome, achieved })
+            match self.as_direct_read(connection, &body) {
+                Some((direct, read)) if !self.layout.has(direct.group) => {
+                    self.ask_sibling((direct, read.clone()), (connection, request, body));
                 }
-                None => self.coordinator.request(connection, request, body, self.now.mono, &self.routing),
+                direct => match direct.and_then(|(direct, read)| self.read_directly(direct, read)) {
+                    Some(found) => self.answer_directly(connection, request, body.wants_token, found),
+                    None => self.take_long_way(connection, request, body),
+                },
             }
         }
         self.arrived = arrived;
+        self.exchange_reads();
     }
 
-    fn read_directly(&mut self, connection: ConnectionId, body: &Request) -> Option<(Outcome, Achieved)> {
+    /// The read, unless something in the request or its connection asks for the long way.
+    fn as_direct_read<'a>(
+        &self,
+        connection: ConnectionId,
+        body: &'a Request,
+    ) -> Option<(DirectRead, &'a Read)> {
         let Command::Read { slot, read } = &body.command else { return None };
-        let (id, level) = (self.routing.shard_of(*slot).group(), body.ladder.rungs().first()?.level);
+        let (group, level) = (self.routing.shard_of(*slot).group(), body.ladder.rungs().first()?.level);
+        let is_here = match (level, self.layout.has(group)) {
+            (Level::Linearizable, true) => self.groups.get(&group)?.view().serves,
+            (Level::Linearizable, false) => self.routing.group_leader(group)?.1 == self.me,
+            (_, is_own) => is_own || self.routing.replicas(group).contains(&self.me),
+        };
+        let is_plain = is_here
+            && body.session == InSession::Connection
+            && body.max_staleness_ms.is_none()
+            && body.deadline_ms != Some(0)
+            && !read.is_of_the_key_space()
+            && !read.draws()
+            && body.command.protocol() <= self.routing.protocol();
+        if !is_plain || self.sibling_reads.hold_back(connection) {
+            return None;
+        }
+        Some((DirectRead { group, level, session: self.coordinator.time_if_free(connection, group)? }, read))
+    }
+
+    /// Reads from the replica of this core, if that need not wait.
+    pub(super) fn read_directly(
+        &self,
+        DirectRead { group: id, level, session }: DirectRead,
+        read: &Read,
+    ) -> Option<Found> {
         let group = self.groups.get(&id)?;
         let shard = group.machine.as_shard()?;
         let is_stale = self.config.planted.is(Planted::LeaseByAnEarlierClock);
@@ -64,22 +121,10 @@ impl Core {
             Level::Sequential => true,
             Level::Causal | Level::Eventual => self.tentative.overlay(id, read, shard).is_empty(),
         };
-        let is_plain = || {
-            body.session == InSession::Connection
-                && body.max_staleness_ms.is_none()
-                && body.deadline_ms != Some(0)
-                && !read.is_of_the_key_space()
-                && !read.draws()
-                && body.command.protocol() <= self.routing.protocol()
-        };
-        if !may_answer
-            || !is_plain()
-            || !self.time.is_known_for_logs()
-            || shard.two_phase.prepared().is_some()
-        {
+        if !may_answer || !self.time.is_known_for_logs() || shard.two_phase.prepared().is_some() {
             return None;
         }
-        let (safe, session) = (shard.state.last(), self.coordinator.time_if_free(connection, id)?);
+        let safe = shard.state.last();
         let now_ms = self.clock.peek(self.now.wall_ms).max(safe).wall_ms();
         if matches!(level, Level::Sequential | Level::Causal) && safe < session
             || query::needs_empty_entry(&shard.state, now_ms, read)
@@ -91,15 +136,28 @@ impl Core {
             Some(query::answer(shard, now_ms, read)).filter(|answered| answered.dots.is_empty())?;
         reached(Mark::ReadAnsweredDirectly);
         let session = if level == Level::Eventual { session } else { session.max(answered.seen) };
-        let token =
-            self.coordinator.answered_directly(connection, session, answered.lookups, body.wants_token);
         let as_of = if level == Level::Sequential { session } else { safe };
         let age_ms =
             if level == Level::Linearizable { 0 } else { self.now.wall_ms.saturating_sub(safe.wall_ms()) };
         let certificate = Certificate { version: answered.version, as_of, served_by: self.me };
-        Some((
-            Outcome::Done { reply: answered.reply, certificate },
-            Achieved { level, age_ms, token, ..Achieved::default() },
-        ))
+        Some(Found { reply: answered.reply, certificate, level, session, age_ms, lookups: answered.lookups })
+    }
+
+    pub(super) fn answer_directly(
+        &mut self,
+        connection: ConnectionId,
+        request: RequestId,
+        wants_token: bool,
+        found: Found,
+    ) {
+        let Found { reply, certificate, level, session, age_ms, lookups } = found;
+        let token = self.coordinator.answered_directly(connection, session, lookups, wants_token);
+        let achieved = Achieved { level, age_ms, token, ..Achieved::default() };
+        self.out.push(Output::Answer {
+            connection,
+            request,
+            outcome: Outcome::Done { reply, certificate },
+            achieved,
+        });
     }
 }

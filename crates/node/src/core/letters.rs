@@ -40,6 +40,8 @@ impl Core {
             match letter {
                 Letter::Message(sender, message) if sender.node() == self.me => self.message(sender, message),
                 Letter::Message(sender, message) => self.message_of_peer(sender, message),
+                Letter::Reads(reads) => self.sibling_reads.arrived.push((from, reads)),
+                Letter::Found(found) => self.found_at_sibling(from, found),
                 Letter::Input(input) => self.step(now, *input),
                 Letter::Leader(group, term, node) if self.layout.is_first() => {
                     self.learn_leader(group, term, node)

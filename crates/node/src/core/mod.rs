@@ -15,7 +15,7 @@
 //! * `refounding`: groups that have lost their majority for good;
 //! * `cuts`: the state as of one time, for backups; `restoring`: a new cluster that begins with it;
 //! * `subscribers`, `changed_keys`: messages for clients;
-//! * `letters`: the mail of the node's other cores;
+//! * `letters`, `sibling_reads`: the mail of the node's other cores;
 //! * `report`, `figures`, `whole_node`: the view from outside.
 //!
 //! A drain takes these steps, in order:
@@ -39,7 +39,7 @@ mod belonging;
 pub(crate) mod changed_keys;
 mod contexts;
 mod cuts;
-mod direct_reads;
+pub(crate) mod direct_reads;
 mod directory_copy;
 pub mod disk_health;
 mod disk_jobs;
@@ -59,6 +59,7 @@ pub mod report;
 pub mod restoring;
 mod sealing;
 pub mod seen_forwards;
+mod sibling_reads;
 mod snapshot_files;
 pub mod status;
 mod subscribers;
@@ -80,6 +81,7 @@ use crate::core::memory::Memory;
 use crate::core::outbox::Outbox;
 use crate::core::peers::Peers;
 use crate::core::sealing::Handovers;
+use crate::core::sibling_reads::SiblingReads;
 use crate::event::Event;
 use crate::group::leader_reads::LeaseTerms;
 use crate::group::leadership::Leadership;
@@ -166,6 +168,7 @@ pub struct Core {
     outbox: Outbox,
     /// Requests since the last drain, from the first read on.
     arrived: Vec<(ConnectionId, RequestId, Request)>,
+    sibling_reads: SiblingReads,
     coordinator: Coordinator,
     tentative: Tentative,
     scripts: Option<Box<dyn Interpreter>>,
@@ -209,6 +212,7 @@ impl Core {
             Input::Request { connection, request, body } => self.request(connection, request, body),
             Input::ConnectionClosed { connection } => {
                 self.pass_on_arrived();
+                self.release_behind(connection);
                 self.coordinator.close(connection);
                 self.unsubscribe_all(connection);
             }
@@ -545,7 +549,8 @@ impl Core {
         let others_live = !self.peers.eligible().is_empty();
         let leads = others_live && self.groups.values().any(|group| group.view().leads);
 
-        let busy = leads || self.coordinator.under_way() > 0 || self.is_syncing();
+        let busy =
+            leads || self.coordinator.under_way() > 0 || !self.sibling_reads.is_empty() || self.is_syncing();
         if busy {
             self.leaderless_since = None;
         } else {

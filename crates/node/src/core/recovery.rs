@@ -27,6 +27,7 @@ use crate::core::outbox::Outbox;
 use crate::core::peers::Peers;
 use crate::core::refounding::{self, refound};
 use crate::core::sealing::Handovers;
+use crate::core::sibling_reads::SiblingReads;
 use crate::event::Event;
 use crate::group::Group;
 use crate::group::leader_reads::LeaseTerms;
@@ -190,6 +191,7 @@ impl Core {
             lease: LeaseTerms::of(&config),
             dirty: groups.keys().copied().collect(),
             arrived: Vec::new(),
+            sibling_reads: SiblingReads::default(),
             leased: GroupSet::default(),
             groups,
             folder,

@@ -6,6 +6,7 @@
 use crate::by_group::GroupSet;
 use crate::clock::Clock;
 use crate::cluster_time::ClusterTime;
+use crate::core::direct_reads::{DirectRead, Found};
 use crate::core::disk_health::DiskHealth;
 use crate::core::outbox::Routes;
 use crate::core::peers::Peers;
@@ -17,6 +18,7 @@ use directory::state::DirectoryState;
 use proto::changed_keys::Change;
 use proto::hlc::Timestamp;
 use proto::ids::{ConnectionId, CoordinatorId, CoreId, GroupId, LogIndex, NodeId, Term};
+use proto::ops::Read;
 use proto::peer::Message;
 use proto::reply::Reply;
 use proto::subscribers::{Publication, Subscription, ToSubscribers};
@@ -41,6 +43,10 @@ pub struct Mail {
 pub(crate) enum Letter {
     /// A message of the sender, or of a peer that has sent it to the wrong core.
     Message(CoordinatorId, Message),
+    /// Reads that the receiver may be able to answer at once.
+    Reads(Vec<(DirectRead, Read)>),
+    /// For each of them the answer, if it could.
+    Found(Vec<Option<Found>>),
     /// An input that is the receiver's.
     Input(Box<Input>),
     /// This node leads this group in this term.

@@ -50,8 +50,9 @@ pub(super) struct Fates {
     /// hours off.
     times: BTreeMap<(Option<GroupId>, Origin), BTreeMap<u64, Timestamp>>,
     /// If an origin's clock was hours ahead when it took a write, the leader gives that write its
-    /// own time (`docs/protocol.md`, *Time*, rule 5). Then times rise only shard by shard.
-    pub(super) clocks_are_hours_off: bool,
+    /// own time (`docs/protocol.md`, *Time*, rule 5). Then times rise only shard by shard. So they do with
+    /// several cores, which take writes at once. Times of different shards are never compared.
+    pub(super) rise_by_shard: bool,
     verdicts: Verdicts,
 }
 
@@ -111,7 +112,7 @@ impl Fates {
                 place.1, place.0
             ));
         }
-        let group = self.clocks_are_hours_off.then_some(place.0);
+        let group = self.rise_by_shard.then_some(place.0);
         let times = self.times.entry((group, dot.origin)).or_default();
         times.insert(dot.number, operation.time);
         let before = times.range(..dot.number).next_back().filter(|(_, time)| **time >= operation.time);

@@ -93,9 +93,10 @@ impl Judges {
         judges
     }
 
-    /// Prepares the judges for a world in which a wall clock may be hours off.
-    pub(crate) fn expect_wrong_clocks(&mut self) {
-        self.fates.clocks_are_hours_off = true;
+    /// Prepares the judges for a world in which a wall clock may be hours off, or nodes have several
+    /// cores.
+    pub(crate) fn expect_times_by_shard(&mut self) {
+        self.fates.rise_by_shard = true;
     }
 
     /// Whether this entry may have carried out a part of a transaction over several shards.

@@ -1,0 +1,140 @@
+//! The short way of a read (`direct_reads`) whose shard is at a sibling.
+//!
+//! The sibling answers in its next drain, or says that it cannot. Then the read takes the long way.
+//! The coordinator knows nothing of a read that is away, so this file keeps its connection's order:
+//! only reads of other shards may begin meanwhile. After one that was sent back, the connection's
+//! later reads are read again too. Otherwise they could show an older state than that one.
+
+use super::Core;
+use super::direct_reads::{DirectRead, Found};
+use crate::marks::{Mark, reached};
+use crate::siblings::mail::Letter;
+use proto::command::{Command, Request};
+use proto::ids::{ConnectionId, CoreId, GroupId, RequestId};
+use proto::ops::Read;
+use std::collections::{BTreeMap, VecDeque};
+
+/// The reads that this core has sent to siblings, and those that they have sent here.
+#[derive(Debug, Default)]
+pub(super) struct SiblingReads {
+    /// By core.
+    asked: Vec<Asked>,
+    connections: BTreeMap<ConnectionId, Away>,
+    /// They wait for the next look at the clock.
+    pub(super) arrived: Vec<(CoreId, Vec<(DirectRead, Read)>)>,
+}
+
+/// The reads for one sibling, which answers in their order.
+#[derive(Debug, Default)]
+struct Asked {
+    unsent: Vec<(DirectRead, Read)>,
+    unanswered: VecDeque<(ConnectionId, RequestId, Request)>,
+}
+
+/// A connection with reads at siblings.
+#[derive(Debug, Default)]
+struct Away {
+    reads: usize,
+    /// See `bit_of`.
+    groups: u64,
+    was_sent_back: bool,
+    /// Later requests, which begin when all reads are back.
+    behind: Vec<(RequestId, Request)>,
+}
+
+/// Groups that share a bit only wait for each other without need.
+fn bit_of(group: GroupId) -> u64 {
+    1 << (group.0 % 64)
+}
+
+impl SiblingReads {
+    /// Whether no read is away.
+    pub(super) fn is_empty(&self) -> bool {
+        self.connections.is_empty()
+    }
+
+    /// Whether no request of this connection may begin now.
+    pub(super) fn hold_back(&self, connection: ConnectionId) -> bool {
+        self.connections.get(&connection).is_some_and(Away::holds_back)
+    }
+}
+
+impl Away {
+    fn holds_back(&self) -> bool {
+        self.was_sent_back || !self.behind.is_empty()
+    }
+}
+
+impl Core {
+    /// Hands a request to the coordinator, as soon as it cannot overtake a read that is away.
+    pub(super) fn take_long_way(&mut self, connection: ConnectionId, request: RequestId, body: Request) {
+        if let Some(away) = self.sibling_reads.connections.get_mut(&connection) {
+            let is_apart = matches!(body.command, Command::Read { slot, .. } if away.groups & bit_of(self.routing.shard_of(slot).group()) == 0);
+            if away.holds_back() || !is_apart {
+                reached(Mark::RequestBehindSiblingRead);
+                return away.behind.push((request, body));
+            }
+        }
+        self.coordinator.request(connection, request, body, self.now.mono, &self.routing);
+    }
+
+    pub(super) fn ask_sibling(
+        &mut self,
+        read: (DirectRead, Read),
+        request: (ConnectionId, RequestId, Request),
+    ) {
+        let SiblingReads { asked, connections, .. } = &mut self.sibling_reads;
+        let away = connections.entry(request.0).or_default();
+        away.reads += 1;
+        away.groups |= bit_of(read.0.group);
+        asked.resize_with(self.layout.count(), Asked::default);
+        let asked = &mut asked[self.layout.core_of(read.0.group).index()];
+        asked.unsent.push(read);
+        asked.unanswered.push_back(request);
+    }
+
+    /// Sends this core's new reads, and answers those of its siblings.
+    pub(super) fn exchange_reads(&mut self) {
+        for (asked, core) in
+            self.sibling_reads.asked.iter_mut().zip(0..).filter(|(asked, _)| !asked.unsent.is_empty())
+        {
+            self.outbox.post(CoreId(core), Letter::Reads(std::mem::take(&mut asked.unsent)));
+        }
+        for (core, reads) in std::mem::take(&mut self.sibling_reads.arrived) {
+            let found = reads.iter().map(|(direct, read)| self.read_directly(*direct, read)).collect();
+            self.outbox.post(core, Letter::Found(found));
+        }
+    }
+
+    /// A sibling has answered the oldest reads that it was sent.
+    pub(super) fn found_at_sibling(&mut self, core: CoreId, all: Vec<Option<Found>>) {
+        self.out.reserve(all.len());
+        for found in all {
+            let SiblingReads { asked, connections, .. } = &mut self.sibling_reads;
+            let (connection, request, body) =
+                asked[core.index()].unanswered.pop_front().expect("it was asked");
+            let Some(away) = connections.get_mut(&connection) else { continue };
+            away.reads -= 1;
+            away.was_sent_back |= found.is_none();
+            let is_last = away.reads == 0;
+            match found.filter(|_| !away.was_sent_back) {
+                Some(found) => self.answer_directly(connection, request, body.wants_token, found),
+                None => {
+                    reached(Mark::SiblingReadSentBack);
+                    self.coordinator.request(connection, request, body, self.now.mono, &self.routing);
+                }
+            }
+            if is_last {
+                self.release_behind(connection);
+            }
+        }
+    }
+
+    /// All reads of a connection are back, or it is closed and nobody wants them.
+    pub(super) fn release_behind(&mut self, connection: ConnectionId) {
+        let Some(away) = self.sibling_reads.connections.remove(&connection) else { return };
+        for (request, body) in away.behind {
+            self.coordinator.request(connection, request, body, self.now.mono, &self.routing);
+        }
+    }
+}
