@@ -63,6 +63,7 @@ marks! {
     TransactionGivenUp: "a shard refused a transaction over several shards for good",
     CommandCrossesShards: "a command had its keys in several shards, and was carried out on copies",
     ReadAnsweredDirectly: "a node answered a read of its own client from its own replica, on the short way",
+    ScriptBorrowsCopies: "a script asked another core for copies",
     SiblingReadSentBack: "another core sent a read back",
     RequestBehindSiblingRead: "a request waited for reads at another core",
     ScriptCrossesShards: "a script used keys of several shards, and ran on copies",

@@ -157,6 +157,21 @@ fn a_pipeline_keeps_its_order_at_shards_of_other_cores() {
 }
 
 #[test]
+fn a_script_over_several_shards_does_not_copy_the_values_of_other_cores() {
+    let (_cluster, mut clients) = three_cores(&[]);
+    let elements = proto::limits::MAX_COPIED_BYTES / 1_000_000 + 1;
+    for _ in 0..elements {
+        clients[0].ask("EVAL \"return redis.call('rpush', KEYS[1], string.rep('v', 1000000))\" 1 queue");
+    }
+    let push =
+        "EVAL \"redis.call('incr', KEYS[2]) return redis.call('rpush', KEYS[1], 'job')\" 2 queue count";
+    clients.iter_mut().for_each(|client| client.send(push));
+    let mut lengths = clients.each_mut().map(Plain::reply);
+    lengths.sort_by_key(|length| length.parse::<usize>().ok());
+    assert_eq!(lengths, [1, 2, 3].map(|more| (elements + more).to_string()));
+}
+
+#[test]
 fn the_cores_share_the_memory_limit() {
     let (_cluster, [mut client, ..]) = three_cores(&["--memory-limit", "1m"]);
     let mut is_taken =

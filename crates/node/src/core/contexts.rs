@@ -53,6 +53,8 @@ impl Core {
     ) -> R {
         let mut ctx = ProgramContext {
             now: self.now,
+            layout: self.layout,
+            outbox: &mut self.outbox,
             routing: &self.routing,
             groups: &self.groups,
             scripts: &mut self.scripts,

@@ -42,6 +42,9 @@ impl Core {
                 Letter::Message(sender, message) => self.message_of_peer(sender, message),
                 Letter::Reads(reads) => self.sibling_reads.arrived.push((from, reads)),
                 Letter::Found(found) => self.found_at_sibling(from, found),
+                Letter::Program(letter) => {
+                    self.with_coordinator(|coordinator, ctx| coordinator.program_letter(from, letter, ctx))
+                }
                 Letter::Input(input) => self.step(now, *input),
                 Letter::Leader(group, term, node) if self.layout.is_first() => {
                     self.learn_leader(group, term, node)

@@ -6,6 +6,7 @@
 use crate::by_group::GroupSet;
 use crate::clock::Clock;
 use crate::cluster_time::ClusterTime;
+use crate::coordinator::across::ProgramLetter;
 use crate::core::direct_reads::{DirectRead, Found};
 use crate::core::disk_health::DiskHealth;
 use crate::core::outbox::Routes;
@@ -47,6 +48,8 @@ pub(crate) enum Letter {
     Reads(Vec<(DirectRead, Read)>),
     /// For each of them the answer, if it could.
     Found(Vec<Option<Found>>),
+    /// About a script over several shards.
+    Program(ProgramLetter),
     /// An input that is the receiver's.
     Input(Box<Input>),
     /// This node leads this group in this term.

@@ -7,7 +7,6 @@
 use super::{until, work};
 use crate::cores::Node;
 use crate::coverage::Mishap;
-use crate::judges::Judges;
 use crate::random::Random;
 use crate::schedule::{Instant, SECOND};
 use crate::verdict::Failure;
@@ -38,7 +37,8 @@ pub(super) fn strike(world: &mut World, random: &mut Random) {
     // A leader among those that are left does not know at once that it is alone.
     world.run_until(world.now().after(NOTICED_AFTER_NS));
     // Other entries than those of the lost nodes may stand in the same places of the logs.
-    let before = std::mem::replace(&mut world.judges, Judges::for_later_clients());
+    let later = world.judges.for_later_clients();
+    let before = std::mem::replace(&mut world.judges, later);
     let mut orders = Orders { lost: lost.into_iter().map(id_of).collect(), given: BTreeMap::new() };
     until(world, "what is left of a cluster goes on by force", |world| orders.give(world));
     check(world, &known);

@@ -87,9 +87,10 @@ impl Judges {
     }
 
     /// Judges for a cluster that holds what others have written. Later clients use no collections.
-    pub(crate) fn for_later_clients() -> Judges {
+    pub(crate) fn for_later_clients(&self) -> Judges {
         let mut judges = Judges::new();
         judges.contents.began_before = true;
+        judges.fates.rise_by_shard = self.fates.rise_by_shard;
         judges
     }
 

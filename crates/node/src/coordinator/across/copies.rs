@@ -22,10 +22,10 @@ pub(super) enum Seen {
 }
 
 /// A key as one state of its shard had it.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Copy {
     pub(super) seen: Seen,
-    as_of: Timestamp,
+    pub(super) as_of: Timestamp,
     /// As much of the value as was asked for.
     pub(super) item: Option<Item>,
 }

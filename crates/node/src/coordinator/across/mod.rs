@@ -16,30 +16,34 @@ mod command;
 mod copies;
 mod homes;
 mod program;
+mod siblings;
 mod turns;
 
 pub(crate) use homes::ScriptHash;
 pub(crate) use program::ProgramContext;
+pub(crate) use siblings::ProgramLetter;
 
 use crate::coordinator::connections::Planned;
 use crate::coordinator::plan::Gather;
 use crate::coordinator::waiting::RequestPart;
 use crate::coordinator::{Answer, Coordinator, together};
 use crate::marks::{Mark, reached};
+use bytes::Bytes;
 use command::CommandRun;
 use directory::routing::Routing;
 use homes::Homes;
 use program::ProgramRun;
 use proto::command::{Command, Request};
 use proto::error::{ErrorKind, Failure};
-use proto::ids::{ConnectionId, RequestId};
+use proto::ids::{ConnectionId, CoreId, RequestId};
 use proto::level::Ladder;
 use proto::outcome::Outcome;
 use proto::reply::Reply;
 use proto::session::Session;
 use proto::time::Mono;
 use proto::versions::Versions;
-use std::collections::BTreeMap;
+use siblings::About;
+use std::collections::{BTreeMap, VecDeque};
 use turns::Turns;
 
 const TOO_EARLY: &str = "these keys are in several shards, and some node still runs an earlier version, in which they must be in one; upgrade all nodes first, or give the keys one {hash tag}";
@@ -62,6 +66,8 @@ enum Next {
     Ask(Command),
     /// A key has changed. With this it begins anew.
     Again(Command),
+    /// Other cores of this node have replicas of these keys.
+    Borrow(Vec<Bytes>),
     Answer(Reply),
 }
 
@@ -83,6 +89,7 @@ pub(crate) struct Crossings {
     /// Answers to the requests that they consist of.
     answered: Vec<Answer>,
     turns: Turns,
+    letters: VecDeque<(CoreId, ProgramLetter)>,
     pub(super) homes: Homes,
 }
 
@@ -143,8 +150,9 @@ impl Coordinator {
                 Ok(program) => {
                     reached(Mark::ScriptCrossesShards);
                     let run = ProgramRun::new(program, self.planted);
-                    self.crossings.turns.enter(connection, run.contended_keys());
+                    let keys = run.contended_keys();
                     crossing.work = Work::InLine(Box::new(run));
+                    self.tell_core(CoreId::FIRST, connection, About::Enters(keys));
                 }
                 Err(failure) => self.fail_crossing(connection, failure),
             },
@@ -184,17 +192,32 @@ impl Coordinator {
                 self.answered(answer);
             }
         }
-        while let Some(connection) = self.crossings.turns.next() {
-            any = true;
-            let Some(crossing) = self.crossings.under_way.get_mut(&connection) else { continue };
-            let Work::InLine(mut run) = std::mem::replace(&mut crossing.work, Work::AtHome) else {
-                unreachable!("only programs take turns, each once")
-            };
-            let first = run.run(ctx);
-            crossing.work = Work::Program(run);
-            self.ask_for_crossing(connection, first, ctx.now.mono, ctx.routing);
+        self.send_program_letters(ctx) || any
+    }
+
+    fn take_turn(&mut self, connection: ConnectionId, ctx: &mut ProgramContext<'_>) {
+        let Some(crossing) = self.crossings.under_way.get_mut(&connection) else { return };
+        match std::mem::replace(&mut crossing.work, Work::AtHome) {
+            Work::InLine(mut run) => {
+                let first = run.begin(ctx);
+                crossing.work = Work::Program(run);
+                self.do_next(connection, first, ctx);
+            }
+            // The turn was that of an earlier program, whose deadline came first.
+            other => crossing.work = other,
         }
-        any
+    }
+
+    fn do_next(&mut self, connection: ConnectionId, next: Next, ctx: &ProgramContext<'_>) {
+        match next {
+            Next::Ask(command) => self.ask_for_crossing(connection, command, ctx.now.mono, ctx.routing),
+            Next::Again(command) => {
+                reached(Mark::CommandCrossesAgain);
+                self.ask_for_crossing(connection, command, ctx.now.mono, ctx.routing);
+            }
+            Next::Borrow(keys) => self.borrow(connection, keys, ctx),
+            Next::Answer(_) => unreachable!("only an answer of the shards ends a request"),
+        }
     }
 
     /// Takes the next step. Returns the answer for the client if that was the last one.
@@ -219,11 +242,7 @@ impl Coordinator {
                 return Some(answer);
             }
             _ if now >= crossing.until => self.fail_crossing(connection, too_busy()),
-            Next::Ask(command) => self.ask_for_crossing(connection, command, now, ctx.routing),
-            Next::Again(command) => {
-                reached(Mark::CommandCrossesAgain);
-                self.ask_for_crossing(connection, command, now, ctx.routing);
-            }
+            next => self.do_next(connection, next, ctx),
         }
         None
     }
@@ -245,8 +264,11 @@ impl Coordinator {
 
     /// The request of this connection is over, or its client is gone.
     pub(super) fn close_crossing(&mut self, connection: ConnectionId) -> Option<RequestId> {
-        self.crossings.turns.leave(connection);
-        self.crossings.under_way.remove(&connection).map(|crossing| crossing.request)
+        let crossing = self.crossings.under_way.remove(&connection)?;
+        if matches!(crossing.work, Work::InLine(_) | Work::Program(_)) {
+            self.tell_core(CoreId::FIRST, connection, About::Leaves);
+        }
+        Some(crossing.request)
     }
 }
 

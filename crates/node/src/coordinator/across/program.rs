@@ -10,15 +10,19 @@
 use super::Next;
 use super::copies::{Copy, Seen, transaction};
 use crate::by_group::GroupMap;
+use crate::core::outbox::Outbox;
 use crate::group::Group;
 use crate::group::scripts::Sandbox;
+use crate::marks::{Mark, reached};
 use crate::planted::Planted;
+use crate::siblings::Layout;
 use crate::state_machine::arbitration::keys_of;
 use crate::state_machine::split::assignment;
 use bytes::Bytes;
 use directory::routing::Routing;
 use proto::command::Command;
 use proto::hlc::Timestamp;
+use proto::ids::CoreId;
 use proto::limits::{MAX_COPIED_BYTES, MAX_COPIED_KEYS};
 use proto::ops::{ItemPart, Step, Transaction};
 use proto::reply::Reply;
@@ -39,13 +43,29 @@ const SOON_MS: u64 = 60_000;
 /// The parts of the node that a program may touch.
 pub(crate) struct ProgramContext<'a> {
     pub(crate) now: Now,
+    pub(crate) layout: Layout,
+    pub(crate) outbox: &'a mut Outbox,
     pub(crate) routing: &'a Routing,
     pub(crate) groups: &'a GroupMap<Group>,
     pub(crate) scripts: &'a mut Option<Box<dyn Interpreter>>,
 }
 
-fn replica<'a>(groups: &'a GroupMap<Group>, routing: &Routing, key: &[u8]) -> Option<&'a ShardState> {
-    Some(&groups.get(&routing.shard_of(slot_of(key)).group())?.machine.as_shard()?.state)
+impl ProgramContext<'_> {
+    /// The core with this node's replica of a key. Without one, it is this core.
+    pub(super) fn core_of(&self, key: &[u8]) -> CoreId {
+        let group = self.routing.shard_of(slot_of(key)).group();
+        if self.routing.replicas(group).contains(&self.outbox.me()) {
+            self.layout.core_of(group)
+        } else {
+            self.layout.me
+        }
+    }
+}
+
+/// A copy from a replica of this core, and the bytes of its value.
+pub(super) fn copy_here(groups: &GroupMap<Group>, routing: &Routing, key: &[u8]) -> Option<(Copy, u64)> {
+    let state = &groups.get(&routing.shard_of(slot_of(key)).group())?.machine.as_shard()?.state;
+    Some((Copy::of(state, key), state.bytes_of(key).unwrap_or(0)))
 }
 
 /// What the shards were asked.
@@ -55,6 +75,8 @@ enum Stage {
     Fetches(Vec<Bytes>),
     /// For the versions of all copies. If there is a run, it counts if they are the same.
     Looks(Option<(Reply, Vec<Step>)>),
+    /// Nothing: siblings have still to lend so many copies. The leaders have shown these versions.
+    Borrows(usize, Option<Vec<Copy>>),
     /// To write.
     Writes(Reply),
     /// Whether it was a key that the client watches which has changed.
@@ -66,6 +88,8 @@ enum Stage {
 pub(super) struct ProgramRun {
     program: Program,
     copies: BTreeMap<Bytes, Copy>,
+    /// What siblings have lent, as `copy_here` found it there.
+    lent: BTreeMap<Bytes, Option<(Copy, u64)>>,
     stage: Stage,
     /// Since when it waits for a replica here.
     lags_since: Option<Mono>,
@@ -74,7 +98,14 @@ pub(super) struct ProgramRun {
 
 impl ProgramRun {
     pub(super) fn new(program: Program, planted: Planted) -> ProgramRun {
-        ProgramRun { program, copies: BTreeMap::new(), stage: Stage::Looks(None), lags_since: None, planted }
+        ProgramRun {
+            program,
+            copies: BTreeMap::new(),
+            lent: BTreeMap::new(),
+            stage: Stage::Looks(None),
+            lags_since: None,
+            planted,
+        }
     }
 
     /// The keys that it names and may write.
@@ -89,15 +120,56 @@ impl ProgramRun {
         self.program.parts.iter().flat_map(of).collect()
     }
 
-    /// Runs it once. Returns what to ask the shards next.
-    pub(super) fn run(&mut self, ctx: &mut ProgramContext<'_>) -> Command {
+    /// Its turn has come.
+    pub(super) fn begin(&mut self, ctx: &mut ProgramContext<'_>) -> Next {
+        match self.not_lent(&self.contended_keys(), ctx) {
+            keys if keys.is_empty() => self.run(ctx),
+            keys => self.borrow(keys, None),
+        }
+    }
+
+    /// Those of the keys that siblings may have, and were not asked for.
+    fn not_lent<'a>(
+        &self,
+        keys: impl IntoIterator<Item = &'a Bytes>,
+        ctx: &ProgramContext<'_>,
+    ) -> Vec<Bytes> {
+        keys.into_iter()
+            .filter(|key| ctx.core_of(key) != ctx.layout.me && !self.lent.contains_key(*key))
+            .cloned()
+            .collect()
+    }
+
+    fn borrow(&mut self, keys: Vec<Bytes>, newest: Option<Vec<Copy>>) -> Next {
+        self.stage = Stage::Borrows(keys.len(), newest);
+        Next::Borrow(keys)
+    }
+
+    /// A sibling has answered. After the last one the program goes on.
+    pub(super) fn take_lent(
+        &mut self,
+        lent: Vec<(Bytes, Option<(Copy, u64)>)>,
+        ctx: &mut ProgramContext<'_>,
+    ) -> Option<Next> {
+        let Stage::Borrows(missing, newest) = &mut self.stage else { return None };
+        *missing = missing.saturating_sub(lent.len());
+        self.lent.extend(lent);
+        Some(match (*missing == 0).then(|| newest.take())? {
+            Some(newest) => self.refresh(newest, ctx),
+            None => self.run(ctx),
+        })
+    }
+
+    /// Runs it once.
+    fn run(&mut self, ctx: &mut ProgramContext<'_>) -> Next {
         let (mut known, mut missing, mut count) = (std::mem::take(&mut self.copies), Vec::new(), 0);
         let mut original = |key: &Bytes| {
             count += 1;
             if count > MAX_COPIED_KEYS {
                 return None;
             }
-            let here = || replica(ctx.groups, ctx.routing, key).map(|state| Copy::of(state, key));
+            let here =
+                || Some(copy_here(ctx.groups, ctx.routing, key).or_else(|| self.lent.get(key)?.clone())?.0);
             let Some(copy) = known.remove(key).or_else(here) else {
                 // The run goes on, so that it shows what else is missing.
                 missing.push(key.clone());
@@ -109,7 +181,8 @@ impl ProgramRun {
         let mut done = sandbox.run(&self.program, ctx.scripts, Some(&mut original));
         self.lags_since = None;
         if !missing.is_empty() {
-            return self.fetch(missing);
+            let near = self.not_lent(&missing, ctx);
+            return if near.is_empty() { self.fetch(missing) } else { self.borrow(near, None) };
         }
         self.assign_expiring(&mut done, sandbox.state(), ctx.now.wall_ms);
         if count > MAX_COPIED_KEYS || done.weight_bytes() > MAX_COPIED_BYTES {
@@ -138,14 +211,14 @@ impl ProgramRun {
         done.steps.extend(keys.iter().map(|key| Step::Write(assignment(left, key))));
     }
 
-    fn fetch(&mut self, keys: Vec<Bytes>) -> Command {
+    fn fetch(&mut self, keys: Vec<Bytes>) -> Next {
         self.stage = Stage::Fetches(keys.clone());
-        Command::Items { keys, part: ItemPart::Whole }
+        Next::Ask(Command::Items { keys, part: ItemPart::Whole })
     }
 
-    fn look(&mut self, result: Option<(Reply, Vec<Step>)>) -> Command {
+    fn look(&mut self, result: Option<(Reply, Vec<Step>)>) -> Next {
         self.stage = Stage::Looks(result);
-        Command::Items { keys: self.copies.keys().cloned().collect(), part: ItemPart::Nothing }
+        Next::Ask(Command::Items { keys: self.copies.keys().cloned().collect(), part: ItemPart::Nothing })
     }
 
     /// The shards have answered.
@@ -154,14 +227,18 @@ impl ProgramRun {
         match std::mem::replace(&mut self.stage, Stage::ChecksWatches) {
             Stage::Fetches(keys) => Copy::all_of(reply).map_or_else(Next::Answer, |copies| {
                 self.copies.extend(keys.into_iter().zip(copies));
-                Next::Ask(self.run(ctx))
+                self.run(ctx)
             }),
             Stage::Looks(result) => Copy::all_of(reply).map_or_else(Next::Answer, |newest| {
                 let are_true =
                     self.copies.values().map(|copy| copy.seen).eq(newest.iter().map(|copy| copy.seen));
                 match result.filter(|_| are_true || self.planted.is(Planted::LooksOnce)) {
                     Some((result, steps)) => self.commit(result, steps, &newest),
-                    None => Next::Again(self.refresh(newest, ctx)),
+                    None => {
+                        reached(Mark::CommandCrossesAgain);
+                        self.lent.clear();
+                        self.refresh(newest, ctx)
+                    }
                 }
             }),
             Stage::Writes(result) if !has_changed => Next::Answer(result),
@@ -169,7 +246,7 @@ impl ProgramRun {
                 Next::Ask(transaction(self.program.watches.clone(), []))
             }
             Stage::ChecksWatches if has_changed => Next::Answer(Reply::NilArray),
-            Stage::Writes(_) | Stage::ChecksWatches => Next::Again(self.look(None)),
+            Stage::Writes(_) | Stage::ChecksWatches | Stage::Borrows(..) => self.look(None),
         }
     }
 
@@ -186,17 +263,21 @@ impl ProgramRun {
     }
 
     /// Replaces the copies that the leaders have shown to be old.
-    fn refresh(&mut self, newest: Vec<Copy>, ctx: &mut ProgramContext<'_>) -> Command {
+    fn refresh(&mut self, newest: Vec<Copy>, ctx: &mut ProgramContext<'_>) -> Next {
+        let old = self.copies.iter().zip(&newest).filter(|((_, copy), newest)| copy.seen != newest.seen);
+        let near = self.not_lent(old.map(|((key, _), _)| key), ctx);
+        if !near.is_empty() {
+            return self.borrow(near, Some(newest));
+        }
         let (mut missing, mut is_large) = (Vec::new(), false);
-        for ((key, copy), newest) in self.copies.iter_mut().zip(newest) {
-            match (newest.seen, replica(ctx.groups, ctx.routing, key)) {
-                (seen, _) if seen == copy.seen => {}
+        for ((key, copy), newest) in
+            self.copies.iter_mut().zip(newest).filter(|((_, copy), newest)| copy.seen != newest.seen)
+        {
+            match (newest.seen, copy_here(ctx.groups, ctx.routing, key).or_else(|| self.lent.remove(key)?)) {
                 (Seen::Absent(_), _) => *copy = newest,
-                (Seen::Present(version), Some(state)) if state.last() >= version => {
-                    *copy = Copy::of(state, key)
-                }
-                (Seen::Present(_), state) => {
-                    is_large |= state.and_then(|state| state.bytes_of(key)) > Some(SMALL_BYTES);
+                (Seen::Present(version), Some((here, _))) if here.as_of >= version => *copy = here,
+                (Seen::Present(_), here) => {
+                    is_large |= here.is_some_and(|(_, bytes)| bytes > SMALL_BYTES);
                     missing.push(key.clone());
                 }
             }

@@ -4,20 +4,23 @@
 //! them all at once, so nobody waits in a circle. This only saves work: the shards decide.
 
 use bytes::Bytes;
-use proto::ids::ConnectionId;
+use proto::ids::{ConnectionId, CoreId};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+/// A connection, with the core that has it.
+type Client = (CoreId, ConnectionId);
 
 /// The lines of one node.
 #[derive(Debug, Default)]
 pub(super) struct Turns {
-    lines: BTreeMap<Bytes, VecDeque<ConnectionId>>,
+    lines: BTreeMap<Bytes, VecDeque<Client>>,
     /// The keys of each, and in how many lines it is not first.
-    places: BTreeMap<ConnectionId, (BTreeSet<Bytes>, usize)>,
-    ready: BTreeSet<ConnectionId>,
+    places: BTreeMap<Client, (BTreeSet<Bytes>, usize)>,
+    ready: BTreeSet<Client>,
 }
 
 impl Turns {
-    pub(super) fn enter(&mut self, connection: ConnectionId, keys: BTreeSet<Bytes>) {
+    pub(super) fn enter(&mut self, connection: Client, keys: BTreeSet<Bytes>) {
         let mut behind = 0;
         for key in &keys {
             let line = self.lines.entry(key.clone()).or_default();
@@ -29,11 +32,11 @@ impl Turns {
     }
 
     /// Somebody whose turn has come. Each is named once.
-    pub(super) fn next(&mut self) -> Option<ConnectionId> {
+    pub(super) fn next(&mut self) -> Option<Client> {
         self.ready.pop_first()
     }
 
-    pub(super) fn leave(&mut self, connection: ConnectionId) {
+    pub(super) fn leave(&mut self, connection: Client) {
         let Some((keys, _)) = self.places.remove(&connection) else { return };
         self.ready.remove(&connection);
         for key in keys {
@@ -61,13 +64,13 @@ mod tests {
     fn a_turn_comes_when_all_before_with_a_common_key_have_left() {
         let mut turns = Turns::default();
         for (keys, id) in ["a", "b", "a b", "b", "b", "c"].into_iter().zip(1..) {
-            turns.enter(ConnectionId(id), keys.split(' ').map(Bytes::from).collect());
+            turns.enter((CoreId::FIRST, ConnectionId(id)), keys.split(' ').map(Bytes::from).collect());
         }
         for (leaves, next) in
             [(0, &[1, 2, 6][..]), (2, &[]), (4, &[]), (1, &[3]), (3, &[5]), (5, &[]), (6, &[])]
         {
-            turns.leave(ConnectionId(leaves));
-            assert_eq!(std::iter::from_fn(|| turns.next()).map(|id| id.0).collect::<Vec<_>>(), next);
+            turns.leave((CoreId::FIRST, ConnectionId(leaves)));
+            assert_eq!(std::iter::from_fn(|| turns.next()).map(|(_, id)| id.0).collect::<Vec<_>>(), next);
         }
         assert!(turns.lines.is_empty() && turns.places.is_empty());
     }
