@@ -56,3 +56,18 @@ fn a_pipeline_of_small_commands_with_large_effects_stays_within_the_limit() {
         pipeline(&mut cluster, (0..1_000).map(|n| format!("SUNIONSTORE {{t}}u{n} {{t}}a {{t}}u{}", n / 2)));
     assert!(done >= 60 && refused > 0, "{done} were done and {refused} refused");
 }
+
+#[test]
+fn replicas_keep_entries_only_while_another_lacks_them() {
+    let mut cluster = Cluster::new(3, 1).upgraded();
+    let kept =
+        |cluster: &Cluster| cluster.cores.iter().flatten().map(|core| core.tail_bytes()).collect::<Vec<_>>();
+    cluster.kill(2);
+    cluster.pass(2_000);
+    cluster.call(0, &format!("SET key {}", "v".repeat(50_000)));
+    cluster.pass(1_000);
+    assert!(kept(&cluster).iter().all(|bytes| *bytes > 50_000), "either may have to send it");
+    cluster.start(2);
+    cluster.until("nobody keeps it", |cluster| kept(cluster) == [0, 0, 0]);
+    assert_eq!(cluster.cores[2].as_ref().expect("it runs").snapshot_bytes_received(), 0);
+}

@@ -17,6 +17,7 @@ const USAGE: &str = "usage: sim --seeds N [--from S] [--threads T] [--keep-going
   --weak P       of a hundred operations P are below sequential, whatever the seed says; 0 is a world without any
   --aim WHERE    worlds aimed at elections, stale-leaders, partial-cuts, leases, skewed-sessions, wrong-clocks, disasters, or nowhere, wherever the seed aims
   --cores N      nodes have up to N cores, whatever the seed says
+  --short        five seconds of dense faults instead of a minute
   --trace        run it once and print what happened, a line an event
   --shiviz       run it once and print a log that ShiViz draws
     --node N, --group G, --from 12s, --to 14.5s
@@ -85,6 +86,7 @@ impl Wanted {
                     let cores = number(&argument, &value()?)?.clamp(1, proto::limits::MAX_CORES.into());
                     wanted.options.most_cores = Some(cores as u8);
                 }
+                "--short" => wanted.options.is_short = true,
                 "--keep-going" => wanted.keep_going = true,
                 "--trace" => wanted.options.with_lines = true,
                 "--shiviz" => wanted.options.with_shiviz = true,

@@ -179,6 +179,7 @@ fn report(ended: &Ended, overrides: &Overrides, options: Options) -> u8 {
     let seed = ended.params.seed;
     let weak = options.weak_percent.map_or(String::new(), |percent| format!(" --weak {percent}"));
     let weak = options.most_cores.map_or(weak.clone(), |cores| format!("{weak} --cores {cores}"));
+    let weak = if options.is_short { weak + " --short" } else { weak };
     let weak = options.aim.map_or(weak.clone(), |aim| format!("{weak} --aim {aim}"));
     #[cfg(feature = "planted")]
     let weak = format!("{weak} --planted {:?}", options.planted);

@@ -234,6 +234,13 @@ impl Params {
         params
     }
 
+    /// Makes the world short, and its faults dense.
+    pub(crate) fn shorten(&mut self) {
+        self.safety_ns = self.safety_ns.min(5 * SECOND);
+        self.faults.calm_ns = 300 * MILLISECOND;
+        self.faults.length_ns = self.faults.length_ns.min(800 * MILLISECOND);
+    }
+
     /// The cores of a node for one start. Where it may have several, it mostly has.
     pub(crate) fn draw_cores(&self, random: &mut Random) -> u8 {
         if self.most_cores == 1 || random.chance(1, 8) {

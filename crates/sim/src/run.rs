@@ -96,6 +96,8 @@ pub struct Options {
     pub weak_percent: Option<u64>,
     /// Nodes have up to so many cores, whatever the seed says.
     pub most_cores: Option<u8>,
+    /// Whether the worlds last for a few seconds only, with hardly any calm between their faults.
+    pub is_short: bool,
     /// Where worlds are aimed, whatever the seed has drawn.
     pub aim: Option<Aim>,
     /// The bug that is planted.
@@ -110,7 +112,11 @@ impl Options {
         let is_planted = self.planted != node::planted::Planted::Nothing;
         #[cfg(not(feature = "planted"))]
         let is_planted = false;
-        self.weak_percent.is_none() && self.aim.is_none() && !is_planted
+        self.weak_percent.is_none()
+            && self.aim.is_none()
+            && self.most_cores.is_none()
+            && !self.is_short
+            && !is_planted
     }
 }
 
@@ -123,6 +129,9 @@ pub fn run(seed: u64, options: Options) -> Ended {
 pub fn run_changed(seed: u64, overrides: &Overrides, options: Options) -> Ended {
     let mut params = Params::draw_aimed(seed, options.weak_percent, options.aim);
     params.most_cores = options.most_cores.unwrap_or(params.most_cores);
+    if options.is_short {
+        params.shorten();
+    }
     overrides.apply(&mut params);
     run_with(params, options)
 }

@@ -14,6 +14,7 @@
 
 mod admit;
 mod alone;
+mod compaction;
 mod tail;
 mod translate;
 mod view;
@@ -22,7 +23,7 @@ use crate::marks::{Mark, reached};
 use bytes::Bytes;
 use directory::placement::Seats;
 use proto::ids::{GroupId, LogIndex, NodeId, ReplicaId, Term};
-use proto::peer::{Configuration, ConsensusEntry, ConsensusMessage, SnapshotPoint};
+use proto::peer::{Configuration, ConsensusEntry, ConsensusKind, ConsensusMessage, SnapshotPoint};
 use raft::eraftpb::{ConfChangeV2, Message, MessageType, Snapshot};
 use raft::{Config, INVALID_ID, RawNode, ReadOnlyOption, SnapshotStatus, StateRole};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -127,14 +128,16 @@ pub struct Replica {
     /// Whether this leader has a newer commit index than its followers, and no message on its way
     /// carries that.
     untold: bool,
+    /// Every replica has the committed entries up to here (`compaction`).
+    all_have: LogIndex,
     last_view: View,
 }
 
 impl Replica {
     /// Starts a replica from its durable state (rule 2: `commit = max(stored, applied)`, not above
     /// the last index).
-    pub fn new(birth: Birth) -> Replica {
-        let tail = Tail::new(&birth);
+    pub fn new(mut birth: Birth) -> Replica {
+        let tail = Tail::new(&mut birth);
         let applied = birth.point.index.0;
         let mut replica = Replica {
             deaf_ticks: birth.pace.election_timeout_ticks,
@@ -146,6 +149,7 @@ impl Replica {
             transferring: None,
             poisoned: None,
             untold: false,
+            all_have: LogIndex(0),
             last_view: View::default(),
         };
         replica.start(tail, applied);
@@ -235,6 +239,7 @@ impl Replica {
         if self.frozen() {
             return;
         }
+        self.drop_what_all_have();
         self.deaf_ticks = self.deaf_ticks.saturating_sub(1);
         let (birth, preferred, attempts) = (&self.birth, self.preferred, self.attempts);
         let timeout_ticks = {
@@ -276,6 +281,9 @@ impl Replica {
         if self.deaf_ticks > 0 && admit::asks_unforced_vote(&message) {
             reached(Mark::VoteAskedOfTheNewlyStarted);
             return Ok(());
+        }
+        if message.kind == ConsensusKind::Heartbeat {
+            self.all_have = message.index;
         }
         let is_forced = admit::forces_vote(&message);
         let promised = |raft: &RawNode<Tail>| {
@@ -414,20 +422,6 @@ impl Replica {
         progress.recent_active.then_some(LogIndex(progress.matched))
     }
 
-    /// The lowest log position that an answering follower still needs from memory. `None` if this
-    /// replica does not lead.
-    pub fn needed_from(&self) -> Option<LogIndex> {
-        let raft = self.raft.as_ref().filter(|_| self.last_view.leads)?;
-        raft.raft
-            .prs()
-            .iter()
-            .filter(|(_, progress)| {
-                progress.recent_active && progress.state == raft::ProgressState::Replicate
-            })
-            .map(|(_, progress)| LogIndex(progress.matched))
-            .min()
-    }
-
     /// The link to a peer broke.
     pub fn report_unreachable(&mut self, replica: ReplicaId) {
         if self.frozen.is_none() {
@@ -496,7 +490,12 @@ impl Replica {
             raft.advance_append_async(ready);
             (work, None)
         })?;
-        let (work, restore) = taken;
+        let (mut work, restore) = taken;
+        for (_, message) in
+            work.now.iter_mut().filter(|(_, message)| message.kind == ConsensusKind::Heartbeat)
+        {
+            message.index = self.all_have;
+        }
         if let Some((ready, entries)) = restore {
             // A restored log begins above the snapshot. Entries of the same `Ready` follow it.
             let point = work.restore.clone().expect("set together");
@@ -558,21 +557,6 @@ impl Replica {
             }
         });
         self.configuration()
-    }
-
-    /// Bytes of entries in memory.
-    pub fn tail_bytes(&self) -> usize {
-        self.raft.as_ref().map_or(0, |raft| raft.store().bytes())
-    }
-
-    /// Drops the entries in memory up to `index`, which must be applied (rule 3). Followers that
-    /// still need them get a snapshot.
-    pub fn compact(&mut self, index: LogIndex) {
-        let applied = self.last_view.applied;
-        assert!(index <= applied, "compaction to {index} passes what is applied ({applied})");
-        if let Some(raft) = &mut self.raft {
-            raft.mut_store().compact(index);
-        }
     }
 
     /// Makes a poisoned replica anew from the durable state: `hard_state` and the entries up to

@@ -30,13 +30,16 @@ pub(super) struct Tail {
 
 /// The memory that an entry takes beside its payload.
 const ENTRY_OVERHEAD_BYTES: usize = 96;
+/// After a burst, room for so many entries stays.
+const KEPT_ROOM_ENTRIES: usize = 128;
 
 fn weight(entry: &Entry) -> usize {
     entry.data.len() + entry.context.len() + ENTRY_OVERHEAD_BYTES
 }
 
 impl Tail {
-    pub(super) fn new(birth: &Birth) -> Tail {
+    /// Takes the entries out of `birth`, which the replica keeps for ever.
+    pub(super) fn new(birth: &mut Birth) -> Tail {
         let mut tail = Tail {
             hard_state: RaftHardState::default(),
             compacted: (birth.point.index.0, birth.point.term.0),
@@ -45,7 +48,7 @@ impl Tail {
             applied: birth.point.clone(),
             snapshots_allowed: true,
         };
-        tail.append(birth.entries.iter().cloned().map(translate::entry_out).collect());
+        tail.append(std::mem::take(&mut birth.entries).into_iter().map(translate::entry_out).collect());
         tail.set_durable_hard_state(birth.hard_state);
         tail
     }
@@ -119,6 +122,10 @@ impl Tail {
             let Some(entry) = self.entries.pop_front() else { break };
             self.bytes -= weight(&entry);
             self.compacted = (entry.index, entry.term);
+        }
+        let room = self.entries.len().max(KEPT_ROOM_ENTRIES);
+        if self.entries.capacity() > 4 * room {
+            self.entries.shrink_to(room);
         }
     }
 

@@ -180,6 +180,11 @@ impl Core {
         self.groups.values().map(|group| group.machine.bytes()).sum()
     }
 
+    /// Bytes of the log entries that they keep in memory.
+    pub fn tail_bytes(&self) -> usize {
+        self.groups.values().map(|group| group.replica_ref().tail_bytes()).sum()
+    }
+
     /// Keys of all local replicas.
     pub fn keys(&self) -> u64 {
         self.groups.values().map(group_keys).sum()

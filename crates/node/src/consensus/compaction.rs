@@ -1,0 +1,51 @@
+//! Which entries a replica keeps in memory, for followers that it has or may have one day.
+//!
+//! Nobody needs an entry that every replica has. The leader names the last such entry in its
+//! heartbeats, in a field that the library leaves unused, and all drop them at their next tick. So a
+//! healthy group holds few entries, and their memory is used again while it is in the processor's cache.
+//!
+//! Safety never rests on this: a follower that lacks a dropped entry gets a snapshot.
+
+use super::Replica;
+use proto::ids::LogIndex;
+
+impl Replica {
+    /// Drops the applied entries that every replica has.
+    pub(super) fn drop_what_all_have(&mut self) {
+        let Some(raft) = self.raft.as_ref().filter(|raft| raft.store().bytes() > 0) else { return };
+        if self.last_view.leads {
+            let matched = raft.raft.prs().iter().map(|(_, progress)| LogIndex(progress.matched));
+            self.all_have = matched.fold(self.last_view.decided, LogIndex::min);
+        }
+        self.compact(self.all_have.min(self.last_view.applied));
+    }
+
+    /// The lowest log position that an answering follower still needs from memory. `None` if this
+    /// replica does not lead.
+    pub fn needed_from(&self) -> Option<LogIndex> {
+        let raft = self.raft.as_ref().filter(|_| self.last_view.leads)?;
+        raft.raft
+            .prs()
+            .iter()
+            .filter(|(_, progress)| {
+                progress.recent_active && progress.state == raft::ProgressState::Replicate
+            })
+            .map(|(_, progress)| LogIndex(progress.matched))
+            .min()
+    }
+
+    /// Bytes of entries in memory.
+    pub fn tail_bytes(&self) -> usize {
+        self.raft.as_ref().map_or(0, |raft| raft.store().bytes())
+    }
+
+    /// Drops the entries in memory up to `index`, which must be applied (rule 3). Followers that
+    /// still need them get a snapshot.
+    pub fn compact(&mut self, index: LogIndex) {
+        let applied = self.last_view.applied;
+        assert!(index <= applied, "compaction to {index} passes what is applied ({applied})");
+        if let Some(raft) = &mut self.raft {
+            raft.mut_store().compact(index);
+        }
+    }
+}
