@@ -220,6 +220,6 @@ planted! {
     DurableWhenHandedOver,
     /// The first core makes the node's watermark of its own writes alone.
     WatermarkOfOneCore,
-    /// A core goes on to a sibling's number before its own earlier writes are durable.
-    NumberedBeforeDurable,
+    /// A core goes on using numbers below one that a sibling has used.
+    NumbersNotLeftOut,
 }

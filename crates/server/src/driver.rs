@@ -138,6 +138,10 @@ impl Driver {
             self.read(now)?;
             self.drain()?;
             self.speak_for_all_cores()?;
+            if self.seat.mailbox.is_any_full() {
+                // A thread lends its seat when it has worked its queue off.
+                self.with_all(|_, _| ());
+            }
             self.founding(now.mono)?;
             self.faults(now.mono);
             self.body.links.flush(now.mono);

@@ -35,6 +35,8 @@ use storage::disk::DiskJob;
 
 /// How often a founder is given a tick, in nanoseconds.
 const FOUNDING_TICK_NS: u64 = 100 * MILLISECOND;
+/// No disk job takes longer, in nanoseconds. Otherwise a slow disk could outlast the healing.
+const LONGEST_JOB_NS: u64 = 10_000 * MILLISECOND;
 
 impl World {
     /// Starts a machine's process: with a core if its folder has an identity or a founding set is
@@ -331,7 +333,7 @@ impl World {
         let Some(job) = process.lanes[lane].front() else { return };
         let syncs = job.ops.iter().filter(|op| is_sync(op)).count() as u64;
         let usual = syncs * disk.sync_ns + (job.ops.len() as u64 - syncs) * disk.operation_ns;
-        let delay = machine.random.span(usual) * machine.disk_slowness;
+        let delay = (machine.random.span(usual) * machine.disk_slowness).min(LONGEST_JOB_NS);
         self.schedule.after(delay, Event::DiskDone { node, process: process.number, lane });
     }
 

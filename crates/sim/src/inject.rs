@@ -174,6 +174,8 @@ impl World {
                 clocks.jump_wall(by_ms - clocks.wall_offset_ms());
                 self.schedule.after(2 * fault.length_ns, Event::FaultEnds(Ending::ClockMended(victim)));
             }
+            // Only a majority of right clocks can tell a wrong one.
+            Kind::WallHoursOff if self.machines.iter().filter(|machine| !machine.is_outside).count() < 3 => {}
             Kind::WallHoursOff => {
                 // One clock at a time: if one is off already, that one jumps again.
                 let is_off = |node: &usize| self.machines[*node].clocks.wall_offset_ms().abs() > 1_000;

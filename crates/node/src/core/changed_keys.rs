@@ -19,7 +19,7 @@ use crate::state_machine::Touched;
 use proto::changed_keys::{Change, ChangedKeysStep};
 use proto::hlc::Timestamp;
 use proto::ids::{CoreId, GroupId, NodeId};
-use proto::limits::MAX_REMEMBERED_CHANGES;
+use proto::limits::{MAX_CHANGES_OF_SIBLING, MAX_REMEMBERED_CHANGES};
 use proto::peer::Message;
 use proto::slots::slot_of;
 use proto::time::Mono;
@@ -53,11 +53,9 @@ struct Known {
 pub struct ChangedKeys {
     /// The cores with such clients. Each core tells them of its own shards.
     followers: BTreeSet<CoreId>,
-    news: Vec<Change>,
-    /// The times up to which the news go.
-    up_to: BTreeMap<GroupId, Timestamp>,
-    /// The times up to which siblings have told of their shards.
-    at_siblings: BTreeMap<GroupId, Timestamp>,
+    news: Vec<(GroupId, Change)>,
+    /// The newest changes that siblings have told, with the time after which none is missing.
+    at_siblings: BTreeMap<GroupId, (Timestamp, VecDeque<Change>)>,
     remembered: BTreeMap<GroupId, Remembered>,
     elsewhere: BTreeMap<GroupId, Known>,
 }
@@ -93,8 +91,7 @@ impl ChangedKeys {
             }
         }
         if self.is_followed() {
-            self.up_to.insert(id, change.at);
-            self.news.push(change);
+            self.news.push((id, change));
         }
     }
 
@@ -122,17 +119,37 @@ impl Core {
         let changed = &mut self.changed;
         if is_on {
             changed.followers.insert(core);
-            changed.up_to.extend(self.groups.iter().map(|(id, group)| (*id, group.machine.last())));
-            changed.up_to.extend(changed.elsewhere.iter().map(|(id, known)| (*id, known.up_to)));
+            let here = self.groups.iter().map(|(id, group)| (*id, group.machine.last()));
+            let times = here.chain(changed.elsewhere.iter().map(|(id, known)| (*id, known.up_to)));
+            if core != self.layout.me {
+                self.outbox.post(core, Letter::FollowedSince(times.collect()));
+            }
         } else if changed.followers.remove(&core) && changed.followers.is_empty() {
             changed.elsewhere.clear();
         }
     }
 
-    /// A sibling tells what has changed in its shards.
-    pub(super) fn changed_at_sibling(&mut self, changes: Vec<Change>, up_to: BTreeMap<GroupId, Timestamp>) {
-        self.changed.at_siblings.extend(up_to);
-        self.out.push(Output::Changed { changes });
+    /// A sibling begins to tell what changes in its shards.
+    pub(super) fn followed_at_sibling(&mut self, times: Vec<(GroupId, Timestamp)>) {
+        self.changed.at_siblings.extend(times.into_iter().map(|(id, since)| (id, (since, VecDeque::new()))));
+    }
+
+    /// It tells some.
+    pub(super) fn changed_at_sibling(&mut self, news: Vec<(GroupId, Change)>) {
+        self.hand_changes_out(&news);
+        for (id, change) in news {
+            let (since, newest) = self.changed.at_siblings.entry(id).or_default();
+            newest.push_back(change);
+            if newest.len() > MAX_CHANGES_OF_SIBLING
+                && let Some(oldest) = newest.pop_front()
+            {
+                *since = oldest.at.max(*since);
+            }
+        }
+    }
+
+    fn hand_changes_out(&mut self, news: &[(GroupId, Change)]) {
+        self.out.push(Output::Changed { changes: news.iter().map(|(_, change)| change.clone()).collect() });
     }
 
     /// Whether a key may have changed after this time, as far as this node knows. Changes that it
@@ -142,7 +159,12 @@ impl Core {
         match self.groups.get(&id).and_then(|group| group.machine.as_shard()) {
             Some(shard) => shard.state.version_of(key) > since,
             None if !self.layout.has(id) => {
-                self.changed.at_siblings.get(&id).is_none_or(|up_to| *up_to > since)
+                self.changed.at_siblings.get(&id).is_some_and(|(known_since, newest)| {
+                    let is_later = |change: &Change| {
+                        change.at > since && change.key.as_ref().is_none_or(|changed| changed == key)
+                    };
+                    since < *known_since || newest.iter().any(is_later)
+                })
             }
             None => self.changed.elsewhere.get(&id).is_some_and(|known| known.up_to > since),
         }
@@ -158,16 +180,15 @@ impl Core {
 
     /// Hands the changes out that are new.
     pub(super) fn tell_changes(&mut self) {
-        if self.changed.up_to.is_empty() {
+        if self.changed.news.is_empty() {
             return;
         }
-        let (changes, up_to) =
-            (std::mem::take(&mut self.changed.news), std::mem::take(&mut self.changed.up_to));
-        for core in self.changed.followers.iter().filter(|core| **core != self.layout.me) {
-            self.outbox.post(*core, Letter::Changed(changes.clone(), up_to.clone()));
-        }
-        if self.changed.followers.contains(&self.layout.me) && !changes.is_empty() {
-            self.out.push(Output::Changed { changes });
+        let news = std::mem::take(&mut self.changed.news);
+        for core in self.changed.followers.clone() {
+            match core == self.layout.me {
+                true => self.hand_changes_out(&news),
+                false => self.outbox.post(core, Letter::Changed(news.clone())),
+            }
         }
     }
 
@@ -229,8 +250,7 @@ impl Core {
                 let known = self.changed.elsewhere.get_mut(&id).filter(|_| is_followed);
                 if let Some(known) = known.filter(|known| known.up_to == after) {
                     known.up_to = known.up_to.max(up_to);
-                    self.changed.up_to.insert(id, known.up_to);
-                    self.changed.news.extend(changes);
+                    self.changed.news.extend(changes.into_iter().map(|change| (id, change)));
                 }
             }
         }

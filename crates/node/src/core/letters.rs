@@ -4,21 +4,18 @@ use super::Core;
 use crate::io::{Input, Output};
 use crate::siblings::Layout;
 use crate::siblings::mail::{Letter, Mail, NodeView, Report};
-use bytes::Bytes;
 use proto::ids::{CoreId, GroupId, NodeId, Term};
-use proto::limits::MAX_CORE_QUEUE_BYTES;
-use proto::time::Now;
+use proto::time::{Mono, Now};
 use proto::versions::Versions;
 
-/// What the first core knows of one core. Each other core has only its own bytes here.
+/// Frames that the first core holds back, and since when.
+pub(super) type HeldFrames = Option<(Mono, Vec<Output>)>;
+
+/// What the first core knows of one core.
 #[derive(Debug, Default)]
 pub(super) struct CoreState {
     pub(super) report: Report,
     pub(super) has_stopped: bool,
-    /// Bytes of the frames that were passed on to it.
-    passed_bytes: u64,
-    /// Bytes of those that it has taken.
-    pub(super) taken_bytes: u64,
 }
 
 impl Core {
@@ -33,9 +30,9 @@ impl Core {
         self.routing.protocol() >= Versions::CORES
     }
 
-    pub(super) fn take_mail(&mut self, now: Now, Mail { from, clock, frame_bytes, letters }: Mail) {
+    pub(super) fn take_mail(&mut self, now: Now, Mail { from, clock, letters }: Mail) {
         self.clock.merge_sibling(&clock);
-        self.cores[from.index()].taken_bytes = frame_bytes;
+
         for letter in letters {
             match letter {
                 Letter::Message(sender, message) if sender.node() == self.me => self.message(sender, message),
@@ -59,7 +56,8 @@ impl Core {
                 Letter::Memory(bytes) => self.memory.set_elsewhere(from, bytes),
                 Letter::Cut(at) => self.cut(at),
                 Letter::Follows(is_on) => self.follow_changes(from, is_on),
-                Letter::Changed(changes, up_to) => self.changed_at_sibling(changes, up_to),
+                Letter::FollowedSince(times) => self.followed_at_sibling(times),
+                Letter::Changed(changes) => self.changed_at_sibling(changes),
                 Letter::Output(Output::Stopped) => self.cores[from.index()].has_stopped = true,
                 Letter::Output(output) => {
                     self.fatal |= matches!(output, Output::Fatal { .. } | Output::Forgotten { .. });
@@ -81,8 +79,9 @@ impl Core {
                 }
                 Letter::Order(order, asker) => self.order_subscribers(order, asker),
                 Letter::Durable(letters) => self.records_durable(letters),
-                Letter::Numbered(number) => {
-                    self.with_tentative(|tentative, ctx| tentative.numbered(ctx, number))
+                Letter::Numbered(number) => self.tentative.numbered(self.config.planted, number),
+                Letter::Release(number) => {
+                    self.with_tentative(|tentative, ctx| tentative.release(ctx, number))
                 }
                 Letter::View(view) => self.take_view(now, *view),
                 Letter::Directory(index, state) => self.adopt_directory(index, *state),
@@ -98,15 +97,6 @@ impl Core {
     /// Passes an input on to the core that it is for.
     pub(super) fn pass_on(&mut self, to: CoreId, input: Input) {
         self.outbox.post(to, Letter::Input(Box::new(input)));
-    }
-
-    /// The same for a frame. It is dropped if too many wait there.
-    pub(super) fn pass_frame_on(&mut self, to: CoreId, from: NodeId, bytes: Bytes) {
-        let core = &mut self.cores[to.index()];
-        if core.passed_bytes - core.taken_bytes < MAX_CORE_QUEUE_BYTES as u64 {
-            core.passed_bytes += bytes.len() as u64;
-            self.pass_on(to, Input::Frame { from, bytes });
-        }
     }
 
     /// A node leads a group. The news goes by way of the first core, so that it reaches no sibling
@@ -141,13 +131,29 @@ impl Core {
         self.set_now(now);
     }
 
+    /// Holds frames back during a release (`tentative::shared_origin`), but not for long: heartbeats are
+    /// among them.
+    fn hold_frames(&mut self) {
+        if self.tentative.is_releasing() {
+            let (since, held) = self.held_frames.get_or_insert((self.now.mono, Vec::new()));
+            match self.now.mono - *since < self.config.tick {
+                true => held.extend(self.out.extract_if(.., |output| matches!(output, Output::Send { .. }))),
+                false => drop(self.out.splice(..0, held.drain(..))),
+            }
+        } else if let Some((_, held)) = self.held_frames.take() {
+            self.out.splice(..0, held);
+        }
+    }
+
     /// Puts out the mail of this drain. It comes before all answers: whatever a client does next
     /// finds it delivered.
     pub(super) fn send_mail(&mut self) {
         if let Some(bytes) = self.memory.news_for_siblings() {
             self.outbox.post_to_all(|| Letter::Memory(bytes));
         }
-        if !self.layout.is_first() {
+        if self.layout.is_first() {
+            self.hold_frames();
+        } else {
             let is_for_clients = |output: &Output| {
                 matches!(output, Output::Answer { .. } | Output::Push { .. } | Output::Changed { .. })
             };
@@ -155,13 +161,11 @@ impl Core {
                 self.outbox.post(CoreId::FIRST, Letter::Output(output));
             }
         }
+        self.tentative.tell_siblings(&mut self.outbox);
         let (from, clock) = (self.layout.me, self.clock);
-        let frame_bytes = self.cores[from.index()].taken_bytes;
+
         let mail = self.layout.siblings().filter_map(|to| {
-            Some(Output::Mail {
-                to,
-                mail: Mail { from, clock, frame_bytes, letters: self.outbox.take_letters(to)? },
-            })
+            Some(Output::Mail { to, mail: Mail { from, clock, letters: self.outbox.take_letters(to)? } })
         });
         self.out.splice(..0, mail);
     }

@@ -75,7 +75,7 @@ use crate::core::changed_keys::ChangedKeys;
 use crate::core::cuts::WantedCut;
 use crate::core::disk_health::DiskHealth;
 use crate::core::disk_jobs::Purpose;
-use crate::core::letters::CoreState;
+use crate::core::letters::{CoreState, HeldFrames};
 use crate::core::membership::Comings;
 use crate::core::memory::Memory;
 use crate::core::outbox::Outbox;
@@ -133,6 +133,7 @@ pub struct Core {
     /// All cores of the node.
     cores: Vec<CoreState>,
     handovers: Handovers,
+    held_frames: HeldFrames,
     /// The monotonic clock, and the time that this node goes by (`cluster_time`), not its wall
     /// clock.
     now: Now,

@@ -242,7 +242,7 @@ impl Outbox {
 }
 
 /// About how many bytes a message takes in a frame. Exact only for messages that can be large.
-fn weight_bytes(message: &Message) -> usize {
+pub(crate) fn weight_bytes(message: &Message) -> usize {
     const SMALL: usize = 64;
     let outcome_bytes = |outcome: &Outcome| match outcome {
         Outcome::Done { reply, .. } => reply.weight_bytes(),

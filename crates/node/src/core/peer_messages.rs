@@ -13,7 +13,7 @@ use crate::group::Group;
 use crate::group::leader_reads::PendingRead;
 use crate::group::leader_state::Acceptance;
 use crate::group::rebuild::Rebuild;
-use crate::io::Output;
+use crate::io::{Input, Output};
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
 use crate::siblings::mail::Letter;
@@ -43,7 +43,6 @@ const PROOFS_OF_LOSS: u32 = 3;
 impl Core {
     /// A frame has arrived on the link of `from`, which made it or relayed it.
     pub(super) fn frame(&mut self, from: NodeId, bytes: &Bytes) {
-        self.cores[self.layout.me.index()].taken_bytes += bytes.len() as u64;
         match Frame::addresses(bytes) {
             Ok(addresses) if addresses.destination != self.me => {
                 self.mesh.heard(from, self.now.mono);
@@ -53,7 +52,7 @@ impl Core {
                 if cores.destination != self.layout.me && cores.destination <= self.layout.last =>
             {
                 self.mesh.heard(from, self.now.mono);
-                return self.pass_frame_on(cores.destination, from, bytes.clone());
+                return self.pass_on(cores.destination, Input::Frame { from, bytes: bytes.clone() });
             }
             Ok(_) => {}
             Err(why) => return self.refuse(from, why.to_string()),
@@ -196,6 +195,12 @@ impl Core {
                 self.with_tentative(|tentative, ctx| tentative.resolved_wanted(ctx, sender, group, origin));
             }
             Message::Resolved { group, origin, number, at } => {
+                // Earlier versions answer to the first core, whichever has asked.
+                if self.layout.is_first() {
+                    self.outbox.post_to_all(|| {
+                        Letter::Message(sender, Message::Resolved { group, origin, number, at })
+                    });
+                }
                 self.tentative.resolved_elsewhere(group, origin, number, at);
             }
             Message::ChangedKeys { group, step } => self.changed_keys_step(from, group, step),

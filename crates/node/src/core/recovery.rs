@@ -220,6 +220,7 @@ impl Core {
             transfers: SnapshotTransfers::new(incarnation.0, partials),
             jobs: BTreeMap::new(),
             last_job: 0,
+            held_frames: None,
             layout,
             cores: (0..layout.count()).map(|_| CoreState::default()).collect(),
             handovers: Handovers::default(),

@@ -145,7 +145,7 @@ impl Core {
             self.dirty.insert(id);
         }
         finish_rebuild.into_iter().for_each(|id| self.finish_rebuild(id));
-        self.with_tentative(|tentative, ctx| tentative.journal_durable(ctx, journal));
+        self.with_tentative(|tentative, ctx| tentative.journal_synced(ctx, journal));
         self.housekeeping(retire);
     }
 }

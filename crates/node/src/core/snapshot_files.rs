@@ -16,15 +16,25 @@ use crate::tentative::JOURNAL;
 use bytes::Bytes;
 use proto::ids::{GroupId, NodeId, ReplicaId};
 use proto::peer::{Message, SnapshotStep};
+use proto::time::Mono;
 use storage::disk::Lane;
+
+/// How long one core has the last room of the disk for itself, in seconds.
+const TURN_S: u64 = 2;
 
 impl Core {
     /// Begins a snapshot of a group here, if one is due. The core calls this once a tick.
     pub(super) fn begin_own_snapshot(&mut self) {
         let (min_log_bytes, transfers) = (self.config.snapshot_min_log_bytes, &self.transfers);
         let (disk_health, groups) = (&self.disk_health, &self.groups);
+        // Where there is no room for a snapshot of each core, they take turns.
+        let is_turn =
+            self.layout.core_of_number((self.now.mono - Mono(0)).as_secs() / TURN_S) == self.layout.me;
+        let at_once = if is_turn { 1 } else { self.layout.count() as u64 };
         let has_room = |id: &GroupId| {
-            groups.get(id).is_some_and(|group| disk_health.has_room_for(group.machine.bytes(), &self.config))
+            groups
+                .get(id)
+                .is_some_and(|group| disk_health.has_room_for(at_once * group.machine.bytes(), &self.config))
         };
         // The tentative journal is kept as short as a shard's log, so that a start never reads more
         // of it than the size of the data.

@@ -15,7 +15,8 @@
 use crate::core::outbox::Outbox;
 use bytes::Bytes;
 use proto::blocking::{Awaited, WaitingStep};
-use proto::ids::{CoordinatorId, GroupId, Incarnation};
+use proto::ids::{CoordinatorId, CoreId, GroupId, Incarnation};
+use proto::limits::MAX_CORES;
 use proto::peer::Message;
 use proto::time::Mono;
 use std::collections::{BTreeMap, BTreeSet};
@@ -79,7 +80,9 @@ impl WaitingPops {
                 let client = (coordinator, incarnation, wait);
                 self.remove(client);
                 // Of an earlier start nobody waits any more.
-                let stale = self.waits.range((coordinator, Incarnation(0), 0)..(coordinator, incarnation, 0));
+                let all = (0..MAX_CORES).map(|core| CoordinatorId::of(coordinator.node(), CoreId(core)));
+                let stale =
+                    all.flat_map(|one| self.waits.range((one, Incarnation(0), 0)..(one, incarnation, 0)));
                 let stale: Vec<Client> = stale.map(|(client, _)| *client).collect();
                 stale.into_iter().for_each(|client| self.remove(client));
                 for (key, what) in &keys {

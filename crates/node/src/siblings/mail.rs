@@ -1,7 +1,4 @@
 //! What the cores of a node send each other. It is never encoded, and drivers do not look into it.
-//!
-//! Mail has no limit of its own but that for frames (`MAX_CORE_QUEUE_BYTES`). All other letters
-//! follow from requests and disk jobs, which have theirs, or come once a tick.
 
 use crate::by_group::GroupSet;
 use crate::clock::Clock;
@@ -9,7 +6,7 @@ use crate::cluster_time::ClusterTime;
 use crate::coordinator::across::ProgramLetter;
 use crate::core::direct_reads::{DirectRead, Found};
 use crate::core::disk_health::DiskHealth;
-use crate::core::outbox::Routes;
+use crate::core::outbox::{Routes, weight_bytes};
 use crate::core::peers::Peers;
 use crate::io::{Input, Output};
 use crate::shared_log::LogFigures;
@@ -24,7 +21,6 @@ use proto::peer::Message;
 use proto::reply::Reply;
 use proto::subscribers::{Publication, Subscription, ToSubscribers};
 use proto::tentative::Watermark;
-use std::collections::BTreeMap;
 use storage::log::Record;
 
 /// All that one drain of a core has for one sibling.
@@ -33,9 +29,32 @@ pub struct Mail {
     pub(crate) from: CoreId,
     /// The sender's clock. The receiver's does not stay behind it.
     pub(crate) clock: Clock,
-    /// Bytes of all frames that the sender has taken since its start.
-    pub(crate) frame_bytes: u64,
     pub(crate) letters: Vec<Letter>,
+}
+
+impl Mail {
+    /// About how much memory it holds that no other limit covers, for `MAX_CORE_QUEUE_BYTES`.
+    pub fn weight_bytes(&self) -> usize {
+        let content = |letter: &Letter| match letter {
+            Letter::Message(_, message) => weight_bytes(message),
+            Letter::Input(input) => {
+                if let Input::Frame { bytes, .. } = &**input {
+                    bytes.len()
+                } else {
+                    0
+                }
+            }
+            Letter::Publish(publication) | Letter::Order(ToSubscribers::Publish(publication), _) => {
+                publication.message.len()
+            }
+            Letter::Changed(changes) => changes
+                .iter()
+                .map(|(_, change)| size_of::<Change>() + change.key.as_ref().map_or(0, |key| key.len()))
+                .sum(),
+            _ => 0,
+        };
+        self.letters.iter().map(|letter| size_of::<Letter>() + content(letter)).sum()
+    }
 }
 
 /// One thing that a core tells another.
@@ -60,8 +79,10 @@ pub(crate) enum Letter {
     Cut(Option<Timestamp>),
     /// Whether clients of the sender want to know which keys change.
     Follows(bool),
-    /// These keys have changed. With them, all changes of these shards are told up to these times.
-    Changed(Vec<Change>, BTreeMap<GroupId, Timestamp>),
+    /// The sender will tell all changes of these shards after these times.
+    FollowedSince(Vec<(GroupId, Timestamp)>),
+    /// These keys have changed.
+    Changed(Vec<(GroupId, Change)>),
 
     /// To the first core: an output for its driver.
     Output(Output),
@@ -78,8 +99,10 @@ pub(crate) enum Letter {
 
     /// From the first core: the records of so many more letters are durable.
     Durable(usize),
-    /// From the first core: a tentative write with this number is durable at some core.
+    /// From the first core: a tentative write with this number is synced at some core.
     Numbered(u64),
+    /// From the first core: all up to this number are.
+    Release(u64),
     /// From the first core: a new watermark of any origin.
     Watermark(Watermark),
     /// From the first core: what it knows of the node and its peers.

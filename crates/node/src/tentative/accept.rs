@@ -216,6 +216,9 @@ impl Tentative {
             at = self.journal.push(ctx.log, &Kept::Operation(id, operation.clone()));
             shard.holdings.insert(operation, at, ctx.now.mono, false);
             self.own.took(dot.number);
+            if !self.layout.is_alone() {
+                self.shared.unreleased.push_back((at, dot.number));
+            }
             self.pending.push_back((at, Pending::Operation(id, dot)));
             if let Some(session) = &mut session {
                 session.dots.add(dot);

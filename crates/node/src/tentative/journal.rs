@@ -281,7 +281,7 @@ impl Tentative {
     /// would release little, and soon they would keep the oldest segment again.
     fn write_again(&mut self, log: &mut SharedLog, snapshot: &impl Fn(GroupId) -> LogIndex) {
         let Some((JOURNAL, last)) = log.pin() else { return };
-        if self.held_bytes() >= log.disk_bytes() / 2 {
+        if self.held_bytes() * self.layout.serving().len() as u64 >= log.disk_bytes() / 2 {
             return;
         }
         let mut bytes = 0;

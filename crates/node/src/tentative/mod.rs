@@ -35,6 +35,7 @@ mod own_watermark;
 mod pending_watermarks;
 mod repeat;
 mod replicate;
+mod shared_origin;
 mod undecided;
 pub(crate) mod watermarks;
 mod weak_requests;
@@ -45,8 +46,8 @@ pub use undecided::Undecided;
 pub use weak_requests::{Waiting, Weak, WeakRequest};
 
 pub(crate) use context::{Groups, TentativeContext};
-pub(crate) use own_watermark::OriginShare;
 pub(crate) use replicate::Stretch;
+pub(crate) use shared_origin::OriginShare;
 
 use crate::by_group::GroupMap;
 use crate::core::seen_forwards::Once;
@@ -74,8 +75,6 @@ enum Pending {
     Operation(GroupId, Dot),
     /// Nothing of this origin up to this dot is missing here.
     Covered(GroupId, Dot),
-    /// No write of this core up to this number is still to become durable.
-    Numbered(u64),
     /// A promise may leave.
     Promise(GroupId, Timestamp),
     /// This node holds a hint.
@@ -98,11 +97,12 @@ struct Unanswered {
 pub struct Tentative {
     origin: Origin,
     layout: Layout,
+    shared: shared_origin::SharedOrigin,
     /// Whether the journal needs a new `Kept::Numbers` before it releases anything.
     owes_numbers: bool,
     /// The newest number that this origin has used.
     newest: u64,
-    /// The newest of its numbers that is durable, with all earlier ones of this core.
+    /// The newest of its numbers that is durable, with all earlier ones (`shared_origin`).
     durable: u64,
     journal: Journal,
     shards: GroupMap<Shard>,
@@ -170,6 +170,7 @@ impl Tentative {
         let mut tentative = Tentative {
             origin,
             layout: Layout::default(),
+            shared: Default::default(),
             owes_numbers: false,
             newest,
             durable: 0,
@@ -236,6 +237,7 @@ impl Tentative {
     pub(crate) fn join(cores: &mut [Tentative], layout: Layout) {
         let newest = cores.iter().map(|core| core.newest).max().unwrap_or(0);
         let newest_hint = cores.iter().map(|core| core.hints.newest).max().unwrap_or(0);
+        cores[0].shared.shares.extend(layout.siblings().map(|core| (core, OriginShare::default())));
         for (core, me) in cores.iter_mut().zip(0..) {
             core.layout = Layout { me: CoreId(me), ..layout };
             (core.newest, core.durable, core.hints.newest) = (newest, newest, newest_hint);

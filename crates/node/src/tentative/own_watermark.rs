@@ -5,20 +5,16 @@
 //! to *n* are resolved, at times up to *t*. Every node that receives the watermark may pass it on
 //! (`watermarks`). Then the time *t* replaces a dot up to *n*.
 //!
-//! The cores of a node are one origin, so sessions do not grow with them. Each core uses numbers of
-//! its own (`Layout::number_after`). When it hears that a sibling's number is durable, it leaves out
-//! its own up to there. That needs no sync: after a crash all go on from the newest durable number.
-//! The first core makes the watermark, of the lowest number up to which each core has all resolved.
+//! The first core makes it for all cores (`shared_origin`).
 //!
 //! Invariant: a watermark leaves nothing out. No write up to its number is unresolved.
 
 use super::replicate::LAST_NUMBER;
-use super::{Pending, Tentative, TentativeContext};
+use super::{Tentative, TentativeContext};
 use crate::event::Event;
-use crate::planted::Planted;
 use crate::siblings::mail::Letter;
 use proto::hlc::Timestamp;
-use proto::ids::{CoreId, GroupId, NodeId};
+use proto::ids::{GroupId, NodeId};
 use proto::peer::Message;
 use proto::tentative::{PendingWatermark, Watermark};
 use std::collections::{BTreeMap, BTreeSet};
@@ -30,27 +26,8 @@ pub(super) struct OwnFold {
     /// The shards with durable writes that are unresolved, each with the number of the newest one.
     shards: BTreeMap<GroupId, u64>,
     at: Timestamp,
-    /// At the first core: what each sibling has told last.
-    siblings: BTreeMap<CoreId, OriginShare>,
-    /// At the first core: the newest durable number that it has heard of, and the newest that it has
-    /// passed on.
-    heard: u64,
-    passed_on: u64,
     /// The numbers that were told last: durable, and resolved.
     told: (u64, u64),
-}
-
-/// How far the writes of one core are.
-#[derive(Debug)]
-pub(crate) struct OriginShare {
-    /// All up to this number are durable, and the core takes no more of them.
-    durable: u64,
-    /// All up to this number are resolved.
-    resolved: u64,
-    /// Those that are resolved were so by this time.
-    at: Timestamp,
-    /// The shards that have the others, each with its newest number.
-    unresolved: Vec<(GroupId, u64)>,
 }
 
 impl OwnFold {
@@ -81,6 +58,11 @@ impl OwnFold {
         self.saw(at);
     }
 
+    /// The shards with durable writes that are unresolved.
+    pub(super) fn unresolved(&self) -> Vec<(GroupId, u64)> {
+        self.shards.iter().map(|(id, number)| (*id, *number)).collect()
+    }
+
     /// The latest time at which a write of this origin may have been resolved.
     pub(super) fn latest(&self) -> Timestamp {
         self.at
@@ -99,42 +81,29 @@ impl OwnFold {
 
 impl Tentative {
     /// The numbers up to which all writes are durable, and resolved. The first core speaks for all.
-    fn progress(&self) -> (u64, u64) {
-        if self.layout.is_first() && self.own.siblings.len() + 1 < self.layout.count() {
-            return (0, 0);
-        }
+    pub(super) fn progress(&self) -> (u64, u64) {
         let own = (self.durable, self.own.resolved(self.durable));
-        self.own.siblings.values().fold(own, |all, one| (all.0.min(one.durable), all.1.min(one.resolved)))
+        self.shared.shares.values().fold(own, |all, one| (all.0.min(one.durable), all.1.min(one.resolved)))
     }
 
     fn watermark(&self, number: u64) -> Watermark {
-        let at = self.own.siblings.values().map(|share| share.at).fold(self.own.at, Timestamp::max);
+        let at = self.shared.shares.values().map(|share| share.at).fold(self.own.at, Timestamp::max);
         Watermark { origin: self.origin, number, at }
     }
 
     /// Whether there is something for [`Tentative::tell_origin_news`].
     pub(crate) fn has_origin_news(&self) -> bool {
-        self.durable.max(self.own.heard) > self.own.passed_on || self.progress() != self.own.told
+        self.layout.is_first() && self.progress() != self.own.told
     }
 
-    /// Tells how far this origin's writes are: the first core to every node, the others to the first.
-    /// After a start that is always news, even if nothing was resolved since.
+    /// Tells every node how far this origin's writes are. After a start that is always news, even if
+    /// nothing was resolved since.
     pub(crate) fn tell_origin_news(&mut self, ctx: &mut TentativeContext<'_>) {
         let (durable, resolved) = self.progress();
         let told = std::mem::replace(&mut self.own.told, (durable, resolved));
-        let newest = self.durable.max(self.own.heard);
-        let is_newer = std::mem::replace(&mut self.own.passed_on, newest) < newest;
-        let mut unresolved: Vec<(GroupId, u64)> =
-            self.own.shards.iter().map(|(id, number)| (*id, *number)).collect();
-        if !self.layout.is_first() {
-            let share = OriginShare { durable, resolved, at: self.own.at, unresolved };
-            return ctx.outbox.post(CoreId::FIRST, Letter::Share(share));
-        }
-        if is_newer {
-            ctx.outbox.post_to_all(|| Letter::Numbered(newest));
-        }
         if durable > told.0 {
-            unresolved.extend(self.own.siblings.values().flat_map(|share| &share.unresolved));
+            let mut unresolved = self.own.unresolved();
+            unresolved.extend(self.shared.shares.values().flat_map(|share| &share.unresolved));
             Tentative::tell_pending_watermark(
                 ctx,
                 &PendingWatermark { watermark: self.watermark(durable), unresolved },
@@ -148,42 +117,6 @@ impl Tentative {
                 ctx.outbox.send(peer, Message::Watermark { watermarks: vec![watermark] });
             }
         }
-    }
-
-    /// The first core hears how far the writes of a sibling are.
-    pub(crate) fn take_share(
-        &mut self,
-        ctx: &mut TentativeContext<'_>,
-        from: CoreId,
-        mut share: OriginShare,
-    ) {
-        if ctx.config.planted.is(Planted::WatermarkOfOneCore) {
-            share.resolved = share.durable;
-        }
-        self.numbered(ctx, share.durable);
-        self.own.heard = self.own.heard.max(share.durable);
-        self.own.siblings.insert(from, share);
-    }
-
-    /// A sibling's write with this number is durable. This core takes none up to there any more.
-    pub(crate) fn numbered(&mut self, ctx: &mut TentativeContext<'_>, number: u64) {
-        self.newest = self.newest.max(number);
-        let is_whole = self.own.undecided.range(self.durable + 1..).next().is_none_or(|next| *next > number);
-        if is_whole || ctx.config.planted.is(Planted::NumberedBeforeDurable) {
-            self.durable_up_to(ctx, number);
-        } else {
-            self.pending.push_back((self.journal.newest(), Pending::Numbered(number)));
-        }
-    }
-
-    /// Requests whose sessions have this number lack nothing of this origin here any more.
-    pub(super) fn durable_up_to(&mut self, ctx: &mut TentativeContext<'_>, number: u64) {
-        self.durable = self.durable.max(number);
-        let waits = self
-            .shards
-            .iter()
-            .filter(|(id, shard)| !shard.waiting.is_empty() || ctx.groups.has_reads_with_dots(**id));
-        ctx.dirty.extend(waits.map(|(id, _)| *id));
     }
 
     /// A node sends watermarks, its own or those of others.

@@ -70,7 +70,7 @@ impl Tentative {
                         shard.holdings.cover(dot.origin, dot.number);
                     }
                 }
-                Pending::Numbered(number) => self.durable_up_to(ctx, number),
+
                 Pending::Promise(group, gc_floor) => self.promise_durable(ctx, group, gc_floor),
                 Pending::Hint(group, dot) => {
                     hinted.insert(group);

@@ -27,6 +27,8 @@ use std::time::Duration;
 
 /// The exit code of a Rust program whose main thread panics.
 const PANICKED: i32 = 101;
+/// How long a thread rests between two turns while another cannot keep up with its mail.
+const PAUSE_WHILE_FULL: Duration = Duration::from_millis(1);
 /// As much as a main thread usually has, so that every core can run the same scripts.
 const STACK_BYTES: usize = 8 * 1024 * 1024;
 
@@ -103,13 +105,17 @@ fn serve(mut seat: Seat, mut poll: Poll, loan: &Loan) -> Option<()> {
         }
         let now = seat.clock.now();
         seat.take_posts(now);
-        seat.read_clients(now, &mut scratch);
+        match seat.mailbox.is_any_full() {
+            true => std::thread::sleep(PAUSE_WHILE_FULL),
+            false => seat.read_clients(now, &mut scratch),
+        }
         seat.drain();
         seat.flush();
         if std::mem::take(&mut seat.is_wanted) {
             loan.give.send(seat).ok()?;
             seat = loan.take.recv().ok()?;
-        } else if seat.resp.wants_all_cores() {
+        }
+        if seat.resp.wants_all_cores() {
             seat.mailbox.send(CoreId::FIRST, Post::Lend);
         }
     }

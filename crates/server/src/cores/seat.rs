@@ -16,7 +16,7 @@ pub(crate) struct Seat {
     pub resp: RespFront,
     /// Whether a `Post::Lend` has come.
     pub is_wanted: bool,
-    pub(super) mailbox: Mailbox,
+    pub mailbox: Mailbox,
     pub(super) clock: Clock,
     registry: Registry,
 }

@@ -209,7 +209,9 @@ impl Coordinator {
     }
 
     fn do_next(&mut self, connection: ConnectionId, next: Next, ctx: &ProgramContext<'_>) {
+        let Some(crossing) = self.crossings.under_way.get(&connection) else { return };
         match next {
+            _ if ctx.now.mono >= crossing.until => self.fail_crossing(connection, too_busy()),
             Next::Ask(command) => self.ask_for_crossing(connection, command, ctx.now.mono, ctx.routing),
             Next::Again(command) => {
                 reached(Mark::CommandCrossesAgain);
@@ -241,7 +243,6 @@ impl Coordinator {
                 *reply = result;
                 return Some(answer);
             }
-            _ if now >= crossing.until => self.fail_crossing(connection, too_busy()),
             next => self.do_next(connection, next, ctx),
         }
         None

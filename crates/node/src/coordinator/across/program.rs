@@ -91,6 +91,8 @@ pub(super) struct ProgramRun {
     /// What siblings have lent, as `copy_here` found it there.
     lent: BTreeMap<Bytes, Option<(Copy, u64)>>,
     stage: Stage,
+    /// The time of a run that has missed keys. The next has the same, in case their names depend on it.
+    run_at_ms: Option<u64>,
     /// Since when it waits for a replica here.
     lags_since: Option<Mono>,
     planted: Planted,
@@ -103,6 +105,7 @@ impl ProgramRun {
             copies: BTreeMap::new(),
             lent: BTreeMap::new(),
             stage: Stage::Looks(None),
+            run_at_ms: None,
             lags_since: None,
             planted,
         }
@@ -177,10 +180,12 @@ impl ProgramRun {
             };
             self.copies.entry(key.clone()).or_insert(copy).item.clone()
         };
-        let mut sandbox = Sandbox::empty(Timestamp::from_wall_ms(ctx.now.wall_ms), ctx.routing.protocol());
+        let at_ms = self.run_at_ms.take().unwrap_or(ctx.now.wall_ms);
+        let mut sandbox = Sandbox::empty(Timestamp::from_wall_ms(at_ms), ctx.routing.protocol());
         let mut done = sandbox.run(&self.program, ctx.scripts, Some(&mut original));
         self.lags_since = None;
         if !missing.is_empty() {
+            self.run_at_ms = Some(at_ms);
             let near = self.not_lent(&missing, ctx);
             return if near.is_empty() { self.fetch(missing) } else { self.borrow(near, None) };
         }

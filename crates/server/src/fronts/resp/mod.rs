@@ -310,7 +310,9 @@ impl RespFront {
         if self.dirty.is_empty() {
             self.dirty = dirty; // keeps its capacity
         }
-        self.close_fattest(core, now);
+        if self.shared.buffers.replies.own_bytes > MAX_NODE_REPLY_BYTES {
+            self.close_fattest(core, &mut [], now);
+        }
         self.shared.buffers.requests.exchange();
         self.shared.buffers.replies.exchange();
     }
@@ -533,26 +535,6 @@ impl RespFront {
             MAX_CONNECTION_UNREAD_BYTES
         } else {
             MAX_CROWDED_CONNECTION_UNREAD_BYTES
-        }
-    }
-
-    fn close_fattest(&mut self, core: &mut Core, now: Now) {
-        // Within its share a front leaves that to the others.
-        while self.shared.buffers.replies.bytes() > MAX_NODE_REPLY_BYTES
-            && self.shared.buffers.replies.own_bytes > MAX_NODE_REPLY_BYTES / self.layout.count()
-        {
-            let fattest = (0..self.connections.len())
-                .filter_map(|at| {
-                    self.connections[at].as_ref().map(|connection| (connection.reply_bytes(), at))
-                })
-                .max();
-            let Some((_, at)) = fattest else { return };
-            self.end(
-                at,
-                core,
-                now,
-                "it does not read its replies, and the node's memory for replies is used up",
-            );
         }
     }
 }

@@ -41,22 +41,12 @@ pub(crate) struct KnownScripts {
 }
 
 impl KnownScripts {
-    /// Keeps a script, by the name that `SCRIPT LOAD` answers. Returns whether it is new.
-    pub(super) fn keep(&mut self, source: &Bytes) -> bool {
-        let is_new = !self.sources.contains(source);
-        if is_new {
-            self.keep_as(Bytes::from(scripts::name_of(source)), source);
-        }
-        is_new
-    }
-
-    fn keep_as(&mut self, name: Bytes, source: &Bytes) {
+    /// Keeps a script, by the name that `SCRIPT LOAD` answers.
+    pub(super) fn keep_as(&mut self, name: Bytes, source: Bytes) {
         // Two clients may have asked the store for the same one.
         if self.by_name.contains_key(&name) {
             return;
         }
-        // A copy: the text is a part of the buffer of its connection.
-        let source = Bytes::copy_from_slice(source);
         self.bytes += source.len();
         self.sources.insert(source.clone());
         self.order.push_back(name.clone());
@@ -78,7 +68,7 @@ impl KnownScripts {
     /// The text of a script has arrived, if there is one.
     pub(super) fn found(&mut self, name: Bytes, outcome: &Outcome) -> bool {
         let Outcome::Done { reply: Reply::Bulk(source), .. } = outcome else { return false };
-        self.keep_as(name, source);
+        self.keep_as(name, Bytes::copy_from_slice(source));
         true
     }
 }
@@ -94,8 +84,11 @@ fn on_scripts(write: Write) -> Command {
 impl RespFront {
     /// Keeps a script for the clients of all cores.
     pub(super) fn keep_script(&mut self, source: &Bytes) {
-        if self.shared.scripts.keep(source) {
-            self.note_to_all(|| Note::Script(source.clone()));
+        if !self.shared.scripts.sources.contains(source) {
+            // A copy: the text is a part of the buffer of its connection.
+            let (name, source) = (Bytes::from(scripts::name_of(source)), Bytes::copy_from_slice(source));
+            self.note_to_all(|| Note::Script(name.clone(), source.clone()));
+            self.shared.scripts.keep_as(name, source);
         }
     }
 

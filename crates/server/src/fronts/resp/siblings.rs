@@ -6,12 +6,13 @@
 
 use super::connection::Connection;
 use super::entrance::Newcomer;
-use super::{KnownScripts, PLACE_BITS, RespFront};
+use super::{KnownScripts, PLACE_BITS, RespFront, place_of};
 use bytes::Bytes;
 use mio::Registry;
 use node::core::Core;
 use proto::commands::{Family, Row};
 use proto::ids::{ConnectionId, CoreId};
+use proto::limits::MAX_NODE_REPLY_BYTES;
 use proto::reply::Reply;
 use proto::time::Now;
 
@@ -30,14 +31,27 @@ pub(crate) enum Note {
     Monitors(CoreId, bool),
     /// A command for those who watch.
     Line(String),
-    /// A client has sent this script.
-    Script(Bytes),
+    /// A client has sent a script: its name and its text.
+    Script(Bytes, Bytes),
     /// SCRIPT FLUSH.
     ForgetScripts,
     /// A reader must drop its copies of these keys, and wants to hear that on a connection of the receiver.
     Invalidate { reader: ConnectionId, to: ConnectionId, keys: Reply },
     /// That connection is gone.
     RedirectBroken { reader: ConnectionId, to: ConnectionId },
+}
+
+impl Note {
+    /// About how much memory it holds.
+    pub(crate) fn weight_bytes(&self) -> usize {
+        size_of::<Note>()
+            + match self {
+                Note::Line(line) => line.len(),
+                Note::Script(_, source) => source.len(),
+                Note::Invalidate { keys, .. } => keys.weight_bytes(),
+                _ => 0,
+            }
+    }
 }
 
 /// Whether a command reads or changes what other cores have.
@@ -76,7 +90,7 @@ impl RespFront {
             Note::Monitors(at, true) => drop(self.monitoring_cores.insert(at)),
             Note::Monitors(at, false) => drop(self.monitoring_cores.remove(&at)),
             Note::Line(line) => self.show_here(line, core, now),
-            Note::Script(source) => drop(self.shared.scripts.keep(&source)),
+            Note::Script(name, source) => self.shared.scripts.keep_as(name, source),
             Note::ForgetScripts => self.shared.scripts = KnownScripts::default(),
             Note::Invalidate { reader, to, keys } => self.invalidate(reader, to, keys, core, now),
             Note::RedirectBroken { reader, to } => self.redirect_broken(reader, to, core, now),
@@ -94,13 +108,38 @@ impl RespFront {
             }
     }
 
-    /// Whether commands are parked.
+    /// Whether commands are parked, or the node must find the client with most unread replies.
     pub(crate) fn wants_all_cores(&self) -> bool {
-        !self.parked.is_empty()
+        !self.parked.is_empty() || self.shared.buffers.replies.bytes() > MAX_NODE_REPLY_BYTES
+    }
+
+    /// Closes the clients with most unread replies, until the node is within its budget.
+    pub(super) fn close_fattest(&mut self, core: &mut Core, others: &mut [Sibling<'_>], now: Now) {
+        let mut all: Vec<_> = others
+            .iter_mut()
+            .map(|other| (&mut *other.front, &mut *other.core))
+            .chain([(self, core)])
+            .collect();
+        while all.iter().map(|(front, _)| front.shared.buffers.replies.own_bytes).sum::<usize>()
+            > MAX_NODE_REPLY_BYTES
+        {
+            let clients = all.iter().enumerate().flat_map(|(of, (front, _))| {
+                front.connections.iter().flatten().map(move |client| (client.reply_bytes(), of, client.id))
+            });
+            let Some((_, of, id)) = clients.max() else { return };
+            let (front, core) = &mut all[of];
+            front.end(
+                place_of(id),
+                core,
+                now,
+                "it does not read its replies, and the node's memory for replies is used up",
+            );
+        }
     }
 
     /// Runs the parked commands.
     pub(crate) fn run_parked(&mut self, core: &mut Core, others: &mut [Sibling<'_>], now: Now) {
+        self.close_fattest(core, others, now);
         if self.parked.is_empty() {
             return;
         }
