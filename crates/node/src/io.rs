@@ -20,8 +20,9 @@
 //! 6. A failed sync is not an error value: the core puts out `Output::Fatal`, and the driver stops
 //!    the process.
 //! 7. A node may have several cores (`siblings`). All inputs about one connection go to the same
-//!    core. That is the first, unless `Core::may_spread_clients()`. Links, disks and `Input::Stop` are
-//!    the first core's alone: the others put out nothing but mail and what is for their clients.
+//!    core. That is the first, unless `Core::may_spread_clients()`. Links, disks and `Input::Stop`
+//!    are the first core's alone: the others put out nothing but mail and what is for their
+//!    clients.
 
 use bytes::Bytes;
 use directory::state;

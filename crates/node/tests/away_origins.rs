@@ -51,6 +51,33 @@ fn who_read_the_last_writes_of_a_dead_node_writes_on_at_strong_levels() {
     assert_eq!(reply(cluster.outcome(0, "SET@linearizable next value")), Ok(Reply::OK));
 }
 
+#[test]
+fn a_watermark_is_completed_after_an_earlier_one_that_lacked_the_same_shards() {
+    let mut cluster = Cluster::new(5, 16);
+    cluster.ready();
+    cluster.pass(2_000);
+    let routing = cluster.cores[0].as_ref().expect("it runs").routing();
+    let group_of = |key: &String| routing.shard_of(slot_of(key.as_bytes())).group();
+    let last = key_at(&cluster, "last", &[1, 5], 2);
+    let late = group_of(&last);
+    let keys = (0..60).map(|number| format!("key{number}"));
+    let earlier: Vec<String> = keys
+        .filter(|key| group_of(key) != late && routing.replicas(group_of(key)).contains(&NodeId(5)))
+        .collect();
+    cluster.lost = Some(Box::new(|message| matches!(message, Message::Consensus { .. })));
+    for key in earlier.iter().chain([&last]) {
+        assert_eq!(cluster.call(4, &format!("SET@causal {key} value")), Reply::OK);
+    }
+    cluster.kill(4);
+    cluster.lost =
+        Some(Box::new(move |message| matches!(message, Message::Consensus { group, .. } if *group == late)));
+    cluster.pass(4_000);
+    cluster.lost = None;
+    cluster.pass(4_000);
+    assert_eq!(cluster.call(0, &format!("GET@causal {last}")), text("value"));
+    assert_eq!(reply(cluster.outcome(0, "SET@linearizable next value")), Ok(Reply::OK));
+}
+
 /// A write of the fifth node reaches nobody. The first node has no replica of its shard. A reader
 /// there sees a later write of the fifth node, and then writes at a strong level.
 fn after_a_write_that_nobody_has(planted: Planted) -> (Cluster, Result<Reply, ErrorKind>) {

@@ -1,8 +1,9 @@
 //! Which entries a replica keeps in memory, for followers that it has or may have one day.
 //!
 //! Nobody needs an entry that every replica has. The leader names the last such entry in its
-//! heartbeats, in a field that the library leaves unused, and all drop them at their next tick. So a
-//! healthy group holds few entries, and their memory is used again while it is in the processor's cache.
+//! heartbeats, in a field that the library leaves unused, and all drop them at their next tick. So
+//! a healthy group holds few entries, and their memory is used again while it is in the processor's
+//! cache.
 //!
 //! Safety never rests on this: a follower that lacks a dropped entry gets a snapshot.
 

@@ -142,8 +142,8 @@ pub struct Coordinator {
 }
 
 impl Coordinator {
-    /// The coordinator `me`, in this start of its node. `key` seals session tokens, and `seed` draws
-    /// random choices such as that of RANDOMKEY.
+    /// The coordinator `me`, in this start of its node. `key` seals session tokens, and `seed`
+    /// draws random choices such as that of RANDOMKEY.
     pub fn new(me: CoordinatorId, incarnation: Incarnation, seed: u64, key: TokenKey) -> Coordinator {
         Coordinator {
             me,

@@ -113,8 +113,8 @@ fn anything(at: Timestamp) -> Change {
 }
 
 impl Core {
-    /// A client of this core or of a sibling wants to know which keys change, or none does there any
-    /// more.
+    /// A client of this core or of a sibling wants to know which keys change, or none does there
+    /// any more.
     pub(super) fn follow_changes(&mut self, core: CoreId, is_on: bool) {
         let changed = &mut self.changed;
         if is_on {

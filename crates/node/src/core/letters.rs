@@ -111,7 +111,8 @@ impl Core {
         }
     }
 
-    /// The first core tells the others what it knows: once a tick, and at once if they must act on it.
+    /// The first core tells the others what it knows: once a tick, and at once if they must act on
+    /// it.
     pub(super) fn show_view(&mut self) {
         for core in self.layout.siblings() {
             let view = NodeView {
@@ -131,8 +132,8 @@ impl Core {
         self.set_now(now);
     }
 
-    /// Holds frames back during a release (`tentative::shared_origin`), but not for long: heartbeats are
-    /// among them.
+    /// Holds frames back during a release (`tentative::shared_origin`), but not for long:
+    /// heartbeats are among them.
     fn hold_frames(&mut self) {
         if self.tentative.is_releasing() {
             let (since, held) = self.held_frames.get_or_insert((self.now.mono, Vec::new()));

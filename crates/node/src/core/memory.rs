@@ -90,8 +90,8 @@ impl Memory {
         self.is_news = true;
     }
 
-    /// The bytes of this core's data, if its siblings need them: near the limit after any change, and
-    /// otherwise after a large one.
+    /// The bytes of this core's data, if its siblings need them: near the limit after any change,
+    /// and otherwise after a large one.
     pub(super) fn news_for_siblings(&mut self) -> Option<u64> {
         let (limit, used) = (self.limit_bytes?, self.used_bytes);
         let is_news = self.told_bytes.is_none_or(|told| {

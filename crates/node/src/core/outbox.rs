@@ -1,9 +1,9 @@
 //! The outbox: it gathers the messages of a drain and makes one frame for each core of a peer.
 //!
-//! A message of the node to itself is never in a frame. It waits in the loopback queue, and the core
-//! handles it in the same drain; or it goes to a sibling as a letter. So the code is the same whether
-//! the leader is here or elsewhere. The outbox drops messages for a peer that it cannot reach,
-//! directly or through others (`mesh`). The node that needs an answer sends again.
+//! A message of the node to itself is never in a frame. It waits in the loopback queue, and the
+//! core handles it in the same drain; or it goes to a sibling as a letter. So the code is the same
+//! whether the leader is here or elsewhere. The outbox drops messages for a peer that it cannot
+//! reach, directly or through others (`mesh`). The node that needs an answer sends again.
 
 use crate::io::Output;
 use crate::siblings::Layout;

@@ -1,7 +1,7 @@
 //! The next log batch: its content, its waiters, and the disk job that makes it durable.
 //!
-//! All groups and the tentative journal share one batch, those of all cores. `batching` decides when
-//! it may be sealed.
+//! All groups and the tentative journal share one batch, those of all cores. `batching` decides
+//! when it may be sealed.
 //!
 //! Invariant: at most one batch is in flight, for which the log provides. Records that are queued
 //! meanwhile go into the next one.
@@ -63,7 +63,8 @@ impl Core {
         self.log.kept().is_some_and(Log::in_flight) || !self.handovers.parts.is_empty()
     }
 
-    /// Seals all queued records as one batch, unless one is in flight or this one waits for company.
+    /// Seals all queued records as one batch, unless one is in flight or this one waits for
+    /// company.
     pub(super) fn seal(&mut self) {
         if !self.log.has_queued() {
             return;

@@ -84,8 +84,8 @@ impl Journals {
         (self.cores[core.index()].mark, self.cores[core.index()].bytes)
     }
 
-    /// What keeps the log's oldest segment, in the numbers of this core. `None` if it is the journals
-    /// of others.
+    /// What keeps the log's oldest segment, in the numbers of this core. `None` if it is the
+    /// journals of others.
     pub(super) fn pin(&self, core: CoreId, (id, last): (GroupId, LogIndex)) -> Option<(GroupId, LogIndex)> {
         if id != JOURNAL {
             return Some((id, last));

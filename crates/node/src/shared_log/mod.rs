@@ -1,8 +1,8 @@
 //! The one log of a node, as each of its cores uses it.
 //!
 //! The first core keeps the log. The others hand it their records once a drain, and hear when those
-//! are durable. So one sync serves all cores, a crash cuts the records of all at the same batch, and
-//! a data folder does not depend on their number.
+//! are durable. So one sync serves all cores, a crash cuts the records of all at the same batch,
+//! and a data folder does not depend on their number.
 //!
 //! Not here: when a batch is sealed (`core/sealing.rs`), and its bytes (`storage::log`).
 

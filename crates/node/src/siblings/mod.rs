@@ -4,8 +4,9 @@
 //! only once: the links, the log, the directory and the time. Cores share no state. They send each
 //! other `mail`, which arrives in its order and is never lost, because they end together.
 //!
-//! This file says which core has what. Not here: what a core does with its mail (`core/letters.rs`),
-//! the one log (`shared_log`), and the one origin (`tentative::shared_origin`).
+//! This file says which core has what. Not here: what a core does with its mail
+//! (`core/letters.rs`), the one log (`shared_log`), and the one origin
+//! (`tentative::shared_origin`).
 
 pub mod mail;
 
@@ -54,9 +55,9 @@ impl Layout {
         (u8::from(self.last.0 + 1 >= DEDICATED_FROM_CORES)..=self.last.0).map(CoreId)
     }
 
-    /// The core that has a group. Each has a run of shards, because leaders go round the nodes: with
-    /// `shard % cores`, one of three cores would have all that its node leads. The first core comes
-    /// last, so it never has more than the others.
+    /// The core that has a group. Each has a run of shards, because leaders go round the nodes:
+    /// with `shard % cores`, one of three cores would have all that its node leads. The first core
+    /// comes last, so it never has more than the others.
     pub fn core_of(self, group: GroupId) -> CoreId {
         match group.shard().filter(|shard| !self.is_alone() && shard.0 < self.shards) {
             Some(shard) => CoreId(self.last.0 - (shard.0 * self.serving().len() as u32 / self.shards) as u8),

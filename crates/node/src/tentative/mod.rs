@@ -232,8 +232,8 @@ impl Tentative {
         Ok((tentative, clock))
     }
 
-    /// Makes one origin of what the cores of a node have recovered: all go on from the newest number
-    /// that any of them has found.
+    /// Makes one origin of what the cores of a node have recovered: all go on from the newest
+    /// number that any of them has found.
     pub(crate) fn join(cores: &mut [Tentative], layout: Layout) {
         let newest = cores.iter().map(|core| core.newest).max().unwrap_or(0);
         let newest_hint = cores.iter().map(|core| core.hints.newest).max().unwrap_or(0);

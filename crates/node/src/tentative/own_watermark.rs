@@ -96,8 +96,8 @@ impl Tentative {
         self.layout.is_first() && self.progress() != self.own.told
     }
 
-    /// Tells every node how far this origin's writes are. After a start that is always news, even if
-    /// nothing was resolved since.
+    /// Tells every node how far this origin's writes are. After a start that is always news, even
+    /// if nothing was resolved since.
     pub(crate) fn tell_origin_news(&mut self, ctx: &mut TentativeContext<'_>) {
         let (durable, resolved) = self.progress();
         let told = std::mem::replace(&mut self.own.told, (durable, resolved));

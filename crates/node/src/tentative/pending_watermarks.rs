@@ -82,8 +82,8 @@ impl PendingWatermarks {
 }
 
 impl Tentative {
-    /// Tells the replicas of the shards with unresolved writes of this origin what its watermark still
-    /// lacks.
+    /// Tells the replicas of the shards with unresolved writes of this origin what its watermark
+    /// still lacks.
     pub(super) fn tell_pending_watermark(ctx: &mut TentativeContext<'_>, pending: &PendingWatermark) {
         if ctx.routing.protocol() < Versions::COMPLETED || pending.unresolved.len() > MAX_UNRESOLVED_SHARDS {
             return;
@@ -173,7 +173,8 @@ impl Tentative {
 
     /// The leader of a shard has answered.
     pub(crate) fn resolved_elsewhere(&mut self, id: GroupId, origin: Origin, number: u64, at: Timestamp) {
-        if self.watermarks.newest_of(origin) < number {
+        // A pending watermark may list a write that an earlier, complete one covers.
+        if self.watermarks.newest_of(origin) < number || self.to_complete.pending.contains_key(&origin) {
             self.to_complete.resolved.insert((id, origin), (number, at));
         }
     }

@@ -1,16 +1,19 @@
 //! The cores of a node are one origin, so sessions do not grow with them.
 //!
-//! A dot stands for all earlier writes of its origin. So nobody may see a write before all with lower
-//! numbers are durable, at whichever core:
+//! A dot stands for all earlier writes of its origin. So nobody may see a write before all with
+//! lower numbers are durable, at whichever core:
 //!
 //! 1. Each core uses numbers of its own (`Layout::number_after`).
-//! 2. When a write is synced, the first core passes its number on. Every core then leaves out its own
-//!    numbers up to there. That needs no sync: after a crash all go on from the newest one in the log.
-//! 3. Each core says up to which number it has nothing unsynced. The first core *releases* the writes up
-//!    to the lowest. Only now do they count as durable: they are shown, answered and sent.
+//! 2. When a write is synced, the first core passes its number on. Every core then leaves out its
+//!    own numbers up to there. That needs no sync: after a crash all go on from the newest one in
+//!    the log.
+//! 3. Each core says up to which number it has nothing unsynced. The first core *releases* the
+//!    writes up to the lowest. Only now do they count as durable: they are shown, answered and
+//!    sent.
 //!
-//! The first core holds its frames back until all have done so (`core/letters.rs`). So the writes of a
-//! release leave together with their pending watermark, and a node that dies leaves no gap behind.
+//! The first core holds its frames back until all have done so (`core/letters.rs`). So the writes
+//! of a release leave together with their pending watermark, and a node that dies leaves no gap
+//! behind.
 //!
 //! With one core, a write is released as soon as it is synced.
 

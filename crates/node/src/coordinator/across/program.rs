@@ -91,7 +91,8 @@ pub(super) struct ProgramRun {
     /// What siblings have lent, as `copy_here` found it there.
     lent: BTreeMap<Bytes, Option<(Copy, u64)>>,
     stage: Stage,
-    /// The time of a run that has missed keys. The next has the same, in case their names depend on it.
+    /// The time of a run that has missed keys. The next has the same, in case their names depend on
+    /// it.
     run_at_ms: Option<u64>,
     /// Since when it waits for a replica here.
     lags_since: Option<Mono>,

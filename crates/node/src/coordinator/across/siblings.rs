@@ -1,7 +1,7 @@
 //! What programs need of the node's other cores: their turns, and copies from the replicas there.
 //!
-//! The first core keeps the lines of the whole node. A copy that a sibling lends shares its value, so a
-//! long queue costs no more than at a node with one core.
+//! The first core keeps the lines of the whole node. A copy that a sibling lends shares its value,
+//! so a long queue costs no more than at a node with one core.
 
 use super::copies::Copy;
 use super::program::copy_here;
