@@ -12,6 +12,7 @@ import resource
 import shutil
 import sys
 from collections import defaultdict
+from contextlib import ExitStack
 from statistics import median
 
 import applications
@@ -64,21 +65,23 @@ def speed(options):
 
 
 def cores(options):
-    """One node with one core, and with more. Both stay up, and take turns load by load."""
+    """One node with one core, one with more, and as many nodes that share nothing. All stay up, and take turns load by load."""
     rows = []
     loads = [(name, words) for name, words, like in LOADS if not like]
     for count in options.cores:
-        with stores.alone(options.quartet, 1, 17401) as one, stores.alone(options.quartet, count, 17402) as more:
-            for store in (one, more):
-                bench(options, store, "--keys 100000 --load put --pipeline 16 --for 3s")
+        with ExitStack() as stack:
+            one, more, *singles = (stack.enter_context(stores.alone(options.quartet, its, 17401 + at)) for at, its in enumerate([1, count, *[1] * count]))
+            for store in (one, more, *singles):
+                bench(options, store, "--keys 100000 --load put --pipeline 16 --for 2s")
+            apart = stores.Store("redis", [store.ports[0] for store in singles], [store.processes[0] for store in singles], None)
             for name, words in loads:
                 before = more.cores_s()
-                runs = [[bench(options, store, f"--keys 100000 --no-fill --for {options.span} --load {words}") for store in (one, more)] for _ in range(options.runs)]
+                runs = [[bench(options, store, f"--keys 100000 --no-fill --for {options.span} --load {words}") for store in (one, more, apart)] for _ in range(options.runs)]
                 busy_s = [now - then for now, then in zip(more.cores_s(), before, strict=True)]
-                own = [median(first[figure] for first, _ in runs) for figure in ("rate", "cpu_us")]
-                ratios = [median(second[figure] / first[figure] for first, second in runs) for figure in ("rate", "cpu_us")]
-                rows.append([name, *own, str(count), *ratios, min(busy_s) / max(busy_s)])
-    table(["load, connections", "ops/s, one core", "CPU µs", "cores", "× ops/s", "× CPU µs", "idlest to busiest core"], rows)
+                own = [median(run[0][figure] for run in runs) for figure in ("rate", "cpu_us")]
+                ratios = [median(run[who][figure] / run[0][figure] for run in runs) for who in (1, 2) for figure in ("rate", "cpu_us")]
+                rows.append([name, *own, str(count), min(busy_s) / max(busy_s), *ratios])
+    table(["load, connections", "ops/s, one core", "CPU µs", "cores", "idlest to busiest", "× ops/s", "× CPU µs", "apart, × ops/s", "apart, × CPU µs"], rows)
 
 
 def transactions(options):

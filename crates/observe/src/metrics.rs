@@ -1,8 +1,8 @@
 //! Every number that a node counts, in the text format of Prometheus.
 //!
-//! Counting must cost next to nothing on the request path. So each front keeps a [`Tally`], which is
-//! added when somebody asks for the metrics. Numbers that can be read off the node's status (terms,
-//! lags, memory) are set then, too.
+//! Counting must cost next to nothing on the request path. So each front keeps a [`Tally`], which
+//! is added when somebody asks for the metrics. Numbers that can be read off the node's status
+//! (terms, lags, memory) are set then, too.
 
 use crate::tally::{Latencies, Tally, bounds_s};
 use node::event::Event;

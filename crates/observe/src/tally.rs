@@ -60,7 +60,8 @@ impl Tally {
     }
 }
 
-/// A histogram to which tallies are added. The library's own takes one value at a time, under a lock.
+/// A histogram to which tallies are added. The library's own takes one value at a time, under a
+/// lock.
 #[derive(Debug, Default)]
 pub(crate) struct Latencies {
     buckets: [Counter; BUCKETS],

@@ -23,8 +23,8 @@ pub const HEADER_BYTES: usize = 40;
 const MAGIC: &[u8; 4] = b"QTF1";
 const HOPS_AT: usize = 5;
 
-/// The cores at both ends of a frame. The header has five bits for each field, the first one lowest.
-/// Between nodes with one core all are zero, and earlier versions do not read them.
+/// The cores at both ends of a frame. The header has five bits for each field, the first one
+/// lowest. Between nodes with one core all are zero, and earlier versions do not read them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct FrameCores {
     /// The core that made the frame.

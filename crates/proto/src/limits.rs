@@ -170,8 +170,8 @@ pub const SNAPSHOT_CHUNK_BYTES: usize = 256 * 1024;
 pub const MAX_NODES: usize = 64;
 /// Cores of one node. A frame has five bits for each core that it names.
 pub const MAX_CORES: u8 = 32;
-/// Bytes of mail that wait for one core. Above this, the node's other threads read nothing more from
-/// their sockets until that core has taken it.
+/// Bytes of mail that wait for one core. Above this, the node's other threads read nothing more
+/// from their sockets until that core has taken it.
 pub const MAX_CORE_QUEUE_BYTES: usize = 8 * 1024 * 1024;
 /// Shards of one cluster.
 pub const MAX_SHARDS: u32 = 1_024;
@@ -205,8 +205,8 @@ pub const MAX_UNRESOLVED_SHARDS: usize = 64;
 /// Changed keys of a shard that a replica remembers for nodes without one. If there are more
 /// between two questions, the clients there drop all their copies.
 pub const MAX_REMEMBERED_CHANGES: usize = 16_384;
-/// The same that a core remembers of each shard of its siblings. A client that has read an older state
-/// is told to drop that copy.
+/// The same that a core remembers of each shard of its siblings. A client that has read an older
+/// state is told to drop that copy.
 pub const MAX_CHANGES_OF_SIBLING: usize = 128;
 /// Keys of which a node remembers that clients have copies (`CLIENT TRACKING`). Beyond that it has
 /// clients drop some.

@@ -121,9 +121,9 @@ impl Config {
         self.shards.unwrap_or(32)
     }
 
-    /// The cores of this start. Unless they are given, there is one for each processor that the process
-    /// may use but one, which is left to the disk threads and the kernel. More than one for each shard
-    /// would have little to do.
+    /// The cores of this start. Unless they are given, there is one for each processor that the
+    /// process may use but one, which is left to the disk threads and the kernel. More than one for
+    /// each shard would have little to do.
     pub fn wanted_cores(&self, shards: u32) -> u8 {
         let processors = std::thread::available_parallelism().map_or(1, usize::from);
         self.cores.unwrap_or((processors - 1).min(shards as usize).clamp(1, MAX_CORES.into()) as u8)

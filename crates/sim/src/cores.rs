@@ -79,7 +79,8 @@ impl Cores {
         self.threads[core].due.unwrap_or_else(|| self.node.0[core].next_deadline())
     }
 
-    /// [`Core::drain`] of all cores whose turn has come, and of those that their mail wakes at once.
+    /// [`Core::drain`] of all cores whose turn has come, and of those that their mail wakes at
+    /// once.
     pub fn drain(&mut self, now: Now) -> Vec<Output> {
         if let [only] = &mut self.node.0[..] {
             return only.drain(now);

@@ -37,6 +37,11 @@ fn is_caught_where(planted: Planted, aim: Aim, first: u64) {
     is_caught_in(Options { aim: Some(aim), ..Options::default() }, planted, first);
 }
 
+/// The same where nodes have several cores, and most operations are weak.
+fn is_caught_with_cores(planted: Planted, first: u64) {
+    is_caught_in(Options { most_cores: Some(4), weak_percent: Some(60), ..Options::default() }, planted, first);
+}
+
 fn is_caught_among(planted: Planted, first: u64, weak_percent: u64) {
     is_caught_in(Options { weak_percent: Some(weak_percent), ..Options::default() }, planted, first);
 }
@@ -63,7 +68,7 @@ fn a_reply_before_the_sync_is_caught() {
 
 #[test]
 fn a_backup_that_has_the_first_entry_that_is_later_is_caught() {
-    is_caught(Planted::CutTooLate, 65);
+    is_caught(Planted::CutTooLate, 76);
 }
 
 #[test]
@@ -78,7 +83,7 @@ fn a_recovery_by_force_without_the_log_is_caught() {
 
 #[test]
 fn a_dedup_table_that_does_not_travel_with_snapshots_is_caught() {
-    is_caught(Planted::DedupNotInSnapshot, 3);
+    is_caught(Planted::DedupNotInSnapshot, 5);
 }
 
 #[test]
@@ -103,7 +108,7 @@ fn a_replica_that_does_not_wait_for_the_session_is_caught() {
 
 #[test]
 fn a_leader_that_does_not_take_in_the_sessions_time_is_caught() {
-    is_caught(Planted::SessionNotMerged, 12);
+    is_caught(Planted::SessionNotMerged, 15);
 }
 
 #[test]
@@ -169,17 +174,17 @@ fn an_expiry_that_a_replicas_clock_judges_is_caught() {
 
 #[test]
 fn coverage_that_is_told_outside_the_stream_is_caught() {
-    is_caught_where(Planted::CoverageOutsideTheStream, Aim::Members, 582);
+    is_caught_where(Planted::CoverageOutsideTheStream, Aim::Members, 704);
 }
 
 #[test]
 fn a_removal_that_takes_what_it_had_not_seen_is_caught() {
-    is_caught_below_sequential(Planted::RemovalTakesUnseen, 40);
+    is_caught_below_sequential(Planted::RemovalTakesUnseen, 51);
 }
 
 #[test]
 fn a_restarted_clock_that_knows_nothing_of_the_outbox_is_caught() {
-    is_caught_below_sequential(Planted::ClockBackOnRestart, 17);
+    is_caught_below_sequential(Planted::ClockBackOnRestart, 28);
 }
 
 #[test]
@@ -204,7 +209,7 @@ fn a_read_without_proof_of_leadership_is_caught() {
 
 #[test]
 fn an_answer_under_a_lease_that_ended_while_its_process_slept_is_caught() {
-    is_caught_where(Planted::LeaseByAnEarlierClock, Aim::Leases, 4);
+    is_caught_where(Planted::LeaseByAnEarlierClock, Aim::Leases, 9);
 }
 
 #[test]
@@ -214,7 +219,7 @@ fn pipelined_reads_whose_answers_are_taken_as_they_come_are_caught() {
 
 #[test]
 fn a_lease_that_lasts_too_long_is_caught() {
-    is_caught_where(Planted::LeaseTooLong, Aim::Leases, 13);
+    is_caught_where(Planted::LeaseTooLong, Aim::Leases, 30);
 }
 
 #[test]
@@ -239,12 +244,27 @@ fn voters_that_change_though_nobody_answers_are_caught() {
 
 #[test]
 fn a_new_replica_that_thinks_it_has_everything_is_caught() {
-    is_caught_where(Planted::CoverageInSnapshot, Aim::Members, 111);
+    is_caught_where(Planted::CoverageInSnapshot, Aim::Members, 138);
 }
 
 #[test]
 fn a_node_that_forgets_its_numbers_with_a_replica_is_caught() {
     is_caught_where(Planted::NumbersForgotten, Aim::Members, 1_363);
+}
+
+#[test]
+fn a_core_that_does_not_wait_for_the_shared_log_is_caught() {
+    is_caught_with_cores(Planted::DurableWhenHandedOver, 2);
+}
+
+#[test]
+fn a_watermark_that_leaves_other_cores_out_is_caught() {
+    is_caught_with_cores(Planted::WatermarkOfOneCore, 2);
+}
+
+#[test]
+fn a_core_that_uses_numbers_below_a_released_one_is_caught() {
+    is_caught_with_cores(Planted::NumbersNotLeftOut, 2);
 }
 
 #[test]

@@ -57,8 +57,8 @@ impl Session {
         }
     }
 
-    /// Appends a read of the keys with these numbers and returns its id. Only etcd keeps keys in their
-    /// order; the others are asked for each by its name.
+    /// Appends a read of the keys with these numbers and returns its id. Only etcd keeps keys in
+    /// their order; the others are asked for each by its name.
     pub fn scan(&mut self, numbers: Range<u64>, output: &mut Vec<u8>) -> u64 {
         match self {
             Session::Resp(session) => {

@@ -69,6 +69,19 @@ pub(super) fn soak() -> Vec<Step> {
     }];
     steps.extend(from_outside());
     steps.push(Step {
+        name: "end to end, three cores in each node",
+        tools: &[NEXTEST, Tool::Folder("applications"), Tool::Folder("redis")],
+        environment: &[("QUARTET_CORES", "3")],
+        commands: &[
+            "cargo nextest run --cargo-profile ci --locked --workspace -E package(quartet)~&~kind(test)",
+            "python3 tests/clients/run.py",
+            "python3 tests/applications/run.py",
+            "bash tests/redis/run.sh",
+        ],
+        limit: Duration::from_secs(60 * 60),
+        ..Step::DEFAULT
+    });
+    steps.push(Step {
         name: "end to end, Redis's slow test units",
         tools: &[Tool::Program("tclsh"), Tool::Program("redis-cli"), Tool::Folder("redis")],
         environment: &[("SOAK", "1")],

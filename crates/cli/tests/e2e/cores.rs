@@ -1,7 +1,7 @@
 //! Nodes with several cores: to clients each is one server, and its folder does not depend on them.
 //!
-//! A node deals its clients out in turn, so connections that are made in a row are at different cores.
-//! All other tests run with several cores too if `QUARTET_CORES` says so, as in the soak.
+//! A node deals its clients out in turn, so connections that are made in a row are at different
+//! cores. All other tests run with several cores too if `QUARTET_CORES` says so, as in the soak.
 
 use crate::support::PATIENCE;
 use crate::support::grown::{Grown, votes};

@@ -1,4 +1,5 @@
-//! The queues between the threads of a node's cores. No sender waits, and each queue keeps its order.
+//! The queues between the threads of a node's cores. No sender waits, and each queue keeps its
+//! order.
 //!
 //! A queue takes everything. While one is full, the other threads take no new work instead.
 

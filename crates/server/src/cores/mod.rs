@@ -1,11 +1,12 @@
 //! The threads of a node's cores (`docs/decisions/0061`).
 //!
-//! Each thread owns a `seat`: one core with its Redis clients. The first core's thread is the `driver`.
-//! The others run the short loop of this file, which has no links and no disk. Threads send each other
-//! posts (`mailbox`), and share no state but counters.
+//! Each thread owns a `seat`: one core with its Redis clients. The first core's thread is the
+//! `driver`. The others run the short loop of this file, which has no links and no disk. Threads
+//! send each other posts (`mailbox`), and share no state but counters.
 //!
 //! Some questions are about the whole node, such as its status or CLIENT LIST. For them the first
-//! thread *borrows* all seats between two turns. Only it does, so no two threads wait for each other.
+//! thread *borrows* all seats between two turns. Only it does, so no two threads wait for each
+//! other.
 
 mod mailbox;
 mod seat;
@@ -75,8 +76,8 @@ impl OtherCores {
         Ok((first, OtherCores { loans }))
     }
 
-    /// Waits until each thread has ended its turn, and takes its seat. A thread whose seat does not come
-    /// back ends when this is dropped.
+    /// Waits until each thread has ended its turn, and takes its seat. A thread whose seat does not
+    /// come back ends when this is dropped.
     pub(crate) fn borrow(&self, first: &Seat) -> Vec<Seat> {
         first.core.layout().siblings().for_each(|core| first.mailbox.send(core, Post::Lend));
         self.loans.iter().map(|loan| loan.take.recv().expect("the threads end together")).collect()

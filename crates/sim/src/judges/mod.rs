@@ -94,8 +94,8 @@ impl Judges {
         judges
     }
 
-    /// Prepares the judges for a world in which a wall clock may be hours off, or nodes have several
-    /// cores.
+    /// Prepares the judges for a world in which a wall clock may be hours off, or nodes have
+    /// several cores.
     pub(crate) fn expect_times_by_shard(&mut self) {
         self.fates.rise_by_shard = true;
     }

@@ -1,8 +1,9 @@
 //! The fronts of a node's other cores. To clients all of them are one server.
 //!
-//! The first core's front accepts the clients and deals them out in turn. What one front has for the
-//! clients of another goes there as a [`Note`]. A command that is about the whole node is *parked*
-//! until the driver has borrowed all cores (`crate::cores`). Nothing behind it begins before.
+//! The first core's front accepts the clients and deals them out in turn. What one front has for
+//! the clients of another goes there as a [`Note`]. A command that is about the whole node is
+//! *parked* until the driver has borrowed all cores (`crate::cores`). Nothing behind it begins
+//! before.
 
 use super::connection::Connection;
 use super::entrance::Newcomer;
@@ -35,7 +36,8 @@ pub(crate) enum Note {
     Script(Bytes, Bytes),
     /// SCRIPT FLUSH.
     ForgetScripts,
-    /// A reader must drop its copies of these keys, and wants to hear that on a connection of the receiver.
+    /// A reader must drop its copies of these keys, and wants to hear that on a connection of the
+    /// receiver.
     Invalidate { reader: ConnectionId, to: ConnectionId, keys: Reply },
     /// That connection is gone.
     RedirectBroken { reader: ConnectionId, to: ConnectionId },
