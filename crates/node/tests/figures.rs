@@ -2,8 +2,11 @@
 //! the client asked, or at the shard's leader.
 
 use crate::cluster::Cluster;
+use directory::state::Change;
 use node::core::figures::Figures;
 use node::core::whole_node::WholeNode;
+use node::io::Input;
+use proto::ids::NodeId;
 use proto::outcome::Lookups;
 use proto::reply::Reply;
 
@@ -63,4 +66,19 @@ fn an_expired_key_counts_once_in_the_cluster() {
     cluster
         .until("the brief ones are gone", |cluster| (0..3).all(|at| figures(cluster, at).expiring_keys == 1));
     assert_eq!(expired(&cluster), 8);
+}
+
+#[test]
+fn expired_keys_stay_counted_when_their_replicas_move_away() {
+    let mut cluster = Cluster::new(4, 4).upgraded();
+    for key in 0..40 {
+        cluster.call(0, &format!("SET brief:{key} v PX 100"));
+        cluster.call(0, &format!("SET long:{key} v EX 1000"));
+    }
+    let expired = |cluster: &Cluster| (0..4).map(|at| figures(cluster, at).expired_keys).sum::<u64>();
+    cluster.until("the brief ones are gone", |cluster| expired(cluster) == 40);
+    assert_ne!(figures(&cluster, 2).expired_keys, 0);
+    cluster.inputs.push_back((0, Input::Change { change: Change::Drain { node: NodeId(3), drains: true } }));
+    cluster.until("it has no replicas", |cluster| figures(cluster, 2).expiring_keys == 0);
+    assert_eq!(expired(&cluster), 40);
 }

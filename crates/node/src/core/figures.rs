@@ -41,7 +41,8 @@ pub struct Figures {
 impl<C: Borrow<Core>> WholeNode<C> {
     /// The figures at this moment.
     pub fn figures(&self, now: Now) -> Figures {
-        let (mut expired_keys, mut expiring_keys, mut sum_ms) = (0, 0, 0);
+        let mut expired_keys = self.cores().map(|core| core.earlier_expired_keys).sum();
+        let (mut expiring_keys, mut sum_ms) = (0, 0);
         let groups = || self.cores().flat_map(|core| core.groups.values());
         for group in groups() {
             expired_keys += group.expired_keys;

@@ -218,6 +218,7 @@ impl Core {
             return;
         }
         let Some(group) = self.groups.remove(&id) else { return };
+        self.earlier_expired_keys += group.expired_keys;
         reached(Mark::ReplicaGone);
         self.digests.forget(id);
         if let StateMachine::Shard(shard) = group.machine {

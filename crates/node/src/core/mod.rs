@@ -134,6 +134,8 @@ pub struct Core {
     cores: Vec<CoreState>,
     handovers: Handovers,
     held_frames: HeldFrames,
+    /// Keys that expired under the lead of replicas that are gone.
+    earlier_expired_keys: u64,
     /// The monotonic clock, and the time that this node goes by (`cluster_time`), not its wall
     /// clock.
     now: Now,

@@ -221,6 +221,7 @@ impl Core {
             jobs: BTreeMap::new(),
             last_job: 0,
             held_frames: None,
+            earlier_expired_keys: 0,
             layout,
             cores: (0..layout.count()).map(|_| CoreState::default()).collect(),
             handovers: Handovers::default(),
