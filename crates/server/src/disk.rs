@@ -30,6 +30,8 @@ use std::time::Duration;
 use storage::disk::{Disk, DiskError};
 
 const ZEROS: &[u8] = &[0; 256 * 1024];
+/// A sync of the log waits for all that the device has been given. So zeros go there in small parts.
+const UNSYNCED_ZEROS_BYTES: u64 = 1024 * 1024;
 /// Of one view.
 pub(crate) const MAX_OPEN_FILES: usize = 64;
 /// How often a thread without a descriptor tries again, and after how many tries it logs a line.
@@ -237,6 +239,9 @@ impl Disk for FolderDisk {
                 let piece = left.min(ZEROS.len() as u64);
                 made.write_all(&ZEROS[..piece as usize])?;
                 left -= piece;
+                if left > 0 && (len_bytes - left).is_multiple_of(UNSYNCED_ZEROS_BYTES) {
+                    made.sync_data()?;
+                }
             }
             Ok(made)
         };
