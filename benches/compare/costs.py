@@ -77,7 +77,7 @@ def background(options):
 
     with stores.quartet(options.quartet) as store:
         bench(options, store, "--keys 200000 --for 10ms")
-        rows = [row("nothing", store, counts(store))]
+        rows = [row("the end of loading", store, counts(store))]
         large = f"bench --at {store.addresses} --no-fill --keys 200 --load put --value-size 60000 --rate 100 --for 20s"
         with stores.running("", [], [(options.quartet, large)]):
             rows.append(row("6 MB/s of large values", store, counts(store)))
@@ -103,7 +103,7 @@ def failover(options):
                 victim = store.addresses.split(",").index(max(nodes, key=lambda node: node["leads"])["resp"])
                 client = applications.Client(store.ports[victim - 1])
                 client.do(*writes)
-                time.sleep(0.5)
+                time.sleep(0.5 + run % 10 / 100)  # at each phase of the announcements
                 store.processes[victim].kill()
                 begun = time.monotonic()
                 client.do(*writes)

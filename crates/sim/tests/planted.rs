@@ -39,7 +39,11 @@ fn is_caught_where(planted: Planted, aim: Aim, first: u64) {
 
 /// The same where nodes have several cores, and most operations are weak.
 fn is_caught_with_cores(planted: Planted, first: u64) {
-    is_caught_in(Options { most_cores: Some(4), weak_percent: Some(60), ..Options::default() }, planted, first);
+    is_caught_in(
+        Options { most_cores: Some(4), weak_percent: Some(60), ..Options::default() },
+        planted,
+        first,
+    );
 }
 
 fn is_caught_among(planted: Planted, first: u64, weak_percent: u64) {
@@ -249,7 +253,7 @@ fn a_new_replica_that_thinks_it_has_everything_is_caught() {
 
 #[test]
 fn a_node_that_forgets_its_numbers_with_a_replica_is_caught() {
-    is_caught_where(Planted::NumbersForgotten, Aim::Members, 1_363);
+    is_caught_where(Planted::NumbersForgotten, Aim::Members, 1363);
 }
 
 #[test]
