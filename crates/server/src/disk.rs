@@ -30,7 +30,8 @@ use std::time::Duration;
 use storage::disk::{Disk, DiskError};
 
 const ZEROS: &[u8] = &[0; 256 * 1024];
-/// A sync of the log waits for all that the device has been given. So zeros go there in small parts.
+/// A sync of the log waits for all that the device has been given. So zeros go there in small
+/// parts.
 const UNSYNCED_ZEROS_BYTES: u64 = 1024 * 1024;
 /// Of one view.
 pub(crate) const MAX_OPEN_FILES: usize = 64;
