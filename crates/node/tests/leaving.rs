@@ -3,8 +3,11 @@
 use crate::cluster::{Cluster, text};
 use directory::state::{Change, ChangeOutcome};
 use node::io::Input;
+use node::planted::Planted;
 use proto::ids::NodeId;
 use proto::peer::Message;
+use std::cell::Cell;
+use std::rc::Rc;
 
 #[test]
 fn a_drained_node_stays_a_member_until_it_has_handed_over_its_writes() {
@@ -25,4 +28,41 @@ fn a_drained_node_stays_a_member_until_it_has_handed_over_its_writes() {
     cluster.until("it has left", |cluster| !directory(cluster).members.contains_key(&node));
     cluster.kill(2);
     assert_eq!(cluster.call(0, "GET key"), text("value"));
+}
+
+/// A node takes three writes, loses its only replica, and starts again. Returns the newest number
+/// that its watermarks name afterwards.
+fn newest_number_without_a_replica(planted: Planted) -> u64 {
+    let mut cluster = Cluster::with_bug(4, 1, planted).upgraded();
+    // The journal releases nothing while it is small.
+    let write = format!("SET@causal key {}", "v".repeat(500_000));
+    (0..3).for_each(|_| drop(cluster.call(2, &write)));
+    cluster.inputs.push_back((0, Input::Change { change: Change::Drain { node: NodeId(3), drains: true } }));
+    cluster.until("it has no replica", |cluster| {
+        cluster.cores[2].as_ref().expect("it runs").views().next().is_none()
+    });
+    cluster.pass(5_000);
+    cluster.kill(2);
+    let newest = Rc::new(Cell::new(0));
+    let seen = Rc::clone(&newest);
+    cluster.lost = Some(Box::new(move |message| {
+        if let Message::Announce(announce) = message {
+            announce.watermark.inspect(|watermark| seen.set(watermark.number));
+        }
+        false
+    }));
+    cluster.start(2);
+    cluster.pass(1_000);
+    newest.get()
+}
+
+#[test]
+fn a_node_remembers_its_numbers_when_its_replicas_are_gone() {
+    assert_eq!(newest_number_without_a_replica(Planted::Nothing), 3);
+}
+
+#[cfg(feature = "planted")]
+#[test]
+fn a_node_that_forgets_its_numbers_with_a_replica_is_caught() {
+    assert_eq!(newest_number_without_a_replica(Planted::NumbersForgotten), 0);
 }

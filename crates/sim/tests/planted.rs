@@ -7,7 +7,8 @@
 //!
 //! Two bugs of arbitration hardly ever show in a whole cluster, because no leader proposes what
 //! would meet them (`PredecessorNotChecked`, `FloorNotEnforced`).
-//! `crates/node/tests/arbitration.rs` catches them.
+//! `crates/node/tests/arbitration.rs` catches them. `NumbersForgotten` needs thousands of seeds, so
+//! `crates/node/tests/leaving.rs` catches it.
 
 #![cfg(feature = "planted")]
 
@@ -249,11 +250,6 @@ fn voters_that_change_though_nobody_answers_are_caught() {
 #[test]
 fn a_new_replica_that_thinks_it_has_everything_is_caught() {
     is_caught_where(Planted::CoverageInSnapshot, Aim::Members, 138);
-}
-
-#[test]
-fn a_node_that_forgets_its_numbers_with_a_replica_is_caught() {
-    is_caught_where(Planted::NumbersForgotten, Aim::Members, 1363);
 }
 
 #[test]

@@ -58,7 +58,12 @@ macro_rules! caught {
                 Planted::OnlyBeginnerLeavesJoint,
                 Planted::PromotedOnOldWord,
                 Planted::CoverageInSnapshot,
+                // `crates/node/tests/leaving.rs`
                 Planted::NumbersForgotten,
+                // The nodes of stories have one core.
+                Planted::DurableWhenHandedOver,
+                Planted::WatermarkOfOneCore,
+                Planted::NumbersNotLeftOut,
             ];
             let rules = include_str!("../../node/tests/transaction_rules.rs");
             for planted in Planted::ALL.iter().filter(|bug| !rules.contains(&format!("Planted::{bug:?}"))) {
