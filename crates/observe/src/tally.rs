@@ -84,7 +84,7 @@ impl TypedMetric for Latencies {
 impl EncodeMetric for Latencies {
     fn encode(&self, mut encoder: MetricEncoder<'_>) -> std::fmt::Result {
         let counts = self.buckets.iter().map(Counter::get);
-        let buckets: Vec<(f64, u64)> = bounds_s().chain([f64::MAX]).zip(counts.clone()).collect();
+        let buckets: Vec<(f64, u64)> = bounds_s().chain([f64::INFINITY]).zip(counts.clone()).collect();
         encoder.encode_histogram::<NoLabelSet>(self.sum_s.get(), counts.sum(), &buckets, None)
     }
 
