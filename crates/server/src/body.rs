@@ -66,7 +66,7 @@ pub(crate) struct Body {
 impl Body {
     /// Binds every port and starts the HTTP thread.
     pub(crate) fn new(config: &Config) -> Result<Body, Refusal> {
-        let max_clients = descriptors::places();
+        let max_clients = descriptors::places(config.wanted_cores(proto::limits::MAX_SHARDS));
         let resp_std = bind(config, config.resp_port, "--resp-port")?;
         let http_std = bind(config, config.http_port, "--http-port")?;
         let peer_std = bind(config, config.peer_port, "--peer-port")?;
