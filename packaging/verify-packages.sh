@@ -9,9 +9,18 @@ node=
 trap '[ -z "$node" ] || kill "$node" 2>/dev/null || true; wait; rm -rf "$folder"' EXIT
 fail() { echo "verify-packages: $*" >&2; exit 1; }
 
-# Three ports that nobody has: the system gives them, and they are free again when this line ends.
+# Three ports that nobody has. They lie below those that the system gives out, so no other socket gets one meanwhile.
 free_ports() {
-  python3 -c 'import socket; s=[socket.socket() for _ in range(3)]; [x.bind(("127.0.0.1", 0)) for x in s]; print(*(x.getsockname()[1] for x in s))'
+  python3 -c '
+import itertools, random, socket
+def is_free(port):
+    with socket.socket() as probe:
+        try:
+            probe.bind(("127.0.0.1", port))
+        except OSError:
+            return False
+    return True
+print(*itertools.islice(filter(is_free, random.sample(range(20000, 30000), 1000)), 3))'
 }
 
 runs() {
