@@ -200,6 +200,11 @@ fn nodes_come_back_from_kills_with_other_numbers_of_cores() {
         });
     }
     load.goes_on(300);
+    // Now no other node can refill what a start has lost.
+    drop(nodes);
+    let _nodes = [spawn(0, "3"), spawn(1, "2"), spawn(2, "4")];
+    grown.until(0, "the return of all", |status| votes(status, 3) && status["ready"] == true);
+    load.goes_on(300);
     load.finish_and_judge();
 
     let refused = run(&mut start(&grown.data(3), 1, &["--cores", "0"]), b"");

@@ -133,6 +133,7 @@ mod tests {
             reset: false,
         };
         assert_eq!(journals.merge(first, added(2)), added(14));
+        assert_eq!(journals.merge(second, mark(1)), mark(11), "the older of 12 and 13 counts");
         assert_eq!(journals.merge(second, mark(2)), mark(11));
         assert_eq!(journals.pin(second, (JOURNAL, LogIndex(13))), None);
         assert_eq!(journals.pin(first, (JOURNAL, LogIndex(13))), Some((JOURNAL, LogIndex(1))));
