@@ -208,7 +208,7 @@ pub const MAX_REMEMBERED_CHANGES: usize = 16_384;
 /// The same that a core remembers of each shard of its siblings. A client that has read an older
 /// state is told to drop that copy.
 pub const MAX_CHANGES_OF_SIBLING: usize = 128;
-/// Keys of which a node remembers that clients have copies (`CLIENT TRACKING`). Beyond that it has
+/// Keys of which a core remembers that clients have copies (`CLIENT TRACKING`). Beyond that it has
 /// clients drop some.
 pub const MAX_TRACKED_KEYS: usize = 1_000_000;
 /// Bytes of the unresolved tentative writes of one shard that one node holds.

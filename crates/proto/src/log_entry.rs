@@ -24,7 +24,7 @@ use serde::{Deserialize, Serialize};
 /// never reorders writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StreamPosition {
-    /// The node that holds the client's connection.
+    /// The node and core that hold the client's connection.
     pub coordinator: CoordinatorId,
     /// The start of that node.
     pub incarnation: Incarnation,

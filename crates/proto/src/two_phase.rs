@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 /// The name of a transaction over several shards.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct TransactionId {
-    /// The node of the client.
+    /// The node and core of the client.
     pub coordinator: CoordinatorId,
     /// The start of that node.
     pub incarnation: Incarnation,

@@ -99,7 +99,6 @@ impl Driver {
         (seat, others): (Seat, OtherCores),
         founding: Option<Box<Founding>>,
         greeter: Greeter,
-
         lanes: DiskThreads,
         me: NodeId,
     ) -> Driver {

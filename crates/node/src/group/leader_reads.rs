@@ -36,7 +36,7 @@ use std::time::Duration;
 /// A read that waits at the leader.
 #[derive(Clone, Debug)]
 pub struct PendingRead {
-    /// The node whose client waits.
+    /// The node and core whose client waits.
     pub coordinator: CoordinatorId,
     /// The start of that node.
     pub incarnation: Incarnation,

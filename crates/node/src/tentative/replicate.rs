@@ -70,7 +70,6 @@ impl Tentative {
                         shard.holdings.cover(dot.origin, dot.number);
                     }
                 }
-
                 Pending::Promise(group, gc_floor) => self.promise_durable(ctx, group, gc_floor),
                 Pending::Hint(group, dot) => {
                     hinted.insert(group);

@@ -11,9 +11,9 @@
 //!    writes up to the lowest. Only now do they count as durable: they are shown, answered and
 //!    sent.
 //!
-//! The first core holds its frames back until all have done so (`core/letters.rs`). So the writes
-//! of a release leave together with their pending watermark, and a node that dies leaves no gap
-//! behind.
+//! The first core holds its frames back until all have done so, for a tick at most
+//! (`core/letters.rs`). So the writes of a release leave together with their pending watermark, and
+//! a node that dies leaves no gap behind.
 //!
 //! With one core, a write is released as soon as it is synced.
 

@@ -41,7 +41,7 @@ pub(super) const ASK_AGAIN: Duration = Duration::from_millis(50);
 /// A request below sequential.
 #[derive(Debug)]
 pub struct WeakRequest {
-    /// The node that asks for its client.
+    /// The node and core that ask for their client.
     pub coordinator: CoordinatorId,
     /// The start of that node.
     pub incarnation: Incarnation,

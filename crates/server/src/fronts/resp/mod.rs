@@ -210,7 +210,6 @@ impl RespFront {
             dirty: Vec::new(),
             drains_until: None,
             open,
-
             privileged: None,
             last_sweep: Mono::default(),
             tally: Tally::default(),

@@ -21,7 +21,7 @@ use std::collections::BTreeSet;
 
 /// The channel on which clients of RESP2 get the messages of another connection.
 const CHANNEL: &str = "__redis__:invalidate";
-/// The setting that limits how many keys a node remembers.
+/// The setting that limits how many keys each core remembers.
 pub(super) const MOST_KEYS: &str = "tracking-table-max-keys";
 
 impl RespFront {
