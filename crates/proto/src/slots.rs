@@ -20,15 +20,16 @@ fn tag_of(key: &[u8]) -> &[u8] {
     }
 }
 
-const TABLE: [u16; 256] = table();
+/// The checksum of each byte with 0 to 3 zeros behind it, so that one step takes four bytes.
+static TABLES: [[u16; 256]; 4] = [table(0), table(1), table(2), table(3)];
 
-const fn table() -> [u16; 256] {
+const fn table(zeros: usize) -> [u16; 256] {
     let mut table = [0; 256];
     let mut byte = 0;
     while byte < 256 {
         let mut crc = (byte as u16) << 8;
         let mut bit = 0;
-        while bit < 8 {
+        while bit < 8 * (zeros + 1) {
             crc = if crc & 0x8000 != 0 { (crc << 1) ^ 0x1021 } else { crc << 1 };
             bit += 1;
         }
@@ -39,7 +40,12 @@ const fn table() -> [u16; 256] {
 }
 
 fn crc16(bytes: &[u8]) -> u16 {
-    bytes.iter().fold(0, |crc: u16, &byte| (crc << 8) ^ TABLE[usize::from((crc >> 8) as u8 ^ byte)])
+    let of = |byte: u8, zeros: usize| TABLES[zeros][usize::from(byte)];
+    let (fours, rest) = bytes.as_chunks();
+    let crc = fours.iter().fold(0, |crc: u16, &[a, b, c, d]| {
+        of((crc >> 8) as u8 ^ a, 3) ^ of(crc as u8 ^ b, 2) ^ of(c, 1) ^ of(d, 0)
+    });
+    rest.iter().fold(crc, |crc, &byte| (crc << 8) ^ of((crc >> 8) as u8 ^ byte, 0))
 }
 
 #[cfg(test)]

@@ -12,7 +12,10 @@ use crate::state_machine::types::{
 };
 use bytes::Bytes;
 use proto::hlc::Timestamp;
-use proto::ops::{HashWrite, KeyWrite, ListWrite, SetWrite, SortedSetWrite, StreamWrite, StringWrite, Write};
+use proto::ops::{
+    Condition, HashWrite, KeyWrite, ListWrite, SetExpiry, SetWrite, SortedSetWrite, StreamWrite, StringWrite,
+    Write,
+};
 use proto::reply::Reply;
 use storage::state::ShardState;
 
@@ -29,6 +32,10 @@ pub struct Applied {
 /// Applies a write at its commit timestamp. Keys that expire by then are absent first.
 pub fn apply(state: &mut ShardState, ts: Timestamp, write: &Write) -> Applied {
     state.advance(ts);
+    if let Some((key, value)) = plain_set(write) {
+        state.put_string(key, value, ts);
+        return Applied { reply: Reply::OK, version: ts };
+    }
     let reply = match write {
         Write::String(write) => strings::apply(state, ts, write),
         Write::Key(write) => keys::apply(state, ts, write),
@@ -42,6 +49,22 @@ pub fn apply(state: &mut ShardState, ts: Timestamp, write: &Write) -> Applied {
     };
     let version = single_key(write).map_or(Timestamp::ZERO, |key| state.version_of(key));
     Applied { reply, version }
+}
+
+/// Key and value of a SET without options. Most writes are one, and its result is known without a
+/// look at the key.
+pub(crate) fn plain_set(write: &Write) -> Option<(&Bytes, &Bytes)> {
+    match write {
+        Write::String(StringWrite::Set {
+            key,
+            value,
+            expiry: SetExpiry::Never,
+            condition: Condition::Always,
+            get: false,
+            integer_reply: false,
+        }) => Some((key, value)),
+        _ => None,
+    }
 }
 
 /// Whether a write may need more memory than it frees. Leaders and origins refuse such writes at

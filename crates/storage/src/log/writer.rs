@@ -273,7 +273,8 @@ impl Log {
         self.statistics.batches += 1;
         self.statistics.bytes += room as u64;
         self.statistics.syncs += 1;
-        let effects = std::mem::take(&mut self.queued_effects);
+        let as_many = Vec::with_capacity(self.queued_effects.len());
+        let effects = std::mem::replace(&mut self.queued_effects, as_many);
         self.flight = Some(Flight { number: self.sealed, effects, begins });
         Some((self.sealed, ops))
     }

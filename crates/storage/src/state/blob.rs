@@ -45,6 +45,17 @@ impl Blob {
         }
     }
 
+    /// Replaces the content. It keeps the allocation if that fits and nobody else holds it.
+    pub(super) fn assign(&mut self, content: &[u8]) {
+        if let Form::Shared { bytes, marked: false } = &mut self.0
+            && bytes.len() == content.len()
+            && let Some(bytes) = Arc::get_mut(bytes)
+        {
+            return bytes.copy_from_slice(content);
+        }
+        *self = Blob::from(content);
+    }
+
     /// One bit for the owner of the blob, which has no room for it elsewhere.
     pub(super) fn marked(&self) -> bool {
         match &self.0 {

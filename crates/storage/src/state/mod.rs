@@ -209,6 +209,18 @@ impl ShardState {
         old
     }
 
+    /// Like [`ShardState::put`] of a string without expiry, and cheaper where it replaces one.
+    pub fn put_string(&mut self, key: &[u8], value: &[u8], at: Timestamp) {
+        let index = self.index(slot_of(key));
+        let content = Arc::make_mut(&mut self.slots[index]);
+        let before = content.bytes();
+        if content.overwrite(key, value, at) {
+            self.bytes = self.bytes - before + content.bytes();
+        } else {
+            self.put(key, Item::string(value, at));
+        }
+    }
+
     /// Changes the value of a key in place; `None` if the key is absent. `change` also returns
     /// whether it changed anything. If so, the version becomes `at`. The expiry stays. A collection
     /// that is empty afterwards deletes its key.

@@ -9,6 +9,7 @@
 
 use super::blob::Blob;
 use super::item::Item;
+use super::value::Value;
 use imbl::OrdMap;
 use proto::database::Database;
 use proto::hlc::Timestamp;
@@ -184,11 +185,33 @@ impl SlotState {
     /// Changes an item in place; `None` if there is none. The cost of the bookkeeping does not
     /// depend on the item's size.
     pub(crate) fn edit<R>(&mut self, key: &[u8], change: impl FnOnce(&mut Item) -> R) -> Option<R> {
+        self.edit_if(key, |_| true, change)
+    }
+
+    /// Gives a string without expiry a new content. Returns whether the key has one.
+    pub(super) fn overwrite(&mut self, key: &[u8], content: &[u8], at: Timestamp) -> bool {
+        let is_plain = |item: &Item| matches!(item.value, Value::String(_)) && item.expires_at_ms().is_none();
+        let assign = |item: &mut Item| {
+            if let Value::String(old) = &mut item.value {
+                old.assign(content);
+            }
+            item.version = at;
+        };
+        self.edit_if(key, is_plain, assign).is_some()
+    }
+
+    fn edit_if<R>(
+        &mut self,
+        key: &[u8],
+        fits: impl FnOnce(&Item) -> bool,
+        change: impl FnOnce(&mut Item) -> R,
+    ) -> Option<R> {
         let position = position_of(key);
         let item = match &mut self.items {
             Items::Small(entries) => find(entries, position, key).ok().map(|at| &mut entries[at].item),
             Items::Large(map) => map.get_mut(&Place { position, key: Blob::from(key) }),
-        }?;
+        }
+        .filter(|item| fits(item))?;
         self.sum = self.sum.wrapping_sub(item.digest(key));
         self.bytes -= weight(key, item);
         self.tagged_expiring -= usize::from(is_tagged_expiring(key, item));

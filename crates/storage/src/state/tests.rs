@@ -403,3 +403,27 @@ fn each_database_has_its_own_keys_and_no_question_mixes_them() {
     assert!((0..50).all(|seed| state.random_key(Database::MAIN, seed).is_some()));
     assert_eq!(state.random_key(numbered, 1), None);
 }
+
+#[test]
+fn a_string_that_is_overwritten_in_place_is_as_if_put_and_leaves_snapshots_alone() {
+    let (key, at) = (b"key", Timestamp(9));
+    let olds: [fn() -> Item; 4] = [
+        || Item::string(&[1; 100], Timestamp(1)),
+        || Item::string(&[1; 50], Timestamp(1)),
+        || Item::string(&[1; 100], Timestamp(1)).edited(),
+        || Item::new(Value::String(Blob::from(vec![1; 100])), Timestamp(1), Some(5_000)),
+    ];
+    let seen = |state: &ShardState| {
+        (state.get(key).cloned(), state.slot_digests(), state.bytes(), state.len(), state.expiries())
+    };
+    let mut expected = ShardState::new(slot_of(key), 1);
+    expected.put(key, Item::string(&[2; 100], at));
+    for (old, is_frozen) in olds.into_iter().flat_map(|old| [(old, false), (old, true)]) {
+        let mut state = ShardState::new(slot_of(key), 1);
+        state.put(key, old());
+        let frozen = is_frozen.then(|| state.freeze());
+        state.put_string(key, &[2; 100], at);
+        assert_eq!(seen(&state), seen(&expected));
+        assert!(frozen.is_none_or(|slots| slots[0].1.get(key) == Some(&old())));
+    }
+}

@@ -124,7 +124,11 @@ pub(crate) fn apply(
     if let Write::Key(KeyWrite::FlushDatabase { database }) = write {
         return flush_database(state, arbitration, at, *database);
     }
-    // Most writes are of one key, in a shard without histories.
+    if let Some((key, _)) = apply::plain_set(write) {
+        arbitration.keys.take(key);
+        return (apply::apply(state, at, write), Dots::NONE);
+    }
+    // Most others are of one key, in a shard without histories.
     if arbitration.keys.is_empty()
         && let Some(key) = apply::single_key(write)
     {

@@ -183,7 +183,7 @@ fn set(state: &mut ShardState, ts: Timestamp, key: &[u8], value: &[u8], expiry: 
         SetExpiry::AtMs(ms) => expiry::due(ts, ms),
     };
     let expires_at_ms = match due {
-        expiry::Due::Never => None,
+        expiry::Due::Never => return state.put_string(key, value, ts),
         expiry::Due::At(ms) => Some(ms),
         expiry::Due::Past => {
             state.remove(key, ts);
