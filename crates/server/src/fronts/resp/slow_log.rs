@@ -14,6 +14,7 @@ use proto::commands::number::parse_i64;
 use proto::limits::MAX_SLOW_COMMANDS;
 use proto::reply::Reply;
 use std::collections::VecDeque;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
@@ -31,7 +32,31 @@ pub(crate) struct SlowLog {
     most: usize,
     /// The next number, which the copies for other cores share.
     ever: Arc<AtomicI64>,
-    kept: VecDeque<(i64, Reply)>,
+    kept: VecDeque<SlowCommand>,
+}
+
+/// Under overload every command is slow. So keeping one takes no allocation and no formatting.
+#[derive(Clone, Debug)]
+struct SlowCommand {
+    number: i64,
+    at_s: i64,
+    took: Duration,
+    words: CutWords,
+    remote: SocketAddr,
+    name: Bytes,
+}
+
+impl SlowCommand {
+    fn shown(&self) -> Reply {
+        Reply::Array(vec![
+            Reply::Int(self.number),
+            Reply::Int(self.at_s),
+            Reply::Int(self.took.as_micros() as i64),
+            Reply::Array(self.words.shown()),
+            Reply::bulk(self.remote.to_string()),
+            Reply::Bulk(self.name.clone()),
+        ])
+    }
 }
 
 impl SlowLog {
@@ -64,23 +89,22 @@ impl SlowLog {
         if row.flags.contains(&"no_auth") || row.name == "config|set" {
             return;
         }
-        let number = self.ever.fetch_add(1, Ordering::Relaxed);
-        let entry = Reply::Array(vec![
-            Reply::Int(number),
-            Reply::Int((clock::wall_us() / 1_000_000) as i64),
-            Reply::Int(took.as_micros() as i64),
-            Reply::Array(shown(words)),
-            Reply::bulk(connection.remote.to_string()),
-            Reply::Bulk(connection.session.name.clone()),
-        ]);
-        self.kept.push_front((number, entry));
+        let oldest = if self.kept.len() >= self.most { self.kept.pop_back() } else { None };
+        self.kept.push_front(SlowCommand {
+            number: self.ever.fetch_add(1, Ordering::Relaxed),
+            at_s: (clock::wall_us() / 1_000_000) as i64,
+            took,
+            words: oldest.map(|oldest| oldest.words).unwrap_or_default().refilled(words),
+            remote: connection.remote,
+            name: connection.session.name.clone(),
+        });
         self.kept.truncate(self.most);
     }
 
     /// Takes over the entries of another core.
     pub(super) fn collect(&mut self, other: &mut SlowLog) {
         self.kept.append(&mut other.kept);
-        self.kept.make_contiguous().sort_by_key(|(number, _)| -number);
+        self.kept.make_contiguous().sort_by_key(|slow| -slow.number);
         self.kept.truncate(self.most);
     }
 
@@ -107,7 +131,7 @@ impl SlowLog {
             self.kept
                 .iter()
                 .take(usize::try_from(count).unwrap_or(usize::MAX))
-                .map(|(_, entry)| entry.clone())
+                .map(SlowCommand::shown)
                 .collect(),
         )
     }
@@ -115,27 +139,49 @@ impl SlowLog {
 
 /// The words of a command, cut. They are copies: a slice would keep the whole read buffer in
 /// memory.
-fn shown(words: &[Bytes]) -> Vec<Reply> {
-    let whole = if words.len() > MOST_WORDS { MOST_WORDS - 1 } else { words.len() };
-    let mut shown: Vec<Reply> = words[..whole]
-        .iter()
-        .map(|word| {
-            let mut text = word[..word.len().min(MOST_WORD_BYTES)].to_vec();
-            if word.len() > MOST_WORD_BYTES {
-                text.extend(format!("... ({} more bytes)", word.len() - MOST_WORD_BYTES).bytes());
-            }
-            Reply::Bulk(text.into())
-        })
-        .collect();
-    if whole < words.len() {
-        shown.push(Reply::bulk(format!("... ({} more arguments)", words.len() - whole)));
+#[derive(Clone, Debug, Default)]
+struct CutWords {
+    text: Vec<u8>,
+    /// The length that each had.
+    lengths: Vec<usize>,
+    left_out: usize,
+}
+
+impl CutWords {
+    fn refilled(mut self, words: &[Bytes]) -> CutWords {
+        let whole = if words.len() > MOST_WORDS { MOST_WORDS - 1 } else { words.len() };
+        self.text.clear();
+        self.lengths.clear();
+        for word in &words[..whole] {
+            self.text.extend_from_slice(&word[..word.len().min(MOST_WORD_BYTES)]);
+            self.lengths.push(word.len());
+        }
+        CutWords { left_out: words.len() - whole, ..self }
     }
-    shown
+
+    fn shown(&self) -> Vec<Reply> {
+        let (mut shown, mut text) = (Vec::new(), self.text.iter().copied());
+        for &length in &self.lengths {
+            let mut word: Vec<u8> = text.by_ref().take(length.min(MOST_WORD_BYTES)).collect();
+            if length > MOST_WORD_BYTES {
+                word.extend(format!("... ({} more bytes)", length - MOST_WORD_BYTES).bytes());
+            }
+            shown.push(Reply::Bulk(word.into()));
+        }
+        if self.left_out > 0 {
+            shown.push(Reply::bulk(format!("... ({} more arguments)", self.left_out)));
+        }
+        shown
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn shown(words: &[Bytes]) -> Vec<Reply> {
+        CutWords::default().refilled(&[Bytes::from("of an older command")]).refilled(words).shown()
+    }
 
     #[test]
     fn long_commands_are_cut() {
