@@ -55,6 +55,24 @@ fn a_large_slot_and_large_tables_reach_a_follower_in_pieces() {
 }
 
 #[test]
+fn a_snapshot_that_nothing_waits_for_is_written_four_pieces_a_tick() {
+    let mut cluster = Cluster::new(1, 1).upgraded();
+    let value = "x".repeat(SNAPSHOT_CHUNK_BYTES / 2);
+    for number in 0..20 {
+        cluster.send(0, &format!("SET key{} {value}", number % 9));
+    }
+    let has_piece = |_: &u32| {
+        cluster.round();
+        std::mem::take(&mut cluster.largest_job_bytes) >= value.len()
+    };
+    let pieces_ms: Vec<u32> = (0..400).filter(has_piece).collect();
+    assert_eq!(
+        pieces_ms.windows(2).map(|two| two[1] - two[0]).collect::<Vec<_>>(),
+        [1, 1, 1, 22, 1, 1, 1, 22]
+    );
+}
+
+#[test]
 fn large_reads_are_answered_one_a_drain_and_small_ones_between_them() {
     let mut cluster = Cluster::new(1, 1);
     cluster.ready();

@@ -70,7 +70,7 @@ impl Core {
             Purpose::LogMaintenance => {
                 self.log.keeper().maintenance_done(true);
             }
-            Purpose::OwnSnapshot => self.own_snapshot_piece(),
+            Purpose::OwnSnapshot => self.own_piece_written(),
             Purpose::ReceivedSnapshot(group) => self.received_snapshot_piece(group),
             Purpose::Housekeeping => {}
         }

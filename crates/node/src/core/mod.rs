@@ -536,7 +536,7 @@ impl Core {
         self.with_digests(|digests, ctx| digests.compare(ctx));
         self.with_tentative(|tentative, ctx| tentative.tick(ctx));
         self.tell_decided();
-        self.begin_own_snapshot();
+        self.look_at_snapshots();
         self.go_past_cut();
         self.stop_if_done();
         if self.layout.is_first() {

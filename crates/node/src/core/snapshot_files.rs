@@ -9,6 +9,7 @@
 
 use crate::core::{Core, Purpose};
 use crate::event::Event;
+use crate::group::snapshot_pace::LogPressure;
 use crate::group::snapshot_transfer::{Offer, Piece, WantedSnapshot};
 use crate::group::snapshots::Pressing;
 use crate::marks::{Mark, reached};
@@ -23,8 +24,11 @@ use storage::disk::Lane;
 const TURN_S: u64 = 2;
 
 impl Core {
-    /// Begins a snapshot of a group here, if one is due. The core calls this once a tick.
-    pub(super) fn begin_own_snapshot(&mut self) {
+    /// Goes on with the snapshot of a group here, or begins one that is due. Called once a tick.
+    pub(super) fn look_at_snapshots(&mut self) {
+        if self.snapshots.resume() {
+            return self.own_snapshot_piece();
+        }
         let (min_log_bytes, transfers) = (self.config.snapshot_min_log_bytes, &self.transfers);
         let (disk_health, groups) = (&self.disk_health, &self.groups);
         // Where there is no room for a snapshot of each core, they take turns.
@@ -38,15 +42,14 @@ impl Core {
         };
         // The tentative journal is kept as short as a shard's log, so that a start never reads more
         // of it than the size of the data.
-        let data_bytes: u64 = self.groups.values().map(|group| group.machine.bytes()).sum();
-        let has_outgrown = self.log.bytes_since_snapshot(JOURNAL) > min_log_bytes.max(data_bytes);
+        let has_outgrown = self.log.bytes_since_snapshot(JOURNAL) > min_log_bytes.max(self.data_bytes());
         let pinning = match self.log.pinned_by() {
             Some(JOURNAL) => self.tentative.pinning_shard(),
             pinning => pinning,
         };
         let for_others = Pressing {
             outbox: self.tentative.pinning_shard().filter(|_| has_outgrown),
-            oldest_segment: pinning,
+            oldest_segment: pinning.filter(|_| self.log_pressure() > LogPressure::None),
         };
         if self.snapshots.begin_if_due(&self.groups, &self.log, min_log_bytes, for_others, |group| {
             transfers.writes(group) || !has_room(&group)
@@ -55,8 +58,25 @@ impl Core {
         }
     }
 
+    fn log_pressure(&self) -> LogPressure {
+        // The cores of a node have about as much data each.
+        let data_bytes = self.data_bytes() * self.layout.serving().len() as u64;
+        LogPressure::of(self.log.disk_bytes(), data_bytes, |bytes| {
+            self.disk_health.has_room_for(bytes, &self.config)
+        })
+    }
+
+    /// The disk has a piece of the snapshot.
+    pub(super) fn own_piece_written(&mut self) {
+        // A snapshot that arrives for the same group waits for this one.
+        let is_awaited = self.snapshots.group_being_written().is_some_and(|id| self.transfers.receives(id));
+        if is_awaited || self.log_pressure() == LogPressure::High || !self.snapshots.pause() {
+            self.own_snapshot_piece();
+        }
+    }
+
     /// Writes the next piece of the snapshot.
-    pub(super) fn own_snapshot_piece(&mut self) {
+    fn own_snapshot_piece(&mut self) {
         if let Some(ops) = self.snapshots.next_piece() {
             self.job(Lane::Bulk, ops, Purpose::OwnSnapshot);
         } else if let Some((group, index)) = self.snapshots.finished(&mut self.log) {

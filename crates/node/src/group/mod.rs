@@ -18,6 +18,7 @@ pub mod leadership;
 pub(crate) mod membership;
 pub mod rebuild;
 pub mod replica_reads;
+pub(crate) mod snapshot_pace;
 pub mod snapshot_transfer;
 pub mod snapshots;
 pub(crate) mod state_digests;

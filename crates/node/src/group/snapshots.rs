@@ -8,10 +8,11 @@
 //! A snapshot is due when the log since the last one outweighs the state. So no more is written
 //! again than was written to the log. It is also due when a group keeps the log's oldest segment.
 //!
-//! Not here: sending and receiving snapshots (`snapshot_transfer`).
+//! Not here: their pace (`snapshot_pace`), and sending and receiving (`snapshot_transfer`).
 
 use crate::by_group::GroupMap;
 use crate::group::Group;
+use crate::group::snapshot_pace::PIECES_PER_TICK;
 use crate::shared_log::SharedLog;
 use proto::ids::{GroupId, LogIndex};
 use proto::limits::SNAPSHOT_CHUNK_BYTES;
@@ -23,13 +24,17 @@ use storage::log::Record;
 use storage::snapshot::{self, SnapshotWriter};
 use storage::state::Remains;
 
-/// With more log than this on disk, the group that keeps the oldest segment gets a snapshot.
-const LOG_SOFT_LIMIT_BYTES: u64 = 128 * 1024 * 1024;
+/// Each file costs syncs, however small it is. So for this many ticks after one, the next needs
+/// more log: as many times the least amount as ticks are left.
+const REST_TICKS: u64 = 8;
 
 struct Taking {
     group: GroupId,
     point: SnapshotPoint,
     writer: SnapshotWriter,
+    /// Whether its next piece waits for a tick.
+    is_paused: bool,
+    paced_pieces: u64,
 }
 
 /// Groups that need a snapshot for the sake of the log.
@@ -38,7 +43,7 @@ pub struct Pressing {
     /// The tentative journal has outgrown the data. Its oldest entry may go once this group has a
     /// snapshot.
     pub outbox: Option<GroupId>,
-    /// This group keeps the log's oldest segment.
+    /// This group keeps the oldest segment of a log that is above its limit.
     pub oldest_segment: Option<GroupId>,
 }
 
@@ -46,6 +51,7 @@ pub struct Pressing {
 #[derive(Default)]
 pub struct Snapshots {
     taking: Option<Taking>,
+    rest_ticks: u64,
     /// For each group the last entry in its durable snapshot.
     durable: BTreeMap<GroupId, LogIndex>,
     /// Files that may go once the log batch that records their successors is durable.
@@ -83,15 +89,16 @@ impl Snapshots {
         if self.taking.is_some() {
             return false;
         }
+        let min_log_bytes = min_log_bytes.saturating_mul(self.rest_ticks.max(1));
+        self.rest_ticks = self.rest_ticks.saturating_sub(1);
         let grown = groups
             .iter()
             .filter(|(id, group)| log.bytes_since_snapshot(**id) > min_log_bytes.max(group.machine.bytes()))
             .max_by_key(|(id, _)| log.bytes_since_snapshot(**id))
             .map(|(id, _)| *id);
-        let oldest = pressing.oldest_segment.filter(|_| log.disk_bytes() > LOG_SOFT_LIMIT_BYTES);
         // The tentative journal comes first. It waits for a group that may have little log itself,
         // so others would always be chosen before it.
-        let due = [pressing.outbox, grown, oldest].into_iter().flatten().find_map(|id| {
+        let due = [pressing.outbox, grown, pressing.oldest_segment].into_iter().flatten().find_map(|id| {
             let group = groups.get(&id)?;
             let may = !group.replica_ref().frozen() && !occupied(id) && group.applied() > self.durable(id);
             may.then_some((id, group))
@@ -100,8 +107,23 @@ impl Snapshots {
         let point = group.point();
         let frozen = group.machine.freeze();
         let writer = SnapshotWriter::new(id, point.clone(), frozen.slots, frozen.tables);
-        self.taking = Some(Taking { group: id, point, writer });
+        self.taking = Some(Taking { group: id, point, writer, is_paused: false, paced_pieces: 0 });
         true
+    }
+
+    /// A piece is written. Returns whether the next one waits for a tick.
+    pub fn pause(&mut self) -> bool {
+        self.taking.as_mut().is_some_and(|taking| {
+            taking.paced_pieces += 1;
+            taking.is_paused =
+                taking.paced_pieces.is_multiple_of(PIECES_PER_TICK) && !taking.writer.has_ended();
+            taking.is_paused
+        })
+    }
+
+    /// Ends a pause. Returns whether there was one; the caller then calls `next_piece`.
+    pub fn resume(&mut self) -> bool {
+        self.taking.as_mut().is_some_and(|taking| std::mem::take(&mut taking.is_paused))
     }
 
     /// The next piece to write. `None` when the file is complete; the caller then calls `finished`.
@@ -129,6 +151,7 @@ impl Snapshots {
     /// The file is durable. Records the snapshot in the log, and returns its group and index.
     pub fn finished(&mut self, log: &mut SharedLog) -> Option<(GroupId, LogIndex)> {
         let taking = self.taking.take()?;
+        self.rest_ticks = REST_TICKS;
         let (group, index) = (taking.group, taking.point.index);
         match index.cmp(&self.durable(group)) {
             Ordering::Greater => {}

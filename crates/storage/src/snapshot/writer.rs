@@ -4,7 +4,7 @@
 //! the snapshot's mark into the log only after the last job has succeeded, so nothing refers to an
 //! unfinished file.
 
-use super::block::{self, BLOCK_HEADER_BYTES, BlockHeader, BlockKind, FileKind, FileSalt};
+use super::block::{self, BlockHeader, BlockKind, FileKind, FileSalt};
 use super::pieces::SlotPieces;
 use super::{file_name, temporary_name};
 use crate::disk::DiskOp;
@@ -19,7 +19,7 @@ use std::sync::Arc;
 use std::vec;
 
 /// Bytes between syncs. So no single sync makes the log wait long.
-const SYNC_EVERY_BYTES: usize = 4 * 1024 * 1024;
+const SYNC_EVERY_BYTES: usize = 1024 * 1024;
 
 /// The content of the last block.
 #[derive(Debug, Serialize, Deserialize)]
@@ -101,24 +101,32 @@ impl SnapshotWriter {
             self.offset = data.len() as u64;
             ops.push(DiskOp::Write { file: file.clone(), offset: 0, data });
         }
-        let mut bytes = 0;
-        while bytes == 0 || bytes < max_bytes / 2 {
+        // Most slots are small, and a call of the system for each would cost more than a copy.
+        let mut blocks = Vec::with_capacity(max_bytes.min(SNAPSHOT_CHUNK_BYTES));
+        while !self.ended && (blocks.is_empty() || blocks.len() < max_bytes / 2) {
             let (header, data) = self.next_block();
-            let ended = header.kind == BlockKind::Footer;
-            bytes += BLOCK_HEADER_BYTES + data.len();
-            self.write_block(&mut ops, &file, &header, data);
-            if ended {
-                self.ended = true;
-                ops.push(DiskOp::Sync { file: file.clone() });
-                ops.push(DiskOp::Rename { from: file, to: file_name(self.group, self.footer.point.index) });
-                return Some(ops);
-            }
+            let offset = self.offset + blocks.len() as u64;
+            blocks.extend_from_slice(&block::encode_block_header(&header, self.salt, offset, &data));
+            blocks.extend_from_slice(&data);
+            self.ended = header.kind == BlockKind::Footer;
         }
-        if self.unsynced_bytes >= SYNC_EVERY_BYTES {
+        let offset = self.offset;
+        self.offset += blocks.len() as u64;
+        self.unsynced_bytes += blocks.len();
+        ops.push(DiskOp::Write { file: file.clone(), offset, data: Bytes::from(blocks) });
+        if self.ended {
+            ops.push(DiskOp::Sync { file: file.clone() });
+            ops.push(DiskOp::Rename { from: file, to: file_name(self.group, self.footer.point.index) });
+        } else if self.unsynced_bytes >= SYNC_EVERY_BYTES {
             self.unsynced_bytes = 0;
             ops.push(DiskOp::Sync { file });
         }
         Some(ops)
+    }
+
+    /// Whether the last job was handed out.
+    pub fn has_ended(&self) -> bool {
+        self.ended
     }
 
     /// Slots that are no longer needed here, to be freed.
@@ -133,18 +141,6 @@ impl SnapshotWriter {
         let rest = std::mem::take(&mut self.slots).map(|(_, slot)| slot);
         current.into_iter().chain(rest).for_each(|slot| self.remains.take_slot(slot));
         vec![DiskOp::Remove { file: temporary_name(self.group, self.footer.point.index) }]
-    }
-
-    fn write_block(&mut self, ops: &mut Vec<DiskOp>, file: &str, header: &BlockHeader, data: Bytes) {
-        let encoded = block::encode_block_header(header, self.salt, self.offset, &data);
-        for data in [encoded, data] {
-            self.unsynced_bytes += data.len();
-            let offset = self.offset;
-            self.offset += data.len() as u64;
-            if !data.is_empty() {
-                ops.push(DiskOp::Write { file: file.to_owned(), offset, data });
-            }
-        }
     }
 
     fn next_block(&mut self) -> (BlockHeader, Bytes) {
