@@ -9,6 +9,7 @@
 //! the same outputs, byte for byte. Only `consensus` names the Raft library.
 
 mod by_group;
+mod by_id;
 pub mod clock;
 pub mod cluster_time;
 pub mod config;

@@ -302,7 +302,7 @@ impl Coordinator {
         // The place of a sequential read follows from what the read saw, and not from watermarks
         // that arrived meanwhile.
         let place = flight.session_after(&flight.session).hlc;
-        let Some(flight) = self.in_flight.remove(&id) else { return };
+        let Some(flight) = self.in_flight.swap_remove(&id) else { return };
         let mut outcomes = Vec::with_capacity(flight.parts.len());
         let mut connection = self.connections.get_mut(&flight.connection);
         let mut writes = false;

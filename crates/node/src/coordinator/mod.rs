@@ -34,6 +34,7 @@ pub(crate) mod wait_command;
 pub(crate) mod waiting;
 
 use crate::by_group::{GroupMap, GroupSet};
+use crate::by_id::IdMap;
 use crate::coordinator::across::{Crossings, ScriptHash, needs_copies};
 use crate::coordinator::blocking::BlockedClients;
 use crate::coordinator::connections::{Connection, Nature, Planned, Waiting};
@@ -67,7 +68,7 @@ use proto::reply::Reply;
 use proto::session::{Session, TokenKey};
 use proto::subscribers::ToSubscribers;
 use proto::time::Mono;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// An answer for a client.
@@ -95,9 +96,9 @@ impl Answer {
 pub struct Coordinator {
     pub(crate) me: CoordinatorId,
     pub(crate) incarnation: Incarnation,
-    pub(crate) connections: BTreeMap<ConnectionId, Box<Connection>>,
-    /// Boxed, because a B-tree moves its values whenever one comes or goes.
-    pub(crate) in_flight: BTreeMap<u64, Box<RequestInFlight>>,
+    pub(crate) connections: IdMap<ConnectionId, Box<Connection>>,
+    /// Boxed, because the map moves its values whenever one comes or goes.
+    pub(crate) in_flight: IdMap<u64, Box<RequestInFlight>>,
     /// The number of the next request in flight, or of the next WAIT.
     pub(crate) next_flight: u64,
     pub(crate) deadlines: BTreeSet<(Mono, u64)>,
@@ -148,8 +149,8 @@ impl Coordinator {
         Coordinator {
             me,
             incarnation,
-            connections: BTreeMap::new(),
-            in_flight: BTreeMap::new(),
+            connections: IdMap::default(),
+            in_flight: IdMap::default(),
             next_flight: 1,
             deadlines: BTreeSet::new(),
             wakes: BTreeSet::new(),
@@ -221,7 +222,7 @@ impl Coordinator {
     pub fn close(&mut self, connection: ConnectionId) {
         self.close_blocked(connection);
         self.close_crossing(connection);
-        let Some(gone) = self.connections.remove(&connection) else { return };
+        let Some(gone) = self.connections.swap_remove(&connection) else { return };
         if let Some(wake) = gone.wake {
             self.wakes.remove(&(wake, connection));
         }

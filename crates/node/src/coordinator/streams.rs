@@ -22,6 +22,7 @@ use proto::log_entry::{ClientNumber, Deed, StreamPosition};
 use proto::ops::Write;
 use proto::peer::{ForwardedWrite, Message, WhyNotTaken};
 use proto::time::Mono;
+use smallvec::SmallVec;
 use std::collections::VecDeque;
 use std::time::Duration;
 
@@ -51,7 +52,7 @@ struct Pending {
     session: Timestamp,
     deadline: Mono,
     /// The nodes to which it was sent. Only a refusal by this node itself removes one.
-    handed_to: Vec<NodeId>,
+    handed_to: SmallVec<[NodeId; 2]>,
 }
 
 /// The stream to one group.
@@ -127,7 +128,7 @@ impl Stream {
             client,
             session,
             deadline,
-            handed_to: Vec::new(),
+            handed_to: SmallVec::new(),
         });
         Ok(number)
     }
@@ -191,7 +192,7 @@ impl Stream {
         pending.handed_to.push(NodeId(0));
         while let Some(first) = self.pending.front() {
             let done =
-                first.waiter.is_none() && first.deed == Deed::Nothing && first.handed_to == [NodeId(0)];
+                first.waiter.is_none() && first.deed == Deed::Nothing && first.handed_to[..] == [NodeId(0)];
             if !done {
                 break;
             }
@@ -293,6 +294,10 @@ impl Stream {
     }
 
     fn at(&self, number: u64) -> Option<usize> {
+        // Answers come in order, nearly always.
+        if self.pending.front()?.number == number {
+            return Some(0);
+        }
         let at = self.pending.partition_point(|pending| pending.number < number);
         self.pending.get(at).filter(|pending| pending.number == number).map(|_| at)
     }

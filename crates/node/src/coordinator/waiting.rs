@@ -142,7 +142,7 @@ impl Coordinator {
                 (connection.waiting.front(), connection.first_is_due())
             else {
                 if connection.is_forgettable() {
-                    self.connections.remove(&id);
+                    self.connections.swap_remove(&id);
                 }
                 return;
             };

@@ -12,7 +12,6 @@ use super::Arbitration;
 use crate::marks::{Mark, reached};
 use proto::hlc::Timestamp;
 use proto::limits::MAX_MARKS;
-use proto::slots::slot_of;
 use proto::tentative::Watermark;
 
 /// The most histories that one gc floor entry drops, and from which it takes dots.
@@ -41,24 +40,32 @@ impl Arbitration {
     }
 
     fn fold_slots(&mut self) {
-        let dotted: Vec<u16> =
-            self.slots.iter().filter(|(_, slot)| !slot.dots.is_empty()).map(|(number, _)| *number).collect();
-        for number in dotted {
-            let mut slot = self.slots.remove(&number).expect("it was just listed");
-            slot.folded = self.strip(&mut slot.dots).max(slot.folded);
-            self.slots.insert(number, slot);
+        for (slot, mut dots) in self.slots.take_dots() {
+            let folded = self.strip(&mut dots);
+            self.slots.join(slot, &dots, folded);
         }
     }
 
     fn fold_marks(&mut self) {
         let looked_at = self.keys.dotted(self.fold_from.take(), MARKS_PER_ENTRY);
         if looked_at.len() == MARKS_PER_ENTRY {
-            self.fold_from = looked_at.last().cloned();
+            self.fold_from = looked_at.last().map(|(at, key)| (*at, key.as_slice().to_vec().into()));
         }
+        // Then `drop_marks` reaches every history, so those that it would drop need not go back.
+        let are_few = self.keys.len() <= MARKS_PER_ENTRY;
         for (_, key) in looked_at {
+            let dots = &self.keys.get(&key).expect("it was just listed").dots;
+            if dots.iter().all(|dot| self.fold_of(&dot).is_none()) {
+                continue;
+            }
             let mut mark = self.keys.take(&key).expect("it was just listed");
             mark.folded = self.strip(&mut mark.dots).max(mark.folded);
-            self.keys.put(&key, mark);
+            if are_few && mark.dots.is_empty() && mark.decided_at <= self.gc_floor {
+                reached(Mark::MarkForgotten);
+                self.slots.keep(&key, &mark.dots, mark.folded);
+            } else {
+                self.keys.put(&key, mark);
+            }
         }
     }
 
@@ -93,19 +100,12 @@ impl Arbitration {
     /// Drops one history. Its slot keeps what readers of the key depend on.
     fn forget(&mut self, key: &[u8]) {
         let Some(mark) = self.keys.take(key) else { return };
-        if mark.folded > Timestamp::ZERO || !mark.dots.is_empty() {
-            let number = slot_of(key).0;
-            let mut slot = self.slots.remove(&number).unwrap_or_default();
-            slot.folded = slot.folded.max(mark.folded);
-            slot.dots.join(&mark.dots);
-            self.slots.insert(number, slot);
-        }
+        self.slots.keep(key, &mark.dots, mark.folded);
     }
 
     /// The planted bug: the history of a deleted key is dropped at once.
     pub(crate) fn drop_deletions(&mut self, state: &storage::state::ShardState) {
-        let gone: Vec<bytes::Bytes> =
-            self.keys.names().filter(|key| state.get(key).is_none()).cloned().collect();
+        let gone: Vec<_> = self.keys.names().filter(|key| state.get(key).is_none()).cloned().collect();
         gone.iter().for_each(|key| self.forget(key));
     }
 }
@@ -165,6 +165,19 @@ mod tests {
         arbitration.raise_floor(Timestamp(2_000_000), &[]);
         assert!(arbitration.keys.get(b"behind").is_none());
         assert_eq!(arbitration.len(), MARKS_PER_ENTRY);
+    }
+
+    /// Replicas of every version must keep the same histories.
+    #[test]
+    fn one_entry_drops_no_more_than_its_share() {
+        let mut arbitration = Arbitration::default();
+        for number in 0..MARKS_PER_ENTRY as u64 {
+            arbitration.keys.put(&number.to_le_bytes(), mark(number, &[]));
+        }
+        arbitration.keys.put(b"newest", mark(1_000_000, &[dot(2, 1)]));
+        let watermark = Watermark { origin: dot(2, 1).origin, number: 1, at: Timestamp(7) };
+        arbitration.raise_floor(Timestamp(2_000_000), &[watermark]);
+        assert_eq!(arbitration.keys.oldest().as_deref(), Some(&b"newest"[..]));
     }
 
     #[test]

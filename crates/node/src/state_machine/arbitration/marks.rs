@@ -6,11 +6,11 @@
 
 use super::element_marks::ElementMarks;
 use bytes::Bytes;
-use imbl::{OrdMap, OrdSet};
 use proto::hlc::Timestamp;
 use proto::tentative::{Dot, Dots, Operation};
 use serde::{Deserialize, Serialize};
-use std::sync::Arc;
+use smallvec::SmallVec;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A tentative write that later ones must beat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -97,8 +97,8 @@ impl KeyHistory {
         KeyHistory { decided_at: at, ..KeyHistory::new(at) }
     }
 
-    fn place(&self, key: &Bytes) -> (bool, Timestamp, Bytes) {
-        (!self.dots.is_empty(), self.decided_at, key.clone())
+    fn place(&self, key: &Name) -> (bool, Timestamp, Name) {
+        (!self.dots.is_empty(), self.decided_at, Name::from_slice(key))
     }
 
     /// Its weight in pieces of about 256 bytes.
@@ -107,12 +107,15 @@ impl KeyHistory {
     }
 }
 
+/// A key. Most fit in place, so a search follows no pointers.
+type Name = SmallVec<[u8; 24]>;
+
 /// All histories of a shard.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(from = "Vec<(Bytes, KeyHistory)>", into = "Vec<(Bytes, KeyHistory)>")]
+#[derive(Clone, Debug, Default, PartialEq, Deserialize)]
+#[serde(from = "Vec<(Bytes, KeyHistory)>")]
 pub(super) struct Marks {
-    keys: OrdMap<Bytes, Arc<KeyHistory>>,
-    order: OrdSet<(bool, Timestamp, Bytes)>,
+    keys: BTreeMap<Name, Box<KeyHistory>>,
+    order: BTreeSet<(bool, Timestamp, Name)>,
     weight: usize,
 }
 
@@ -140,18 +143,18 @@ impl Marks {
         if self.keys.is_empty() {
             return None;
         }
-        let (key, mark) = self.keys.remove_with_key(key)?;
+        let (key, mark) = self.keys.remove_entry(key)?;
         self.order.remove(&mark.place(&key));
         self.weight -= mark.weight(&key);
-        Some(Arc::unwrap_or_clone(mark))
+        Some(*mark)
     }
 
     /// Sets a key's history.
     pub(super) fn put(&mut self, key: &[u8], mark: KeyHistory) {
-        let key = Bytes::copy_from_slice(key);
+        let key = Name::from_slice(key);
         let place = mark.place(&key);
         self.weight += mark.weight(&key);
-        if let Some(old) = self.keys.insert(key.clone(), Arc::new(mark)) {
+        if let Some(old) = self.keys.insert(Name::from_slice(&key), Box::new(mark)) {
             self.order.remove(&old.place(&key));
             self.weight -= old.weight(&key);
         }
@@ -159,25 +162,25 @@ impl Marks {
     }
 
     /// The keys that have a history.
-    pub(super) fn names(&self) -> impl Iterator<Item = &Bytes> {
+    pub(super) fn names(&self) -> impl Iterator<Item = &Name> {
         self.keys.keys()
     }
 
     /// Of the keys without dots the one that changed longest ago.
-    pub(super) fn oldest_plain(&self) -> Option<(Timestamp, Bytes)> {
-        let (dotted, at, key) = self.order.get_min()?;
+    pub(super) fn oldest_plain(&self) -> Option<(Timestamp, Name)> {
+        let (dotted, at, key) = self.order.first()?;
         (!dotted).then(|| (*at, key.clone()))
     }
 
     /// The key whose history goes first.
-    pub(super) fn oldest(&self) -> Option<Bytes> {
-        self.order.get_min().map(|(.., key)| key.clone())
+    pub(super) fn oldest(&self) -> Option<Name> {
+        self.order.first().map(|(.., key)| key.clone())
     }
 
     /// At most this many keys with dots, behind this place in the order.
-    pub(super) fn dotted(&self, from: Option<(Timestamp, Bytes)>, most: usize) -> Vec<(Timestamp, Bytes)> {
-        let (at, key) = from.unwrap_or_default();
-        let behind = |place: &&(bool, Timestamp, Bytes)| (place.1, &place.2) != (at, &key);
+    pub(super) fn dotted(&self, from: Option<(Timestamp, Bytes)>, most: usize) -> Vec<(Timestamp, Name)> {
+        let (at, key) = from.map(|(at, key)| (at, Name::from_slice(&key))).unwrap_or_default();
+        let behind = |place: &&(bool, Timestamp, Name)| (place.1, &place.2) != (at, &key);
         let places = self.order.range((true, at, key.clone())..).filter(behind);
         places.take(most).map(|(_, at, key)| (*at, key.clone())).collect()
     }
@@ -191,9 +194,9 @@ impl From<Vec<(Bytes, KeyHistory)>> for Marks {
     }
 }
 
-impl From<Marks> for Vec<(Bytes, KeyHistory)> {
-    fn from(marks: Marks) -> Vec<(Bytes, KeyHistory)> {
-        marks.keys.iter().map(|(key, mark)| (key.clone(), KeyHistory::clone(mark))).collect()
+impl Serialize for Marks {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_seq(self.keys.iter().map(|(key, mark)| (key.as_slice(), mark)))
     }
 }
 
@@ -221,12 +224,12 @@ mod tests {
         let bytes = postcard::to_stdvec(&marks).expect("encoding to memory cannot fail");
         assert_eq!(postcard::from_bytes::<Marks>(&bytes), Ok(marks.clone()));
         assert_eq!(marks.dotted(None, 9).len(), 2);
-        let first = marks.dotted(None, 1);
-        assert_eq!(marks.dotted(first.first().cloned(), 9), [(Timestamp(4), Bytes::from("new with dots"))]);
+        let first = marks.dotted(None, 1).pop().map(|(at, key)| (at, Bytes::copy_from_slice(&key)));
+        assert_eq!(marks.dotted(first, 9), [(Timestamp(4), Name::from_slice(b"new with dots"))]);
         let mut order = Vec::new();
         while let Some(key) = marks.oldest() {
             marks.take(&key);
-            order.push(key);
+            order.push(Bytes::copy_from_slice(&key));
         }
         assert_eq!(order, ["new", "newer", "old with dots", "new with dots"]);
         assert_eq!((marks.weight(), marks.order.len()), (0, 0));

@@ -39,6 +39,7 @@ mod gc_floor;
 mod marks;
 pub mod overlay;
 mod pairs;
+mod slot_marks;
 mod strong;
 
 pub use conflicts::Conflict;
@@ -50,13 +51,13 @@ use crate::planted::Planted;
 use crate::state_machine::ShardMachine;
 use bytes::Bytes;
 use conflicts::Conflicts;
-use imbl::OrdMap;
 use marks::{KeyHistory, Marks};
 use proto::hlc::Timestamp;
 use proto::ids::Slot;
 use proto::slots::slot_of;
 use proto::tentative::{Dot, Dots, Origin, Watermark, WhySuperseded};
 use serde::{Deserialize, Serialize};
+use slot_marks::SlotMarks;
 use std::ops::Range;
 use storage::state::ShardState;
 
@@ -74,17 +75,8 @@ pub enum Verdict {
     TooEarly,
 }
 
-/// The rest that a slot keeps of the histories that were dropped in it.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-struct SlotMark {
-    /// Dots that left the histories were resolved by then.
-    folded: Timestamp,
-    /// Dots of histories that had to go while they still had some.
-    dots: Dots,
-}
-
-/// Everything that a shard keeps to resolve tentative writes. It is cheap to clone.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+/// Everything that a shard keeps to resolve tentative writes.
+#[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Arbitration {
     /// For each origin the number of its newest write that is resolved in this shard.
     decided: Dots,
@@ -92,8 +84,7 @@ pub struct Arbitration {
     /// The commit timestamp of the last FLUSHALL: a strong write of every key.
     flushed: Timestamp,
     keys: Marks,
-    #[serde(with = "pairs")]
-    slots: OrdMap<u16, SlotMark>,
+    slots: SlotMarks,
     /// The newest watermark of each origin, sorted by origin. Dots up to there no longer count,
     /// wherever they still stand.
     watermarks: Vec<Watermark>,
@@ -150,7 +141,7 @@ impl Arbitration {
 
     /// Whether a gc floor or a watermark could drop something.
     pub fn wants_floor(&self) -> bool {
-        !self.keys.is_empty() || self.slots.values().any(|slot| !slot.dots.is_empty())
+        !self.keys.is_empty() || self.slots.have_dots()
     }
 
     /// Whether something would go if the gc floor were here.
@@ -227,8 +218,8 @@ impl Arbitration {
         if let Some(mark) = self.keys.get(key) {
             more(&mark.dots, mark.folded);
         }
-        if let Some(slot) = self.slots.get(&slot_of(key).0) {
-            more(&slot.dots, slot.folded);
+        if let Some((kept, folded)) = self.slots.of(key) {
+            more(kept, folded);
         }
     }
 
@@ -281,25 +272,21 @@ impl Arbitration {
         self.keys.get(key).map_or_else(without_mark, |mark| mark.strong)
     }
 
-    /// The part that concerns these keys, to try writes out on it. With `None`, everything but the
-    /// conflicts.
-    fn excerpt(&self, keys: Option<&[&[u8]]>) -> Arbitration {
+    /// The part that concerns these keys, to try writes out on it.
+    fn excerpt(&self, keys: &[&[u8]]) -> Arbitration {
         let mut excerpt = Arbitration {
             gc_floor: self.gc_floor,
             flushed: self.flushed,
-            slots: self.slots.clone(),
             watermarks: self.watermarks.clone(),
             planted: self.planted,
             ..Arbitration::default()
         };
-        match keys {
-            None => excerpt.keys = self.keys.clone(),
-            Some(keys) => {
-                for &key in keys {
-                    if let Some(mark) = self.keys.get(key) {
-                        excerpt.keys.put(key, KeyHistory::clone(mark));
-                    }
-                }
+        for &key in keys {
+            if let Some(mark) = self.keys.get(key) {
+                excerpt.keys.put(key, mark.clone());
+            }
+            if let Some((dots, folded)) = self.slots.of(key) {
+                excerpt.slots.keep(key, dots, folded);
             }
         }
         excerpt

@@ -2,7 +2,7 @@
 //! them now. A replica shows it to reads below sequential.
 //!
 //! The replica resolves the writes on a copy of the keys that a read concerns. The copy costs
-//! little, because the maps are persistent. The writes come in the order of their `time`, and the
+//! little, because large values are shared. The writes come in the order of their `time`, and the
 //! rules are those of the log. So no reader sees a write that is sure to lose, no losing assignment
 //! hides an effect, and only something newer can change what a reader has seen.
 //!
@@ -103,6 +103,9 @@ pub fn estimate(shard: &ShardMachine, operations: &[&Operation], write: &Write) 
             view.join(key, &mut dots, &mut seen);
             view.state
         }
+        None if apply::plain_set(write).is_some() => {
+            return Estimate { reply: Reply::OK, version, seen, dots };
+        }
         None => shard.state.excerpt(&[key]),
     };
     let at = state.last();
@@ -156,7 +159,8 @@ impl<'a> View<'a> {
             Some(names) => shard.state.excerpt(names),
             None => shard.state.overlay(),
         };
-        let mut arbitration = shard.arbitration.excerpt(names.as_deref());
+        let names = names.unwrap_or_else(|| undecided.iter().map(|(key, _)| &key[..]).collect());
+        let mut arbitration = shard.arbitration.excerpt(&names);
         // An expired key whose item is still there gets the history that it would have after the
         // removal.
         let expired = undecided.iter().filter_map(|(key, _)| shard.state.overdue(key));

@@ -1,0 +1,96 @@
+//! What each slot keeps of the histories that were dropped in it.
+//!
+//! Soon every slot has a time, and hardly any has dots. They are kept apart, so that looking for
+//! dots does not take a pass over all slots. In snapshots a slot has both together.
+
+use proto::hlc::Timestamp;
+use proto::slots::slot_of;
+use proto::tentative::Dots;
+use serde::{Deserialize, Serialize, Serializer};
+use std::collections::BTreeMap;
+
+#[derive(Clone, Debug, Default, PartialEq, Deserialize)]
+#[serde(from = "Vec<(u16, Timestamp, Dots)>")]
+pub(super) struct SlotMarks {
+    /// Dots that left the histories were resolved by then.
+    folded: BTreeMap<u16, Timestamp>,
+    /// Dots of histories that had to go while they still had some.
+    dots: BTreeMap<u16, Dots>,
+}
+
+static NO_DOTS: Dots = Dots::NONE;
+
+impl SlotMarks {
+    pub(super) fn is_empty(&self) -> bool {
+        self.folded.is_empty()
+    }
+
+    pub(super) fn have_dots(&self) -> bool {
+        !self.dots.is_empty()
+    }
+
+    /// What the slot of this key keeps.
+    pub(super) fn of(&self, key: &[u8]) -> Option<(&Dots, Timestamp)> {
+        let slot = slot_of(key).0;
+        Some((self.dots_of(slot), *self.folded.get(&slot)?))
+    }
+
+    fn dots_of(&self, slot: u16) -> &Dots {
+        self.dots.get(&slot).unwrap_or(&NO_DOTS)
+    }
+
+    /// The slot of this key keeps these too.
+    pub(super) fn keep(&mut self, key: &[u8], dots: &Dots, folded: Timestamp) {
+        if folded > Timestamp::ZERO || !dots.is_empty() {
+            self.join(slot_of(key).0, dots, folded);
+        }
+    }
+
+    /// Takes all dots out. The caller joins those that still count.
+    pub(super) fn take_dots(&mut self) -> BTreeMap<u16, Dots> {
+        std::mem::take(&mut self.dots)
+    }
+
+    pub(super) fn join(&mut self, slot: u16, dots: &Dots, folded: Timestamp) {
+        let known = self.folded.entry(slot).or_default();
+        *known = folded.max(*known);
+        if !dots.is_empty() {
+            self.dots.entry(slot).or_default().join(dots);
+        }
+    }
+}
+
+impl From<Vec<(u16, Timestamp, Dots)>> for SlotMarks {
+    fn from(slots: Vec<(u16, Timestamp, Dots)>) -> SlotMarks {
+        let mut marks = SlotMarks::default();
+        slots.into_iter().for_each(|(slot, folded, dots)| marks.join(slot, &dots, folded));
+        marks
+    }
+}
+
+impl Serialize for SlotMarks {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_seq(self.folded.iter().map(|(slot, folded)| (slot, folded, self.dots_of(*slot))))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proto::ids::NodeId;
+    use proto::tentative::{Dot, Origin};
+
+    #[test]
+    fn in_snapshots_each_slot_has_its_time_and_then_its_dots() {
+        let stored = [2, 3, 40, 0, 5, 0, 1, 2, 0, 1, 7];
+        let mut marks = SlotMarks::default();
+        marks.join(
+            5,
+            &Dots::from_iter([Dot { origin: Origin::first_of(NodeId(2)), number: 7 }]),
+            Timestamp::ZERO,
+        );
+        marks.join(3, &Dots::NONE, Timestamp(40));
+        assert_eq!(postcard::to_stdvec(&marks), Ok(stored.to_vec()));
+        assert_eq!(postcard::from_bytes(&stored), Ok(marks));
+    }
+}
