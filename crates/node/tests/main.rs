@@ -27,6 +27,7 @@ mod own_replicas;
 mod pipelines;
 mod promises;
 mod quarantine;
+mod resolving;
 mod scans;
 mod scripts_across;
 mod state_machine;

@@ -103,7 +103,7 @@ fn entries_that_are_applied_at_a_start_and_again_later_are_caught() {
 
 #[test]
 fn a_read_that_does_not_wait_for_its_index_is_caught() {
-    is_caught(Planted::ReadBeforeApplied, 13);
+    is_caught(Planted::ReadBeforeApplied, 19);
 }
 
 #[test]
@@ -144,7 +144,7 @@ fn a_key_that_forgets_what_it_depends_on_is_caught() {
 #[test]
 fn a_causal_write_that_does_not_wait_for_its_session_is_caught() {
     let world = Options { weak_percent: Some(60), aim: Some(Aim::PartialCuts), ..Options::default() };
-    is_caught_in(world, Planted::CausalWriteDoesNotWait, 33);
+    is_caught_in(world, Planted::CausalWriteDoesNotWait, 45);
 }
 
 #[test]
@@ -179,17 +179,17 @@ fn an_expiry_that_a_replicas_clock_judges_is_caught() {
 
 #[test]
 fn coverage_that_is_told_outside_the_stream_is_caught() {
-    is_caught_where(Planted::CoverageOutsideTheStream, Aim::Members, 704);
+    is_caught_where(Planted::CoverageOutsideTheStream, Aim::Members, 709);
 }
 
 #[test]
 fn a_removal_that_takes_what_it_had_not_seen_is_caught() {
-    is_caught_below_sequential(Planted::RemovalTakesUnseen, 51);
+    is_caught_below_sequential(Planted::RemovalTakesUnseen, 53);
 }
 
 #[test]
 fn a_restarted_clock_that_knows_nothing_of_the_outbox_is_caught() {
-    is_caught_below_sequential(Planted::ClockBackOnRestart, 28);
+    is_caught_below_sequential(Planted::ClockBackOnRestart, 40);
 }
 
 #[test]
@@ -214,7 +214,7 @@ fn a_read_without_proof_of_leadership_is_caught() {
 
 #[test]
 fn an_answer_under_a_lease_that_ended_while_its_process_slept_is_caught() {
-    is_caught_where(Planted::LeaseByAnEarlierClock, Aim::Leases, 9);
+    is_caught_where(Planted::LeaseByAnEarlierClock, Aim::Leases, 34);
 }
 
 #[test]
@@ -224,12 +224,12 @@ fn pipelined_reads_whose_answers_are_taken_as_they_come_are_caught() {
 
 #[test]
 fn a_lease_that_lasts_too_long_is_caught() {
-    is_caught_where(Planted::LeaseTooLong, Aim::Leases, 30);
+    is_caught_where(Planted::LeaseTooLong, Aim::Leases, 32);
 }
 
 #[test]
 fn a_strong_write_that_stands_before_what_its_session_depends_on_is_caught() {
-    is_caught_where(Planted::FoldAfterProposal, Aim::SkewedSessions, 45);
+    is_caught_where(Planted::FoldAfterProposal, Aim::SkewedSessions, 95);
 }
 
 #[test]
@@ -249,7 +249,7 @@ fn voters_that_change_though_nobody_answers_are_caught() {
 
 #[test]
 fn a_new_replica_that_thinks_it_has_everything_is_caught() {
-    is_caught_where(Planted::CoverageInSnapshot, Aim::Members, 138);
+    is_caught_where(Planted::CoverageInSnapshot, Aim::Members, 167);
 }
 
 #[test]

@@ -227,21 +227,23 @@ impl LeaderState {
         Acceptance::Accepted
     }
 
-    /// Takes in a tentative write that a holder proposes, for a state with these `marks`.
-    ///
-    /// The write waits to be proposed if everything that must be resolved before it is resolved or
-    /// proposed. That keeps each origin's writes in their order, and behind those of other origins
-    /// that this one held. Otherwise the leader drops the write, and a holder sends it again.
-    pub fn accept_tentative(&mut self, operation: Operation, marks: &Dots) {
+    /// Whether a tentative write may be proposed next, for a state with these `marks`: there is
+    /// room, and everything that must be resolved before it is resolved or proposed. That keeps
+    /// each origin's writes in their order, and behind those of other origins that this one held.
+    pub fn takes_tentative(&self, operation: &Operation, marks: &Dots) -> bool {
         let dot = operation.dot;
         let newest = |origin: Origin| self.newest_tentative(origin, marks);
         let is_next = operation.predecessor == newest(dot.origin) && dot.number > operation.predecessor;
         let follows = operation.held.iter().all(|held| newest(held.origin) >= held.number);
-        if !is_next || !follows || self.proposal_bytes >= MAX_UNDECIDED_BYTES_PER_GROUP {
-            reached(Mark::SubmittedOutOfOrder);
-            return;
+        is_next && follows && self.proposal_bytes < MAX_UNDECIDED_BYTES_PER_GROUP
+    }
+
+    /// Queues a tentative write if it may be next. Otherwise a holder proposes it again.
+    pub fn accept_tentative(&mut self, operation: Operation, marks: &Dots) {
+        if !self.takes_tentative(&operation, marks) {
+            return reached(Mark::SubmittedOutOfOrder);
         }
-        self.submitted.add(dot);
+        self.submitted.add(operation.dot);
         self.push(Proposal::Tentative(Box::new(operation)));
     }
 

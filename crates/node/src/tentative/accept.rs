@@ -13,7 +13,6 @@
 //! to take any more (`gc_floor`), writes for which there is no room, and those that their command
 //! refuses. Then it uses no number up.
 
-use super::journal::Kept;
 use super::weak_requests::{Lack, Weak, WeakRequest, not_taken};
 use super::{Pending, Tentative, TentativeContext, Unanswered, answer};
 use crate::event::Event;
@@ -197,7 +196,7 @@ impl Tentative {
         if let Some(session) = &mut session {
             session.see(listed);
         }
-        let (mut last, mut at) = (None, self.journal.newest());
+        let mut last = None;
         for write in writes {
             let seen = hidden_strong_time(machine, &write).max(listed);
             self.newest = self.layout.number_after(self.newest);
@@ -213,7 +212,7 @@ impl Tentative {
                 client: client.clone(),
                 write,
             };
-            at = self.journal.push(ctx.log, &Kept::Operation(id, operation.clone()));
+            let (operation, at) = self.journal.push_operation(ctx.log, id, operation);
             shard.holdings.insert(operation, at, ctx.now.mono, false);
             self.own.took(dot.number);
             if !self.layout.is_alone() {
@@ -231,7 +230,7 @@ impl Tentative {
         if ctx.config.planted.is(Planted::OutboxAnsweredBeforeSync) {
             return ctx.outbox.answer(coordinator, answer);
         }
-        let (number, copies) = (self.newest, *copies);
+        let (at, number, copies) = (self.journal.newest(), self.newest, *copies);
         self.unanswered.push_back(Unanswered { at, group: id, number, copies, coordinator, answer });
     }
 }

@@ -20,6 +20,7 @@
 //! Invariant: after any crash the node finds every entry that was durable and live.
 
 use super::Tentative;
+use crate::by_id::IdMap;
 use crate::marks::{Mark, reached};
 use crate::shared_log::SharedLog;
 use bytes::Bytes;
@@ -100,7 +101,7 @@ pub struct Journal {
     durable: LogIndex,
     mark: LogIndex,
     live: BTreeMap<LogIndex, Live>,
-    places: BTreeMap<(GroupId, Dot), LogIndex>,
+    places: IdMap<(GroupId, Dot), LogIndex>,
     promises: BTreeMap<GroupId, LogIndex>,
     handed: BTreeMap<GroupId, LogIndex>,
     numbers: Option<LogIndex>,
@@ -135,6 +136,19 @@ impl Journal {
         log.push(Record::Entries { group: JOURNAL, entries: vec![entry] });
         self.book(kept);
         index
+    }
+
+    /// Appends a write of a shard that this node replicates. Gives it back, with its index.
+    pub fn push_operation(
+        &mut self,
+        log: &mut SharedLog,
+        group: GroupId,
+        operation: Operation,
+    ) -> (Operation, LogIndex) {
+        let kept = Kept::Operation(group, operation);
+        let at = self.push(log, &kept);
+        let Kept::Operation(_, operation) = kept else { unreachable!("made above") };
+        (operation, at)
     }
 
     fn book(&mut self, kept: &Kept) {
@@ -183,14 +197,14 @@ impl Journal {
 
     /// A tentative write is resolved, at the latest by the entry `by` of its shard.
     pub fn decided(&mut self, group: GroupId, dot: Dot, by: LogIndex) {
-        if let Some(index) = self.places.remove(&(group, dot)) {
+        if let Some(index) = self.places.swap_remove(&(group, dot)) {
             self.live.insert(index, Live::Decided(group, by));
         }
     }
 
     /// A hint is resolved, and a later entry records that. So it need not wait for a snapshot.
     pub fn handed(&mut self, group: GroupId, dot: Dot) {
-        if let Some(index) = self.places.remove(&(group, dot)) {
+        if let Some(index) = self.places.swap_remove(&(group, dot)) {
             self.live.remove(&index);
         }
     }

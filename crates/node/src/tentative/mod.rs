@@ -2,8 +2,8 @@
 //!
 //! A replica that takes a write below sequential is its origin. It numbers the write, appends it to
 //! the tentative journal (`journal`), and answers when that is durable (`accept`). Then it sends
-//! the write to the other replicas of the shard and to the leader (`replicate`). Any holder sends
-//! it again while it stays unresolved (`repeat`).
+//! the write to the other replicas of the shard and to the leader (`replicate`, `propose`). Any
+//! holder sends it again while it stays unresolved (`repeat`).
 //!
 //! Reads below sequential see the unresolved writes (`undecided`) on top of the committed state
 //! (`weak_requests`). The rules for that are those of `state_machine::arbitration`. A node that
@@ -33,6 +33,7 @@ mod left_behind;
 mod lost_writes;
 mod own_watermark;
 mod pending_watermarks;
+mod propose;
 mod repeat;
 mod replicate;
 mod shared_origin;

@@ -51,6 +51,7 @@ impl Tentative {
             self.collect_floor(ctx, id);
             self.close_what_is_gone(ctx, id);
             self.drop_overdue(ctx, id);
+            self.propose_held(ctx, id);
             self.repeat_what_is_old(ctx, id);
             let shard = &self.shards[&id];
             if (!shard.waiting.is_empty() || ctx.groups.has_reads_with_dots(id))

@@ -8,8 +8,6 @@
 //! Every message here may come twice. Receivers compare numbers, the leader keeps the order of
 //! predecessors, and the state machine resolves each number once.
 
-use super::journal::Kept;
-use super::lost_writes::Present;
 use super::weak_requests::ASK_AGAIN;
 use super::{Pending, Tentative, TentativeContext, Undecided, hints};
 use crate::event::Event;
@@ -161,38 +159,7 @@ impl Tentative {
         }
     }
 
-    /// Another node sends writes for proposal. This node proposes them if it leads the shard.
-    pub(crate) fn submitted(
-        &mut self,
-        ctx: &mut TentativeContext<'_>,
-        from: NodeId,
-        id: GroupId,
-        operations: Vec<Operation>,
-    ) {
-        let Some((machine, leader_state)) = ctx.groups.led(id) else { return };
-        let marks = machine.arbitration.marks();
-        let may_lack = machine.rebuilds.has_lost_majority();
-        let mut too_early = self.shards.get_mut(&id).filter(|_| may_lack).map(|shard| &mut shard.too_early);
-        for (place, mut operation) in operations.into_iter().enumerate() {
-            if !makes_sense(&operation, id, ctx.routing) {
-                return ctx.events.push(Event::PeerRefused { node: from, why: nonsense(id) });
-            }
-            if !ctx.clock.merge_told(operation.dep_hlc, ctx.now.wall_ms) {
-                return; // the sender repeats it
-            }
-            let Some(time) = ctx.clock.admit_operation(operation.time, ctx.now.wall_ms) else { break };
-            operation.time = time;
-            if let Some(too_early) = &mut too_early {
-                let is_all_there = ctx.routing.members().keys().all(|node| ctx.outbox.reaches(*node));
-                too_early.came(&mut operation, place == 0, &Present { leader_state, marks, is_all_there });
-            }
-            leader_state.accept_tentative(operation, marks);
-        }
-        ctx.dirty.insert(id);
-    }
-
-    /// Another node sends writes to hold. If they come from their origin and this node leads, it
-    /// also proposes them.
+    /// Another node sends writes to hold. If this node leads, it also proposes them.
     pub(crate) fn replicated(
         &mut self,
         ctx: &mut TentativeContext<'_>,
@@ -223,16 +190,8 @@ impl Tentative {
             reached(Mark::HeldAfterGap);
             return self.ask_for_what_is_before(ctx, from, id);
         }
-        let leads = from == origin.node && ctx.groups.view(id).is_some_and(|view| view.serves);
-        let mut proposed = Vec::new();
-        let is_complete = self.hold(ctx, id, (origin, here), operations, leads.then_some(&mut proposed));
-        if !proposed.is_empty()
-            && let Some((machine, leader_state)) = ctx.groups.led(id)
-        {
-            let marks = machine.arbitration.marks();
-            proposed.into_iter().for_each(|operation| leader_state.accept_tentative(operation, marks));
-            ctx.dirty.insert(id);
-        }
+        let is_complete = self.hold(ctx, id, (origin, here), operations);
+        self.propose_held(ctx, id);
         let Some(shard) = self.shards.get_mut(&id) else { return };
         let reached = if is_complete { covered } else { shard.holdings.reached(origin) };
         shard.holdings.reach(origin, reached);
@@ -257,16 +216,12 @@ impl Tentative {
 
     /// Takes writes in, in their order, behind those that are `here` of this origin. Returns
     /// whether it took all of them.
-    ///
-    /// A leader passes `proposed`, which receives the writes whose time has come. A holder proposes
-    /// the others again later.
     fn hold(
         &mut self,
         ctx: &mut TentativeContext<'_>,
         id: GroupId,
         (origin, here): (Origin, u64),
         operations: Vec<Operation>,
-        mut proposed: Option<&mut Vec<Operation>>,
     ) -> bool {
         let Some(shard) = self.shards.get_mut(&id) else { return false };
         let mut before = here;
@@ -277,10 +232,6 @@ impl Tentative {
                 return false;
             }
             before = before.max(dot.number);
-            if let Some(proposed) = proposed.as_mut().filter(|_| dot.origin == origin) {
-                let time = ctx.clock.admit_operation(operation.time, ctx.now.wall_ms);
-                proposed.extend(time.map(|time| Operation { time, ..operation.clone() }));
-            }
             if dot.origin != origin || dot.number <= here || shard.holdings.get(dot).is_some() {
                 continue;
             }
@@ -288,7 +239,7 @@ impl Tentative {
                 // This is back-pressure: the sender repeats the write.
                 return false;
             }
-            let at = self.journal.push(ctx.log, &Kept::Operation(id, operation.clone()));
+            let (operation, at) = self.journal.push_operation(ctx.log, id, operation);
             shard.holdings.insert(operation, at, ctx.now.mono, false);
             self.pending.push_back((at, Pending::Operation(id, dot)));
         }

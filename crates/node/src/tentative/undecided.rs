@@ -22,6 +22,7 @@ use proto::ops::Write;
 use proto::tentative::{Dot, Dots, Operation, Origin};
 use proto::time::Mono;
 use std::collections::{BTreeMap, BTreeSet};
+use xxhash_rust::xxh3::xxh3_64;
 
 /// One tentative write.
 #[derive(Debug)]
@@ -39,7 +40,8 @@ pub struct Held {
 /// The writes of one origin.
 #[derive(Debug, Default)]
 struct Stock {
-    operations: BTreeMap<u64, Held>,
+    /// Boxed, because a B-tree moves its values whenever one comes or goes.
+    operations: BTreeMap<u64, Box<Held>>,
     /// Nothing up to this number is missing, but part of it may not be durable yet.
     reached: u64,
     /// Nothing up to this number is missing, and all of it is durable.
@@ -56,7 +58,8 @@ struct Stock {
 #[derive(Debug, Default)]
 pub struct Undecided {
     stocks: BTreeMap<Origin, Stock>,
-    by_key: BTreeMap<Bytes, BTreeSet<Dot>>,
+    /// By the hash of the key.
+    by_key: BTreeSet<(u64, Dot)>,
     count: usize,
     bytes: usize,
     /// For each other replica the number up to which it holds this origin's writes durably.
@@ -98,12 +101,12 @@ impl Undecided {
         self.count += 1;
         self.bytes += weight(&operation);
         for key in operation.write.keys() {
-            self.by_key.entry(key.clone()).or_default().insert(dot);
+            self.by_key.insert((xxh3_64(key), dot));
         }
         let stock = self.stocks.entry(dot.origin).or_default();
         stock.reached = stock.reached.max(dot.number);
         stock.last = stock.last.max(dot.number);
-        stock.operations.insert(dot.number, Held { operation, at, since: now, is_durable });
+        stock.operations.insert(dot.number, Box::new(Held { operation, at, since: now, is_durable }));
     }
 
     /// Takes in a write that was found in the journal at the start, for a state with these `marks`.
@@ -172,7 +175,17 @@ impl Undecided {
 
     /// The write of this dot, if it is here.
     pub fn get(&self, dot: Dot) -> Option<&Held> {
-        self.stocks.get(&dot.origin)?.operations.get(&dot.number)
+        self.stocks.get(&dot.origin)?.operations.get(&dot.number).map(Box::as_ref)
+    }
+
+    /// The origins that have writes here, or had some.
+    pub fn origins(&self) -> impl Iterator<Item = Origin> {
+        self.stocks.keys().copied()
+    }
+
+    /// The first write of an origin after this number.
+    pub fn next(&self, origin: Origin, number: u64) -> Option<&Held> {
+        self.stocks.get(&origin)?.operations.range(number + 1..).next().map(|(_, held)| &**held)
     }
 
     /// Records a write's new place in the journal.
@@ -195,14 +208,20 @@ impl Undecided {
         if self.count == 0 {
             return Vec::new();
         }
-        let dots: BTreeSet<Dot> =
-            keys.into_iter().filter_map(|key| self.by_key.get(key)).flatten().copied().collect();
+        let dots: BTreeSet<Dot> = keys.into_iter().flat_map(|key| self.dots_of(key)).collect();
         dots.into_iter()
             .filter(|dot| dot.number > marks.of(dot.origin))
             .filter_map(|dot| self.get(dot))
             .filter(|held| held.is_durable || unsure == Some(held.operation.dot.origin))
             .map(|held| &held.operation)
             .collect()
+    }
+
+    fn dots_of(&self, key: &Bytes) -> impl Iterator<Item = Dot> {
+        let hash = xxh3_64(key);
+        let from_here = self.by_key.range((hash, Dot { origin: Origin::default(), number: 0 })..);
+        let alike = from_here.map_while(move |(of, dot)| (*of == hash).then_some(*dot));
+        alike.filter(move |dot| self.get(*dot).is_some_and(|held| held.operation.write.keys().eq([key])))
     }
 
     /// For each origin but one the newest write that is durable here or resolved.
@@ -324,12 +343,7 @@ impl Undecided {
                 self.count -= 1;
                 self.bytes -= weight(&held.operation);
                 for key in held.operation.write.keys() {
-                    if let Some(dots) = self.by_key.get_mut(key) {
-                        dots.remove(&dot);
-                        if dots.is_empty() {
-                            self.by_key.remove(key);
-                        }
-                    }
+                    self.by_key.remove(&(xxh3_64(key), dot));
                 }
                 dropped.push(dot);
             }

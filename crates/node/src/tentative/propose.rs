@@ -1,0 +1,70 @@
+//! How a leader brings tentative writes into the log.
+//!
+//! A write follows those that its origin held, and these come on other links, sometimes later. So
+//! the leader proposes from what it holds itself, and goes from origin to origin until none has a
+//! write that may be next. A write that came too early is not sent twice.
+//!
+//! Not here: how writes get to the leader (`replicate`, `repeat`).
+
+use super::lost_writes::Present;
+use super::replicate::{makes_sense, nonsense};
+use super::{Tentative, TentativeContext};
+use crate::event::Event;
+use proto::ids::{GroupId, NodeId};
+use proto::tentative::Operation;
+
+impl Tentative {
+    /// If this node leads the shard, it proposes every write that it holds and whose turn has come.
+    pub(super) fn propose_held(&self, ctx: &mut TentativeContext<'_>, id: GroupId) {
+        let Some(shard) = self.shards.get(&id).filter(|shard| !shard.holdings.is_empty()) else { return };
+        let Some((machine, leader_state)) = ctx.groups.led(id) else { return };
+        let (marks, wall_ms) = (machine.arbitration.marks(), ctx.now.wall_ms);
+        let mut moved = true;
+        while std::mem::take(&mut moved) {
+            for origin in shard.holdings.origins() {
+                while let Some(held) = shard.holdings.next(origin, leader_state.newest_tentative(origin, marks))
+                    // That of another origin was durable there before it left.
+                    && (held.is_durable || origin != self.origin)
+                    && leader_state.takes_tentative(&held.operation, marks)
+                    && ctx.clock.merge_told(held.operation.dep_hlc, wall_ms)
+                    && let Some(time) = ctx.clock.admit_operation(held.operation.time, wall_ms)
+                {
+                    leader_state.accept_tentative(Operation { time, ..held.operation.clone() }, marks);
+                    ctx.dirty.insert(id);
+                    moved = true;
+                }
+            }
+        }
+    }
+
+    /// Another node sends writes for proposal. This node proposes them if it leads the shard.
+    pub(crate) fn submitted(
+        &mut self,
+        ctx: &mut TentativeContext<'_>,
+        from: NodeId,
+        id: GroupId,
+        operations: Vec<Operation>,
+    ) {
+        let Some((machine, leader_state)) = ctx.groups.led(id) else { return };
+        let marks = machine.arbitration.marks();
+        let may_lack = machine.rebuilds.has_lost_majority();
+        let mut too_early = self.shards.get_mut(&id).filter(|_| may_lack).map(|shard| &mut shard.too_early);
+        for (place, mut operation) in operations.into_iter().enumerate() {
+            if !makes_sense(&operation, id, ctx.routing) {
+                return ctx.events.push(Event::PeerRefused { node: from, why: nonsense(id) });
+            }
+            if !ctx.clock.merge_told(operation.dep_hlc, ctx.now.wall_ms) {
+                return; // the sender repeats it
+            }
+            let Some(time) = ctx.clock.admit_operation(operation.time, ctx.now.wall_ms) else { break };
+            operation.time = time;
+            if let Some(too_early) = &mut too_early {
+                let is_all_there = ctx.routing.members().keys().all(|node| ctx.outbox.reaches(*node));
+                too_early.came(&mut operation, place == 0, &Present { leader_state, marks, is_all_there });
+            }
+            leader_state.accept_tentative(operation, marks);
+        }
+        ctx.dirty.insert(id);
+        self.propose_held(ctx, id);
+    }
+}
