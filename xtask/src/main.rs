@@ -1,5 +1,5 @@
 //! The project's own chores, as `cargo xtask`: `tidy` checks the rules of the house, `ci` runs the
-//! whole gate, `package` makes packages.
+//! whole gate, `package` makes packages, and `pgo` the fastest binary.
 //!
 //! They are Rust and not scripts so that a rule has a unit test like any other code. This crate is
 //! outside the layers: it imports none of the product's crates and none of them imports it.
@@ -11,6 +11,7 @@
 mod ci;
 mod licences;
 mod package;
+mod pgo;
 mod source;
 mod tidy;
 mod workspace;
@@ -28,6 +29,8 @@ cargo xtask COMMAND
   ci --only WORD  only the steps whose name contains WORD
   ci --soak       what takes too long for each change: the release binary, simulations at length …
   package         build a Debian package and a tar file of the release binary, below target/package
+  pgo             build a faster binary with profile-guided optimisation: target/pgo/quartet
+  package --pgo   pack that one
   fmt             rewrite all Rust code in the house format
 ";
 
@@ -44,11 +47,16 @@ fn main() -> ExitCode {
 
 fn run(arguments: &[String]) -> Result<ExitCode> {
     let root = workspace::root();
+    let target = std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root.join("target"), Into::into);
     let rest = arguments.get(1..).unwrap_or_default();
     match arguments.first().map(String::as_str) {
         Some("tidy") => tidy::run(&root),
         Some("ci") => ci::run(&root, &ci::Options::parse(rest)?),
-        Some("package") => package::run(&root).map(|()| ExitCode::SUCCESS),
+        Some("package") => match rest.iter().find(|word| *word != "--pgo") {
+            Some(other) => bail!("`package` has no option `{other}`; see `cargo xtask help`"),
+            None => package::run(&root, &target, !rest.is_empty()).map(|()| ExitCode::SUCCESS),
+        },
+        Some("pgo") => pgo::run(&root, &target).map(|_| ExitCode::SUCCESS),
         Some("fmt") => {
             let status = Command::new("cargo").args(["fmt", "--all"]).current_dir(&root).status()?;
             if status.success() { Ok(ExitCode::SUCCESS) } else { bail!("cargo fmt failed") }

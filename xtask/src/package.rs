@@ -25,10 +25,10 @@ struct Packed {
 }
 
 /// Builds the binary and packs it.
-pub(crate) fn run(root: &Path) -> Result<()> {
-    let target = std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root.join("target"), PathBuf::from);
+pub(crate) fn run(root: &Path, target: &Path, is_guided: bool) -> Result<()> {
     // The gate has built it already, and names its place. That one is not for users.
     let (built, folder) = match std::env::var_os("QUARTET_BIN") {
+        _ if is_guided => (crate::pgo::run(root, target)?, target.join("package")),
         Some(built) => (PathBuf::from(built), target.join("gate/package")),
         None => {
             let mut build = Command::new("cargo");
@@ -178,7 +178,7 @@ fn needed_glibc(binary: &[u8]) -> Result<String> {
     Ok(format!("2.{}", minors.max().context("the binary asks for no version of the C library")?))
 }
 
-fn succeed(command: &mut Command) -> Result<()> {
+pub(crate) fn succeed(command: &mut Command) -> Result<()> {
     let name = command.get_program().to_string_lossy().into_owned();
     let status = command.status().with_context(|| format!("{name} does not start"))?;
     ensure!(status.success(), "{name} failed ({status})");
