@@ -13,6 +13,7 @@ import shutil
 import sys
 from collections import defaultdict
 from contextlib import ExitStack
+from functools import partial
 from statistics import median
 
 import applications
@@ -38,7 +39,7 @@ LOADS = [
 def speed(options):
     contestants = {"Quartet": lambda: stores.quartet(options.quartet), "Redis": stores.redis, "Redis, WAIT 1": lambda: stores.redis(replicas=2, flags=["--wait", "1"])}
     contestants |= {"etcd": stores.etcd} if shutil.which("etcd") else {}
-    contestants |= {"before": lambda: stores.quartet(options.before)} if options.before else {}
+    contestants |= {who: partial(stores.quartet, binary) for who, binary in options.before.items()}
     runs, syncs_us = defaultdict(list), []
     for run in range(options.runs):
         syncs_us.append(sync_us())
@@ -110,12 +111,13 @@ def main():
     parser = argparse.ArgumentParser(prog="python3 benches/compare", description=__doc__)
     parser.add_argument("questions", nargs="+", choices=questions)
     parser.add_argument("--quartet", default="target/release/quartet", type=os.path.abspath, help="the binary")
-    parser.add_argument("--before", type=os.path.abspath, help="another build, as one more contestant of `speed` and `failover`")
+    parser.add_argument("--before", default=[], action="append", type=os.path.abspath, help="another build, as one more contestant of `speed` and `failover`; may be repeated")
     parser.add_argument("--cores", default=[2], type=int, nargs="+", help="what `cores` compares with one")
     parser.add_argument("--runs", default=5, type=int)
     parser.add_argument("--span", default="1s", help="how long each load of `speed` and `cores` counts")
     parser.add_argument("--keys", default=10_000_000, type=int, help="the larger store of `size`")
     options = parser.parse_args()
+    options.before = {"before" if len(options.before) == 1 else os.path.relpath(binary): binary for binary in options.before}
     for program in (options.quartet, "redis-server", "redis-cli", "curl"):
         if not shutil.which(program):
             parser.error(f"{program} is missing: see docs/benchmarks.md")

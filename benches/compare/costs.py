@@ -42,11 +42,11 @@ def size(options):
         for keys in (options.keys // 10, options.keys):
             with start() as store:
                 empty = store.resident_bytes()
-                rates = [bench(options, store, f"--keys {keys} --for 3s --load {load}")["rate"] for load in ("get", "put --no-fill")]
+                rates = [bench(options, store, f"--keys {keys} --load {load}")["rate"] for load in ("get --for 3s", "put --no-fill --for 3s", "put --no-fill --for 20s")]
                 node_bytes = (store.resident_bytes() - empty) / len(store.processes)
                 took_s = restart_s(store, keys)
                 rows.append([who, keys, node_bytes / keys, *rates, took_s, took_s * 2**30 / (keys * KEY_AND_VALUE_BYTES)])
-    table(["store", "keys", "bytes a key and node", "GET/s", "SET/s", "restart, s", "s a GiB of keys and values"], rows)
+    table(["store", "keys", "bytes a key and node", "GET/s", "SET/s", "SET/s, the next 20 s", "restart, s", "s a GiB of keys and values"], rows)
 
 
 def restart_s(store, keys):
@@ -96,7 +96,7 @@ def failover(options):
     """From `kill -9` of the node that leads most until another has acknowledged a write to every shard."""
     took, writes = defaultdict(list), [["SET", f"key{number}", "v"] for number in range(256)]
     for run in range(2 * options.runs):
-        for who, binary in {"Quartet": options.quartet, **({"before": options.before} if options.before else {})}.items():
+        for who, binary in {"Quartet": options.quartet, **options.before}.items():
             print(f"kill {run + 1}: {who}", file=sys.stderr)
             with stores.quartet(binary) as store:
                 nodes = stores.status(binary, store)["nodes"]
