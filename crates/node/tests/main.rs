@@ -11,6 +11,7 @@ mod clocks;
 mod collections;
 mod cuts;
 mod disks;
+mod elections;
 mod field_expiry;
 mod figures;
 mod four_levels;

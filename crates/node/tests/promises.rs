@@ -9,11 +9,11 @@ use node::consensus::{Birth, Pace, Replica, founding_point};
 use proto::ids::{GroupId, LogIndex, ReplicaId, Term};
 use proto::peer::{ConsensusKind, ConsensusMessage};
 
-const TIMEOUT: usize = 12;
-const LEADER: ReplicaId = ReplicaId(1);
-const CANDIDATE: ReplicaId = ReplicaId(4);
+pub(crate) const TIMEOUT: usize = 12;
+pub(crate) const LEADER: ReplicaId = ReplicaId(1);
+pub(crate) const CANDIDATE: ReplicaId = ReplicaId(4);
 
-fn message(kind: ConsensusKind, term: u64) -> ConsensusMessage {
+pub(crate) fn message(kind: ConsensusKind, term: u64) -> ConsensusMessage {
     ConsensusMessage {
         kind,
         term: Term(term),
@@ -32,7 +32,7 @@ fn message(kind: ConsensusKind, term: u64) -> ConsensusMessage {
 
 /// Replica 2 of five. It has received messages from the leader of term 2 for longer than an
 /// election timeout, the last one a moment ago.
-fn follower() -> Replica {
+pub(crate) fn follower() -> Replica {
     let mut replica = Replica::new(Birth {
         group: GroupId(1),
         replica: ReplicaId(2),
@@ -51,8 +51,17 @@ fn follower() -> Replica {
 }
 
 /// Steps a message, and returns the responses.
-fn hears(replica: &mut Replica, from: ReplicaId, message: ConsensusMessage) -> Vec<ConsensusMessage> {
+pub(crate) fn hears(
+    replica: &mut Replica,
+    from: ReplicaId,
+    message: ConsensusMessage,
+) -> Vec<ConsensusMessage> {
     replica.step(from, message).expect("admissible");
+    says(replica)
+}
+
+/// The messages that the replica has to send.
+pub(crate) fn says(replica: &mut Replica) -> Vec<ConsensusMessage> {
     let mut said = Vec::new();
     while let Some(work) = replica.take_work() {
         let number = work.number;

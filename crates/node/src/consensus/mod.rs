@@ -15,6 +15,7 @@
 mod admit;
 mod alone;
 mod compaction;
+mod election;
 mod tail;
 mod translate;
 mod view;
@@ -22,6 +23,7 @@ mod view;
 use crate::marks::{Mark, reached};
 use bytes::Bytes;
 use directory::placement::Seats;
+use election::Contest;
 use proto::ids::{GroupId, LogIndex, NodeId, ReplicaId, Term};
 use proto::peer::{Configuration, ConsensusEntry, ConsensusKind, ConsensusMessage, SnapshotPoint};
 use raft::eraftpb::{ConfChangeV2, Message, MessageType, Snapshot};
@@ -228,11 +230,6 @@ impl Replica {
         self.frozen.is_some()
     }
 
-    /// Sets whether this replica should win elections where it can.
-    pub fn set_preferred(&mut self, preferred: bool) {
-        self.preferred = preferred;
-    }
-
     /// One tick. A frozen replica has none (rule 1). The core drops ticks that a stall has delayed,
     /// and never makes them up (rule 8).
     pub fn tick(&mut self) {
@@ -240,32 +237,7 @@ impl Replica {
             return;
         }
         self.drop_what_all_have();
-        self.deaf_ticks = self.deaf_ticks.saturating_sub(1);
-        let (birth, preferred, attempts) = (&self.birth, self.preferred, self.attempts);
-        let timeout_ticks = {
-            let term = self.last_view.term;
-            election_timeout_ticks(
-                birth.seed,
-                birth.group,
-                birth.replica,
-                term,
-                attempts,
-                preferred,
-                birth.pace,
-            )
-        };
-        let fired = self.guard(|raft| {
-            raft.raft.set_randomized_election_timeout(timeout_ticks);
-            let leads = raft.raft.state == StateRole::Leader;
-            raft.tick() && !leads
-        });
-        if fired == Some(true) {
-            reached(Mark::ElectionBegun);
-            self.attempts += 1;
-        }
-        if self.last_view.leader.0 != 0 {
-            self.attempts = 0;
-        }
+        self.tick_election();
         self.transferring = self
             .transferring
             .filter(|_| self.raft.as_ref().is_some_and(|raft| raft.raft.lead_transferee.is_some()));
@@ -284,6 +256,11 @@ impl Replica {
         }
         if message.kind == ConsensusKind::Heartbeat {
             self.all_have = message.index;
+        }
+        let contest = self.contest(from, &message);
+        if contest == Some(Contest::Tie) {
+            self.stand();
+            return Ok(());
         }
         let is_forced = admit::forces_vote(&message);
         let promised = |raft: &RawNode<Tail>| {
@@ -306,6 +283,10 @@ impl Replica {
         if let Some(ticks) = forgotten.flatten() {
             reached(Mark::LeaderForgotten);
             self.deaf_ticks = self.deaf_ticks.max(ticks);
+        }
+        // The library has refused the request first, because its refusal carries the commit index.
+        if contest == Some(Contest::NewerLog) {
+            self.stand();
         }
         Ok(())
     }
@@ -606,31 +587,6 @@ impl Replica {
         self.untold |= leads && inner.raft_log.committed > self.last_view.decided.0;
         self.last_view = View::of(inner);
     }
-}
-
-/// The election timeout of this attempt. It depends only on the arguments, so two runs of the
-/// simulator agree (rule 4). The preferred leader draws from the lowest quarter and the others from
-/// above it, so that most elections have one candidate.
-fn election_timeout_ticks(
-    seed: u64,
-    group: GroupId,
-    replica: ReplicaId,
-    term: Term,
-    attempt: u64,
-    preferred: bool,
-    pace: Pace,
-) -> usize {
-    let mut bytes = [0; 36];
-    bytes[..8].copy_from_slice(&seed.to_le_bytes());
-    bytes[8..12].copy_from_slice(&group.0.to_le_bytes());
-    bytes[12..20].copy_from_slice(&replica.0.to_le_bytes());
-    bytes[20..28].copy_from_slice(&term.0.to_le_bytes());
-    bytes[28..].copy_from_slice(&attempt.to_le_bytes());
-    let draw = xxhash_rust::xxh3::xxh3_64(&bytes);
-    let span = pace.election_timeout_ticks;
-    let quarter = (span / 4).max(1);
-    let (from, width) = if preferred { (span, quarter) } else { (span + quarter, span - quarter) };
-    from + usize::try_from(draw % width.max(1) as u64).expect("smaller than a timeout")
 }
 
 /// The state that every founder computes alike for a new group: index 1, term 1, no entries.

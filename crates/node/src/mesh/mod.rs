@@ -171,7 +171,7 @@ impl Mesh {
             .map(|(node, _)| *node)
             .collect();
         let hears_others = hears != self.hears;
-        self.stale |= fresh != self.fresh;
+        self.stale |= hears_others || fresh != self.fresh;
         (self.hears, self.fresh) = (hears, fresh);
         let changes = if std::mem::take(&mut self.stale) { self.route() } else { Changes::default() };
         (changes, hears_others)
@@ -181,7 +181,7 @@ impl Mesh {
         // For each node, the nodes that receive from it, by their own fresh link states. A peer
         // without a fresh link state is tried directly, if no way to it is sure.
         let mut heard_by: BTreeMap<NodeId, BTreeSet<NodeId>> = BTreeMap::new();
-        for node in &self.fresh {
+        for node in self.fresh.iter().filter(|node| !self.is_gone(**node)) {
             for (peer, _) in &self.states[node].state.hears {
                 if *peer != self.me || self.linked.contains(node) {
                     heard_by.entry(*peer).or_default().insert(*node);
@@ -203,6 +203,13 @@ impl Mesh {
         }
         changes.lost = before.into_keys().filter(|node| !self.hops.contains_key(node)).collect();
         changes
+    }
+
+    /// Whether the link to this node broke and nobody receives from it, as when its process has
+    /// ended. Its last link state is still fresh then, and would show ways to it through all others.
+    fn is_gone(&self, node: NodeId) -> bool {
+        let hears_it = |other: &NodeId| self.states[other].state.hears.iter().any(|(peer, _)| *peer == node);
+        !self.linked.contains(&node) && !self.hears.contains(&node) && !self.fresh.iter().any(hears_it)
     }
 
     /// Peers to which the driver has a link.

@@ -1,0 +1,125 @@
+//! When a replica stands for election, so that the first election after a leader's death succeeds.
+//!
+//! An election that fails costs another timeout. It fails if the candidate asks a voter whose own
+//! timeout is not quite over, if the candidate's log is older than a voter's, or if two candidates
+//! ask each other at the same moment. The rules here meet each case by sending or dropping requests
+//! for pre-votes, which change nobody's term or vote.
+//!
+//! Invariants: a replica stands only after an election timeout without a message of its leader,
+//! because a lease rests on that (`docs/consensus.md`, rule 8). From its second election on, only
+//! its timeouts count. So a replica that reaches no majority cannot hold up one that does.
+//!
+//! Not here: which replica is preferred (`group::leadership`).
+
+use super::{Pace, Replica};
+use crate::marks::{Mark, reached};
+use proto::ids::{GroupId, ReplicaId, Term};
+use proto::peer::{ConsensusKind, ConsensusMessage};
+use raft::StateRole;
+use std::cmp::Ordering;
+
+/// A candidate asks again at so many ticks. The ticks of two nodes are up to one apart, and may
+/// drift by another during a timeout.
+const REPEAT_TICKS: usize = 2;
+
+/// Why a replica stands against a candidate that has asked it for a pre-vote.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Contest {
+    /// This replica's log is newer.
+    NewerLog,
+    /// Both stand with equal logs, and this replica has the lower id.
+    Tie,
+}
+
+impl Replica {
+    /// Sets whether this replica should win elections where it can.
+    pub fn set_preferred(&mut self, preferred: bool) {
+        self.preferred = preferred;
+    }
+
+    /// Ticks the library, with our own timeout (rule 4).
+    pub(super) fn tick_election(&mut self) {
+        self.deaf_ticks = self.deaf_ticks.saturating_sub(1);
+        let birth = &self.birth;
+        let timeout_ticks = election_timeout_ticks(
+            birth.seed,
+            birth.group,
+            birth.replica,
+            self.last_view.term,
+            self.attempts,
+            self.preferred,
+            birth.pace,
+        );
+        let ticked = self.guard(|raft| {
+            raft.raft.set_randomized_election_timeout(timeout_ticks);
+            let leads = raft.raft.state == StateRole::Leader;
+            let has_begun = raft.tick() && !leads;
+            (
+                has_begun,
+                raft.raft.state == StateRole::PreCandidate && raft.raft.election_elapsed <= REPEAT_TICKS,
+            )
+        });
+        let (has_begun, has_just_asked) = ticked.unwrap_or_default();
+        if has_begun {
+            reached(Mark::ElectionBegun);
+            self.attempts += 1;
+        } else if has_just_asked && self.is_first_election() {
+            self.stand();
+        }
+        if self.last_view.leader.0 != 0 {
+            self.attempts = 0;
+        }
+    }
+
+    /// Whether this message is a request that this replica answers by standing itself.
+    pub(super) fn contest(&self, from: ReplicaId, message: &ConsensusMessage) -> Option<Contest> {
+        if message.kind != ConsensusKind::RequestPreVote || !self.is_first_election() {
+            return None;
+        }
+        let raft = &self.raft.as_ref()?.raft;
+        let stands = raft.state == StateRole::PreCandidate;
+        let is_free = raft.state == StateRole::Follower && raft.election_elapsed >= raft.election_timeout();
+        if !(stands || is_free) || !raft.promotable() || message.term.0 != raft.term + 1 {
+            return None;
+        }
+        match (self.last_term(), self.last_view.last).cmp(&(message.log_term, message.index)) {
+            Ordering::Greater => Some(Contest::NewerLog),
+            Ordering::Equal if stands && self.id() < from => Some(Contest::Tie),
+            _ => None,
+        }
+    }
+
+    /// Asks all voters for their pre-votes. The timeout runs on.
+    pub(super) fn stand(&mut self) {
+        self.guard(|raft| raft.campaign().is_ok());
+    }
+
+    fn is_first_election(&self) -> bool {
+        self.attempts <= 1
+    }
+}
+
+/// The election timeout of this attempt. It depends only on the arguments, so two runs of the
+/// simulator agree (rule 4). The preferred leader draws from the lowest quarter and the others from
+/// above it, so that most elections have one candidate.
+fn election_timeout_ticks(
+    seed: u64,
+    group: GroupId,
+    replica: ReplicaId,
+    term: Term,
+    attempt: u64,
+    preferred: bool,
+    pace: Pace,
+) -> usize {
+    let mut bytes = [0; 36];
+    bytes[..8].copy_from_slice(&seed.to_le_bytes());
+    bytes[8..12].copy_from_slice(&group.0.to_le_bytes());
+    bytes[12..20].copy_from_slice(&replica.0.to_le_bytes());
+    bytes[20..28].copy_from_slice(&term.0.to_le_bytes());
+    bytes[28..].copy_from_slice(&attempt.to_le_bytes());
+    let draw = xxhash_rust::xxh3::xxh3_64(&bytes);
+    let span = pace.election_timeout_ticks;
+    let quarter = (span / 4).max(1);
+    let (from, width) = if preferred { (span, quarter) } else { (span + quarter, span - quarter) };
+    from + usize::try_from(draw % width.max(1) as u64).expect("smaller than a timeout")
+}
