@@ -8,6 +8,9 @@ use crate::session::{Answer, Outcome};
 use std::collections::VecDeque;
 use std::io::Write;
 
+/// WAIT gives up after so long, which is before the run gives up on a silent server.
+const WAIT_S: u64 = 10;
+
 /// Counts requests and answers: the n-th answer belongs to the n-th request.
 pub struct Session {
     /// `@` and the level, behind each command's name. Empty for the server's default.
@@ -55,9 +58,14 @@ impl Session {
     pub fn set(&mut self, key: &[u8], value: &[u8], output: &mut Vec<u8>) -> u64 {
         let id = self.ask("SET", &[key, value], output);
         if let Some(copies) = self.copies {
-            let copies = copies.to_string();
-            write!(output, "*3\r\n$4\r\nWAIT\r\n${}\r\n{copies}\r\n$1\r\n0\r\n", copies.len())
-                .expect("a vector takes every byte");
+            let (copies, wait_ms) = (copies.to_string(), (WAIT_S * 1000).to_string());
+            write!(
+                output,
+                "*3\r\n$4\r\nWAIT\r\n${}\r\n{copies}\r\n${}\r\n{wait_ms}\r\n",
+                copies.len(),
+                wait_ms.len()
+            )
+            .expect("a vector takes every byte");
             self.waits.push_back((id, None));
         }
         id
@@ -97,6 +105,7 @@ impl Session {
     pub fn read(&mut self, input: &[u8], answers: &mut Vec<Answer>) -> Result<usize, String> {
         let mut used = 0;
         while let Some((mut outcome, length)) = answer(&input[used..])? {
+            let bytes = &input[used..used + length];
             used += length;
             if std::mem::take(&mut self.awaits_welcome) {
                 match outcome {
@@ -113,7 +122,7 @@ impl Session {
                         *written = Some(outcome);
                         continue;
                     }
-                    Some(Outcome::Written) => {}
+                    Some(Outcome::Written) => outcome = too_few(bytes, self.copies).unwrap_or(outcome),
                     Some(refused) => outcome = refused,
                 }
                 self.waits.pop_front();
@@ -123,6 +132,15 @@ impl Session {
         }
         Ok(used)
     }
+}
+
+/// A refusal, if this answer of WAIT names fewer replicas than were wanted.
+fn too_few(answer: &[u8], wanted: Option<u8>) -> Option<Outcome> {
+    let have: u8 = str::from_utf8(answer.strip_prefix(b":")?).ok()?.trim_end().parse().ok()?;
+    let wanted = wanted.filter(|wanted| have < *wanted)?;
+    Some(Outcome::Refused(format!(
+        "only {have} of {wanted} replicas had a write after {WAIT_S} s; wait for fewer"
+    )))
 }
 
 /// The answer at the start of `input` and its length in bytes, or `None` if it is not complete.
@@ -162,6 +180,15 @@ fn answer(input: &[u8]) -> Result<Option<(Outcome, usize)>, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_write_with_too_few_copies_is_refused_in_words() {
+        let (mut session, mut answers) = (Session::new(None, None).waiting_for(Some(9)), Vec::new());
+        session.set(b"a", b"1", &mut Vec::new());
+        assert_eq!(session.read(b"+OK\r\n:2\r\n", &mut answers), Ok(9));
+        let words = "only 2 of 9 replicas had a write after 10 s; wait for fewer";
+        assert_eq!(answers, [(0, Outcome::Refused(words.into()))]);
+    }
 
     #[test]
     fn a_write_counts_when_its_wait_is_answered_and_a_range_when_it_is_whole() {
