@@ -30,19 +30,20 @@ fn ip(words: &[&str]) -> bool {
 impl Hosts {
     /// Makes this many hosts, numbered from 1.
     pub(crate) fn make(count: u64) -> Option<Hosts> {
-        let number = std::process::id() % 200 + 20;
-        let hosts =
-            Hosts { name: format!("qt{}", std::process::id()), net: format!("10.91.{number}"), count };
+        // Whoever makes a bridge owns its number. A test that shared one would remove the other's
+        // bridge, whose clients would then follow the default route out of the machine.
+        let number =
+            (20..220).find(|number| ip(&["link", "add", &format!("qt{number}b"), "type", "bridge"]))?;
+        let hosts = Hosts { name: format!("qt{number}"), net: format!("10.91.{number}"), count };
         let bridge = hosts.bridge();
-        let made = ip(&["link", "add", &bridge, "type", "bridge"])
-            && ip(&["addr", "add", &format!("{}.254/24", hosts.net), "dev", &bridge])
+        let made = ip(&["addr", "add", &format!("{}.254/24", hosts.net), "dev", &bridge])
             && ip(&["link", "set", &bridge, "up"])
             && (1..=count).all(|host| hosts.add(host));
         made.then_some(hosts)
     }
 
     fn add(&self, host: u64) -> bool {
-        let (space, outer) = (self.space(host), format!("{}v{host}", self.name));
+        let (space, outer) = (self.space(host), self.outer_end(host));
         ip(&["netns", "add", &space])
             && ip(&["link", "add", &outer, "type", "veth", "peer", "name", "eth0", "netns", &space])
             && ip(&["link", "set", &outer, "master", &self.bridge(), "up"])
@@ -53,6 +54,10 @@ impl Hosts {
 
     fn bridge(&self) -> String {
         format!("{}b", self.name)
+    }
+
+    fn outer_end(&self, host: u64) -> String {
+        format!("{}v{host}", self.name)
     }
 
     fn space(&self, host: u64) -> String {
@@ -151,8 +156,21 @@ impl Hosts {
 impl Drop for Hosts {
     fn drop(&mut self) {
         for host in 1..=self.count {
+            // The kernel would remove it only later, when the next test may need its name.
+            ip(&["link", "del", &self.outer_end(host)]);
             ip(&["netns", "del", &self.space(host)]);
         }
         ip(&["link", "del", &self.bridge()]);
     }
+}
+
+#[test]
+fn two_tests_in_one_process_have_networks_of_their_own() {
+    let Some(first) = Hosts::make(1) else {
+        return super::skipped("networks of their own: needs root and ip (iproute2)");
+    };
+    let second = Hosts::make(1).expect("a second network");
+    assert_ne!(first.address(1), second.address(1));
+    drop(second);
+    assert!(ip(&["link", "show", &first.bridge()]));
 }
