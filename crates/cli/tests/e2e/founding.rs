@@ -155,6 +155,10 @@ fn signals_end_a_node_whose_disk_hangs_and_nothing_that_was_answered_is_lost() {
     let mut node = spawn();
     let client = client(ports.base);
     client.set("kept", "v", &SetOptions::new()).expect("a write");
+    // The first writes to a file take another way to the disk than all later ones.
+    for _ in 0..200 {
+        client.set("other", "v", &SetOptions::new()).expect("a write");
+    }
     std::fs::write(&hangs, "").expect("a file");
     let mut stream = TcpStream::connect(("127.0.0.1", ports.base)).expect("it listens");
     stream.write_all(b"SET unanswered v\r\n").expect("it reads");
@@ -169,6 +173,8 @@ fn signals_end_a_node_whose_disk_hangs_and_nothing_that_was_answered_is_lost() {
     kill_process(Pid::from_child(&node.0), Signal::TERM).expect("it runs");
     assert!(log.any(|line| line.contains("stopping at once: the disk has not finished writing the log")));
     ends_well(&mut node);
+    let answer = BufReader::new(stream).lines().next().and_then(Result::ok);
+    assert_ne!(answer.as_deref(), Some("+OK"), "it is not durable");
 
     // A node that cannot even start ends at the first signal. It answers here as soon as it takes
     // signals.
