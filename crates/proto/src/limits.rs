@@ -110,6 +110,8 @@ pub const MAX_NODE_REQUEST_BYTES: usize = 256 * 1024 * 1024;
 /// Reply bytes that the node expects for the commands of one connection in flight at once. Further
 /// commands wait.
 pub const MAX_CONNECTION_EXPECTED_BYTES: usize = 1024 * 1024;
+/// Replies of one connection that wait for the rest of their pipeline. So many bytes leave at once.
+pub const MAX_CORKED_BYTES: usize = 16 * 1024;
 /// Reply bytes that one connection may leave unread before the node stops reading its requests. The
 /// node closes it if it reads none of them and sends on. Many clients send everything before they
 /// read.

@@ -188,13 +188,8 @@ impl Driver {
             Phase::Draining { .. } => now + DRAIN_GLANCE,
         };
         let desk = self.desk.deadline().unwrap_or(stop);
-        let first = [
-            self.seat.core.next_deadline(),
-            self.body.links.deadline(now),
-            self.next_founding_tick,
-            stop,
-            desk,
-        ];
+        let first =
+            [self.seat.next_deadline(), self.body.links.deadline(now), self.next_founding_tick, stop, desk];
         first.into_iter().fold(now + LONGEST_SLEEP, Mono::min) - now
     }
 

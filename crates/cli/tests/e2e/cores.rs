@@ -112,6 +112,14 @@ fn commands_about_the_node_are_about_all_its_cores() {
 }
 
 #[test]
+fn a_reply_leaves_although_the_command_that_came_with_it_waits_for_ever() {
+    let (_cluster, clients) = three_cores(&[]);
+    for mut client in clients {
+        assert_eq!(client.ask("SET k v\r\nBLPOP nothing 0"), "OK");
+    }
+}
+
+#[test]
 fn messages_reach_the_clients_of_other_cores() {
     let (_cluster, mut clients) = three_cores(&[]);
     for _ in 0..3 {

@@ -95,11 +95,8 @@ fn serve(mut seat: Seat, mut poll: Poll, loan: &Loan) -> Option<()> {
     let (mut events, mut waiting) = (Events::with_capacity(EVENTS_PER_POLL), Waiting::default());
     let mut scratch = vec![0; SCRATCH_BYTES];
     loop {
-        let rest = if seat.resp.wants_a_turn() {
-            Duration::ZERO
-        } else {
-            seat.core.next_deadline() - seat.clock.mono()
-        };
+        let rest =
+            if seat.resp.wants_a_turn() { Duration::ZERO } else { seat.next_deadline() - seat.clock.mono() };
         waiting.wait(&mut poll, &mut events, rest).expect("waiting for the network");
         for event in events.iter().filter(|event| event.token().0 >= RESP) {
             seat.resp.ready(event.token().0, event.into());

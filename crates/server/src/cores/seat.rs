@@ -32,6 +32,11 @@ impl Seat {
         Seat { core: ManuallyDrop::new(core), resp, is_wanted: false, mailbox, clock, registry }
     }
 
+    /// The latest moment at which it needs a turn.
+    pub(crate) fn next_deadline(&self) -> Mono {
+        self.resp.next_deadline().into_iter().fold(self.core.next_deadline(), Mono::min)
+    }
+
     /// Takes what other threads have sent.
     pub(crate) fn take_posts(&mut self, now: Now) {
         self.resp.trace().set_now(now);

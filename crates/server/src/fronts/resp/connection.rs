@@ -169,6 +169,8 @@ pub(super) struct Connection {
     pub is_in_line: bool,
     /// It is in the list of those that have something to write.
     pub is_dirty: bool,
+    /// Until when its replies may wait for those behind them.
+    pub corked_until: Option<Mono>,
     /// The input holds no whole command.
     pub is_starved: bool,
     /// Bytes of the half received command, which the decoder holds.
@@ -235,6 +237,7 @@ impl Connection {
             is_queued: false,
             is_in_line: false,
             is_dirty: false,
+            corked_until: None,
             is_starved: true,
             partial_bytes: 0,
             partial_since: now,

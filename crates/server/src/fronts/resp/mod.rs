@@ -2,6 +2,7 @@
 //!
 //! * `connection`: one client's socket and buffers. `pipeline`: its commands in flight.
 //!   `reply_buffer`: bytes on their way out. `answers`: turns outcomes into replies.
+//!   `corking`: replies that wait for those behind them.
 //! * `listeners`: the ports, each with the level that its connections start with. `entrance`:
 //!   accepts and refuses clients. `early_clients`: those that come before there is a cluster.
 //! * `execution`: the way of one command. `transactions`, `scripts`: those that are more than one.
@@ -34,6 +35,7 @@ mod connection;
 mod connection_commands;
 mod context;
 mod copies;
+mod corking;
 mod early_clients;
 mod entrance;
 mod execution;
@@ -80,6 +82,7 @@ use crate::readiness::Readiness;
 use crate::trace::Trace;
 use admission::Admission;
 use connection::{Connection, Over, ReplyMode, SMALL_BYTES};
+use corking::Corks;
 use entrance::{FAREWELL, FAREWELLS};
 use key_events::AskedEvents;
 use listeners::Listeners;
@@ -157,6 +160,7 @@ pub(crate) struct RespFront {
     line: VecDeque<Ticket>,
     admission: Admission,
     dirty: Vec<usize>,
+    corks: Corks,
     /// Set once the node takes no more commands: until then it says so.
     drains_until: Option<Mono>,
     open: Arc<AtomicUsize>,
@@ -208,6 +212,7 @@ impl RespFront {
             line: VecDeque::new(),
             admission: Admission::new(table().len()),
             dirty: Vec::new(),
+            corks: Corks::default(),
             drains_until: None,
             open,
             privileged: None,
@@ -299,6 +304,7 @@ impl RespFront {
     pub(crate) fn flush(&mut self, core: &mut Core, now: Now) {
         self.look_at_copies(core, now);
         self.release_messages(now.mono);
+        self.uncork_due(now.mono);
         let mut dirty = std::mem::take(&mut self.dirty);
         for at in dirty.drain(..) {
             let Some(mut connection) = self.connections[at].take() else { continue };
@@ -410,6 +416,9 @@ impl RespFront {
             }
         }
         self.shared.counts.error_replies += std::mem::take(&mut connection.out.errors);
+        if self.corks.holds(connection, now.mono) {
+            return;
+        }
         // Before the replies leave: the client may send on as soon as it has them.
         let received = connection.session.refused.is_unsent().then(|| connection.received());
         let n = connection.write(now.mono);

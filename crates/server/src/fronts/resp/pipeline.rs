@@ -163,6 +163,8 @@ pub(super) struct Pipeline {
     pub held_reply_bytes: usize,
     /// A command was answered from the state since the last look, in its turn or not.
     pub is_served: bool,
+    /// When the command arrived whose reply was written last.
+    last_started: Option<Mono>,
     window: usize,
     usual_reply_bytes: usize,
 }
@@ -176,6 +178,7 @@ impl Default for Pipeline {
             request_bytes: 0,
             held_reply_bytes: 0,
             is_served: false,
+            last_started: None,
             window: FIRST_WINDOW,
             usual_reply_bytes: 0,
         }
@@ -186,6 +189,11 @@ impl Pipeline {
     /// Whether nothing is in flight.
     pub(super) fn is_empty(&self) -> bool {
         self.waiting.is_empty()
+    }
+
+    /// Whether the next command to be answered arrived together with the last that was.
+    pub(super) fn is_amid_arrival(&self) -> bool {
+        self.waiting.front().is_some_and(|next| Some(next.started) == self.last_started)
     }
 
     /// Whether another command may be taken.
@@ -294,6 +302,7 @@ impl Pipeline {
             }
         };
         self.request_bytes -= front.request_bytes;
+        self.last_started = Some(front.started);
         self.first += 1;
         self.waiting.pop_front();
         Some(left)
