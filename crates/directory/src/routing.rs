@@ -117,16 +117,13 @@ impl Routing {
     /// record and the node is a member. It need not be among the replicas: the map may be older
     /// than the group's last change. Returns whether it did.
     pub fn learn_leader(&mut self, group: GroupId, term: Term, node: NodeId) -> bool {
-        if !self.members.contains_key(&node) || self.replicas(group).is_empty() {
-            return false;
+        let is_news = self.leaders.get(&group).is_none_or(|(known, _)| *known < term)
+            && self.members.contains_key(&node)
+            && !self.replicas(group).is_empty();
+        if is_news {
+            self.leaders.insert(group, (term, node));
         }
-        match self.leaders.get(&group) {
-            Some((known, _)) if *known >= term => false,
-            _ => {
-                self.leaders.insert(group, (term, node));
-                true
-            }
-        }
+        is_news
     }
 
     /// All slots in runs of one primary each. While a shard elects, its last leader stays listed.

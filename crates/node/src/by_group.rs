@@ -85,7 +85,7 @@ impl<T> Index<&GroupId> for GroupMap<T> {
 }
 
 /// Some groups. As an iterator it takes them out, the lowest first.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct GroupSet {
     /// A bit for each word that is not zero.
     used: u64,

@@ -266,6 +266,17 @@ impl LogEntry {
     pub fn is_unhurried(bytes: &[u8]) -> bool {
         matches!(bytes.first(), Some(3 | 4 | 8 | 10 | 12))
     }
+
+    /// The key of a strong write, found without decoding the entry. Nearly all writes begin with
+    /// their key; for the others these are any bytes, so they serve only as a hint.
+    pub fn likely_key(bytes: &[u8]) -> Option<&[u8]> {
+        type Head<'a> = (Timestamp, StreamPosition, Option<(&'a [u8], u64)>);
+        let [1, write @ ..] = bytes else { return None };
+        let (_, [1, _family, _kind, fields @ ..]) = postcard::take_from_bytes::<Head<'_>>(write).ok()? else {
+            return None;
+        };
+        postcard::from_bytes(fields).ok()
+    }
 }
 
 #[cfg(test)]
@@ -326,6 +337,30 @@ mod tests {
         assert!(!is_unhurried(&LogEntry::Write { proposed, position, client: None, deed: Deed::Nothing }));
         assert!(!is_unhurried(&LogEntry::Directory { proposed, change: Bytes::new() }));
         assert!(!LogEntry::is_unhurried(&[]), "the consensus library's own");
+    }
+
+    #[test]
+    fn the_key_of_a_write_is_found_without_decoding_its_entry() {
+        let position = StreamPosition {
+            coordinator: CoordinatorId(1),
+            incarnation: Incarnation(1),
+            number: 300,
+            previous: 299,
+            acknowledged: 0,
+        };
+        let numbered = Some(ClientNumber { client: Bytes::from_static(b"me"), number: 7 });
+        for line in ["SET key v", "INCR key", "HSET key f v", "LPUSH key v", "ZADD key 1 m"] {
+            let words: Vec<Bytes> = line.split(' ').map(|word| Bytes::from_static(word.as_bytes())).collect();
+            let command = crate::commands::parse_request(&words).expect(line).request.command;
+            let crate::command::Command::Write { write, .. } = command else { panic!("{line} writes") };
+            for client in [None, numbered.clone()] {
+                let deed = Deed::Apply(write.clone());
+                let entry = LogEntry::Write { proposed: Timestamp(1 << 60), position, client, deed };
+                let bytes = postcard::to_stdvec(&entry).expect("it is memory");
+                assert_eq!(LogEntry::likely_key(&bytes), Some(&b"key"[..]), "{line}");
+                assert_eq!(LogEntry::likely_key(&bytes[..12]), None);
+            }
+        }
     }
 
     fn bytes_of(write: &Option<Write>) -> Vec<u8> {

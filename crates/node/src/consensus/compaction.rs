@@ -7,7 +7,7 @@
 //!
 //! Safety never rests on this: a follower that lacks a dropped entry gets a snapshot.
 
-use super::Replica;
+use super::{Replica, View};
 use proto::ids::LogIndex;
 
 impl Replica {
@@ -19,6 +19,13 @@ impl Replica {
             self.all_have = matched.fold(self.last_view.decided, LogIndex::min);
         }
         self.compact(self.all_have.min(self.last_view.applied));
+    }
+
+    /// The payloads in memory that are committed and not yet applied.
+    pub fn unapplied(&self) -> impl Iterator<Item = &[u8]> {
+        let View { decided, applied, .. } = self.last_view;
+        let raft = self.raft.as_ref().filter(|_| decided > applied);
+        raft.into_iter().flat_map(move |raft| raft.store().unapplied(decided))
     }
 
     /// The lowest log position that an answering follower still needs from memory. `None` if this

@@ -73,6 +73,13 @@ impl Tail {
         &self.applied
     }
 
+    /// The payloads of the entries that are not applied, up to this index.
+    pub(super) fn unapplied(&self, last: LogIndex) -> impl Iterator<Item = &[u8]> {
+        let at = |index: u64| (index.saturating_sub(self.compacted.0) as usize).min(self.entries.len());
+        let first = self.applied.index.0;
+        self.entries.range(at(first)..at(last.0.max(first))).map(|entry| &entry.data[..])
+    }
+
     pub(super) fn set_hard_state(&mut self, hard_state: RaftHardState) {
         self.hard_state = hard_state;
     }

@@ -64,6 +64,7 @@ impl Core {
 
     /// The same at the beginning of a drain, without those that can be answered now.
     pub(super) fn answer_arrived(&mut self) {
+        self.prefetch_arrived();
         let mut arrived = std::mem::take(&mut self.arrived);
         self.out.reserve(arrived.len());
         for (connection, request, body) in arrived.drain(..) {

@@ -16,6 +16,7 @@
 //! * `cuts`: the state as of one time, for backups; `restoring`: a new cluster that begins with it;
 //! * `subscribers`, `changed_keys`: messages for clients;
 //! * `letters`, `sibling_reads`: the mail of the node's other cores;
+//! * `prefetch`: keys on their way into the processor's cache;
 //! * `report`, `figures`, `whole_node`: the view from outside.
 //!
 //! A drain takes these steps, in order:
@@ -51,6 +52,7 @@ pub mod memory;
 pub mod outbox;
 mod peer_messages;
 pub mod peers;
+mod prefetch;
 pub mod recovery;
 mod refounding;
 mod relaying;
@@ -333,6 +335,7 @@ impl Core {
                 moved = true;
                 self.message(self.coordinator.me, message);
             }
+            self.prefetch_committed();
             for id in std::mem::take(&mut self.dirty) {
                 moved = true;
                 self.pump(id);

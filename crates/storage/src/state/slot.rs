@@ -81,7 +81,7 @@ fn find(entries: &[Entry], position: u64, key: &[u8]) -> Result<usize, usize> {
         let place = &entries[at].place;
         place.position.cmp(&position).then_with(|| place.key.as_slice().cmp(key))
     };
-    let mut at = ((position * entries.len() as u64) >> 48) as usize;
+    let mut at = guess(entries, position);
     while at > 0 && compare(at - 1).is_ge() {
         at -= 1;
     }
@@ -93,6 +93,11 @@ fn find(entries: &[Entry], position: u64, key: &[u8]) -> Result<usize, usize> {
         }
     }
     Err(at)
+}
+
+/// The index that a position would have if all were spread exactly evenly.
+fn guess(entries: &[Entry], position: u64) -> usize {
+    ((position * entries.len() as u64) >> 48) as usize
 }
 
 impl SlotState {
@@ -151,6 +156,22 @@ impl SlotState {
             Items::Small(entries) => find(entries, position, key).ok().map(|at| &entries[at].item),
             Items::Large(map) => map.get(&Place { position, key: Blob::from(key) }),
         }
+    }
+
+    /// Loads the entries at which a search for this position begins (`prefetch`).
+    pub(super) fn touch_around(&self, position: u64) {
+        let Items::Small(entries) = &self.items else { return };
+        for entry in entries[guess(entries, position).saturating_sub(1)..].iter().take(3) {
+            std::hint::black_box((entry.place.position, entry.item.version));
+        }
+    }
+
+    /// The first item from this position on; `None` in a large slot, whose search takes too long
+    /// to be done twice (`prefetch`).
+    pub(super) fn first_at(&self, position: u64) -> Option<&Item> {
+        let Items::Small(entries) = &self.items else { return None };
+        let (Ok(at) | Err(at)) = find(entries, position, &[]);
+        entries.get(at).map(|entry| &entry.item)
     }
 
     /// Stores an item, and returns the one that it replaces.

@@ -1,0 +1,48 @@
+//! Names the keys that the core is about to read or write, so that `storage` prefetches them.
+//!
+//! One group has too few of them at a time, so the keys of all groups go together. Nothing here has
+//! an effect but on speed.
+
+use super::Core;
+use proto::command::Command;
+use proto::level::Level;
+use proto::log_entry::LogEntry;
+use proto::ops::{Read, StringRead};
+use storage::state::prefetch;
+
+/// More keys would push the first ones out of the cache before their turn.
+const MOST_KEYS: usize = 256;
+
+impl Core {
+    /// The keys of the reads that have arrived, if this core will answer them.
+    pub(super) fn prefetch_arrived(&self) {
+        let keys = self.arrived.iter().filter_map(|(_, _, body)| {
+            let Command::Read { slot, read } = &body.command else { return None };
+            let group = self.groups.get(&self.routing.shard_of(*slot).group())?;
+            if body.ladder.rungs().first()?.level == Level::Linearizable && !group.view().serves {
+                return None;
+            }
+            Some((&group.machine.as_shard()?.state, key_of(read)?))
+        });
+        prefetch(keys.take(MOST_KEYS));
+    }
+
+    /// The keys of the entries that the next pumps apply.
+    pub(super) fn prefetch_committed(&self) {
+        let groups = self.dirty.clone().filter_map(|id| self.groups.get(&id));
+        let keys = groups.filter_map(|group| Some((&group.machine.as_shard()?.state, group))).flat_map(
+            |(state, group)| {
+                let keys = group.replica_ref().unapplied().filter_map(LogEntry::likely_key);
+                keys.map(move |key| (state, key))
+            },
+        );
+        prefetch(keys.take(MOST_KEYS));
+    }
+}
+
+fn key_of(read: &Read) -> Option<&[u8]> {
+    match read {
+        Read::String(StringRead::Get { key }) => Some(key),
+        _ => None,
+    }
+}

@@ -1,0 +1,81 @@
+//! Brings the items of several keys into the processor's cache, before they are read or written.
+//!
+//! The way to a value passes four pointers, and in a large state each is a cache miss. One lookup
+//! waits for them in turn. Here each step is taken for all keys before the next one, so the
+//! processor waits for the misses of one step together (group prefetching, Chen et al. 2004).
+//!
+//! It changes nothing, and any bytes may be named as a key.
+
+use super::ShardState;
+use super::slot::{SlotState, position_of};
+use super::value::Value;
+use proto::slots::slot_of;
+use std::hint::black_box;
+use std::sync::Arc;
+
+/// A processor has about so many misses in flight.
+const KEYS_AT_ONCE: usize = 32;
+const CACHE_LINE_BYTES: usize = 64;
+/// The processor fetches the rest of a longer value by itself.
+const VALUE_BYTES: usize = 4 * CACHE_LINE_BYTES;
+
+/// Prefetches each key in its shard.
+pub fn prefetch<'a>(keys: impl Iterator<Item = (&'a ShardState, &'a [u8])>) {
+    let mut places = keys.filter_map(|(state, key)| {
+        let index = usize::from(slot_of(key).0.wrapping_sub(state.first.0));
+        Some((state.slots.get(index)?, position_of(key)))
+    });
+    while let Some(first) = places.next() {
+        let (mut some, mut len) = ([first; KEYS_AT_ONCE], 1);
+        for place in places.by_ref().take(KEYS_AT_ONCE - 1) {
+            some[len] = place;
+            len += 1;
+        }
+        if len > 1 {
+            touch(&some[..len]);
+        }
+        if len < KEYS_AT_ONCE {
+            return;
+        }
+    }
+}
+
+/// Safe Rust has no prefetch instruction. A load whose result nothing waits for does the same.
+fn touch(places: &[(&Arc<SlotState>, u64)]) {
+    for (slot, _) in places {
+        black_box((Arc::strong_count(slot), slot.len(), slot.bytes()));
+    }
+    for (slot, position) in places {
+        slot.touch_around(*position);
+    }
+    for (slot, position) in places {
+        if let Some(Value::String(value)) = slot.first_at(*position).map(|item| &item.value) {
+            let value = value.as_slice();
+            let value = &value[..value.len().min(VALUE_BYTES)];
+            for byte in value.iter().step_by(CACHE_LINE_BYTES).chain(value.last()) {
+                black_box(*byte);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proto::hlc::Timestamp;
+    use proto::ids::Slot;
+
+    #[test]
+    fn any_number_of_keys_may_be_named_whether_present_absent_or_of_another_shard() {
+        let keys: Vec<Vec<u8>> = (0..3_000).map(|number| format!("k{number}").into_bytes()).collect();
+        let mut state = ShardState::new(Slot(4_096), 8_192);
+        for key in keys.iter().filter(|key| (4_096..12_288).contains(&slot_of(key).0)).step_by(2) {
+            state.put_string(key, &key.repeat(usize::from(key[1] - b'0') * 20), Timestamp(1));
+        }
+        for count in [0, 1, 2, KEYS_AT_ONCE, keys.len()] {
+            let mut named = 0;
+            prefetch(keys[..count].iter().map(|key| (&state, &key[..])).inspect(|_| named += 1));
+            assert_eq!(named, count);
+        }
+    }
+}
