@@ -40,7 +40,10 @@ pub struct Connection {
     session: Session,
     output: Vec<u8>,
     sent: usize,
+    /// It keeps its length: to clear the room for each read would empty the processor's cache.
     input: Vec<u8>,
+    /// So many bytes of `input` have come and are not used yet.
+    received: usize,
     flights: VecDeque<Flight>,
 }
 
@@ -61,7 +64,15 @@ impl Connection {
         poll.registry().register(&mut stream, token, Interest::READABLE | Interest::WRITABLE)?;
         let mut output = Vec::new();
         session.greet(&mut output);
-        Ok(Connection { stream, session, output, sent: 0, input: Vec::new(), flights: VecDeque::new() })
+        Ok(Connection {
+            stream,
+            session,
+            output,
+            sent: 0,
+            input: Vec::new(),
+            received: 0,
+            flights: VecDeque::new(),
+        })
     }
 
     /// The number of requests in flight.
@@ -133,10 +144,10 @@ impl Connection {
     pub fn receive(&mut self, landed: &mut Vec<Landed>) -> Result<(), String> {
         let mut answers = Vec::new();
         loop {
-            let before = self.input.len();
-            self.input.resize(before + READ_BYTES, 0);
-            let read = self.stream.read(&mut self.input[before..]);
-            self.input.truncate(before + *read.as_ref().unwrap_or(&0));
+            let room = self.received..self.received + READ_BYTES;
+            self.input.resize(self.input.len().max(room.end), 0);
+            let read = self.stream.read(&mut self.input[room]);
+            self.received += *read.as_ref().unwrap_or(&0);
             let emptied = match read {
                 Ok(0) => return Err("closed by the server".to_owned()),
                 Ok(count) => count < READ_BYTES,
@@ -146,7 +157,7 @@ impl Connection {
                 Err(error) if error.kind() == ErrorKind::Interrupted => continue,
                 Err(error) => return Err(error.to_string()),
             };
-            let used = self.session.read(&self.input, &mut self.output, &mut answers);
+            let used = self.session.read(&self.input[..self.received], &mut self.output, &mut answers);
             let now = Instant::now();
             for (id, outcome) in answers.drain(..) {
                 let index = self
@@ -157,7 +168,11 @@ impl Connection {
                 let flight = self.flights.remove(index).expect("just found");
                 landed.push(Landed { tag: flight.tag, took: now - flight.since, outcome });
             }
-            self.input.drain(..used?);
+            let used = used?;
+            if used > 0 {
+                self.input.copy_within(used..self.received, 0);
+                self.received -= used;
+            }
             if emptied {
                 return Ok(());
             }
