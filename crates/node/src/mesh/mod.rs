@@ -206,7 +206,7 @@ impl Mesh {
     }
 
     /// Whether the link to this node broke and nobody receives from it, as when its process has
-    /// ended. Its last link state is still fresh then, and would show ways to it through all others.
+    /// ended. Its last link state is still fresh then, and would show ways to it through others.
     fn is_gone(&self, node: NodeId) -> bool {
         let hears_it = |other: &NodeId| self.states[other].state.hears.iter().any(|(peer, _)| *peer == node);
         !self.linked.contains(&node) && !self.hears.contains(&node) && !self.fresh.iter().any(hears_it)
