@@ -20,8 +20,8 @@ run 5s
 equal
 1: STRLEN "filling:99"
 ---
-3 leads in term 2
+1 leads in term 2
 1 leads in term 3
-1 leads in term 4
+3 has installed a snapshot
 all replicas are equal
 1: STRLEN filling:99 → 1003

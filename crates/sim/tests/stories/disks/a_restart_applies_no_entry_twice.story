@@ -14,7 +14,7 @@ equal
 ---
 1: INCR n → 1
 1: INCR n → 2
-3 leads in term 2
+1 leads in term 2
 1: INCR n → 3
 1 leads in term 3
 1: GET n → "3"

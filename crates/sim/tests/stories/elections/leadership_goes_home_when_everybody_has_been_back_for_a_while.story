@@ -5,10 +5,8 @@ crash 1 kill
 run 2s
 leaders
 ---
-3 leads in term 2
-3 leads no more in term 2
-2 leads in term 3
-2 leads in term 3
+2 leads in term 2
+2 leads in term 2
 
 start 1
 run 4s
@@ -17,8 +15,8 @@ leaders
 run 200ms
 equal
 ---
-2 leads no more in term 3
-1 leads in term 4
-1 leads in term 4
+2 leads no more in term 2
+1 leads in term 3
+1 leads in term 3
 2: SET k v → OK
 all replicas are equal

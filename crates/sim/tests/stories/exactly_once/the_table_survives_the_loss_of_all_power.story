@@ -9,6 +9,6 @@ run 2s
 2: GET n
 ---
 1: WITH n linearizable ID carol:1 DO INCR n → 1
-3 leads in term 2
+1 leads in term 2
 2: WITH n linearizable ID carol:1 DO INCR n → 1
 2: GET n → "1"

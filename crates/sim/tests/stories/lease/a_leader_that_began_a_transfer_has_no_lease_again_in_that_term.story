@@ -12,12 +12,10 @@ lose all from 1 to 2
 run 1300ms
 leaders
 ---
-3 leads in term 2
-3 leads no more in term 2
-2 leads in term 3
+2 leads in term 2
 2: SET k old → OK
 2 to 1: timeout-now
-2 leads in term 3
+2 leads in term 2
 
 # The round that proves this read would grant a lease in any other term. Then 2 is told nothing more.
 2: WITH k linearizable DEADLINE 500 DO GET k
@@ -29,7 +27,7 @@ leaders
 2: WITH k linearizable DEADLINE 100 DO GET k
 ---
 2: WITH k linearizable DEADLINE 500 DO GET k → "old"
-1 leads in term 4
-1 leads in term 4; 2 leads in term 3
+1 leads in term 3
+1 leads in term 3; 2 leads in term 2
 1: SET k new → OK
 2: WITH k linearizable DEADLINE 100 DO GET k → NOQUORUM

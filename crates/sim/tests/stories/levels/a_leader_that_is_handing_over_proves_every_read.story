@@ -16,13 +16,11 @@ leaders
 2: WITH k linearizable DEADLINE 100 DO GET k
 2.b: WITH k linearizable DEADLINE 100 DO SET k x
 ---
-3 leads in term 2
-3 leads no more in term 2
-2 leads in term 3
+2 leads in term 2
 2: SET k old → OK
 2: WITH k linearizable DEADLINE 500 DO GET k → "old"
-1 leads in term 4
-1 leads in term 4; 2 leads in term 3
+1 leads in term 3
+1 leads in term 3; 2 leads in term 2
 1: SET k new → OK
 2: WITH k linearizable DEADLINE 100 DO GET k → NOQUORUM
 2.b: WITH k linearizable DEADLINE 100 DO SET k x → NOQUORUM

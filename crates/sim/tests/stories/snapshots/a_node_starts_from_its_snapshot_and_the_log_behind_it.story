@@ -16,7 +16,7 @@ equal
 ---
 1: SET k v → OK
 1: INCR n → 1
-3 leads in term 2
+1 leads in term 2
 1: GET k → "v"
 1: INCR n → 2
 all replicas are equal
