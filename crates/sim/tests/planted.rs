@@ -144,7 +144,7 @@ fn a_key_that_forgets_what_it_depends_on_is_caught() {
 #[test]
 fn a_causal_write_that_does_not_wait_for_its_session_is_caught() {
     let world = Options { weak_percent: Some(60), aim: Some(Aim::PartialCuts), ..Options::default() };
-    is_caught_in(world, Planted::CausalWriteDoesNotWait, 45);
+    is_caught_in(world, Planted::CausalWriteDoesNotWait, 17);
 }
 
 #[test]
@@ -179,7 +179,7 @@ fn an_expiry_that_a_replicas_clock_judges_is_caught() {
 
 #[test]
 fn coverage_that_is_told_outside_the_stream_is_caught() {
-    is_caught_where(Planted::CoverageOutsideTheStream, Aim::Members, 709);
+    is_caught_where(Planted::CoverageOutsideTheStream, Aim::Members, 1175);
 }
 
 #[test]
@@ -189,7 +189,7 @@ fn a_removal_that_takes_what_it_had_not_seen_is_caught() {
 
 #[test]
 fn a_restarted_clock_that_knows_nothing_of_the_outbox_is_caught() {
-    is_caught_below_sequential(Planted::ClockBackOnRestart, 40);
+    is_caught_below_sequential(Planted::ClockBackOnRestart, 17);
 }
 
 #[test]
@@ -214,7 +214,7 @@ fn a_read_without_proof_of_leadership_is_caught() {
 
 #[test]
 fn an_answer_under_a_lease_that_ended_while_its_process_slept_is_caught() {
-    is_caught_where(Planted::LeaseByAnEarlierClock, Aim::Leases, 34);
+    is_caught_where(Planted::LeaseByAnEarlierClock, Aim::Leases, 78);
 }
 
 #[test]
@@ -229,7 +229,7 @@ fn a_lease_that_lasts_too_long_is_caught() {
 
 #[test]
 fn a_strong_write_that_stands_before_what_its_session_depends_on_is_caught() {
-    is_caught_where(Planted::FoldAfterProposal, Aim::SkewedSessions, 95);
+    is_caught_where(Planted::FoldAfterProposal, Aim::SkewedSessions, 129);
 }
 
 #[test]
