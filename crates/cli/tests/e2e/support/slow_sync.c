@@ -1,10 +1,28 @@
 /* Makes every fdatasync and fsync of a process take SLOW_SYNC_MS longer, and hang for as long as there is a file SLOW_SYNC_WHILE. Appends a dot to the file SLOW_SYNC_COUNT for each, so that a test can see that it was there. Loaded with LD_PRELOAD. */
 #define _GNU_SOURCE
 #include <dlfcn.h>
+#include <errno.h>
 #include <fcntl.h>
+#include <linux/filter.h>
+#include <linux/seccomp.h>
+#include <stddef.h>
 #include <stdlib.h>
+#include <sys/prctl.h>
+#include <sys/syscall.h>
 #include <time.h>
 #include <unistd.h>
+
+/* A node writes and syncs its log with one pwritev2, which does not pass the C library. Without that call it uses fdatasync. */
+__attribute__((constructor)) static void refuse_pwritev2(void) {
+  struct sock_filter rules[] = {
+      BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, nr)),
+      BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, SYS_pwritev2, 0, 1),
+      BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ERRNO | ENOSYS),
+      BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW),
+  };
+  struct sock_fprog filter = {sizeof rules / sizeof *rules, rules};
+  if (prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) || prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &filter)) abort();
+}
 
 static void slow(void) {
   const char *ms = getenv("SLOW_SYNC_MS"), *count = getenv("SLOW_SYNC_COUNT");
