@@ -20,6 +20,7 @@ import applications
 import stores
 from costs import background, failover, idle, size
 from measuring import bench, sync_us, table
+from profiling import profile
 
 # The name, the arguments of `quartet bench`, and for loads that only Quartet has, the one of the others that stands next to it.
 LOADS = [
@@ -107,11 +108,11 @@ def leader(store, key):
 
 
 def main():
-    questions = {question.__name__: question for question in (speed, cores, transactions, idle, size, background, failover)}
+    questions = {question.__name__: question for question in (speed, cores, transactions, idle, size, background, failover, profile)}
     parser = argparse.ArgumentParser(prog="python3 benches/compare", description=__doc__)
     parser.add_argument("questions", nargs="+", choices=questions)
     parser.add_argument("--quartet", default="target/release/quartet", type=os.path.abspath, help="the binary")
-    parser.add_argument("--before", default=[], action="append", type=os.path.abspath, help="another build, as one more contestant of `speed` and `failover`; may be repeated")
+    parser.add_argument("--before", default=[], action="append", type=os.path.abspath, help="another build, as one more contestant of `speed`, `failover` and `profile`; may be repeated")
     parser.add_argument("--cores", default=[2], type=int, nargs="+", help="what `cores` compares with one")
     parser.add_argument("--runs", default=5, type=int)
     parser.add_argument("--span", default="1s", help="how long each load of `speed` and `cores` counts")
