@@ -43,6 +43,9 @@ pub struct Config {
     /// Whether linearizable reads may rest on a lease (`docs/consensus.md`, rule 8). The simulator
     /// and the stories turn it off to see rounds.
     pub lease: bool,
+    /// A read round without an answer for so long begins again, and its answer counts no more. So
+    /// this must be longer than any round trip with which a leader can be elected.
+    pub round_patience: Duration,
     /// If a leader has had a time newer than its shard's last entry for so long, it appends an
     /// empty entry. It asks for promises about the gc floor at most this often.
     pub safe_time_interval: Duration,
@@ -88,6 +91,7 @@ impl Config {
             silence: Duration::from_millis(1_000),
             settle: Duration::from_secs(3),
             lease: true,
+            round_patience: Duration::from_millis(600),
             safe_time_interval: Duration::from_millis(100),
             moves_replicas: true,
             replace_after: Duration::from_secs(300),

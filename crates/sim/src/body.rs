@@ -74,6 +74,8 @@ impl World {
         let mut config = Config::new(identity, set, member, seed);
         config.memory_limit_bytes = self.params.memory_limit_bytes;
         config.lease = self.params.lease;
+        // So rounds begin again often, and answers to earlier ones still arrive.
+        config.round_patience = 3 * config.tick;
         config.moves_replicas = self.params.moves.is_on;
         config.replace_after = Duration::from_nanos(self.params.moves.replace_after_ns);
         config.segment_sizes.first_bytes = self.params.segment_bytes;

@@ -258,6 +258,15 @@ fn quickest(cluster: &TestCluster, at: u64, words: &[&str]) -> Duration {
 }
 
 #[test]
+fn fault_linearizable_reads_are_answered_between_nodes_that_are_continents_apart() {
+    let cluster = TestCluster::start(3);
+    let client = cluster.client_with(PATIENCE);
+    client.set("far", "v", &client::SetOptions::new()).expect("a write");
+    expect_exit(&fault(&cluster, 1, &["delay", "100"]), 0);
+    assert_eq!(client.get("far").expect("a read").as_deref(), Some(&b"v"[..]));
+}
+
+#[test]
 fn fault_slow_links_cost_each_round_between_nodes_and_nothing_where_none_is_made() {
     let cluster = TestCluster::start(3);
     let key = led_elsewhere(&cluster, 1);

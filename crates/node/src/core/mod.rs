@@ -508,11 +508,10 @@ impl Core {
         for (group, to) in self.transfers.tick(now) {
             self.report_transfer(group, to, false);
         }
-        let patience = self.config.tick * 3;
         for (id, group) in self.groups.iter_mut() {
             group.replica().set_preferred(self.leadership.preferred(*id) == Some(self.me));
             group.replica().tick();
-            group.leader_state.reads.retry(now, patience);
+            group.leader_state.reads.retry(now, self.config.round_patience);
             group.safe_reads.drop_overdue(now);
             // No session reads the directory.
             if group.view().serves && *id != GroupId::DIRECTORY {
