@@ -67,6 +67,12 @@ pub enum Input {
         /// Whether it gets an error, and not the answer of a command that found nothing.
         with_error: bool,
     },
+    /// The client's blocking commands and `WAIT`s must not wait, usually because it has
+    /// disconnected. This covers the requests that the core has so far. All are still answered.
+    StopWaiting {
+        /// The client's connection.
+        connection: ConnectionId,
+    },
     /// A whole frame has arrived from an authenticated peer link (`proto::frame`). That peer made
     /// it or relayed it.
     Frame {

@@ -20,16 +20,21 @@ pub(crate) struct Readiness {
     /// The other side has closed, the socket is broken, or there is urgent data. Reading must go on
     /// until the socket has no more.
     pub is_hung_up: bool,
+    /// The other side has closed its sending direction, or the socket is broken. Data that it sent
+    /// before may still be unread.
+    pub is_read_closed: bool,
     /// There may be room again.
     pub is_writable: bool,
 }
 
 impl From<&Event> for Readiness {
     fn from(event: &Event) -> Readiness {
-        let is_hung_up = event.is_read_closed() || event.is_error() || event.is_priority();
+        let is_read_closed = event.is_read_closed() || event.is_error();
+        let is_hung_up = is_read_closed || event.is_priority();
         Readiness {
             is_readable: event.is_readable() || is_hung_up,
             is_hung_up,
+            is_read_closed,
             is_writable: event.is_writable(),
         }
     }

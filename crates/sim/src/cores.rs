@@ -49,6 +49,7 @@ impl Cores {
             Input::Tick => return,
             Input::Request { connection, .. }
             | Input::Unblock { connection, .. }
+            | Input::StopWaiting { connection }
             | Input::Subscribe { connection, .. } => self.home(*connection),
             Input::ConnectionClosed { connection } => self.homes.remove(connection).unwrap_or(0),
             Input::Change { .. } | Input::RecoverDirectory { .. } => self.random.index(self.threads.len()),

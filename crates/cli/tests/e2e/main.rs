@@ -19,6 +19,7 @@ mod copies;
 mod cores;
 mod crash;
 mod dev;
+mod disconnects;
 mod faults;
 mod founding;
 mod full_disk;

@@ -273,6 +273,16 @@ impl Coordinator {
             client.nothing = plain(Reply::error("UNBLOCKED client unblocked via CLIENT UNBLOCK"));
         }
         client.to_try.clear();
+        self.expire_blocked(connection, now);
+    }
+
+    /// Ends the timeout of a client now. Its first attempt at each key still happens.
+    pub(super) fn expire_blocked(&mut self, connection: ConnectionId, now: Mono) {
+        let Some(id) = self.blocked.by_connection.get(&connection).copied() else { return };
+        let Some(client) = self.blocked.clients.get_mut(&id) else { return };
+        if !client.sent.is_empty() {
+            client.to_try.clear();
+        }
         if let Some(until) = client.until.replace(now) {
             self.blocked.deadlines.remove(&(until, id));
         }
@@ -308,6 +318,9 @@ impl Coordinator {
                 let Some(client) = self.blocked.clients.get_mut(&wait) else {
                     return self.blocked.over.push((group, from, wait));
                 };
+                if client.until.is_some_and(|until| now >= until) {
+                    return; // the client may be gone, and must not start another pop
+                }
                 let there = (0..client.tries.len()).filter(|at| client.tries[*at].0 == group);
                 let new: Vec<usize> = there.filter(|at| !client.to_try.contains(at)).collect();
                 client.to_try.extend(new);

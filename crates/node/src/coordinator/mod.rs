@@ -26,6 +26,7 @@ pub(crate) mod placed_reads;
 pub mod plan;
 pub mod reads;
 pub(crate) mod scanning;
+pub(crate) mod stop_waiting;
 pub mod streams;
 pub(crate) mod tentative;
 mod together;

@@ -229,9 +229,14 @@ impl Coordinator {
             if now < until {
                 return;
             }
-            let certain = self.waits.waits.get(&id).map_or(0, |wait| wait.certain(&self.watermarks));
-            self.answer_wait(id, certain);
+            self.expire_wait(id);
         }
+    }
+
+    /// Answers a WAIT with what is certain now.
+    pub(super) fn expire_wait(&mut self, id: u64) {
+        let certain = self.waits.waits.get(&id).map_or(0, |wait| wait.certain(&self.watermarks));
+        self.answer_wait(id, certain);
     }
 
     fn answer_wait(&mut self, id: u64, certain: usize) {

@@ -225,6 +225,11 @@ impl Core {
                 self.pass_on_arrived();
                 self.coordinator.unblock(connection, with_error, now.mono);
             }
+            Input::StopWaiting { connection } => {
+                self.pass_on_arrived();
+                self.sibling_reads.stop_waiting(connection);
+                self.coordinator.stop_waiting(connection, now.mono);
+            }
             Input::Subscribe { connection, subscription, is_on } => {
                 self.subscribe(connection, subscription, is_on);
             }

@@ -7,6 +7,7 @@
 
 use super::Core;
 use super::direct_reads::{DirectRead, Found};
+use crate::coordinator::stop_waiting::clear_timeout;
 use crate::marks::{Mark, reached};
 use crate::siblings::mail::Letter;
 use proto::command::{Command, Request};
@@ -56,6 +57,13 @@ impl SiblingReads {
     /// Whether no request of this connection may begin now.
     pub(super) fn hold_back(&self, connection: ConnectionId) -> bool {
         self.connections.get(&connection).is_some_and(Away::holds_back)
+    }
+
+    /// The requests that are held back must not wait once they begin (`Input::StopWaiting`).
+    pub(super) fn stop_waiting(&mut self, connection: ConnectionId) {
+        if let Some(away) = self.connections.get_mut(&connection) {
+            away.behind.iter_mut().for_each(|(_, body)| clear_timeout(body));
+        }
     }
 }
 

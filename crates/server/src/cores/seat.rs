@@ -37,9 +37,11 @@ impl Seat {
         self.resp.next_deadline().into_iter().fold(self.core.next_deadline(), Mono::min)
     }
 
-    /// Takes what other threads have sent.
+    /// Takes what other threads have sent. Disconnects of clients come first, so that no message
+    /// starts a pop for a client that is known to be gone.
     pub(crate) fn take_posts(&mut self, now: Now) {
         self.resp.trace().set_now(now);
+        self.step_orders(now);
         for post in self.mailbox.take() {
             match post {
                 Post::Mail(mail) => self.core.step(now, Input::Mail(mail)),

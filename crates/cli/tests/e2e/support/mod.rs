@@ -8,6 +8,7 @@ pub(crate) mod hosts;
 pub(crate) mod mixed;
 pub(crate) mod ports;
 pub(crate) mod single;
+pub(crate) mod socket;
 pub(crate) mod split;
 pub(crate) mod web;
 pub(crate) mod workload;

@@ -147,10 +147,15 @@ pub(super) struct Connection {
     /// Reading must go on until the socket is empty. Either the client has closed its side, and the
     /// end is still to be read, or urgent data ends reads early.
     pub is_hung_up: bool,
+    /// The operating system has reported the end of the client's stream. Commands before it may
+    /// still be unread.
+    pub is_read_closed: bool,
+    /// More input is pipelined behind the blocking command than the node buffers.
+    pub has_overflowed: bool,
     /// The client has closed its sending side; commands that it sent before may still have to
     /// begin.
     pub has_ended: bool,
-    /// The client takes no more replies. Its commands are carried out all the same.
+    /// The client takes no more replies. Its commands still run, up to the first that would block.
     pub is_gone: bool,
     /// Nothing more is read. The connection ends when everything is answered and written.
     pub is_closing: bool,
@@ -227,6 +232,8 @@ impl Connection {
             out: ReplyBuffer::default(),
             is_readable: true,
             is_hung_up: false,
+            is_read_closed: false,
+            has_overflowed: false,
             has_ended: false,
             is_gone: false,
             is_closing: false,
@@ -277,9 +284,12 @@ impl Connection {
             && self.pipeline.has_room()
     }
 
-    /// Whether the socket may be read: bytes that were read before must be parsed first.
+    /// Whether the socket may be read: bytes that were read before must be parsed first, unless a
+    /// command blocks (`blocked`).
     pub(super) fn may_read(&self) -> bool {
-        self.is_readable && !self.has_ended && self.may_parse()
+        self.is_readable
+            && !self.has_ended
+            && (self.may_parse() || self.is_blocked() && !self.has_overflowed && !self.is_closing)
     }
 
     /// Whether it sends more while it has as many unread replies as it may. If it reads none of
@@ -386,7 +396,12 @@ impl Connection {
                     self.last_heard = now;
                     self.is_starved = false;
                     self.input.extend_from_slice(&scratch[..n]);
-                    match self.arrivals.back_mut().filter(|(_, then)| now - *then < SAME_ARRIVAL) {
+                    let is_blocked = self.is_blocked(); // then no waiting time counts
+                    match self
+                        .arrivals
+                        .back_mut()
+                        .filter(|(_, then)| is_blocked || now - *then < SAME_ARRIVAL)
+                    {
                         Some((bytes, _)) => *bytes += n,
                         None => self.arrivals.push_back((n, now)),
                     }
@@ -462,7 +477,7 @@ impl Connection {
                 let is_given = matches!(&outcome, Outcome::Done { reply, .. } if !reply.is_error());
                 self.session.refused.setting(Setting::Session, !is_given, is_told);
             }
-            Awaited::Element => {}
+            Awaited::Element => return self.unblocked(request, outcome),
             Awaited::Function => self.found_function(&outcome),
             Awaited::Versions { keys } => return self.session.transaction.watch(keys, outcome),
             Awaited::Script { name } => {

@@ -2,7 +2,8 @@
 //!
 //! * `connection`: one client's socket and buffers. `pipeline`: its commands in flight.
 //!   `reply_buffer`: bytes on their way out. `answers`: turns outcomes into replies.
-//!   `corking`: replies that wait for those behind them.
+//!   `corking`: replies that wait for those behind them. `blocked`: clients that disconnect while
+//!   a command blocks.
 //! * `listeners`: the ports, each with the level that its connections start with. `entrance`:
 //!   accepts and refuses clients. `early_clients`: those that come before there is a cluster.
 //! * `execution`: the way of one command. `transactions`, `scripts`: those that are more than one.
@@ -28,6 +29,7 @@
 mod admission;
 mod answers;
 mod backup;
+mod blocked;
 mod buffers;
 mod client_kill;
 mod cluster;
@@ -250,6 +252,10 @@ impl RespFront {
         if let Some(Some(connection)) = self.connections.get_mut(at) {
             connection.is_readable |= readiness.is_readable;
             connection.is_hung_up |= readiness.is_hung_up;
+            if readiness.is_read_closed && !std::mem::replace(&mut connection.is_read_closed, true) {
+                // Not left to the connection's turn: a wake-up for it may arrive before that.
+                self.shared.orders.push(Input::StopWaiting { connection: connection.id });
+            }
             if readiness.is_readable && !connection.is_queued {
                 connection.is_queued = true;
                 // A client that waited for its answer before it sent more comes before those that
@@ -464,6 +470,7 @@ impl RespFront {
             core.step(now, Input::ConnectionClosed { connection: connection.id });
             return;
         }
+        Self::stop_waits(&connection, core, now);
         let waits_for_budget = is_large
             && self.shared.buffers.requests.bytes() > MAX_NODE_REQUEST_BYTES
             && self.privileged.is_some_and(|other| other != at);

@@ -218,6 +218,14 @@ impl Pipeline {
         }
     }
 
+    /// The client gets no reply to this request.
+    pub(super) fn silence(&mut self, request: RequestId) {
+        let at = request.0.checked_sub(self.first);
+        if let Some(pending) = at.and_then(|at| self.waiting.get_mut(at as usize)) {
+            pending.is_silent = true;
+        }
+    }
+
     /// Takes a reply of the front itself, which waits for its turn.
     pub(super) fn push_reply(&mut self, reply: Reply, version: Version, started: Mono) {
         self.held_reply_bytes += reply.weight_bytes();

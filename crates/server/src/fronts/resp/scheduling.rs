@@ -131,7 +131,12 @@ impl RespFront {
             if !self.reads_on(connection) || read >= READ_PER_TURN_BYTES {
                 return Ok(());
             }
-            if self.shared.buffers.requests.bytes() + read > MAX_NODE_REQUEST_BYTES
+            if connection.is_blocked() {
+                connection.has_overflowed = self.is_input_full(connection);
+                if connection.has_overflowed {
+                    return Ok(());
+                }
+            } else if self.shared.buffers.requests.bytes() + read > MAX_NODE_REQUEST_BYTES
                 && connection.request_bytes() > SMALL_BYTES
             {
                 match self.privileged {
@@ -159,6 +164,7 @@ impl RespFront {
     pub(super) fn reads_on(&self, connection: &Connection) -> bool {
         let ahead = connection.input.len() + connection.head.as_ref().map_or(0, |head| head.bytes);
         let may_be_ahead = admission::read_ahead_bytes(self.open.load(Ordering::Relaxed));
-        connection.may_read() && (ahead < may_be_ahead || !connection.has_unbegun())
+        connection.may_read()
+            && (ahead < may_be_ahead || !connection.has_unbegun() || connection.is_blocked())
     }
 }
