@@ -78,9 +78,18 @@ impl TestCluster {
 
     /// Resident memory of a node, in bytes.
     pub(crate) fn resident_bytes(&self, id: u64) -> u64 {
+        self.memory_bytes(id, "VmRSS:")
+    }
+
+    /// The most resident memory that a node has had, in bytes.
+    pub(crate) fn peak_resident_bytes(&self, id: u64) -> u64 {
+        self.memory_bytes(id, "VmHWM:")
+    }
+
+    fn memory_bytes(&self, id: u64, field: &str) -> u64 {
         let pid = self.pid(id).expect("the node runs");
         let status = std::fs::read_to_string(format!("/proc/{pid}/status")).expect("Linux shows it");
-        let line = status.lines().find(|line| line.starts_with("VmRSS:")).expect("a line for it");
+        let line = status.lines().find(|line| line.starts_with(field)).expect("a line for it");
         line.split_whitespace().nth(1).and_then(|kib| kib.parse::<u64>().ok()).expect("a number") * 1024
     }
 

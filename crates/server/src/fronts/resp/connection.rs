@@ -273,6 +273,11 @@ impl Connection {
         self.out.len_bytes() + self.pipeline.held_reply_bytes
     }
 
+    /// The same without messages that it shares with other connections.
+    pub(super) fn own_reply_bytes(&self) -> usize {
+        self.out.own_bytes() + self.pipeline.held_reply_bytes
+    }
+
     /// Whether the next command may be parsed.
     pub(super) fn may_parse(&self) -> bool {
         !self.is_closing

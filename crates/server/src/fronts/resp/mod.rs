@@ -7,7 +7,7 @@
 //! * `listeners`: the ports, each with the level that its connections start with. `entrance`:
 //!   accepts and refuses clients. `early_clients`: those that come before there is a cluster.
 //! * `execution`: the way of one command. `transactions`, `scripts`: those that are more than one.
-//!   `subscribing`, `tracking`: messages for clients.
+//!   `subscribing`, `broadcast`, `tracking`: messages for clients.
 //! * `connection_commands`, `server_commands`, `info`, `settings`, `cluster`, `faults`: commands
 //!   that never reach the core. `context`, `rates`: the data that they read.
 //! * `siblings`, `buffers`: the fronts of the node's other cores.
@@ -30,6 +30,7 @@ mod admission;
 mod answers;
 mod backup;
 mod blocked;
+mod broadcast;
 mod buffers;
 mod client_kill;
 mod cluster;
@@ -83,6 +84,7 @@ use crate::links::Throttle;
 use crate::readiness::Readiness;
 use crate::trace::Trace;
 use admission::Admission;
+use broadcast::Broadcasts;
 use connection::{Connection, Over, ReplyMode, SMALL_BYTES};
 use corking::Corks;
 use entrance::{FAREWELL, FAREWELLS};
@@ -163,6 +165,7 @@ pub(crate) struct RespFront {
     admission: Admission,
     dirty: Vec<usize>,
     corks: Corks,
+    broadcasts: Broadcasts,
     /// Set once the node takes no more commands: until then it says so.
     drains_until: Option<Mono>,
     open: Arc<AtomicUsize>,
@@ -215,6 +218,7 @@ impl RespFront {
             admission: Admission::new(table().len()),
             dirty: Vec::new(),
             corks: Corks::default(),
+            broadcasts: Broadcasts::default(),
             drains_until: None,
             open,
             privileged: None,
@@ -321,6 +325,7 @@ impl RespFront {
         if self.dirty.is_empty() {
             self.dirty = dirty; // keeps its capacity
         }
+        self.count_broadcasts();
         if self.shared.buffers.replies.own_bytes > MAX_NODE_REPLY_BYTES {
             self.close_fattest(core, &mut [], now);
         }
@@ -451,7 +456,7 @@ impl RespFront {
         let held = if is_over {
             (0, 0, 0)
         } else {
-            (connection.request_bytes(), connection.reply_bytes(), connection.pipeline.unanswered)
+            (connection.request_bytes(), connection.own_reply_bytes(), connection.pipeline.unanswered)
         };
         self.shared.buffers.requests.count(held.0, connection.accounted.0);
         self.shared.buffers.replies.count(held.1, connection.accounted.1);

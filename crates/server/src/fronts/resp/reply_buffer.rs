@@ -7,6 +7,7 @@ use crate::links::Outbox;
 use bytes::{Buf, Bytes, BytesMut};
 use proto::reply::Reply;
 use proto::resp::{Version, encode};
+use std::collections::VecDeque;
 use std::io::{self, ErrorKind, Write};
 
 /// Values of this length and more are passed by reference.
@@ -19,6 +20,11 @@ const KEPT_BYTES: usize = 16 * 1024;
 pub(super) struct ReplyBuffer {
     chunks: Outbox,
     tail: BytesMut,
+    /// The chunks that other buffers have too (`broadcast`): where each ends, and its length.
+    shared: VecDeque<(u64, usize)>,
+    shared_bytes: usize,
+    /// Bytes of `chunks` that were ever written.
+    written_bytes: u64,
     /// Errors among the replies, until the front counts them.
     pub errors: u64,
 }
@@ -27,6 +33,12 @@ impl ReplyBuffer {
     /// Bytes that wait.
     pub(super) fn len_bytes(&self) -> usize {
         self.chunks.len_bytes() + self.tail.len()
+    }
+
+    /// The memory that this buffer alone holds.
+    pub(super) fn own_bytes(&self) -> usize {
+        let references = self.shared.len() * (size_of::<Bytes>() + size_of::<(u64, usize)>());
+        self.len_bytes().saturating_sub(self.shared_bytes) + references
     }
 
     /// Whether nothing waits.
@@ -49,6 +61,15 @@ impl ReplyBuffer {
         }
     }
 
+    /// Appends an encoded message that other buffers have too.
+    pub(super) fn push_shared(&mut self, message: Bytes) {
+        self.close_tail();
+        let bytes = message.len();
+        self.chunks.push(message);
+        self.shared.push_back((self.written_bytes + self.chunks.len_bytes() as u64, bytes));
+        self.shared_bytes += bytes;
+    }
+
     fn close_tail(&mut self) {
         if !self.tail.is_empty() {
             let tail: Bytes = self.tail.split().freeze();
@@ -62,6 +83,10 @@ impl ReplyBuffer {
         if !self.chunks.is_empty() {
             self.close_tail();
             written += self.chunks.write_to(socket)?;
+            self.written_bytes += written as u64;
+            while let Some((_, bytes)) = self.shared.pop_front_if(|(end, _)| *end <= self.written_bytes) {
+                self.shared_bytes -= bytes;
+            }
         }
         while self.chunks.is_empty() && !self.tail.is_empty() {
             match socket.write(&self.tail) {

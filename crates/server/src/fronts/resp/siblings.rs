@@ -136,6 +136,7 @@ impl RespFront {
                 now,
                 "it does not read its replies, and the node's memory for replies is used up",
             );
+            front.count_broadcasts();
         }
     }
 

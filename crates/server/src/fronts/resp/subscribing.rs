@@ -12,7 +12,7 @@ use node::core::Core;
 use node::io::Input;
 use proto::commands::Row;
 use proto::ids::ConnectionId;
-use proto::limits::{MAX_SUBSCRIBER_UNREAD_BYTES, MAX_SUBSCRIPTIONS};
+use proto::limits::{MAX_NODE_REPLY_BYTES, MAX_SUBSCRIBER_UNREAD_BYTES, MAX_SUBSCRIPTIONS};
 use proto::reply::Reply;
 use proto::resp::Version;
 use proto::subscribers::Subscription;
@@ -95,13 +95,22 @@ impl RespFront {
 
     /// Hands a message to clients. One that reads too slowly is cut off.
     pub(crate) fn push(&mut self, to: &[ConnectionId], message: &Reply, core: &mut Core, now: Now) {
+        let mut broadcast = self.broadcasts.begin(message, to.len());
         for id in to {
             let at = super::place_of(*id);
             let Some(Some(connection)) = self.connections.get_mut(at) else { continue };
             if connection.id != *id {
                 continue;
             }
-            connection.reply(message.clone(), connection.session.version, now.mono);
+            let version = connection.session.version;
+            match &mut broadcast {
+                Some(broadcast) if connection.pipeline.is_empty() => {
+                    connection.out.push_shared(broadcast.encoded(version));
+                }
+                _ => connection.reply(message.clone(), version, now.mono),
+            }
+            let bytes = connection.own_reply_bytes();
+            self.shared.buffers.replies.count(bytes, std::mem::replace(&mut connection.accounted.1, bytes));
             if let Some((_, Awaited::Element)) = connection.awaited {
                 self.held_messages.entry(at).or_insert(now.mono + BEHIND_ELEMENT);
             }
@@ -114,8 +123,25 @@ impl RespFront {
                     "it has subscribed to messages and reads them too slowly: more than {MAX_SUBSCRIBER_UNREAD_BYTES} bytes wait"
                 );
                 self.end(at, core, now, &why);
+            } else if self.shared.buffers.replies.bytes() > MAX_NODE_REPLY_BYTES / 2
+                && let Some(mut connection) = self.connections[at].take()
+            {
+                // One turn can bring any number of messages, so memory is not left to its end.
+                self.write(&mut connection, now);
+                self.settle(at, connection, Ok(()), core, now);
             }
         }
+        drop(broadcast);
+        self.count_broadcasts();
+        if self.shared.buffers.replies.own_bytes > MAX_NODE_REPLY_BYTES {
+            self.close_fattest(core, &mut [], now);
+        }
+    }
+
+    /// Brings the shared messages up to date in the node's reply account.
+    pub(super) fn count_broadcasts(&mut self) {
+        let (bytes, before_bytes) = self.broadcasts.recount();
+        self.shared.buffers.replies.count(bytes, before_bytes);
     }
 }
 
