@@ -136,6 +136,8 @@ pub struct ClusterTime {
     /// Since when the logs have been ahead of the time that this node goes by.
     behind_since: Option<Mono>,
     looked: Mono,
+    /// Round trips that began before this moment include a time in which this node was busy.
+    echoes_since: Mono,
     step: Step,
     peers: BTreeMap<NodeId, Peer>,
     clocks: BTreeMap<NodeId, Record>,
@@ -159,6 +161,7 @@ impl ClusterTime {
             strays_since: None,
             behind_since: None,
             looked: now.mono,
+            echoes_since: Mono(0),
             step: Step::default(),
             peers: BTreeMap::new(),
             clocks: BTreeMap::new(),
@@ -217,12 +220,18 @@ impl ClusterTime {
         ClockReading { wall_ms: wall_ms(now, self.own_us), sent_ns: now.0, echo }
     }
 
+    /// This node was busy until now. Round trips that include that time would make all other clocks
+    /// look off, and so its own look wrong.
+    pub fn ignore_echoes_before(&mut self, now: Mono) {
+        self.echoes_since = now;
+    }
+
     /// A peer has announced the reading of its clock.
     pub fn heard(&mut self, node: NodeId, announce: &Announce, now: Mono) {
         let Announce { incarnation, reading, clock: newest, .. } = *announce;
         let way_us = reading
             .echo
-            .filter(|echo| echo.incarnation == self.incarnation)
+            .filter(|echo| echo.incarnation == self.incarnation && echo.sent_ns >= self.echoes_since.0)
             .and_then(|echo| now.0.checked_sub(echo.sent_ns)?.checked_sub(echo.kept_ns))
             .map(|ns| i64::try_from(ns / 2_000).unwrap_or(i64::MAX / 4));
         let shown_us =

@@ -91,6 +91,9 @@ pub enum Input {
         /// The peer.
         node: NodeId,
     },
+    /// A core is in a long step or drain, usually because of a slow command. The driver repeats this
+    /// at least every 100 ms while it lasts. That core itself gets it before its next drain.
+    Busy(Busy),
     /// Another core of this node has put out this mail.
     Mail(Mail),
     /// A disk job ended.
@@ -143,6 +146,15 @@ pub enum Input {
     /// Stop in good order: the core hands its leaderships over, finishes the requests that are
     /// under way, and then puts out `Output::Stopped`.
     Stop,
+}
+
+/// Where a core is busy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Busy {
+    /// At this peer. Only the first core gets this from the driver.
+    Peer(NodeId),
+    /// At this node. Every core gets this.
+    Core(CoreId),
 }
 
 /// An output, from the core to the driver.

@@ -211,6 +211,13 @@ impl Subscriptions {
         if sent.missing.is_empty() { self.end(number) } else { None }
     }
 
+    /// This node is busy, and will answer. Orders wait for it, so that their counts are complete.
+    pub(crate) fn wait_for(&mut self, node: NodeId, now: Mono) {
+        for sent in self.orders.values_mut().filter(|sent| sent.missing.contains(&node)) {
+            sent.until = now + PATIENCE;
+        }
+    }
+
     /// The next order that has waited for long enough.
     pub(crate) fn overdue(&mut self, now: Mono) -> Option<(Asker, Reply)> {
         while let Some((number, _)) = self.orders.first_key_value().filter(|(_, sent)| now >= sent.until) {

@@ -6,6 +6,7 @@ mod across;
 mod arbitration;
 mod away_origins;
 mod blocking;
+mod busy;
 mod changed_keys;
 mod clocks;
 mod collections;

@@ -234,6 +234,14 @@ pub const MAX_CONFLICT_BYTES: usize = 1024 * 1024;
 pub const DEFAULT_DEADLINE_MS: u64 = 2_000;
 /// The longest deadline that a request may name, in milliseconds.
 pub const MAX_DEADLINE_MS: u64 = 600_000;
+/// How long a worker thread may stay in one turn of its loop, in milliseconds. Until then its node
+/// keeps its leaderships, and default deadlines are extended. Afterwards the worker counts as stuck.
+pub const MAX_BUSY_MS: u64 = 20_000;
+/// The longest extension of the default deadline of a script or command over several shards, in
+/// milliseconds. It runs again whenever its keys have changed, so its limit is lower.
+pub const MAX_CROSS_SHARD_EXTENSION_MS: u64 = 8_000;
+/// Leaders that may die while they hold one script. After that it is not sent to another one.
+pub const MAX_LEADERS_LOST_PER_SCRIPT: usize = 2;
 /// How far ahead of the node's own time a timestamp from one node or one session may be, in
 /// milliseconds.
 pub const MAX_CLOCK_OFFSET_MS: u64 = 500;

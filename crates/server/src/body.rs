@@ -15,6 +15,7 @@ use crate::links::{Links, is_loopback};
 use crate::refusal::Refusal;
 use crate::signals::Signals;
 use crate::waiting::Waiting;
+use crate::watchdog::Watchdog;
 use directory::Address;
 use mio::net::TcpListener;
 use mio::{Events, Interest, Poll, Token, Waker};
@@ -54,6 +55,7 @@ pub(crate) struct Body {
     pub http: HttpThread,
     pub calls: Calls,
     pub metrics: Arc<Metrics>,
+    pub watchdog: Arc<Watchdog>,
     /// Open client connections of all fronts.
     pub open: Arc<AtomicUsize>,
     /// How many there may be.
@@ -100,7 +102,12 @@ impl Body {
             let faults = Faults::new(config.allow_faults);
             let links = Links::new(peers, secret, poll.registry(), LINKS, &waker, &metrics, faults)?;
             let (handoff, calls) = channel(waker.clone(), metrics.clone());
-            let http_settings = HttpSettings { password: password.clone(), ladder: config.http_level };
+            let watchdog = Watchdog::start(links.busy_notices())?;
+            let http_settings = HttpSettings {
+                password: password.clone(),
+                ladder: config.http_level,
+                watchdog: watchdog.clone(),
+            };
             let http = HttpThread::start(
                 http_std,
                 handoff,
@@ -126,6 +133,7 @@ impl Body {
                 http,
                 calls,
                 metrics,
+                watchdog,
                 open,
                 max_clients,
                 password,

@@ -29,7 +29,7 @@ use directory::founding::{Founding, Input as FoundingInput, Output as FoundingOu
 use mio::Token;
 use node::core::Core;
 use node::core::whole_node::WholeNode;
-use node::io::{Input, Output};
+use node::io::{Busy, Input, Output};
 use proto::ids::NodeId;
 use proto::time::{Mono, Now};
 use std::time::Duration;
@@ -127,8 +127,10 @@ impl Driver {
     pub(crate) fn run(mut self, ready: impl FnOnce()) -> Result<(), Refusal> {
         let mut ready = Some(ready);
         self.body.signals.end_at_once(false);
+        self.seat.watched.attach();
         loop {
             self.body.wait(self.rest())?;
+            self.seat.watched.begin_turn();
             let now = self.body.clock.now();
             let signals = self.take_events();
             if signals > 0 && !self.begin_stop(now, signals) {
@@ -153,6 +155,7 @@ impl Driver {
             if self.phase == Phase::Serving && self.unready.look(&self.seat.core, now) {
                 self.with_all(|seats, now| unready::tell(&whole(seats).status(now)));
             }
+            self.seat.watched.end_turn();
             if self.is_over(now) {
                 break;
             }
@@ -225,6 +228,7 @@ impl Driver {
             match event {
                 LinkEvent::Up(node) => self.seat.core.step(now, Input::LinkUp { node }),
                 LinkEvent::Down(node) => self.seat.core.step(now, Input::LinkDown { node }),
+                LinkEvent::Busy(node) => self.seat.core.step(now, Input::Busy(Busy::Peer(node))),
                 LinkEvent::Frame { from, bytes } => {
                     self.seat.resp.trace().received(&bytes);
                     self.seat.core.step(now, Input::Frame { from, bytes });
@@ -277,6 +281,7 @@ impl Driver {
     fn carry_out(&mut self) -> Result<(), Refusal> {
         let clock = self.body.clock;
         let now = clock.now();
+        self.seat.report_busy_cores(now);
         let outputs = self.seat.core.drain(now);
         // Not earlier than anything that was read in this turn: a slow link holds its frames from
         // this moment on.

@@ -206,7 +206,7 @@ fn before_serving<T>(
                 LinkEvent::Expected { .. } => {}
                 LinkEvent::Up(_) | LinkEvent::Down(_) | LinkEvent::Frame { .. } => {}
                 // No client can order faults before there is a cluster.
-                LinkEvent::FaultAnswer { .. } | LinkEvent::NobodyThere(_) => {}
+                LinkEvent::FaultAnswer { .. } | LinkEvent::NobodyThere(_) | LinkEvent::Busy(_) => {}
             }
         }
         if now >= next_tick {

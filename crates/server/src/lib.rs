@@ -3,8 +3,9 @@
 //!
 //! One thread (`driver`) runs the core with `mio`. It reads Redis connections (`fronts::resp`) and
 //! peer links (`links`), steps the core, drains it, and writes. Two threads wait for the disk
-//! (`disk_threads`, `disk`), one runs HTTP (`fronts::http`), one resolves names. `run` puts a node
-//! together. `founding` runs until the node has a cluster. `rebuild` empties a damaged folder.
+//! (`disk_threads`, `disk`), one runs HTTP (`fronts::http`), one resolves names, and the
+//! `watchdog` notices slow turns. `run` puts a node together. `founding` runs until the node has a
+//! cluster. `rebuild` empties a damaged folder.
 //!
 //! Invariants:
 //!
@@ -43,6 +44,7 @@ mod signals;
 mod trace;
 mod unready;
 mod waiting;
+mod watchdog;
 
 pub use lock::{Holder, holder};
 pub use refusal::Refusal;

@@ -39,6 +39,7 @@ mod partition_table;
 mod partitioned_store;
 mod power;
 mod rebuild;
+mod slow_commands;
 mod snapshots;
 mod soak;
 mod sockets;

@@ -13,7 +13,7 @@
 
 use super::{Pace, Replica};
 use crate::marks::{Mark, reached};
-use proto::ids::{GroupId, ReplicaId, Term};
+use proto::ids::{GroupId, NodeId, ReplicaId, Term};
 use proto::peer::{ConsensusKind, ConsensusMessage};
 use raft::StateRole;
 use std::cmp::Ordering;
@@ -35,6 +35,23 @@ impl Replica {
     /// Sets whether this replica should win elections where it can.
     pub fn set_preferred(&mut self, preferred: bool) {
         self.preferred = preferred;
+    }
+
+    /// This follower's leader is alive, as a heartbeat would show.
+    pub fn restart_election_timeout(&mut self) {
+        if self.last_view.leader.0 != 0 && !self.last_view.leads {
+            self.guard(|raft| raft.raft.election_elapsed = 0);
+        }
+    }
+
+    /// The follower on this node is alive, so it counts when the leader checks its quorum.
+    pub fn count_as_active(&mut self, node: NodeId) {
+        let Some(replica) = self.replica_on(node) else { return };
+        self.guard(|raft| {
+            if let Some(progress) = raft.raft.mut_prs().get_mut(replica.0) {
+                progress.recent_active = true;
+            }
+        });
     }
 
     /// Ticks the library, with our own timeout (rule 4).

@@ -49,10 +49,11 @@ impl Coordinator {
         if incarnation != self.incarnation {
             return;
         }
-        let Some(waiter) = self.streams.get_mut(&group).and_then(|stream| stream.answered(number, now))
-        else {
-            return;
-        };
+        let Some(stream) = self.streams.get_mut(&group) else { return };
+        if matches!(outcome, Outcome::Failed(_)) && stream.is_withdrawn(number) {
+            outcome = Outcome::Failed(super::streams::script_withdrawn());
+        }
+        let Some(waiter) = stream.answered(number, now) else { return };
         if let Some(flight) = self.in_flight.get_mut(&waiter.flight) {
             flight.saw.session.dots.join(dots);
             flight.saw.lookups.join(lookups);

@@ -74,6 +74,8 @@ pub(crate) struct RequestInFlight {
     pub(crate) deadline: Mono,
     /// When its present rung ends.
     pub(crate) until: Mono,
+    /// By how much its deadline may still be extended (`busy`).
+    pub(crate) extension_left: Duration,
     pub(crate) climb: LadderPosition,
     /// How others of its connection wait for it.
     pub(crate) nature: Nature,
@@ -148,6 +150,11 @@ impl LadderPosition {
         if self.begun == 0 {
             self.deadline = deadline;
         }
+    }
+
+    /// Moves the deadline.
+    pub(crate) fn extend(&mut self, by: Duration) {
+        self.deadline = self.deadline + by;
     }
 
     /// When the request ends at the latest.

@@ -15,11 +15,13 @@
 //!
 //! Invariants: every request is answered exactly once, by its deadline at the latest. The deadline
 //! counts from the request's arrival, or from the newest answer to an earlier request of its
-//! connection. A session joins what an operation saw when that is answered, and not before.
+//! connection; `busy` extends a default one. A session joins what an operation saw when that is
+//! answered, and not before.
 
 pub(crate) mod across;
 pub(crate) mod answers;
 mod blocking;
+mod busy;
 pub mod connections;
 pub(crate) mod in_flight;
 pub(crate) mod placed_reads;
@@ -332,6 +334,7 @@ impl Coordinator {
                 missing,
                 deadline,
                 until,
+                extension_left: if body.deadline_ms.is_none() { busy::MAX_EXTENSION } else { Duration::ZERO },
                 climb,
                 nature,
                 session,

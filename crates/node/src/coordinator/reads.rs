@@ -165,6 +165,20 @@ impl FrontReads {
         }
     }
 
+    /// This node is busy, so its reads are not sent again for now. One of them may be the cause.
+    pub(crate) fn target_is_busy(&mut self, node: NodeId, now: Mono) {
+        for read in self.reads.values_mut().filter(|read| read.target == Some(node) && read.only.is_none()) {
+            read.send_at = now + PATIENCE;
+        }
+    }
+
+    /// Sets a later deadline.
+    pub(crate) fn extend(&mut self, id: u64, deadline: Mono) {
+        if let Some(read) = self.reads.get_mut(&id) {
+            read.deadline = deadline;
+        }
+    }
+
     /// A node did not take a read.
     pub fn refused(&mut self, from: NodeId, id: u64, now: Mono) {
         if let Some(read) = self.reads.get_mut(&id).filter(|read| read.target == Some(from)) {

@@ -9,6 +9,10 @@
 //! gets *unknown*. The coordinator then sends its number once more, without the write, so that the
 //! numbers behind it are not held back.
 //!
+//! A script runs at the leader before it is in the log, so one that takes its leader down would do
+//! the same to the next. The stream withdraws scripts from a leader that got stuck, and those that
+//! have seen `MAX_LEADERS_LOST_PER_SCRIPT` leaders die. It then sends only their numbers.
+//!
 //! Invariants: numbers leave in order, and each names the one before it. An entry that was sent
 //! stays until it and all before it are answered.
 
@@ -17,19 +21,21 @@ use crate::marks::{Mark, reached};
 use proto::error::{ErrorKind, Failure};
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, Incarnation, NodeId};
-use proto::limits::{MAX_STREAM_BYTES, MAX_STREAM_WINDOW};
+use proto::limits::{MAX_BUSY_MS, MAX_LEADERS_LOST_PER_SCRIPT, MAX_STREAM_BYTES, MAX_STREAM_WINDOW};
 use proto::log_entry::{ClientNumber, Deed, StreamPosition};
 use proto::ops::Write;
 use proto::peer::{ForwardedWrite, Message, WhyNotTaken};
 use proto::time::Mono;
 use smallvec::SmallVec;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 /// After so long without an answer the coordinator sends the stream again.
 const PATIENCE: Duration = Duration::from_millis(300);
 /// After a refusal the coordinator waits for so long before the next attempt.
 const BREATH: Duration = Duration::from_millis(10);
+/// A leader that is replaced after it was busy for so long without an answer counts as stuck.
+const STUCK: Duration = Duration::from_millis(MAX_BUSY_MS / 2);
 
 /// The name of one part of a client's request (`in_flight`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -55,6 +61,12 @@ struct Pending {
     handed_to: SmallVec<[NodeId; 2]>,
 }
 
+impl Pending {
+    fn is_script_at(&self, node: NodeId) -> bool {
+        matches!(self.deed, Deed::Run(_)) && self.handed_to.contains(&node)
+    }
+}
+
 /// The stream to one group.
 #[derive(Debug)]
 pub struct Stream {
@@ -72,6 +84,12 @@ pub struct Stream {
     target: Option<NodeId>,
     quiet_until: Mono,
     last_word: Mono,
+    /// When the target was first and last reported as busy since its last answer.
+    busy: Option<(Mono, Mono)>,
+    /// For scripts, by number: the leaders that were lost while they held them.
+    lost_leaders: BTreeMap<u64, BTreeSet<NodeId>>,
+    /// The scripts that were withdrawn and have no answer yet.
+    withdrawn: BTreeSet<u64>,
 }
 
 impl Stream {
@@ -88,6 +106,9 @@ impl Stream {
             target: None,
             quiet_until: Mono(0),
             last_word: Mono(0),
+            busy: None,
+            lost_leaders: BTreeMap::new(),
+            withdrawn: BTreeSet::new(),
         }
     }
 
@@ -136,6 +157,7 @@ impl Stream {
     /// Sends the leader all that it was not sent yet.
     pub fn send(&mut self, leader: Option<NodeId>, incarnation: Incarnation, now: Mono, outbox: &mut Outbox) {
         if self.target != leader {
+            self.withdraw_scripts();
             self.target = leader;
             self.sent = 0;
         } else if self.sent > 0 && now - self.last_word > PATIENCE {
@@ -177,10 +199,53 @@ impl Stream {
         self.sent = self.pending.len();
     }
 
+    /// The target is about to change. Withdraws the scripts that may have ended the old one.
+    fn withdraw_scripts(&mut self) {
+        let is_stuck = self.busy.take().is_some_and(|(first, last)| last - first >= STUCK);
+        let Some(target) = self.target else { return };
+        for pending in self.pending.iter_mut().filter(|pending| pending.is_script_at(target)) {
+            let lost = self.lost_leaders.get(&pending.number).map_or(0, BTreeSet::len);
+            if is_stuck || lost >= MAX_LEADERS_LOST_PER_SCRIPT {
+                self.pending_bytes -= std::mem::replace(&mut pending.deed, Deed::Nothing).weight_bytes();
+                pending.client = None;
+                self.withdrawn.insert(pending.number);
+            }
+        }
+    }
+
+    /// Whether this number, which has no answer yet, is that of a withdrawn script.
+    pub(crate) fn is_withdrawn(&self, number: u64) -> bool {
+        self.withdrawn.contains(&number)
+    }
+
+    /// This node is busy. If it is the target, its silence is no reason to send again.
+    pub(crate) fn target_is_busy(&mut self, node: NodeId, now: Mono) {
+        if self.target == Some(node) && self.sent > 0 {
+            self.last_word = now;
+            self.busy.get_or_insert((now, now)).1 = now;
+        }
+    }
+
+    /// The link to this node broke.
+    pub(crate) fn target_is_lost(&mut self, node: NodeId) {
+        if self.target == Some(node) {
+            for pending in self.pending.iter().filter(|pending| pending.is_script_at(node)) {
+                self.lost_leaders.entry(pending.number).or_default().insert(node);
+            }
+        }
+    }
+
+    /// Sets a later deadline for a write that has no answer.
+    pub(crate) fn extend(&mut self, number: u64, deadline: Mono) {
+        if let Some(at) = self.at(number).filter(|at| self.pending[*at].waiter.is_some()) {
+            self.pending[at].deadline = deadline;
+        }
+    }
+
     /// The answer to a number has arrived. Returns the part that waits for it, and moves the stream
     /// on.
     pub fn answered(&mut self, number: u64, now: Mono) -> Option<PartId> {
-        self.last_word = now;
+        (self.last_word, self.busy) = (now, None);
         let at = self.at(number)?;
         let waiter = self.empty(at);
         let pending = &mut self.pending[at];
@@ -290,6 +355,10 @@ impl Stream {
         if deed != Deed::Nothing {
             self.pending_bytes -= deed.weight_bytes();
         }
+        if matches!(deed, Deed::Run(_) | Deed::Nothing) {
+            self.lost_leaders.remove(&pending.number);
+            self.withdrawn.remove(&pending.number);
+        }
         pending.waiter.take()
     }
 
@@ -301,6 +370,14 @@ impl Stream {
         let at = self.pending.partition_point(|pending| pending.number < number);
         self.pending.get(at).filter(|pending| pending.number == number).map(|_| at)
     }
+}
+
+/// The failure of a script that was withdrawn, unless the log has its result.
+pub(crate) fn script_withdrawn() -> Failure {
+    Failure::new(
+        ErrorKind::Unknown,
+        "the shard's leader failed while it held this script, which may be the cause, so the script was not sent to the next leader; check the logs of the nodes and your data before you run it again",
+    )
 }
 
 /// The failure if no node was sent the write.

@@ -35,14 +35,14 @@ impl Core {
             eligible.insert(self.me);
         }
         self.leadership.update(eligible, &self.routing, &self.directory.directory_replicas(), now);
-        let outbox = &self.outbox;
+        let (outbox, busy) = (&self.outbox, &self.busy);
         let begun = self.leadership.hand_over(
             self.me,
             self.stopping.is_some() || !self.may_lead(),
             self.config.settle,
             now,
             &mut self.groups,
-            |node| outbox.reaches(node),
+            |node| outbox.reaches(node) && !busy.has(node, now),
         );
         for (group, to) in begun {
             self.dirty.insert(group);

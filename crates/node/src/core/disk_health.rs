@@ -85,6 +85,11 @@ impl DiskHealth {
         (self.syncing_since, self.sealed) = (Some(now), Some(now));
     }
 
+    /// The core was busy for so long. That time does not count against the disk.
+    pub fn excuse(&mut self, span: Duration, now: Mono) {
+        self.syncing_since = self.syncing_since.map(|since| now.min(since + span));
+    }
+
     /// The log batch is durable.
     pub fn sync_ends(&mut self) {
         self.syncing_since = None;

@@ -16,6 +16,7 @@
 //! * `cuts`: the state as of one time, for backups; `restoring`: a new cluster that begins with it;
 //! * `subscribers`, `changed_keys`: messages for clients;
 //! * `letters`, `sibling_reads`: the mail of the node's other cores;
+//! * `busy`: nodes that run a slow command;
 //! * `prefetch`: keys on their way into the processor's cache;
 //! * `report`, `figures`, `whole_node`: the view from outside.
 //!
@@ -37,6 +38,7 @@
 mod announce;
 mod batching;
 mod belonging;
+mod busy;
 pub(crate) mod changed_keys;
 mod contexts;
 mod cuts;
@@ -73,6 +75,7 @@ use crate::cluster_time::ClusterTime;
 use crate::config::Config;
 use crate::coordinator::Coordinator;
 use crate::core::batching::Batching;
+use crate::core::busy::BusyReports;
 use crate::core::changed_keys::ChangedKeys;
 use crate::core::cuts::WantedCut;
 use crate::core::disk_health::DiskHealth;
@@ -170,6 +173,7 @@ pub struct Core {
     /// How many elements this drain may still look at for large reads.
     effort: usize,
     batching: Batching,
+    busy: BusyReports,
     outbox: Outbox,
     /// Requests since the last drain, from the first read on.
     arrived: Vec<(ConnectionId, RequestId, Request)>,
@@ -236,6 +240,7 @@ impl Core {
             Input::Frame { from, bytes } => self.frame(from, &bytes),
             Input::LinkUp { node } => self.link_up(node),
             Input::LinkDown { node } => self.link_down(node),
+            Input::Busy(busy) => self.busy(busy),
             Input::DiskDone { job, result } => self.disk_done(job, result),
             Input::DiskSpace { free_bytes } => self.disk_health.report(free_bytes),
             Input::Mail(mail) => self.take_mail(now, mail),
@@ -285,6 +290,7 @@ impl Core {
                     self.dirty.insert(id);
                 }
             }
+            self.credit_busy_time();
             self.answer_arrived();
             self.timers();
             self.settle();

@@ -412,7 +412,8 @@ impl Core {
     fn forwarded_read(&mut self, id: GroupId, read: PendingRead) {
         let view = self.groups.get(&id).map(Group::view);
         if let Some(group) = self.groups.get_mut(&id).filter(|group| group.view().serves) {
-            group.leader_state.reads.add(read);
+            let is_slow = group.is_slow(&read.read);
+            group.leader_state.reads.add(PendingRead { is_slow, ..read });
             self.dirty.insert(id);
             return;
         }

@@ -52,6 +52,13 @@ impl Peers {
         }
     }
 
+    /// This node was too busy to read for so long. That time is no silence of its peers.
+    pub fn excuse(&mut self, span: Duration, now: Mono) {
+        for peer in self.peers.values_mut().filter(|peer| !peer.silent) {
+            peer.heard = now.min(peer.heard + span);
+        }
+    }
+
     /// Returns the peers that have fallen silent.
     pub fn tick(&mut self, now: Mono, silence: Duration, events: &mut Vec<Event>) -> Vec<NodeId> {
         let mut fallen_silent = Vec::new();

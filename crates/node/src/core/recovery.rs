@@ -17,6 +17,7 @@ use crate::consensus::{Birth, Replica, founding_point};
 use crate::coordinator::Coordinator;
 use crate::core::Core;
 use crate::core::batching::Batching;
+use crate::core::busy::BusyReports;
 use crate::core::changed_keys::ChangedKeys;
 use crate::core::directory_copy::{key_events, outdated};
 use crate::core::disk_health::DiskHealth;
@@ -204,6 +205,7 @@ impl Core {
             awaited: GroupSet::default(),
             untold: GroupSet::default(),
             batching: Batching::new(now.mono),
+            busy: BusyReports::default(),
             outbox,
             coordinator,
             scripts: None,

@@ -55,7 +55,10 @@ impl Core {
             self.outbox.post_to_all(|| Letter::Way(node, change));
         }
         match change {
-            WayChange::Broken => self.lost_frames(node),
+            WayChange::Broken => {
+                self.coordinator.target_is_lost(node);
+                self.lost_frames(node);
+            }
             WayChange::Lost => {
                 self.coordinator.tentative.link_down(node, self.now.mono);
                 self.lost_frames(node);

@@ -54,6 +54,8 @@ pub struct PendingRead {
     /// The wall clock in milliseconds by which expiries are judged. It is set when the read is
     /// first attempted.
     pub judged_at_ms: Option<u64>,
+    /// The read may take longer than a lease lasts, and would then run twice. So a round proves it.
+    pub is_slow: bool,
 }
 
 impl PendingRead {
@@ -66,7 +68,17 @@ impl PendingRead {
         read: Read,
     ) -> PendingRead {
         let (after_write, dots, judged_at_ms) = (0, Dots::NONE, None);
-        PendingRead { coordinator, incarnation, id, after_write, dots, deadline, read, judged_at_ms }
+        PendingRead {
+            coordinator,
+            incarnation,
+            id,
+            after_write,
+            dots,
+            deadline,
+            read,
+            judged_at_ms,
+            is_slow: false,
+        }
     }
 }
 
@@ -204,11 +216,14 @@ impl Reads {
         else {
             return;
         };
-        let earlier = std::mem::take(&mut self.rounds).into_iter().flat_map(|round| round.reads);
-        for read in earlier.chain(self.waiting.drain(..)) {
-            reached(Mark::ReadByLease);
-            self.proven.push(ProvenRead { read, index: decided, valid_until: Some(until) });
+        let earlier = self.rounds.iter_mut().map(|round| &mut round.reads);
+        for reads in earlier.chain([&mut self.waiting]) {
+            for read in reads.extract_if(.., |read| !read.is_slow) {
+                reached(Mark::ReadByLease);
+                self.proven.push(ProvenRead { read, index: decided, valid_until: Some(until) });
+            }
         }
+        self.rounds.retain(|round| !round.reads.is_empty());
     }
 
     /// Holds an answer that was read under a lease until `until`.

@@ -20,7 +20,7 @@ use proto::encoding::appended;
 use proto::error::Failure;
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, Incarnation, ReplicaId, Term};
-use proto::limits::{MAX_STREAM_WINDOW, MAX_UNDECIDED_BYTES_PER_GROUP};
+use proto::limits::{MAX_BUSY_MS, MAX_STREAM_WINDOW, MAX_UNDECIDED_BYTES_PER_GROUP};
 use proto::log_entry::{Deed, LogEntry, StreamPosition};
 use proto::peer::{ForwardedWrite, Untaken};
 use proto::tentative::{Dots, Operation, Origin, Watermark};
@@ -152,6 +152,8 @@ pub struct LeaderState {
     pub(crate) leaving: Leaving,
     /// The term in which this leader last began to change voters. Only a planted bug goes by it.
     pub(crate) began_change: Option<Term>,
+    /// By how much the deadlines of the queue were extended since it was last empty.
+    extended: Duration,
     /// Transactions over several shards.
     pub(crate) two_phase: TwoPhaseLeader,
     /// Linearizable reads.
@@ -225,6 +227,20 @@ impl LeaderState {
         let deadline = now + Duration::from_millis(forward.deadline_ms);
         self.push(Proposal::Write { forward, deadline, refused });
         Acceptance::Accepted
+    }
+
+    /// Some node was busy for so long. Coordinators wait longer for their requests, so the leader
+    /// keeps them longer too. A queue that never empties still sheds its load.
+    pub fn extend_deadlines(&mut self, span: Duration) {
+        let span = span.min(Duration::from_millis(MAX_BUSY_MS).saturating_sub(self.extended));
+        for proposal in &mut self.proposals {
+            if let Proposal::Write { deadline, .. } = proposal {
+                *deadline = *deadline + span;
+            }
+        }
+        if !self.proposals.is_empty() {
+            self.extended += span;
+        }
     }
 
     /// Whether a tentative write may be proposed next, for a state with these `marks`: there is
@@ -411,6 +427,9 @@ impl LeaderState {
             if is_last {
                 break;
             }
+        }
+        if self.proposals.is_empty() {
+            self.extended = Duration::ZERO;
         }
         (entries, taken)
     }

@@ -25,6 +25,9 @@ use proto::time::Mono;
 
 /// A read that looks at no more elements than this is always answered at once.
 pub(crate) const SMALL_EFFORT: usize = 256;
+/// A read that looks at more elements than this may outlast a lease.
+const SLOW_EFFORT: usize = 65_536;
+
 /// Answers a read that stands in a coordinator's stream of writes, from the state as it is at that
 /// entry.
 pub(super) fn at_its_place(
@@ -55,6 +58,11 @@ impl Group {
             && !self.replica.0.frozen()
             && self.applied.0 >= view.decided
             && self.leader_state.reads.has_lease(now, view.term)
+    }
+
+    /// Whether a read may outlast a lease.
+    pub(crate) fn is_slow(&self, read: &Read) -> bool {
+        self.machine.as_shard().is_some_and(|shard| effort(&shard.state, read) > SLOW_EFFORT)
     }
 
     /// Proves the waiting reads by the lease, or begins a round for them.

@@ -55,7 +55,7 @@ impl OtherCores {
         let mut parts = cores.into_iter().zip(Mailbox::all(wakers));
         let mut seat = |poll: &Poll| -> io::Result<Seat> {
             let ((core, resp), mailbox) = parts.next().expect("there is a core for each poll");
-            Ok(Seat::new(core, resp, mailbox, poll.registry().try_clone()?, body.clock))
+            Ok(Seat::new(core, resp, mailbox, poll.registry().try_clone()?, body))
         };
         let (first, mut loans) = (seat(&body.poll)?, Vec::new());
         for poll in polls {
@@ -94,10 +94,12 @@ impl OtherCores {
 fn serve(mut seat: Seat, mut poll: Poll, loan: &Loan) -> Option<()> {
     let (mut events, mut waiting) = (Events::with_capacity(EVENTS_PER_POLL), Waiting::default());
     let mut scratch = vec![0; SCRATCH_BYTES];
+    seat.watched.attach();
     loop {
         let rest =
             if seat.resp.wants_a_turn() { Duration::ZERO } else { seat.next_deadline() - seat.clock.mono() };
         waiting.wait(&mut poll, &mut events, rest).expect("waiting for the network");
+        seat.watched.begin_turn();
         for event in events.iter().filter(|event| event.token().0 >= RESP) {
             seat.resp.ready(event.token().0, event.into());
         }
@@ -109,6 +111,7 @@ fn serve(mut seat: Seat, mut poll: Poll, loan: &Loan) -> Option<()> {
         }
         seat.drain();
         seat.flush();
+        seat.watched.end_turn();
         if std::mem::take(&mut seat.is_wanted) {
             loan.give.send(seat).ok()?;
             seat = loan.take.recv().ok()?;

@@ -1,11 +1,13 @@
 //! A seat: one core with its Redis clients, and the steps that the turns of all threads have.
 
 use super::mailbox::{Mailbox, Post};
+use crate::body::Body;
 use crate::clock::Clock;
 use crate::fronts::resp::{RespFront, Sibling};
+use crate::watchdog::Watched;
 use mio::Registry;
 use node::core::Core;
-use node::io::{Input, Output};
+use node::io::{Busy, Input, Output};
 use proto::time::{Mono, Now};
 use std::mem::ManuallyDrop;
 
@@ -17,6 +19,7 @@ pub(crate) struct Seat {
     /// Whether a `Post::Lend` has come.
     pub is_wanted: bool,
     pub mailbox: Mailbox,
+    pub watched: Watched,
     pub(super) clock: Clock,
     registry: Registry,
 }
@@ -27,9 +30,10 @@ impl Seat {
         resp: RespFront,
         mailbox: Mailbox,
         registry: Registry,
-        clock: Clock,
+        body: &Body,
     ) -> Seat {
-        Seat { core: ManuallyDrop::new(core), resp, is_wanted: false, mailbox, clock, registry }
+        let (watched, clock) = (Watched::new(body.watchdog.clone(), core.layout().me), body.clock);
+        Seat { core: ManuallyDrop::new(core), resp, is_wanted: false, mailbox, watched, clock, registry }
     }
 
     /// The latest moment at which it needs a turn.
@@ -42,12 +46,21 @@ impl Seat {
     pub(crate) fn take_posts(&mut self, now: Now) {
         self.resp.trace().set_now(now);
         self.step_orders(now);
+        self.report_busy_cores(now);
         for post in self.mailbox.take() {
             match post {
                 Post::Mail(mail) => self.core.step(now, Input::Mail(mail)),
                 Post::Note(note) => self.resp.take_note(note, &self.registry, &mut self.core, now),
                 Post::Lend => self.is_wanted = true,
             }
+        }
+    }
+
+    /// Tells the core which workers of this node the watchdog has found busy. This must come before
+    /// each drain, because the core's timeouts would count a long turn of its own.
+    pub(crate) fn report_busy_cores(&mut self, now: Now) {
+        for core in self.watched.take_busy_cores() {
+            self.core.step(now, Input::Busy(Busy::Core(core)));
         }
     }
 
@@ -76,7 +89,9 @@ impl Seat {
     /// Drains a core that is not the first.
     pub(crate) fn drain(&mut self) {
         loop {
-            let outputs = self.core.drain(self.clock.now());
+            let now = self.clock.now();
+            self.report_busy_cores(now);
+            let outputs = self.core.drain(now);
             let now = self.clock.mono();
             outputs.into_iter().for_each(|output| self.deliver(output, now));
             if !self.core.needs_lease_recheck() {

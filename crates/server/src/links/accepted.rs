@@ -16,6 +16,7 @@ use proto::ids::NodeId;
 use proto::time::Mono;
 use std::io::{ErrorKind, Read, Write};
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// How long a handshake may take.
@@ -33,7 +34,8 @@ const HEARTBEAT: &[u8] = &[0];
 /// One accepted connection.
 #[derive(Debug)]
 pub(super) struct Accepted {
-    pub stream: TcpStream,
+    /// The watchdog writes to it too (`busy`).
+    pub stream: Arc<TcpStream>,
     pub remote: SocketAddr,
     /// The peer's hello, once it is proven.
     pub peer: Option<Hello>,
@@ -45,10 +47,11 @@ pub(super) struct Accepted {
     /// The node whose handshake a fault has swallowed. Bytes from it are dropped until the time
     /// limit closes the connection.
     pub swallowed: Option<NodeId>,
+    /// When the peer last showed that it is alive.
+    pub last_heard: Mono,
     handshake: Handshake,
     buffer: BytesMut,
     out: BytesMut,
-    last_heard: Mono,
     last_heartbeat: Mono,
 }
 
@@ -84,7 +87,7 @@ pub(super) enum Closing {
 impl Accepted {
     pub(super) fn new(stream: TcpStream, remote: SocketAddr, handshake: Handshake, now: Mono) -> Accepted {
         Accepted {
-            stream,
+            stream: Arc::new(stream),
             remote,
             peer: None,
             is_readable: true,
@@ -113,7 +116,7 @@ impl Accepted {
     ) -> Result<usize, Closing> {
         let mut read = 0;
         while self.is_readable && read < READ_PER_TURN_BYTES {
-            match self.stream.read(scratch) {
+            match (&*self.stream).read(scratch) {
                 Ok(0) => return Err(Closing::Ended("it closed the connection".into())),
                 Ok(n) => {
                     read += n;
@@ -221,7 +224,7 @@ impl Accepted {
     /// buffer, they are dropped: the other side does not read.
     fn write(&mut self) {
         if !self.out.is_empty() {
-            let _ = self.stream.write(&self.out);
+            let _ = (&*self.stream).write(&self.out);
             self.out.clear();
         }
     }

@@ -8,6 +8,7 @@
 //! anew, because TCP stays silent for long after a partition has healed.
 
 use super::accepted::{HANDSHAKE_TIMEOUT, SILENCE_TIMEOUT};
+use super::busy::BUSY;
 use super::handshake::{Handshake, HandshakeError, Hello, Progress, Refused};
 use super::held::Held;
 use super::outbox::Outbox;
@@ -44,6 +45,10 @@ pub(super) struct Dialled {
     pub answers: BytesMut,
     /// Whether this is a connection for orders.
     pub is_for_orders: bool,
+    /// A busy notice was read and is not reported yet.
+    pub has_busy_notice: bool,
+    /// Whether the last byte from the other side was a busy notice.
+    is_peer_busy: bool,
     candidates: Vec<SocketAddr>,
     failures: u32,
     last_complaint: String,
@@ -86,6 +91,8 @@ impl Dialled {
             held: Held::default(),
             answers: BytesMut::new(),
             is_for_orders: false,
+            has_busy_notice: false,
+            is_peer_busy: false,
             candidates: Vec::new(),
             failures: 0,
             last_complaint: String::new(),
@@ -199,11 +206,17 @@ impl Dialled {
             };
             match &mut self.state {
                 State::Up { .. } if self.is_cut => {}
-                // After the handshake the other side sends only heartbeats and answers to orders.
-                State::Up { last_heard, .. } => {
+                State::Up { last_heard, .. } if self.is_for_orders => {
                     *last_heard = now;
-                    if self.is_for_orders {
-                        self.answers.extend_from_slice(&scratch[..n]);
+                    self.answers.extend_from_slice(&scratch[..n]);
+                }
+                // Other connections carry only heartbeats and busy notices in this direction.
+                State::Up { last_heard, stream } => {
+                    *last_heard = now;
+                    self.has_busy_notice |= scratch[..n].contains(&BUSY);
+                    let is_busy = scratch[n - 1] == BUSY;
+                    if std::mem::replace(&mut self.is_peer_busy, is_busy) != is_busy {
+                        super::limit_unacknowledged_time(stream, !is_busy);
                     }
                 }
                 State::Shaking { handshake, buffer, out, stream, .. } => {
@@ -294,7 +307,7 @@ impl Dialled {
         self.queue.clear();
         self.held.clear();
         self.answers.clear();
-        self.is_readable = false;
+        (self.is_readable, self.is_peer_busy) = (false, false);
         if self.last_complaint == why {
             return None;
         }

@@ -8,7 +8,7 @@
 //!
 //! * `accepted`, `dialled`: one connection each. `inbound`: all accepted ones. `admission`: which
 //!   peers may link. `sightings`: where each member is. `outbox`: bytes that wait to be written.
-//!   `resolver`: host names. `throttle`: limits log lines.
+//!   `resolver`: host names. `throttle`: limits log lines. `busy`: notices of the watchdog.
 //! * `orders`: links that are cut or slow on purpose, and the connections for orders about them.
 //!   `held`: frames that a slow link holds back.
 //!
@@ -24,6 +24,7 @@
 
 mod accepted;
 mod admission;
+mod busy;
 mod dialled;
 pub(crate) mod handshake;
 mod held;
@@ -35,6 +36,7 @@ mod resolver;
 mod sightings;
 mod throttle;
 
+pub(crate) use busy::BusyNotices;
 pub(crate) use outbox::Outbox;
 pub(crate) use throttle::Throttle;
 
@@ -84,6 +86,8 @@ pub(crate) enum LinkEvent {
     Up(NodeId),
     /// Frames for this peer are dropped from now on.
     Down(NodeId),
+    /// A worker of this peer is busy.
+    Busy(NodeId),
     /// A frame of a peer.
     Frame {
         /// The node that proved itself on that connection.
@@ -162,6 +166,7 @@ pub(crate) struct Links {
     secret: Option<Secret>,
     outgoing: Vec<Option<Outgoing>>,
     accepted: Vec<Option<Accepted>>,
+    busy_notices: BusyNotices,
     may_accept: bool,
     /// When to accept again after a failure that no event ends.
     accept_again: Option<Mono>,
@@ -194,6 +199,7 @@ impl Links {
             secret,
             outgoing: Vec::new(),
             accepted: Vec::new(),
+            busy_notices: BusyNotices::default(),
             may_accept: true,
             accept_again: None,
             resolver: Resolver::start(waker.clone())?,
@@ -494,6 +500,7 @@ impl Links {
                 let out = self.outgoing[at].as_mut().expect("it is there");
                 let refuses = |hello: &Hello| admission.refuses(Role::Dialler, target, hello);
                 result = out.link.read(now, scratch, refuses);
+                self.take_busy_notice(at, now);
                 if purpose == Purpose::Orders
                     && let Err(why) = self.take_answers(at)
                 {
@@ -590,8 +597,16 @@ fn tune(stream: &TcpStream) {
     let keepalive =
         socket2::TcpKeepalive::new().with_time(Duration::from_secs(2)).with_interval(Duration::from_secs(1));
     let _ = socket.set_tcp_keepalive(&keepalive);
+    limit_unacknowledged_time(stream, true);
+}
+
+/// Sets whether the operating system closes the connection after `USER_TIMEOUT`. That also counts
+/// the time in which the peer reads nothing.
+fn limit_unacknowledged_time(stream: &TcpStream, is_on: bool) {
     #[cfg(target_os = "linux")]
-    let _ = socket.set_tcp_user_timeout(Some(USER_TIMEOUT));
+    let _ = socket2::SockRef::from(stream).set_tcp_user_timeout(is_on.then_some(USER_TIMEOUT));
+    #[cfg(not(target_os = "linux"))]
+    let _ = (stream, is_on);
 }
 
 #[cfg(test)]

@@ -37,6 +37,7 @@ use proto::command::{Command, Request};
 use proto::error::{ErrorKind, Failure};
 use proto::ids::{ConnectionId, CoreId, RequestId};
 use proto::level::Ladder;
+use proto::limits::MAX_CROSS_SHARD_EXTENSION_MS;
 use proto::outcome::Outcome;
 use proto::reply::Reply;
 use proto::session::Session;
@@ -44,6 +45,7 @@ use proto::time::Mono;
 use proto::versions::Versions;
 use siblings::About;
 use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
 use turns::Turns;
 
 const TOO_EARLY: &str = "these keys are in several shards, and some node still runs an earlier version, in which they must be in one; upgrade all nodes first, or give the keys one {hash tag}";
@@ -80,6 +82,8 @@ struct Crossing {
     session: Session,
     work: Work,
     until: Mono,
+    /// By how much `until` may still be extended.
+    extension_left: Duration,
 }
 
 /// All such requests of this node's clients. A connection has one at a time.
@@ -97,6 +101,15 @@ impl Crossings {
     /// Whether there is one on this connection. Nothing behind it begins.
     pub(super) fn have(&self, connection: ConnectionId) -> bool {
         self.under_way.contains_key(&connection)
+    }
+
+    /// Moves the default deadlines by this much (`coordinator::busy`).
+    pub(super) fn extend_deadlines(&mut self, span: Duration) {
+        for crossing in self.under_way.values_mut() {
+            let by = span.min(crossing.extension_left);
+            crossing.extension_left -= by;
+            crossing.until = crossing.until + by;
+        }
     }
 
     /// Whether this request is under way.
@@ -122,9 +135,10 @@ impl Coordinator {
     ) {
         let RequestPart { connection, request, body, session, until } = part;
         let at_home = is_tried_at_home.then(|| body.command.clone());
-        self.crossings
-            .under_way
-            .insert(connection, Crossing { request, body, session, work: Work::AtHome, until });
+        let extension_ms = if body.deadline_ms.is_none() { MAX_CROSS_SHARD_EXTENSION_MS } else { 0 };
+        let extension_left = Duration::from_millis(extension_ms);
+        let crossing = Crossing { request, body, session, work: Work::AtHome, until, extension_left };
+        self.crossings.under_way.insert(connection, crossing);
         match at_home {
             Some(command) => self.ask_for_crossing(connection, command, now, routing),
             None => self.begin_copying(connection, now, routing),

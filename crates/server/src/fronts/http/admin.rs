@@ -8,13 +8,22 @@ use super::problem::Problem;
 use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use proto::limits::MAX_BUSY_MS;
 
 const JSON: [(header::HeaderName, &str); 1] = [(header::CONTENT_TYPE, "application/json")];
 
-/// The process runs and answers.
-#[utoipa::path(get, path = "/healthz", tag = "health", security(()), responses((status = 200, description = "The process runs", body = String)))]
-pub(super) async fn healthz() -> &'static str {
-    "ok\n"
+/// The process runs, and none of its worker threads is stuck.
+#[utoipa::path(get, path = "/healthz", tag = "health", security(()), responses(
+    (status = 200, description = "The process runs", body = String),
+    (status = 503, description = "A worker thread is stuck; code `stuck`", body = Problem, content_type = "application/problem+json"),
+))]
+pub(super) async fn healthz(State(front): State<Front>) -> Response {
+    if !front.watchdog.is_stuck() {
+        return "ok\n".into_response();
+    }
+    let why =
+        format!("a worker thread has been stuck for more than {} s; restart this node", MAX_BUSY_MS / 1_000);
+    Problem::new(StatusCode::SERVICE_UNAVAILABLE, "stuck", why).into_response()
 }
 
 /// The node serves: every shard that it holds has a leader that it knows.

@@ -34,6 +34,7 @@ pub(crate) use handoff::{Calls, Handoff, channel};
 pub(crate) use listener::HttpThread;
 
 use crate::fronts::password::Password;
+use crate::watchdog::Watchdog;
 use axum::Router;
 use axum::extract::{DefaultBodyLimit, Request, State};
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
@@ -56,6 +57,8 @@ pub(crate) struct Settings {
     pub password: Option<Password>,
     /// The ladder of requests that name no level.
     pub ladder: Ladder,
+    /// Knows whether a worker is stuck.
+    pub watchdog: Arc<Watchdog>,
 }
 
 /// Shared by all handlers.
@@ -64,6 +67,7 @@ struct Front {
     handoff: Handoff,
     password: Option<Password>,
     ladder: Ladder,
+    watchdog: Arc<Watchdog>,
     /// Whether only this machine can reach the front.
     is_local: bool,
     /// In KiB, so that it counts in 32 bits.
@@ -71,9 +75,9 @@ struct Front {
 }
 
 fn router(handoff: Handoff, settings: Settings, is_local: bool) -> Router {
-    let Settings { password, ladder } = settings;
+    let Settings { password, ladder, watchdog } = settings;
     let bodies = Arc::new(Semaphore::new(BODY_BUDGET_KIB));
-    let front = Front { handoff, password, ladder, is_local, bodies };
+    let front = Front { handoff, password, ladder, watchdog, is_local, bodies };
     let admin = Router::new()
         .route("/admin/status", get(admin::status))
         .route("/admin/members", get(members::members).post(members::order_member))

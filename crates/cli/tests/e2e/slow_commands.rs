@@ -1,0 +1,88 @@
+//! Commands that keep a worker thread busy for longer than an election timeout.
+
+use crate::support::harness::TestCluster;
+use crate::support::socket::{Socket, until};
+use proto::limits::{MAX_COMBINED_ELEMENTS, MAX_NODE_REPLY_BYTES};
+use proto::reply::Reply;
+use std::time::{Duration, Instant};
+
+/// The term of every shard, as node 1 has it.
+fn terms(cluster: &TestCluster) -> Vec<u64> {
+    let view = cluster.view(1).expect("a status");
+    view.shards.iter().map(|shard| shard.local.as_ref().expect("a replica").term).collect()
+}
+
+/// Fills a list until sorting it takes longer than any election timeout here. Returns its length.
+fn fill_until_slow(client: &mut Socket) -> u64 {
+    const BATCH: u64 = 25_000;
+    assert!(!client.call("CONSISTENCY linearizable DEADLINE 60000").is_error());
+    let mut length = 0;
+    loop {
+        let wanted = (2 * length).clamp(BATCH, MAX_COMBINED_ELEMENTS as u64);
+        while length < wanted {
+            let element = |n: u64| format!("{:064x}", n.wrapping_mul(0x9e37_79b9_7f4a_7c15));
+            let elements = (length..length + BATCH).map(element);
+            let words: Vec<String> =
+                ["RPUSH", "{a}list"].map(String::from).into_iter().chain(elements).collect();
+            client.send_words(&words);
+            length += BATCH;
+            assert_eq!(client.reply(), Reply::Int(length as i64));
+        }
+        let begun = Instant::now();
+        assert!(!client.call("SORT_RO {a}list ALPHA LIMIT 0 1").is_error());
+        if begun.elapsed() > Duration::from_millis(700) || length == MAX_COMBINED_ELEMENTS as u64 {
+            client.call("RESET");
+            return length;
+        }
+    }
+}
+
+fn a_slow_sort_causes_no_election(cores: &str) {
+    let mut cluster = TestCluster::start_with(3, |plan| plan.flags.extend(["--cores".into(), cores.into()]));
+    let mut clients: Vec<Socket> = (1..=3).map(|node| Socket::connect(&cluster.node(node).resp)).collect();
+    let length = Reply::Int(fill_until_slow(&mut clients[0]) as i64);
+    cluster.leads_evenly();
+    let before = terms(&cluster);
+    // A read keeps the leader busy, and a write every replica.
+    for client in &mut clients {
+        let first = client.call("SORT_RO {a}list ALPHA LIMIT 0 1");
+        assert_eq!(first, Reply::Array(vec![Reply::bulk("0".repeat(64))]));
+    }
+    assert_eq!(clients[1].call("SORT {a}list ALPHA STORE {a}sorted"), length);
+    for client in &mut clients {
+        until("the replica has applied the write", || client.call("LLEN@eventual {a}sorted") == length);
+        assert_eq!(client.call("SET written 1"), Reply::OK);
+    }
+    assert_eq!(terms(&cluster), before);
+}
+
+#[test]
+fn a_slow_command_causes_no_election_with_one_worker() {
+    a_slow_sort_causes_no_election("1");
+}
+
+#[test]
+fn a_slow_command_causes_no_election_with_several_workers() {
+    a_slow_sort_causes_no_election("3");
+}
+
+#[test]
+fn a_large_message_reaches_many_subscribers_within_the_reply_limit() {
+    const SUBSCRIBERS: usize = 200;
+    let cluster = TestCluster::start(1);
+    let subscribe = |_| {
+        let mut subscriber = Socket::connect(&cluster.node(1).resp);
+        assert!(!subscriber.call("SUBSCRIBE news").is_error());
+        subscriber
+    };
+    let subscribers: Vec<Socket> = (0..SUBSCRIBERS).map(subscribe).collect();
+    let (mut publisher, message) = (Socket::connect(&cluster.node(1).resp), vec![b'x'; 6 << 20]);
+    assert!(SUBSCRIBERS * message.len() > 4 * MAX_NODE_REPLY_BYTES);
+    publisher.send_words(&[b"PUBLISH".as_slice(), b"news", &message]);
+    assert_eq!(publisher.reply(), Reply::Int(SUBSCRIBERS as i64));
+    let expected = Reply::Array(vec![Reply::bulk("message"), Reply::bulk("news"), Reply::bulk(message)]);
+    for mut subscriber in subscribers {
+        assert!(subscriber.reply() == expected);
+    }
+    assert!(cluster.peak_resident_bytes(1) < MAX_NODE_REPLY_BYTES as u64);
+}

@@ -1,0 +1,65 @@
+//! Lets requests wait for a node that runs a slow command (`core::busy`).
+//!
+//! A request without a deadline of its own waits that much longer, up to a limit, so it gets its
+//! result and no timeout. A deadline that the client has set always holds.
+
+use crate::coordinator::Coordinator;
+use crate::coordinator::in_flight::What;
+use proto::ids::NodeId;
+use proto::limits::{DEFAULT_DEADLINE_MS, MAX_BUSY_MS};
+use proto::time::Mono;
+use std::time::Duration;
+
+/// The longest extension of one default deadline.
+pub(super) const MAX_EXTENSION: Duration = Duration::from_millis(MAX_BUSY_MS);
+
+impl Coordinator {
+    /// This node is busy. It would only run again whatever is sent to it again.
+    pub(crate) fn target_is_busy(&mut self, node: NodeId, now: Mono) {
+        self.streams.values_mut().for_each(|stream| stream.target_is_busy(node, now));
+        self.reads.target_is_busy(node, now);
+    }
+
+    /// The link to this node broke, as it does when its process ends.
+    pub(crate) fn target_is_lost(&mut self, node: NodeId) {
+        self.streams.values_mut().for_each(|stream| stream.target_is_lost(node));
+    }
+
+    /// Moves all default deadlines by this much.
+    pub(crate) fn extend_deadlines(&mut self, span: Duration) {
+        for (id, flight) in &mut self.in_flight {
+            let by = span.min(flight.extension_left);
+            if by.is_zero() {
+                continue;
+            }
+            flight.extension_left -= by;
+            let was_last_step = flight.until == flight.deadline;
+            flight.deadline = flight.deadline + by;
+            flight.climb.extend(by);
+            if !was_last_step || !self.deadlines.remove(&(flight.until, *id)) {
+                continue;
+            }
+            flight.until = flight.deadline;
+            self.deadlines.insert((flight.until, *id));
+            for part in &flight.parts {
+                match part.what {
+                    What::Write(number) | What::Placed(number) => {
+                        if let Some(stream) = self.streams.get_mut(&part.group) {
+                            stream.extend(number, flight.deadline);
+                        }
+                    }
+                    What::Read { id, .. } => self.reads.extend(id, flight.deadline),
+                    What::Tentative(_) => {}
+                }
+            }
+        }
+        let longest = Duration::from_millis(DEFAULT_DEADLINE_MS) + MAX_EXTENSION;
+        let waiting = self.connections.values_mut().flat_map(|connection| &mut connection.waiting);
+        for waiting in
+            waiting.filter(|waiting| waiting.body.deadline_ms.is_none() && waiting.patience < longest)
+        {
+            waiting.patience = longest.min(waiting.patience + span);
+        }
+        self.crossings.extend_deadlines(span);
+    }
+}

@@ -1,0 +1,107 @@
+//! Keeps the cluster stable while a core runs a slow command and cannot send heartbeats.
+//!
+//! The driver reports such cores (`Input::Busy`). A report counts as a heartbeat for the groups
+//! that the busy node leads, and as a heartbeat response for those that it follows. Requests are
+//! not sent to that node again meanwhile, and the time does not count against default deadlines.
+//!
+//! Invariant: a report only delays elections and timeouts. It grants no lease and proves no read.
+
+use super::Core;
+use crate::io::{Busy, Input};
+use crate::siblings::mail::Letter;
+use proto::ids::{CoreId, GroupId, NodeId, Term};
+use proto::time::Mono;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// A report covers this much time. The driver repeats it more often.
+const REPORT_SPAN: Duration = Duration::from_millis(100);
+
+/// The reports that this core has received.
+#[derive(Debug, Default)]
+pub(super) struct BusyReports {
+    /// When each peer was last reported.
+    peers: BTreeMap<NodeId, Mono>,
+    last_drain: Mono,
+    /// Deadlines were extended for the time up to this moment.
+    credited_until: Mono,
+    /// Since the last drain: whether there was a report, and whether one was about this node.
+    is_any_new: bool,
+    is_own_new: bool,
+}
+
+impl BusyReports {
+    /// Whether this peer is busy now.
+    pub(super) fn has(&self, node: NodeId, now: Mono) -> bool {
+        self.peers.get(&node).is_some_and(|reported| now - *reported < REPORT_SPAN)
+    }
+}
+
+impl Core {
+    /// Takes a report.
+    pub(super) fn busy(&mut self, busy: Busy) {
+        let now = self.now.mono;
+        self.busy.is_any_new = true;
+        match busy {
+            Busy::Peer(node) => {
+                self.busy.peers.insert(node, now);
+                if self.layout.is_first() {
+                    self.mesh.heard(node, now);
+                    self.subscriptions.wait_for(node, now);
+                    if self.peers.heard(node, now, &mut self.events) {
+                        self.outbox.set_silent(node, false);
+                    }
+                    self.outbox.post_to_all(|| Letter::Input(Box::new(Input::Busy(busy))));
+                }
+                self.hold_elections(node);
+                self.coordinator.target_is_busy(node, now);
+            }
+            Busy::Core(core) => {
+                self.busy.is_own_new = true;
+                self.coordinator.target_is_busy(self.me, now);
+                if core == CoreId::FIRST && !self.layout.is_first() {
+                    // The first core has the links, so this one receives no heartbeats either.
+                    let peers: Vec<NodeId> = self.outbox.reachable().collect();
+                    peers.into_iter().for_each(|node| self.hold_elections(node));
+                }
+                if now - self.busy.last_drain > REPORT_SPAN {
+                    self.time.ignore_echoes_before(now);
+                }
+            }
+        }
+    }
+
+    /// Counts a node as alive in all groups that it shares with this core.
+    fn hold_elections(&mut self, node: NodeId) {
+        // A node that has stepped down must not keep its followers waiting just by being busy.
+        let announced = self.peers.get(node, self.now.mono).map(|(_, _, announce)| &announce.leads);
+        let leads: BTreeMap<GroupId, Term> = announced.into_iter().flatten().copied().collect();
+        for (id, group) in self.groups.iter_mut() {
+            let view = group.view();
+            if view.leads {
+                group.replica().count_as_active(node);
+            } else if view.leader.node() == node && leads.get(id) == Some(&view.term) {
+                group.replica().restart_election_timeout();
+            }
+        }
+    }
+
+    /// At the start of a drain: takes the reported time out of all timeouts.
+    pub(super) fn credit_busy_time(&mut self) {
+        let now = self.now.mono;
+        let gap = now - std::mem::replace(&mut self.busy.last_drain, now);
+        if !std::mem::take(&mut self.busy.is_any_new) {
+            return;
+        }
+        let credited_until = std::mem::replace(&mut self.busy.credited_until, now);
+        let span = (now - credited_until).min(gap.max(REPORT_SPAN));
+        self.coordinator.extend_deadlines(span);
+        self.groups.values_mut().for_each(|group| group.leader_state.extend_deadlines(span));
+        // This core did not look at its peers or at its disk for the whole gap.
+        if std::mem::take(&mut self.busy.is_own_new) && gap > REPORT_SPAN {
+            self.time.ignore_echoes_before(now);
+            self.peers.excuse(gap, now);
+            self.disk_health.excuse(gap, now);
+        }
+    }
+}

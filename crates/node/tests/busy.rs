@@ -1,0 +1,188 @@
+//! A node that runs a slow command keeps its leaderships, and a script does not follow a failover
+//! that it may have caused. All times are virtual.
+
+use crate::cluster::lines::script;
+use crate::cluster::{Cluster, text};
+use node::io::{Busy, Input};
+use proto::command::Request;
+use proto::error::ErrorKind;
+use proto::ids::{CoreId, GroupId, NodeId, Term};
+use proto::limits::MAX_BUSY_MS;
+use proto::outcome::Outcome;
+use proto::peer::Message;
+use proto::reply::Reply;
+use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+fn settled(nodes: u16, shards: u32) -> Cluster {
+    let mut cluster = Cluster::new(nodes, shards).upgraded();
+    cluster.pass(5_000);
+    cluster
+}
+
+fn terms(cluster: &Cluster) -> BTreeMap<GroupId, Term> {
+    let views = cluster.cores.iter().flatten().flat_map(|core| core.views());
+    views.filter(|(_, view, _)| view.leads).map(|(group, view, _)| (group, view.term)).collect()
+}
+
+/// The leader of the first shard.
+fn leader(cluster: &Cluster) -> usize {
+    let leads = |at: &usize| {
+        let views = cluster.cores[*at].iter().flat_map(|core| core.views());
+        views.into_iter().any(|(group, view, _)| group != GroupId::DIRECTORY && view.leads)
+    };
+    (0..cluster.cores.len()).find(leads).expect("a leader")
+}
+
+/// These nodes take no step for so long, and their inputs wait. For the first `reported_ms` the
+/// watchdog reports them.
+fn stall(cluster: &mut Cluster, nodes: &[usize], ms: u64, reported_ms: u64) {
+    let cores: Vec<_> = nodes.iter().map(|at| cluster.cores[*at].take()).collect();
+    let mut waiting: Vec<_> = nodes.iter().map(|at| (*at, Input::Busy(Busy::Core(CoreId::FIRST)))).collect();
+    for passed in 1..=ms {
+        if passed % 40 == 0 && passed <= reported_ms {
+            for (busy, peer) in
+                nodes.iter().flat_map(|busy| (0..cluster.cores.len()).map(move |peer| (*busy, peer)))
+            {
+                let notice = Input::Busy(Busy::Peer(NodeId(busy as u64 + 1)));
+                cluster.inputs.extend((peer != busy).then_some((peer, notice)));
+            }
+        }
+        let (held, others) = cluster.inputs.drain(..).partition::<Vec<_>, _>(|(to, _)| nodes.contains(to));
+        waiting.extend(held);
+        cluster.inputs.extend(others);
+        cluster.round();
+    }
+    nodes.iter().zip(cores).for_each(|(at, core)| cluster.cores[*at] = core);
+    waiting.into_iter().rev().for_each(|input| cluster.inputs.push_front(input));
+}
+
+fn with_deadline(cluster: &mut Cluster, at: usize, deadline_ms: u64) -> u64 {
+    let request = Request { deadline_ms: Some(deadline_ms), ..Request::new(script("k", "INCR k")) };
+    cluster.send_request(at, request)
+}
+
+#[test]
+fn busy_nodes_cause_no_election_and_no_wrong_verdict_on_clocks() {
+    for busy in [&[0][..], &[1, 2], &[0, 1, 2]] {
+        let mut cluster = settled(3, 6);
+        let before = terms(&cluster);
+        for _ in 0..8 {
+            cluster.send(busy[0], "INCR k");
+            cluster.pass(3);
+            stall(&mut cluster, busy, 2_500, 2_500);
+        }
+        cluster.pass(5_000);
+        assert_eq!(terms(&cluster), before, "{busy:?}");
+        assert!(cluster.of_clocks.is_empty(), "{:?}", cluster.of_clocks);
+        assert_eq!(cluster.call(0, "GET k"), text("8"));
+    }
+}
+
+#[test]
+fn the_shards_of_a_node_fail_over_as_soon_as_its_reports_end() {
+    let mut cluster = settled(3, 1);
+    let (old, before) = (leader(&cluster), terms(&cluster));
+    stall(&mut cluster, &[old], 2_700, 2_000);
+    cluster.cores[old] = None;
+    assert_ne!(leader(&cluster), old);
+    assert_eq!(terms(&cluster).len(), before.len());
+}
+
+#[test]
+fn a_busy_node_does_not_hold_up_the_election_of_a_group_that_it_has_left() {
+    let mut cluster = settled(3, 1);
+    let old = leader(&cluster);
+    // Its announcements name no group, and its heartbeats are lost, as after it has stepped down.
+    cluster.tampers = Some(Box::new(|_, message| {
+        if let Message::Announce(announce) = message {
+            announce.leads.clear();
+        }
+    }));
+    cluster.pass(200);
+    stall(&mut cluster, &[old], 1_000, 1_000);
+    cluster.cores[old] = None;
+    assert_ne!(leader(&cluster), old);
+}
+
+#[test]
+fn requests_wait_for_a_busy_leader_unless_they_have_a_deadline_and_are_sent_once() {
+    let mut cluster = settled(3, 1);
+    let (busy, forwards) = (leader(&cluster), Rc::new(Cell::new(0)));
+    let (other, counted) = ((busy + 1) % 3, forwards.clone());
+    cluster.lost = Some(Box::new(move |message| {
+        let is_request = matches!(message, Message::ForwardRead { .. } | Message::ForwardWrite { .. });
+        counted.set(counted.get() + usize::from(is_request));
+        false
+    }));
+    let (write, read) = (cluster.send(other, "SET a 1"), cluster.send(other, "GET a"));
+    let behind = cluster.send(other, "GET@sequential a");
+    stall(&mut cluster, &[busy], 6_000, 6_000);
+    assert_eq!(forwards.get(), 2);
+    assert_eq!(cluster.reply_to(other, write), Reply::OK);
+    assert_eq!([cluster.reply_to(other, read), cluster.reply_to(other, behind)], [text("1"), text("1")]);
+
+    let hurried = with_deadline(&mut cluster, other, 500);
+    stall(&mut cluster, &[busy], 600, 600);
+    assert!(matches!(cluster.answers.get(&(other, hurried)), Some(Outcome::Failed(_))));
+}
+
+#[track_caller]
+fn assert_withdrawn(cluster: &mut Cluster, at: usize, request: u64) {
+    let Outcome::Failed(failure) = cluster.outcome_of(at, request, "a script") else {
+        panic!("it ran again")
+    };
+    assert_eq!(failure.kind, ErrorKind::Unknown);
+    assert!(failure.message.contains("not sent to the next leader"), "{failure:?}");
+    assert_eq!(cluster.call(at, "INCR k"), Reply::Int(1), "the stream goes on without the script");
+}
+
+#[test]
+fn a_script_follows_a_killed_leader_but_not_a_stuck_one() {
+    let mut cluster = settled(3, 1);
+    let old = leader(&cluster);
+    let other = (old + 1) % 3;
+    let request = with_deadline(&mut cluster, other, 60_000);
+    stall(&mut cluster, &[old], 1_000, 1_000);
+    cluster.kill(old);
+    assert_eq!(cluster.reply_to(other, request), Reply::Int(1));
+
+    let mut cluster = settled(3, 1);
+    let request = with_deadline(&mut cluster, other, 60_000);
+    stall(&mut cluster, &[old], MAX_BUSY_MS + 1_000, MAX_BUSY_MS);
+    cluster.cores[old] = None;
+    assert_withdrawn(&mut cluster, other, request);
+}
+
+#[test]
+fn a_script_that_has_seen_two_leaders_die_is_not_sent_to_a_third() {
+    let mut cluster = settled(5, 1);
+    let has_replica = |at: &usize| {
+        cluster.cores[*at].iter().flat_map(|core| core.views()).any(|(group, ..)| group != GroupId::DIRECTORY)
+    };
+    let client = (0..5).find(|at| !has_replica(at)).expect("three of five nodes have a replica");
+    let reached = Rc::new(Cell::new(None));
+    let seen = reached.clone();
+    cluster.tampers = Some(Box::new(move |to, message| {
+        if matches!(message, Message::ForwardWrite { forward, .. } if matches!(forward.deed, proto::log_entry::Deed::Run(_)))
+        {
+            seen.set(Some(to));
+        }
+    }));
+    let request = with_deadline(&mut cluster, client, 60_000);
+    // Every leader that gets the script crashes, and is started again.
+    let mut crashed = std::collections::BTreeSet::new();
+    for _ in 0..10_000 {
+        cluster.round();
+        if let Some(node) = reached.take() {
+            crashed.insert(node);
+            cluster.inputs.retain(|(to, _)| *to != node);
+            cluster.kill(node);
+            cluster.pass(20);
+            cluster.start(node);
+        }
+    }
+    assert_eq!(crashed.len(), 2);
+    assert_withdrawn(&mut cluster, client, request);
+}

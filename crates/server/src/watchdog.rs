@@ -1,0 +1,214 @@
+//! The watchdog: a thread that notices when a worker thread stays in one turn of its loop.
+//!
+//! A worker that computes for longer than `LOOK_EVERY` is *busy*, usually with a slow command. The
+//! watchdog then sends busy notices to the peers in its place, so that they hold no election
+//! (`node::core::busy`). A worker that sleeps in a system call gets no notices, and fails over at
+//! once. After `MAX_BUSY_MS` in one turn a worker is *stuck*: the notices stop, and `/healthz` fails.
+
+use crate::links::BusyNotices;
+use proto::ids::CoreId;
+use proto::limits::{MAX_BUSY_MS, MAX_CORES};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock, Weak};
+use std::time::Duration;
+
+/// A worker's first notice leaves after one to two of these, well before an election timeout.
+const LOOK_EVERY: Duration = Duration::from_millis(40);
+/// Looks are counted and not timed, so that a suspended process does not wake up as stuck.
+const LOOKS_UNTIL_STUCK: u64 = MAX_BUSY_MS / LOOK_EVERY.as_millis() as u64;
+
+/// What the watchdog and one worker share. It has a cache line of its own.
+#[derive(Debug, Default)]
+#[repr(align(64))]
+struct Slot {
+    /// Rises at the start and at the end of each turn, so it is odd during one.
+    turn: AtomicU64,
+    /// How often the worker was found busy.
+    notices: AtomicU64,
+    /// The thread's `stat` file below `/proc`.
+    stat: OnceLock<PathBuf>,
+}
+
+/// The state of all workers of a node.
+#[derive(Debug, Default)]
+pub(crate) struct Watchdog {
+    slots: [Slot; MAX_CORES as usize],
+    /// The sum of all slots' notices.
+    notices: AtomicU64,
+    is_stuck: AtomicBool,
+}
+
+impl Watchdog {
+    /// Starts the thread. It ends when the result is dropped.
+    pub(crate) fn start(peers: BusyNotices) -> io::Result<Arc<Watchdog>> {
+        let watchdog = Arc::new(Watchdog::default());
+        let weak = Arc::downgrade(&watchdog);
+        std::thread::Builder::new().name("quartet-watchdog".into()).spawn(move || watch(&weak, &peers))?;
+        Ok(watchdog)
+    }
+
+    /// Whether a worker has been in one turn for longer than `MAX_BUSY_MS`.
+    pub(crate) fn is_stuck(&self) -> bool {
+        self.is_stuck.load(Ordering::Relaxed)
+    }
+
+    /// Looks at all workers once. Returns whether the peers must get a busy notice.
+    fn look(
+        &self,
+        sightings: &mut [Sighting],
+        mut is_computing: impl FnMut(&Slot, &mut u64) -> bool,
+    ) -> bool {
+        let (mut is_busy, mut is_stuck) = (false, false);
+        for (core, (slot, seen)) in self.slots.iter().zip(sightings).enumerate() {
+            let turn = slot.turn.load(Ordering::Relaxed);
+            if turn != seen.turn || turn.is_multiple_of(2) {
+                (seen.turn, seen.looks) = (turn, 0);
+                continue;
+            }
+            seen.looks += 1;
+            if seen.looks == LOOKS_UNTIL_STUCK {
+                tracing::error!(
+                    "worker {core} has been stuck for {} s: its shards fail over, and /healthz fails; restart this node if it does not recover",
+                    MAX_BUSY_MS / 1_000
+                );
+            }
+            if seen.looks >= LOOKS_UNTIL_STUCK {
+                is_stuck = true;
+            } else if is_computing(slot, &mut seen.cpu_ticks) {
+                is_busy = true;
+                slot.notices.fetch_add(1, Ordering::Relaxed);
+                self.notices.fetch_add(1, Ordering::Release);
+            }
+        }
+        self.is_stuck.store(is_stuck, Ordering::Relaxed);
+        is_busy && !is_stuck
+    }
+}
+
+/// What the watchdog has last seen of one worker.
+#[derive(Clone, Copy, Debug, Default)]
+struct Sighting {
+    turn: u64,
+    /// Looks that have found it still in that turn.
+    looks: u64,
+    cpu_ticks: u64,
+}
+
+fn watch(watchdog: &Weak<Watchdog>, peers: &BusyNotices) {
+    let mut sightings = [Sighting::default(); MAX_CORES as usize];
+    loop {
+        std::thread::sleep(LOOK_EVERY);
+        let Some(watchdog) = watchdog.upgrade() else { return };
+        if watchdog.look(&mut sightings, is_computing) {
+            peers.send();
+        }
+    }
+}
+
+/// Whether a thread is runnable, or has used CPU time since the last call. Without `/proc` every
+/// thread counts as computing.
+fn is_computing(slot: &Slot, cpu_ticks: &mut u64) -> bool {
+    let stat = slot.stat.get().and_then(|path| std::fs::read_to_string(path).ok());
+    let Some((is_runnable, ticks)) = stat.as_deref().and_then(parse_stat) else { return true };
+    let before = std::mem::replace(cpu_ticks, ticks);
+    is_runnable || ticks != before
+}
+
+/// Whether a thread is runnable, and its user and system time (`proc_pid_stat(5)`).
+fn parse_stat(stat: &str) -> Option<(bool, u64)> {
+    let mut fields = stat.rsplit_once(')')?.1.split_whitespace();
+    let is_runnable = fields.next()? == "R";
+    let user: u64 = fields.nth(10)?.parse().ok()?;
+    Some((is_runnable, user + fields.next()?.parse::<u64>().ok()?))
+}
+
+/// A worker's end of the watchdog.
+#[derive(Debug)]
+pub(crate) struct Watched {
+    watchdog: Arc<Watchdog>,
+    core: CoreId,
+    turns: u64,
+    /// The notices that `take_busy_cores` has reported: their sum, and those of each core.
+    seen_sum: u64,
+    seen: [u64; MAX_CORES as usize],
+}
+
+impl Watched {
+    /// That of this core's worker.
+    pub(crate) fn new(watchdog: Arc<Watchdog>, core: CoreId) -> Watched {
+        Watched { watchdog, core, turns: 0, seen_sum: 0, seen: [0; MAX_CORES as usize] }
+    }
+
+    fn slot(&self) -> &Slot {
+        &self.watchdog.slots[self.core.index()]
+    }
+
+    /// The calling thread is the worker.
+    pub(crate) fn attach(&self) {
+        if let Ok(thread) = std::fs::read_link("/proc/thread-self") {
+            let _ = self.slot().stat.set(Path::new("/proc").join(thread).join("stat"));
+        }
+    }
+
+    /// The worker begins a turn.
+    pub(crate) fn begin_turn(&mut self) {
+        self.turns += 1;
+        self.slot().turn.store(2 * self.turns - 1, Ordering::Relaxed);
+    }
+
+    /// The worker is about to wait.
+    pub(crate) fn end_turn(&self) {
+        self.slot().turn.store(2 * self.turns, Ordering::Relaxed);
+    }
+
+    /// The cores of this node that were found busy since the last call.
+    pub(crate) fn take_busy_cores(&mut self) -> Vec<CoreId> {
+        let sum = self.watchdog.notices.load(Ordering::Acquire);
+        if std::mem::replace(&mut self.seen_sum, sum) == sum {
+            return Vec::new();
+        }
+        let is_new = |((slot, seen), core): ((&Slot, &mut u64), u8)| {
+            let notices = slot.notices.load(Ordering::Relaxed);
+            (std::mem::replace(seen, notices) != notices).then_some(CoreId(core))
+        };
+        self.watchdog.slots.iter().zip(&mut self.seen).zip(0..).filter_map(is_new).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_long_turn_is_busy_and_then_stuck_until_it_ends() {
+        let (watchdog, mut sightings) = (Arc::new(Watchdog::default()), [Sighting::default(); 2]);
+        let mut look = |is_computing: bool| watchdog.look(&mut sightings, |_, _| is_computing);
+        let mut first = Watched::new(watchdog.clone(), CoreId(0));
+        let mut second = Watched::new(watchdog.clone(), CoreId(1));
+        assert!(!look(true) && !look(true), "idle");
+        for _ in 0..3 {
+            second.begin_turn();
+            assert!(!look(true), "short turns");
+        }
+        assert!(!look(false), "asleep in a system call");
+        assert_eq!(first.take_busy_cores(), []);
+        assert!((2..LOOKS_UNTIL_STUCK).all(|_| look(true) && !watchdog.is_stuck()));
+        assert_eq!((first.take_busy_cores(), first.take_busy_cores()), (vec![CoreId(1)], vec![]));
+        assert!(!look(true) && watchdog.is_stuck());
+        second.end_turn();
+        assert!(!look(true) && !watchdog.is_stuck());
+    }
+
+    #[test]
+    fn the_state_and_cpu_time_of_a_thread_are_read() {
+        let stat = "77 (a) b) S 1 2 3 4 5 6 7 8 9 10 110 12 13 14";
+        assert_eq!(parse_stat(stat), Some((false, 122)));
+        let watched = Watched::new(Arc::default(), CoreId(0));
+        watched.attach();
+        let own =
+            std::fs::read_to_string(watched.slot().stat.get().expect("Linux has it")).expect("readable");
+        assert!(matches!(parse_stat(&own), Some((true, _))), "this thread is running");
+    }
+}
