@@ -40,3 +40,4 @@ mod transaction_rules;
 mod two_phase;
 mod versions;
 mod waits;
+mod work_limit;

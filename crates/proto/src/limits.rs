@@ -51,6 +51,9 @@ pub const MAX_POPPED_BYTES: usize = MAX_VALUE_BYTES + 1024 * 1024;
 /// Elements that one command looks at to combine several collections (SUNIONSTORE, ZINTER …). Every
 /// replica does this when it applies the entry, and nothing else meanwhile.
 pub const MAX_COMBINED_ELEMENTS: usize = 1_000_000;
+/// The estimated work of one command or transaction in one shard, in nanoseconds of CPU time. It is
+/// well below `MAX_BUSY_MS`.
+pub const MAX_COMMAND_WORK: u64 = 8_000_000_000;
 
 /// The latest expiry of a hash's field, in milliseconds since the Unix epoch. It is Redis's.
 pub const MAX_FIELD_EXPIRY_MS: u64 = (1 << 46) - 1;
@@ -125,6 +128,8 @@ pub const MAX_NODE_REPLY_BYTES: usize = 256 * 1024 * 1024;
 
 /// One frame between peers: the payload behind its header.
 pub const MAX_FRAME_BYTES: usize = 128 * 1024 * 1024;
+/// A reply that one node sends to another. A larger one is replaced by an error.
+pub const MAX_FORWARDED_REPLY_BYTES: usize = MAX_FRAME_BYTES - 8 * 1024 * 1024;
 /// Bytes that may wait for one peer link. Beyond that the node drops frames. Nodes repeat the
 /// messages to which they need an answer.
 pub const MAX_LINK_QUEUE_BYTES: usize = 128 * 1024 * 1024;

@@ -68,6 +68,13 @@ impl Reply {
         Reply::error("WRONGTYPE Operation against a key holding the wrong kind of value")
     }
 
+    /// The error in place of a reply that exceeds this limit.
+    pub fn too_large(limit_bytes: usize) -> Reply {
+        Reply::error(format!(
+            "ERR the command ran, but its reply is larger than {limit_bytes} bytes; ask for fewer keys or elements at once"
+        ))
+    }
+
     /// Whether this is an error reply.
     pub fn is_error(&self) -> bool {
         matches!(self, Reply::Error(_))

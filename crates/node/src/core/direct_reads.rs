@@ -133,8 +133,8 @@ impl Core {
         {
             return None;
         }
-        let answered =
-            Some(query::answer(shard, now_ms, read)).filter(|answered| answered.dots.is_empty())?;
+        let answered = Some(query::answer_within_limit(shard, now_ms, read))
+            .filter(|answered| answered.dots.is_empty())?;
         reached(Mark::ReadAnsweredDirectly);
         let session = if level == Level::Eventual { session } else { session.max(answered.seen) };
         let as_of = if level == Level::Sequential { session } else { safe };

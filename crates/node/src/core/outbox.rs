@@ -11,8 +11,10 @@ use crate::siblings::mail::Letter;
 use proto::changed_keys::ChangedKeysStep;
 use proto::frame::{Frame, FrameCores};
 use proto::ids::{CoordinatorId, CoreId, NodeId};
+use proto::limits::MAX_FORWARDED_REPLY_BYTES;
 use proto::outcome::Outcome;
 use proto::peer::{Message, SnapshotStep};
+use proto::reply::Reply;
 use proto::subscribers::{SubscribersStep, ToSubscribers};
 use proto::tentative::Operation;
 use proto::time::Now;
@@ -199,7 +201,8 @@ impl Outbox {
             }
             let mut part = Vec::new();
             let mut bytes = 0;
-            for message in std::mem::take(messages) {
+            for mut message in std::mem::take(messages) {
+                replace_oversized_reply(&mut message);
                 let weight = weight_bytes(&message);
                 if bytes + weight > FRAME_TARGET_BYTES && !part.is_empty() {
                     out.push(self.frame(now, to, hop, &mut part, bytes));
@@ -238,6 +241,18 @@ impl Outbox {
         messages.clear();
         messages.shrink_to(KEPT_MESSAGES);
         Output::Send { to: hop, frame: bytes }
+    }
+}
+
+/// The peer would close the link at a frame with such a reply, so the client gets an error instead.
+fn replace_oversized_reply(message: &mut Message) {
+    if let Message::WriteAnswer { outcome, .. }
+    | Message::ReadAnswer { outcome, .. }
+    | Message::TwoPhase { step: TwoPhaseStep::Answered { outcome: Some(outcome), .. }, .. } = message
+        && let Outcome::Done { reply, .. } = outcome
+        && reply.weight_bytes() > MAX_FORWARDED_REPLY_BYTES
+    {
+        *reply = Reply::too_large(MAX_FORWARDED_REPLY_BYTES);
     }
 }
 

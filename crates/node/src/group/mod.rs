@@ -28,6 +28,7 @@ pub(crate) mod reading;
 pub(crate) mod scripts;
 mod telling;
 pub(crate) mod two_phase;
+mod work_limit;
 
 use crate::clock::Clock;
 use crate::cluster_time::Step;
@@ -44,6 +45,7 @@ use crate::group::scripts::Sandbox;
 use crate::group::snapshot_transfer::{Complete, WantedSnapshot};
 use crate::group::state_digests::EVERY_ENTRIES;
 use crate::group::waiting_pops::WaitingPops;
+use crate::group::work_limit::Verdict;
 use crate::planted::Planted;
 use crate::shared_log::SharedLog;
 use crate::state_machine::{Applied, ShardMachine, StateMachine, Touched};
@@ -402,7 +404,11 @@ impl Group {
                             let done = copy.run(program, scripts, None);
                             (Some(Deed::Together(Box::new(done))), Some(copy))
                         }
-                        _ => (None, copy),
+                        deed => match work_limit::check(&shard.state, deed, entries == 0 && is_quiet) {
+                            Verdict::Propose => (None, copy),
+                            Verdict::Wait => return (Room::Unsure, None),
+                            Verdict::Replace(rejection) => (Some(Deed::Together(rejection)), None),
+                        },
                     };
                     let room = room(done.as_ref().unwrap_or(&forward.deed));
                     if let (None, Some(copy)) = (&done, &mut copy) {

@@ -11,7 +11,7 @@ use crate::planted::Planted;
 use crate::state_machine::ShardMachine;
 use crate::state_machine::arbitration::Conflict;
 use crate::state_machine::types::{
-    bitmaps, hashes, keys, lists, selections, sets, sorted_sets, streams, strings,
+    bitmaps, hashes, keys, lists, selections, sets, sorted_sets, streams, strings, work,
 };
 use bytes::Bytes;
 use proto::hlc::Timestamp;
@@ -64,6 +64,15 @@ pub fn answer(shard: &ShardMachine, now_ms: u64, what: &Read) -> Answered {
         Concerns::KeySpace => answered.dots = shard.arbitration.all_dots(),
     }
     answered
+}
+
+/// The same for a read that is not part of a log entry. It must be within the work limit.
+pub fn answer_within_limit(shard: &ShardMachine, now_ms: u64, what: &Read) -> Answered {
+    let Some(reply) = work::rejection(work::of_read(&shard.state, what)) else {
+        return answer(shard, now_ms, what);
+    };
+    let (version, seen) = (Timestamp::ZERO, Timestamp::ZERO);
+    Answered { reply, version, seen, dots: Dots::NONE, lookups: Lookups::default() }
 }
 
 /// The keys that a read looks at; `None` for a read of the key space.

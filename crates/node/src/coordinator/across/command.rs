@@ -5,6 +5,7 @@ use super::Next;
 use super::copies::{Copy, Seen, transaction};
 use crate::state_machine::query;
 use crate::state_machine::split::apply_split;
+use crate::state_machine::types::work;
 use proto::command::{Across, Command};
 use proto::hlc::Timestamp;
 use proto::ids::Slot;
@@ -73,7 +74,9 @@ impl CommandRun {
                 state.put(key, item.clone());
             }
         }
+        let rejection = work::rejection(work::of_step(&state, step));
         let (reply, writes) = match step {
+            _ if let Some(error) = rejection => (error, Vec::new()),
             Step::Read(read) => {
                 state.advance(at);
                 (query::read(&state, at.wall_ms(), read).reply, Vec::new())

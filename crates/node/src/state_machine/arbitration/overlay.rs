@@ -20,6 +20,7 @@ use super::{Arbitration, Verdict};
 use crate::state_machine::ShardMachine;
 use crate::state_machine::apply;
 use crate::state_machine::query;
+use crate::state_machine::types::work;
 use bytes::Bytes;
 use proto::hlc::Timestamp;
 use proto::log_entry::ClientNumber;
@@ -64,13 +65,17 @@ pub struct Estimate {
 /// Resolved ones and those of other keys do not count. `now_ms` is the replica's clock, no earlier
 /// than the state's last entry.
 pub fn read(shard: &ShardMachine, operations: &[&Operation], now_ms: u64, read: &Read) -> Shown {
-    let beneath = query::answer(shard, now_ms, read);
+    let beneath = query::answer_within_limit(shard, now_ms, read);
     let keys = query::keys_of(read);
     let view = View::of(shard, operations, keys.as_deref());
     let Some(view) = view.filter(|view| !view.shown.is_empty()) else {
         let query::Answered { reply, version, seen, dots, lookups } = beneath;
         return Shown { reply, version, seen, dots, state: State::Committed, lookups };
     };
+    if let Some(reply) = work::rejection(work::of_read(&view.state, read)) {
+        let query::Answered { version, seen, dots, lookups, .. } = beneath;
+        return Shown { reply, version, seen, dots, state: State::Committed, lookups };
+    }
     let above = query::read(&view.state, now_ms, read);
     let reply = match read {
         Read::Key(proto::ops::KeyRead::Conflicts { .. }) => beneath.reply,

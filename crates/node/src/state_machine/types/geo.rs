@@ -174,18 +174,38 @@ struct Found<'a> {
     distance_m: f64,
 }
 
-fn search<'a>(sorted: &'a SortedSet, query: &GeoQuery) -> Result<Vec<Found<'a>>, Reply> {
-    let center = match &query.center {
-        Center::At { longitude, latitude } => (*longitude, *latitude),
-        Center::Member(member) => position(Some(sorted), member)
-            .ok_or_else(|| Reply::error("ERR could not decode requested zset member"))?,
-    };
-    let place = |number: u64| {
+fn center_of(sorted: &SortedSet, query: &GeoQuery) -> Option<(f64, f64)> {
+    match &query.center {
+        Center::At { longitude, latitude } => Some((*longitude, *latitude)),
+        Center::Member(member) => position(Some(sorted), member),
+    }
+}
+
+/// The ranks of the members in the cells that a search looks into.
+fn ranks(sorted: &SortedSet, center: (f64, f64), shape: Shape) -> impl Iterator<Item = Range<usize>> {
+    let rank = |number: u64| {
         let score = Score::new(number as f64).expect("a number");
         sorted.order().partition_point(|ranked| ranked.score < score)
     };
-    let ranges = cells(&Area::around(center, query.shape));
-    let members = ranges.iter().flat_map(|range| sorted.order().range(place(range.start)..place(range.end)));
+    cells(&Area::around(center, shape)).into_iter().map(move |range| rank(range.start)..rank(range.end))
+}
+
+/// How many members a search looks at, at most.
+pub(super) fn candidates(state: &ShardState, key: &[u8], query: &GeoQuery) -> usize {
+    /// Finding the cells costs as much as a small search.
+    const FEW: usize = 1_000;
+    let Ok(Some(sorted)) = look::<SortedSet>(state, key) else { return 0 };
+    if sorted.len() <= FEW {
+        return sorted.len();
+    }
+    center_of(sorted, query)
+        .map_or(0, |center| ranks(sorted, center, query.shape).map(|ranks| ranks.len()).sum())
+}
+
+fn search<'a>(sorted: &'a SortedSet, query: &GeoQuery) -> Result<Vec<Found<'a>>, Reply> {
+    let center =
+        center_of(sorted, query).ok_or_else(|| Reply::error("ERR could not decode requested zset member"))?;
+    let members = ranks(sorted, center, query.shape).flat_map(|ranks| sorted.order().range(ranks));
     let found = members.filter_map(|ranked| {
         let position = geo::decode(place_of(ranked.score)?);
         let distance_m = distance(center, position);

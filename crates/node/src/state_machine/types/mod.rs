@@ -7,7 +7,7 @@
 //! * `bitmaps`, with `hyperloglog`: the bits of strings.
 //! * `selections`, with `geo` (places) and `sort`.
 //! * `keys`: keys of any type, with `expiry`, `encoding` and the key space (`scan`, `glob`).
-//! * `effort`: how much work a read will be.
+//! * `effort`: how many elements a read looks at. `work`: the limit on one command.
 //!
 //! Each family has an `apply` and a `read` over a [`ShardState`](storage::state::ShardState). The
 //! texts of errors are Redis's, word for word.
@@ -38,3 +38,4 @@ mod stream_groups;
 mod stream_info;
 pub(crate) mod streams;
 pub(crate) mod strings;
+pub(crate) mod work;

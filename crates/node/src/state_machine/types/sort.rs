@@ -15,12 +15,12 @@ use std::cmp::Ordering;
 use storage::state::{Blob, Element, List, ListEnd, ShardState, Value};
 
 /// What an element is sorted by.
-enum Weight {
+enum Weight<'a> {
     Number(f64),
-    Text(Option<Vec<u8>>),
+    Text(Option<&'a [u8]>),
 }
 
-fn compare(one: &Weight, other: &Weight) -> Ordering {
+fn compare(one: &Weight<'_>, other: &Weight<'_>) -> Ordering {
     match (one, other) {
         (Weight::Number(one), Weight::Number(other)) => one.total_cmp(other),
         (Weight::Text(one), Weight::Text(other)) => one.cmp(other),
@@ -29,9 +29,9 @@ fn compare(one: &Weight, other: &Weight) -> Ordering {
 }
 
 /// The value that a pattern names for an element: a string, or a field of a hash (`key->field`).
-fn named(state: &ShardState, of: &[u8], pattern: &[u8], element: &[u8]) -> Option<Vec<u8>> {
+fn named<'a>(state: &'a ShardState, of: &[u8], pattern: &[u8], element: &'a [u8]) -> Option<&'a [u8]> {
     if pattern == b"#" {
-        return Some(element.to_vec());
+        return Some(element);
     }
     let star = pattern.iter().position(|byte| *byte == b'*')?;
     let arrow = pattern[star..].windows(2).position(|pair| pair == b"->").map(|at| star + at);
@@ -46,23 +46,50 @@ fn named(state: &ShardState, of: &[u8], pattern: &[u8], element: &[u8]) -> Optio
     }
     let item = state.get(&key)?;
     match (&item.value, field) {
-        (Value::Hash(hash), Some(field)) => hash.get(field).map(|field| field.value.as_slice().to_vec()),
-        (Value::String(_), None) => Some(content(item).to_vec()),
+        (Value::Hash(hash), Some(field)) => hash.get(field).map(|field| field.value.as_slice()),
+        (Value::String(_), None) => Some(content(item)),
         _ => None,
     }
 }
 
-fn elements(state: &ShardState, key: &[u8]) -> Result<Vec<Blob>, Reply> {
+fn elements<'a>(state: &'a ShardState, key: &[u8]) -> Result<Vec<&'a Blob>, Reply> {
     let Some(item) = state.get(key) else { return Ok(Vec::new()) };
     Ok(match &item.value {
-        Value::List(list) => list.iter().cloned().collect(),
-        Value::Set(set) => set.iter().map(|member| member.name().clone()).collect(),
-        Value::SortedSet(sorted) => sorted.iter().map(|ranked| ranked.name.clone()).collect(),
+        Value::List(list) => list.iter().collect(),
+        Value::Set(set) => set.iter().map(Element::name).collect(),
+        Value::SortedSet(sorted) => sorted.iter().map(|ranked| &ranked.name).collect(),
         _ => return Err(Reply::wrong_type()),
     })
 }
 
-fn sorted(state: &ShardState, key: &[u8], query: &SortQuery, stores: bool) -> Result<Vec<Blob>, Reply> {
+/// The length of the value that a pattern names, for each element.
+fn named_lengths(state: &ShardState, key: &[u8], pattern: &[u8]) -> Vec<u64> {
+    let length = |element: &Blob| named(state, key, pattern, element.as_slice()).map_or(0, <[u8]>::len);
+    elements(state, key).unwrap_or_default().into_iter().map(|element| length(element) as u64).collect()
+}
+
+/// The bytes of the values by which `BY` sorts.
+pub(super) fn weight_bytes(state: &ShardState, key: &[u8], query: &SortQuery) -> u64 {
+    let by = query.by.as_ref().filter(|pattern| pattern.contains(&b'*'));
+    by.map_or(0, |pattern| named_lengths(state, key, pattern).iter().sum())
+}
+
+/// The bytes of the values that `GET` fetches, at most.
+pub(super) fn fetched_bytes(state: &ShardState, key: &[u8], query: &SortQuery) -> u64 {
+    let most = u64::try_from(query.count).unwrap_or(u64::MAX);
+    let fetched = |pattern: &Bytes| {
+        let lengths = named_lengths(state, key, pattern);
+        lengths.iter().max().map_or(0, |longest| longest.saturating_mul(most).min(lengths.iter().sum()))
+    };
+    query.get.iter().map(fetched).sum()
+}
+
+fn sorted<'a>(
+    state: &'a ShardState,
+    key: &[u8],
+    query: &SortQuery,
+    stores: bool,
+) -> Result<Vec<&'a Blob>, Reply> {
     let mut all = elements(state, key)?;
     may_combine(&[all.len().saturating_mul(1 + query.get.len())], SetOperation::Union)?;
     let is_set = state.get(key).is_some_and(|item| matches!(item.value, Value::Set(_)));
@@ -75,15 +102,15 @@ fn sorted(state: &ShardState, key: &[u8], query: &SortQuery, stores: bool) -> Re
             all.reverse();
         }
     } else {
-        let weight = |element: Blob| {
+        let weight = |element: &'a Blob| {
             let value = match by {
                 Some(pattern) => named(state, key, pattern, element.as_slice()),
-                None => Some(element.as_slice().to_vec()),
+                None => Some(element.as_slice()),
             };
             if as_text {
                 return Ok((Weight::Text(value), element));
             }
-            let text = value.as_deref().map_or(Some("0"), |value| std::str::from_utf8(value).ok());
+            let text = value.map_or(Some("0"), |value| std::str::from_utf8(value).ok());
             let number = text.and_then(|text| text.trim_start().parse::<f64>().ok());
             let number = number
                 .filter(|number| !number.is_nan())
@@ -107,14 +134,13 @@ fn shown<'a>(
     state: &'a ShardState,
     key: &'a [u8],
     query: &'a SortQuery,
-    elements: Vec<Blob>,
+    elements: Vec<&'a Blob>,
 ) -> impl Iterator<Item = Option<Bytes>> + 'a {
     elements.into_iter().flat_map(move |element| {
-        if query.get.is_empty() {
-            return vec![Some(element.to_bytes())];
-        }
-        let get = |pattern: &Bytes| named(state, key, pattern, element.as_slice()).map(Bytes::from);
-        query.get.iter().map(get).collect()
+        let itself = query.get.is_empty().then(|| Some(element.to_bytes()));
+        let get =
+            move |pattern: &Bytes| named(state, key, pattern, element.as_slice()).map(Bytes::copy_from_slice);
+        itself.into_iter().chain(query.get.iter().map(get))
     })
 }
 

@@ -14,7 +14,7 @@ use bytes::Bytes;
 use observe::metrics::OutcomeClass;
 use proto::ids::RequestId;
 use proto::level::Level;
-use proto::limits::{MAX_CONNECTION_EXPECTED_BYTES, MAX_PIPELINE_DEPTH};
+use proto::limits::{MAX_CONNECTION_EXPECTED_BYTES, MAX_NODE_REPLY_BYTES, MAX_PIPELINE_DEPTH};
 use proto::outcome::{Achieved, Outcome};
 use proto::reply::Reply;
 use proto::resp::Version;
@@ -252,7 +252,7 @@ impl Pipeline {
     pub(super) fn answer(
         &mut self,
         request: RequestId,
-        outcome: Outcome,
+        mut outcome: Outcome,
         achieved: Achieved,
         now: Mono,
     ) -> bool {
@@ -261,8 +261,13 @@ impl Pipeline {
         else {
             return false;
         };
-        if let Outcome::Done { reply, .. } = &outcome {
-            let weight = reply.weight_bytes();
+        if let Outcome::Done { reply, .. } = &mut outcome {
+            let mut weight = reply.weight_bytes();
+            // Its values are shared so far. Encoding would copy each one as often as it occurs.
+            if weight > MAX_NODE_REPLY_BYTES {
+                *reply = Reply::too_large(MAX_NODE_REPLY_BYTES);
+                weight = reply.weight_bytes();
+            }
             self.held_reply_bytes += weight;
             self.is_served = true;
             // The estimate rises at once with a long answer, and falls slowly.
@@ -365,6 +370,17 @@ mod tests {
         pipeline.answer(request, done(Reply::Int(1)), Achieved::default(), Mono(9));
         let left = pipeline.pop(&mut out);
         assert!(matches!(left, Some(Left::Answered { started: Mono(3), begun: Mono(8), .. })));
+    }
+
+    #[test]
+    fn a_reply_above_the_limit_of_the_node_is_never_encoded() {
+        let (mut pipeline, mut out) = (Pipeline::default(), ReplyBuffer::default());
+        let request = asked(&mut pipeline);
+        let values = vec![Reply::bulk(vec![0; 1 << 20]); MAX_NODE_REPLY_BYTES >> 20];
+        pipeline.answer(request, done(Reply::Array(values)), Achieved::default(), Mono(9));
+        pipeline.pop(&mut out);
+        assert!(out.len_bytes() < 1_000 && text(&mut out).contains("reply is larger"));
+        assert_eq!(pipeline.held_reply_bytes, 0);
     }
 
     #[test]

@@ -1,0 +1,65 @@
+//! Short commands that would cost minutes of CPU time or gigabytes of memory are rejected.
+
+use crate::cluster::lines::{script, transaction};
+use crate::cluster::{Cluster, text};
+use proto::command::Request;
+use proto::reply::Reply;
+
+/// One string of 8 MiB, and a list whose 10,000 elements all name it.
+fn with_large_value(shards: u32) -> Cluster {
+    let mut cluster = Cluster::new(3, shards).upgraded();
+    cluster.call(0, "SETRANGE {a}large 8388607 0");
+    cluster.call(0, &format!("RPUSH {{a}}names{}", " large".repeat(10_000)));
+    cluster
+}
+
+#[track_caller]
+fn assert_rejected(reply: &Reply) {
+    assert!(matches!(reply, Reply::Error(text) if text.contains("of CPU time")), "{reply:?}");
+}
+
+#[test]
+fn a_command_that_multiplies_a_large_value_is_rejected() {
+    let mut cluster = with_large_value(4);
+    for line in [
+        "SORT {a}names BY nosort GET {a}* STORE {a}result".to_owned(),
+        "SORT {a}names BY {a}* ALPHA STORE {a}result".to_owned(),
+        "SORT_RO {a}names BY {a}* ALPHA".to_owned(),
+        "SORT_RO@eventual {a}names BY {a}* ALPHA".to_owned(),
+        format!("BITOP OR {{a}}result{}", " {a}large".repeat(5_000)),
+    ] {
+        assert_rejected(&cluster.call(1, &line));
+        assert_eq!(cluster.call(1, "EXISTS {a}result"), Reply::Int(0));
+    }
+    let line = "SORT {a}names BY {a}* ALPHA STORE {a}result";
+    let request = cluster.send_request(1, Request::new(script("{a}names", line)));
+    assert_rejected(&cluster.reply_to(1, request));
+    assert_eq!(cluster.call(1, "SORT {a}names BY nosort GET {a}* LIMIT 0 2 STORE {a}result"), Reply::Int(2));
+}
+
+#[test]
+fn a_transaction_counts_all_its_commands_and_is_rejected_whole() {
+    let mut cluster = with_large_value(4);
+    // The marks are in one shard with the large value, and in shards before and behind it.
+    for mark in ["{a}mark", "mark1", "mark2", "mark3", "mark4"] {
+        let set = format!("SET {mark} 1");
+        let mut lines = vec!["SETBIT {a}large 7 1"; 20_000];
+        lines.push(&set);
+        let request = cluster.send_request(1, transaction(Vec::new(), &lines));
+        assert_rejected(&cluster.reply_to(1, request));
+        assert_eq!(cluster.call(1, &format!("GET {mark}")), Reply::Nil);
+        assert_eq!(cluster.call(1, "GETBIT {a}large 7"), Reply::Int(0));
+        cluster.call(1, &set);
+        assert_eq!(cluster.call(1, &format!("GET {mark}")), text("1"), "the shard is not left locked");
+    }
+}
+
+#[test]
+fn a_reply_that_fits_no_frame_becomes_an_error() {
+    let mut cluster = with_large_value(1);
+    let line = format!("MGET{}", " {a}large".repeat(20));
+    let replies = [0, 1, 2].map(|at| cluster.call(at, &line));
+    let is_rejected =
+        |reply: &&Reply| matches!(reply, Reply::Error(text) if text.contains("reply is larger"));
+    assert_eq!(replies.iter().filter(is_rejected).count(), 2, "only the leader's own client gets it");
+}
