@@ -2,12 +2,10 @@
 //! with bugs, and spoilt ones. Few texts and many unknown outcomes allow as many explanations as
 //! possible.
 
-mod register;
-
+use crate::register::{EVERYTHING, NUMBERS, Random, Shape, TEXTS, history, spoil};
 use checker::{
     Judgement, Operation, Record, SearchLimits, judge_by_search, judge_by_search_of_values, judge_by_version,
 };
-use register::{EVERYTHING, NUMBERS, Random, Shape, TEXTS, history, spoil};
 
 fn operations(records: &[(usize, Record)]) -> Vec<Operation> {
     for (_, record) in records {

@@ -2,18 +2,13 @@
 //! on thousands of small histories, right and wrong. A difference is a bug on one of the two sides.
 //!
 //! The gate compares 20,000 histories a level. `a_larger_comparison` takes a million a level:
-//! `cargo nextest run --cargo-profile ci -p checker --test brute_force --run-ignored only`.
+//! `cargo nextest run --cargo-profile ci -p checker brute_force --run-ignored only`.
 
-mod brute;
-mod lines;
-#[path = "register/mod.rs"]
-mod register;
-
-use brute::weather::{Weather, draw, spoil, untie};
-use brute::{causal, linearizable, sequential};
+use crate::brute::weather::{Weather, draw, spoil, untie};
+use crate::brute::{causal, linearizable, sequential};
+use crate::lines::text;
+use crate::register::{EVERYTHING, NUMBERS, Random, Shape, TEXTS};
 use checker::{Class, History, Level, SearchLimits, check_history};
-use lines::text;
-use register::{EVERYTHING, NUMBERS, Random, Shape, TEXTS};
 
 const IN_THE_GATE: u64 = 20_000;
 const AT_LENGTH: u64 = 1_000_000;
@@ -63,9 +58,9 @@ fn of_linearizable(seeds: std::ops::Range<u64>) -> Tally {
             mix: [EVERYTHING, TEXTS, NUMBERS][random.below(3) as usize],
             bug_one_in: (!random.one_in(3)).then(|| 1 + random.below(3)),
         };
-        let mut records = register::history(random, shape);
+        let mut records = crate::register::history(random, shape);
         if random.one_in(2) {
-            register::spoil(random, &mut records);
+            crate::register::spoil(random, &mut records);
         }
         let history = History { records, fates: Vec::new() };
         compare(seed, Level::Linearizable, &history, || linearizable::holds(&history.records), &mut tally);

@@ -1,10 +1,8 @@
 //! Hand-made histories for the judge of `causal`, one rule each, in the language of `lines`.
 
-mod lines;
-
+use crate::lines::{broken, history, judged, kept};
 use checker::Level::Causal;
 use checker::{Class, Rule, Scope, check_file};
-use lines::{broken, history, judged, kept};
 
 #[test]
 fn a_session_reads_its_writes_tentative_or_decided() {

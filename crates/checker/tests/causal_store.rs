@@ -8,17 +8,12 @@
 //! The store is a model of `docs/protocol.md`, *Sessions*, rules 2 to 4, for registers. It has no
 //! effects, no gc floor and no lost disks.
 
-mod lines;
-#[path = "register/mod.rs"]
-#[allow(dead_code)] // only its random numbers are used here
-mod register;
-
+use crate::lines::{judged, text};
+use crate::register::Random;
 use checker::{
     Class, Commitment, Dot, Ending, Fate, History, Level, OpName, Record, Rule, Scope, SearchLimits, Status,
     check_history,
 };
-use lines::{judged, text};
-use register::Random;
 use std::collections::{BTreeMap, BTreeSet};
 
 const NODES: usize = 3;

@@ -1,19 +1,13 @@
 //! The smallest counterexamples: which operations stay, that none of them can go, and how they are
 //! drawn.
 
-mod cluster;
-mod lines;
-#[path = "register/mod.rs"]
-#[allow(dead_code)] // only its random numbers are used here
-mod register;
-
+use crate::cluster::Cluster;
+use crate::lines::{history, text};
+use crate::register::Random;
 use checker::{
     Class, Counterexample, History, Level, Rule, Scope, SearchLimits, ShrinkLimits, check_history,
     counterexamples, to_svg,
 };
-use cluster::Cluster;
-use lines::{history, text};
-use register::Random;
 
 fn found(history: &History, scope: Scope, limits: ShrinkLimits) -> Vec<Counterexample> {
     let search = SearchLimits::default();

@@ -1,11 +1,9 @@
 //! Hand-made histories for the judge of `eventual`, one rule each: fates, arbitration and
 //! convergence. They are in the language of `lines`.
 
-mod lines;
-
+use crate::lines::{broken, history, judged, kept};
 use checker::Level::Eventual;
 use checker::{Class, Rule, Scope, check_file};
-use lines::{broken, history, judged, kept};
 
 const TWO: &str = "a cau set x 1 0..1 @0 ^5 !n1.1
                    b eve set x 2 0..1 @0 ^5 !n2.1

@@ -3,11 +3,8 @@
 //!
 //! No time is measured. A judge returns *undecided* beyond its bounds, and then the test fails.
 
-#[allow(dead_code)] // only its sound stores are used here
-mod register;
-
+use crate::register::{EVERYTHING, Random, Shape, TEXTS, history};
 use checker::{Class, Level, OpName, Record, SearchLimits, check_records};
-use register::{EVERYTHING, Random, Shape, TEXTS, history};
 
 fn records(seed: u64, operations: u64, texts: u64, mix: &'static [OpName]) -> Vec<(usize, Record)> {
     let shape = Shape { clients: 8, operations, unknown_one_in: 5, texts, mix, bug_one_in: None };

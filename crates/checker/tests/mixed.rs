@@ -2,10 +2,8 @@
 //! and at all committed strong writes. Tentative writes are operations that may take effect at any
 //! time. The histories are in the language of `lines`.
 
-mod lines;
-
+use crate::lines::history;
 use checker::{Class, Level, Rule, Scope, SearchLimits, check_history};
-use lines::history;
 
 #[track_caller]
 fn is(class: Class, text: &str) {

@@ -1,10 +1,8 @@
 //! Hand-made histories for the judge of `sequential`, one rule each, in the language of `lines`.
 
-mod lines;
-
+use crate::lines::{broken, history, judged, kept};
 use checker::Level::Sequential;
 use checker::{Class, Rule, Scope, check_file};
-use lines::{broken, history, judged, kept};
 
 #[test]
 fn reads_may_be_old_as_long_as_each_session_goes_forward() {

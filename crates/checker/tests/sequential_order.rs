@@ -3,16 +3,10 @@
 //! On larger ones the judge must accept the store's answers, and find each answer that was surely
 //! spoilt.
 
-mod cluster;
-mod lines;
-#[path = "register/mod.rs"]
-#[allow(dead_code)] // only its random numbers are used here
-mod register;
-
+use crate::cluster::Cluster;
+use crate::lines::{judged, text};
+use crate::register::Random;
 use checker::{Class, History, Level, OpName, Record, Rule, SearchLimits, Status, check_history};
-use cluster::Cluster;
-use lines::{judged, text};
-use register::Random;
 use std::collections::BTreeMap;
 
 /// A place in the order: the timestamp, and whether it is a read, which stands behind the writes.
@@ -212,7 +206,7 @@ fn agree(seeds: std::ops::Range<u64>) {
         let mut random = Random(seed);
         let mut history = Cluster::small(&mut random).history;
         for _ in 0..random.below(7) {
-            cluster::spoil(&mut random, &mut history);
+            crate::cluster::spoil(&mut random, &mut history);
         }
         make_room(&mut history);
         // The judge refuses a history that has nothing for it.

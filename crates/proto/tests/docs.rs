@@ -1,5 +1,5 @@
 //! `docs/redis.md` lists exactly the commands of the table, with the levels that each has.
-//! `REWRITE_DOCS=1 cargo test -p proto --test docs` rewrites the list.
+//! `REWRITE_DOCS=1 cargo test -p proto docs::` rewrites the list.
 
 use proto::commands::{Family, Row, table};
 use proto::level::Level;
@@ -67,5 +67,5 @@ fn the_page_lists_the_commands_of_the_table() {
             .expect("the page can be written");
         return;
     }
-    assert_eq!(listed, rendered(), "run: REWRITE_DOCS=1 cargo test -p proto --test docs");
+    assert_eq!(listed, rendered(), "run: REWRITE_DOCS=1 cargo test -p proto docs::");
 }

@@ -7,11 +7,9 @@
 
 #![cfg(feature = "planted")]
 
-mod teller;
-
+use crate::teller::Teller;
 use node::planted::Planted;
 use sim::stories::Story;
-use teller::Teller;
 
 /// Whether a story ends as recorded in a cluster with this bug.
 fn ends_as_recorded(planted: Planted, name: &str) -> bool {

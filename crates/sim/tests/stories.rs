@@ -2,11 +2,9 @@
 //! that a failure names it.
 //!
 //! `docs/simulator.md` describes what a story can do. `UPDATE_GOLDENFILES=1 cargo nextest run -p
-//! sim --test stories` records the output anew: read the difference.
+//! sim stories::` records the output anew: read the difference.
 
-mod teller;
-
-use teller::Teller;
+use crate::teller::Teller;
 
 /// The stories of each folder. If one is not named here, `every_story_is_told` fails.
 macro_rules! stories {

@@ -168,12 +168,12 @@ fn from_source() -> Vec<Step> {
             name: "planted bugs are caught",
             path: Some("crates/sim/tests/planted.rs"),
             commands: &[
-                "cargo nextest run --cargo-profile ci --locked -p sim -p node --features sim/planted,node/planted --test planted --test planted_stories --test scenarios",
+                "cargo nextest run --cargo-profile ci --locked -p sim -p node --features sim/planted,node/planted --test simulation --test scenarios -E test(/^planted/)~|~package(node)",
             ],
             fallback: Some((
                 NEXTEST,
                 &[
-                    "cargo test --profile ci --locked -p sim -p node --features sim/planted,node/planted --test planted --test planted_stories --test scenarios",
+                    "cargo test --profile ci --locked -p sim -p node --features sim/planted,node/planted --test simulation --test scenarios",
                 ],
             )),
             ..Step::DEFAULT

@@ -5,8 +5,6 @@
 //! It is a model of the promises, not of the product: it has the state of all shards in one place,
 //! and lags on purpose.
 
-#![allow(dead_code)] // every test file uses its own part
-
 use crate::register::Random;
 use checker::{Commitment, Dot, Ending, Fate, History, Level, OpName, Record, Status};
 

@@ -11,8 +11,6 @@
 //!
 //! A line `decided n1.7 @90 seen=40 time=50`, `superseded n1.7 @90 by=77` or `lost n1.7` is a fate.
 
-#![allow(dead_code)] // every test file uses its own part
-
 use checker::{
     Commitment, Dot, Ending, Fate, History, Level, LevelReport, OpName, Record, Rule, Scope, SearchLimits,
     Status, check_history,

@@ -1,0 +1,4 @@
+//! The integration tests of the directory crate. They are one program, which links faster than many.
+
+mod planner;
+mod stored_forms;
