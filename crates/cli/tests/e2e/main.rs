@@ -44,5 +44,6 @@ mod snapshots;
 mod soak;
 mod sockets;
 mod stored;
+mod stored_scripts;
 mod support;
 mod transfer;

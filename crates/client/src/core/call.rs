@@ -311,6 +311,25 @@ mod tests {
     }
 
     #[test]
+    fn a_missing_script_does_not_prove_that_an_earlier_try_failed() {
+        for (text, missing) in
+            [("EVALSHA s 1 k", "NOSCRIPT No matching"), ("FCALL f 1 k", "ERR Function not found")]
+        {
+            for (is_resent, kind) in [(false, ErrorKind::Refused), (true, ErrorKind::Unknown)] {
+                let (mut core, mut now) = (core(), Mono(0));
+                let mut call = begin(&mut core, text);
+                if is_resent {
+                    attempt(&mut core, &mut call, &mut now);
+                    call.failed(now, core.routing(), Failed::Broken, "reset");
+                }
+                attempt(&mut core, &mut call, &mut now);
+                call.answered(now, core.routing(), vec![Reply::error(missing)]);
+                assert_eq!(end(&mut core, &mut call, now).unwrap_err().kind, kind, "{text}");
+            }
+        }
+    }
+
+    #[test]
     fn a_write_keeps_its_number_through_all_tries_and_goes_to_another_node() {
         let mut core = core();
         let mut call = begin(&mut core, "SET k v");

@@ -13,7 +13,7 @@ use crate::error::Error;
 use crate::terms::Terms;
 use bytes::Bytes;
 use proto::command::Command as Parsed;
-use proto::commands::{Family, parse_request, resolve};
+use proto::commands::{Family, StoredCall, parse_request, resolve};
 use proto::ids::Slot;
 use proto::level::{Ladder, Level};
 use proto::limits::{MAX_COMMAND_BYTES, MAX_DEADLINE_MS, MAX_KEY_BYTES, MAX_VALUE_BYTES};
@@ -90,6 +90,12 @@ impl Command {
             return Command::without_key(words, Access::Bare);
         }
         let Ok(row) = resolve(&words) else { return Command::without_key(words, Access::Bare) };
+        let stored_call = StoredCall::of(row, &words);
+        // The source is not known here. A script counts as a write unless its command is read-only.
+        let parse = || match stored_call {
+            Some(call) => parse_request(&call.as_eval(&words, Bytes::new())),
+            None => parse_request(&words),
+        };
         let parsed = match row.family {
             Family::Connection if !matches!(row.name, "ping" | "echo") => {
                 return Err(Error::invalid(format!(
@@ -107,7 +113,7 @@ impl Command {
                 let access = if row.is_write() { Access::Bare } else { Access::Read };
                 return Command::without_key(words, access);
             }
-            Family::Scripts => return Command::without_key(words, Access::Bare),
+            Family::Scripts if stored_call.is_none() => return Command::without_key(words, Access::Bare),
             Family::Connection | Family::Server | Family::Cluster => {
                 let is_write = row.is_write() || CHANGES_NODES.contains(&row.name);
                 let access = if is_write { Access::Bare } else { Access::Read };
@@ -126,7 +132,7 @@ impl Command {
                     }
                 }));
             }
-            Family::Data(_) | Family::Wrapper => parse_request(&words),
+            Family::Data(_) | Family::Wrapper | Family::Scripts => parse(),
         };
         let Ok(parsed) = parsed else { return Command::without_key(words, Access::Bare) };
         if matches!(row.family, Family::Wrapper) {
@@ -297,6 +303,27 @@ mod tests {
         assert_eq!(access("WITH k linearizable ID me:1 DO SET k v"), Access::Numbered);
         assert_eq!(access("WITH k linearizable DO SET k v"), Access::Bare);
         assert_eq!(access("WITH k linearizable DO GET k"), Access::Read);
+    }
+
+    #[test]
+    fn stored_scripts_are_sent_as_eval_is() {
+        let sent = |text: String| {
+            let words = text.split(' ').map(|word| Bytes::from(word.to_owned())).collect();
+            let command = Command::from_words(words).unwrap();
+            let words = command.words_with_id(&Terms::default(), None, Duration::from_secs(1));
+            (command.access(), command.slot(), String::from_utf8(words.join(&b' ')).unwrap())
+        };
+        let pairs =
+            [("EVALSHA", "EVAL"), ("FCALL", "EVAL"), ("EVALSHA_RO", "EVAL_RO"), ("FCALL_RO", "EVAL_RO")];
+        for (name, eval) in pairs {
+            for form in ["? s 1 k", "?@sequential s 1 k", "? s 0", "WITH k linearizable ID me:1 DO ? s 1 k"] {
+                let (access, slot, words) = sent(form.replace('?', eval));
+                assert_eq!(sent(form.replace('?', name)), (access, slot, words.replace(eval, name)));
+            }
+        }
+        assert_eq!(access("EVALSHA s 1 k"), Access::Numbered);
+        assert_eq!(access("FCALL_RO f 1 k"), Access::Read);
+        assert_eq!(access("SCRIPT LOAD s"), Access::Bare);
     }
 
     #[test]

@@ -69,6 +69,10 @@ fn judge_error(text: String) -> Verdict {
         // The leader refuses before it proposes. So this is no answer from the data, and an earlier
         // try may still take effect.
         "OOM" | "DISKFULL" => Verdict::Error(ErrorKind::Refused, text),
+        // The node did not find the script, and so did not look the request ID up. An earlier try
+        // may have run at a node that had the script.
+        "NOSCRIPT" => Verdict::Error(ErrorKind::Refused, text),
+        "ERR" if rest == "Function not found" => Verdict::Error(ErrorKind::Refused, text),
         _ => Verdict::Refused(text),
     }
 }

@@ -49,7 +49,7 @@ const OF_THE_KEY_SPACE: &[&str] =
     &["cluster|countkeysinslot", "cluster|getkeysinslot", "dbsize", "keys", "randomkey", "scan"];
 
 /// Scripts decide something, whatever they do.
-const SCRIPTS: &[&str] = &["eval", "eval_ro"];
+const SCRIPTS: &[&str] = &["eval", "eval_ro", "evalsha", "evalsha_ro", "fcall", "fcall_ro"];
 
 impl Row {
     /// Whether the command has a meaning at this level, at least with some options.
@@ -121,6 +121,20 @@ mod tests {
         let writes = table().iter().filter(|row| row.is_write() && matches!(row.family, Family::Data(_)));
         for row in writes {
             assert!(seen.contains(&row.name), "{} is not tried", row.name);
+        }
+    }
+
+    #[test]
+    fn stored_scripts_have_the_levels_of_eval() {
+        let levels = |name: &str| {
+            let row = lookup(name.as_bytes()).expect(name);
+            Level::ALL.map(|level| row.has_level(level))
+        };
+        for name in ["evalsha", "evalsha_ro", "fcall", "fcall_ro"] {
+            assert_eq!(levels(name), levels("eval"), "{name}");
+        }
+        for name in ["script", "script|load", "function", "function|load"] {
+            assert_eq!(levels(name), [false; 4], "{name}");
         }
     }
 

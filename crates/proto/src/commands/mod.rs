@@ -53,6 +53,7 @@ pub use describe::{
 };
 pub use help::help;
 pub use later::LATER;
+pub use scripts::StoredCall;
 pub use with::client_number;
 
 use crate::command::{Command, Request};
@@ -160,6 +161,7 @@ impl Row {
     pub fn takes_level(&self) -> bool {
         match self.family {
             Family::Data(_) => !self.is_of_its_connection(),
+            Family::Scripts => self.calls_stored_script(),
             // The container of subcommands on keys.
             _ => self.subcommands().iter().any(|row| row.takes_level()),
         }

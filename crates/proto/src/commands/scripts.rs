@@ -1,7 +1,10 @@
-//! Arguments of EVAL and EVAL_RO, and the name of a script in the cache (its SHA-1).
+//! Arguments of EVAL and EVAL_RO, and the commands that call a stored script.
+//!
+//! EVALSHA and FCALL have no parser of their own. Once the source is known they are rewritten to
+//! EVAL or EVAL_RO, so they accept the same levels and the same `WITH` options.
 
-use super::Row;
 use super::arguments::integer;
+use super::{Family, Row, consistency, lookup, with};
 use crate::command::Command;
 use crate::database::{Database, plain};
 use crate::reply::Reply;
@@ -31,4 +34,111 @@ pub(super) fn eval(row: &Row, argv: &[Bytes]) -> Result<Command, Reply> {
         may_write: !is_read_only,
         seed: 0,
     })))
+}
+
+impl Row {
+    /// Whether it is EVALSHA, FCALL, or one of their read-only variants.
+    pub fn calls_stored_script(&self) -> bool {
+        matches!(self.family, Family::Scripts)
+            && matches!(self.name, "evalsha" | "evalsha_ro" | "fcall" | "fcall_ro")
+    }
+}
+
+/// A call of a stored script or function, plain or inside `WITH`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct StoredCall {
+    /// The position of the command's name among the arguments.
+    at: usize,
+    /// FCALL or FCALL_RO.
+    pub is_function: bool,
+    /// EVALSHA_RO or FCALL_RO.
+    pub is_read_only: bool,
+}
+
+impl StoredCall {
+    /// The call in these arguments, if they are one. `row` is what [`resolve`](super::resolve)
+    /// returned for them.
+    pub fn of(row: &Row, argv: &[Bytes]) -> Option<StoredCall> {
+        let (at, row) = match row.family {
+            Family::Wrapper => {
+                let at = with::inner_position(argv)?;
+                (at, lookup(&argv[at])?)
+            }
+            _ => (0, row),
+        };
+        (row.calls_stored_script() && row.takes(argv.len() - at)).then(|| StoredCall {
+            at,
+            is_function: row.name.starts_with("fcall"),
+            is_read_only: row.name.ends_with("_ro"),
+        })
+    }
+
+    /// The SHA-1 of the script, or the name of the function.
+    pub fn name(self, argv: &[Bytes]) -> &Bytes {
+        &argv[self.at + 1]
+    }
+
+    /// The same request as an EVAL or EVAL_RO of this source. The level and all options stay.
+    pub fn as_eval(self, argv: &[Bytes], source: Bytes) -> Vec<Bytes> {
+        let name: &'static [u8] = if self.is_read_only { b"EVAL_RO" } else { b"EVAL" };
+        let mut words = argv.to_vec();
+        words[self.at] = match consistency::split(&argv[self.at]) {
+            (_, Some(level)) => Bytes::from([name, b"@", level].concat()),
+            (_, None) => Bytes::from_static(name),
+        };
+        words[self.at + 1] = source;
+        words
+    }
+
+    /// The same call, of a script that must not write.
+    pub fn read_only(self) -> StoredCall {
+        StoredCall { is_read_only: true, ..self }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::commands::resolve;
+
+    fn rewritten(line: &str) -> Option<String> {
+        let argv: Vec<Bytes> = line.split(' ').map(|word| Bytes::from(word.to_owned())).collect();
+        let call = StoredCall::of(resolve(&argv).expect(line), &argv)?;
+        assert_eq!(call.name(&argv), "name");
+        let words = call.as_eval(&argv, Bytes::from_static(b"source"));
+        Some(String::from_utf8(words.join(&b' ')).expect("text"))
+    }
+
+    #[test]
+    fn a_stored_call_becomes_an_eval_with_the_same_options() {
+        for (call, eval) in [
+            ("evalsha name 1 k", "EVAL source 1 k"),
+            ("EVALSHA@sequential name 0", "EVAL@sequential source 0"),
+            ("fcall_ro@sequential name 0", "EVAL_RO@sequential source 0"),
+            (
+                "WITH k sequential ID c:1 META DO FCALL name 1 k",
+                "WITH k sequential ID c:1 META DO EVAL source 1 k",
+            ),
+            (
+                "WITH do sequential AFTER do DO EVALSHA_RO name 1 do",
+                "WITH do sequential AFTER do DO EVAL_RO source 1 do",
+            ),
+        ] {
+            assert_eq!(rewritten(call).as_deref(), Some(eval));
+        }
+    }
+
+    #[test]
+    fn other_commands_and_incomplete_calls_are_not_rewritten() {
+        for line in [
+            "EVAL name 0",
+            "SCRIPT LOAD name",
+            "WITH k sequential DO SET k evalsha",
+            "WITH k sequential DO EVALSHA name",
+            "WITH k sequential META DO",
+            "WITH k sequential EVALSHA name 1 k",
+        ] {
+            assert_eq!(rewritten(line), None, "{line}");
+        }
+    }
 }

@@ -59,6 +59,15 @@ pub(super) fn parse(database: Database, argv: &[Bytes]) -> Result<Parsed, Reply>
     Ok(Parsed { request, meta })
 }
 
+/// The position of the command after DO. The options are skipped, not checked.
+pub(super) fn inner_position(argv: &[Bytes]) -> Option<usize> {
+    let mut at = 3;
+    while !is(argv.get(at)?, "DO") {
+        at += if is(&argv[at], "META") { 1 } else { 2 };
+    }
+    (at + 1 < argv.len()).then_some(at + 1)
+}
+
 /// Reads `client:n`. The name may contain colons; the number follows the last one.
 pub fn client_number(argument: &Bytes) -> Result<ClientNumber, Reply> {
     let colon = argument.iter().rposition(|&byte| byte == b':');

@@ -131,8 +131,8 @@ pub(super) struct Connection {
     pub wants_new_session: bool,
     /// A request for whose answer the next command waits.
     pub awaited: Option<(RequestId, Awaited)>,
-    /// The script that the next command names is not stored.
-    pub missing_script: Option<Bytes>,
+    /// The stored script or function that the next command calls, or the error that it is missing.
+    pub stored_script: Option<Result<Bytes, Reply>>,
     /// The answer to the next command, which was refused before it could begin.
     pub refusal: Option<Reply>,
     pub decoder: RequestDecoder,
@@ -219,7 +219,7 @@ impl Connection {
             door,
             wants_new_session: false,
             awaited: None,
-            missing_script: None,
+            stored_script: None,
             refusal: None,
             decoder: if is_authenticated {
                 RequestDecoder::default()
@@ -485,11 +485,7 @@ impl Connection {
             Awaited::Element => return self.unblocked(request, outcome),
             Awaited::Function => self.found_function(&outcome),
             Awaited::Versions { keys } => return self.session.transaction.watch(keys, outcome),
-            Awaited::Script { name } => {
-                if !scripts.found(name.clone(), &outcome) {
-                    self.missing_script = Some(name);
-                }
-            }
+            Awaited::Script { name } => self.found_script(name, &outcome, scripts),
         }
         outcome
     }

@@ -17,7 +17,7 @@ use node::core::Core;
 use node::io::Input;
 use observe::metrics::OutcomeClass;
 use proto::command::{Command, Request};
-use proto::commands::{Family, Parsed, Row, parse_request_in, resolve, table};
+use proto::commands::{Family, Parsed, Row, StoredCall, parse_request_in, resolve, table};
 use proto::ids::RequestId;
 use proto::reply::Reply;
 use proto::time::{Mono, Now};
@@ -100,6 +100,9 @@ impl RespFront {
                     let words = self.shared.slow_log.keeps_all().then(|| head.argv.clone());
                     let said = self.carry_out(connection, head, asked, core, others, now);
                     // A command that was put back begins again.
+                    if skipped && connection.head.is_some() {
+                        connection.session.replies = ReplyMode::SkipNext;
+                    }
                     if let Some(line) = line.filter(|_| connection.head.is_none()) {
                         self.show(line, core, now);
                     }
@@ -152,16 +155,18 @@ impl RespFront {
             return Said::Reply(refusal);
         }
         if let Some(refusal) = connection.refusal.take() {
-            return Said::Reply(match connection.session.transaction.is_open() {
-                true => connection.queue_known(refusal),
-                false => refusal,
-            });
+            // EXEC must not apply the other commands without this one.
+            connection.session.transaction.breaks();
+            return Said::Reply(refusal);
         }
-        if row.name.starts_with("fcall") {
-            return self.fcall(connection, head, asked, core, now);
-        }
-        if row.name.starts_with("evalsha") {
-            return self.evalsha(connection, head, asked, core, now);
+        // A transaction takes no WITH, so the script inside one is not looked up.
+        let is_wrapper_in_multi =
+            matches!(row.family, Family::Wrapper) && connection.session.transaction.is_open();
+        if !is_wrapper_in_multi && let Some(call) = StoredCall::of(row, &head.argv) {
+            return match subscribing::refusal(connection, row) {
+                Some(refusal) => Said::Reply(refusal),
+                None => self.call_stored(connection, head, call, asked, core, now),
+            };
         }
         if connection.session.transaction.keeps(row) {
             return Said::Reply(connection.queue(row, &head.argv));

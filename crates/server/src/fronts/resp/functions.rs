@@ -5,7 +5,7 @@
 //! EVAL. It reads it each time, because a library may have been replaced at another node.
 
 use super::RespFront;
-use super::connection::{Awaited, Connection, Head};
+use super::connection::Connection;
 use super::connection_commands::Said;
 use super::execution::Asked;
 use super::pipeline::Instead;
@@ -13,7 +13,7 @@ use bytes::Bytes;
 use node::core::Core;
 use node::state_machine::types::glob;
 use proto::command::Command;
-use proto::commands::{Row, help};
+use proto::commands::{Row, StoredCall, help};
 use proto::database::Database;
 use proto::ops::{HashRead, Read};
 use proto::outcome::Outcome;
@@ -190,28 +190,24 @@ fn list(words: &[Bytes]) -> Result<Listing, Reply> {
     Ok(Listing::Libraries { pattern, with_code })
 }
 
-impl RespFront {
-    /// FCALL: reads the script of the function. Then the command begins again, as an EVAL.
-    pub(super) fn fcall(
-        &mut self,
-        connection: &mut Connection,
-        head: Head,
-        asked: Asked,
-        core: &mut Core,
-        now: Now,
-    ) -> Said {
-        let read = HashRead::Get { key: stored(FUNCTIONS), field: head.argv[1].clone() };
-        let looked = Asked { is_silent: true, bytes: 0, ..asked };
-        match self.ask_own(connection, on_libraries(read), looked, core, now) {
-            Ok(request) => {
-                connection.head = Some(head);
-                connection.awaited = Some((request, Awaited::Function));
-                Said::Nothing
-            }
-            Err(refusal) => Said::Reply(refusal),
-        }
-    }
+/// The read that returns the stored form of a function.
+pub(super) fn read(name: &Bytes) -> Command {
+    on_libraries(HashRead::Get { key: stored(FUNCTIONS), field: name.clone() })
+}
 
+/// The EVAL that runs a function, from its stored form.
+pub(super) fn as_eval(call: StoredCall, argv: &[Bytes], function: &Bytes) -> Result<Vec<Bytes>, Reply> {
+    match function.first() {
+        Some(b'w') if call.is_read_only => {
+            Err(Reply::error("ERR Can not execute a script with write flag using *_ro command."))
+        }
+        Some(b'w') => Ok(call.as_eval(argv, function.slice(1..))),
+        Some(_) => Ok(call.read_only().as_eval(argv, function.slice(1..))),
+        None => Err(Reply::error(UNKNOWN)),
+    }
+}
+
+impl RespFront {
     /// FUNCTION.
     pub(super) fn function_command(
         &mut self,
@@ -251,21 +247,6 @@ impl RespFront {
 impl Connection {
     /// The script of the function that the next command calls has come, or there is none.
     pub(super) fn found_function(&mut self, outcome: &Outcome) {
-        let Some(head) = &mut self.head else { return };
-        let is_read_only = head.argv[0].len() > "FCALL".len();
-        let refusal = match outcome {
-            Outcome::Done { reply: Reply::Bulk(script), .. } => {
-                let writes = script.first() == Some(&b'w');
-                if !(writes && is_read_only) {
-                    head.argv[0] = Bytes::from_static(if writes { b"EVAL" } else { b"EVAL_RO" });
-                    head.argv[1] = script.slice(1..);
-                    return;
-                }
-                Reply::error("ERR Can not execute a script with write flag using *_ro command.")
-            }
-            Outcome::Done { .. } => Reply::error(UNKNOWN),
-            Outcome::Failed(failure) => super::answers::error_reply(failure, false),
-        };
-        self.refusal = Some(refusal);
+        self.found_stored(outcome, UNKNOWN);
     }
 }

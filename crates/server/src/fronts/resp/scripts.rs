@@ -1,17 +1,20 @@
-//! Scripts by their names: EVALSHA and SCRIPT.
+//! Stored scripts: EVALSHA and SCRIPT, and the part of FCALL that is the same as EVALSHA.
 //!
 //! A node knows the scripts that its clients have sent. Those of SCRIPT LOAD are also stored, as
 //! strings of a database that no client can select. So every node finds them, after a restart too.
+//!
+//! A stored script is always read at the linearizable level, whatever level its call has: a script
+//! that was loaded at another node a moment ago must be found.
 
 use super::connection::{Awaited, Connection, Head};
 use super::connection_commands::Said;
 use super::execution::Asked;
 use super::pipeline::Instead;
-use super::{Note, RespFront, functions};
+use super::{Note, RespFront, answers, functions, row_number};
 use bytes::Bytes;
 use node::core::Core;
-use proto::command::Command;
-use proto::commands::{Row, help};
+use proto::command::{Command, Request};
+use proto::commands::{Parsed, Row, StoredCall, help, lookup, parse_request, resolve};
 use proto::database::Database;
 use proto::limits::MAX_KNOWN_SCRIPT_BYTES;
 use proto::ops::{Condition, Read, SetExpiry, StringRead, StringWrite, Write};
@@ -30,6 +33,8 @@ end
 return redis.status_reply('OK')
 ";
 const UNKNOWN: &str = "NOSCRIPT No matching script. Please use EVAL.";
+/// The length of a script's name.
+const SHA1_DIGITS: usize = 40;
 
 /// The scripts that this node knows. Beyond their limit the oldest are forgotten.
 #[derive(Debug, Default)]
@@ -64,13 +69,6 @@ impl KnownScripts {
     fn find(&self, name: &[u8]) -> Option<&Bytes> {
         self.by_name.get(name)
     }
-
-    /// The text of a script has arrived, if there is one.
-    pub(super) fn found(&mut self, name: Bytes, outcome: &Outcome) -> bool {
-        let Outcome::Done { reply: Reply::Bulk(source), .. } = outcome else { return false };
-        self.keep_as(name, Bytes::copy_from_slice(source));
-        true
-    }
 }
 
 fn stored(name: &[u8]) -> Bytes {
@@ -92,45 +90,76 @@ impl RespFront {
         }
     }
 
-    /// EVALSHA: the same as EVAL with the text, once that is known here.
-    pub(super) fn evalsha(
+    /// EVALSHA and FCALL: runs the script as EVAL does, after reading it if it is not known here.
+    pub(super) fn call_stored(
         &mut self,
         connection: &mut Connection,
-        mut head: Head,
+        head: Head,
+        call: StoredCall,
         asked: Asked,
         core: &mut Core,
         now: Now,
     ) -> Said {
-        let name = Bytes::from(head.argv[1].to_ascii_lowercase());
-        if let Some(source) = self.shared.scripts.find(&name) {
-            let is_read_only = head.argv[0].len() > "EVALSHA".len();
-            head.argv[0] = Bytes::from_static(if is_read_only { b"EVAL_RO" } else { b"EVAL" });
-            head.argv[1] = source.clone();
-            let row = proto::commands::lookup(&head.argv[0]).expect("it is in the table");
-            if connection.session.transaction.keeps(row) {
-                return Said::Reply(connection.queue(row, &head.argv));
+        let (name, read) = (call.name(&head.argv), connection.stored_script.take());
+        let found = if call.is_function {
+            read.map(|function| functions::as_eval(call, &head.argv, &function?))
+        } else if name.len() == SHA1_DIGITS {
+            let source =
+                read.or_else(|| self.shared.scripts.find(&name.to_ascii_lowercase()).cloned().map(Ok));
+            source.map(|source| Ok(call.as_eval(&head.argv, source?)))
+        } else {
+            Some(Err(Reply::error(UNKNOWN)))
+        };
+        let is_in_multi = connection.session.transaction.is_open();
+        match found {
+            None => self.read_stored(connection, head, call, asked, core, now),
+            Some(Err(refusal)) if is_in_multi => Said::Reply(connection.queue_known(refusal)),
+            Some(Err(refusal)) => Said::Reply(refusal),
+            Some(Ok(eval)) if is_in_multi => {
+                Said::Reply(connection.queue(lookup(&eval[0]).expect("it is in the table"), &eval))
             }
-            let said = self.data_command(connection, &head.argv, asked, core, now);
-            connection.keep_words(head.argv, &said);
-            return said;
+            Some(Ok(eval)) => {
+                let said = self.data_command(connection, &eval, asked, core, now);
+                connection.keep_words(head.argv, &said);
+                said
+            }
         }
-        if connection.missing_script.take_if(|missing| *missing == name).is_some() || name.len() != 40 {
-            return Said::Reply(match connection.session.transaction.is_open() {
-                true => connection.queue_known(Reply::error(UNKNOWN)),
-                false => Reply::error(UNKNOWN),
-            });
-        }
-        // It may be stored. The command begins again when that is known.
-        let slot = Database::SCRIPTS.slot().expect("it lives in one slot");
-        let read = Read::String(StringRead::Get { key: stored(&name) });
-        let looked = Asked { is_silent: true, bytes: 0, ..asked };
-        match self.ask_own(connection, Command::Read { slot, read }, looked, core, now) {
+    }
+
+    /// Reads the script of a call. The command begins again when the reply has arrived.
+    fn read_stored(
+        &mut self,
+        connection: &mut Connection,
+        head: Head,
+        call: StoredCall,
+        asked: Asked,
+        core: &mut Core,
+        now: Now,
+    ) -> Said {
+        let name = call.name(&head.argv);
+        let (command, awaited, counted_as) = if call.is_function {
+            (functions::read(name), Awaited::Function, "function")
+        } else {
+            let slot = Database::SCRIPTS.slot().expect("it lives in one slot");
+            let read = Read::String(StringRead::Get { key: stored(name) });
+            let name = Bytes::from(name.to_ascii_lowercase());
+            (Command::Read { slot, read }, Awaited::Script { name }, "script")
+        };
+        let (deadline_ms, level_chosen) = connection.deadline_and_choice(&head.argv);
+        let request = Request { deadline_ms, level_chosen, ..Request::new(command) };
+        // The metrics count the call itself once, when it runs.
+        let row = row_number(lookup(counted_as.as_bytes()).expect("it is in the table"));
+        let silent = Asked { row, is_silent: true, bytes: 0, ..asked };
+        match self.ask(connection, Parsed { request, meta: false }, silent, Instead::Nothing, core, now) {
             Ok(request) => {
                 connection.head = Some(head);
-                connection.awaited = Some((request, Awaited::Script { name }));
+                connection.awaited = Some((request, awaited));
                 Said::Nothing
             }
-            Err(refusal) => Said::Reply(refusal),
+            Err(refusal) => {
+                connection.session.transaction.breaks();
+                Said::Reply(refusal)
+            }
         }
     }
 
@@ -177,5 +206,43 @@ impl RespFront {
             _ => return Said::Reply(help("script")),
         };
         self.ask_planned(connection, Ok((command, instead)), asked, core, now)
+    }
+}
+
+impl Connection {
+    /// The deadline of a call of a stored script, and whether the client chose a level for it.
+    fn deadline_and_choice(&self, argv: &[Bytes]) -> (Option<u64>, bool) {
+        let call = resolve(argv).ok().and_then(|row| StoredCall::of(row, argv));
+        let consistency = &self.session.consistency;
+        match call.and_then(|call| parse_request(&call.as_eval(argv, Bytes::new())).ok()) {
+            Some(Parsed { mut request, .. }) => {
+                consistency.fill(&mut request);
+                (request.deadline_ms, request.level_chosen)
+            }
+            // The client gets the error about its arguments once the script is found.
+            None => (consistency.deadline_ms, consistency.ladder.is_some()),
+        }
+    }
+
+    /// Takes the result of reading the script of the next command, an EVALSHA.
+    pub(super) fn found_script(&mut self, name: Bytes, outcome: &Outcome, scripts: &mut KnownScripts) {
+        self.found_stored(outcome, UNKNOWN);
+        if let Some(Ok(source)) = &self.stored_script {
+            scripts.keep_as(name, Bytes::copy_from_slice(source));
+        }
+    }
+
+    /// Keeps a script that was read for the next command, or the error for that command. A read
+    /// that failed does not show that the script is missing, so the client gets that failure.
+    pub(super) fn found_stored(&mut self, outcome: &Outcome, missing: &'static str) {
+        let Some(head) = &self.head else { return };
+        match outcome {
+            Outcome::Done { reply: Reply::Bulk(script), .. } => self.stored_script = Some(Ok(script.clone())),
+            Outcome::Done { .. } => self.stored_script = Some(Err(Reply::error(missing))),
+            Outcome::Failed(failure) => {
+                let (_, level_chosen) = self.deadline_and_choice(&head.argv);
+                self.refusal = Some(answers::error_reply(failure, level_chosen));
+            }
+        }
     }
 }

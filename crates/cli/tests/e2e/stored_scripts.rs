@@ -1,0 +1,202 @@
+//! EVALSHA and FCALL accept levels and request IDs as EVAL does, at any node.
+
+use crate::support::PATIENCE;
+use crate::support::harness::TestCluster;
+use client::blocking::Connection;
+use client::{Level, Reply};
+use proto::versions::Versions;
+use std::io::{Read, Write};
+use std::net::TcpStream;
+
+const INCREMENT: &str = "return redis.call('incr', KEYS[1])";
+const READ: &str = "return redis.call('strlen', KEYS[1])";
+const LIBRARY: &str = "#!lua name=counters
+redis.register_function('increment', function(keys) return redis.call('incr', keys[1]) end)
+redis.register_function{function_name='read', flags={'no-writes'},
+  callback=function(keys) return redis.call('strlen', keys[1]) end}";
+const MISSING_SHA: &str = "0123456789012345678901234567890123456789";
+
+/// A connection to one node.
+struct Node(Connection);
+
+impl Node {
+    fn of(cluster: &TestCluster, id: u64) -> Node {
+        Node(Connection::open(&cluster.node(id).resp, None, PATIENCE).expect("a connection"))
+    }
+
+    fn call(&mut self, words: &[&str]) -> Reply {
+        let words: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
+        self.0.call(&words, PATIENCE).expect("a reply")
+    }
+
+    fn ask(&mut self, line: &str) -> Reply {
+        self.call(&line.split(' ').collect::<Vec<_>>())
+    }
+
+    /// Sends a line in which `CMD` is the command and `SCRIPT` its first argument.
+    fn run(&mut self, line: &str, (command, script): (&str, &str)) -> Reply {
+        let line = line.replace("CMD", command);
+        self.call(
+            &line.split(' ').map(|word| if word == "SCRIPT" { script } else { word }).collect::<Vec<_>>(),
+        )
+    }
+
+    /// Stores a script that no other node has seen, and returns its SHA-1.
+    fn load(&mut self, source: &str, variant: &str) -> String {
+        match self.call(&["SCRIPT", "LOAD", &format!("{source} -- {variant}")]) {
+            Reply::Bulk(name) => String::from_utf8(name.to_vec()).expect("hexadecimal digits"),
+            other => panic!("{other:?}"),
+        }
+    }
+}
+
+/// Three nodes that accept scripts, with the library loaded.
+fn cluster() -> TestCluster {
+    let mut cluster = TestCluster::start_with(3, |plan| plan.flags.extend(["--shards", "4"].map(Into::into)));
+    let protocol = format!("\"protocol\":{}", Versions::OURS.newest);
+    let mut nodes = [1, 2, 3].map(|id| Node::of(&cluster, id));
+    let is_current = |node: &mut Node| match node.ask("QUARTET STATUS") {
+        Reply::Bulk(status) => String::from_utf8_lossy(&status).contains(&protocol),
+        Reply::Verbatim(_, status) => status.contains(&protocol),
+        other => panic!("{other:?}"),
+    };
+    let behind =
+        |_: &_| (!nodes.iter_mut().all(is_current)).then(|| "a node has an older protocol".to_owned());
+    cluster.wait_until(PATIENCE, behind).expect("all nodes agree on the protocol");
+    assert_eq!(nodes[0].call(&["FUNCTION", "LOAD", LIBRARY]), Reply::bulk("counters"));
+    cluster
+}
+
+#[track_caller]
+fn assert_error(reply: &Reply, start: &str) {
+    assert!(matches!(reply, Reply::Error(text) if text.starts_with(start)), "{reply:?} is not {start}");
+}
+
+/// Reduces a reply with META to the result and the level, which do not change between runs.
+fn comparable(reply: Reply) -> Reply {
+    let Reply::Array(pair) = &reply else { return reply };
+    let [result, Reply::Map(meta)] = &pair[..] else { return reply };
+    let (_, level) = meta.iter().find(|(name, _)| *name == Reply::bulk("level")).expect("a level");
+    Reply::Array(vec![result.clone(), level.clone()])
+}
+
+#[test]
+fn stored_scripts_return_what_eval_returns() {
+    let cluster = cluster();
+    let scenarios: [&[&str]; 13] = [
+        &["CMD@sequential SCRIPT 1 k"],
+        &["CMD@linearizable SCRIPT 1 k"],
+        &["CMD@causal SCRIPT 1 k"],
+        &["CMD@strong SCRIPT 1 k"],
+        &["WITH k sequential DEADLINE 30000 META DO CMD SCRIPT 1 k"],
+        &["WITH k eventual DO CMD SCRIPT 1 k"],
+        &["WITH other sequential DO CMD SCRIPT 1 k"],
+        &["WITH k sequential DO CMD@sequential SCRIPT 1 k"],
+        &["WITH k sequential ID bad DO CMD SCRIPT 1 k"],
+        &["CONSISTENCY causal", "CMD SCRIPT 1 k", "CMD@sequential SCRIPT 1 k"],
+        &["SELECT 1", "SET k 7", "WITH k sequential DO CMD SCRIPT 1 k", "GET k"],
+        &["CONSISTENCY sequential", "MULTI", "CMD SCRIPT 1 k", "CMD@sequential SCRIPT 1 k", "EXEC"],
+        &["MULTI", "WITH k sequential DO CMD SCRIPT 1 k", "EXEC"],
+    ];
+    let mut loader = Node::of(&cluster, 1);
+    for (number, lines) in scenarios.into_iter().enumerate() {
+        let replies = |call| {
+            let mut node = Node::of(&cluster, 2);
+            assert_eq!(node.ask("SET k 41"), Reply::OK);
+            let mut replies: Vec<Reply> = lines.iter().map(|line| comparable(node.run(line, call))).collect();
+            replies.push(Node::of(&cluster, 2).ask("GET k"));
+            replies
+        };
+        let [write, read] = [INCREMENT, READ].map(|source| loader.load(source, &number.to_string()));
+        let (eval, eval_ro) = (replies(("EVAL", INCREMENT)), replies(("EVAL_RO", READ)));
+        if number == 0 {
+            assert_eq!([&eval[0], &eval_ro[0]], [&Reply::Int(42), &Reply::Int(2)]);
+        }
+        // Node 2 has to read the script in the first round, and knows it in the second.
+        for _ in 0..2 {
+            assert_eq!(replies(("EVALSHA", &write)), eval, "{lines:?}");
+            assert_eq!(replies(("EVALSHA_RO", &read)), eval_ro, "{lines:?}");
+        }
+        assert_eq!(replies(("FCALL", "increment")), eval, "{lines:?}");
+        assert_eq!(replies(("FCALL", "read")), eval_ro, "{lines:?}");
+        assert_eq!(replies(("FCALL_RO", "read")), eval_ro, "{lines:?}");
+    }
+
+    let mut node = Node::of(&cluster, 3);
+    let write = loader.load(INCREMENT, "read-only");
+    for line in ["CMD@sequential SCRIPT 1 k", "WITH k sequential DO CMD SCRIPT 1 k"] {
+        assert_error(&node.run(line, ("EVALSHA", MISSING_SHA)), "NOSCRIPT");
+        assert_error(&node.run(line, ("EVALSHA", "short")), "NOSCRIPT");
+        assert_error(&node.run(line, ("FCALL", "missing")), "ERR Function not found");
+        assert_error(&node.run(line, ("FCALL_RO", "increment")), "ERR Can not execute a script with write");
+        assert_error(&node.run(line, ("EVALSHA_RO", &write)), "ERR Write commands are not allowed");
+    }
+    let Reply::Array(commands) = node.ask("COMMAND") else { panic!("no list of commands") };
+    let is_listed = |name: String| {
+        let name = Reply::bulk(name);
+        commands.iter().any(|command| matches!(command, Reply::Array(fields) if fields[0] == name))
+    };
+    for name in ["evalsha", "evalsha_ro", "fcall", "fcall_ro"] {
+        assert_eq!(Level::ALL.map(|level| is_listed(format!("{name}@{level}"))), [true, true, false, false]);
+    }
+
+    // A skipped reply stays skipped when the script has to be read first.
+    let mut socket = TcpStream::connect(&cluster.node(3).resp).expect("a connection");
+    socket.set_read_timeout(Some(PATIENCE)).expect("a timeout");
+    socket
+        .write_all(b"CLIENT REPLY SKIP\r\nFCALL increment 1 skipped\r\nGET skipped\r\nQUIT\r\n")
+        .expect("sent");
+    let mut received = String::new();
+    socket.read_to_string(&mut received).expect("the replies");
+    assert_eq!(received, "$1\r\n1\r\n+OK\r\n");
+}
+
+#[test]
+fn a_resent_call_of_a_stored_script_applies_once() {
+    let cluster = cluster();
+    let mut nodes = [1, 2, 3].map(|id| Node::of(&cluster, id));
+    let sha = nodes[0].load(INCREMENT, "resent");
+    for call in [("EVALSHA", sha.as_str()), ("FCALL", "increment")] {
+        for number in 1..=2 {
+            let line = format!("WITH CMD linearizable ID CMD:{number} DO CMD SCRIPT 1 CMD");
+            for node in nodes.iter_mut().rev() {
+                assert_eq!(node.run(&line, call), Reply::Int(number), "{call:?}");
+            }
+        }
+        assert_eq!(nodes[0].call(&["GET", call.0]), Reply::bulk("2"));
+    }
+
+    // After NOSCRIPT a client sends the source with the same ID.
+    let line = "WITH k linearizable ID fallback:1 DO CMD SCRIPT 1 k";
+    assert_error(&nodes[1].run(line, ("EVALSHA", MISSING_SHA)), "NOSCRIPT");
+    assert_eq!(nodes[1].run(line, ("EVAL", INCREMENT)), Reply::Int(1));
+    assert_eq!(nodes[2].run(line, ("EVALSHA", &sha)), Reply::Int(1));
+
+    let client = cluster.client().at(Level::Sequential);
+    for (words, result) in [(["EVALSHA", &sha, "1", "k"], 2), (["FCALL", "increment", "1", "k"], 3)] {
+        let answer = client.ask(&words).expect("a reply");
+        assert_eq!(answer.reply, Reply::Int(result));
+        assert!(answer.achieved.is_some(), "the client sends it inside WITH");
+    }
+}
+
+#[test]
+fn a_script_that_cannot_be_read_is_not_reported_as_missing() {
+    let mut cluster = cluster();
+    let sha = Node::of(&cluster, 1).load(INCREMENT, "no quorum");
+    let mut node = Node::of(&cluster, 3);
+    cluster.kill(1);
+    cluster.kill(2);
+    let has_lease = |_: &_| {
+        let reply = node.ask(&format!("SCRIPT EXISTS {sha}"));
+        (!reply.is_error()).then(|| "node 3 still serves reads".to_owned())
+    };
+    cluster.wait_until(PATIENCE, has_lease).expect("the quorum is lost");
+    for call in [("EVALSHA", sha.as_str()), ("FCALL", "increment")] {
+        assert_error(&node.run("WITH k sequential DEADLINE 200 DO CMD SCRIPT 1 k", call), "NOQUORUM");
+        assert_error(&node.run("CMD SCRIPT 1 k", call), "CLUSTERDOWN");
+        node.ask("MULTI");
+        assert_error(&node.run("CMD SCRIPT 1 k", call), "CLUSTERDOWN");
+        assert_error(&node.ask("EXEC"), "EXECABORT");
+    }
+}
