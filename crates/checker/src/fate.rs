@@ -10,6 +10,7 @@
 //!
 //! Not here: the consequences of a fate (`decided`, `tentative`).
 
+use proto::printable::escape;
 use std::fmt;
 
 use serde_json::{Map, Value};
@@ -39,7 +40,7 @@ impl From<Dot> for (String, u64) {
 
 impl fmt::Display for Dot {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "({}, {})", self.origin, self.number)
+        write!(f, "({}, {})", escape(&self.origin), self.number)
     }
 }
 

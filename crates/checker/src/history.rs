@@ -9,6 +9,7 @@
 //!
 //! Not here: the meaning of operations (`register`), and reading files.
 
+use proto::printable::escape;
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -164,8 +165,8 @@ pub struct HistoryError {
 impl fmt::Display for HistoryError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.line {
-            0 => f.write_str(&self.message),
-            line => write!(f, "line {line}: {}", self.message),
+            0 => f.write_str(&escape(&self.message)),
+            line => write!(f, "line {line}: {}", escape(&self.message)),
         }
     }
 }

@@ -9,6 +9,7 @@
 //! Not here: order and time (`linearizable`, `search`), and expiry. Keys of a history have no time
 //! to live.
 
+use proto::printable::escape;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
@@ -255,7 +256,7 @@ impl fmt::Display for Action {
 
 impl fmt::Display for Operation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "line {}: client {}, {}, ", self.line, self.client, self.action)?;
+        write!(f, "line {}: client {}, {}, ", self.line, escape(&self.client), self.action)?;
         match self.return_ns {
             Some(u64::MAX) => write!(f, "from {} ns, tentative", self.invoke_ns)?,
             Some(end) => write!(f, "from {} to {end} ns", self.invoke_ns)?,

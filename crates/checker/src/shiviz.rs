@@ -9,6 +9,7 @@
 //! Invariants: a host's own component rises by one with each of its events, from 1; a receipt's
 //! clock is at least its sending's in every component.
 
+use proto::printable::escape;
 use std::collections::BTreeMap;
 use std::fmt::{self, Write};
 
@@ -54,6 +55,7 @@ impl ShiViz {
         *clock.entry(host).or_default() += 1;
         let parts: Vec<String> = clock.iter().map(|(host, count)| format!("\"{host}\":{count}")).collect();
         let what = what.replace('\n', " ");
+        let what = escape(&what);
         writeln!(self.log, "{host} {{{}}}\n{what}", parts.join(",")).expect("a string takes everything");
     }
 

@@ -6,6 +6,7 @@
 //!
 //! Not here: the exit codes of commands. [`Class`] offers numbers, and the command line decides.
 
+use proto::printable::escape;
 use std::fmt;
 
 use crate::level::Level;
@@ -102,7 +103,7 @@ pub struct Violation {
 
 impl fmt::Display for Violation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} (rule: {})", self.explanation, self.rule)?;
+        write!(f, "{} (rule: {})", escape(&self.explanation), self.rule)?;
         for operation in &self.operations {
             write!(f, "\n  {operation}")?;
         }
@@ -240,7 +241,7 @@ impl fmt::Display for LevelReport {
         const MOST_SHOWN: usize = 5;
         writeln!(f, "judged at {}: {}", self.level, self.judged)?;
         for note in self.notes.iter().take(MOST_SHOWN) {
-            writeln!(f, "  {note}")?;
+            writeln!(f, "  {}", escape(note))?;
         }
         if self.notes.len() > MOST_SHOWN {
             writeln!(f, "  and {} more remarks like these", self.notes.len() - MOST_SHOWN)?;

@@ -22,10 +22,10 @@ pub(crate) fn run(arguments: &Check) -> Result<Exit, Failure> {
     let history = parse_history(&text).map_err(bad)?;
     let limits = SearchLimits::default();
     let report = check_history(&history, scope, limits).map_err(bad)?;
-    output::print(format_args!("{report}"))?;
+    output::print_lines(format_args!("{report}"))?;
     let examples = counterexamples(&history, &report, limits, ShrinkLimits::default());
     for example in &examples {
-        output::print(format_args!("{example}"))?;
+        output::print_lines(format_args!("{example}"))?;
     }
     if let Some(file) = &arguments.svg {
         if examples.is_empty() {

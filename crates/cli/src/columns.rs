@@ -1,9 +1,11 @@
 //! Makes tables for people, with columns that fit their cells.
 
-/// A table whose columns are as wide as their widest cell, two blanks apart.
+use proto::printable::escape;
+
+/// A table whose columns are as wide as their widest cell, two blanks apart. Cells are escaped.
 pub(crate) fn columns(heads: &[&str], rows: Vec<Vec<String>>) -> String {
     let mut table = vec![heads.iter().map(|&head| head.to_owned()).collect()];
-    table.extend(rows);
+    table.extend(rows.iter().map(|row| row.iter().map(|cell| escape(cell).into_owned()).collect()));
     let width =
         |column: usize| table.iter().map(|row: &Vec<String>| row[column].chars().count()).max().unwrap_or(0);
     let widths: Vec<usize> = (0..heads.len()).map(width).collect();

@@ -10,6 +10,7 @@ use crate::moment::utc;
 use crate::operator::Operator;
 use crate::output;
 use client::operations;
+use proto::printable::escape;
 use proto::superseded::{By, Superseded};
 use std::os::unix::ffi::OsStrExt;
 
@@ -23,13 +24,13 @@ pub(crate) fn run(arguments: &Conflicts) -> Result<Exit, Failure> {
     })?;
     if arguments.json {
         let all = serde_json::json!({ "key": key, "conflicts": conflicts });
-        return output::print(format_args!("{all}")).map(|()| Exit::Done);
+        return output::print_json(all).map(|()| Exit::Done);
     }
     if conflicts.is_empty() {
         output::say(format_args!("nothing of {key:?} is known to have been superseded"));
     }
     for conflict in &conflicts {
-        output::print(format_args!("{}", shown(conflict)))?;
+        output::print_lines(format_args!("{}", shown(conflict)))?;
     }
     Ok(Exit::Done)
 }
@@ -38,7 +39,7 @@ pub(crate) fn run(arguments: &Conflicts) -> Result<Exit, Failure> {
 pub(crate) fn shown(conflict: &Superseded) -> String {
     format!(
         "{}\n  taken       {} as {}\n  superseded  {} by {}",
-        conflict.write,
+        escape(&conflict.write),
         utc(conflict.taken),
         conflict.operation,
         utc(conflict.decided),

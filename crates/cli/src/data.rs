@@ -18,7 +18,7 @@ pub(crate) fn get(arguments: &Get) -> Result<Exit, Failure> {
     let operator = Operator::new(&arguments.access, &arguments.promise, Safety::default())?;
     if let ([key], false) = (&arguments.keys[..], arguments.prefix) {
         return match operator.get(key.as_bytes())? {
-            Some(value) => output::print_raw(&value).map(|()| Exit::Done),
+            Some(value) => keys::print_value(&value).map(|()| Exit::Done),
             None => absent(key),
         };
     }

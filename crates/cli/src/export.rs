@@ -110,7 +110,7 @@ impl Out {
     }
 
     fn flush(&mut self) -> Result<(), Failure> {
-        output::print_bytes(&std::mem::take(&mut self.0))
+        output::print_json_lines(&std::mem::take(&mut self.0))
     }
 }
 

@@ -2,13 +2,14 @@
 //! pattern, and works on several at once.
 //!
 //! Keys are bytes. In a pipe each is a line, as it is; with `--null` a NUL follows each. A terminal
-//! shows a key that is no plain text in the form that a shell reads back: `$'caf\xe9'`.
+//! always shows lines, and a key that is not plain text as a shell reads it: `$'caf\xe9'`.
 
 use crate::arguments::Keys;
 use crate::exit::{Exit, Failure};
 use crate::{output, reach};
 use client::Bytes;
 use client::blocking::Client;
+use proto::printable::{escape, is_control};
 use std::io::IsTerminal;
 use std::os::unix::ffi::OsStrExt;
 
@@ -99,8 +100,8 @@ pub(crate) enum Form {
 impl Form {
     pub(crate) fn of_stdout(null: bool) -> Form {
         match (null, std::io::stdout().is_terminal()) {
-            (true, _) => Form::Null,
-            (false, true) => Form::Terminal,
+            (_, true) => Form::Terminal,
+            (true, false) => Form::Null,
             (false, false) => Form::Lines,
         }
     }
@@ -124,28 +125,27 @@ impl Form {
     }
 }
 
+/// Prints one value. A pipe or file gets its bytes as they are. A terminal gets text with its line
+/// feeds and tabs, anything else quoted, and a final line feed.
+pub(crate) fn print_value(value: &[u8]) -> Result<(), Failure> {
+    if !std::io::stdout().is_terminal() {
+        return output::print_bytes(value);
+    }
+    let shown = match std::str::from_utf8(value) {
+        Ok(text) if !text.split(['\n', '\t']).any(|part| part.contains(is_control)) => text.to_owned(),
+        _ => for_eyes(value),
+    };
+    output::print_bytes(format!("{}\n", shown.strip_suffix('\n').unwrap_or(&shown)).as_bytes())
+}
+
 /// Plain text as it is, and anything else in the form that a shell reads back.
 pub(crate) fn for_eyes(bytes: &[u8]) -> String {
     match std::str::from_utf8(bytes) {
-        Ok(text) if !text.is_empty() && !text.chars().any(char::is_control) => text.to_owned(),
+        Ok(text) if !text.is_empty() && !text.contains(is_control) => text.to_owned(),
         _ => {
             let mut shown = "$'".to_owned();
             for chunk in bytes.utf8_chunks() {
-                for letter in chunk.valid().chars() {
-                    match letter {
-                        '\\' | '\'' => shown.extend(['\\', letter]),
-                        '\n' => shown.push_str("\\n"),
-                        '\t' => shown.push_str("\\t"),
-                        _ if letter.is_control() => {
-                            let mut bytes = [0; 4];
-                            letter
-                                .encode_utf8(&mut bytes)
-                                .bytes()
-                                .for_each(|byte| shown.push_str(&format!("\\x{byte:02x}")));
-                        }
-                        _ => shown.push(letter),
-                    }
-                }
+                shown.push_str(&escape(&chunk.valid().replace('\\', "\\\\").replace('\'', "\\'")));
                 chunk.invalid().iter().for_each(|byte| shown.push_str(&format!("\\x{byte:02x}")));
             }
             shown + "'"

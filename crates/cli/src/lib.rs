@@ -7,8 +7,9 @@
 //! * `reach` finds the cluster and explains errors. `operator` makes operations on keys with the
 //!   promise of the arguments. `pinned_session` chooses the node for a session that is pinned to
 //!   one. `view` is the status of a node, `reply` reads replies.
-//! * `output` writes data to stdout and messages to stderr, so a pipe gets data only. `exit` has
-//!   the exit codes, `columns` makes tables, `moment` writes times.
+//! * `output` writes data to stdout and messages to stderr, so a pipe gets data only, and
+//!   escapes user text. `exit` has the exit codes, `columns` makes tables, `moment` writes
+//!   times.
 //! * `text` reads files that people write, `secret` reads passwords. `transfer` has what `export`
 //!   and `import` share: the form of keys outside of a cluster.
 //!

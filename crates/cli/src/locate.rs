@@ -26,7 +26,7 @@ pub(crate) fn run(arguments: &Where) -> Result<Exit, Failure> {
     }
     let text = json_of(&reply).map_err(Failure::bad_input)?;
     if arguments.json {
-        return output::print(format_args!("{text}")).map(|()| Exit::Done);
+        return output::print_json(text).map(|()| Exit::Done);
     }
     let place: Place = serde_json::from_str(text).map_err(|error| {
         Failure::bad_input(format!("the node answered in words that this version does not know ({error})"))

@@ -15,7 +15,7 @@ const NAME: &str = "quartet";
 pub(crate) fn completions(arguments: &Completions) -> Result<Exit, Failure> {
     let mut script = Vec::new();
     clap_complete::generate(arguments.shell, &mut Arguments::command(), NAME, &mut script);
-    output::print_raw(&script).map(|()| Exit::Done)
+    output::print_bytes(&script).map(|()| Exit::Done)
 }
 
 pub(crate) fn man(arguments: &Man) -> Result<Exit, Failure> {
@@ -31,7 +31,7 @@ pub(crate) fn man(arguments: &Man) -> Result<Exit, Failure> {
         None => format!("{NAME}.1"),
     };
     match pages.iter().find(|page| page.file == wanted) {
-        Some(page) => output::print_raw(&page.text).map(|()| Exit::Done),
+        Some(page) => output::print_bytes(&page.text).map(|()| Exit::Done),
         None => {
             Err(Failure::bad_input(format!("there is no page {wanted}; `{NAME} --help` lists the commands")))
         }

@@ -13,6 +13,7 @@ use crate::view::View;
 use crate::{output, secret};
 use client::blocking::{Client, Connection};
 use client::{Error, ErrorKind, Options, Reply};
+use proto::printable::redact_url;
 use std::io::ErrorKind as IoErrorKind;
 use std::net::{TcpStream, ToSocketAddrs};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -52,6 +53,15 @@ pub(crate) fn addresses(access: &Access) -> Result<Vec<String>, Failure> {
         Ok(_) | Err(std::env::VarError::NotPresent) => vec![USUAL.to_owned()],
         Err(error) => return Err(Failure::bad_input(format!("{AT}: {error}"))),
     };
+    // A password may contain a comma, so the list is redacted as a whole.
+    let list = named.join(",");
+    if list.contains('@') {
+        let shown = redact_url(&list);
+        return Err(Failure::bad_input(format!(
+            "{shown:?} is no address; write HOST:PORT, and give a password with --requirepass-file or {}",
+            secret::REQUIREPASS
+        )));
+    }
     // This checks the addresses and opens no connection.
     Client::new(&named, Options::default())?;
     Ok(named)

@@ -45,7 +45,7 @@ pub(crate) fn run(arguments: &Trace) -> Result<Exit, Failure> {
     if lost > 0 {
         output::say(format_args!("{lost} events more had no room; trace for a shorter time"));
     }
-    output::print(format_args!("{}", drawn(all).trim_end()))?;
+    output::print_lines(format_args!("{}", drawn(all).trim_end()))?;
     output::say(format_args!("paste it into https://bestchai.bitbucket.io/shiviz/"));
     Ok(Exit::Done)
 }

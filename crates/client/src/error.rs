@@ -3,6 +3,7 @@
 //! Each kind names the next step. `Unknown` never becomes part of another kind: a write that may
 //! have been applied must not look as if it had failed.
 
+use proto::printable::escape;
 use std::fmt;
 
 /// The kinds of errors. Each one names the next step.
@@ -63,9 +64,10 @@ impl Error {
     }
 }
 
+/// Control characters in the message, which may come from a server, are escaped.
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}", self.kind, self.message)
+        write!(f, "{}: {}", self.kind, escape(&self.message))
     }
 }
 

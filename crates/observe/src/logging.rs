@@ -3,9 +3,14 @@
 //! `QUARTET_LOG` chooses which lines are written: a level (`info` unless set), or levels for parts
 //! of the program, as `server=debug,info`. There are no spans, so nothing can be chosen by them,
 //! and the program does without the regular expressions that this would take.
+//!
+//! Every field is escaped here, so no caller can forge a line or print the password of a URL.
 
+use std::fmt;
 use std::io::IsTerminal;
+use tracing::field::Field;
 use tracing_subscriber::filter::Targets;
+use tracing_subscriber::fmt::format::{Writer, debug_fn};
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 
@@ -17,6 +22,7 @@ pub fn to_stderr() {
     let text = std::env::var(LOG_VARIABLE).unwrap_or_default();
     let chosen = chosen(&text);
     let lines = tracing_subscriber::fmt::layer()
+        .fmt_fields(debug_fn(write_field))
         .with_writer(std::io::stderr)
         .with_ansi(std::io::stderr().is_terminal())
         .with_target(false)
@@ -29,6 +35,16 @@ pub fn to_stderr() {
         tracing::warn!(
             "{LOG_VARIABLE} is '{text}', which says nothing; write a level, or levels as server=debug,info"
         );
+    }
+}
+
+fn write_field(line: &mut Writer<'_>, field: &Field, value: &dyn fmt::Debug) -> fmt::Result {
+    let text = proto::printable::message(&format!("{value:?}"));
+    match field.name() {
+        "message" => line.write_str(&text),
+        // The source location of a record from the `log` crate.
+        name if name.starts_with("log.") => Ok(()),
+        name => write!(line, " {name}={text}"),
     }
 }
 

@@ -23,6 +23,7 @@ pub mod log_entry;
 pub mod ops;
 pub mod outcome;
 pub mod peer;
+pub mod printable;
 pub mod reply;
 pub mod resp;
 pub mod score;

@@ -13,6 +13,7 @@ use proto::ids::NodeId;
 use proto::limits::{MAX_TRACE_RECORDS, MAX_TRACE_TEXT_BYTES};
 use proto::outcome::Outcome;
 use proto::peer::Message;
+use proto::printable::escape;
 use proto::time::{Mono, Now};
 use serde::Serialize;
 use std::fmt::Write as _;
@@ -97,9 +98,12 @@ impl Trace {
     pub(crate) fn asked(&mut self, client: u64, argv: &[Bytes]) {
         self.happened(|| {
             // `WITH key … DO` may stand in front.
-            let wrapped = argv.iter().position(|word| word.eq_ignore_ascii_case(b"do"));
-            let command = &argv[wrapped.map_or(0, |at| at + 1)..];
-            let words = command.iter().take(2).map(|word| String::from_utf8_lossy(word));
+            let is = |word: &Bytes, name: &[u8]| word.eq_ignore_ascii_case(name);
+            let end_of_options = || argv.iter().skip(3).position(|word| is(word, b"do")).map(|at| at + 4);
+            let start = if is(&argv[0], b"with") { end_of_options().unwrap_or(0) } else { 0 };
+            let words = argv[start..].iter().take(2);
+            let words =
+                words.map(|word| String::from_utf8_lossy(&word[..word.len().min(MAX_TRACE_TEXT_BYTES)]));
             format!("client {client} asks: {}", words.collect::<Vec<_>>().join(" "))
         });
     }
@@ -146,11 +150,12 @@ impl Trace {
         }
     }
 
-    fn note(&mut self, frame: Option<String>, came: bool, mut text: String) {
+    fn note(&mut self, frame: Option<String>, came: bool, text: String) {
         if self.kept.records.len() >= MAX_TRACE_RECORDS {
             self.kept.lost += 1;
             return;
         }
+        let mut text = escape(&text).into_owned();
         let end = text.floor_char_boundary(MAX_TRACE_TEXT_BYTES);
         text.truncate(end);
         self.kept.records.push(Record { at_ms: self.now.wall_ms, at: self.now.mono, frame, came, text });
@@ -208,6 +213,18 @@ mod tests {
             messages,
         }
         .encode(0)
+    }
+
+    #[test]
+    fn a_command_is_traced_with_its_key_escaped_and_without_its_value() {
+        let mut trace = Trace::default();
+        trace.begin(NodeId(1), Now::default(), Duration::from_secs(1));
+        for line in ["GET a\x1b[31m\r\u{202e}", "SET do secret", "WITH do causal META DO SET do secret"] {
+            trace.asked(7, &line.split(' ').map(Bytes::from).collect::<Vec<_>>());
+        }
+        let texts: Vec<String> = trace.end().records.into_iter().map(|record| record.text).collect();
+        let expected = [r"GET a\x1b[31m\x0d\xe2\x80\xae", "SET do", "SET do"];
+        assert_eq!(texts, expected.map(|command| format!("client 7 asks: {command}")));
     }
 
     #[test]

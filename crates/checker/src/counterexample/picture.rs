@@ -8,6 +8,7 @@
 //! Invariant: the operations that the judge named are always in the picture, however many others
 //! are left out.
 
+use proto::printable::escape;
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -103,7 +104,7 @@ impl fmt::Display for Time {
 /// A name without characters that would tear the picture, and cut if it is long.
 fn plain(name: &str) -> String {
     const LONGEST_CHARS: usize = 24;
-    let shown: String = name.chars().take(LONGEST_CHARS).collect::<String>().escape_debug().collect();
+    let shown = escape(&name.chars().take(LONGEST_CHARS).collect::<String>()).into_owned();
     if name.chars().nth(LONGEST_CHARS).is_some() { shown + "…" } else { shown }
 }
 

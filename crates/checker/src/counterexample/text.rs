@@ -6,6 +6,7 @@
 //! Not here: colours, and the width of the terminal. Where the labels would make lines too long,
 //! bars have letters alone.
 
+use proto::printable::escape;
 use std::fmt;
 
 use super::columns::columns;
@@ -19,9 +20,9 @@ fn head(bar: &Bar) -> String {
 }
 
 pub(super) fn draw(picture: &Picture, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-    writeln!(f, "counterexample at {}", picture.title)?;
+    writeln!(f, "counterexample at {}", escape(&picture.title))?;
     for caption in &picture.captions {
-        writeln!(f, "  {caption}")?;
+        writeln!(f, "  {}", escape(caption))?;
     }
     writeln!(f)?;
     let labelled = |bar: &Bar| format!("{} {}", head(bar), bar.label);
@@ -67,7 +68,7 @@ pub(super) fn draw(picture: &Picture, f: &mut fmt::Formatter<'_>) -> fmt::Result
         writeln!(f, "  {}: {} ({})", head(bar), bar.label, bar.detail)?;
     }
     for note in &picture.notes {
-        writeln!(f, "  - {note}.")?;
+        writeln!(f, "  - {}.", escape(note))?;
     }
     writeln!(
         f,

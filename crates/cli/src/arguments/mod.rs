@@ -7,13 +7,14 @@ mod bench;
 mod examples;
 mod given;
 mod members;
+mod usage;
 
 use crate::access::{Access, Promise, Safety};
 use crate::exit;
 use crate::import::Import;
 use crate::run::Run;
 use crate::values::{bytes, level_port, milliseconds, seconds};
-use clap::error::{ContextKind, ContextValue, ErrorKind};
+use clap::error::{ContextKind, ContextValue};
 use clap::{Args, CommandFactory, Parser, Subcommand, ValueEnum};
 use clap_complete::Shell;
 use client::Session;
@@ -60,8 +61,8 @@ const OTHER_NAMES: [(&str, &str); 14] = [
 /// with 2.
 pub(crate) fn parse() -> Arguments {
     let said = given::all(std::env::args_os().collect(), |name| std::env::var_os(name));
-    let said = said.unwrap_or_else(|why| Arguments::command().error(ErrorKind::InvalidValue, why).exit());
-    Arguments::try_parse_from(said).unwrap_or_else(|error| with_tip(error).exit())
+    let said = said.unwrap_or_else(|why| usage::invalid(Arguments::command(), &why).exit());
+    usage::parse(&said).unwrap_or_else(|error| with_tip(error).exit())
 }
 
 /// Names the command that was meant, if what was said is another tool's word for it.

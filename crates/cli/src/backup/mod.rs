@@ -83,7 +83,7 @@ pub(crate) fn run(arguments: &Backup) -> Result<Exit, Failure> {
             manifest.undecided
         ));
     }
-    output::print(format_args!("{made}"))?;
+    output::print_data(format_args!("{made}"))?;
     Ok(Exit::Done)
 }
 

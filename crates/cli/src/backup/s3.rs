@@ -6,6 +6,7 @@
 
 use crate::exit::{Exit, Failure};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use proto::printable::redact_url;
 use rusty_s3::actions::{CreateMultipartUpload, ListObjectsV2};
 use rusty_s3::{Bucket, Credentials, Method, S3Action, UrlStyle};
 use std::fs::File;
@@ -85,6 +86,7 @@ impl Store {
             if own.is_some() || bucket.contains('.') { UrlStyle::Path } else { UrlStyle::VirtualHost };
         let endpoint = own.unwrap_or_else(|| format!("https://s3.{region}.amazonaws.com"));
         let wrong = |why: String| {
+            let endpoint = redact_url(&endpoint);
             Failure::bad_input(format!("{endpoint} (AWS_ENDPOINT_URL) with the bucket {bucket:?}: {why}"))
         };
         let url = endpoint.parse().map_err(|error| wrong(format!("{error}")))?;

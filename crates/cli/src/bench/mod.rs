@@ -63,8 +63,8 @@ pub(crate) fn run(arguments: &Bench) -> Result<Exit, Failure> {
             .map_err(|error| Failure::bad_input(format!("{}: {error}", file.display())))?;
     }
     match arguments.json {
-        true => output::print(format_args!("{}", report.json()))?,
-        false => output::print(format_args!("{report}"))?,
+        true => output::print_json(report.json())?,
+        false => output::print_lines(format_args!("{report}"))?,
     }
     if figures.errors > 0 {
         let why = figures.first_error.as_deref().unwrap_or_default();

@@ -48,13 +48,13 @@ pub(super) fn run(port: Option<u16>) -> Result<Exit, Failure> {
     let mut stage = Stage::set(port)?;
     output::print(format_args!("three nodes, in {}, which goes away at the end", stage.folder().display()))?;
     prepare(&stage)?;
-    output::print(format_args!(
+    output::print_lines(format_args!(
         "every key holds \"before\"; now node {RIGHT} is cut off (fault isolate {RIGHT})\n"
     ))?;
     stage.isolate(RIGHT)?;
     table(&stage)?;
     let cut_off = merging(&stage)?;
-    output::print(format_args!("\nhealed (fault heal); what settled:"))?;
+    output::print_lines(format_args!("\nhealed (fault heal); what settled:"))?;
     stage.heal(RIGHT)?;
     let all_settled = settled(&stage)?;
     superseded(&stage, &cut_off)?;

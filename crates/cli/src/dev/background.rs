@@ -43,7 +43,7 @@ pub(super) fn start(arguments: &Dev) -> Result<Exit, Failure> {
     output::say(format_args!("starting {} nodes; data below {}", plan.nodes, plan.data.display()));
     let line = described_by(&plan, arguments)?;
     match arguments.json {
-        true => output::print(format_args!("{}", line.trim_end()))?,
+        true => output::print_json(line.trim_end())?,
         false => announce(&plan, first_of(&line), arguments, true)?,
     }
     Ok(Exit::Done)

@@ -77,7 +77,7 @@ pub(crate) fn run(arguments: &Dev) -> Result<Exit, Failure> {
         return stopped(cluster);
     }
     match arguments.json {
-        true => output::print(format_args!("{}", described(&cluster)?))?,
+        true => output::print_json(described(&cluster)?)?,
         false => announce(cluster.plan(), first_running(&cluster), arguments, false)?,
     }
     while !stop.load(Ordering::Relaxed) {

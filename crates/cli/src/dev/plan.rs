@@ -22,7 +22,7 @@ pub struct Host {
 }
 
 /// A cluster that `dev` can start.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct Plan {
     /// The binary `quartet`.
     pub program: PathBuf,
@@ -42,6 +42,18 @@ pub struct Plan {
     pub password: Option<String>,
     /// Whether the nodes log to this process's stderr. Else each has a file.
     pub verbose: bool,
+}
+
+/// Leaves out the password, and the environment, which may contain secrets.
+impl std::fmt::Debug for Plan {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Plan")
+            .field("data", &self.data)
+            .field("nodes", &self.nodes)
+            .field("port", &self.port)
+            .field("flags", &self.flags)
+            .finish_non_exhaustive()
+    }
 }
 
 /// One node of a plan.

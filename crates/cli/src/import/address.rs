@@ -5,6 +5,7 @@
 
 use percent_encoding::percent_decode_str;
 use std::fmt;
+use std::net::Ipv6Addr;
 
 /// The environment variable with the password, where the URL has none.
 const PASSWORD: &str = "REDISCLI_AUTH";
@@ -46,7 +47,11 @@ pub(crate) fn parse(url: &str) -> Result<Address, String> {
         Some((host, port)) if !port.ends_with(']') => (host, port.parse().map_err(|_| form())?),
         _ => (at, USUAL_PORT),
     };
-    if host.is_empty() || host.contains(char::is_whitespace) {
+    // Messages show the host, so it must not be a query or a login that lacks its `@`.
+    let is_ipv6 =
+        host.trim_matches(['[', ']']).split('%').next().is_some_and(|ip| ip.parse::<Ipv6Addr>().is_ok());
+    let is_name = !host.contains([':', '?', '#']) && !login.contains("?password=");
+    if host.is_empty() || host.contains(char::is_whitespace) || !(is_name || is_ipv6) {
         return Err(form());
     }
     let database = if database.is_empty() { 0 } else { database.parse().map_err(|_| form())? };

@@ -66,6 +66,7 @@ impl Server {
         greeting.push(words(&[b"SELECT", self.address.database.to_string().as_bytes()]));
         for reply in self.try_all(&greeting).map_err(|why| lost(&self.address, &why.told()))? {
             if let Reply::Error(text) = reply {
+                let text = client::core::without_arguments(&text);
                 let next = "name USER and PASSWORD in the URL, or the password in REDISCLI_AUTH";
                 let next = if text.starts_with("ERR DB") { "name another database" } else { next };
                 return Err(Failure::bad_input(format!("{} refuses: {text}; {next}", self.address.at)));

@@ -64,8 +64,10 @@ pub(crate) fn run(arguments: &Run) -> Result<Exit, Failure> {
     drop(tell);
     let mut records: Vec<Record> = Vec::new();
     for record in told {
-        let shown = if arguments.json { record.json() } else { record.result_line() };
-        output::print(format_args!("{shown}"))?;
+        match arguments.json {
+            true => output::print_json(record.json())?,
+            false => output::print(format_args!("{}", record.result_line()))?,
+        }
         if let Some(history) = &mut history {
             history.add(&record)?;
         }
@@ -96,7 +98,8 @@ fn play(script: Script, mut session: PinnedSession, begun: Instant, tell: &SyncS
                 let end = answered.unwrap_or_else(|error| End::Failed {
                     node: session.place().node,
                     kind: error.kind,
-                    error: error.to_string(),
+                    // Not escaped, because it may be written as JSON.
+                    error: format!("{}: {}", error.kind, error.message),
                 });
                 (Some(Asked { id, request, sent, sent_at_ms, took }), end)
             }
@@ -127,14 +130,14 @@ fn ask(session: &mut PinnedSession, request: &Request) -> Result<End, Error> {
 fn conclude(records: &mut [Record], json: bool) -> Result<(), Failure> {
     let report = Report::of(records);
     if json {
-        return output::print(format_args!("{}", report.json()));
+        return output::print_json(report.json());
     }
     records.sort_by_key(|record| record.asked.as_ref().map(|asked| asked.sent));
-    output::print(format_args!("\nrequests, in the order in which they were sent:"))?;
+    output::print_lines(format_args!("\nrequests, in the order in which they were sent:"))?;
     for line in records.iter().filter_map(Record::log_line) {
         output::print(format_args!("{line}"))?;
     }
-    output::print(format_args!("\n{}", report.text().trim_end()))
+    output::print_lines(format_args!("\n{}", report.text().trim_end()))
 }
 
 /// Reads the lines of a file, for the fuzz targets.

@@ -6,6 +6,7 @@ use super::line::{self, Line};
 use super::sheet;
 use crate::exit::Failure;
 use crate::text;
+use proto::printable::redact_url;
 use std::collections::BTreeMap;
 use std::path::Path;
 
@@ -36,7 +37,7 @@ pub(crate) fn read(arguments: &Run, nodes: usize) -> Result<Vec<Script>, Failure
             continue;
         }
         let bytes = text::read_bytes(Path::new(word))
-            .map_err(|error| Failure::bad_input(format!("cannot read {word}: {error}")))?;
+            .map_err(|error| Failure::bad_input(format!("cannot read {}: {error}", redact_url(word))))?;
         scripts.push(of_file(word.clone(), &bytes));
     }
     if let Some(place) = scripts.iter().position(|script| script.client == COMMAND_LINE) {

@@ -36,13 +36,18 @@ pub(crate) fn run(arguments: &Status) -> Result<Exit, Failure> {
             }
         }
     };
+    let clear = if arguments.watch { CLEAR } else { "" };
+    let print = |shown: String| match arguments.json {
+        true => output::print_json(shown),
+        // The table has escaped its text, and added colours.
+        false => output::print_bytes(format!("{clear}{shown}\n").as_bytes()),
+    };
     if !arguments.watch {
-        return output::print(format_args!("{}", look()?)).map(|()| Exit::Done);
+        return print(look()?).map(|()| Exit::Done);
     }
-    let clear = if arguments.json { "" } else { CLEAR };
     loop {
         match look() {
-            Ok(shown) => output::print(format_args!("{clear}{shown}"))?,
+            Ok(shown) => print(shown)?,
             // The person also wants to see when the trouble ends.
             Err(failure) => output::say(format_args!("{}", failure.sentence.unwrap_or_default())),
         }

@@ -3,6 +3,7 @@
 
 use crate::columns::columns;
 use crate::view::{Cut, Delay, FaultsView, NodeView, ShardView, TransferView, View};
+use proto::printable::escape;
 
 /// The most shards without a leader that are shown unless `--shards` is given.
 const SHOWN_SHARDS: usize = 8;
@@ -24,9 +25,9 @@ pub(super) type Line = (Tone, String);
 
 /// All lines as one text.
 pub(super) fn shown(lines: &[Line], colours: bool) -> String {
-    let painted = lines.iter().map(|(tone, text)| match tone {
-        _ if !colours || text.is_empty() => text.clone(),
-        Tone::Plain => text.clone(),
+    let painted = lines.iter().map(|(tone, text)| (tone, escape(text))).map(|(tone, text)| match tone {
+        _ if !colours || text.is_empty() => text.into_owned(),
+        Tone::Plain => text.into_owned(),
         Tone::Heading => format!("\u{1b}[1m{text}\u{1b}[0m"),
         Tone::Wary => format!("\u{1b}[33m{text}\u{1b}[0m"),
         Tone::Bad => format!("\u{1b}[31m{text}\u{1b}[0m"),

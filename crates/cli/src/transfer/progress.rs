@@ -2,6 +2,7 @@
 //! over and wiped out before anything else is said. Nobody but a person sees it.
 
 use crate::output;
+use proto::printable::escape;
 use std::fmt;
 use std::io::{self, IsTerminal, Write};
 use std::time::{Duration, Instant};
@@ -30,7 +31,7 @@ impl Progress {
         if self.is_wanted && Instant::now() >= self.next {
             self.next = Instant::now() + INTERVAL;
             self.is_shown = true;
-            let _gone = write!(io::stderr(), "{WIPE}{text}");
+            let _gone = write!(io::stderr(), "{WIPE}{}", escape(&text.to_string()));
         }
     }
 

@@ -47,3 +47,4 @@ mod stored;
 mod stored_scripts;
 mod support;
 mod transfer;
+mod user_text;

@@ -3,6 +3,7 @@
 use crate::core::{Failed, HTTP_ANSWERS, is_http};
 use crate::error::{Error, ErrorKind};
 use bytes::{Bytes, BytesMut};
+use proto::printable::redact_url;
 use proto::reply::Reply;
 use proto::resp::{ReplyDecoder, Version, encode};
 use std::io::{ErrorKind as IoErrorKind, Read, Write};
@@ -27,7 +28,7 @@ impl Connection {
     pub fn open(address: &str, password: Option<&str>, limit: Duration) -> Result<Connection, Error> {
         Connection::open_until(address, password, Instant::now() + limit).map_err(|(how, what)| {
             let kind = if how == Failed::Denied { ErrorKind::Invalid } else { ErrorKind::Unreachable };
-            Error::new(kind, format!("{address}: {what}"))
+            Error::new(kind, format!("{}: {what}", redact_url(address)))
         })
     }
 

@@ -11,19 +11,31 @@ use crate::session::Session;
 use crate::terms::Terms;
 use bytes::Bytes;
 use proto::level::Level;
+use proto::printable::redact_url;
 use proto::reply::Reply;
+use std::fmt;
 use std::time::{Duration, Instant};
 
 /// The pause between two tries.
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// A node of the cluster, and its address.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq)]
 pub struct Place {
     /// The id of the node.
     pub node: u64,
     /// `HOST:PORT` of the Redis protocol.
     pub address: String,
+}
+
+/// The address is not validated, so it may be a URL with a password.
+impl fmt::Debug for Place {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Place")
+            .field("node", &self.node)
+            .field("address", &redact_url(&self.address))
+            .finish()
+    }
 }
 
 /// A session at a node that the program chooses.

@@ -34,8 +34,14 @@ pub fn greeted(reply: &Reply) -> Result<(), (Failed, String)> {
         Reply::Error(text) => {
             let denied =
                 ["WRONGPASS", "NOAUTH", "NOPROTO", "NOPERM"].iter().any(|word| text.starts_with(word));
-            Err((if denied { Failed::Denied } else { Failed::NotSent }, text.clone()))
+            Err((if denied { Failed::Denied } else { Failed::NotSent }, without_arguments(text).to_owned()))
         }
         _ => Ok(()),
     }
+}
+
+/// A server's error without the arguments that it quotes. A server that does not know `HELLO` or
+/// `AUTH` quotes the password.
+pub fn without_arguments(error: &str) -> &str {
+    error.split_once(", with args beginning with").map_or(error, |(error, _)| error)
 }

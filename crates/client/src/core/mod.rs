@@ -28,7 +28,7 @@ mod verdict;
 pub use call::{Attempt, Call, Failed, Step};
 pub use command::{Access, Command};
 pub(crate) use greeting::is_http;
-pub use greeting::{HTTP_ANSWERS, greeted, greeting};
+pub use greeting::{HTTP_ANSWERS, greeted, greeting, without_arguments};
 pub use pinned::PinnedAnswer;
 pub(crate) use pinned::{PinnedCall, Refusal};
 pub use routing::Routing;

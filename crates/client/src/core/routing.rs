@@ -11,6 +11,7 @@ use crate::error::Error;
 use bytes::Bytes;
 use proto::ids::Slot;
 use proto::limits::{MAX_HOST_BYTES, MAX_NODES, SLOT_COUNT};
+use proto::printable::redact_url;
 use proto::reply::Reply;
 use proto::time::Mono;
 use std::collections::BTreeMap;
@@ -74,6 +75,7 @@ impl Routing {
         };
         for address in addresses {
             if split(address).is_none() {
+                let address = redact_url(address);
                 return Err(Error::invalid(format!(
                     "{address:?} is no address; write HOST:PORT, the RESP address of any node"
                 )));
@@ -209,7 +211,8 @@ fn split(address: &str) -> Option<(&str, u16)> {
     let (host, port) = address.rsplit_once(':')?;
     let port = port.parse().ok().filter(|&port| port != 0)?;
     let plain = !host.contains(':') || (host.starts_with('[') && host.ends_with(']'));
-    (plain && !host.is_empty() && host.len() <= MAX_HOST_BYTES).then_some((host, port))
+    (plain && !host.contains(['@', '/']) && !host.is_empty() && host.len() <= MAX_HOST_BYTES)
+        .then_some((host, port))
 }
 
 /// Reads `[first, last, [host, port, id, …], …]`. An empty host means the node that was asked.
@@ -320,6 +323,15 @@ mod tests {
             &Reply::Array(vec![Reply::Array(vec![Reply::Int(0), Reply::Int(16383), leader])]),
         );
         assert_eq!(routing.leader_of(Slot(0)).map(|a| &**a), Some("seed.example:9"));
+    }
+
+    #[test]
+    fn a_url_is_rejected_without_its_password() {
+        for url in ["redis://:sesame@h:1", "ann:sesame@h:1", "redis://h:1?password=sesame", "[a:sesame@h]:1"]
+        {
+            let error = Routing::new(&[url.to_owned()]).unwrap_err();
+            assert!(!format!("{error} {error:?}").contains("sesame"), "{error}");
+        }
     }
 
     #[test]
