@@ -3,10 +3,12 @@
 use crate::cluster::{Cluster, text};
 use bytes::Bytes;
 use node::io::Input;
+use proto::blocking::WaitingStep;
 use proto::command::Request;
 use proto::commands::parse_request;
 use proto::ids::ConnectionId;
 use proto::outcome::Outcome;
+use proto::peer::Message;
 use proto::reply::Reply;
 use proto::subscribers::Subscription;
 
@@ -58,6 +60,97 @@ fn who_came_first_gets_the_first_element_at_whatever_node() {
     let got: Vec<Reply> = at_once.into_iter().map(|asked| answer(&mut cluster, asked)).collect();
     assert!(["d", "e", "f"].iter().all(|value| got.contains(&element("q", value))), "{got:?}");
     assert_eq!(cluster.call(0, "LRANGE q 0 -1"), Reply::Array(vec![text("g")]));
+}
+
+#[test]
+fn a_distant_waiter_keeps_its_place() {
+    for delay_ms in [10, 40, 100] {
+        let mut cluster = Cluster::new(3, 1).upgraded();
+        cluster.pass(5_000);
+        cluster.delay_ms = delay_ms;
+        cluster.call(0, "XGROUP CREATE s g $ MKSTREAM");
+        for (wait, push) in [
+            ("BLPOP q 0", "RPUSH q x"),
+            ("BLMOVE q to LEFT LEFT 0", "RPUSH q x"),
+            ("BZPOPMIN z 0", "ZADD z 1 x"),
+            ("XREADGROUP GROUP g c BLOCK 0 STREAMS s >", "XADD s * f x"),
+        ] {
+            let leader = leader_of(&cluster, 0);
+            let waiters = [1, 0, 2, 0].map(|distance| {
+                let asked = ask(&mut cluster, (leader + distance) % 3, wait);
+                cluster.pass(10 * delay_ms);
+                asked
+            });
+            for (nth, waiter) in waiters.iter().enumerate() {
+                cluster.call(leader, push);
+                cluster.until("a waiter is served", |cluster| !cluster.answers.is_empty());
+                let served: Vec<_> = std::mem::take(&mut cluster.answers).into_keys().collect();
+                assert_eq!(served, [*waiter], "{wait}, waiter {nth}, {delay_ms} ms");
+            }
+        }
+    }
+}
+
+/// Twenty clients wait at a follower and one more at the leader. Returns how many milliseconds the
+/// last one waits for an element after `fault` has hit the follower.
+fn wait_behind(fault: impl FnOnce(&mut Cluster, usize)) -> u64 {
+    let mut cluster = Cluster::new(3, 1).upgraded();
+    cluster.pass(5_000);
+    cluster.delay_ms = 40;
+    let leader = leader_of(&cluster, 0);
+    let follower = (leader + 1) % 3;
+    for connection in 100..120 {
+        cluster.send_by(follower, ConnectionId(connection), request("BLPOP q 0"));
+    }
+    cluster.pass(400);
+    let last = ask(&mut cluster, leader, "BLPOP q 0");
+    cluster.pass(400);
+    fault(&mut cluster, follower);
+    cluster.call(leader, "RPUSH q a");
+    let pushed_ms = cluster.now.wall_ms;
+    assert_eq!(answer(&mut cluster, last), element("q", "a"));
+    cluster.now.wall_ms - pushed_ms
+}
+
+#[test]
+fn waiters_that_are_gone_do_not_delay_the_next_for_long() {
+    let closed = wait_behind(|cluster, at| {
+        let close = |id| (at, Input::ConnectionClosed { connection: ConnectionId(id) });
+        cluster.inputs.extend((100..120).map(close));
+    });
+    assert!(closed < 200, "closed connections: {closed} ms");
+    let killed = wait_behind(Cluster::kill);
+    assert!(killed < 300, "a killed node: {killed} ms");
+    let restarted = wait_behind(|cluster, at| {
+        cluster.kill(at);
+        cluster.start(at);
+        cluster.pass(2_000);
+    });
+    assert!(restarted < 300, "a restarted node: {restarted} ms");
+    let silent = wait_behind(|cluster, at| cluster.cut = Some(at));
+    assert!(silent < 1_300, "a silent node: {silent} ms");
+}
+
+#[test]
+fn a_lost_wake_up_is_repeated_and_an_unresponsive_waiter_is_passed_over() {
+    for (mut losses, served) in [(1, 0), (usize::MAX, 1)] {
+        let mut cluster = Cluster::new(3, 1).upgraded();
+        cluster.pass(5_000);
+        let leader = leader_of(&cluster, 0);
+        let waiters = [(leader + 1) % 3, leader].map(|at| {
+            cluster.pass(20);
+            ask(&mut cluster, at, "BLPOP q 0")
+        });
+        cluster.pass(20);
+        cluster.lost = Some(Box::new(move |message| {
+            let is_lost =
+                losses > 0 && matches!(message, Message::Waiting { step: WaitingStep::Ready { .. }, .. });
+            losses -= usize::from(is_lost);
+            is_lost
+        }));
+        cluster.call(leader, "RPUSH q a");
+        assert_eq!(answer(&mut cluster, waiters[served]), element("q", "a"));
+    }
 }
 
 #[test]

@@ -79,6 +79,8 @@ pub(crate) struct BlockedClients {
     tried: Vec<Answer>,
     /// Who need not be woken any more, and by whom.
     over: Vec<(GroupId, NodeId, u64)>,
+    /// Leaders that still have clients of an earlier start of this node.
+    outdated: BTreeSet<(GroupId, NodeId)>,
     /// A group may have another leader.
     leaders_moved: bool,
     next: u64,
@@ -326,6 +328,7 @@ impl Coordinator {
                 client.to_try.extend(new);
                 self.try_next(wait, now, routing);
             }
+            WaitingStep::Ready { .. } => drop(self.blocked.outdated.insert((group, from))),
             _ => {}
         }
     }
@@ -333,6 +336,15 @@ impl Coordinator {
     /// Tells leaders who waits, and who does not any more.
     pub(super) fn tell_leaders(&mut self, now: Mono, routing: &Routing, outbox: &mut Outbox) {
         let (incarnation, blocked) = (self.incarnation, &mut self.blocked);
+        // A leader drops all clients of earlier starts when one of this start registers. So a wait
+        // without keys begins and ends at once.
+        while let Some((group, leader)) = blocked.outdated.pop_first() {
+            let wait = blocked.next;
+            blocked.next += 1;
+            let step = WaitingStep::Wanted { incarnation, wait, since_ms: 0, keys: Vec::new() };
+            outbox.send(leader, Message::Waiting { group, step });
+            blocked.over.push((group, leader, wait));
+        }
         for (group, leader, wait) in blocked.over.drain(..) {
             let step = WaitingStep::Over { incarnation, wait };
             outbox.send(leader, Message::Waiting { group, step });

@@ -6,8 +6,10 @@
 //! that came first before the others. An entry of a stream wakes everybody who reads it without a
 //! group.
 //!
-//! A client that was woken and stays silent loses its turn after a moment, and stands behind those
-//! that answer. At worst one too many is woken, and finds nothing.
+//! A woken client keeps its turn until its coordinator responds, however far away that node is. The
+//! leader wakes the next client as well only if the node is unreachable or silent, or after
+//! `LONGEST_TURN`. The first client keeps its place even then, so at worst one of the two finds
+//! nothing.
 //!
 //! Not here: the clients themselves, which their own nodes remember (`coordinator::blocking`). So a
 //! leader may forget all this with its leadership.
@@ -16,34 +18,39 @@ use crate::core::outbox::Outbox;
 use bytes::Bytes;
 use proto::blocking::{Awaited, WaitingStep};
 use proto::ids::{CoordinatorId, CoreId, GroupId, Incarnation};
-use proto::limits::MAX_CORES;
+use proto::limits::{DEFAULT_DEADLINE_MS, MAX_CORES};
 use proto::peer::Message;
 use proto::time::Mono;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use storage::state::{ShardState, Value};
 
-/// A client that was woken has its turn for so long.
-const TURN: Duration = Duration::from_millis(50);
+/// The longest time for which a client on a reachable node reserves an element. By then its pop has
+/// normally succeeded or missed its deadline.
+const LONGEST_TURN: Duration = Duration::from_millis(2 * DEFAULT_DEADLINE_MS);
+/// A wake-up without a response is repeated at this interval, because either can be lost.
+const WAKE_AGAIN: Duration = Duration::from_millis(500);
+/// The interval at which the leader checks the open turns.
+const CHECK_INTERVAL: Duration = Duration::from_millis(25);
 
 /// A client: its coordinator, that node's start, and its number there.
 type Client = (CoordinatorId, Incarnation, u64);
-/// A place in a line: those that have missed their turn stand behind the others.
-type Place = (u32, u64, Client);
+/// A place in a line, ordered by the time at which the client began to wait.
+type Place = (u64, Client);
 
 #[derive(Debug)]
 struct Wait {
     keys: Vec<(Bytes, Awaited)>,
     since_ms: u64,
-    /// How often it was woken and stayed silent.
-    missed: u32,
-    woken: Option<Mono>,
 }
 
-impl Wait {
-    fn place(&self, client: Client) -> Place {
-        (self.missed, self.since_ms, client)
-    }
+/// The turn of a woken client whose coordinator has not responded yet.
+#[derive(Debug)]
+struct Turn {
+    began: Mono,
+    last_woken: Mono,
+    /// Whether an element is reserved for the client.
+    reserves: bool,
 }
 
 /// See the module's description.
@@ -52,7 +59,8 @@ pub struct WaitingPops {
     waits: BTreeMap<Client, Wait>,
     /// For each key, one line for each thing that clients wait for.
     lines: BTreeMap<Bytes, BTreeMap<Awaited, BTreeSet<Place>>>,
-    turns: BTreeSet<(Mono, Client)>,
+    turns: BTreeMap<Client, Turn>,
+    next_check: Mono,
     touched: BTreeSet<Bytes>,
 }
 
@@ -87,10 +95,10 @@ impl WaitingPops {
                 stale.into_iter().for_each(|client| self.remove(client));
                 for (key, what) in &keys {
                     let lines = self.lines.entry(key.clone()).or_default();
-                    lines.entry(what.clone()).or_default().insert((0, since_ms, client));
+                    lines.entry(what.clone()).or_default().insert((since_ms, client));
                     self.touched.insert(key.clone());
                 }
-                self.waits.insert(client, Wait { keys, since_ms, missed: 0, woken: None });
+                self.waits.insert(client, Wait { keys, since_ms });
                 Some(WaitingStep::Noted { incarnation, wait })
             }
             WaitingStep::Over { incarnation, wait } => {
@@ -103,12 +111,11 @@ impl WaitingPops {
 
     fn remove(&mut self, client: Client) {
         let Some(wait) = self.waits.remove(&client) else { return };
-        if let Some(woken) = wait.woken {
-            self.turns.remove(&(woken, client));
+        if self.turns.remove(&client).is_some() {
             // What it did not take may be the next one's.
             self.touched.extend(wait.keys.iter().map(|(key, _)| key.clone()));
         }
-        let place = wait.place(client);
+        let place = (wait.since_ms, client);
         for (key, what) in &wait.keys {
             let Some(lines) = self.lines.get_mut(key) else { continue };
             if let Some(line) = lines.get_mut(what) {
@@ -123,54 +130,58 @@ impl WaitingPops {
         }
     }
 
-    /// Ends the turns of those that stay silent.
-    fn end_turns(&mut self, now: Mono) {
-        while let Some((woken, client)) =
-            self.turns.first().copied().filter(|(woken, _)| now - *woken >= TURN)
-        {
-            self.turns.remove(&(woken, client));
-            let Some(wait) = self.waits.get_mut(&client) else { continue };
-            let before = wait.place(client);
-            (wait.woken, wait.missed) = (None, wait.missed + 1);
-            let after = wait.place(client);
-            for (key, what) in &wait.keys {
-                if let Some(line) = self.lines.get_mut(key).and_then(|lines| lines.get_mut(what)) {
-                    line.remove(&before);
-                    line.insert(after);
-                }
-                self.touched.insert(key.clone());
+    /// Releases the elements of clients that cannot respond, and repeats wake-ups.
+    fn check_turns(&mut self, group: GroupId, state: &ShardState, now: Mono, outbox: &mut Outbox) {
+        self.turns.retain(|client, turn| {
+            let keys = &self.waits[client].keys;
+            let reserves = outbox.may_hand_to(client.0.node()) && now - turn.began < LONGEST_TURN;
+            let has_changed = std::mem::replace(&mut turn.reserves, reserves) != reserves;
+            if has_changed {
+                self.touched.extend(keys.iter().map(|(key, _)| key.clone()));
             }
-        }
+            if now - turn.last_woken < WAKE_AGAIN && !(has_changed && reserves) {
+                return true;
+            }
+            let has_element = keys.iter().any(|(key, what)| found(state, key, what) > 0);
+            if has_element {
+                turn.last_woken = now;
+                send_ready(group, *client, outbox);
+            }
+            has_element
+        });
     }
 
     /// Wakes those for whom there is something.
     pub fn wake(&mut self, group: GroupId, state: &ShardState, now: Mono, outbox: &mut Outbox) {
-        self.end_turns(now);
+        if now >= self.next_check {
+            self.next_check = now + CHECK_INTERVAL;
+            self.check_turns(group, state, now, outbox);
+        }
         for key in std::mem::take(&mut self.touched) {
-            let Some(lines) = self.lines.get(&key) else { continue };
-            let value = state.get(&key).map(|item| &item.value);
-            let first = |(what, line): (&Awaited, &BTreeSet<Place>)| {
-                let first = line.iter().take(found(value, what));
-                first.map(|(_, _, client)| *client).collect::<Vec<_>>()
-            };
-            for client in lines.iter().flat_map(first).collect::<Vec<_>>() {
-                let wait = self.waits.get_mut(&client).expect("it stands in a line");
-                if wait.woken.is_some() {
-                    continue;
+            for (what, line) in self.lines.get(&key).into_iter().flatten() {
+                let mut unreserved = found(state, &key, what);
+                for (_, client) in line {
+                    if unreserved == 0 {
+                        break;
+                    }
+                    let turn = self.turns.entry(*client).or_insert_with(|| {
+                        send_ready(group, *client, outbox);
+                        Turn { began: now, last_woken: now, reserves: outbox.may_hand_to(client.0.node()) }
+                    });
+                    unreserved -= usize::from(turn.reserves);
                 }
-                wait.woken = Some(now);
-                self.turns.insert((now, client));
-                let (coordinator, incarnation, wait) = client;
-                let step = WaitingStep::Ready { incarnation, wait };
-                outbox.answer(coordinator, Message::Waiting { group, step });
             }
         }
     }
 }
 
-/// For how many clients that wait for this there is something in the value.
-fn found(value: Option<&Value>, what: &Awaited) -> usize {
-    match (what, value) {
+fn send_ready(group: GroupId, (coordinator, incarnation, wait): Client, outbox: &mut Outbox) {
+    outbox.answer(coordinator, Message::Waiting { group, step: WaitingStep::Ready { incarnation, wait } });
+}
+
+/// For how many clients that wait for this there is something in the key.
+fn found(state: &ShardState, key: &[u8], what: &Awaited) -> usize {
+    match (what, state.get(key).map(|item| &item.value)) {
         (Awaited::Element, Some(Value::List(list))) => list.len(),
         (Awaited::Member, Some(Value::SortedSet(sorted))) => sorted.len(),
         (Awaited::Entry(after), Some(Value::Stream(stream)))

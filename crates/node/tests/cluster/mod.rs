@@ -105,6 +105,9 @@ pub(crate) struct Cluster {
     pub(crate) cut: Option<usize>,
     /// Nodes that are cut off together: nothing passes between them and the others.
     pub(crate) apart: Vec<usize>,
+    /// How long a frame travels between two nodes. `delayed` has the frames with their arrival times.
+    pub(crate) delay_ms: u64,
+    delayed: VecDeque<(u64, usize, Input)>,
     /// A node whose disk does not respond. `hung` has its jobs.
     pub(crate) hanging: Option<usize>,
     pub(crate) hung: Vec<storage::disk::DiskJob>,
@@ -172,6 +175,8 @@ impl Cluster {
             achieved: Achieved::default(),
             cut: None,
             apart: Vec::new(),
+            delay_ms: 0,
+            delayed: VecDeque::new(),
             hanging: None,
             hung: Vec::new(),
             lost: None,
@@ -249,6 +254,8 @@ impl Cluster {
     pub(crate) fn round(&mut self) {
         self.now.mono.0 += 1_000_000;
         self.now.wall_ms += 1;
+        let due = self.delayed.iter().take_while(|(arrival, ..)| *arrival <= self.now.wall_ms).count();
+        self.inputs.extend(self.delayed.drain(..due).map(|(_, to, input)| (to, input)));
         for (at, input) in std::mem::take(&mut self.inputs) {
             let now = self.clocks_of(at);
             if let Some(core) = &mut self.cores[at] {
@@ -279,7 +286,10 @@ impl Cluster {
                             && self.apart.contains(&at) == self.apart.contains(&to)
                         {
                             let input = Input::Frame { from: NodeId(at as u64 + 1), bytes: frame };
-                            self.inputs.push_back((to, input));
+                            match self.delay_ms {
+                                0 => self.inputs.push_back((to, input)),
+                                ms => self.delayed.push_back((self.now.wall_ms + ms, to, input)),
+                            }
                         }
                     }
                     Output::Disk(job) if self.hanging == Some(at) => self.hung.push(job),
