@@ -34,6 +34,7 @@ mod scans;
 mod scripts_across;
 mod state_machine;
 mod stored_tables;
+mod stream_reads;
 mod three_nodes;
 mod together;
 mod transaction_rules;

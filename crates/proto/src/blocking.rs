@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, PartialEq)]
 pub struct Blocking {
     /// The operations to try, in this order. The keys of each are in one slot, but for those of an
-    /// element that moves: there it is the slot of the first.
+    /// element that moves: there it is the slot of the first. Reads of streams are tried together.
     pub tries: Vec<(Slot, Step)>,
     /// How long the client waits for an element. `None`: for ever.
     pub timeout_ms: Option<u64>,

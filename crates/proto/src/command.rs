@@ -13,8 +13,8 @@ use crate::ids::Slot;
 use crate::level::{Ladder, Level};
 use crate::log_entry::ClientNumber;
 use crate::ops::{
-    HashRead, HashWrite, ItemPart, KeyRead, KeySpaceRead, KeyWrite, Read, Step, StringRead, StringWrite,
-    TypeFilter, Watch, Write,
+    HashRead, HashWrite, ItemPart, KeyRead, KeySpaceRead, KeyWrite, Read, Step, StreamWrite, StringRead,
+    StringWrite, TypeFilter, Watch, Write,
 };
 use crate::script::Script;
 use crate::slots::slot_of;
@@ -112,7 +112,7 @@ pub enum Command {
     ToSubscribers(ToSubscribers),
     /// A command that needs all its keys in one place, though they are in several slots. If they
     /// are in several shards too, the coordinator copies what it needs of them, and writes the
-    /// result in a transaction.
+    /// result in a transaction. Reads of streams are split instead ([`Across::reads_streams`]).
     Across(Box<Across>),
     /// SESSION TOKEN: the connection's session as a token, after everything before it is answered.
     SessionToken,
@@ -140,13 +140,35 @@ pub struct Across {
     pub step: Step,
 }
 
+impl Across {
+    /// Whether it reads streams, with or without a group. Each stream is independent of the others,
+    /// so the coordinator sends every shard its part and copies no values.
+    pub fn reads_streams(&self) -> bool {
+        matches!(
+            self.step,
+            Step::Read(Read::Stream(_)) | Step::Write(Write::Stream(StreamWrite::ReadGroup { .. }))
+        )
+    }
+}
+
 impl Command {
+    /// The command for an operation that needs all these keys.
+    pub fn of_keys(keys: Vec<Bytes>, step: Step) -> Command {
+        let first = keys.first().map(|key| slot_of(key));
+        match (first.filter(|slot| keys[1..].iter().all(|key| slot_of(key) == *slot)), step) {
+            (Some(slot), Step::Read(read)) => Command::Read { slot, read },
+            (Some(slot), Step::Write(write)) => Command::Write { slot, write },
+            (_, step) => Command::Across(Box::new(Across { keys, step })),
+        }
+    }
+
     /// Whether the command has a meaning at this level. A write whose answer is a decision (a
     /// condition, a pop) has none below sequential. Commands that list or count keys see committed
     /// state only, so at level causal a session could miss its own tentative writes.
     pub fn has(&self, level: Level) -> bool {
         match self {
             Command::Write { write, .. } => !level.is_weak() || write.has_meaning_below_sequential(),
+            Command::Across(across) if matches!(across.step, Step::Read(Read::Stream(_))) => true,
             Command::FlushAll
             | Command::FlushMain
             | Command::Transaction { .. }

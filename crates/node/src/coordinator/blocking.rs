@@ -7,21 +7,23 @@
 //!
 //! A client that waits in several shards pops at one at a time, until that has answered. A second
 //! element would be nobody's. So a shard that has lost its majority at that moment holds the client
-//! up.
+//! up. XREAD and XREADGROUP read all their streams in every try instead (`stream_reads`).
 //!
 //! Invariant: a client gets one element or none. If its connection ends while a pop is under way,
 //! the element is lost with the answer, as in Redis.
 
 use crate::coordinator::waiting::RequestPart;
-use crate::coordinator::{Answer, Coordinator, plain};
+use crate::coordinator::{Answer, Coordinator, plain, stream_reads};
 use crate::core::outbox::Outbox;
 use crate::planted::Planted;
+use crate::state_machine::{arbitration, query};
+use bytes::Bytes;
 use directory::routing::Routing;
 use proto::blocking::{Blocking, WaitingStep, awaited};
-use proto::command::{Across, Command, Request};
-use proto::ids::{ConnectionId, GroupId, Incarnation, NodeId, RequestId, Slot, Term};
+use proto::command::{Command, Request};
+use proto::ids::{ConnectionId, GroupId, Incarnation, NodeId, RequestId, Term};
 use proto::limits::DEFAULT_DEADLINE_MS;
-use proto::ops::{ListWrite, Place, Read, Step, StreamRead, Write};
+use proto::ops::{Place, Read, Step, StreamRead, Write};
 use proto::outcome::Outcome;
 use proto::peer::Message;
 use proto::reply::Reply;
@@ -44,7 +46,7 @@ struct Blocked {
     body: Request,
     /// The session in which it began.
     session: Session,
-    tries: Vec<(GroupId, Slot, Step)>,
+    tries: Vec<Try>,
     /// The answer when there is no element in time. Its certificate is that of the last try.
     nothing: Outcome,
     /// The operations to try next.
@@ -58,6 +60,14 @@ struct Blocked {
     sent: BTreeSet<(GroupId, NodeId)>,
 }
 
+/// One operation of a client that waits.
+#[derive(Debug)]
+struct Try {
+    step: Step,
+    /// The shards in which it waits.
+    groups: BTreeSet<GroupId>,
+}
+
 /// What is under way for a client that waits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Trying {
@@ -65,6 +75,8 @@ enum Trying {
     Operation,
     /// The question where the streams of this operation end, for `$`.
     Ends(usize),
+    /// The check that all streams of this operation have its consumer group.
+    Groups(usize),
 }
 
 /// All clients of this node that wait.
@@ -119,8 +131,8 @@ impl BlockedClients {
         if let Some(until) = client.until {
             self.deadlines.remove(&(until, id));
         }
-        for (group, ..) in &client.tries {
-            self.untold.remove(&(*group, id));
+        for group in client.groups() {
+            self.untold.remove(&(group, id));
         }
         self.over.extend(client.sent.iter().map(|(group, leader)| (*group, *leader, id)));
         Some(client)
@@ -145,11 +157,14 @@ impl Coordinator {
         blocked.deadlines.extend(until.map(|until| (until, id)));
         blocked.by_connection.insert(connection, id);
         let nothing = plain(blocking.nothing());
-        let tries: Vec<_> = blocking
-            .tries
-            .into_iter()
-            .map(|(slot, step)| (routing.shard_of(slot).group(), slot, step))
-            .collect();
+        let steps: Vec<Step> = match blocking.tries.first() {
+            Some((_, Step::Read(Read::Stream(_)) | Step::Write(Write::Stream(_)))) => {
+                blocking.into_one().into_iter().collect()
+            }
+            _ => blocking.tries.into_iter().map(|(_, step)| step).collect(),
+        };
+        let groups = |step: &Step| awaited(step).iter().map(|(key, _)| group_of(key, routing)).collect();
+        let tries: Vec<Try> = steps.into_iter().map(|step| Try { groups: groups(&step), step }).collect();
         let client = Blocked {
             connection,
             request,
@@ -175,27 +190,29 @@ impl Coordinator {
             return;
         }
         let Some(at) = client.to_try.pop_front() else {
-            let lacking = client.tries.iter().map(|(group, ..)| *group);
-            let untold =
-                lacking.filter(|group| !client.told.contains_key(group)).map(|group| ((group, id), now));
+            let untold = client
+                .groups()
+                .filter(|group| !client.told.contains_key(group))
+                .map(|group| ((group, id), now));
             self.blocked.untold.extend(untold.collect::<Vec<_>>());
             return;
         };
-        let (_, slot, step) = client.tries[at].clone();
-        let ends = ends_wanted(&step);
-        client.trying = Some(if ends.is_some() { Trying::Ends(at) } else { Trying::Operation });
-        let command = match (ends, step) {
-            (Some(read), _) | (None, Step::Read(read)) => Command::Read { slot, read },
-            (None, Step::Write(Write::List(ListWrite::Move { from, to, from_end, to_end })))
-                if slot_of(&from) != slot_of(&to) =>
-            {
-                let keys = vec![from.clone(), to.clone()];
-                let step = Step::Write(Write::List(ListWrite::Move { from, to, from_end, to_end }));
-                Command::Across(Box::new(Across { keys, step }))
-            }
-            (None, Step::Write(write)) => Command::Write { slot, write },
-            (None, Step::Publish(_)) => return,
+        let Try { step, groups } = &client.tries[at];
+        let (trying, command) = if let Some(ends) = ends_wanted(step) {
+            (Trying::Ends(at), command_of(ends))
+        } else if groups.len() > 1
+            && let Some(check) = stream_reads::group_check(step)
+        {
+            (Trying::Groups(at), Command::Across(Box::new(check)))
+        } else {
+            (Trying::Operation, command_of(step.clone()))
         };
+        self.start_try(id, trying, command, now, routing);
+    }
+
+    fn start_try(&mut self, id: u64, trying: Trying, command: Command, now: Mono, routing: &Routing) {
+        let Some(client) = self.blocked.clients.get_mut(&id) else { return };
+        client.trying = Some(trying);
         let body = Request { command, ..client.body.clone() };
         let (connection, request) = (client.connection, client.request);
         let until = now + Duration::from_millis(body.deadline_ms.unwrap_or(DEFAULT_DEADLINE_MS));
@@ -219,14 +236,24 @@ impl Coordinator {
         for mut answer in tried {
             let Some(id) = self.blocked.of(answer.connection, answer.request) else { continue };
             let Some(client) = self.blocked.clients.get_mut(&id) else { continue };
-            let tried = client.trying.take();
-            if let (Some(Trying::Ends(at)), Outcome::Done { reply: Reply::Array(ends), .. }) =
-                (tried, &answer.outcome)
-            {
-                begin_at(&mut client.tries[at].2, ends);
-                client.to_try.push_front(at);
-                self.try_next(id, now, routing);
-                continue;
+            match (client.trying.take(), &mut answer.outcome) {
+                (Some(Trying::Ends(at)), Outcome::Done { reply: Reply::Array(ends), .. }) => {
+                    begin_at(&mut client.tries[at].step, ends);
+                    client.to_try.push_front(at);
+                    self.try_next(id, now, routing);
+                    continue;
+                }
+                (Some(Trying::Groups(at)), Outcome::Done { reply, .. }) if !reply.is_error() => {
+                    // This try also sees the entries for which the client was woken meanwhile.
+                    client.to_try.clear();
+                    let command = command_of(client.tries[at].step.clone());
+                    self.start_try(id, Trying::Operation, command, now, routing);
+                    continue;
+                }
+                (Some(Trying::Groups(_)), Outcome::Done { reply, .. }) => {
+                    stream_reads::as_group_read_error(reply)
+                }
+                _ => {}
             }
             let found_nothing =
                 matches!(&answer.outcome, Outcome::Done { reply: Reply::Nil | Reply::NilArray, .. });
@@ -323,7 +350,7 @@ impl Coordinator {
                 if client.until.is_some_and(|until| now >= until) {
                     return; // the client may be gone, and must not start another pop
                 }
-                let there = (0..client.tries.len()).filter(|at| client.tries[*at].0 == group);
+                let there = (0..client.tries.len()).filter(|at| client.tries[*at].groups.contains(&group));
                 let new: Vec<usize> = there.filter(|at| !client.to_try.contains(at)).collect();
                 client.to_try.extend(new);
                 self.try_next(wait, now, routing);
@@ -361,25 +388,45 @@ impl Coordinator {
             let Some(client) = blocked.clients.get_mut(wait) else { continue };
             let Some((_, leader)) = routing.group_leader(*group) else { continue };
             client.sent.insert((*group, leader));
-            let step = client.wanted(*group, *wait, incarnation);
+            let step = client.wanted(*group, *wait, incarnation, routing);
             outbox.send(leader, Message::Waiting { group: *group, step });
         }
     }
 }
 
 impl Blocked {
-    fn wanted(&self, group: GroupId, wait: u64, incarnation: Incarnation) -> WaitingStep {
-        let steps = self.tries.iter().filter(|(of, ..)| *of == group).map(|(_, _, step)| step);
-        let keys = steps.flat_map(awaited).collect();
-        WaitingStep::Wanted { incarnation, wait, since_ms: self.since_ms, keys }
+    /// The shards in which it waits. One may come more than once.
+    fn groups(&self) -> impl Iterator<Item = GroupId> {
+        self.tries.iter().flat_map(|one| &one.groups).copied()
+    }
+
+    fn wanted(&self, group: GroupId, wait: u64, incarnation: Incarnation, routing: &Routing) -> WaitingStep {
+        let tries = self.tries.iter().filter(|one| one.groups.contains(&group));
+        let keys =
+            tries.flat_map(|one| awaited(&one.step)).filter(|(key, _)| group_of(key, routing) == group);
+        WaitingStep::Wanted { incarnation, wait, since_ms: self.since_ms, keys: keys.collect() }
     }
 }
 
+fn group_of(key: &Bytes, routing: &Routing) -> GroupId {
+    routing.shard_of(slot_of(key)).group()
+}
+
+/// The command that carries out an operation, in whatever slots its keys are.
+fn command_of(step: Step) -> Command {
+    let keys = match &step {
+        Step::Read(read) => query::keys_of(read).unwrap_or_default(),
+        Step::Write(write) => arbitration::keys_of(write),
+        Step::Publish(_) => Vec::new(),
+    };
+    Command::of_keys(keys.into_iter().cloned().collect(), step)
+}
+
 /// A read that waits from the end of its streams on must know where they end now.
-fn ends_wanted(step: &Step) -> Option<Read> {
+fn ends_wanted(step: &Step) -> Option<Step> {
     match step {
         Step::Read(Read::Stream(StreamRead::Read { keys, after, .. })) if after.contains(&Place::End) => {
-            Some(Read::Stream(StreamRead::LastIds { keys: keys.clone() }))
+            Some(Step::Read(Read::Stream(StreamRead::LastIds { keys: keys.clone() })))
         }
         _ => None,
     }

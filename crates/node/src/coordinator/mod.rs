@@ -29,6 +29,7 @@ pub mod plan;
 pub mod reads;
 pub(crate) mod scanning;
 pub(crate) mod stop_waiting;
+pub mod stream_reads;
 pub mod streams;
 pub(crate) mod tentative;
 mod together;

@@ -3,7 +3,7 @@
 //! The functions here are pure. An operation is one log entry of one shard. So the parts of a
 //! command are atomic together only by way of `two_phase` or `across` (`docs/redis.md`).
 
-use crate::coordinator::{invalid, plain, scanning, together};
+use crate::coordinator::{invalid, plain, scanning, stream_reads, together};
 use bytes::Bytes;
 use directory::routing::Routing;
 use proto::command::Command;
@@ -47,6 +47,8 @@ pub enum Gather {
     AllOk,
     /// All arrays, one after the other.
     Concatenate,
+    /// Each part returns the entries of some streams (`stream_reads`).
+    Streams(Box<stream_reads::Merge>),
     /// Each part returns its number of keys and one of them. The seed draws one part, by these
     /// numbers.
     Draw(u64),
@@ -192,6 +194,7 @@ pub fn plan(
             }
             (Gather::Places(places), parts)
         }
+        Command::Across(across) if across.reads_streams() => stream_reads::split(across, routing),
         Command::Across(across) => {
             // If there are several groups, `across` carries it out. Until then only they matter.
             let groups: BTreeSet<GroupId> = across.keys.iter().map(|key| group_of(slot_of(key))).collect();
@@ -249,6 +252,9 @@ pub fn gather(how: Gather, writes: bool, mut outcomes: Vec<Outcome>) -> Outcome 
     if let Gather::Each(commands) = how {
         return each(commands, outcomes);
     }
+    if let Gather::Streams(merge) = &how {
+        merge.keep_delivered(&mut outcomes);
+    }
     let (mut replies, mut failures, mut certificate) = (Vec::new(), Vec::new(), Certificate::default());
     for outcome in outcomes {
         match outcome {
@@ -260,7 +266,9 @@ pub fn gather(how: Gather, writes: bool, mut outcomes: Vec<Outcome>) -> Outcome 
             Outcome::Failed(failure) => failures.push(failure),
         }
     }
-    if let Some(failure) = worst(failures, writes && !replies.is_empty()) {
+    // After `keep_delivered`, a failure that is not *unknown* means that no stream has delivered.
+    let some_applied = writes && !replies.is_empty() && !matches!(how, Gather::Streams(_));
+    if let Some(failure) = worst(failures, some_applied) {
         return Outcome::Failed(failure);
     }
     if let Some(error) = replies.iter().find(|reply| reply.is_error()) {
@@ -282,6 +290,7 @@ pub fn gather(how: Gather, writes: bool, mut outcomes: Vec<Outcome>) -> Outcome 
             }
             Reply::Array(all)
         }
+        Gather::Streams(merge) => merge.reply(replies),
         Gather::Draw(seed) => draw(seed, replies),
         Gather::Scan { count } => scanning::gather(count, replies),
     };

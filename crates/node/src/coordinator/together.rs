@@ -43,6 +43,7 @@ pub(super) fn plan(
                 slots.extend(script.database.slot());
                 slots.extend(script.keys.iter().map(|key| slot_of(&script.database.stored(key))));
             }
+            (Command::Across(across), Some(own)) if across.reads_streams() => slots.extend(own),
             (_, Some(own)) => {
                 needs_copies |=
                     matches!(command, Command::Across(_) | Command::Blocking(_)) && !is_one_group(&own);

@@ -6,8 +6,9 @@
 use super::apply::{apply, single_key};
 use super::arbitration::keys_of;
 use bytes::Bytes;
+use proto::database::plain;
 use proto::hlc::Timestamp;
-use proto::ops::{KeyWrite, ListWrite, SetWrite, SortedSetWrite, StringWrite, Write};
+use proto::ops::{KeyWrite, ListWrite, SetWrite, SortedSetWrite, StreamWrite, StringWrite, Write};
 use proto::reply::Reply;
 use std::collections::BTreeMap;
 use storage::state::{ShardState, encode_item};
@@ -40,7 +41,11 @@ pub(crate) fn apply_split(copies: &mut ShardState, at: Timestamp, write: &Write)
         }
         _ => changed
             .into_keys()
-            .map(|key| pop_of(write, key).unwrap_or_else(|| assignment(copies, key)))
+            .map(|key| {
+                pop_of(write, key)
+                    .or_else(|| delivery_of(write, &reply, key))
+                    .unwrap_or_else(|| assignment(copies, key))
+            })
             .collect(),
     };
     (reply, writes)
@@ -65,4 +70,26 @@ fn pop_of(write: &Write, key: &Bytes) -> Option<Write> {
     };
     *keys = vec![key.clone()];
     Some(write)
+}
+
+/// An XREADGROUP of several streams, for this one alone: it delivers exactly the entries of the
+/// reply, and the stream itself is not rewritten.
+fn delivery_of(write: &Write, reply: &Reply, key: &Bytes) -> Option<Write> {
+    let Write::Stream(StreamWrite::ReadGroup { keys, after, group, consumer, no_ack, .. }) = write else {
+        return None;
+    };
+    let mut ids = keys.iter().zip(after).filter(|(other, _)| *other == key);
+    let (Some((_, after)), None, Reply::ByKey(streams)) = (ids.next(), ids.next(), reply) else {
+        return None;
+    };
+    let name = Reply::Bulk(key.slice_ref(plain(key)));
+    let (_, Reply::Array(entries)) = streams.iter().find(|(other, _)| *other == name)? else { return None };
+    Some(Write::Stream(StreamWrite::ReadGroup {
+        keys: vec![key.clone()],
+        after: vec![*after],
+        group: group.clone(),
+        consumer: consumer.clone(),
+        count: entries.len() as u64,
+        no_ack: *no_ack,
+    }))
 }

@@ -1,6 +1,6 @@
 //! Shared by the parsers: error texts in Redis's words, options, slots.
 
-use crate::command::{Across, Command};
+use crate::command::Command;
 use crate::commands::number::parse_i64;
 use crate::ids::Slot;
 use crate::ops::{Read, Step, Write};
@@ -45,12 +45,7 @@ pub(crate) fn one_slot<'a>(mut keys: impl Iterator<Item = &'a Bytes>) -> Option<
 
 /// A command that needs all these keys in one place.
 pub(crate) fn of_keys<'a>(keys: impl Iterator<Item = &'a Bytes>, step: Step) -> Command {
-    let keys: Vec<Bytes> = keys.cloned().collect();
-    match (one_slot(keys.iter()), step) {
-        (Some(slot), Step::Read(read)) => Command::Read { slot, read },
-        (Some(slot), Step::Write(write)) => Command::Write { slot, write },
-        (_, step) => Command::Across(Box::new(Across { keys, step })),
-    }
+    Command::of_keys(keys.cloned().collect(), step)
 }
 
 pub(crate) fn read(key: &Bytes, read: Read) -> Result<Command, Reply> {

@@ -3,7 +3,7 @@
 //! Not here: groups and their consumers (`stream_groups`).
 
 use super::Row;
-use super::arguments::{cross_slot, integer, is, one_slot, read, syntax, write, wrong_number};
+use super::arguments::{integer, is, of_keys, one_slot, read, syntax, write, wrong_number};
 use crate::blocking::Blocking;
 use crate::command::Command;
 use crate::limits::MAX_VALUE_BYTES;
@@ -290,25 +290,19 @@ impl Reading {
         Err(syntax())
     }
 
-    /// The command: one step for each run of streams in one slot. Several such steps are tried one
-    /// after the other, until one finds something.
+    /// The command. XREAD without BLOCK is an ordinary read of all its streams. XREADGROUP over
+    /// several slots takes more than one round, so it runs as a blocking command, with no time to
+    /// wait unless BLOCK gives it some.
     pub(super) fn command(&self, step: impl Fn(&[Bytes], &[Bytes]) -> Result<Step, Reply>) -> Parsed {
+        if self.block.is_none() && (self.group.is_none() || one_slot(self.keys.iter()).is_some()) {
+            return Ok(of_keys(self.keys.iter(), step(&self.keys, &self.ids)?));
+        }
         let (mut tries, mut at) = (Vec::new(), 0);
         for run in self.keys.chunk_by(|one, next| slot_of(one) == slot_of(next)) {
             tries.push((slot_of(&run[0]), step(run, &self.ids[at..at + run.len()])?));
             at += run.len();
         }
-        match (self.block, one_slot(self.keys.iter())) {
-            (None, Some(slot)) => match tries.pop().ok_or_else(cross_slot)?.1 {
-                Step::Read(read) => Ok(Command::Read { slot, read }),
-                Step::Write(write) => Ok(Command::Write { slot, write }),
-                Step::Publish(_) => Err(syntax()),
-            },
-            (block, _) => {
-                let timeout_ms = block.unwrap_or(Some(0));
-                Ok(Command::Blocking(Box::new(Blocking { tries, timeout_ms })))
-            }
-        }
+        Ok(Command::Blocking(Box::new(Blocking { tries, timeout_ms: self.block.unwrap_or(Some(0)) })))
     }
 }
 
@@ -393,7 +387,12 @@ mod tests {
             panic!("it waits")
         };
         assert_eq!((blocking.tries.len(), blocking.timeout_ms), (2, None));
-        let Ok(Command::Blocking(blocking)) = parse("XREAD STREAMS a b 0 5") else { panic!("two shards") };
+        assert!(
+            matches!(parse("XREAD STREAMS a b 0 5"), Ok(Command::Across(across)) if across.reads_streams())
+        );
+        let Ok(Command::Blocking(blocking)) = parse("XREADGROUP GROUP g c STREAMS a b > 5") else {
+            panic!("two shards")
+        };
         assert_eq!(blocking.timeout_ms, Some(0));
         assert!(refusal("XREAD STREAMS a b 0").contains("Unbalanced"));
         assert!(refusal("XREAD STREAMS a >").contains("only when calling XREADGROUP"));

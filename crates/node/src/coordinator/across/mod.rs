@@ -121,7 +121,8 @@ impl Crossings {
 /// Whether the keys that a request names have to be brought together.
 pub(super) fn needs_copies(command: &Command, planned: &Planned) -> bool {
     matches!(planned.gather, Gather::OnCopies)
-        || matches!(command, Command::Across(_)) && planned.operations.len() > 1
+        || matches!(command, Command::Across(across) if !across.reads_streams())
+            && planned.operations.len() > 1
 }
 
 impl Coordinator {
