@@ -29,7 +29,7 @@ use directory::state;
 use proto::changed_keys::Change;
 use proto::command::Request;
 use proto::hlc::Timestamp;
-use proto::ids::{ConnectionId, CoreId, NodeId, RequestId};
+use proto::ids::{ConnectionId, CoreId, GroupId, NodeId, RequestId};
 use proto::outcome::{Achieved, Outcome};
 use proto::reply::Reply;
 use proto::subscribers::Subscription;
@@ -133,6 +133,14 @@ pub enum Input {
     FollowChanges {
         /// Whether there are any.
         is_on: bool,
+    },
+    /// A reply waits for the changes of a shard (`Core::knows_changes`). Without a replica, the node
+    /// asks for them at once.
+    AwaitChanges {
+        /// The shard.
+        group: GroupId,
+        /// The commit timestamp up to which they are needed.
+        up_to: Timestamp,
     },
     /// A client subscribes to messages, or does not any more.
     Subscribe {

@@ -55,6 +55,29 @@ fn changes_are_told_wherever_their_shards_lie() {
 }
 
 #[test]
+fn a_write_names_its_commits_and_the_node_fetches_their_changes_on_demand() {
+    let mut cluster = cluster_of_five().upgraded();
+    let keys = [key(&cluster, true), key(&cluster, false)];
+    for _ in 0..5 {
+        cluster.pass(30);
+        told(&mut cluster);
+        assert_eq!(cluster.call(0, &format!("MSET {} 1 {} 2", keys[0], keys[1])), Reply::OK);
+        let (commits, answered_ms) = (cluster.achieved.commits.clone(), cluster.now.wall_ms);
+        assert_eq!(commits.len(), 2);
+        for (group, up_to) in commits.iter().copied() {
+            cluster.inputs.push_back((0, Input::AwaitChanges { group, up_to }));
+        }
+        cluster.until("the changes are known", |cluster| {
+            let core = cluster.cores[0].as_ref().expect("it runs");
+            commits.iter().all(|(group, at)| core.knows_changes(*group, *at))
+        });
+        let told = told(&mut cluster);
+        assert!(keys.iter().all(|key| told.contains(key)), "{told:?}");
+        assert!(cluster.now.wall_ms - answered_ms < 40, "it has waited for the regular poll");
+    }
+}
+
+#[test]
 fn a_change_of_leader_hides_no_change() {
     let mut cluster = cluster_of_five();
     let keys = [key(&cluster, true), key(&cluster, false)];

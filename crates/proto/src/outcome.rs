@@ -2,7 +2,7 @@
 
 use crate::error::Failure;
 use crate::hlc::Timestamp;
-use crate::ids::NodeId;
+use crate::ids::{GroupId, NodeId};
 use crate::level::Level;
 use crate::reply::Reply;
 use crate::tentative::{Dot, Dots};
@@ -83,6 +83,9 @@ pub struct Achieved {
     pub age_ms: u64,
     /// The token of the session after the request, if the client asked for it.
     pub token: Option<String>,
+    /// The shards that committed a part of a strong write, each with its commit timestamp. Empty
+    /// unless some client of the coordinator uses `CLIENT TRACKING`.
+    pub commits: Vec<(GroupId, Timestamp)>,
 }
 
 /// How a request ended.

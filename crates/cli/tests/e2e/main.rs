@@ -12,6 +12,7 @@ mod batch;
 mod bench;
 mod broken_links;
 mod cart;
+mod client_cache;
 mod clients;
 mod command_line;
 mod conflicts;

@@ -306,9 +306,12 @@ impl Coordinator {
         let Some(flight) = self.in_flight.swap_remove(&id) else { return };
         let mut outcomes = Vec::with_capacity(flight.parts.len());
         let mut connection = self.connections.get_mut(&flight.connection);
-        let mut writes = false;
+        let (mut writes, mut commits) = (false, Vec::new());
         for part in flight.parts {
             writes |= !part.is_read();
+            if self.reports_commits && matches!(part.what, What::Write(_)) {
+                commits.extend(part.outcome.as_ref().and_then(as_of).map(|at| (part.group, at)));
+            }
             if let Some(connection) = connection.as_deref_mut() {
                 connection.end(part.group, part.nature(flight.nature));
             }
@@ -343,7 +346,7 @@ impl Coordinator {
             connection: flight.connection,
             request: flight.request,
             outcome,
-            achieved: Achieved { level, state, dot, dots: saw.dots, age_ms, token },
+            achieved: Achieved { level, state, dot, dots: saw.dots, age_ms, token, commits },
         });
     }
 

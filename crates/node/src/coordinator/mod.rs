@@ -133,6 +133,8 @@ pub struct Coordinator {
     pub(crate) wall_ms: u64,
     /// Nothing can go into the log here, and no other node could take a write: the disks are full.
     pub(crate) has_no_room: bool,
+    /// Whether answers carry `Achieved::commits`.
+    pub(crate) reports_commits: bool,
     /// Requests with all their answers, whose session has no room yet for what they saw.
     pub(crate) too_wide: BTreeSet<u64>,
     pub(crate) key: TokenKey,
@@ -172,6 +174,7 @@ impl Coordinator {
             orders: Vec::new(),
             wall_ms: 0,
             has_no_room: false,
+            reports_commits: false,
             too_wide: BTreeSet::new(),
             key,
             seed,

@@ -13,7 +13,7 @@
 //! Not here: who has read what (the Redis front of `server`).
 
 use crate::core::Core;
-use crate::io::Output;
+use crate::io::{Input, Output};
 use crate::siblings::mail::Letter;
 use crate::state_machine::Touched;
 use proto::changed_keys::{Change, ChangedKeysStep};
@@ -45,6 +45,8 @@ struct Remembered {
 #[derive(Clone, Copy, Debug, Default)]
 struct Known {
     up_to: Timestamp,
+    /// A reply waits for the changes up to this time.
+    awaited: Timestamp,
     asked: Mono,
 }
 
@@ -54,6 +56,10 @@ pub struct ChangedKeys {
     /// The cores with such clients. Each core tells them of its own shards.
     followers: BTreeSet<CoreId>,
     news: Vec<(GroupId, Change)>,
+    /// The times up to which the changes of these shards are complete, once `news` is handed out.
+    news_up_to: BTreeMap<GroupId, Timestamp>,
+    /// The times up to which this core has handed out all changes.
+    reported_up_to: BTreeMap<GroupId, Timestamp>,
     /// The newest changes that siblings have told, with the time after which none is missing.
     at_siblings: BTreeMap<GroupId, (Timestamp, VecDeque<Change>)>,
     remembered: BTreeMap<GroupId, Remembered>,
@@ -72,6 +78,7 @@ impl ChangedKeys {
 
     /// An entry of this time has touched these keys.
     pub(crate) fn touched(&mut self, id: GroupId, at: Timestamp, touched: &Touched) {
+        self.complete(id, at);
         if touched.is_everything {
             self.note(id, anything(at));
         }
@@ -79,6 +86,18 @@ impl ChangedKeys {
         for (key, is_expiry) in expired.chain(touched.keys.iter().map(|key| (key, false))) {
             self.note(id, Change { at, key: Some(key.clone()), is_expiry });
         }
+    }
+
+    /// No change of this shard up to this time is missing.
+    fn complete(&mut self, id: GroupId, up_to: Timestamp) {
+        if self.is_followed() {
+            self.news_up_to.insert(id, up_to);
+        }
+    }
+
+    /// This core has handed out all changes of these shards up to these times.
+    pub(super) fn reported(&mut self, times: impl IntoIterator<Item = (GroupId, Timestamp)>) {
+        self.reported_up_to.extend(times);
     }
 
     fn note(&mut self, id: GroupId, change: Change) {
@@ -116,6 +135,9 @@ impl Core {
     /// A client of this core or of a sibling wants to know which keys change, or none does there
     /// any more.
     pub(super) fn follow_changes(&mut self, core: CoreId, is_on: bool) {
+        if core == self.layout.me {
+            self.coordinator.reports_commits = is_on;
+        }
         let changed = &mut self.changed;
         if is_on {
             changed.followers.insert(core);
@@ -131,6 +153,7 @@ impl Core {
 
     /// A sibling begins to tell what changes in its shards.
     pub(super) fn followed_at_sibling(&mut self, times: Vec<(GroupId, Timestamp)>) {
+        self.changed.reported(times.iter().copied());
         self.changed.at_siblings.extend(times.into_iter().map(|(id, since)| (id, (since, VecDeque::new()))));
     }
 
@@ -170,24 +193,51 @@ impl Core {
         }
     }
 
+    /// Whether `Output::Changed` has reported all changes of a shard up to this commit timestamp.
+    pub fn knows_changes(&self, id: GroupId, up_to: Timestamp) -> bool {
+        self.changed.reported_up_to.get(&id).is_some_and(|reported| *reported >= up_to)
+    }
+
+    /// A reply waits for the changes of a shard. A replica on this node gets them anyway.
+    pub(super) fn await_changes(&mut self, id: GroupId, up_to: Timestamp) {
+        if !self.layout.has(id) {
+            return self.pass_on(self.layout.core_of(id), Input::AwaitChanges { group: id, up_to });
+        }
+        if let Some(known) = self.changed.elsewhere.get_mut(&id).filter(|known| known.up_to < up_to) {
+            known.awaited = known.awaited.max(up_to);
+            let step = ChangedKeysStep::Wanted { after: known.up_to };
+            if let Some((_, leader)) = self.routing.group_leader(id) {
+                self.outbox.send(leader, Message::ChangedKeys { group: id, step });
+            }
+        }
+    }
+
     /// The state of a replica here was replaced.
     pub(super) fn state_replaced(&mut self, id: GroupId) {
         let last = self.groups.get(&id).map(|group| group.machine.last());
         if let Some(at) = last.filter(|_| self.changed.are_wanted(id)) {
             self.changed.note(id, anything(at));
+            self.changed.complete(id, at);
         }
     }
 
     /// Hands the changes out that are new.
     pub(super) fn tell_changes(&mut self) {
-        if self.changed.news.is_empty() {
+        if self.changed.news_up_to.is_empty() {
             return;
         }
         let news = std::mem::take(&mut self.changed.news);
+        let times = std::mem::take(&mut self.changed.news_up_to);
         for core in self.changed.followers.clone() {
-            match core == self.layout.me {
+            let is_here = core == self.layout.me;
+            match is_here {
+                _ if news.is_empty() => {}
                 true => self.hand_changes_out(&news),
                 false => self.outbox.post(core, Letter::Changed(news.clone())),
+            }
+            match is_here {
+                true => self.changed.reported(times.clone()),
+                false => self.outbox.post(core, Letter::ChangedUpTo(times.clone())),
             }
         }
     }
@@ -216,7 +266,7 @@ impl Core {
         let shards = self.routing.map().shards.iter().map(|placement| placement.shard.group());
         for id in shards.filter(|id| self.layout.has(*id) && !self.groups.contains_key(id)) {
             let known = self.changed.elsewhere.entry(id).or_default();
-            if now - known.asked < ASK_AGAIN {
+            if now - known.asked < ASK_AGAIN && known.up_to >= known.awaited {
                 continue;
             }
             known.asked = now;
@@ -249,7 +299,9 @@ impl Core {
                 let is_followed = self.changed.is_followed();
                 let known = self.changed.elsewhere.get_mut(&id).filter(|_| is_followed);
                 if let Some(known) = known.filter(|known| known.up_to == after) {
-                    known.up_to = known.up_to.max(up_to);
+                    let up_to = known.up_to.max(up_to);
+                    known.up_to = up_to;
+                    self.changed.complete(id, up_to);
                     self.changed.news.extend(changes.into_iter().map(|change| (id, change)));
                 }
             }

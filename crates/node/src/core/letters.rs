@@ -57,6 +57,7 @@ impl Core {
                 Letter::Cut(at) => self.cut(at),
                 Letter::Follows(is_on) => self.follow_changes(from, is_on),
                 Letter::FollowedSince(times) => self.followed_at_sibling(times),
+                Letter::ChangedUpTo(times) => self.changed.reported(times),
                 Letter::Changed(changes) => self.changed_at_sibling(changes),
                 Letter::Output(Output::Stopped) => self.cores[from.index()].has_stopped = true,
                 Letter::Output(output) => {

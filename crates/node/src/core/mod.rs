@@ -252,6 +252,7 @@ impl Core {
                 self.outbox.post_to_all(|| Letter::Follows(is_on));
                 self.follow_changes(self.layout.me, is_on);
             }
+            Input::AwaitChanges { group, up_to } => self.await_changes(group, up_to),
             Input::RecoverDirectory { lost } => self.recover_directory(&lost),
             Input::Cut { at } => {
                 self.outbox.post_to_all(|| Letter::Cut(at));

@@ -21,6 +21,7 @@ use proto::peer::Message;
 use proto::reply::Reply;
 use proto::subscribers::{Publication, Subscription, ToSubscribers};
 use proto::tentative::Watermark;
+use std::collections::BTreeMap;
 use storage::log::Record;
 
 /// All that one drain of a core has for one sibling.
@@ -83,6 +84,8 @@ pub(crate) enum Letter {
     FollowedSince(Vec<(GroupId, Timestamp)>),
     /// These keys have changed.
     Changed(Vec<(GroupId, Change)>),
+    /// The sender has reported all changes of these shards up to these times.
+    ChangedUpTo(BTreeMap<GroupId, Timestamp>),
 
     /// To the first core: an output for its driver.
     Output(Output),

@@ -106,7 +106,7 @@ impl Seat {
             Output::Answer { connection, request, outcome, achieved } => {
                 self.resp.answer(connection, request, outcome, achieved, now);
             }
-            Output::Changed { changes } => self.resp.changed(&changes, &mut self.core, self.clock.now()),
+            Output::Changed { changes } => self.resp.changed(&changes),
             Output::Push { to, message } => self.resp.push(&to, &message, &mut self.core, self.clock.now()),
             Output::Mail { to, mail } => self.mailbox.send(to, Post::Mail(mail)),
             other => unreachable!("{other:?} is for the driver"),

@@ -94,7 +94,7 @@ fn touch(write: &Write) -> Touch<'_> {
 }
 
 /// The keys of a write; none for one of the whole shard.
-pub(crate) fn keys_of(write: &Write) -> Vec<&Bytes> {
+pub fn keys_of(write: &Write) -> Vec<&Bytes> {
     match touch(write) {
         Touch::Shard => Vec::new(),
         Touch::Blindly(key) | Touch::Key(key) => vec![key],

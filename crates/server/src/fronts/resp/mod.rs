@@ -301,7 +301,7 @@ impl RespFront {
         }
         self.shared.trace.answered(connection.0 >> PLACE_BITS, &outcome);
         if !self.shared.copies.is_empty() {
-            self.shared.copies.answered(connection, request, &outcome, achieved.level);
+            self.shared.copies.answered(connection, request, &outcome, &achieved);
         }
         let outcome = found.arrived(request, outcome, &mut self.shared.scripts);
         if found.pipeline.answer(request, outcome, achieved, now) && !found.is_dirty {
@@ -402,32 +402,37 @@ impl RespFront {
         }
     }
 
+    /// Moves the next reply into the connection's buffer. Returns false if it is not there yet.
+    fn buffer_reply(&mut self, connection: &mut Connection, now: Now) -> bool {
+        let Some(left) = connection.pipeline.pop(&mut connection.out) else { return false };
+        match left {
+            Left::Answered { row, words, started, begun, answered, class, level } => {
+                let took = now.mono - started;
+                self.count(row, class, took);
+                self.shared.slow_log.answered(connection, &table()[row], &words, answered - begun);
+                // A command that waits for an element has no words here.
+                if !words.is_empty() {
+                    self.shared.latency.answered(answered - begun);
+                }
+                if let Some(level) = level {
+                    // Without the wait in line: that shows how much clients ask for, and not
+                    // how long a command takes.
+                    self.admission.answered(row, level, now.mono - begun);
+                }
+                self.count_level(row, level);
+            }
+            Left::Local => {}
+        }
+        true
+    }
+
     fn write(&mut self, connection: &mut Connection, now: Now) {
         if std::mem::take(&mut connection.pipeline.is_served) {
             connection.served = now.mono;
         }
-        while let Some(left) = connection.pipeline.pop(&mut connection.out) {
-            match left {
-                Left::Answered { row, words, started, begun, answered, class, level } => {
-                    let took = now.mono - started;
-                    self.count(row, class, took);
-                    self.shared.slow_log.answered(connection, &table()[row], &words, answered - begun);
-                    // A command that waits for an element has no words here.
-                    if !words.is_empty() {
-                        self.shared.latency.answered(answered - begun);
-                    }
-                    if let Some(level) = level {
-                        // Without the wait in line: that shows how much clients ask for, and not
-                        // how long a command takes.
-                        self.admission.answered(row, level, now.mono - begun);
-                    }
-                    self.count_level(row, level);
-                }
-                Left::Local => {}
-            }
-        }
+        self.buffer_untracked_replies(connection, now);
         self.shared.counts.error_replies += std::mem::take(&mut connection.out.errors);
-        if self.corks.holds(connection, now.mono) {
+        if self.corks.holds(connection, now.mono) || self.shared.copies.awaits_redirect(connection.id) {
             return;
         }
         // Before the replies leave: the client may send on as soon as it has them.

@@ -196,6 +196,11 @@ impl Pipeline {
         self.waiting.front().is_some_and(|next| Some(next.started) == self.last_started)
     }
 
+    /// The command whose reply leaves next, with the protocol version of that reply.
+    pub(super) fn first(&self) -> Option<(RequestId, Version)> {
+        self.waiting.front().map(|pending| (RequestId(self.first), pending.version))
+    }
+
     /// Whether another command may be taken.
     pub(super) fn has_room(&self) -> bool {
         let expected = self.held_reply_bytes + self.waiting.len() * self.usual_reply_bytes;

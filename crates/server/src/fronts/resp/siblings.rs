@@ -41,6 +41,10 @@ pub(crate) enum Note {
     Invalidate { reader: ConnectionId, to: ConnectionId, keys: Reply },
     /// That connection is gone.
     RedirectBroken { reader: ConnectionId, to: ConnectionId },
+    /// A reply to the reader waits until the receiver has written those messages.
+    FlushRedirect { reader: ConnectionId, to: ConnectionId },
+    /// It has written them.
+    RedirectFlushed { reader: ConnectionId },
 }
 
 impl Note {
@@ -96,6 +100,8 @@ impl RespFront {
             Note::ForgetScripts => self.shared.scripts = KnownScripts::default(),
             Note::Invalidate { reader, to, keys } => self.invalidate(reader, to, keys, core, now),
             Note::RedirectBroken { reader, to } => self.redirect_broken(reader, to, core, now),
+            Note::FlushRedirect { reader, to } => self.flush_redirect(reader, to, core, now),
+            Note::RedirectFlushed { reader } => self.redirect_flushed(reader, core, now),
         }
     }
 

@@ -2,10 +2,13 @@
 //!
 //! `copies` knows who has copies of what. Here are the commands, and the way of the messages: to
 //! the client itself, or to another connection of it.
+//!
+//! The invalidations for a client's own write follow its reply directly, in the same buffer, as in
+//! Redis. With REDIRECT they are written to the target first, and the reply waits for that.
 
 use super::connection::Connection;
-use super::copies::{Mode, News};
-use super::{Note, RespFront, Sibling};
+use super::copies::{Mode, News, Readiness};
+use super::{Note, RespFront, Sibling, place_of};
 use bytes::Bytes;
 use node::core::Core;
 use node::io::Input;
@@ -174,8 +177,10 @@ impl RespFront {
 
     /// A client is gone, or wants no more messages.
     pub(super) fn stop_tracking(&mut self, id: ConnectionId) {
-        if !self.shared.copies.is_empty() {
+        if self.shared.copies.mode(id).is_some() {
             self.shared.copies.forget(id);
+            // A reply may have waited for invalidations.
+            self.dirty.push(place_of(id));
             if self.shared.copies.is_empty() {
                 self.shared.orders.push(Input::FollowChanges { is_on: false });
             }
@@ -183,37 +188,108 @@ impl RespFront {
     }
 
     fn is_connected(&self, id: ConnectionId) -> bool {
-        let known = self.connections.get(super::place_of(id)).and_then(Option::as_deref);
+        let known = self.connections.get(place_of(id)).and_then(Option::as_deref);
         known.is_some_and(|other| other.id == id && other.leaving.is_none() && !other.is_closing)
     }
 
-    /// Keys have changed.
-    pub(crate) fn changed(&mut self, changes: &[Change], core: &mut Core, now: Now) {
-        let news = self.shared.copies.changed(changes);
-        self.tell_readers(news, core, now);
+    /// Keys have changed. The next flush sends the invalidations.
+    pub(crate) fn changed(&mut self, changes: &[Change]) {
+        self.shared.copies.changed(changes);
     }
 
-    /// Looks at the answers that came to clients with copies, and at the number of keys.
+    /// Buffers the replies that affect client-side caches, and sends all invalidations that are due.
     pub(super) fn look_at_copies(&mut self, core: &mut Core, now: Now) {
         if self.shared.copies.is_empty() {
             return;
         }
-        let mut news = self.shared.copies.look_at_answers(|key, since| core.has_changed_since(key, since));
+        let dirty = self.dirty.iter().filter_map(|at| Some(self.connections[*at].as_ref()?.id));
+        for id in self.shared.copies.with_replies(dirty) {
+            self.buffer_tracked_replies(id, core, now);
+        }
         let wanted = usize::try_from(self.shared.settings.number(MOST_KEYS)).ok().filter(|most| *most > 0);
-        let most = wanted.map_or(MAX_TRACKED_KEYS, |most| most.min(MAX_TRACKED_KEYS));
-        news.extend(self.shared.copies.shrink(most));
-        self.tell_readers(news, core, now);
+        self.shared.copies.shrink(wanted.map_or(MAX_TRACKED_KEYS, |most| most.min(MAX_TRACKED_KEYS)));
+        for (id, news) in self.shared.copies.take_due(core) {
+            let redirect = self.shared.copies.mode(id).and_then(|mode| mode.redirect);
+            self.invalidate(id, redirect.unwrap_or(id), keys_of(news), core, now);
+        }
     }
 
-    /// Sends clients the names of the keys whose copies they must drop.
-    fn tell_readers(&mut self, news: Vec<(ConnectionId, News)>, core: &mut Core, now: Now) {
-        for (id, news) in news {
-            let keys = match news {
-                News::Keys(keys) => Reply::Array(keys.into_iter().map(Reply::Bulk).collect()),
-                News::Everything => Reply::NilArray,
-            };
-            let redirect = self.shared.copies.mode(id).and_then(|mode| mode.redirect);
-            self.invalidate(id, redirect.unwrap_or(id), keys, core, now);
+    /// Buffers the replies that are ready, up to the first that affects the client's cache.
+    pub(super) fn buffer_untracked_replies(&mut self, connection: &mut Connection, now: Now) {
+        while let Some((request, _)) = connection.pipeline.first()
+            && !self.shared.copies.tracks(connection.id, request)
+            && self.buffer_reply(connection, now)
+        {}
+    }
+
+    /// Buffers all replies that are ready, each followed by its invalidations.
+    fn buffer_tracked_replies(&mut self, id: ConnectionId, core: &mut Core, now: Now) {
+        let at = place_of(id);
+        let Some(mut connection) = self.take((at, id)) else { return };
+        let redirect = self.shared.copies.mode(id).and_then(|mode| mode.redirect).filter(|to| *to != id);
+        let mut redirected = Vec::new();
+        self.buffer_untracked_replies(&mut connection, now);
+        while let Some((request, version)) = connection.pipeline.first() {
+            match self.shared.copies.readiness(id, request, core, now.mono) {
+                Readiness::Ready => {}
+                Readiness::Waits => break,
+                Readiness::Needs(commits) => {
+                    for (group, up_to) in commits {
+                        core.step(now, Input::AwaitChanges { group, up_to });
+                    }
+                    break;
+                }
+            }
+            if !self.buffer_reply(&mut connection, now) {
+                break;
+            }
+            for keys in self.shared.copies.replied(id, request, core).into_iter().map(keys_of) {
+                match (redirect, version) {
+                    (Some(_), _) => redirected.push(keys),
+                    (None, Version::Resp3) => {
+                        connection.out.push(&Reply::Push(vec![Reply::bulk("invalidate"), keys]), version);
+                    }
+                    (None, Version::Resp2) => {}
+                }
+            }
+            if !std::mem::replace(&mut connection.is_dirty, true) {
+                self.dirty.push(at);
+            }
+            self.buffer_untracked_replies(&mut connection, now);
+        }
+        self.connections[at] = Some(connection);
+        let Some(to) = redirect.filter(|_| !redirected.is_empty()) else { return };
+        redirected.into_iter().for_each(|keys| self.invalidate(id, to, keys, core, now));
+        if self.core_of(to) == self.layout.me {
+            self.write_now(to, core, now);
+        } else {
+            self.shared.copies.set_awaits_redirect(id, true);
+            self.notes.push((self.core_of(to), Note::FlushRedirect { reader: id, to }));
+        }
+    }
+
+    /// A reply on another core waits until the messages for this REDIRECT target are written.
+    pub(super) fn flush_redirect(
+        &mut self,
+        reader: ConnectionId,
+        to: ConnectionId,
+        core: &mut Core,
+        now: Now,
+    ) {
+        self.write_now(to, core, now);
+        self.notes.push((self.core_of(reader), Note::RedirectFlushed { reader }));
+    }
+
+    /// The other core has written them, so the reply may leave.
+    pub(super) fn redirect_flushed(&mut self, reader: ConnectionId, core: &mut Core, now: Now) {
+        self.shared.copies.set_awaits_redirect(reader, false);
+        self.write_now(reader, core, now);
+    }
+
+    fn write_now(&mut self, id: ConnectionId, core: &mut Core, now: Now) {
+        if let Some(mut connection) = self.take((place_of(id), id)) {
+            self.write(&mut connection, now);
+            self.settle(place_of(id), connection, Ok(()), core, now);
         }
     }
 
@@ -250,7 +326,7 @@ impl RespFront {
         if !self.is_connected(to) {
             return self.redirect_broken(reader, to, core, now);
         }
-        let reader = self.connections[super::place_of(to)].as_deref();
+        let reader = self.connections[place_of(to)].as_deref();
         let has_subscribed = reader.is_some_and(|reader| !reader.session.subscriptions.is_empty());
         let message = match self.speaks(to) {
             Some(Version::Resp3) => vec![Reply::bulk("invalidate"), keys],
@@ -262,8 +338,16 @@ impl RespFront {
     }
 
     fn speaks(&self, id: ConnectionId) -> Option<Version> {
-        let known = self.connections.get(super::place_of(id)).and_then(Option::as_deref);
+        let known = self.connections.get(place_of(id)).and_then(Option::as_deref);
         known.filter(|connection| connection.id == id).map(|connection| connection.session.version)
+    }
+}
+
+/// The keys of an invalidation message.
+fn keys_of(news: News) -> Reply {
+    match news {
+        News::Keys(keys) => Reply::Array(keys.into_iter().map(Reply::Bulk).collect()),
+        News::Everything => Reply::NilArray,
     }
 }
 

@@ -1,0 +1,406 @@
+//! The cache of one tracking client, and the invalidations that it is due.
+//!
+//! A request takes effect here when its reply leaves the pipeline, so in the order in which the
+//! client sees the replies. A write then invalidates the keys that it names, without waiting for the
+//! feed. Only the feed knows the keys that a script has written, so that reply waits for it.
+//!
+//! While a write is in flight, other invalidations are kept until its reply. Queued behind the
+//! pipeline, they would come after replies that the client reads with a stale cache.
+
+use super::accesses::{self, Access};
+use super::{Commit, Feed, Mode, News, Readers, Readiness};
+use bytes::Bytes;
+use proto::command::Command;
+use proto::database::plain;
+use proto::error::ErrorKind;
+use proto::hlc::Timestamp;
+use proto::ids::{ConnectionId, RequestId};
+use proto::level::Level;
+use proto::limits::{MAX_KEPT_INVALIDATIONS, MAX_TRACKED_OWN_WRITES};
+use proto::outcome::{Achieved, Outcome};
+use proto::slots::slot_of;
+use proto::time::Mono;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
+
+/// How long the reply of a script waits for the feed. After that the whole cache is invalidated.
+const FEED_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// A request that reads or writes keys, until its reply leaves.
+#[derive(Debug)]
+struct Request {
+    accesses: Vec<Access>,
+    answer: Option<Answer>,
+    waits_since: Option<Mono>,
+}
+
+#[derive(Debug)]
+struct Answer {
+    /// The time of the state that the reply shows. `None` if the request has failed.
+    as_of: Option<Timestamp>,
+    level: Level,
+    commits: Vec<Commit>,
+    /// Whether it may have written beyond `commits`: tentatively, or with an unknown outcome.
+    may_have_written: bool,
+}
+
+/// The times of the oldest and the newest state of a key that replies have shown. A client may
+/// cache several replies for one key.
+#[derive(Clone, Copy, Debug)]
+struct Cached {
+    oldest: Timestamp,
+    newest: Timestamp,
+}
+
+/// A key that the client has cached or is reading.
+#[derive(Debug, Default)]
+struct Copy {
+    cached: Option<Cached>,
+    reads_in_flight: usize,
+    /// The changes during those reads, each with whether NOLOOP may hide it.
+    changes: Vec<(Timestamp, bool)>,
+}
+
+/// A change that NOLOOP hides if it is the client's own.
+#[derive(Debug)]
+struct Unattributed {
+    key: Bytes,
+    at: Timestamp,
+    /// The last write that may have caused it.
+    last_write: Option<RequestId>,
+}
+
+/// One tracking client.
+#[derive(Debug, Default)]
+pub(super) struct Client {
+    id: ConnectionId,
+    pub(super) mode: Mode,
+    /// CLIENT CACHING for the next command.
+    pub(super) caching: Option<bool>,
+    /// The connection that was to get the messages is gone.
+    pub(super) is_broken: bool,
+    pub(super) awaits_redirect: bool,
+    requests: BTreeMap<RequestId, Request>,
+    /// The last write in flight. Blocking commands do not count, because they may never end.
+    last_write: Option<RequestId>,
+    copies: BTreeMap<Bytes, Copy>,
+    /// The stored names of the keys to invalidate.
+    invalid: Vec<Bytes>,
+    is_all_invalid: bool,
+    /// NOLOOP: its newest writes.
+    own: VecDeque<Commit>,
+    unattributed: VecDeque<Unattributed>,
+    /// BCAST: its own changes that were invalidated before the feed reported them.
+    announced: BTreeSet<(Timestamp, Bytes)>,
+    /// BCAST: it has read nothing, and nothing has changed, since everything was invalidated.
+    is_empty: bool,
+}
+
+impl Client {
+    pub(super) fn new(id: ConnectionId) -> Client {
+        Client { id, ..Client::default() }
+    }
+
+    pub(super) fn keys(&self) -> impl Iterator<Item = &Bytes> {
+        self.copies.keys()
+    }
+
+    pub(super) fn has_requests(&self) -> bool {
+        !self.requests.is_empty()
+    }
+
+    pub(super) fn tracks(&self, request: RequestId) -> bool {
+        self.requests.contains_key(&request)
+    }
+
+    pub(super) fn is_answered(&self, request: RequestId) -> bool {
+        self.requests.get(&request).is_some_and(|request| request.answer.is_some())
+    }
+
+    pub(super) fn asks(&mut self, request: RequestId, command: &Command, readers: &mut Readers) {
+        let caching = self.caching.take();
+        let Mode { is_opt_in, is_opt_out, .. } = self.mode;
+        let caches = (!is_opt_in || caching == Some(true)) && (!is_opt_out || caching != Some(false));
+        let mut accesses = accesses::of(command);
+        accesses.retain(|access| caches || !matches!(access, Access::Read(_)));
+        for access in &accesses {
+            match access {
+                Access::Read(_) if self.mode.prefixes.is_some() => {}
+                Access::Read(key) => {
+                    self.copies.entry(key.clone()).or_default().reads_in_flight += 1;
+                    readers.add(key, self.id);
+                }
+                _ if matches!(command, Command::Blocking(_)) => {}
+                _ => self.last_write = Some(request),
+            }
+        }
+        if !accesses.is_empty() {
+            self.requests.insert(request, Request { accesses, answer: None, waits_since: None });
+        }
+    }
+
+    pub(super) fn answered(&mut self, request: RequestId, outcome: &Outcome, achieved: &Achieved) {
+        let Some(request) = self.requests.get_mut(&request) else { return };
+        let (as_of, may_have_written) = match outcome {
+            Outcome::Done { certificate, .. } => (Some(certificate.as_of), achieved.level.is_weak()),
+            Outcome::Failed(failure) => (None, failure.kind == ErrorKind::Unknown),
+        };
+        let (level, commits) = (achieved.level, achieved.commits.clone());
+        if self.mode.skips_own {
+            self.own.extend(&commits);
+            self.own.drain(..self.own.len().saturating_sub(MAX_TRACKED_OWN_WRITES));
+        }
+        request.answer = Some(Answer { as_of, level, commits, may_have_written });
+    }
+
+    /// The commits of a script that may have made the cache stale, unknown to the feed.
+    fn unreported(&self, request: &Request, feed: &impl Feed) -> Vec<Commit> {
+        let matters = !self.mode.skips_own
+            && request.accesses.contains(&Access::Script)
+            && (self.mode.prefixes.is_some() || self.copies.values().any(|copy| copy.cached.is_some()));
+        let commits = request.answer.iter().filter(|_| matters).flat_map(|answer| &answer.commits);
+        commits.copied().filter(|commit| !feed.has_reached(*commit)).collect()
+    }
+
+    pub(super) fn readiness(&mut self, id: RequestId, feed: &impl Feed, now: Mono) -> Readiness {
+        let Some(request) = self.requests.get(&id) else { return Readiness::Ready };
+        let unreported = self.unreported(request, feed);
+        match request.waits_since {
+            _ if request.answer.is_none() => Readiness::Waits,
+            _ if unreported.is_empty() => Readiness::Ready,
+            Some(since) if now - since >= FEED_TIMEOUT => Readiness::Ready,
+            Some(_) => Readiness::Waits,
+            None => {
+                self.requests.entry(id).and_modify(|request| request.waits_since = Some(now));
+                Readiness::Needs(unreported)
+            }
+        }
+    }
+
+    pub(super) fn replied(&mut self, id: RequestId, feed: &impl Feed, readers: &mut Readers) -> Vec<News> {
+        let Some(request) = self.requests.remove(&id) else { return Vec::new() };
+        let Some(answer) = &request.answer else { return Vec::new() };
+        if !self.unreported(&request, feed).is_empty() {
+            self.flush(readers);
+        }
+        let mut slots = request.accesses.iter().filter_map(|access| match access {
+            Access::Read(key) => Some(slot_of(key)),
+            _ => None,
+        });
+        let is_one_slot = slots.next().is_none_or(|first| slots.all(|slot| slot == first));
+        let commit_of = |key: &Bytes| {
+            let shard = feed.shard_of(key);
+            answer.commits.iter().copied().filter(|(group, _)| *group == shard).max()
+        };
+        for access in &request.accesses {
+            match access {
+                Access::Read(_) if self.mode.prefixes.is_some() => self.is_empty = false,
+                Access::Read(key) => {
+                    let shown = match (answer.as_of, commit_of(key)) {
+                        (None, _) => None,
+                        (Some(_), Some((_, at))) => Some(Cached { oldest: at, newest: at }),
+                        (Some(at), None) if is_one_slot => Some(Cached { oldest: at, newest: at }),
+                        // The reply has the time of its newest part. It shows all that was committed
+                        // before the request, so only later changes matter.
+                        (Some(newest), None) => (answer.level == Level::Linearizable)
+                            .then_some(Cached { oldest: Timestamp::ZERO, newest }),
+                    };
+                    self.read(key, shown, answer.level, feed);
+                    self.release(key, readers);
+                }
+                Access::Write(key) => {
+                    let commit = commit_of(key);
+                    if !self.mode.skips_own && (commit.is_some() || answer.may_have_written) {
+                        self.wrote(key, commit, feed);
+                        self.release(key, readers);
+                    }
+                }
+                Access::Flush if !answer.commits.is_empty() || answer.may_have_written => self.flush(readers),
+                Access::Flush | Access::Script => {}
+            }
+        }
+        self.last_write.take_if(|last| *last == id);
+        self.attribute(Some(id), feed);
+        let writes = request.accesses.iter().any(|access| !matches!(access, Access::Read(_)));
+        if writes || self.last_write.is_none() { self.take_news() } else { Vec::new() }
+    }
+
+    /// A reply has shown the key as of these times. `None`: nothing is known about them.
+    fn read(&mut self, key: &Bytes, shown: Option<Cached>, level: Level, feed: &impl Feed) {
+        // Without an entry, the key was evicted during the read.
+        let Some(copy) = self.copies.get_mut(key) else { return self.invalidate(key) };
+        copy.reads_in_flight = copy.reads_in_flight.saturating_sub(1);
+        let Some(shown) = shown else {
+            copy.cached = None;
+            return self.invalidate(key);
+        };
+        let Cached { oldest, newest } = copy.cached.unwrap_or(shown);
+        copy.cached = Some(Cached { oldest: oldest.min(shown.oldest), newest: newest.max(shown.newest) });
+        copy.changes.retain(|(at, _)| *at > shown.oldest);
+        let mut missed = copy.changes.clone();
+        // The read may also be older than a change that the feed has not reported to it: a weak read,
+        // or one that began together with the tracking.
+        let is_explained = !missed.is_empty() && level == Level::Linearizable;
+        if shown.oldest == shown.newest && !is_explained && feed.has_changed_since(key, shown.oldest) {
+            missed = vec![(Timestamp(u64::MAX), false)];
+        }
+        missed.into_iter().for_each(|(at, may_be_own)| self.outdate(key, at, may_be_own));
+    }
+
+    /// The client has written this key.
+    fn wrote(&mut self, key: &Bytes, commit: Option<Commit>, feed: &impl Feed) {
+        if self.copies.get_mut(key).is_some_and(|copy| copy.cached.take().is_some()) {
+            self.invalidate(key);
+        }
+        if self.prefix_of(key).is_some() && !commit.is_some_and(|commit| feed.has_reached(commit)) {
+            self.is_empty = false;
+            self.invalidate(key);
+            self.announced.extend(commit.map(|(_, at)| (at, Bytes::copy_from_slice(key))));
+            if self.announced.len() > MAX_TRACKED_OWN_WRITES {
+                self.announced.pop_first();
+            }
+        }
+    }
+
+    /// Invalidates the whole cache.
+    fn flush(&mut self, readers: &mut Readers) {
+        (self.is_all_invalid, self.is_empty) = (true, true);
+        self.copies.values_mut().for_each(|copy| copy.cached = None);
+        self.release_all(readers);
+    }
+
+    /// The feed reports a change of a key that the client has cached or is reading.
+    pub(super) fn changed(&mut self, key: &Bytes, at: Timestamp, is_expiry: bool, readers: &mut Readers) {
+        let may_be_own = self.mode.skips_own && !is_expiry;
+        if let Some(copy) = self.copies.get_mut(key) {
+            copy.note(at, may_be_own);
+        }
+        self.outdate(key, at, may_be_own);
+        self.release(key, readers);
+    }
+
+    /// Invalidates the cached key if it is older than this change.
+    fn outdate(&mut self, key: &Bytes, at: Timestamp, may_be_own: bool) {
+        let Some(copy) = self.copies.get_mut(key) else { return };
+        let Some(cached) = copy.cached.take_if(|cached| cached.oldest < at) else { return };
+        // If NOLOOP hides the change, the client keeps what it has read since.
+        if may_be_own && cached.newest >= at {
+            copy.cached = Some(Cached { oldest: at, ..cached });
+        }
+        self.report(key, at, may_be_own);
+    }
+
+    /// The feed reports a change of any key, which matters in broadcast mode.
+    pub(super) fn broadcast(&mut self, key: &Bytes, at: Timestamp, is_expiry: bool) {
+        if self.prefix_of(key).is_some() && (is_expiry || !self.announced.contains(&(at, key.clone()))) {
+            self.is_empty = false;
+            self.report(key, at, self.mode.skips_own && !is_expiry);
+        }
+    }
+
+    /// The feed reports that any key may have changed at this time.
+    pub(super) fn all_changed(&mut self, at: Timestamp, readers: &mut Readers) {
+        for copy in self.copies.values_mut() {
+            copy.note(at, false);
+            self.is_all_invalid |= copy.cached.take_if(|cached| cached.oldest < at).is_some();
+        }
+        self.is_all_invalid |= self.mode.prefixes.is_some() && !std::mem::replace(&mut self.is_empty, true);
+        self.release_all(readers);
+    }
+
+    /// The key was removed from the tracking table.
+    pub(super) fn evict(&mut self, key: &Bytes) {
+        if self.copies.remove(key).is_some_and(|copy| copy.cached.is_some()) {
+            self.invalidate(key);
+        }
+    }
+
+    fn report(&mut self, key: &Bytes, at: Timestamp, may_be_own: bool) {
+        if may_be_own && self.unattributed.len() < MAX_KEPT_INVALIDATIONS {
+            self.unattributed.push_back(Unattributed { key: key.clone(), at, last_write: self.last_write });
+        } else {
+            self.invalidate(key);
+        }
+    }
+
+    /// Invalidates the changes of other clients, now that the replies up to `replied` have left.
+    fn attribute(&mut self, replied: Option<RequestId>, feed: &impl Feed) {
+        while let Some(Unattributed { key, at, .. }) =
+            self.unattributed.pop_front_if(|change| change.last_write <= replied)
+        {
+            if !self.own.contains(&(feed.shard_of(&key), at)) {
+                self.invalidate(&key);
+            }
+        }
+    }
+
+    fn invalidate(&mut self, key: &Bytes) {
+        if self.invalid.len() < MAX_KEPT_INVALIDATIONS {
+            self.invalid.push(key.clone());
+        } else {
+            self.is_all_invalid = true;
+        }
+    }
+
+    /// Stops tracking a key that is neither cached nor being read.
+    fn release(&mut self, key: &Bytes, readers: &mut Readers) {
+        match self.copies.get_mut(key) {
+            Some(Copy { cached: None, reads_in_flight: 0, .. }) => {
+                self.copies.remove(key);
+                readers.remove(key, self.id);
+            }
+            Some(Copy { reads_in_flight: 0, changes, .. }) => *changes = Vec::new(),
+            _ => {}
+        }
+    }
+
+    fn release_all(&mut self, readers: &mut Readers) {
+        let unused = self.copies.extract_if(.., |_, copy| copy.cached.is_none() && copy.reads_in_flight == 0);
+        unused.for_each(|(key, _)| readers.remove(&key, self.id));
+    }
+
+    fn prefix_of(&self, key: &[u8]) -> Option<&Bytes> {
+        self.mode.prefixes.as_ref()?.iter().find(|prefix| plain(key).starts_with(prefix))
+    }
+
+    /// Takes the invalidations, unless they wait for the reply to a write.
+    pub(super) fn take_due(&mut self, feed: &impl Feed) -> Vec<News> {
+        if self.last_write.is_some() {
+            return Vec::new();
+        }
+        self.attribute(None, feed);
+        self.take_news()
+    }
+
+    /// One message for each key, or in broadcast mode for each prefix.
+    fn take_news(&mut self) -> Vec<News> {
+        let mut keys = std::mem::take(&mut self.invalid);
+        if std::mem::take(&mut self.is_all_invalid) {
+            return vec![News::Everything];
+        }
+        let mut seen = BTreeSet::new();
+        keys.retain(|key| seen.insert(key.clone()));
+        let name = |key: &Bytes| key.slice_ref(plain(key));
+        if self.mode.prefixes.is_none() || self.mode.skips_own {
+            return keys.iter().map(|key| News::Keys(vec![name(key)])).collect();
+        }
+        let mut by_prefix: BTreeMap<_, Vec<Bytes>> = BTreeMap::new();
+        keys.iter().for_each(|key| by_prefix.entry(self.prefix_of(key)).or_default().push(name(key)));
+        by_prefix.into_values().map(News::Keys).collect()
+    }
+}
+
+impl Copy {
+    /// Keeps a change for the reads in flight. The newest one is enough, unless NOLOOP may hide it.
+    fn note(&mut self, at: Timestamp, may_be_own: bool) {
+        if self.reads_in_flight == 0 {
+            return;
+        }
+        if may_be_own && self.changes.len() < MAX_TRACKED_OWN_WRITES {
+            self.changes.push((at, true));
+        } else {
+            let newest = self.changes.drain(..).map(|(at, _)| at).fold(at, Timestamp::max);
+            self.changes.push((newest, false));
+        }
+    }
+}
