@@ -134,8 +134,8 @@ pub enum Input {
         /// Whether there are any.
         is_on: bool,
     },
-    /// A reply waits for the changes of a shard (`Core::knows_changes`). Without a replica, the node
-    /// asks for them at once.
+    /// A reply waits for the changes of a shard (`Core::knows_changes`). Without a replica, the
+    /// node asks for them at once.
     AwaitChanges {
         /// The shard.
         group: GroupId,

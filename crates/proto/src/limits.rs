@@ -218,8 +218,8 @@ pub const MAX_CHANGES_OF_SIBLING: usize = 128;
 /// Keys of which a core remembers that clients have copies (`CLIENT TRACKING`). Beyond that it has
 /// clients drop some.
 pub const MAX_TRACKED_KEYS: usize = 1_000_000;
-/// Invalidations that wait for the reply to a tracking client's write. With more, the client's whole
-/// cache is invalidated.
+/// Invalidations that wait for the reply to a tracking client's write. With more, the client's
+/// whole cache is invalidated.
 pub const MAX_KEPT_INVALIDATIONS: usize = 65_536;
 /// The newest writes of a tracking client that the node recognizes as its own. Older ones may cause
 /// a redundant invalidation.

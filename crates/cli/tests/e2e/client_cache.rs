@@ -43,7 +43,8 @@ impl Client {
         }
     }
 
-    /// Sends these commands together. Returns their replies, with the pushes that come before the last.
+    /// Sends these commands together. Returns their replies, with the pushes that come before the
+    /// last.
     fn pipeline(&mut self, commands: &str) -> Vec<String> {
         let lines = commands.replace("; ", "\r\n") + "\r\n";
         self.0.get_mut().write_all(lines.as_bytes()).expect("it reads");

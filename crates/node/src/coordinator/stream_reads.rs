@@ -4,10 +4,11 @@
 //!
 //! XREADGROUP is a write, and a delivery cannot be undone. It therefore takes two rounds, which
 //! `blocking` drives. The first only checks that every stream has the group, and the second
-//! delivers. If one shard still rejects its part, the client gets the entries of the others, and its
-//! next call reports the error.
+//! delivers. If one shard still rejects its part, the client gets the entries of the others, and
+//! its next call reports the error.
 //!
-//! Invariant: an entry that is delivered to a consumer is in the reply, or the outcome is *unknown*.
+//! Invariant: an entry that is delivered to a consumer is in the reply, or the outcome is
+//! *unknown*.
 //!
 //! Not here: XREADGROUP in a transaction or a script, which is atomic (`across`).
 
@@ -171,7 +172,8 @@ impl Merge {
             replies.into_iter().map(|reply| streams_of(reply).into_iter().peekable()).collect();
         let (mut found, mut bytes) = (Vec::new(), 0);
         for stream in &self.streams {
-            // As within one shard, a full XREAD reply leaves the remaining streams to the next call.
+            // As within one shard, a full XREAD reply leaves the remaining streams to the next
+            // call.
             if self.no_ack.is_none() && bytes >= MAX_COLLECTION_REPLY_BYTES {
                 break;
             }

@@ -105,7 +105,8 @@ pub(crate) struct Cluster {
     pub(crate) cut: Option<usize>,
     /// Nodes that are cut off together: nothing passes between them and the others.
     pub(crate) apart: Vec<usize>,
-    /// How long a frame travels between two nodes. `delayed` has the frames with their arrival times.
+    /// How long a frame travels between two nodes. `delayed` has the frames with their arrival
+    /// times.
     pub(crate) delay_ms: u64,
     delayed: VecDeque<(u64, usize, Input)>,
     /// A node whose disk does not respond. `hung` has its jobs.

@@ -197,7 +197,8 @@ impl RespFront {
         self.shared.copies.changed(changes);
     }
 
-    /// Buffers the replies that affect client-side caches, and sends all invalidations that are due.
+    /// Buffers the replies that affect client-side caches, and sends all invalidations that are
+    /// due.
     pub(super) fn look_at_copies(&mut self, core: &mut Core, now: Now) {
         if self.shared.copies.is_empty() {
             return;

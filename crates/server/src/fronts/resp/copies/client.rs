@@ -1,8 +1,8 @@
 //! The cache of one tracking client, and the invalidations that it is due.
 //!
 //! A request takes effect here when its reply leaves the pipeline, so in the order in which the
-//! client sees the replies. A write then invalidates the keys that it names, without waiting for the
-//! feed. Only the feed knows the keys that a script has written, so that reply waits for it.
+//! client sees the replies. A write then invalidates the keys that it names, without waiting for
+//! the feed. Only the feed knows the keys that a script has written, so that reply waits for it.
 //!
 //! While a write is in flight, other invalidations are kept until its reply. Queued behind the
 //! pipeline, they would come after replies that the client reads with a stale cache.
@@ -200,8 +200,8 @@ impl Client {
                         (None, _) => None,
                         (Some(_), Some((_, at))) => Some(Cached { oldest: at, newest: at }),
                         (Some(at), None) if is_one_slot => Some(Cached { oldest: at, newest: at }),
-                        // The reply has the time of its newest part. It shows all that was committed
-                        // before the request, so only later changes matter.
+                        // The reply has the time of its newest part. It shows all that was
+                        // committed before the request, so only later changes matter.
                         (Some(newest), None) => (answer.level == Level::Linearizable)
                             .then_some(Cached { oldest: Timestamp::ZERO, newest }),
                     };
@@ -238,8 +238,8 @@ impl Client {
         copy.cached = Some(Cached { oldest: oldest.min(shown.oldest), newest: newest.max(shown.newest) });
         copy.changes.retain(|(at, _)| *at > shown.oldest);
         let mut missed = copy.changes.clone();
-        // The read may also be older than a change that the feed has not reported to it: a weak read,
-        // or one that began together with the tracking.
+        // The read may also be older than a change that the feed has not reported to it: a weak
+        // read, or one that began together with the tracking.
         let is_explained = !missed.is_empty() && level == Level::Linearizable;
         if shown.oldest == shown.newest && !is_explained && feed.has_changed_since(key, shown.oldest) {
             missed = vec![(Timestamp(u64::MAX), false)];

@@ -2,11 +2,12 @@
 //! which invalidations they are due.
 //!
 //! A client that has read a key gets one message when the key changes, and no more until it reads
-//! the key again. In *broadcast* mode it gets one for every change of a key with one of its prefixes.
+//! the key again. In *broadcast* mode it gets one for every change of a key with one of its
+//! prefixes.
 //!
 //! Changes come from the core's *feed*, which may be behind or ahead of the replies. So timestamps
-//! decide: a reply shows the state as of some time, and a change has its commit timestamp. A client's
-//! own writes do not wait for the feed (`client`).
+//! decide: a reply shows the state as of some time, and a change has its commit timestamp. A
+//! client's own writes do not wait for the feed (`client`).
 //!
 //! Invariant: if a key changes after the state that a reply has shown, an invalidation follows that
 //! reply.
