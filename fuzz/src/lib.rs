@@ -12,7 +12,7 @@
 //!
 //! * `words`: RESP, commands, HTTP, tokens. `peers`: frames, messages to a core, founding,
 //!   handshakes, fault orders. `disk`: log, snapshots, identity. `files`: files that a person hands
-//!   to `quartet`.
+//!   to `quartet`. `lua`: scripts.
 //! * `mutate`: the mutations of the gate. `seeds`: the first files of each corpus, made by the real
 //!   encoders.
 //!
@@ -20,6 +20,7 @@
 
 pub mod disk;
 pub mod files;
+pub mod lua;
 pub mod mutate;
 pub mod peers;
 pub mod seeds;
@@ -64,4 +65,5 @@ pub const TARGETS: &[Target] = &[
     Target { name: "histories", run: files::histories, rounds: 120_000, longest_bytes: 4096 },
     Target { name: "request_files", run: files::request_files, rounds: 320_000, longest_bytes: 2048 },
     Target { name: "import_files", run: files::import_files, rounds: 20_000, longest_bytes: 4096 },
+    Target { name: "lua_scripts", run: lua::lua_scripts, rounds: 1_000, longest_bytes: 512 },
 ];

@@ -46,6 +46,7 @@ pub fn of(target: &str) -> Vec<Vec<u8>> {
         "histories" => histories(),
         "request_files" => request_files(),
         "import_files" => import_files(),
+        "lua_scripts" => crate::lua::seeds(),
         _ => Vec::new(),
     }
 }

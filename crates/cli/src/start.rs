@@ -61,6 +61,7 @@ fn config(arguments: &Start) -> Result<Config, Failure> {
     config.secret = secret(&arguments.cluster_secret_file, CLUSTER_SECRET)?;
     config.zone.clone_from(&arguments.zone);
     config.memory_limit_bytes = arguments.memory_limit;
+    config.script_budget = arguments.script_budget;
     config.allow_faults = arguments.allow_faults;
     Ok(config)
 }

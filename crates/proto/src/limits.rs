@@ -38,7 +38,9 @@ pub const MAX_PATTERN_BYTES: usize = 1024;
 /// and some nanoseconds.
 pub const MAX_LCS_CELLS: usize = 16 * 1024 * 1024;
 /// How deep arrays may nest in a reply.
-pub const MAX_NESTING: usize = 16;
+pub const MAX_NESTING: usize = 256;
+/// The same until the cluster uses the protocol version `Versions::SCRIPT_REPLIES`.
+pub const MAX_EARLY_NESTING: usize = 16;
 /// Elements of one reply, all levels together.
 pub const MAX_REPLY_ELEMENTS: usize = 16 * 1024 * 1024;
 
@@ -79,12 +81,45 @@ pub const MAX_TRANSACTION_COMMANDS: usize = 65_536;
 /// Transactions over several shards that one shard has decided and whose participants do not all
 /// have the outcome yet.
 pub const MAX_UNFINISHED_TRANSACTIONS: usize = 16_384;
-/// Bytes that a script writes.
+/// Bytes of the write commands and published messages of a script, or of all scripts of one MULTI.
 pub const MAX_SCRIPT_EFFECT_BYTES: usize = 8 * 1024 * 1024;
-/// The memory of the scripts' language, of all scripts that a node keeps ready.
+/// Bytes of the reply of a script, or of a MULTI that contains one (`Reply::weight_bytes`).
+pub const MAX_SCRIPT_REPLY_BYTES: usize = 32 * 1024 * 1024;
+/// Bytes of the names of the keys that a script uses, with 16 more for each key.
+pub const MAX_SCRIPT_KEY_BYTES: usize = 32 * 1024 * 1024;
+/// Bytes by which a script grows the data. Short commands such as COPY and SETRANGE can add much.
+pub const MAX_SCRIPT_GROWTH_BYTES: u64 = 128 * 1024 * 1024;
+/// Live Lua values of one interpreter, compiled scripts included. Garbage may take as much again,
+/// and so may the buffers of library functions.
 pub const MAX_SCRIPT_MEMORY_BYTES: usize = 64 * 1024 * 1024;
-/// Instructions of one script. That is about a tenth of a second.
-pub const MAX_SCRIPT_INSTRUCTIONS: u32 = 10_000_000;
+/// Work units of a script, or of all scripts of one MULTI, unless the node is configured otherwise.
+/// One unit is one Lua instruction.
+pub const DEFAULT_SCRIPT_BUDGET: u64 = 400_000_000;
+/// The smallest script budget that can be configured.
+pub const MIN_SCRIPT_BUDGET: u64 = 100_000;
+/// The largest script budget that can be configured.
+pub const MAX_SCRIPT_BUDGET: u64 = 100 * DEFAULT_SCRIPT_BUDGET;
+/// Work units of a library during FUNCTION LOAD.
+pub const LIBRARY_LOAD_BUDGET: u64 = 50_000_000;
+/// CPU time of a script in milliseconds, for the work that cannot be counted in units. A budget
+/// above the default raises it in proportion.
+pub const MAX_SCRIPT_CPU_MS: u64 = 3_000;
+/// Items of one Lua pattern: characters, classes and parentheses.
+pub const MAX_SCRIPT_PATTERN_ITEMS: usize = 500_000;
+/// How deep the values that `cjson` and `cmsgpack` read may nest, and those that `cjson` writes.
+pub const MAX_SCRIPT_VALUE_NESTING: usize = 1_000;
+/// The longest status, error or big number that a script returns. Longer ones are truncated.
+pub const MAX_SCRIPT_LINE_BYTES: usize = 16 * 1024;
+/// The longest message of `redis.log`. Longer ones are truncated.
+pub const MAX_SCRIPT_LOG_BYTES: usize = 1024;
+/// Messages that one script logs. Further ones are dropped.
+pub const MAX_SCRIPT_LOG_LINES: u32 = 1_000;
+
+// The log entry of a script fits a peer frame. An encoded reply is at most twice its weight.
+const _: () =
+    assert!(MAX_SCRIPT_EFFECT_BYTES + 2 * MAX_SCRIPT_REPLY_BYTES + MAX_SCRIPT_KEY_BYTES < MAX_FRAME_BYTES);
+const _: () = assert!(3 * MAX_SCRIPT_LINE_BYTES < MAX_INLINE_BYTES);
+
 /// Scripts that a node knows by their names, in bytes.
 pub const MAX_KNOWN_SCRIPT_BYTES: usize = 16 * 1024 * 1024;
 

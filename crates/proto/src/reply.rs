@@ -47,6 +47,8 @@ pub enum Reply {
     Verbatim(&'static str, String),
     /// What no command has asked for: a message to a subscriber (an array in RESP2).
     Push(Vec<Reply>),
+    /// The digits of an integer of any size (a bulk string in RESP2). Only scripts return one.
+    BigNumber(String),
 }
 
 impl Reply {
@@ -88,7 +90,10 @@ impl Reply {
             + match self {
                 Reply::Nil | Reply::NilArray | Reply::Int(_) | Reply::Double(_) | Reply::Bool(_) => 0,
                 Reply::Simple(text) => text.len(),
-                Reply::Status(text) | Reply::Error(text) | Reply::Verbatim(_, text) => text.len(),
+                Reply::Status(text)
+                | Reply::Error(text)
+                | Reply::Verbatim(_, text)
+                | Reply::BigNumber(text) => text.len(),
                 Reply::Bulk(bytes) => bytes.len(),
                 Reply::Array(items) | Reply::Set(items) | Reply::Push(items) => {
                     items.iter().map(Reply::weight_bytes).sum()

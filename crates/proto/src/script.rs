@@ -2,9 +2,14 @@
 //!
 //! The leader of one shard runs a script once. The log gets what the script wrote, and its answer
 //! (`ops::Transaction`), so replicas never run it. The language is not known here: the driver of a
-//! node hands the core an [`Interpreter`], which must be a pure function of its arguments.
+//! node hands the core an [`Interpreter`], whose result depends only on its arguments. The one
+//! exception is [`Exceeded::CpuTime`].
 
 use crate::database::Database;
+use crate::limits::{
+    DEFAULT_SCRIPT_BUDGET, MAX_SCRIPT_CPU_MS, MAX_SCRIPT_EFFECT_BYTES, MAX_SCRIPT_GROWTH_BYTES,
+    MAX_SCRIPT_KEY_BYTES, MAX_SCRIPT_MEMORY_BYTES, MAX_SCRIPT_REPLY_BYTES,
+};
 use crate::ops::{Step, Watch};
 use crate::reply::Reply;
 use bytes::Bytes;
@@ -76,6 +81,92 @@ impl Program {
     }
 }
 
+/// The limit that ended a script.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Exceeded {
+    /// The budget of work units.
+    Work,
+    /// `MAX_SCRIPT_CPU_MS`.
+    CpuTime,
+    /// `MAX_SCRIPT_MEMORY_BYTES`.
+    Memory,
+    /// `MAX_SCRIPT_REPLY_BYTES`.
+    Reply,
+    /// `MAX_SCRIPT_EFFECT_BYTES`.
+    Effects,
+    /// `MAX_SCRIPT_GROWTH_BYTES`.
+    Growth,
+    /// `MAX_SCRIPT_KEY_BYTES`.
+    Keys,
+}
+
+/// The work that the scripts of one program may do together. The interpreter charges for Lua, and
+/// the shard for commands.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Budget {
+    /// Work units in total.
+    pub limit: u64,
+    /// Work units charged so far.
+    pub used: u64,
+    /// The CPU clock when the interpreter first read it for this program. The core never reads it.
+    pub cpu_start_ns: Option<u64>,
+    /// The first limit that was exceeded. From then on nothing runs, and the program has no effect.
+    pub exceeded: Option<Exceeded>,
+}
+
+impl Budget {
+    /// An unused budget of `limit` work units.
+    pub fn new(limit: u64) -> Budget {
+        Budget { limit, used: 0, cpu_start_ns: None, exceeded: None }
+    }
+
+    /// Charges work units.
+    pub fn spend(&mut self, units: u64) {
+        self.used = self.used.saturating_add(units);
+        if self.used > self.limit {
+            self.exceed(Exceeded::Work);
+        }
+    }
+
+    /// Ends the program, unless another limit already has.
+    pub fn exceed(&mut self, limit: Exceeded) {
+        self.exceeded.get_or_insert(limit);
+    }
+
+    /// The CPU time that goes with this budget.
+    pub fn cpu_limit_ms(&self) -> u64 {
+        MAX_SCRIPT_CPU_MS.max(self.limit.saturating_mul(MAX_SCRIPT_CPU_MS) / DEFAULT_SCRIPT_BUDGET)
+    }
+
+    /// The error for the client, if a limit was exceeded.
+    pub fn error(&self) -> Option<Reply> {
+        const RAISE: &str = "do less in one script, or raise script-budget";
+        const SPLIT: &str = "do less in one script";
+        let (what, advice) = match self.exceeded? {
+            Exceeded::Work => (format!("script exceeded its budget of {} work units", self.limit), RAISE),
+            Exceeded::CpuTime => {
+                (format!("script exceeded its budget of {} ms of CPU time", self.cpu_limit_ms()), RAISE)
+            }
+            Exceeded::Memory => {
+                (format!("script needed more than {MAX_SCRIPT_MEMORY_BYTES} bytes of memory"), SPLIT)
+            }
+            Exceeded::Reply => {
+                (format!("a script returns at most {MAX_SCRIPT_REPLY_BYTES} bytes"), "return less at once")
+            }
+            Exceeded::Effects => {
+                (format!("a script writes at most {MAX_SCRIPT_EFFECT_BYTES} bytes, messages included"), SPLIT)
+            }
+            Exceeded::Growth => {
+                (format!("a script grows the data by at most {MAX_SCRIPT_GROWTH_BYTES} bytes"), SPLIT)
+            }
+            Exceeded::Keys => {
+                (format!("a script uses at most {MAX_SCRIPT_KEY_BYTES} bytes of key names"), SPLIT)
+            }
+        };
+        Some(Reply::error(format!("ERR {what}; nothing was applied: {advice}")))
+    }
+}
+
 /// The data of one shard, as a script sees it.
 pub trait Data {
     /// Carries out a command, with its name as the first word.
@@ -83,10 +174,18 @@ pub trait Data {
 
     /// The time, in milliseconds since the Unix epoch. It stands still while a script runs.
     fn time_ms(&self) -> u64;
+
+    /// The budget of the program that the script is part of. `call` charges it too.
+    fn budget(&mut self) -> &mut Budget;
 }
 
 /// Runs scripts.
 pub trait Interpreter: Send {
     /// The answer of the script. `Err` if it broke a limit: then nothing that it did takes effect.
     fn run(&mut self, script: &Script, data: &mut dyn Data) -> Result<Reply, Reply>;
+
+    /// The work units that the next program gets.
+    fn budget_units(&self) -> u64 {
+        DEFAULT_SCRIPT_BUDGET
+    }
 }

@@ -3,6 +3,9 @@
 
 use serde::{Deserialize, Serialize};
 
+/// The version of Redis that clients and scripts are shown.
+pub const REDIS_VERSION: &str = "7.4.0";
+
 /// The versions that a build speaks, from the oldest to the newest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Versions {
@@ -14,7 +17,7 @@ pub struct Versions {
 
 impl Versions {
     /// Those of this build.
-    pub const OURS: Versions = Versions { oldest: 6, newest: 12 };
+    pub const OURS: Versions = Versions { oldest: 6, newest: 13 };
     /// The version of a cluster that has never gone on to another: the first that can be upgraded
     /// node by node.
     pub const FIRST: u8 = 6;
@@ -33,6 +36,8 @@ impl Versions {
     pub const LEAVES_ITSELF: u8 = 11;
     /// The version from which on each core of a node may have clients.
     pub const CORES: u8 = 12;
+    /// The version from which on a reply may contain big numbers and nest `MAX_NESTING` deep.
+    pub const SCRIPT_REPLIES: u8 = 13;
 
     /// Whether there is a version that both speak.
     pub fn meet(self, other: Versions) -> bool {

@@ -5,11 +5,12 @@
 //! script. So a library keeps nothing in variables between two calls.
 
 use crate::LuaScripts;
+use crate::machine::COMPILE_ERROR;
 use bytes::Bytes;
 use proto::database::Database;
-use proto::limits::MAX_SCRIPT_INSTRUCTIONS;
+use proto::limits::LIBRARY_LOAD_BUDGET;
 use proto::reply::Reply;
-use proto::script::{Data, Interpreter, Script};
+use proto::script::{Budget, Data, Exceeded, Interpreter, Script};
 use proto::script_header::{CALLED, Header, NO_WRITES};
 
 /// A library that could be loaded.
@@ -50,7 +51,7 @@ impl Library {
 }
 
 /// While a library is loaded it may ask for nothing.
-struct NoData;
+struct NoData(Budget);
 
 impl Data for NoData {
     fn call(&mut self, _: &[Bytes]) -> Reply {
@@ -59,6 +60,10 @@ impl Data for NoData {
 
     fn time_ms(&self) -> u64 {
         0
+    }
+
+    fn budget(&mut self) -> &mut Budget {
+        &mut self.0
     }
 }
 
@@ -100,14 +105,17 @@ pub fn declared(source: &Bytes) -> Result<Library, Reply> {
         may_write: false,
         seed: 0,
     };
-    let functions = match LuaScripts::default().run(&script, &mut NoData) {
+    let mut data = NoData(Budget::new(LIBRARY_LOAD_BUDGET));
+    let functions = match LuaScripts::default().run(&script, &mut data) {
         Ok(Reply::Array(functions)) => functions.into_iter().filter_map(of_reply).collect::<Vec<_>>(),
         Ok(Reply::Error(text)) => return refuse(&why_not(&text)),
-        Err(_) | Ok(_) => {
+        Err(_) if matches!(data.0.exceeded, Some(Exceeded::Work | Exceeded::CpuTime)) => {
             return refuse(&format!(
-                "FUNCTION LOAD timeout: more than {MAX_SCRIPT_INSTRUCTIONS} instructions"
+                "FUNCTION LOAD timeout: the library exceeded its budget of {LIBRARY_LOAD_BUDGET} work units; move the work into its functions"
             ));
         }
+        Err(error) => return Err(error),
+        Ok(_) => Vec::new(),
     };
     if functions.is_empty() {
         return refuse("No functions registered");
@@ -119,7 +127,7 @@ pub fn declared(source: &Bytes) -> Result<Library, Reply> {
 }
 
 fn why_not(text: &str) -> String {
-    match text.strip_prefix("ERR Error compiling script (new function): ") {
+    match text.strip_prefix(COMPILE_ERROR) {
         Some(why) => format!("Error compiling function: {why}"),
         None => {
             let text = text.trim_start_matches("ERR ");
@@ -129,7 +137,7 @@ fn why_not(text: &str) -> String {
     }
 }
 
-/// The prelude answers a name, a description, whether there is one, and flags.
+/// `environment.lua` returns a name, a description, whether there is one, and flags.
 fn of_reply(reply: Reply) -> Option<Declared> {
     let Reply::Array(words) = reply else { return None };
     let text = |word: &Reply| match word {
@@ -174,7 +182,9 @@ redis.register_function{function_name='name', callback=function(keys) return key
                 may_write: true,
                 seed: 0,
             };
-            LuaScripts::default().run(&script, &mut NoData).expect("within the limits")
+            LuaScripts::default()
+                .run(&script, &mut NoData(Budget::new(LIBRARY_LOAD_BUDGET)))
+                .expect("within the limits")
         };
         assert_eq!((run(double), run(name)), (Reply::Int(42), Reply::bulk("k")));
     }

@@ -1,193 +1,229 @@
 //! The library `struct`: numbers and strings as bytes, by a format.
 //!
-//! `<` and `>` choose the order of bytes. `b B h H l L T i I` are whole numbers, where `i` and `I`
-//! may name their size, `f d` are floating-point numbers, `s` ends with a zero, `cN` has N bytes
-//! (`c0` when unpacked: as many as the number before it says), and `x` is a zero that is left out.
+//! `<` and `>` choose the order of bytes, and `!N` the largest alignment. `b B h H l L T i I` are
+//! integers, where `i` and `I` may name their size, `f d` are floating-point numbers, `s` ends with
+//! a zero, `cN` has N bytes (`c0` when unpacked: as many as the number before it), and `x` is one
+//! byte of padding.
 
+use crate::budget::Meter;
+use crate::calls::{Call, Exports, MOST_VALUES};
 use mlua::{Error, Lua, LuaString, MultiValue, Table, Value};
+use std::sync::Arc;
+
+const LARGEST_INTEGER_BYTES: usize = 32;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Kind {
-    Whole { size: usize, is_signed: bool },
+    Integer { is_signed: bool },
     Float,
-    Double,
     Text,
-    Bytes(Option<usize>),
+    Bytes,
     Padding,
 }
 
-struct Item {
+/// One field of a format.
+struct Field {
     kind: Kind,
-    is_big: bool,
+    /// Zero if the data decides.
+    size: usize,
+    is_big_endian: bool,
+    alignment: usize,
 }
 
-fn items(format: &[u8]) -> mlua::Result<Vec<Item>> {
-    let (mut items, mut is_big, mut at) = (Vec::new(), false, 0);
-    while at < format.len() {
-        let letter = format[at];
-        at += 1;
-        let digits = format[at..].iter().take_while(|byte| byte.is_ascii_digit()).count();
-        let number = std::str::from_utf8(&format[at..at + digits]).ok().and_then(|text| text.parse().ok());
-        let whole = |size| Kind::Whole { size, is_signed: letter.is_ascii_lowercase() };
-        let kind = match letter {
-            b'<' => {
-                is_big = false;
-                continue;
-            }
-            b'>' => {
-                is_big = true;
-                continue;
-            }
-            b' ' | b'=' => continue,
-            b'!' => {
-                at += digits;
-                continue;
-            }
-            b'b' | b'B' => whole(1),
-            b'h' | b'H' => whole(2),
-            b'l' | b'L' | b'T' => whole(8),
-            b'i' | b'I' => {
-                at += digits;
-                let size = number.unwrap_or(4);
-                if !(1..=8).contains(&size) {
-                    return Err(Error::runtime(format!("integral size {size} is larger than limit of 8")));
-                }
-                whole(size)
-            }
-            b'f' => Kind::Float,
-            b'd' => Kind::Double,
-            b's' => Kind::Text,
-            b'x' => Kind::Padding,
-            b'c' => {
-                at += digits;
-                Kind::Bytes(Some(number.unwrap_or(1)).filter(|count| *count > 0))
-            }
-            other => return Err(Error::runtime(format!("invalid format option '{}'", char::from(other)))),
-        };
-        items.push(Item { kind, is_big });
+impl Field {
+    /// The bytes of padding before the field at this offset.
+    fn padding(&self, offset: usize) -> usize {
+        let mask = self.alignment - 1;
+        (self.alignment - (offset & mask)) & mask
     }
-    Ok(items)
-}
 
-fn too_short() -> Error {
-    Error::runtime("data string too short")
-}
-
-pub(crate) fn library(lua: &Lua) -> mlua::Result<Table> {
-    let library = lua.create_table()?;
-    library.set("pack", lua.create_function(pack)?)?;
-    library.set("unpack", lua.create_function(unpack)?)?;
-    let size = |_: &Lua, format: LuaString| {
-        let sizes = items(&format.as_bytes())?.into_iter().map(|item| match item.kind {
-            Kind::Whole { size, .. } => Ok(size),
-            Kind::Float => Ok(4),
-            Kind::Double => Ok(8),
-            Kind::Padding => Ok(1),
-            Kind::Bytes(Some(size)) => Ok(size),
-            Kind::Text | Kind::Bytes(None) => Err(Error::runtime("variable-size format for size")),
-        });
-        sizes.sum::<mlua::Result<usize>>()
-    };
-    library.set("size", lua.create_function(size)?)?;
-    Ok(library)
-}
-
-fn pack(lua: &Lua, (format, values): (LuaString, MultiValue)) -> mlua::Result<LuaString> {
-    let (mut out, mut values) = (Vec::new(), values.into_iter());
-    for Item { kind, is_big } in items(&format.as_bytes())? {
-        if kind == Kind::Padding {
-            out.push(0);
-            continue;
-        }
-        let value = values.next().ok_or_else(|| Error::runtime("a value is missing"))?;
-        let mut ordered = |bytes: &[u8]| match is_big {
-            true => out.extend(bytes.iter().rev()),
-            false => out.extend(bytes),
-        };
-        match kind {
-            Kind::Whole { size, .. } => {
-                let number: f64 = lua.unpack(value)?;
-                let bits = if number < 0.0 { number as i64 as u64 } else { number as u64 };
-                ordered(&bits.to_le_bytes()[..size]);
-            }
-            Kind::Float => ordered(&lua.unpack::<f32>(value)?.to_le_bytes()),
-            Kind::Double => ordered(&lua.unpack::<f64>(value)?.to_le_bytes()),
-            Kind::Text => {
-                out.extend_from_slice(&lua.unpack::<LuaString>(value)?.as_bytes());
-                out.push(0);
-            }
-            Kind::Bytes(size) => {
-                let text = lua.unpack::<LuaString>(value)?;
-                let bytes = text.as_bytes();
-                let piece = bytes.get(..size.unwrap_or(bytes.len()));
-                out.extend_from_slice(piece.ok_or_else(|| Error::runtime("string too short"))?);
-            }
-            Kind::Padding => {}
+    /// Converts between little-endian and the field's order.
+    fn reorder(&self, bytes: &mut [u8]) {
+        if self.is_big_endian {
+            bytes.reverse();
         }
     }
-    lua.create_string(out)
 }
 
-/// The values, and where the next one begins.
-fn unpack(
-    lua: &Lua,
-    (format, text, from): (LuaString, LuaString, Option<usize>),
-) -> mlua::Result<MultiValue> {
-    let bytes = text.as_bytes();
-    let mut at = from.unwrap_or(1).saturating_sub(1);
-    let mut values: Vec<Value> = Vec::new();
-    for Item { kind, is_big } in items(&format.as_bytes())? {
-        let take =
-            |size: usize| at.checked_add(size).and_then(|end| bytes.get(at..end)).ok_or_else(too_short);
-        let number = |size: usize| -> mlua::Result<[u8; 8]> {
-            let mut little = [0; 8];
-            let piece = take(size)?;
-            for (nth, byte) in piece.iter().enumerate() {
-                little[if is_big { size - 1 - nth } else { nth }] = *byte;
-            }
-            Ok(little)
-        };
-        let used = match kind {
-            Kind::Whole { size, is_signed } => {
-                let bits = u64::from_le_bytes(number(size)?);
-                let unused = 64 - 8 * size as u32;
-                let signed = ((bits << unused) as i64) >> unused;
-                values.push(Value::Number(if is_signed { signed as f64 } else { bits as f64 }));
-                size
-            }
-            Kind::Float => {
-                let bits = u64::from_le_bytes(number(4)?) as u32;
-                values.push(Value::Number(f64::from(f32::from_bits(bits))));
-                4
-            }
-            Kind::Double => {
-                values.push(Value::Number(f64::from_le_bytes(number(8)?)));
-                8
-            }
-            Kind::Padding => take(1)?.len(),
-            Kind::Text => {
-                let rest = bytes.get(at..).ok_or_else(too_short)?;
-                let end = rest.iter().position(|byte| *byte == 0);
-                let end = end.ok_or_else(|| Error::runtime("unfinished string in data"))?;
-                values.push(Value::String(lua.create_string(&rest[..end])?));
-                end + 1
-            }
-            Kind::Bytes(size) => {
-                let size = match (size, values.last()) {
-                    (Some(size), _) => size,
-                    (None, Some(Value::Number(size))) => {
-                        let size = *size as usize;
-                        values.pop();
-                        size
+struct Format<'a> {
+    call: &'a Call<'a>,
+    rest: &'a [u8],
+    is_big_endian: bool,
+    alignment: usize,
+}
+
+impl<'a> Format<'a> {
+    fn new(call: &'a Call<'a>, text: &'a [u8]) -> mlua::Result<Format<'a>> {
+        call.meter.spend(4 * text.len())?;
+        Ok(Format { call, rest: text, is_big_endian: false, alignment: 1 })
+    }
+
+    fn number(&mut self, default: usize) -> mlua::Result<usize> {
+        let digits;
+        (digits, self.rest) =
+            self.rest.split_at(self.rest.iter().take_while(|byte| byte.is_ascii_digit()).count());
+        if digits.is_empty() {
+            return Ok(default);
+        }
+        let number = std::str::from_utf8(digits).ok().and_then(|text| text.parse::<i32>().ok());
+        number.map(|number| number as usize).ok_or_else(|| Error::runtime("integral size overflow"))
+    }
+
+    fn field(&mut self) -> mlua::Result<Option<Field>> {
+        while let Some(&letter) = self.rest.split_off_first() {
+            let integer = Kind::Integer { is_signed: letter.is_ascii_lowercase() };
+            let (kind, size) = match letter {
+                b'b' | b'B' => (integer, 1),
+                b'h' | b'H' => (integer, 2),
+                b'l' | b'L' | b'T' => (integer, 8),
+                b'i' | b'I' => match self.number(4)? {
+                    size @ ..=LARGEST_INTEGER_BYTES => (integer, size),
+                    size => {
+                        return Err(Error::runtime(format!(
+                            "integral size {size} is larger than limit of {LARGEST_INTEGER_BYTES}"
+                        )));
                     }
-                    _ => return Err(Error::runtime("format 'c0' needs a previous size")),
-                };
-                values.push(Value::String(lua.create_string(take(size)?)?));
-                size
+                },
+                b'f' => (Kind::Float, 4),
+                b'd' => (Kind::Float, 8),
+                b's' => (Kind::Text, 0),
+                b'c' => (Kind::Bytes, self.number(1)?),
+                b'x' => (Kind::Padding, 1),
+                control => {
+                    self.control(control)?;
+                    continue;
+                }
+            };
+            let alignment = if kind == Kind::Bytes { 1 } else { size.clamp(1, self.alignment) };
+            return Ok(Some(Field { kind, size, is_big_endian: self.is_big_endian, alignment }));
+        }
+        Ok(None)
+    }
+
+    fn control(&mut self, letter: u8) -> mlua::Result<()> {
+        match letter {
+            b'<' | b'>' => self.is_big_endian = letter == b'>',
+            b' ' | b'=' => {}
+            b'!' => match self.number(8)? {
+                alignment if alignment.is_power_of_two() => self.alignment = alignment,
+                other => return Err(Error::runtime(format!("alignment {other} is not a power of 2"))),
+            },
+            other => {
+                return Err(self
+                    .call
+                    .bad_argument(1, &format!("invalid format option '{}'", char::from(other))));
+            }
+        }
+        Ok(())
+    }
+}
+
+pub(crate) fn library(lua: &Lua, meter: &Arc<Meter>) -> mlua::Result<Table> {
+    let library = Exports::new(lua, meter)?;
+    library.add("pack", pack)?;
+    library.add("unpack", unpack)?;
+    library.add("size", size)?;
+    Ok(library.table)
+}
+
+fn size(call: &Call<'_>) -> mlua::Result<usize> {
+    let text = call.bytes(1)?;
+    let (mut format, mut size) = (Format::new(call, &text)?, 0);
+    while let Some(field) = format.field()? {
+        match (field.kind, field.size) {
+            (Kind::Text, _) => return Err(call.bad_argument(1, "option 's' has no fixed size")),
+            (Kind::Bytes, 0) => return Err(call.bad_argument(1, "option 'c0' has no fixed size")),
+            _ => size += field.padding(size) + field.size,
+        }
+    }
+    Ok(size)
+}
+
+fn pack(call: &Call<'_>) -> mlua::Result<LuaString> {
+    let text = call.bytes(1)?;
+    let (mut format, mut out, mut argument) = (Format::new(call, &text)?, call.meter.buffer(), 1);
+    while let Some(field) = format.field()? {
+        let mut bytes = [0; LARGEST_INTEGER_BYTES];
+        out.put(&bytes[..field.padding(out.len())])?;
+        argument += usize::from(field.kind != Kind::Padding);
+        let bits = match field.kind {
+            Kind::Padding => 0,
+            Kind::Integer { .. } => match call.number(argument)? {
+                number if number < 0.0 => number as i64 as u64,
+                number => number as u64,
+            },
+            Kind::Float if field.size == 4 => (call.number(argument)? as f32).to_bits().into(),
+            Kind::Float => call.number(argument)?.to_bits(),
+            Kind::Text | Kind::Bytes => {
+                let text = call.bytes(argument)?;
+                let piece = text.get(..if field.size == 0 { text.len() } else { field.size });
+                out.put(piece.ok_or_else(|| call.bad_argument(argument + 1, "string too short"))?)?;
+                out.put(if field.kind == Kind::Text { b"\0" } else { b"" })?;
+                continue;
             }
         };
-        at += used;
+        bytes[..8].copy_from_slice(&bits.to_le_bytes());
+        field.reorder(&mut bytes[..field.size]);
+        out.put(&bytes[..field.size])?;
     }
-    values.push(Value::Number((at + 1) as f64));
-    Ok(MultiValue::from_vec(values))
+    out.finish(call.lua)
+}
+
+/// The values, and the position behind the last one.
+fn unpack(call: &Call<'_>) -> mlua::Result<MultiValue> {
+    let (text, data) = (call.bytes(1)?, call.bytes(2)?);
+    let mut at = match call.integer_or(3, 1)? {
+        position @ 1.. => position as usize - 1,
+        _ => return Err(call.bad_argument(3, "offset must be 1 or greater")),
+    };
+    let (mut format, mut values) = (Format::new(call, &text)?, MultiValue::new());
+    let too_short = || call.bad_argument(2, "data string too short");
+    while let Some(field) = format.field()? {
+        if values.len() == MOST_VALUES {
+            return Err(Error::runtime("stack overflow (too many results)"));
+        }
+        at += field.padding(at);
+        let rest = data.get(at..).ok_or_else(too_short)?;
+        let size = match (field.kind, field.size) {
+            (Kind::Text, _) => {
+                memchr::memchr(0, rest).ok_or_else(|| Error::runtime("unfinished string in data"))?
+            }
+            (Kind::Bytes, 0) => {
+                match values.pop_back().map(|size| call.lua.coerce_number(size)).transpose()? {
+                    Some(Some(size)) if size < 0.0 => return Err(too_short()),
+                    Some(Some(size)) => size as usize,
+                    _ => return Err(Error::runtime("format 'c0' needs a previous size")),
+                }
+            }
+            (_, size) => size,
+        };
+        let piece = rest.get(..size).ok_or_else(too_short)?;
+        at += size + usize::from(field.kind == Kind::Text);
+        match field.kind {
+            Kind::Padding => {}
+            Kind::Text | Kind::Bytes => {
+                call.meter.value(size)?;
+                values.push_back(Value::String(call.lua.create_string(piece)?));
+            }
+            Kind::Integer { .. } | Kind::Float => values.push_back(Value::Number(number(&field, piece))),
+        }
+    }
+    values.push_back(Value::Number((at + 1) as f64));
+    Ok(values)
+}
+
+fn number(field: &Field, piece: &[u8]) -> f64 {
+    let mut bytes = [0; LARGEST_INTEGER_BYTES];
+    bytes[..piece.len()].copy_from_slice(piece);
+    field.reorder(&mut bytes[..piece.len()]);
+    let bits = u64::from_le_bytes(std::array::from_fn(|at| bytes[at]));
+    match field.kind {
+        Kind::Float if field.size == 4 => f32::from_bits(bits as u32).into(),
+        Kind::Float => f64::from_bits(bits),
+        Kind::Integer { is_signed: true } => {
+            let unused = 64 - 8 * field.size.clamp(1, 8);
+            ((bits << unused) as i64 >> unused) as f64
+        }
+        _ => bits as f64,
+    }
 }

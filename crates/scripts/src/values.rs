@@ -1,179 +1,178 @@
-//! Replies as Lua values and back, by the rules of Redis. A script gets the types of RESP2, until
-//! it asks for those of RESP3 (`redis.setresp`).
+//! Replies as Lua values and back, by the rules of Redis. A script gets the types of RESP2 until it
+//! asks for those of RESP3 (`redis.setresp`).
 
+use crate::budget::Meter;
+use crate::calls::as_number;
 use bytes::Bytes;
-use mlua::{Lua, MultiValue, Table, Value};
-use proto::limits::MAX_NESTING;
+use mlua::{IntoLua, Lua, Table, Value};
+use proto::limits::{MAX_NESTING, MAX_SCRIPT_LINE_BYTES, MAX_SCRIPT_REPLY_BYTES};
 use proto::reply::Reply;
-use proto::resp::{Version, decode_reply_exact, encode_to_bytes};
+use proto::resp::Version;
+use proto::score::double_to_text;
+use proto::script::Exceeded;
 
-/// The words of a command that a script gives to `redis.call`.
-pub(crate) fn words(arguments: MultiValue) -> Result<Vec<Bytes>, Reply> {
-    let word = |argument: Value| match argument {
-        Value::String(text) => Ok(Bytes::copy_from_slice(&text.as_bytes())),
-        Value::Integer(number) => Ok(Bytes::from(number.to_string())),
-        Value::Number(number) => Ok(Bytes::from(shown(number))),
-        _ => Err(Reply::error("ERR Lua redis lib command arguments must be strings or integers")),
-    };
-    let words: Vec<Bytes> = arguments.into_iter().map(word).collect::<Result<_, _>>()?;
-    if words.is_empty() {
-        return Err(Reply::error("ERR Please specify at least one argument for this redis.call() call"));
+/// Converts the reply of a command for a script.
+pub(crate) struct ToLua<'a> {
+    pub(crate) lua: &'a Lua,
+    pub(crate) meter: &'a Meter,
+    pub(crate) version: Version,
+}
+
+impl ToLua<'_> {
+    pub(crate) fn value(&self, reply: Reply) -> mlua::Result<Value> {
+        let is_resp2 = self.version == Version::Resp2;
+        let pair = |(one, other)| Reply::Array(vec![one, other]);
+        self.meter.value(if let Reply::Bulk(bytes) = &reply { bytes.len() + 160 } else { 0 })?;
+        match reply {
+            Reply::Int(number) => Ok(Value::Number(number as f64)),
+            Reply::Bulk(bytes) => self.lua.create_string(&bytes).map(Value::String),
+            Reply::Simple(text) => self.typed("ok", text),
+            Reply::Status(text) => self.typed("ok", text),
+            Reply::Error(text) => self.typed("err", text),
+            Reply::Array(items) | Reply::Push(items) => self.array(items.len(), items),
+            Reply::Nil | Reply::NilArray => Ok(if is_resp2 { Value::Boolean(false) } else { Value::Nil }),
+            Reply::Bool(truth) if is_resp2 => Ok(Value::Number(truth.into())),
+            Reply::Double(number) if is_resp2 => self.value(Reply::bulk(double_to_text(number))),
+            Reply::Verbatim(_, text) | Reply::BigNumber(text) if is_resp2 => self.value(Reply::bulk(text)),
+            Reply::Set(members) if is_resp2 => self.array(members.len(), members),
+            Reply::Map(pairs) | Reply::Pairs(pairs) if is_resp2 => {
+                self.array(2 * pairs.len(), pairs.into_iter().flat_map(<[Reply; 2]>::from))
+            }
+            Reply::ByKey(pairs) if is_resp2 => self.array(pairs.len(), pairs.into_iter().map(pair)),
+            Reply::Pairs(pairs) => self.array(pairs.len(), pairs.into_iter().map(pair)),
+            Reply::Bool(truth) => Ok(Value::Boolean(truth)),
+            Reply::Double(number) => self.typed("double", number),
+            Reply::BigNumber(digits) => self.typed("big_number", digits),
+            Reply::Map(pairs) | Reply::ByKey(pairs) => self.typed("map", self.map(pairs)?),
+            Reply::Set(members) => {
+                self.typed("set", self.map(members.into_iter().map(|member| (member, Reply::Bool(true))))?)
+            }
+            Reply::Verbatim(format, text) => self.typed(
+                "verbatim_string",
+                self.lua.create_table_from([("format", format), ("string", &text)])?,
+            ),
+        }
     }
-    Ok(words)
-}
 
-/// A number as Lua writes it: with 17 digits, and without a fraction if it has none.
-fn shown(number: f64) -> String {
-    if number.fract() == 0.0 && number.abs() < 1e17 { format!("{number:.0}") } else { number.to_string() }
-}
-
-/// The same reply with the types that RESP2 has.
-pub(crate) fn resp2(reply: Reply) -> Reply {
-    match reply {
-        Reply::Bulk(_)
-        | Reply::Int(_)
-        | Reply::Nil
-        | Reply::NilArray
-        | Reply::Simple(_)
-        | Reply::Error(_) => reply,
-        other => decode_reply_exact(&encode_to_bytes(&other, Version::Resp2))
-            .unwrap_or_else(|_| Reply::error("ERR this answer is too long for a script")),
-    }
-}
-
-/// A reply for a script. Nil is false, a status has `ok`, an error has `err`.
-pub(crate) fn to_lua(lua: &Lua, reply: Reply) -> mlua::Result<Value> {
-    let field = |name: &str, text: &str| -> mlua::Result<Value> {
-        let table = lua.create_table()?;
-        table.raw_set(name, text)?;
+    fn array(&self, length: usize, items: impl IntoIterator<Item = Reply>) -> mlua::Result<Value> {
+        let table = self.lua.create_table_with_capacity(length, 0)?;
+        for (item, index) in items.into_iter().zip(1..) {
+            table.raw_seti(index, self.value(item)?)?;
+        }
         Ok(Value::Table(table))
-    };
-    Ok(match reply {
-        Reply::Int(number) => Value::Number(number as f64),
-        Reply::Bulk(bytes) => Value::String(lua.create_string(&bytes)?),
-        Reply::Simple(text) => field("ok", text)?,
-        Reply::Status(text) => field("ok", &text)?,
-        Reply::Error(text) => field("err", &text)?,
-        Reply::Array(items) => {
-            let table = lua.create_table_with_capacity(items.len(), 0)?;
-            for item in items {
-                table.raw_push(to_lua(lua, item)?)?;
+    }
+
+    fn map(&self, pairs: impl IntoIterator<Item = (Reply, Reply)>) -> mlua::Result<Table> {
+        let table = self.lua.create_table()?;
+        for (name, value) in pairs {
+            table.raw_set(self.value(name)?, self.value(value)?)?;
+        }
+        Ok(table)
+    }
+
+    /// A value of a type that Lua lacks: a table with one field, named after the type.
+    fn typed(&self, name: &str, value: impl IntoLua) -> mlua::Result<Value> {
+        self.lua.create_table_from([(name, value)]).map(Value::Table)
+    }
+}
+
+/// Converts the result of a script. Tables may be shared or cyclic, so the size of the reply is
+/// checked as it grows.
+pub(crate) struct FromLua<'a> {
+    pub(crate) meter: &'a Meter,
+    pub(crate) version: Version,
+    pub(crate) weight_bytes: usize,
+}
+
+impl FromLua<'_> {
+    /// An array ends before its first nil, and a number loses its fraction.
+    pub(crate) fn reply(&mut self, value: &Value, depth: usize) -> mlua::Result<Reply> {
+        self.add(Reply::Nil.weight_bytes())?;
+        Ok(match value {
+            Value::Boolean(truth) if self.version == Version::Resp3 => Reply::Bool(*truth),
+            Value::Boolean(true) => Reply::Int(1),
+            Value::Integer(number) => Reply::Int(*number),
+            // Beyond the range of integers, Redis returns the smallest one.
+            Value::Number(number) if number.abs() < i64::MAX as f64 => Reply::Int(*number as i64),
+            Value::Number(_) => Reply::Int(i64::MIN),
+            Value::String(text) => Reply::Bulk(self.bytes(&text.as_bytes())?.into()),
+            // One level is left for the array of EXEC.
+            Value::Table(_) if depth + 1 >= MAX_NESTING => {
+                Reply::Error(self.line(b"ERR reached lua stack limit")?)
             }
-            Value::Table(table)
+            Value::Table(table) => match self.scalar(table)? {
+                Some(reply) => reply,
+                None => self.collection(table, depth + 1)?,
+            },
+            _ => Reply::Nil,
+        })
+    }
+
+    fn add(&mut self, bytes: usize) -> mlua::Result<()> {
+        self.weight_bytes += bytes;
+        if self.weight_bytes > MAX_SCRIPT_REPLY_BYTES {
+            return Err(self.meter.exceed(Exceeded::Reply));
         }
-        Reply::Nil | Reply::NilArray => Value::Boolean(false),
-        // What follows comes only where a script has asked for RESP3.
-        Reply::Bool(truth) => Value::Boolean(truth),
-        Reply::Double(number) => typed(lua, "double", Value::Number(number))?,
-        Reply::Map(pairs) | Reply::ByKey(pairs) => {
-            let table = lua.create_table_with_capacity(0, pairs.len())?;
-            for (name, value) in pairs {
-                table.raw_set(to_lua(lua, name)?, to_lua(lua, value)?)?;
+        self.meter.value(bytes)
+    }
+
+    fn bytes(&mut self, bytes: &[u8]) -> mlua::Result<Vec<u8>> {
+        self.add(bytes.len()).map(|()| bytes.to_vec())
+    }
+
+    fn line(&mut self, bytes: &[u8]) -> mlua::Result<String> {
+        let line = one_line(bytes);
+        self.add(line.len()).map(|()| line)
+    }
+
+    /// The reply if the table stands for a single value.
+    fn scalar(&mut self, table: &Table) -> mlua::Result<Option<Reply>> {
+        self.meter.spend(100)?;
+        Ok(Some(if let Value::String(text) = table.raw_get("err")? {
+            Reply::Error(self.line(&text.as_bytes())?)
+        } else if let Value::String(text) = table.raw_get("ok")? {
+            Reply::Status(self.line(&text.as_bytes())?)
+        } else if let Some(number) = as_number(&table.raw_get("double")?) {
+            Reply::Double(number)
+        } else if let Value::String(digits) = table.raw_get("big_number")? {
+            Reply::BigNumber(self.line(&digits.as_bytes())?)
+        } else if let Value::Table(verbatim) = table.raw_get("verbatim_string")?
+            && let (Value::String(format), Value::String(text)) =
+                (verbatim.raw_get("format")?, verbatim.raw_get("string")?)
+        {
+            match String::from_utf8(self.bytes(&text.as_bytes())?) {
+                Ok(text) => Reply::Verbatim(if format == "mkd" { "mkd" } else { "txt" }, text),
+                Err(binary) => Reply::bulk(Bytes::from(binary.into_bytes())),
             }
-            typed(lua, "map", Value::Table(table))?
-        }
-        Reply::Set(members) => {
-            let table = lua.create_table_with_capacity(0, members.len())?;
-            for member in members {
-                table.raw_set(to_lua(lua, member)?, true)?;
+        } else {
+            return Ok(None);
+        }))
+    }
+
+    fn collection(&mut self, table: &Table, depth: usize) -> mlua::Result<Reply> {
+        if let Value::Table(map) = table.raw_get("map")? {
+            let mut pairs = Vec::new();
+            for pair in map.pairs::<Value, Value>() {
+                let (name, value) = pair?;
+                pairs.push((self.reply(&name, depth)?, self.reply(&value, depth)?));
             }
-            typed(lua, "set", Value::Table(table))?
+            return Ok(Reply::Map(pairs));
         }
-        Reply::Pairs(pairs) => {
-            let pair = |(one, other)| Reply::Array(vec![one, other]);
-            to_lua(lua, Reply::Array(pairs.into_iter().map(pair).collect()))?
+        let mut items = Vec::new();
+        if let Value::Table(set) = table.raw_get("set")? {
+            for pair in set.pairs::<Value, Value>() {
+                items.push(self.reply(&pair?.0, depth)?);
+            }
+            return Ok(Reply::Set(items));
         }
-        Reply::Verbatim(format, text) => {
-            let table = lua.create_table()?;
-            table.raw_set("format", format)?;
-            table.raw_set("string", text)?;
-            typed(lua, "verbatim_string", Value::Table(table))?
+        for item in table.sequence_values::<Value>() {
+            items.push(self.reply(&item?, depth)?);
         }
-        Reply::Push(items) => to_lua(lua, Reply::Array(items))?,
-    })
-}
-
-/// A value whose type Lua does not have: a table with the type's name.
-fn typed(lua: &Lua, name: &str, value: Value) -> mlua::Result<Value> {
-    let table = lua.create_table()?;
-    table.raw_set(name, value)?;
-    Ok(Value::Table(table))
-}
-
-/// The answer of a script. An array ends before its first nil, and a number loses its fraction.
-pub(crate) fn from_lua(value: &Value, version: u8, depth: usize) -> Reply {
-    match value {
-        Value::Boolean(truth) if version == 3 => Reply::Bool(*truth),
-        Value::String(text) => Reply::Bulk(Bytes::copy_from_slice(&text.as_bytes())),
-        Value::Integer(number) => Reply::Int(*number),
-        Value::Number(number) => Reply::Int(*number as i64),
-        Value::Boolean(true) => Reply::Int(1),
-        Value::Table(_) if depth + 1 >= MAX_NESTING => {
-            Reply::error("ERR the answer of this script is nested too deep")
-        }
-        Value::Table(table) => from_table(table, version, depth),
-        _ => Reply::Nil,
+        Ok(Reply::Array(items))
     }
 }
 
-fn from_table(table: &Table, version: u8, depth: usize) -> Reply {
-    if let Some(text) = text_of(table, "err") {
-        return Reply::Error(one_line(&text));
-    }
-    if let Some(text) = text_of(table, "ok") {
-        return Reply::Status(one_line(&text));
-    }
-    if let Ok(Value::Number(number)) = table.raw_get::<Value>("double") {
-        return Reply::Double(number);
-    }
-    let inside = |value: &Value| from_lua(value, version, depth + 1);
-    if let Ok(Value::Table(pairs)) = table.raw_get::<Value>("map") {
-        let pairs = pairs.pairs::<Value, Value>().filter_map(Result::ok);
-        return Reply::Map(pairs.map(|(name, value)| (inside(&name), inside(&value))).collect());
-    }
-    if let Ok(Value::Table(members)) = table.raw_get::<Value>("set") {
-        let members = members.pairs::<Value, Value>().filter_map(Result::ok);
-        return Reply::Set(members.map(|(member, _)| inside(&member)).collect());
-    }
-    let mut items = Vec::new();
-    for at in 1.. {
-        match table.raw_get::<Value>(at) {
-            Ok(Value::Nil) | Err(_) => break,
-            Ok(item) => items.push(inside(&item)),
-        }
-    }
-    Reply::Array(items)
-}
-
-fn text_of(table: &Table, name: &str) -> Option<String> {
-    match table.raw_get::<Value>(name) {
-        Ok(Value::String(text)) => Some(text.to_string_lossy()),
-        _ => None,
-    }
-}
-
-/// A status or an error is one line on its way to the client.
-fn one_line(text: &str) -> String {
-    text.replace(['\r', '\n'], " ")
-}
-
-/// The answer for the client of a script that has ended with an error: what it is, and where.
-/// `called`: the function of a library that it was.
-pub(crate) fn thrown(error: &Value, source: &[u8], called: Option<&str>) -> Reply {
-    let (text, line) = match error {
-        Value::Table(table) => {
-            let text = text_of(table, "err");
-            (text.unwrap_or_else(|| "ERR unknown error".to_owned()), table.raw_get("line").ok())
-        }
-        Value::String(text) => (format!("ERR {}", text.to_string_lossy()), None),
-        Value::Error(error) => (format!("ERR {error}"), None),
-        other => (format!("ERR {other:?}"), None),
-    };
-    let text = one_line(text.lines().next().unwrap_or_default());
-    // An error of Lua itself begins with its place.
-    let chunk = if called.is_some() { "user_function" } else { "user_script" };
-    let place = text.split(&format!("{chunk}:")).nth(1).and_then(|rest| rest.split(':').next());
-    let line: usize = line.or_else(|| place.and_then(|line| line.parse().ok())).unwrap_or(1);
-    let name = called.map_or_else(|| crate::name_of(source), str::to_owned);
-    Reply::Error(format!("{text} script: {name}, on @{chunk}:{line}."))
+/// A status or an error travels as one line of bounded length.
+pub(crate) fn one_line(text: &[u8]) -> String {
+    String::from_utf8_lossy(&text[..text.len().min(MAX_SCRIPT_LINE_BYTES)]).replace(['\r', '\n'], " ")
 }

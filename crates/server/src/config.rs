@@ -3,7 +3,10 @@
 use crate::refusal::Refusal;
 use directory::Address;
 use proto::level::Ladder;
-use proto::limits::{MAX_CORES, MAX_LEVEL_PORTS, MAX_NODES, MAX_REPLICAS, MAX_SHARDS, MAX_ZONE_BYTES};
+use proto::limits::{
+    DEFAULT_SCRIPT_BUDGET, MAX_CORES, MAX_LEVEL_PORTS, MAX_NODES, MAX_REPLICAS, MAX_SCRIPT_BUDGET,
+    MAX_SHARDS, MAX_ZONE_BYTES, MIN_SCRIPT_BUDGET,
+};
 use std::net::{IpAddr, Ipv6Addr};
 use std::path::PathBuf;
 
@@ -52,6 +55,8 @@ pub struct Config {
     pub zone: Option<String>,
     /// Above this limit, writes that grow the data are refused.
     pub memory_limit_bytes: Option<u64>,
+    /// The work units of a script, until `CONFIG SET script-budget` changes them.
+    pub script_budget: u64,
     /// Whether this node obeys orders to cut links and to pause (`QUARTET FAULT`).
     pub allow_faults: bool,
 }
@@ -80,6 +85,7 @@ impl Config {
             secret: None,
             zone: None,
             memory_limit_bytes: None,
+            script_budget: DEFAULT_SCRIPT_BUDGET,
             allow_faults: false,
         }
     }
@@ -192,6 +198,12 @@ impl Config {
         }
         if let Some(cores) = self.cores.filter(|cores| !(1..=MAX_CORES).contains(cores)) {
             return refuse(format!("--cores {cores}: choose 1 to {MAX_CORES}"));
+        }
+        if !(MIN_SCRIPT_BUDGET..=MAX_SCRIPT_BUDGET).contains(&self.script_budget) {
+            return refuse(format!(
+                "--script-budget {}: choose {MIN_SCRIPT_BUDGET} to {MAX_SCRIPT_BUDGET}",
+                self.script_budget
+            ));
         }
         if let Some(expect) = self.bootstrap_expect {
             if !(1..=MAX_NODES).contains(&expect) {

@@ -183,15 +183,12 @@ fn start_cores(
     let mut settings = node::config::Config::new(identity, set, member, crate::random::number());
     settings.memory_limit_bytes = config.memory_limit_bytes;
     settings.cores = config.wanted_cores(settings.founding.shards);
-    let mut cores = Core::start_all(&settings, disk, body.clock.now())
-        .map_err(|error| Refusal::new(error.to_string()))?;
-    cores.iter_mut().for_each(|core| core.run_scripts_with(Box::new(scripts::LuaScripts::default())));
-    Ok(cores)
+    Core::start_all(&settings, disk, body.clock.now()).map_err(|error| Refusal::new(error.to_string()))
 }
 
-/// Gives each core its Redis front. That of the first has the ports.
+/// Gives each core its Redis front and its interpreter. The front of the first has the ports.
 fn with_fronts(
-    cores: Vec<Core>,
+    mut cores: Vec<Core>,
     config: &Config,
     body: &mut Body,
 ) -> std::io::Result<Vec<(Core, RespFront)>> {
@@ -204,6 +201,11 @@ fn with_fronts(
         config.password.is_some(),
         body.max_clients,
     );
+    let budget = settings.script_budget();
+    budget.set(config.script_budget);
+    cores
+        .iter_mut()
+        .for_each(|core| core.run_scripts_with(Box::new(scripts::LuaScripts::new(budget.clone()))));
     let (slow_log, buffers) = (SlowLog::new(&settings), Buffers::default());
     let shared = || Shared {
         password: body.password.clone(),

@@ -259,6 +259,9 @@ pub(crate) struct Start {
     /// Refuse writes that grow the data beyond so many bytes (suffixes k, m, g) [default: no limit]
     #[arg(long, value_name = "BYTES", value_parser = bytes)]
     pub(crate) memory_limit: Option<u64>,
+    /// The work that one script may do, in units of one Lua instruction
+    #[arg(long, value_name = "UNITS", default_value_t = proto::limits::DEFAULT_SCRIPT_BUDGET)]
+    pub(crate) script_budget: u64,
     /// A file whose first line is the password for clients [else: the environment's
     /// QUARTET_REQUIREPASS]
     #[arg(long, value_name = "FILE")]
@@ -291,6 +294,9 @@ pub(crate) struct Dev {
     /// "linearizable;300ms, eventual" [default: linearizable]
     #[arg(long, value_name = "LADDER")]
     pub(crate) http_level: Option<Ladder>,
+    /// The work that one script may do, in units of one Lua instruction [default: as for `start`]
+    #[arg(long, value_name = "UNITS", value_parser = clap::value_parser!(u64).range(proto::limits::MIN_SCRIPT_BUDGET..=proto::limits::MAX_SCRIPT_BUDGET))]
+    pub(crate) script_budget: Option<u64>,
     /// Return when the cluster serves; it runs on in the background
     #[arg(short, long, conflicts_with = "stop")]
     pub(crate) detach: bool,

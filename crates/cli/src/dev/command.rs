@@ -110,6 +110,9 @@ pub(super) fn plan(arguments: &Dev) -> Result<Plan, Failure> {
     if let Some(ladder) = arguments.http_level {
         plan.flags.extend(["--http-level".into(), ladder.to_string().into()]);
     }
+    if let Some(units) = arguments.script_budget {
+        plan.flags.extend(["--script-budget".into(), units.to_string().into()]);
+    }
     plan.verbose = arguments.verbose;
     Ok(plan)
 }

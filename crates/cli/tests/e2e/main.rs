@@ -41,6 +41,7 @@ mod partitioned_store;
 mod power;
 mod rebuild;
 mod slow_commands;
+mod script_limits;
 mod snapshots;
 mod soak;
 mod sockets;

@@ -25,6 +25,8 @@ pub(crate) mod state_digests;
 pub mod waiting_pops;
 
 pub(crate) mod reading;
+mod script_costs;
+mod script_replies;
 pub(crate) mod scripts;
 mod telling;
 pub(crate) mod two_phase;

@@ -7,9 +7,13 @@
 //! A script that meets a key of another shard has no effect here. The client's node then runs it in
 //! a sandbox of its own, on copies of the keys (`coordinator::across`).
 //!
-//! Not here: the language (`proto::script::Interpreter`), and the entry
-//! (`state_machine::together`).
+//! The scripts of one program share one budget, and its limits keep the entry within a peer frame.
+//! A program that exceeds one has no effect.
+//!
+//! Not here: the language (`proto::script::Interpreter`), the cost of commands (`script_costs`),
+//! and the entry (`state_machine::together`).
 
+use super::{script_costs, script_replies};
 use crate::coordinator::plan::TOO_EARLY;
 use crate::state_machine::split::apply_split;
 use crate::state_machine::{apply, arbitration, query};
@@ -17,11 +21,14 @@ use bytes::Bytes;
 use proto::commands::{Family, lookup, parse_in};
 use proto::hlc::Timestamp;
 use proto::ids::Slot;
-use proto::limits::{MAX_SCRIPT_EFFECT_BYTES, SLOT_COUNT};
+use proto::limits::{
+    MAX_SCRIPT_EFFECT_BYTES, MAX_SCRIPT_GROWTH_BYTES, MAX_SCRIPT_KEY_BYTES, MAX_SCRIPT_MEMORY_BYTES,
+    MAX_SCRIPT_REPLY_BYTES, SLOT_COUNT,
+};
 use proto::log_entry::Deed;
 use proto::ops::{KeyWrite, NewId, ScriptResult, SelectionWrite, Step, StreamWrite, Transaction, Write};
 use proto::reply::Reply;
-use proto::script::{Data, Interpreter, Part, Program, Script};
+use proto::script::{Budget, Data, Exceeded, Interpreter, Part, Program, Script};
 use proto::stream_id::StreamId;
 use proto::subscribers::Publication;
 use proto::versions::Versions;
@@ -33,6 +40,11 @@ use storage::state::{Item, ShardState};
 pub(crate) const ELSEWHERE: &str = "ERR this script uses a key of another shard, and a numbered write must stay within one; nothing was applied: give the keys one {hash tag}, or use a numbered database (SELECT 1)";
 /// The refusal of a command that does not name its keys, where a sandbox lacks some.
 const KEY_SPACE: &str = "this command looks at all shards, which a script cannot; send it on its own, or use a numbered database (SELECT 1)";
+
+/// A batch takes no further program once its programs have used this many work units, or made
+/// entries of this many bytes. The size of a request shows neither.
+const BATCH_UNITS: u64 = 10_000_000;
+const BATCH_BYTES: usize = 4 * 1024 * 1024;
 
 /// Gives a sandbox the value of a key when a program first uses it.
 pub(crate) type Originals<'a> = &'a mut dyn FnMut(&Bytes) -> Option<Item>;
@@ -46,19 +58,30 @@ pub(crate) struct Sandbox {
     at: Timestamp,
     /// How many entries of the batch it contains.
     entries: usize,
+    /// The work units that its programs have used.
+    units: u64,
+    /// The bytes of the entries that they have made.
+    bytes: usize,
 }
 
 impl Sandbox {
     /// The state as it is, with nothing under way. `at`: the time of the next entry.
     pub(super) fn new(state: &ShardState, at: Timestamp, protocol: u8) -> Sandbox {
-        Sandbox { protocol, state: state.overlay_at(at), at: at.max(state.last().next()), entries: 0 }
+        Sandbox {
+            protocol,
+            state: state.overlay_at(at),
+            at: at.max(state.last().next()),
+            entries: 0,
+            units: 0,
+            bytes: 0,
+        }
     }
 
     /// One for keys of any shard, which has none yet.
     pub(crate) fn empty(at: Timestamp, protocol: u8) -> Sandbox {
         let mut state = ShardState::new(Slot(0), SLOT_COUNT);
         state.advance(at);
-        Sandbox { protocol, state, at, entries: 0 }
+        Sandbox { protocol, state, at, entries: 0, units: 0, bytes: 0 }
     }
 
     /// The keys, as programs have left them.
@@ -66,9 +89,9 @@ impl Sandbox {
         &self.state
     }
 
-    /// Whether it is the state after so many entries of the batch.
+    /// Whether it is the state after so many entries of the batch, and can take another program.
     pub(super) fn is_after(&self, entries: usize) -> bool {
-        self.entries == entries
+        self.entries == entries && self.units < BATCH_UNITS && self.bytes < BATCH_BYTES
     }
 
     /// An entry without a script stands between those with one.
@@ -106,22 +129,32 @@ impl Sandbox {
             originals,
             is_elsewhere: false,
             steps: Vec::new(),
-            bytes: 0,
+            budget: Budget::new(interpreter.as_ref().map_or(0, |interpreter| interpreter.budget_units())),
+            effect_bytes: 0,
+            reply_bytes: 0,
+            key_bytes: 0,
+            grown_bytes: 0,
             looked_at: BTreeSet::new(),
         };
+        let has_script = program.parts.iter().any(|part| matches!(part, Part::Script(_)));
         let replies: Result<Vec<Reply>, Reply> = program
             .parts
             .iter()
-            .map(|part| match (part, &mut *interpreter) {
-                (Part::Step(step), _) => Ok(run.carry_out(step.clone())),
-                (Part::Script(script), Some(interpreter)) => {
-                    interpreter.run(script, &mut OfScript { run: &mut run, script, calls: 0 })
-                }
-                (Part::Script(_), None) => Err(Reply::error("ERR this node runs no scripts")),
+            .map(|part| {
+                let reply = match (part, &mut *interpreter) {
+                    (Part::Step(step), _) => run.carry_out(step.clone()),
+                    (Part::Script(script), Some(interpreter)) => {
+                        let reply =
+                            interpreter.run(script, &mut OfScript { run: &mut run, script, calls: 0 })?;
+                        script_replies::for_protocol(reply, run.sandbox.protocol)
+                    }
+                    (Part::Script(_), None) => return Err(Reply::error("ERR this node runs no scripts")),
+                };
+                if has_script { run.admit(reply) } else { Ok(reply) }
             })
             .collect();
-        // A script may go on after the refusal of a write, but not keep a part.
-        let replies = if run.bytes > MAX_SCRIPT_EFFECT_BYTES { Err(too_much()) } else { replies };
+        run.sandbox.units = run.sandbox.units.saturating_add(run.budget.used);
+        run.sandbox.bytes += run.effect_bytes + run.reply_bytes + run.key_bytes;
         let replies = if run.is_elsewhere { Err(Reply::error(ELSEWHERE)) } else { replies };
         let (steps, looked_at) = (run.steps, run.looked_at.into_iter().collect());
         let (steps, script) = match replies {
@@ -140,12 +173,6 @@ impl Sandbox {
     }
 }
 
-fn too_much() -> Reply {
-    Reply::error(format!(
-        "ERR a script writes at most {MAX_SCRIPT_EFFECT_BYTES} bytes; nothing of it was applied: do less at once"
-    ))
-}
-
 /// One program at work.
 struct Run<'a> {
     sandbox: &'a mut Sandbox,
@@ -153,11 +180,60 @@ struct Run<'a> {
     /// Whether it has met a key of another shard.
     is_elsewhere: bool,
     steps: Vec<Step>,
-    bytes: usize,
+    budget: Budget,
+    /// The writes and messages of its scripts.
+    effect_bytes: usize,
+    reply_bytes: usize,
+    /// The names in `looked_at`.
+    key_bytes: usize,
+    /// By how much its scripts have grown the data.
+    grown_bytes: i64,
     looked_at: BTreeSet<Bytes>,
 }
 
 impl Run<'_> {
+    /// Takes the reply of one part, or returns the error of the limit that was exceeded.
+    fn admit(&mut self, reply: Reply) -> Result<Reply, Reply> {
+        self.reply_bytes += reply.weight_bytes();
+        if self.reply_bytes > MAX_SCRIPT_REPLY_BYTES {
+            self.budget.exceed(Exceeded::Reply);
+        }
+        self.budget.error().map_or(Ok(reply), Err)
+    }
+
+    /// Executes a command of a script, and charges it to the budget.
+    fn carry_out_charged(&mut self, step: Step) -> Reply {
+        if let Err(refusal) = self.prepare(&step) {
+            return refusal;
+        }
+        if !matches!(step, Step::Read(_)) {
+            self.effect_bytes += step.weight_bytes();
+        }
+        let cost = script_costs::estimate(&self.sandbox.state, &step);
+        self.budget.spend(cost.units);
+        for (is_exceeded, limit) in [
+            (self.effect_bytes > MAX_SCRIPT_EFFECT_BYTES, Exceeded::Effects),
+            (self.key_bytes > MAX_SCRIPT_KEY_BYTES, Exceeded::Keys),
+            (cost.reply_bytes > MAX_SCRIPT_MEMORY_BYTES as u64, Exceeded::Memory),
+        ] {
+            if is_exceeded {
+                self.budget.exceed(limit);
+            }
+        }
+        if let Some(error) = self.budget.error() {
+            return error;
+        }
+        let before = self.sandbox.state.bytes();
+        let reply = self.execute(step);
+        let grown = self.sandbox.state.bytes() as i64 - before as i64;
+        self.budget.spend(cost.afterwards(&reply, grown.unsigned_abs()));
+        self.grown_bytes += grown;
+        if self.grown_bytes > MAX_SCRIPT_GROWTH_BYTES as i64 {
+            self.budget.exceed(Exceeded::Growth);
+        }
+        reply
+    }
+
     fn has(&self, slots: Option<Vec<Slot>>) -> bool {
         let state = &self.sandbox.state;
         let (first, count) = (state.first_slot().0, state.slot_count());
@@ -169,29 +245,41 @@ impl Run<'_> {
 
     fn look_at(&mut self, keys: Vec<&Bytes>) {
         for key in keys {
-            if self.looked_at.insert(key.clone())
-                && let Some(item) = self.originals.as_mut().and_then(|original| original(key))
-            {
+            if !self.looked_at.insert(key.clone()) {
+                continue;
+            }
+            self.key_bytes += key.len() + 16;
+            if let Some(item) = self.originals.as_mut().and_then(|original| original(key)) {
                 self.sandbox.state.put(key, item);
             }
         }
     }
 
     fn carry_out(&mut self, step: Step) -> Reply {
+        self.prepare(&step).map_or_else(|refusal| refusal, |()| self.execute(step))
+    }
+
+    /// Brings the keys of a step into the sandbox.
+    fn prepare(&mut self, step: &Step) -> Result<(), Reply> {
         match step {
-            _ if self.originals.is_some() && !names_its_keys(&step) => {
-                Reply::error(format!("ERR {KEY_SPACE}"))
+            _ if self.originals.is_some() && !names_its_keys(step) => {
+                return Err(Reply::error(format!("ERR {KEY_SPACE}")));
             }
+            Step::Publish(_) => {}
+            Step::Read(read) => self.look_at(query::keys_of(read).unwrap_or_default()),
+            Step::Write(write) => self.look_at(arbitration::keys_of(write)),
+        }
+        Ok(())
+    }
+
+    fn execute(&mut self, step: Step) -> Reply {
+        match step {
             publish @ Step::Publish(_) => {
                 self.steps.push(publish);
                 Reply::Int(0)
             }
-            Step::Read(read) => {
-                self.look_at(query::keys_of(&read).unwrap_or_default());
-                query::read(&self.sandbox.state, self.sandbox.at.wall_ms(), &read).reply
-            }
+            Step::Read(read) => query::read(&self.sandbox.state, self.sandbox.at.wall_ms(), &read).reply,
             Step::Write(write) => {
-                self.look_at(arbitration::keys_of(&write));
                 if self.originals.is_some() {
                     let (reply, writes) = apply_split(&mut self.sandbox.state, self.sandbox.at, &write);
                     self.steps
@@ -253,7 +341,7 @@ impl OfScript<'_, '_> {
             ("publish" | "spublish", [_, channel, message]) => {
                 let (channel, message, is_sharded) =
                     (channel.clone(), message.clone(), row.name == "spublish");
-                Some(self.run.carry_out(Step::Publish(Publication { channel, message, is_sharded })))
+                Some(self.run.carry_out_charged(Step::Publish(Publication { channel, message, is_sharded })))
             }
             ("select", [_, number]) if **number == *self.script.database.number().to_string().as_bytes() => {
                 Some(Reply::OK)
@@ -307,20 +395,18 @@ impl Data for OfScript<'_, '_> {
         let Some(step) = command.into_step() else {
             return Reply::error(NOT_ALLOWED);
         };
-        if let Step::Write(write) = &step {
-            if !self.script.may_write {
-                return Reply::error("ERR Write commands are not allowed from read-only scripts.");
-            }
-            self.run.bytes += write.weight_bytes();
-            if self.run.bytes > MAX_SCRIPT_EFFECT_BYTES {
-                return too_much();
-            }
+        if matches!(step, Step::Write(_)) && !self.script.may_write {
+            return Reply::error("ERR Write commands are not allowed from read-only scripts.");
         }
         self.calls += 1;
-        self.run.carry_out(step.seeded(self.script.seed.wrapping_add(self.calls)))
+        self.run.carry_out_charged(step.seeded(self.script.seed.wrapping_add(self.calls)))
     }
 
     fn time_ms(&self) -> u64 {
         self.run.sandbox.at.wall_ms()
+    }
+
+    fn budget(&mut self) -> &mut Budget {
+        &mut self.run.budget
     }
 }

@@ -130,6 +130,7 @@ impl ReplyDecoder {
             b'+' => Element::Whole(status(line)?),
             b'-' => Element::Whole(Reply::Error(String::from_utf8_lossy(line).into_owned())),
             b':' => Element::Whole(Reply::Int(integer(line)?)),
+            b'(' => Element::Whole(Reply::BigNumber(text(line)?.to_owned())),
             b'_' if line.is_empty() => Element::Whole(Reply::Nil),
             b'#' if line == b"t" || line == b"f" => Element::Whole(Reply::Bool(line == b"t")),
             b',' => Element::Whole(Reply::Double(double(line)?)),
@@ -260,6 +261,7 @@ mod tests {
             Reply::Map(vec![]),
             Reply::error("ERR no"),
             Reply::Int(-7),
+            Reply::BigNumber("123456789012345678901234567890".into()),
         ])
     }
 

@@ -79,7 +79,8 @@ fn put(reply: &Reply, dialect: Dialect, out: &mut BytesMut) {
         Reply::Double(number) => line(b',', &double_to_text(*number), out),
         Reply::Bool(truth) if resp2 => header(b':', i64::from(*truth), out),
         Reply::Bool(truth) => out.put_slice(if *truth { b"#t\r\n" } else { b"#f\r\n" }),
-        Reply::Verbatim(_, text) if resp2 => bulk(text.as_bytes(), out),
+        Reply::Verbatim(_, text) | Reply::BigNumber(text) if resp2 => bulk(text.as_bytes(), out),
+        Reply::BigNumber(digits) => line(b'(', digits, out),
         Reply::Verbatim(format, text) => {
             header(b'=', length(text.len() + 4), out);
             out.put_slice(format.as_bytes());

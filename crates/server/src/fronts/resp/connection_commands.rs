@@ -17,7 +17,7 @@ use proto::resp::{RequestDecoder, Version};
 
 /// The Redis release whose behaviour clients may expect of this front. Of 7.4 only the expiry of
 /// hash fields is missing. Some libraries turn `CLIENT TRACKING` on for no earlier one.
-pub(super) const REDIS_VERSION: &str = "7.4.0";
+pub(super) const REDIS_VERSION: &str = proto::versions::REDIS_VERSION;
 
 /// The result of a command of this family.
 #[derive(Debug)]

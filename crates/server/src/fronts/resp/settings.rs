@@ -4,6 +4,7 @@
 //!   the node stops, and change nothing. They begin with how this node really is.
 //! * Facts show how this node really is. To set them to anything else is refused, with the reason:
 //!   who asks for eviction or for events would otherwise wait for them in vain.
+//! * `script-budget` is shared with the interpreters of all cores of the node.
 //! * For all other names GET answers nothing and SET an error.
 
 use super::tracking::MOST_KEYS;
@@ -11,8 +12,9 @@ use bytes::Bytes;
 use node::state_machine::types::glob;
 use proto::commands::number::parse_i64;
 use proto::key_events;
-use proto::limits::{MAX_COMMAND_BYTES, MAX_VALUE_BYTES};
+use proto::limits::{MAX_COMMAND_BYTES, MAX_SCRIPT_BUDGET, MAX_VALUE_BYTES, MIN_SCRIPT_BUDGET};
 use proto::reply::Reply;
+use scripts::BudgetSetting;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -86,6 +88,7 @@ const SPANS: [&str; 2] = ["tcp-keepalive", "timeout"];
 /// a node can).
 const NUMBERS: [&str; 4] =
     ["latency-monitor-threshold", "slowlog-log-slower-than", "slowlog-max-len", MOST_KEYS];
+const SCRIPT_BUDGET: &str = "script-budget";
 const MAX_VALUE_SHOWN_BYTES: usize = 1024;
 
 const AT_THE_START: &str = "this is set when the node is started (see quartet start --help)";
@@ -116,6 +119,7 @@ struct Fact {
 pub(crate) struct Settings {
     knobs: BTreeMap<&'static str, String>,
     facts: BTreeMap<&'static str, Fact>,
+    script_budget: BudgetSetting,
 }
 
 impl Settings {
@@ -146,7 +150,13 @@ impl Settings {
                 .chain(fixed)
                 .map(|(name, value, why)| (name, Fact { value, why }))
                 .collect(),
+            script_budget: BudgetSetting::default(),
         }
+    }
+
+    /// The work units of a script.
+    pub(crate) fn script_budget(&self) -> &BudgetSetting {
+        &self.script_budget
     }
 
     /// A knob of `SPANS`: a span in seconds, 0 for never.
@@ -174,7 +184,8 @@ impl Settings {
     pub(crate) fn get(&self, patterns: &[Bytes]) -> Reply {
         let knobs = self.knobs.iter().map(|(name, value)| (*name, value));
         let facts = self.facts.iter().map(|(name, fact)| (*name, &fact.value));
-        let all: BTreeMap<&str, &String> = knobs.chain(facts).collect();
+        let budget = self.script_budget.get().to_string();
+        let all: BTreeMap<&str, &String> = knobs.chain(facts).chain([(SCRIPT_BUDGET, &budget)]).collect();
         let wanted = |name: &str| {
             patterns.iter().any(|pattern| glob::matches(&pattern.to_ascii_lowercase(), name.as_bytes()))
         };
@@ -188,12 +199,22 @@ impl Settings {
 
     /// CONFIG SET name value…: all or nothing.
     pub(crate) fn set(&mut self, pairs: &[Bytes]) -> Reply {
-        let mut changes = Vec::new();
+        let (mut changes, mut budget) = (Vec::new(), None);
         if !pairs.len().is_multiple_of(2) {
             return Reply::error("ERR wrong number of arguments for 'config|set' command");
         }
         for pair in pairs.chunks(2) {
             let name = String::from_utf8_lossy(&pair[0]).to_ascii_lowercase();
+            if name == SCRIPT_BUDGET {
+                let units = parse_i64(&pair[1]).and_then(|units| u64::try_from(units).ok());
+                budget = units.filter(|units| (MIN_SCRIPT_BUDGET..=MAX_SCRIPT_BUDGET).contains(units));
+                if budget.is_none() {
+                    return Reply::error(format!(
+                        "ERR CONFIG SET failed (possibly related to argument '{name}') - argument must be between {MIN_SCRIPT_BUDGET} and {MAX_SCRIPT_BUDGET} inclusive"
+                    ));
+                }
+                continue;
+            }
             if let Some(Fact { value, why }) = self.facts.get(name.as_str()) {
                 // Some tools set a value that already holds: that succeeds.
                 if value.as_bytes().eq_ignore_ascii_case(&pair[1]) {
@@ -225,6 +246,9 @@ impl Settings {
             changes.push((*known, String::from_utf8_lossy(value).into_owned()));
         }
         self.knobs.extend(changes);
+        if let Some(units) = budget {
+            self.script_budget.set(units);
+        }
         Reply::OK
     }
 }

@@ -1,18 +1,28 @@
-//! What scripts see and return, and their limits.
+//! What scripts see and return.
+
+mod as_in_redis;
+mod limits;
+mod patterns;
 
 use super::*;
+use bytes::Bytes;
 use proto::database::Database;
+use proto::script::{Budget, Exceeded};
+
+/// The budget of the tests: far too small for the CPU limit to be reached first.
+const UNITS: u64 = 10_000_000;
 
 /// Answers ECHO with its argument, and INCR with an error.
-struct Echo(Vec<Vec<Bytes>>);
+struct Echo(Budget);
 
 impl Data for Echo {
     fn call(&mut self, argv: &[Bytes]) -> Reply {
-        self.0.push(argv.to_vec());
         match &argv[0][..] {
             b"ECHO" => Reply::Bulk(argv[1].clone()),
             b"PAIRS" => Reply::Map(vec![(Reply::bulk("f"), Reply::Double(1.5))]),
             b"NIL" => Reply::Array(vec![Reply::Nil, Reply::Int(3)]),
+            b"COUNT" => Reply::Int(argv.len() as i64),
+            b"GET" => Reply::Nil,
             b"SET" => Reply::OK,
             _ => Reply::error("ERR value is not an integer or out of range"),
         }
@@ -21,9 +31,22 @@ impl Data for Echo {
     fn time_ms(&self) -> u64 {
         1_500
     }
+
+    fn budget(&mut self) -> &mut Budget {
+        &mut self.0
+    }
 }
 
 fn run_with(scripts: &mut LuaScripts, source: &str, arguments: &[&'static str]) -> Result<Reply, Reply> {
+    run_on(scripts, source, arguments, &mut Echo(Budget::new(UNITS)))
+}
+
+fn run_on(
+    scripts: &mut LuaScripts,
+    source: &str,
+    arguments: &[&'static str],
+    data: &mut Echo,
+) -> Result<Reply, Reply> {
     let script = Script {
         source: Bytes::copy_from_slice(source.as_bytes()),
         keys: vec![Bytes::from_static(b"k")],
@@ -32,7 +55,7 @@ fn run_with(scripts: &mut LuaScripts, source: &str, arguments: &[&'static str]) 
         may_write: true,
         seed: 7 << 40,
     };
-    scripts.run(&script, &mut Echo(Vec::new()))
+    scripts.run(&script, data)
 }
 
 fn run(source: &str) -> Reply {
@@ -88,7 +111,7 @@ fn calls_return_what_resp2_has_and_errors_can_be_caught() {
     fails("return redis.call('INCR', 'x')", "ERR value is not an integer");
     assert_eq!(run("return redis.pcall('INCR').err"), text("ERR value is not an integer or out of range"));
     assert_eq!(
-        run("local ok, e = pcall(redis.call, 'INCR'); return e.err"),
+        run("local ok, e = pcall(redis.call, 'INCR'); return e"),
         text("ERR value is not an integer or out of range")
     );
     fails("return redis.call()", "at least one argument");
@@ -128,15 +151,16 @@ fn a_script_that_does_too_much_ends_and_the_next_one_runs() {
     for source in endless {
         let refusal = run_with(&mut scripts, source, &[]).expect_err(source);
         assert!(
-            matches!(&refusal, Reply::Error(text) if text.contains("instructions")),
+            matches!(&refusal, Reply::Error(text) if text.contains("work units")),
             "{source}: {refusal:?}"
         );
         assert_eq!(run_with(&mut scripts, "return 1", &[]), Ok(Reply::Int(1)));
     }
-    let refusal = run_with(
+    let refusal = run_on(
         &mut scripts,
         "local t = {} while true do t[#t + 1] = string.rep('x', 1000000) .. #t end",
         &[],
+        &mut Echo(Budget::new(DEFAULT_SCRIPT_BUDGET)),
     );
     assert!(matches!(&refusal, Err(Reply::Error(text)) if text.contains("memory")), "{refusal:?}");
     assert_eq!(run_with(&mut scripts, "return 1", &[]), Ok(Reply::Int(1)));
@@ -211,7 +235,7 @@ fn libraries_count_the_values_that_they_handle() {
         assert_eq!(run_with(&mut scripts, &small, &[]), Ok(Reply::Int(50_000)));
         let large = format!("{} for _ = 1, 5 do local copy = {library} end", make(50_000));
         let refusal = run_with(&mut scripts, &large, &[]).unwrap_err();
-        assert!(matches!(&refusal, Reply::Error(text) if text.contains("instructions")), "{refusal:?}");
+        assert!(matches!(&refusal, Reply::Error(text) if text.contains("work units")), "{refusal:?}");
     }
 }
 
@@ -225,5 +249,5 @@ fn what_cjson_is_told_holds_for_one_run() {
     let found = json(&format!("cjson.encode_invalid_numbers(true) cjson.encode_max_depth(1) {encode}"));
     assert!(matches!(&found, Reply::Array(both) if both[0] == Reply::Nil), "{found:?}");
     assert!(matches!(json(encode), Reply::Array(both) if both[0] == Reply::Nil), "the settings are gone");
-    assert_eq!(json("return cjson.encode_max_depth()"), Reply::Int(127));
+    assert_eq!(json("return cjson.encode_max_depth()"), Reply::Int(1000));
 }

@@ -1,0 +1,206 @@
+//! One Lua state: setting it up, compiling scripts, and running them under a budget.
+
+use crate::budget::Meter;
+use crate::calls::Exports;
+use crate::heap::{ALLOCATOR_LIMIT_BYTES, Heap};
+use crate::redis::Session;
+use crate::values::{FromLua, one_line};
+use crate::{bits, errors, json, messages, redis, sorting, strings, structs, words};
+use bytes::Bytes;
+use mlua::{Function, Lua, LuaOptions, RegistryKey, StdLib, Table, Value};
+use proto::limits::{MAX_KNOWN_SCRIPT_BYTES, MAX_SCRIPT_MEMORY_BYTES};
+use proto::reply::Reply;
+use proto::script::{Data, Exceeded, Script};
+use proto::script_header::{CALLED, FLAGS, Header};
+use std::cell::RefCell;
+use std::collections::HashMap;
+use std::sync::Arc;
+
+/// The start of the error of a script that does not compile.
+pub(crate) const COMPILE_ERROR: &str = "ERR Error compiling script (new function): ";
+/// Setting up one run.
+const RUN_UNITS: usize = 500;
+/// A state that holds more than this between scripts is replaced, with its compiled scripts.
+const IDLE_BYTES: usize = MAX_SCRIPT_MEMORY_BYTES / 4;
+
+pub(crate) struct Machine {
+    lua: Lua,
+    /// `run` of `environment.lua`.
+    run: Function,
+    /// `compile` of `metered.lua`.
+    compile: Function,
+    /// Compiled scripts by their text. mlua has room for only 8,000 `Function` handles.
+    compiled: HashMap<Bytes, RegistryKey>,
+    compiled_bytes: usize,
+    meter: Arc<Meter>,
+    heap: Arc<Heap>,
+    session: Arc<Session>,
+    json: json::Settings,
+    spare: words::SpareStack,
+}
+
+impl Machine {
+    pub(crate) fn new() -> mlua::Result<Machine> {
+        let lua = Lua::new_with(StdLib::TABLE | StdLib::STRING | StdLib::MATH, LuaOptions::new())?;
+        let meter = Arc::new(Meter::new());
+        let heap = Arc::new(Heap::new(meter.clone()));
+        let (session, json) = (Arc::<Session>::default(), json::Settings::default());
+        let own = helpers(&lua, &meter, &heap, &session)?;
+        own.set("redis", redis::library(&lua, &meter, &session)?)?;
+        own.set("cjson", json::library(&lua, &meter, &json)?)?;
+        own.set("cmsgpack", messages::library(&lua, &meter)?)?;
+        own.set("struct", structs::library(&lua, &meter)?)?;
+        own.set("bit", bits::library(&lua, &meter)?)?;
+        let spare = words::SpareStack::new(&lua, &meter)?;
+        let xpcall: Function = lua.globals().get("xpcall")?;
+        let chunk = |source: &'static str| lua.load(source).set_name(errors::SANDBOX);
+        let (catch, compile): (Function, Function) =
+            chunk(include_str!("metered.lua")).call((&own, strings::library(&lua, &meter)?))?;
+        let run = chunk(include_str!("environment.lua")).call((own, catch, &compile, xpcall))?;
+        lua.gc_collect()?;
+        lua.set_memory_limit(ALLOCATOR_LIMIT_BYTES)?;
+        Ok(Machine {
+            lua,
+            run,
+            compile,
+            compiled: HashMap::new(),
+            compiled_bytes: 0,
+            meter,
+            heap,
+            session,
+            json,
+            spare,
+        })
+    }
+
+    /// Runs a script, and returns the machine too if it is fit for the next one.
+    pub(crate) fn run(
+        mut self,
+        script: &Script,
+        data: &mut dyn Data,
+    ) -> (Result<Reply, Reply>, Option<Machine>) {
+        let threshold_bytes = self.heap.threshold_bytes();
+        self.meter.begin(*data.budget());
+        let result = self.evaluate(script, data);
+        if result.as_ref().is_err_and(errors::is_out_of_memory) {
+            self.meter.exceed(Exceeded::Memory);
+        }
+        *data.budget() = self.meter.get();
+        match (data.budget().error(), result) {
+            (Some(error), _) => (Err(error), None),
+            (None, Err(error)) => (Err(crate::internal_error(&error)), None),
+            (None, Ok(reply)) => {
+                // The next script must not inherit a large heap and the short hook interval.
+                let has_grown = self.heap.threshold_bytes().max(self.lua.used_memory()) > 2 * threshold_bytes;
+                let is_fit = !has_grown || self.lua.gc_collect().is_ok();
+                let is_fit = is_fit && self.heap.threshold_bytes() <= 2 * IDLE_BYTES;
+                (Ok(reply), is_fit.then_some(self))
+            }
+        }
+    }
+
+    fn evaluate(&mut self, script: &Script, data: &mut dyn Data) -> mlua::Result<Reply> {
+        let header = Header::of(&script.source);
+        // A library is stored for each of its functions.
+        let called = header.as_ref().and_then(|header| header.option(CALLED));
+        let chunk = if called.is_some() { "@user_function" } else { "@user_script" };
+        self.meter.spend(RUN_UNITS)?;
+        let body = match self.compiled(&script.source, header.as_ref(), chunk)? {
+            Ok(body) => body,
+            Err(error) => return Ok(error),
+        };
+        self.json.reset();
+        self.session.begin(called.is_some());
+        self.heap.begin(&self.lua)?;
+        let (lua, meter, session, spare) = (&self.lua, &*self.meter, &*self.session, &self.spare);
+        let (keys, arguments) = (self.table_of(&script.keys)?, self.table_of(&script.arguments)?);
+        let (seconds, seed) = (data.time_ms() as f64 / 1_000.0, (script.seed >> 33) as f64);
+        let data = &RefCell::new(data);
+        let (is_ok, result, line): (bool, Value, Option<usize>) = lua.scope(|scope| {
+            let command = |is_protected: bool| {
+                scope.create_function(move |lua, arguments: words::Arguments| {
+                    session
+                        .call((lua, meter, spare), *data.borrow_mut(), arguments, is_protected)
+                        .map_err(|error| errors::raised(lua, meter, error))
+                })
+            };
+            self.run.call((body, command(false)?, command(true)?, keys, arguments, seconds, seed, called))
+        })?;
+        if is_ok {
+            return FromLua { meter, version: session.version(), weight_bytes: 0 }.reply(&result, 0);
+        }
+        let name =
+            called.map_or_else(|| crate::name_of(&script.source), |name| name.chars().take(256).collect());
+        errors::uncaught(lua, result, &format!("{name}, on {chunk}:{}", line.unwrap_or(1)))
+    }
+
+    fn table_of(&self, words: &[Bytes]) -> mlua::Result<Table> {
+        let table = self.lua.create_table_with_capacity(words.len(), 0)?;
+        for (word, index) in words.iter().zip(1..) {
+            self.meter.value(word.len())?;
+            table.raw_seti(index, self.lua.create_string(word)?)?;
+        }
+        Ok(table)
+    }
+
+    /// The compiled script, or the error reply of one that does not compile.
+    fn compiled(
+        &mut self,
+        source: &Bytes,
+        header: Option<&Header>,
+        chunk: &str,
+    ) -> mlua::Result<Result<Function, Reply>> {
+        if let Some(known) = self.compiled.get(source) {
+            return self.lua.registry_value(known).map(Ok);
+        }
+        if self.compiled_bytes + source.len() > MAX_KNOWN_SCRIPT_BYTES / 4 {
+            self.compiled.clear();
+            self.compiled_bytes = 0;
+            self.lua.expire_registry_values();
+        }
+        // Without its words the header is an empty line, so lines keep their numbers.
+        let text = self.lua.create_string(&source[header.map_or(0, |header| header.len_bytes)..])?;
+        // A script uses the same units whether or not it is cached. Only the CPU limit applies here.
+        let compiled: mlua::Result<(Option<Function>, Option<mlua::LuaString>)> =
+            self.meter.uncharged(|| self.compile.call((text, chunk, 0)));
+        let function = match compiled? {
+            (Some(function), _) => function,
+            (None, why) => {
+                let why = why.map(|why| one_line(&why.as_bytes())).unwrap_or_default();
+                return Ok(Err(Reply::error(format!("{COMPILE_ERROR}{why}"))));
+            }
+        };
+        // A short script still takes some hundred bytes when it is compiled.
+        self.compiled_bytes += source.len() + 256;
+        // A copy: the text is a part of the buffer of its connection.
+        self.compiled.insert(Bytes::copy_from_slice(source), self.lua.create_registry_value(&function)?);
+        Ok(Ok(function))
+    }
+}
+
+/// The Rust functions that the sandbox's own Lua code uses.
+fn helpers(lua: &Lua, meter: &Arc<Meter>, heap: &Arc<Heap>, session: &Arc<Session>) -> mlua::Result<Table> {
+    let own = Exports::new(lua, meter)?;
+    own.add("spend", |call| call.meter.spend(call.number(1)? as usize))?;
+    own.add("sort", sorting::sort)?;
+    own.add("check", |call| call.meter.check())?;
+    own.add("caught", |call| errors::caught(call.lua, call.meter, call.get(1).clone()))?;
+    own.add("is_lua", |call| {
+        Ok(call.get(1).as_function().is_some_and(|function| function.info().what != "C"))
+    })?;
+    own.add("is_flag", |call| {
+        Ok(call.get(1).as_string().is_some_and(|flag| FLAGS.iter().any(|known| flag == known)))
+    })?;
+    let shared = heap.clone();
+    own.add("restart_hook", move |call| shared.restart_hook(call.lua))?;
+    let shared = session.clone();
+    own.add("loaded", move |_| {
+        shared.loaded();
+        Ok(())
+    })?;
+    // These run in a finalizer and in a message handler, where they must not fail.
+    let shared = heap.clone();
+    own.table.set("collected", lua.create_function(move |lua, ()| Ok(shared.collected(lua)))?)?;
+    own.table.set("locate", lua.create_function(errors::locate)?)?;
+    Ok(own.table)
+}

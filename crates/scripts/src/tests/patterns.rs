@@ -1,0 +1,76 @@
+//! The string functions against Lua's own, with generated patterns.
+
+use super::*;
+
+/// Prints the results of all functions for one subject and pattern.
+const CHECK: &str = r#"
+local function all(...)
+  local values = {}
+  for at = 1, select('#', ...) do values[at] = tostring((select(at, ...))) end
+  return table.concat(values, ',')
+end
+local function each(s, p)
+  local found, following = {}, string.gmatch(s, p)
+  repeat found[#found + 1] = all(following()) until found[#found] == '' and #found > #s + 1
+  return table.concat(found, ';')
+end
+local function check(s, p, i, j)
+  local each_result = {pcall(each, s, p)}
+  return table.concat({
+    all(pcall(string.find, s, p, i)), all(pcall(string.find, s, p, i, true)), all(pcall(string.match, s, p)),
+    all(pcall(string.gsub, s, p, '<%0%1%%%x>')), all(pcall(string.gsub, s, p, '%2', j)), all(pcall(string.gsub, s, p, '')),
+    all(pcall(string.gsub, s, p, all)), all(pcall(string.gsub, s, p, {a = 1, b = false, [1] = 'p', ab = {}})),
+    each_result[1] and each_result[2] or 'failed',
+    s:sub(i, j), all(s:byte(i, j)), s:rep(j), s:upper(), s:lower(), s:reverse(),
+  }, '|')
+end
+"#;
+
+const PIECES: &[&str] = &[
+    "a", "b", "a", ".", "*", "+", "-", "?", "(", ")", "()", "(a*)", "(.-)", "[", "]", "^", "$", "%", "%a",
+    "%A", "%c", "%d", "%l", "%p", "%s", "%S", "%u", "%w", "%x", "%z", "%1", "%2", "%0", "%b()", "%baa", "%b",
+    "%f[%a]", "%f[%z]", "%f", "[a-c]", "[^a]", "[%d_]", "[]]", "[a-]", "[!-%]", "\\0", "\\200",
+];
+const LETTERS: &[&str] = &[
+    "a", "a", "a", "b", "b", "(", ")", "1", " ", "\\v", "Z", "]", "-", "^", "%", "_", "\\0", "\\127", "\\200",
+];
+
+#[test]
+fn string_functions_agree_with_those_of_lua() {
+    let (original, mut scripts) = (mlua::Lua::new(), LuaScripts::default());
+    let mut state = 1_u64;
+    let mut draw = |below: usize| {
+        state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+        (state >> 33) as usize % below
+    };
+    for _ in 0..200 {
+        let mut cases = Vec::new();
+        for _ in 0..100 {
+            // An empty string ends a decimal escape before a digit.
+            let mut text = |from: &[&str], most: usize| {
+                (0..draw(most + 1)).map(|_| format!("'{}'..", from[draw(from.len())])).collect::<String>()
+                    + "''"
+            };
+            let (subject, pattern) = (text(LETTERS, 9), text(PIECES, 5));
+            cases.push(format!(
+                "check({subject}, {pattern}, {}, {})",
+                draw(16) as i64 - 5,
+                draw(12) as i64 - 4
+            ));
+        }
+        let source = format!("{CHECK} return {{{}}}", cases.join(",\n"));
+        let expected: Vec<mlua::LuaString> = original.load(&source).eval().expect("it runs");
+        let Ok(Reply::Array(found)) = run_with(&mut scripts, &source, &[]) else { panic!("{source}") };
+        assert_eq!(found.len(), cases.len());
+        for ((case, expected), found) in cases.iter().zip(expected).zip(found) {
+            assert_eq!(found, Reply::bulk(expected.as_bytes().to_vec()), "{case}");
+        }
+    }
+}
+
+#[test]
+fn a_long_pattern_needs_no_deep_stack() {
+    let source = "return {string.find(string.rep('a', 400000), string.rep('a?', 400000))}";
+    assert_eq!(run(source), Reply::Array(vec![Reply::Int(1), Reply::Int(400_000)]));
+    fails("return string.find('a', string.rep('a?', 600000))", "pattern too complex");
+}
