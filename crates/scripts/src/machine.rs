@@ -51,7 +51,7 @@ impl Machine {
         own.set("cmsgpack", messages::library(&lua, &meter)?)?;
         own.set("struct", structs::library(&lua, &meter)?)?;
         own.set("bit", bits::library(&lua, &meter)?)?;
-        let spare = words::SpareStack::new(&lua, &meter)?;
+        let spare = words::SpareStack::new(&lua, &meter, heap.clone())?;
         let xpcall: Function = lua.globals().get("xpcall")?;
         let chunk = |source: &'static str| lua.load(source).set_name(errors::SANDBOX);
         let (catch, compile): (Function, Function) =

@@ -71,7 +71,7 @@ impl Session {
         };
         match reply {
             Reply::Error(text) if !is_protected => Err(errors::reply(text)),
-            reply if fills_stack => spare.convert(reply, self.version()),
+            reply if fills_stack => spare.convert(lua, reply, self.version()),
             reply => ToLua { lua, meter, version: self.version() }.value(reply),
         }
     }

@@ -8,6 +8,7 @@
 
 use crate::budget::Meter;
 use crate::calls::{MOST_VALUES, as_number};
+use crate::heap::Heap;
 use crate::values::ToLua;
 use bytes::Bytes;
 use mlua::{Error, FromLua, Function, Lua, MultiValue, Thread, Value};
@@ -61,6 +62,7 @@ pub(crate) fn fill_stack(arguments: &Arguments) -> bool {
 /// A coroutine that converts replies. Each coroutine has a stack of its own.
 pub(crate) struct SpareStack {
     thread: Thread,
+    heap: Arc<Heap>,
     handover: Arc<Mutex<Handover>>,
 }
 
@@ -75,7 +77,7 @@ fn lock(handover: &Mutex<Handover>) -> MutexGuard<'_, Handover> {
 }
 
 impl SpareStack {
-    pub(crate) fn new(lua: &Lua, meter: &Arc<Meter>) -> mlua::Result<SpareStack> {
+    pub(crate) fn new(lua: &Lua, meter: &Arc<Meter>, heap: Arc<Heap>) -> mlua::Result<SpareStack> {
         let handover = Arc::<Mutex<Handover>>::default();
         let (shared, meter) = (handover.clone(), meter.clone());
         let convert = lua.create_function(move |lua, ()| {
@@ -88,13 +90,15 @@ impl SpareStack {
         })?;
         let body = "local convert, yield = ..., coroutine.yield return function() while true do convert() yield() end end";
         let body: Function = lua.load(body).set_name(crate::errors::SANDBOX).call(convert)?;
-        Ok(SpareStack { thread: lua.create_thread(body)?, handover })
+        Ok(SpareStack { thread: lua.create_thread(body)?, heap, handover })
     }
 
-    pub(crate) fn convert(&self, reply: Reply, version: Version) -> mlua::Result<Value> {
+    pub(crate) fn convert(&self, lua: &Lua, reply: Reply, version: Version) -> mlua::Result<Value> {
         lock(&self.handover).reply = Some((reply, version));
         // After the coroutine has run, `resume` fails for lack of stack on this side.
         let resumed = self.thread.resume::<()>(());
+        // A collection over there may have changed the hook's interval.
+        self.heap.restart_hook(lua)?;
         lock(&self.handover).value.take().unwrap_or_else(|| Err(resumed.err().unwrap_or(Error::StackError)))
     }
 }

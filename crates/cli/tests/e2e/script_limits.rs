@@ -43,7 +43,8 @@ fn commands_are_charged_by_their_work() {
         redis.call('SETRANGE', 'long', 1000000, 'x') redis.call('SETRANGE', 'short', 1000, 'x')
         for i = 1, 2000 do redis.call('SET', 'key' .. i, 1) redis.call('GEOADD', 'geo', i / 100, 1, i) end return 1";
     assert_eq!(eval(&client, fill), "Int(1)");
-    let repeated = |command: &str| format!("for i = 1, 5000 do redis.pcall({command}) end return 1");
+    ask(&client, &["CONFIG", "SET", "script-budget", "500000"]);
+    let repeated = |command: &str| format!("for i = 1, 500 do redis.pcall({command}) end return 1");
     for cheap in
         ["'LLEN', 'list'", "'LPOS', 'list', 1", "'BITCOUNT', 'long', 0, 9", "'SINTERCARD', 2, 'set', 'none'"]
     {
@@ -64,7 +65,7 @@ fn commands_are_charged_by_their_work() {
         "'COPY', 'long', 'to', 'REPLACE'",
         "'SETRANGE', 'long', 0, 'y'",
     ] {
-        is_stopped(&client, &repeated(costly), "5000000 work units");
+        is_stopped(&client, &repeated(costly), "500000 work units");
     }
 }
 

@@ -132,7 +132,8 @@ fn of_read(state: &ShardState, read: &Read) -> Cost {
             combining(state, keys, SetOperation::Intersection) / if *limit == 0 { 1 } else { 32 }
         }
         Read::Bitmap(BitmapRead::CountDifferent { keys }) => keys.len() as u64 * SKETCH_UNITS,
-        Read::Bitmap(BitmapRead::Count { key, range }) => span(state, key, *range) / BYTES_PER_UNIT,
+        // Counting bits is slower than copying them.
+        Read::Bitmap(BitmapRead::Count { key, range }) => span(state, key, *range) / 8,
         Read::Bitmap(BitmapRead::Position { key, range, .. }) => {
             span(state, key, Some(*range)) / BYTES_PER_UNIT
         }

@@ -198,6 +198,9 @@ impl Run<'_> {
         if self.reply_bytes > MAX_SCRIPT_REPLY_BYTES {
             self.budget.exceed(Exceeded::Reply);
         }
+        if self.key_bytes > MAX_SCRIPT_KEY_BYTES {
+            self.budget.exceed(Exceeded::Keys);
+        }
         self.budget.error().map_or(Ok(reply), Err)
     }
 
