@@ -63,3 +63,11 @@ fn a_reply_that_fits_no_frame_becomes_an_error() {
         |reply: &&Reply| matches!(reply, Reply::Error(text) if text.contains("reply is larger"));
     assert_eq!(replies.iter().filter(is_rejected).count(), 2, "only the leader's own client gets it");
 }
+
+#[test]
+fn a_panic_in_a_script_costs_only_that_script() {
+    let mut cluster = Cluster::new(3, 1).upgraded();
+    let request = cluster.send_request(1, Request::new(script("k", "SET k 1;panic")));
+    assert!(matches!(cluster.reply_to(1, request), Reply::Error(text) if text.contains("internal error")));
+    assert_eq!(cluster.call(1, "INCR k"), Reply::Int(1));
+}

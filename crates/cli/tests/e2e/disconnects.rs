@@ -98,6 +98,12 @@ fn a_disconnect_is_noticed_wherever_it_falls_in_a_pipeline() {
     assert_eq!(replies[1], Reply::Array(vec![Reply::bulk("ready"), Reply::bulk("first")]));
     assert_eq!(observer.call("EXISTS before after"), Reply::Int(1));
 
+    // A pop over several slots that finds nothing has not blocked.
+    let mut client = connect(&cluster, 1, 0);
+    client.send("LMPOP 2 empty jobs LEFT\nPING");
+    client.stream.shutdown(Shutdown::Write).expect("a socket");
+    assert_eq!(std::iter::from_fn(|| client.try_reply()).count(), 2);
+
     // The end of the stream is behind more data than the socket buffers hold.
     let mut client = connect(&cluster, 1, 0);
     client.send("BLPOP jobs 0");

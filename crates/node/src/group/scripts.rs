@@ -16,6 +16,7 @@
 use super::{script_costs, script_replies};
 use crate::coordinator::plan::TOO_EARLY;
 use crate::state_machine::split::apply_split;
+use crate::state_machine::types::work;
 use crate::state_machine::{apply, arbitration, query};
 use bytes::Bytes;
 use proto::commands::{Family, lookup, parse_in};
@@ -33,6 +34,7 @@ use proto::stream_id::StreamId;
 use proto::subscribers::Publication;
 use proto::versions::Versions;
 use std::collections::BTreeSet;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use storage::state::{Item, ShardState};
 
 /// The answer of a program that has met a key of another shard. Only a client that numbers its
@@ -40,6 +42,9 @@ use storage::state::{Item, ShardState};
 pub(crate) const ELSEWHERE: &str = "ERR this script uses a key of another shard, and a numbered write must stay within one; nothing was applied: give the keys one {hash tag}, or use a numbered database (SELECT 1)";
 /// The refusal of a command that does not name its keys, where a sandbox lacks some.
 const KEY_SPACE: &str = "this command looks at all shards, which a script cannot; send it on its own, or use a numbered database (SELECT 1)";
+
+/// The reply to a script that has met a bug in this program.
+const PANICKED: &str = "ERR internal error while running the script; nothing was applied: please report this, with the log of the shard's leader";
 
 /// A batch takes no further program once its programs have used this many work units, or made
 /// entries of this many bytes. The size of a request shows neither.
@@ -130,6 +135,7 @@ impl Sandbox {
             is_elsewhere: false,
             steps: Vec::new(),
             budget: Budget::new(interpreter.as_ref().map_or(0, |interpreter| interpreter.budget_units())),
+            work: 0,
             effect_bytes: 0,
             reply_bytes: 0,
             key_bytes: 0,
@@ -142,10 +148,16 @@ impl Sandbox {
             .iter()
             .map(|part| {
                 let reply = match (part, &mut *interpreter) {
-                    (Part::Step(step), _) => run.carry_out(step.clone()),
+                    (Part::Step(step), _) => {
+                        let reply = run.carry_out(step.clone());
+                        work::rejection(run.work).map_or(Ok(reply), Err)?
+                    }
                     (Part::Script(script), Some(interpreter)) => {
-                        let reply =
-                            interpreter.run(script, &mut OfScript { run: &mut run, script, calls: 0 })?;
+                        let (work, mut data) = (run.work, OfScript { run: &mut run, script, calls: 0 });
+                        // The script runs on a copy of the state, so a panic leaves nothing behind.
+                        let reply = catch_unwind(AssertUnwindSafe(|| interpreter.run(script, &mut data)))
+                            .unwrap_or_else(|_| Err(Reply::error(PANICKED)))?;
+                        run.work = work;
                         script_replies::for_protocol(reply, run.sandbox.protocol)
                     }
                     (Part::Script(_), None) => return Err(Reply::error("ERR this node runs no scripts")),
@@ -181,6 +193,8 @@ struct Run<'a> {
     is_elsewhere: bool,
     steps: Vec<Step>,
     budget: Budget,
+    /// The estimated work of its commands outside of scripts (`state_machine::types::work`).
+    work: u64,
     /// The writes and messages of its scripts.
     effect_bytes: usize,
     reply_bytes: usize,
@@ -276,6 +290,12 @@ impl Run<'_> {
     }
 
     fn execute(&mut self, step: Step) -> Reply {
+        // The budget is checked between commands, so each command needs a limit of its own.
+        let work = work::of_step(&self.sandbox.state, &step);
+        self.work = self.work.saturating_add(work);
+        if let Some(error) = work::rejection(work) {
+            return error;
+        }
         match step {
             publish @ Step::Publish(_) => {
                 self.steps.push(publish);

@@ -23,6 +23,7 @@ impl Interpreter for Lines {
             if line == "forever" {
                 return Err(Reply::error("ERR too long"));
             }
+            assert_ne!(line, "panic");
             if line == "much" {
                 let set = [Bytes::from("SET"), Bytes::from("much"), Bytes::from(vec![b'x'; 1 << 20])];
                 last = (0..9).map(|_| data.call(&set)).last().expect("nine answers");

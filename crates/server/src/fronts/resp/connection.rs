@@ -90,6 +90,8 @@ pub(super) enum Awaited {
     },
     /// A pop that waits: nothing, but that it is over.
     Element,
+    /// A pop or stream read over several slots that never waits: nothing, but that it is over.
+    Attempt,
     /// The next command is an EVALSHA of this script.
     Script {
         /// Its name.
@@ -482,6 +484,7 @@ impl Connection {
                 let is_given = matches!(&outcome, Outcome::Done { reply, .. } if !reply.is_error());
                 self.session.refused.setting(Setting::Session, !is_given, is_told);
             }
+            Awaited::Attempt => {}
             Awaited::Element => return self.unblocked(request, outcome),
             Awaited::Function => self.found_function(&outcome),
             Awaited::Versions { keys } => return self.session.transaction.watch(keys, outcome),

@@ -275,6 +275,7 @@ impl RespFront {
                 };
             }
             // Nothing behind it begins before it has its element.
+            Command::Blocking(blocking) if blocking.timeout_ms == Some(0) => Some(Awaited::Attempt),
             Command::Blocking(_) => Some(Awaited::Element),
             Command::SessionResume { .. } => Some(Awaited::Session { is_told: !asked.is_silent }),
             Command::Script(script) => {
