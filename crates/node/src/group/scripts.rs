@@ -433,3 +433,36 @@ impl Data for OfScript<'_, '_> {
         &mut self.run.budget
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proto::database::Database;
+
+    /// Uses so many work units, and returns so many bytes.
+    struct Costly(u64, usize);
+
+    impl Interpreter for Costly {
+        fn run(&mut self, _: &Script, data: &mut dyn Data) -> Result<Reply, Reply> {
+            data.budget().spend(self.0);
+            Ok(Reply::bulk(vec![0; self.1]))
+        }
+    }
+
+    fn takes_another_after(interpreter: Costly) -> bool {
+        let (source, keys, arguments) = Default::default();
+        let script = Script { source, keys, arguments, database: Database::MAIN, may_write: true, seed: 0 };
+        let program =
+            Program { watches: Vec::new(), parts: vec![Part::Script(script)], is_transaction: false };
+        let mut sandbox = Sandbox::empty(Timestamp::from_wall_ms(1), Versions::OURS.newest);
+        sandbox.run(&program, &mut Some(Box::new(interpreter)), None);
+        sandbox.is_after(1)
+    }
+
+    #[test]
+    fn a_long_script_or_a_large_entry_ends_its_batch() {
+        assert!(takes_another_after(Costly(1_000, 1_000)));
+        assert!(!takes_another_after(Costly(BATCH_UNITS, 0)));
+        assert!(!takes_another_after(Costly(0, BATCH_BYTES)));
+    }
+}

@@ -1,4 +1,5 @@
-//! No script escapes its budget.
+//! No script escapes its budget: each test is a kind of work or memory that Lua does not count by
+//! itself. Budgets are small, so that work units and not CPU time end the scripts.
 
 use super::*;
 

@@ -1,4 +1,5 @@
-//! What scripts see and return.
+//! What scripts see and return. The interpreter runs on its own here, with data that knows a few
+//! fixed commands; `crates/cli/tests/e2e/script_limits.rs` has a real node.
 
 mod as_in_redis;
 mod limits;
