@@ -1,12 +1,13 @@
 //! Runs the scripts of `EVAL` and `FCALL`: Lua 5.1, with the libraries that Redis gives to scripts.
 //! `docs/scripting.md` is the manual.
 //!
-//! * `machine`: one Lua state. `environment.lua`: the names that a script sees. Each run has its own
-//!   copies, so no script can change what the next one finds.
+//! * `machine`: one Lua state. `environment.lua`: the names that a script sees. Each run has its
+//!   own copies, so no script can change what the next one finds.
 //! * `budget`: the work that a script may do. `heap` charges for instructions and allocation;
 //!   `metered.lua`, `strings`, `patterns` and `sorting` for the standard library.
 //! * `calls`, `errors`: Rust functions for Lua, and their errors.
-//! * `redis`, with `words` (arguments) and `values` (replies); `functions`: what a library declares.
+//! * `redis`, with `words` (arguments) and `values` (replies); `functions`: what a library
+//!   declares.
 //! * `json`, `messages`, `structs`, `bits`: the libraries `cjson`, `cmsgpack`, `struct` and `bit`.
 //!
 //! A script has no clock, file or random source of its own. No script can hold or exhaust its node:

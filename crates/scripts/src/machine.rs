@@ -160,7 +160,8 @@ impl Machine {
         }
         // Without its words the header is an empty line, so lines keep their numbers.
         let text = self.lua.create_string(&source[header.map_or(0, |header| header.len_bytes)..])?;
-        // A script uses the same units whether or not it is cached. Only the CPU limit applies here.
+        // A script uses the same units whether or not it is cached. Only the CPU limit applies
+        // here.
         let compiled: mlua::Result<(Option<Function>, Option<mlua::LuaString>)> =
             self.meter.uncharged(|| self.compile.call((text, chunk, 0)));
         let function = match compiled? {

@@ -1,5 +1,5 @@
-//! The limits of scripts on a real node: a script that exceeds one returns an error, writes nothing,
-//! and leaves the node serving.
+//! The limits of scripts on a real node: a script that exceeds one returns an error, writes
+//! nothing, and leaves the node serving.
 
 use crate::support::harness::TestCluster;
 use client::Reply;
