@@ -26,7 +26,7 @@ pub(crate) fn read(state: &ShardState, read: &BitmapRead) -> Reply {
         }
         BitmapRead::Count { key, range } => {
             let range = range.unwrap_or(BitRange { start: 0, end: None, in_bits: false });
-            string(state, key).map(|bytes| Reply::Int(ones(bytes, selected(bytes, range)) as i64))
+            string(state, key).map(|bytes| Reply::Int(count_ones(bytes, range) as i64))
         }
         BitmapRead::Position { key, bit, range } => {
             let is_absent = state.get(key).is_none();
@@ -95,12 +95,15 @@ fn selected(bytes: &[u8], range: BitRange) -> std::ops::Range<u64> {
     let unit = if range.in_bits { 1 } else { 8 };
     let len = bytes.len() as i64 * if range.in_bits { 8 } else { 1 };
     let (start, end) = (range.start, range.end.unwrap_or(-1));
-    if start < 0 && end < 0 && start > end {
-        return 0..0;
-    }
     let from_front = |at: i64| if at < 0 { at.saturating_add(len).max(0) } else { at };
     let (start, end) = (from_front(start), from_front(end).min(len - 1));
     if start > end { 0..0 } else { start as u64 * unit..(end as u64 + 1) * unit }
+}
+
+/// BITCOUNT treats reversed negative indexes as an empty range. BITPOS clamps them first.
+fn count_ones(bytes: &[u8], range: BitRange) -> u64 {
+    let is_reversed = range.start < 0 && range.start > range.end.unwrap_or(-1);
+    if is_reversed { 0 } else { ones(bytes, selected(bytes, range)) }
 }
 
 fn ones(bytes: &[u8], range: std::ops::Range<u64>) -> u64 {
@@ -265,6 +268,13 @@ mod tests {
         let open = BitRange { start: 0, end: None, in_bits: false };
         assert_eq!(position(&[0xFF; 3], false, open), Some(24));
         assert_eq!(position(&[0xFF; 3], false, range(0, -1, false)), None);
+    }
+
+    #[test]
+    fn a_reversed_negative_range_is_clamped_by_bitpos_but_not_by_bitcount() {
+        assert_eq!(position(b"a", true, range(-2, -100, false)), Some(1));
+        assert_eq!(count_ones(b"a", range(-2, -100, false)), 0);
+        assert_eq!(count_ones(b"a", range(0, -100, false)), 3);
     }
 
     #[test]
