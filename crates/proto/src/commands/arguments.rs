@@ -16,6 +16,14 @@ pub(crate) fn syntax() -> Reply {
     Reply::error("ERR syntax error")
 }
 
+/// The error for bad options of a subcommand, such as `XGROUP CREATE`.
+pub(crate) fn subcommand_syntax(command: &str, subcommand: &[u8]) -> Reply {
+    let subcommand = String::from_utf8_lossy(subcommand);
+    Reply::error(format!(
+        "ERR unknown subcommand or wrong number of arguments for '{subcommand}'. Try {command} HELP."
+    ))
+}
+
 pub(crate) fn not_an_integer() -> Reply {
     Reply::error("ERR value is not an integer or out of range")
 }

@@ -111,7 +111,7 @@ pub(super) fn hrandfield(_: &Row, argv: &[Bytes]) -> Parsed {
         [] => (None, false),
         [count] => (Some(random_count(count, false)?), false),
         [count, word] if is(word, "WITHVALUES") => (Some(random_count(count, true)?), true),
-        _ => return Err(syntax()),
+        [count, ..] => return random_count(count, false).and(Err(syntax())),
     };
     let key = argv[1].clone();
     read(&argv[1], Read::Hash(HashRead::RandomField { key, count, with_values, seed: 0 }))

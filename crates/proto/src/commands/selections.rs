@@ -2,7 +2,7 @@
 
 use super::Row;
 use super::arguments::{cross_slot, integer, is, one_slot, read, syntax, write};
-use super::number::{is_float, parse_i64};
+use super::number::is_float;
 use super::sets::write_to_keys;
 use crate::command::Command;
 use crate::database::Database;
@@ -140,10 +140,10 @@ impl Search {
                     after
                 }
                 [number, after @ ..] if is(word, "COUNT") => {
-                    self.count = parse_i64(number)
+                    self.count = u64::try_from(integer(number)?)
+                        .ok()
                         .filter(|count| *count > 0)
-                        .ok_or_else(|| Reply::error("ERR COUNT must be > 0"))?
-                        as u64;
+                        .ok_or_else(|| Reply::error("ERR COUNT must be > 0"))?;
                     after
                 }
                 [member, after @ ..] if is_new && is(word, "FROMMEMBER") && self.center.is_none() => {

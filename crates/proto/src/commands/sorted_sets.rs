@@ -1,7 +1,7 @@
 //! Arguments of the sorted-set commands. Those on ranges are in `sorted_set_ranges`.
 
 use super::Row;
-use super::arguments::{integer, is, read, syntax, write};
+use super::arguments::{integer, is, read, syntax, write, wrong_number};
 use super::blocking::first_of;
 use super::lists::pop_count;
 use super::sets::{
@@ -81,22 +81,23 @@ pub(super) fn zcard(_: &Row, argv: &[Bytes]) -> Parsed {
     read(&argv[1], Read::SortedSet(SortedSetRead::Card { key: argv[1].clone() }))
 }
 
-fn rank(argv: &[Bytes], reverse: bool) -> Parsed {
+fn rank(row: &Row, argv: &[Bytes], reverse: bool) -> Parsed {
     let with_score = match &argv[3..] {
         [] => false,
         [word] if is(word, "WITHSCORE") => true,
-        _ => return Err(syntax()),
+        [_] => return Err(syntax()),
+        _ => return Err(wrong_number(row.name)),
     };
     let (key, member) = (argv[1].clone(), argv[2].clone());
     read(&argv[1], Read::SortedSet(SortedSetRead::Rank { key, member, reverse, with_score }))
 }
 
-pub(super) fn zrank(_: &Row, argv: &[Bytes]) -> Parsed {
-    rank(argv, false)
+pub(super) fn zrank(row: &Row, argv: &[Bytes]) -> Parsed {
+    rank(row, argv, false)
 }
 
-pub(super) fn zrevrank(_: &Row, argv: &[Bytes]) -> Parsed {
-    rank(argv, true)
+pub(super) fn zrevrank(row: &Row, argv: &[Bytes]) -> Parsed {
+    rank(row, argv, true)
 }
 
 pub(super) fn zscan(_: &Row, argv: &[Bytes]) -> Parsed {
@@ -109,7 +110,7 @@ pub(super) fn zrandmember(_: &Row, argv: &[Bytes]) -> Parsed {
         [] => (None, false),
         [count] => (Some(random_count(count, false)?), false),
         [count, word] if is(word, "WITHSCORES") => (Some(random_count(count, true)?), true),
-        _ => return Err(syntax()),
+        [count, ..] => return random_count(count, false).and(Err(syntax())),
     };
     let key = argv[1].clone();
     read(&argv[1], Read::SortedSet(SortedSetRead::RandomMember { key, count, with_scores, seed: 0 }))

@@ -1,6 +1,6 @@
 //! Arguments of the commands on groups of consumers.
 
-use super::arguments::{integer, is, read, syntax, write};
+use super::arguments::{integer, is, read, subcommand_syntax, syntax, write};
 use super::streams::{Reading, count, first, id, last, place};
 use super::{Row, number};
 use crate::command::Command;
@@ -41,7 +41,7 @@ pub(super) fn create(_: &Row, argv: &[Bytes]) -> Parsed {
                 read = entries_read(number)?;
                 after
             }
-            _ => return Err(syntax()),
+            _ => return Err(subcommand_syntax("XGROUP", &argv[1])),
         };
     }
     let (key, group, from) = (argv[2].clone(), name(&argv[3])?, place(&argv[4])?);
@@ -53,7 +53,7 @@ pub(super) fn setid(_: &Row, argv: &[Bytes]) -> Parsed {
     let entries_read = match &argv[5..] {
         [] => None,
         [word, number] if is(word, "ENTRIESREAD") => entries_read(number)?,
-        _ => return Err(syntax()),
+        _ => return Err(subcommand_syntax("XGROUP", &argv[1])),
     };
     let (key, group, from) = (argv[2].clone(), name(&argv[3])?, place(&argv[4])?);
     write(&argv[2], Write::Stream(StreamWrite::SetGroup { key, group, from, entries_read }))

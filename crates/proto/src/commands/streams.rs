@@ -336,7 +336,7 @@ pub(super) fn xinfo_stream(_: &Row, argv: &[Bytes]) -> Parsed {
         [full, word, number] if is(full, "FULL") && is(word, "COUNT") => {
             StreamRead::FullInfo { key, count: u64::try_from(integer(number)?).unwrap_or(10) }
         }
-        _ => return Err(syntax()),
+        _ => return Err(super::arguments::subcommand_syntax("XINFO", &argv[1])),
     };
     read(&argv[2], Read::Stream(info))
 }

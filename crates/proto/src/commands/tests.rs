@@ -64,6 +64,25 @@ fn wrong_numbers_of_arguments_are_refused_by_name() {
 }
 
 #[test]
+fn malformed_options_get_the_same_error_as_from_redis() {
+    let not_an_integer = "ERR value is not an integer or out of range";
+    let subcommand = "ERR unknown subcommand or wrong number of arguments for";
+    for (line, error) in [
+        ("xgroup create s g 0 mkstream x", format!("{subcommand} 'create'. Try XGROUP HELP.").as_str()),
+        ("xgroup SETID s g 0 x", &format!("{subcommand} 'SETID'. Try XGROUP HELP.")),
+        ("xinfo stream s x", &format!("{subcommand} 'stream'. Try XINFO HELP.")),
+        ("zrank z m x", "ERR syntax error"),
+        ("zrevrank z m withscore x", "ERR wrong number of arguments for 'zrevrank' command"),
+        ("zrandmember z x y", not_an_integer),
+        ("hrandfield h x y", not_an_integer),
+        ("geosearch g frommember m byradius 1 m count x", not_an_integer),
+        ("geosearch g frommember m byradius 1 m count 0", "ERR COUNT must be > 0"),
+    ] {
+        assert_eq!(refusal(line), error, "{line}");
+    }
+}
+
+#[test]
 fn set_takes_all_its_options_and_no_contradictions() {
     let Command::Write { write: Write::String(StringWrite::Set { expiry, condition, get, .. }), .. } =
         command("set k v xx GET ex 10")
