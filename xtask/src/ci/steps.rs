@@ -51,6 +51,7 @@ impl Step {
 }
 
 const NEXTEST: Tool = Tool::Program("cargo-nextest");
+const DIFFERENTIAL_TOOLS: &[Tool] = &[Tool::Program("python3"), Tool::Folder("redis-server")];
 
 /// Every step of the gate, cheap ones first.
 pub(super) fn gate() -> Vec<Step> {
@@ -60,7 +61,7 @@ pub(super) fn gate() -> Vec<Step> {
 }
 
 /// What takes too long for each change: the binary that users get, tried in the same ways, Redis's
-/// slow test units, and half an hour of simulations that nobody has seen before.
+/// slow test units, a long differential test, and half an hour of simulations on fresh seeds.
 pub(super) fn soak() -> Vec<Step> {
     let mut steps = vec![Step {
         name: "release binary",
@@ -90,6 +91,13 @@ pub(super) fn soak() -> Vec<Step> {
         ..Step::DEFAULT
     });
     steps.push(Step {
+        name: "differential test against Redis, fresh seeds",
+        tools: DIFFERENTIAL_TOOLS,
+        commands: &["python3 tests/differential/run.py --commands 200000"],
+        limit: Duration::from_secs(60 * 60),
+        ..Step::DEFAULT
+    });
+    steps.push(Step {
         name: "simulation at length",
         commands: &["cargo run --profile soak --locked -p sim -- --from {seed} --minutes 30"],
         limit: Duration::from_secs(60 * 60),
@@ -112,8 +120,14 @@ fn from_source() -> Vec<Step> {
             name: "lints of Python",
             tools: &[Tool::Program("python3"), Tool::PythonModule("ruff")],
             commands: &[
-                "python3 -m ruff check --no-cache --select E4,E7,E9,F,B benches tests/applications tests/instructions",
+                "python3 -m ruff check --no-cache --select E4,E7,E9,F,B benches tests/applications tests/differential tests/instructions",
             ],
+            ..Step::DEFAULT
+        },
+        Step {
+            name: "types of Python",
+            tools: &[Tool::Program("python3"), Tool::PythonModule("mypy")],
+            commands: &["python3 -m mypy --strict --cache-dir {target}/gate/mypy tests/differential"],
             ..Step::DEFAULT
         },
         Step {
@@ -243,6 +257,16 @@ fn from_outside() -> Vec<Step> {
             path: Some("tests/redis/run.sh"),
             tools: &[Tool::Program("tclsh"), Tool::Program("redis-cli"), Tool::Folder("redis")],
             commands: &["bash tests/redis/run.sh"],
+            ..Step::DEFAULT
+        },
+        Step {
+            name: "differential test against Redis, fixed seeds",
+            path: Some("tests/differential/run.py"),
+            tools: DIFFERENTIAL_TOOLS,
+            commands: &[
+                "python3 tests/differential/self_test.py",
+                "python3 tests/differential/run.py --seed 1 --commands 20000",
+            ],
             ..Step::DEFAULT
         },
     ]

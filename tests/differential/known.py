@@ -1,0 +1,480 @@
+"""Every accepted difference between Quartet and Redis 8.8, with its reason. Anything else fails the test.
+
+Each entry is a function whose name the report shows and whose docstring is the reason. Keep entries
+narrow, and delete one when its cause is fixed: the report lists those that a run did not see.
+
+* `@part`: a part of a reply differs. Returns Redis's part as Quartet is known to give it; the rest is still compared.
+* `@reply`: the whole reply differs, and the stored data does not.
+* `@effect`: the reply differs, and the stored data may. The checker brings the command's keys back in step.
+* `@hidden`: the replies agree, but the stored data may differ. Returns a test for the parts that may.
+* `@avoided`: returns a variant of the command to send to Redis, which does what Quartet is known to do.
+"""
+
+import math
+import re
+from collections.abc import Callable
+from typing import NamedTuple
+
+from command import Command, Context
+from resp import Argv, Reply
+
+
+class Case(NamedTuple):
+    """A command with its normalized replies."""
+
+    command: Command
+    context: Context
+    redis: Reply
+    quartet: Reply
+
+    def named(self, names: str) -> bool:
+        """`names` is a regular expression."""
+        return re.fullmatch(names, self.command.name) is not None
+
+
+Predicate = Callable[[Case], bool]
+PartPredicate = Callable[[Reply, Reply], bool]
+Hidden = Callable[[Case], PartPredicate | None]
+Substitute = Callable[[Command], Argv | None]
+Adjustment = Callable[[Case, Reply, Reply], Reply | None]
+
+
+class Entry(NamedTuple):
+    name: str
+    applies: Predicate
+    diverges: bool
+
+
+PARTS: list[Adjustment] = []
+ENTRIES: list[Entry] = []
+HIDDEN: list[Hidden] = []
+AVOIDED: list[Substitute] = []
+
+
+def part(function: Adjustment) -> None:
+    PARTS.append(function)
+
+
+def reply(function: Predicate) -> None:
+    ENTRIES.append(Entry(function.__name__, function, False))
+
+
+def effect(function: Predicate) -> None:
+    ENTRIES.append(Entry(function.__name__, function, True))
+
+
+def hidden(function: Hidden) -> None:
+    HIDDEN.append(function)
+
+
+def avoided(function: Substitute) -> None:
+    AVOIDED.append(function)
+
+
+def adjust(case: Case, redis: Reply, quartet: Reply) -> tuple[str, Reply] | None:
+    for function in PARTS:
+        if (adjusted := function(case, redis, quartet)) is not None and adjusted != redis:
+            return function.__name__, adjusted
+    return None
+
+
+def explain(case: Case) -> Entry | None:
+    return next((entry for entry in ENTRIES if entry.applies(case)), None)
+
+
+def hidden_in(case: Case) -> tuple[str, PartPredicate] | None:
+    return next(((function.__name__, accepts) for function in HIDDEN if (accepts := function(case))), None)
+
+
+def substitute(command: Command) -> Argv | None:
+    return next((argv for function in AVOIDED if (argv := function(command))), None)
+
+
+def names() -> list[str]:
+    return [function.__name__ for function in (*PARTS, *HIDDEN)] + [entry.name for entry in ENTRIES]
+
+
+def error(value: Reply, pattern: str) -> bool:
+    return value.is_error and re.search(pattern.encode(), value.data, re.DOTALL) is not None
+
+
+def number(value: Reply) -> float | None:
+    try:
+        return float(value.data) if value.kind in ("$", ",") else None
+    except ValueError:
+        return None
+
+
+# Quartet behaves as Redis 7.0 does, although it reports a later version.
+
+
+@part
+def score_digits(case: Case, redis: Reply, quartet: Reply) -> Reply | None:
+    """Scores have 17 significant digits; Redis 7.2 and later print the shortest form."""
+    if case.named("B?Z.*") and (score := number(redis)) is not None:
+        return redis._replace(data=b"%.17g" % score)
+    return None
+
+
+@part
+def coordinate_digits(case: Case, redis: Reply, quartet: Reply) -> Reply | None:
+    """Coordinates have 17 decimals, where Redis 8 prints the shortest form. They are bulk strings in RESP3 too."""
+    if case.named("GEO(POS|SEARCH|RADIUS.*)") and (degrees := number(redis)) is not None:
+        return Reply("$", (b"%.17f" % degrees).rstrip(b"0").rstrip(b"."))
+    return None
+
+
+@reply
+def xread_last_entry(case: Case) -> bool:
+    """XREAD does not accept the ID `+` of Redis 7.4."""
+    return case.named("XREAD") and case.command.has("+") and error(case.quartet, "Invalid stream ID")
+
+
+@effect
+def blocking_command_in_script(case: Case) -> bool:
+    """Scripts cannot call blocking commands; in Redis 7.2 and later these return at once."""
+    return case.context.mode == "script" and (
+        (case.named("B[LRZ].*") and error(case.quartet, "not allowed from script")) or error(case.quartet, "not allowed with BLOCK option")
+    )
+
+
+@hidden
+def idle_consumer_not_created(case: Case) -> PartPredicate | None:
+    """A read or claim that finds nothing does not create its consumer."""
+    streams = len(case.redis.items) // (2 if case.redis.kind == "%" else 1)
+    found_nothing = (
+        (case.named("XREADGROUP") and streams < len(case.command.keys))
+        or (case.named("XCLAIM") and not case.redis.items)
+        or (case.named("XAUTOCLAIM") and len(case.redis.items) == 3 and not case.redis.items[1].items)
+    )
+    if found_nothing and not case.redis.is_error:
+        return lambda redis, quartet: len(redis.items) == len(quartet.items) + 1 and b"seen-time" in redis.leaves()
+    return None
+
+
+@hidden
+def noack_read_is_activity(case: Case) -> PartPredicate | None:
+    """A read with NOACK sets the consumer's active time; in Redis only a change of its pending entries does."""
+    if case.named("XREADGROUP") and case.command.has("NOACK") and case.redis.items:
+        return lambda redis, quartet: (redis.data, quartet.kind) == (b"-1", "~ms")
+    return None
+
+
+@part
+def lag_after_deletion(case: Case, redis: Reply, quartet: Reply) -> Reply | None:
+    """Once entries were trimmed or deleted, `entries-read` and `lag` are estimated by the rules of Redis 7.0."""
+    stream = {name.data: value.data for name, value in case.redis.pairs()}
+    # XINFO GROUPS does not show whether that has happened. The comparison of stored data does.
+    nothing_deleted = case.named("XINFO STREAM") and stream.get(b"length") == stream.get(b"entries-added")
+    return quartet if redis.kind == quartet.kind == "counter " and not nothing_deleted else None
+
+
+@reply
+def old_encoding_names(case: Case) -> bool:
+    """OBJECT ENCODING has the names of Redis 7.0, which had no listpack for lists, sets, or hashes with expiries."""
+    pairs = {(b"listpack", b"quicklist"), (b"listpack", b"hashtable"), (b"listpackex", b"listpack")}
+    return case.named("OBJECT ENCODING") and (case.redis.data, case.quartet.data) in pairs
+
+
+@reply
+def unbalanced_streams_text(case: Case) -> bool:
+    """The error for a missing stream ID has the wording of Redis 7.0."""
+    return error(case.redis, "^ERR Unbalanced 'xread") and error(case.quartet, "^ERR Unbalanced XREAD")
+
+
+# Redis 8 has changed or added these.
+
+
+@part
+def new_stream_fields(case: Case, redis: Reply, quartet: Reply) -> Reply | None:
+    """XINFO STREAM lacks the fields for idempotent producers and for XNACK."""
+    if not case.named("XINFO STREAM") or len(redis.items) % 2:
+        return None
+    kept = [pair for pair in redis.pairs() if not re.match(b"idmp-|[pi]ids-|nacked-count", pair[0].data)]
+    return redis._replace(items=tuple(item for pair in kept for item in pair))
+
+
+@effect
+def field_expiry_syntax(case: Case) -> bool:
+    """Redis 8 takes the options of HEXPIRE in any order, and words its syntax errors differently."""
+    malformed = "Mandatory argument FIELDS|`numfields` parameter must match|`numFields` should be greater"
+    if not case.named("HP?EXPIRE(AT)?") or not error(case.quartet, malformed):
+        return False
+    return case.redis.is_error or sum(word in (b"NX", b"XX", b"GT", b"LT") for word in case.command.upper) > 1
+
+
+@part
+def unknown_command_text(case: Case, redis: Reply, quartet: Reply) -> Reply | None:
+    """The error for an unknown command mentions arguments even when there are none."""
+    return redis._replace(data=redis.data + b", with args beginning with: ") if error(redis, "^ERR unknown command '[^']*'$") else None
+
+
+@hidden
+def entries_read_not_capped(case: Case) -> PartPredicate | None:
+    """Redis 8 caps ENTRIESREAD at the number of entries added, also when XSETID lowers that number."""
+    if case.named("XGROUP (CREATE|SETID)|XSETID") and case.command.has("ENTRIESREAD", "ENTRIESADDED") and not case.redis.is_error:
+        return lambda redis, quartet: redis.kind == "counter "
+    return None
+
+
+@reply
+def reference_counts(case: Case) -> bool:
+    """OBJECT REFCOUNT is 1, or the maximum for the small integers that Redis 7 shares. Redis 8 counts internal references."""
+    return case.named("OBJECT REFCOUNT") and case.redis.kind == ":" and case.quartet.data in (b"1", b"2147483647")
+
+
+@effect
+def sort_leading_space(case: Case) -> bool:
+    """SORT accepts a space before a number, as Redis 7.0 does."""
+    return case.named("SORT(_RO)?") and error(case.redis, "can't be converted") and b" 1" in case.quartet.leaves()
+
+
+@effect
+def newer_dump_format(case: Case) -> bool:
+    """RESTORE rejects payloads of RDB versions after 12, which is that of Redis 7.4."""
+    return case.named("RESTORE") and case.command.argv[3][-10:-8] > b"\x0c\x00" and error(case.quartet, "payload version")
+
+
+# Scripts and transactions.
+
+
+@effect
+def not_in_script_or_transaction(case: Case) -> bool:
+    """DUMP is rejected in scripts and transactions, and FLUSHALL in scripts."""
+    if case.named("FLUSHALL"):
+        return case.context.mode == "script" and error(case.quartet, "looks at all shards")
+    return case.named("DUMP") and error(case.quartet, "not allowed (from script|inside a transaction)")
+
+
+@reply
+def script_arity_error_text(case: Case) -> bool:
+    """A script's call with the wrong number of arguments or an unknown subcommand is rejected with another text."""
+    texts = [
+        ("wrong number of arguments for", "Wrong number of args calling"),
+        ("Unknown Redis command called", "unknown subcommand"),
+        ("Wrong number of args calling|arguments for 'ping'", "not allowed from script"),
+    ]
+    return case.context.mode == "script" and any(error(case.redis, redis) and error(case.quartet, quartet) for redis, quartet in texts)
+
+
+@reply
+def deferred_publish_count(case: Case) -> bool:
+    """PUBLISH returns 0 in a script or transaction, because the message is sent after the commit."""
+    return case.named("S?PUBLISH") and case.context.mode in ("script", "multi") and (case.redis.kind, case.quartet) == (":", Reply(":", b"0"))
+
+
+def script_cache_is_local(command: Command) -> bool:
+    """SCRIPT FLUSH leaves the caches of other nodes, so the test repeats it on every node."""
+    return command.name == "SCRIPT FLUSH"
+
+
+@effect
+def watch_of_absent_key(case: Case) -> bool:
+    """A transaction that watches an absent key may be aborted when other keys of its shard are deleted."""
+    return case.named("EXEC") and case.context.watches_absent_key and case.quartet.is_nil and case.redis.kind == "*"
+
+
+@effect
+def watch_sees_consumer_groups(case: Case) -> bool:
+    """A change to a consumer group counts as a change to the watched stream; in Redis it does not."""
+    groups = any(re.fullmatch("XGROUP .*|XREADGROUP|XACK|X(AUTO)?CLAIM|XSETID", each.name) for each in case.context.since_watch)
+    return case.named("EXEC") and groups and case.quartet.is_nil and case.redis.kind == "*"
+
+
+@part
+def function_flag_type(case: Case, redis: Reply, quartet: Reply) -> Reply | None:
+    """FUNCTION LIST returns flags as bulk strings instead of simple strings."""
+    return redis._replace(kind="$") if case.named("FUNCTION LIST") and redis.kind == "+" else None
+
+
+# Database 0 is sharded.
+
+
+@effect
+def whole_database_in_script(case: Case) -> bool:
+    """A script in database 0 cannot call commands that use all keys, nor SORT with patterns."""
+    in_script = case.context.mode == "script" and case.context.database == 0
+    return in_script and case.command.reads_unnamed_keys and error(case.quartet, "looks at all shards")
+
+
+@effect
+def whole_database_in_transaction(case: Case) -> bool:
+    """A transaction in database 0 cannot contain SCAN, nor combine a command on all keys with one over several shards."""
+    rejected = "^ERR (SCAN cannot be part of a transaction|a command on all keys cannot be in one transaction)"
+    return case.named("EXEC") and case.context.database == 0 and error(case.quartet, rejected)
+
+
+@hidden
+def spop_over_several_shards(case: Case) -> PartPredicate | None:
+    """In a script or transaction over several shards, SPOP may remove other members than it returns."""
+    if case.named("SPOP") and case.context.several_shards and not case.redis.is_error:
+        return lambda redis, quartet: redis.kind == quartet.kind == "$"
+    return None
+
+
+@effect
+def sort_pattern_across_shards(case: Case) -> bool:
+    """The patterns of SORT must begin with the key's hash tag, and are rejected in a script over several shards."""
+    if not case.named("SORT(_RO)?") or case.context.database != 0:
+        return False
+    tagged = all(key.startswith(b"{t}") for key in case.command.keys)
+    return not tagged and error(case.quartet, "option of SORT needs a pattern")
+
+
+# Streams, sorted sets and geospatial indexes.
+
+
+@reply
+def blocking_move_timeout(case: Case) -> bool:
+    """BLMOVE and BRPOPLPUSH time out with a null string instead of a null array."""
+    return case.named("BLMOVE|BRPOPLPUSH") and (case.redis.kind, case.quartet.kind) == ("*-1", "$-1")
+
+
+@effect
+def approximate_xtrim(case: Case) -> bool:
+    """Trimming with `~` removes whole hundreds of entries, where Redis removes whole nodes of any size."""
+    both_counted = case.redis.kind == case.quartet.kind == ":"
+    return case.named("XTRIM") and case.command.has("~") and both_counted and int(case.quartet.data) < int(case.redis.data)
+
+
+@hidden
+def approximate_xadd(case: Case) -> PartPredicate | None:
+    """The same holds for XADD."""
+    return (lambda redis, quartet: True) if case.named("XADD") and case.command.has("~") and case.redis.kind == "$" else None
+
+
+@hidden
+def forced_claim_deliveries(case: Case) -> PartPredicate | None:
+    """XCLAIM with FORCE counts one delivery less than Redis for an entry that was not pending."""
+    if case.named("XCLAIM") and case.command.has("FORCE") and case.redis.items:
+        return lambda redis, quartet: redis.kind == quartet.kind == ":" and int(redis.data) == int(quartet.data) + 1
+    return None
+
+
+@part
+def negative_zero(case: Case, redis: Reply, quartet: Reply) -> Reply | None:
+    """A score of -0 is stored as 0."""
+    return redis._replace(data=b"0") if case.named("B?Z.*") and redis.data == b"-0" else None
+
+
+@hidden
+def stored_distance_rounding(case: Case) -> PartPredicate | None:
+    """Distances differ in their last bits, because replicas must not depend on the system's trigonometry."""
+    if case.named("GEO.*") and case.command.has("STOREDIST") and case.redis.kind == ":":
+        return lambda redis, quartet: math.isclose(number(redis) or math.nan, number(quartet) or math.nan, rel_tol=1e-9)
+    return None
+
+
+# Pub/Sub.
+
+# Delivery is at most once: a node that is silent for some hundred milliseconds, as on a busy machine, is
+# left out of messages and counts. An exchange fails only if it also differs in so many repetitions.
+PUBSUB_REPEATS = 3
+
+
+@part
+def numsub_is_a_map(case: Case, redis: Reply, quartet: Reply) -> Reply | None:
+    """PUBSUB NUMSUB returns a map in RESP3, where Redis returns a flat array."""
+    if case.named("PUBSUB (SHARD)?NUMSUB") and (redis.kind, quartet.kind) == ("*", "%"):
+        return Reply("%", b"", tuple(item for pair in sorted(redis.pairs()) for item in pair))
+    return None
+
+
+@reply
+def star_matches_empty_channel(case: Case) -> bool:
+    """The pattern `*` matches the channel with the empty name; in Redis it does not."""
+    if case.named("PUBSUB (SHARD)?CHANNELS"):
+        return case.command.has("*") and case.quartet.items == (Reply("$"), *case.redis.items)
+    if not case.named("PUBLISH") or case.command.argv[1:2] != (b"",):
+        return False
+    if case.redis.kind == case.quartet.kind == ":":
+        return int(case.quartet.data) > int(case.redis.data)
+    return case.redis.items == tuple(message for message in case.quartet.items if message.leaves()[:2] != [b"pmessage", b"*"])
+
+
+# Bugs in Redis.
+
+
+@avoided
+def bitfield_saturation(command: Command) -> Argv | None:
+    """Redis saturates the lowest 64-bit integer to a field's maximum. It gets -2^62, which is equivalent for up to 32 bits."""
+    words = command.upper
+    narrow = {at + 3 for at in range(len(words) - 3) if re.fullmatch(rb"SET I(1|5|8|32) \S+ -9223372036854775808", b" ".join(words[at : at + 4]))}
+    if command.name != "BITFIELD" or not narrow:
+        return None
+    return tuple(b"%d" % -(2**62) if at in narrow else word for at, word in enumerate(command.argv))
+
+
+# Quartet's design.
+
+
+@avoided
+def no_cached_cardinality(command: Command) -> Argv | None:
+    """PFCOUNT is a pure read and does not cache its result in the value. Redis does not either when given several keys."""
+    return (*command.argv, command.argv[1]) if command.name == "PFCOUNT" and len(command.argv) == 2 else None
+
+
+@reply
+def encoding_has_no_history(case: Case) -> bool:
+    """OBJECT ENCODING is derived from the content; in Redis it also depends on the commands that built the value."""
+    pairs = {(b"raw", b"embstr"), (b"raw", b"int"), (b"embstr", b"int"), (b"embstr", b"raw"), (b"int", b"raw")}
+    pairs |= {(b"listpack", b"intset"), (b"hashtable", b"intset"), (b"hashtable", b"listpack"), (b"skiplist", b"listpack")}
+    return case.named("OBJECT ENCODING") and (case.redis.data, case.quartet.data) in pairs
+
+
+@reply
+def arguments_checked_first(case: Case) -> bool:
+    """Arguments are validated before the request reaches its shard. For these commands Redis looks at the key first."""
+    commands = "GETEX|LINDEX|LSET|RESTORE|[SHZ]SCAN|HP?(EXPIRE(AT)?|TTL|EXPIRETIME)|HPERSIST|X(ACK|DEL|CLAIM|PENDING|READ|READGROUP|GROUP .*|INFO STREAM)|GEO(DIST|SEARCH.*|RADIUS.*)"
+    no_data = case.redis.leaves() in ([], [b"0"]) or error(case.redis, "^(WRONGTYPE|NOGROUP|BUSYKEY)|no such key|requires the key|could not decode")
+    return case.named(commands) and no_data and error(case.quartet, ARGUMENT_ERRORS)
+
+
+ARGUMENT_ERRORS = "^ERR (syntax error|value is not|invalid (expire|cursor)|Invalid|Unrecognized|unsupported unit|COUNT must|need numeric|Mandatory|The `numfields`|Number of fields|unknown subcommand or wrong)"
+
+
+@part
+def binary_name_in_error(case: Case, redis: Reply, quartet: Reply) -> Reply | None:
+    """Errors are UTF-8, so other bytes in a quoted name are replaced. Redis keeps them, but ends the name at a zero byte."""
+    if not redis.is_error or not quartet.is_error:
+        return None
+    text = redis.data.decode(errors="replace").encode()
+    return quartet if re.sub(rb"\x00[^']*", b"", quartet.data) == text else None
+
+
+@effect
+def lenient_unsigned_numbers(case: Case) -> bool:
+    """Stream IDs and cursors must be plain digits. Redis also takes a leading space, sign or zero, and an empty cursor."""
+    odd = {b" 1", b"+1", b"01", b""}
+    return error(case.quartet, "Invalid stream ID|invalid cursor|Unrecognized XCLAIM option") and not odd.isdisjoint(case.command.argv)
+
+
+@reply
+def cursor_range(case: Case) -> bool:
+    """SCAN rejects a cursor that it cannot have returned."""
+    return case.named("SCAN") and error(case.quartet, "invalid cursor") and case.command.argv[1].isdigit() and int(case.command.argv[1]) >= 2**53
+
+
+@effect
+def lenient_score_bounds(case: Case) -> bool:
+    """A score bound must be a number. Redis also takes a leading space, and reads an empty bound as 0."""
+    return error(case.quartet, "min or max is not a float") and not {b"", b"(", b" 1"}.isdisjoint(case.command.argv)
+
+
+@reply
+def argument_error_text(case: Case) -> bool:
+    """Both reject the command. Quartet has another text, or names another of several invalid arguments."""
+    texts = [
+        ("RESTORE", "Invalid IDLETIME", "syntax error"),
+        ("GEORADIUSBYMEMBER(_RO)?", "syntax error", "need numeric radius|unsupported unit"),
+        ("XGROUP SETID", "value is not an integer", "wrong number of arguments for"),
+        ("B[LZ]MPOP", "count should be", "timeout is"),
+        ("XPENDING", "Invalid stream ID|value is not an integer", "syntax error"),
+    ]
+    return any(case.named(name) and error(case.redis, redis) and error(case.quartet, quartet) for name, redis, quartet in texts)
+
+
+@reply
+def script_flush_option(case: Case) -> bool:
+    """SCRIPT FLUSH ignores an unknown option."""
+    return case.named("SCRIPT FLUSH") and error(case.redis, "only support") and case.quartet.data == b"OK"

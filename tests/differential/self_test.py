@@ -1,0 +1,64 @@
+"""Shows that the comparison rejects wrong replies where it must tolerate unspecified ones. Needs no server."""
+
+import sys
+import time
+
+from checker import Checker, Statistics
+from command import Context, command
+from command_list import without_generator
+from reference import reference
+from resp import Reply
+
+Plain = Reply | str | int | list["Plain"]
+NOW_MS = int(time.time() * 1000)
+FAR_MS = 4_102_444_800_000
+
+
+def reply(value: Plain) -> Reply:
+    if isinstance(value, list):
+        return Reply("*", b"", tuple(map(reply, value)))
+    return value if isinstance(value, Reply) else Reply("$" if isinstance(value, str) else ":", str(value).encode())
+
+
+def accepts(line: str, redis: list[Plain], quartet: Plain) -> bool:
+    """`redis` has the replies to the commands of the reference."""
+    checker, context, sent = Checker(Statistics(), trace=False), Context("plain", 0, 1, 2), command(*line.split())
+    expected = reference(sent, context, reply(quartet), checker.started_ms).expected([reply(each) for each in redis])
+    checker.check(sent, context, expected.reply, reply(quartet))
+    return not checker.failures
+
+
+# A command, the replies of Redis, a valid reply of Quartet's, and wrong ones.
+CASES: list[tuple[str, list[Plain], Plain, list[Plain]]] = [
+    ("GET k", ["1"], "1", [1, "01", Reply("+", b"1"), Reply("$-1")]),
+    ("LPOP k 1", [Reply("*-1")], Reply("*-1"), [Reply("$-1"), []]),
+    ("LRANGE k 0 -1", [["a", "b"]], ["a", "b"], [["b", "a"]]),
+    ("SMEMBERS k", [["a", "b"]], ["b", "a"], [["a", "a"], ["a"], Reply("~", b"", reply(["a", "b"]).items)]),
+    ("HGETALL k", [["f", "1", "g", "2"]], ["g", "2", "f", "1"], [["f", "2", "g", "1"]]),
+    ("PTTL k", [10_000_000], 9_999_900, [9_000_000, 10_000, -1]),
+    ("PEXPIRETIME k", [FAR_MS], FAR_MS, [FAR_MS + 1]),
+    ("ZSCORE k m", ["0.1"], "0.10000000000000001", ["0.10000000000000002", "0.10", Reply(",", b"0.1")]),
+    ("SRANDMEMBER k 2", [["a", "b"], ["a", "b", "c"]], ["c", "a"], [["c", "c"], ["a", "d"], ["a"]]),
+    ("HRANDFIELD k 1 WITHVALUES", [["f", "1"], ["f", "1", "g", "2"]], ["g", "2"], [["g", "1"]]),
+    ("SPOP k 2", [1, ["a", "b"], 1, 2], ["c", "a"], [["c"], "c"]),
+    ("SSCAN k 0", [["0", ["a", "b"]], ["0", ["a", "b"]]], ["7", ["b"]], [["0", ["b"]], ["7", ["c"]], ["7", ["b", "b"]]]),
+    ("XADD k * f v", [f"{NOW_MS}-0"], f"{NOW_MS}-0", ["5-0"]),
+    ("XINFO STREAM k FULL", [["idmp-maxsize", 1, "groups", [["name", "g"]]]], ["groups", [["name", "g"]]], [["groups", []]]),
+    ("XACK k g 1-0", [1], 1, [Reply("-", b"ERR syntax error")]),
+]
+
+
+def main() -> int:
+    results = {"a data command without a generator": without_generator({"GET": True, "NEW": True, "INFO": False}) == ["NEW"]}
+    for line, redis, valid, wrong in CASES:
+        results[f"{line} accepts {reply(valid)}"] = accepts(line, redis, valid)
+        results.update({f"{line} rejects {reply(each)}": not accepts(line, redis, each) for each in wrong})
+    failed = [name for name, passed in results.items() if not passed]
+    for name in failed:
+        print(f"FAILED: {name}")
+    print(f"{len(results) - len(failed)} passed, {len(failed)} failed")
+    return int(bool(failed))
+
+
+if __name__ == "__main__":
+    sys.exit(main())
