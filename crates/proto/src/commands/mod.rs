@@ -238,7 +238,8 @@ fn parse_row(row: &Row, argv: &[Bytes], database: Database) -> Result<Command, R
     if positions.len() > MAX_KEYS_PER_COMMAND {
         return Err(Reply::error(format!("ERR more than {MAX_KEYS_PER_COMMAND} keys in one command")));
     }
-    if database == Database::MAIN {
+    // A shard channel is listed as a key for cluster clients, but belongs to no database.
+    if database == Database::MAIN || row.name == "spublish" {
         return parser(row, argv);
     }
     let mut stored = argv.to_vec();

@@ -64,6 +64,12 @@ fn wrong_numbers_of_arguments_are_refused_by_name() {
 }
 
 #[test]
+fn a_shard_channel_is_the_same_in_every_database() {
+    let database = Database::selected(1).expect("it exists");
+    assert_eq!(parse_in(database, &argv("spublish news hello")), Ok(command("spublish news hello")));
+}
+
+#[test]
 fn malformed_options_get_the_same_error_as_from_redis() {
     let not_an_integer = "ERR value is not an integer or out of range";
     let subcommand = "ERR unknown subcommand or wrong number of arguments for";
