@@ -67,7 +67,7 @@ def transaction(episode: Episode, client: Client, commands: list[Command], watch
         client.redis.require("UNWATCH")
         return
     replies = list(result.items) if len(result.items) == len(commands) else None
-    references = episode.references(client, commands, replies)
+    references = episode.references(commands, replies)
     asked = [argv for each in references for argv in each.commands]
     redis_begun, *redis_queued, redis_result = client.redis.pipeline([words("MULTI"), *asked, end.argv])
 
@@ -80,7 +80,8 @@ def transaction(episode: Episode, client: Client, commands: list[Command], watch
     remaining = iter(redis_queued)
     for each, reference, reply in zip(commands, references, queued, strict=True):
         expected = [next(remaining) for _ in reference.commands]
-        checker.check(each, context, next((one for one in expected if one.is_error), expected[0]), reply)
+        rejected = len(expected) == 1 and expected[0].is_error
+        checker.check(each, context, reference.expected(expected).reply if rejected else expected[-1], reply)
     if any(reply.is_error for reply in queued) != any(reply.is_error for reply in redis_queued):
         # The difference has been judged above, and this is its consequence.
         checker.record(end, context)
@@ -120,7 +121,7 @@ def script(episode: Episode, protocol: int = 2) -> None:
         checker.statistics.not_applied += 1
         return
     replies = without_lua_nil(result) if len(result.items) == len(commands) else None
-    references = episode.references(client, commands, replies)
+    references = episode.references(commands, replies)
     asked = [argv for each in references for argv in each.commands]
     redis_result = client.redis.call(*invocation(asked))
     if replies and len(redis_result.items) == len(asked):

@@ -32,10 +32,10 @@ class Episode:
     def new_client(self, mode: str = "plain") -> Client:
         return self.clients.open(*self.place()).in_mode(mode)
 
-    def references(self, client: Client, commands: list[Command], replies: list[Reply] | None) -> list[Reference]:
+    def references(self, commands: list[Command], replies: list[Reply] | None) -> list[Reference]:
         """`replies` are Quartet's, or None if it did not run the commands."""
         started_ms = self.checker.started_ms
-        return [reference(each, client.context, replies[at] if replies else None, started_ms) for at, each in enumerate(commands)]
+        return [reference(each, replies[at] if replies else None, started_ms) for at, each in enumerate(commands)]
 
     def judge(self, client: Client, commands: list[Command], references: list[Reference], redis: list[Reply], quartet: list[Reply]) -> None:
         """`redis` has the replies to the commands of all references, in order."""
@@ -51,7 +51,7 @@ class Episode:
 
     def replay(self, client: Client, commands: list[Command], quartet: list[Reply]) -> None:
         """Runs in Redis what Quartet has already replied to, and compares."""
-        references = self.references(client, commands, quartet)
+        references = self.references(commands, quartet)
         redis = client.redis.pipeline([argv for asked in references for argv in asked.commands])
         self.judge(client, commands, references, redis, quartet)
 

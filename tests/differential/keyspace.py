@@ -5,7 +5,7 @@ from collections import Counter
 from command import Command, command
 from episode import Episode
 from reference import scan_rows
-from resp import Connection
+from resp import Connection, Reply
 
 SCANS = (
     "SCAN 0 [MATCH pattern] [TYPE type] COUNT positive",
@@ -64,8 +64,9 @@ def dump(episode: Episode) -> None:
     client.redis.require("COPY", source, COPY)
     client.redis.require("PERSIST", COPY)
     if reply.kind == "$":
-        client.quartet.call("RESTORE", COPY, 0, reply.data)
-    episode.check_keys(command("RESTORE", COPY, keys=(COPY,)))
+        restore = command("RESTORE", COPY, 0, reply.data, keys=(COPY,))
+        episode.checker.check(restore, client.context, Reply("+", b"OK"), client.quartet.call(*restore.argv))
+    episode.check_keys(command("TYPE", COPY, keys=(COPY,)))
     episode.run(client, command("DEL", COPY, keys=(COPY,)))
 
     payload = client.redis.call("DUMP", source).data if from_redis else reply.data

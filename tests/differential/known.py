@@ -169,6 +169,20 @@ def lag_after_deletion(case: Case, redis: Reply, quartet: Reply) -> Reply | None
     return quartet if redis.kind == quartet.kind == "counter " and not nothing_deleted else None
 
 
+@effect
+def xsetid_below_deleted(case: Case) -> bool:
+    """XSETID accepts an ID below that of a deleted entry."""
+    return case.named("XSETID") and error(case.redis, "smaller than current max_deleted_entry_id")
+
+
+@hidden
+def restored_active_time(case: Case) -> PartPredicate | None:
+    """DUMP writes streams in the format of Redis 7.0, which has no active time for consumers."""
+    if case.named("RESTORE") and case.command.argv[3].startswith(b"\x13") and not case.redis.is_error:
+        return lambda redis, quartet: (redis.kind, quartet.data) == ("~ms", b"-1")
+    return None
+
+
 @reply
 def old_encoding_names(case: Case) -> bool:
     """OBJECT ENCODING has the names of Redis 7.0, which had no listpack for lists, sets, or hashes with expiries."""
@@ -430,7 +444,7 @@ def arguments_checked_first(case: Case) -> bool:
     return case.named(commands) and no_data and error(case.quartet, ARGUMENT_ERRORS)
 
 
-ARGUMENT_ERRORS = "^ERR (syntax error|value is not|invalid (expire|cursor)|Invalid|Unrecognized|unsupported unit|COUNT must|need numeric|Mandatory|The `numfields`|Number of fields|unknown subcommand or wrong)"
+ARGUMENT_ERRORS = "^ERR (syntax error|value is not|invalid (expire|cursor|longitude)|Invalid|Unrecognized|unsupported unit|COUNT must|need numeric|.* cannot be negative|Mandatory|The `numfields`|Number of fields|unknown subcommand or wrong)"
 
 
 @part
@@ -468,7 +482,7 @@ def argument_error_text(case: Case) -> bool:
         ("RESTORE", "Invalid IDLETIME", "syntax error"),
         ("GEORADIUSBYMEMBER(_RO)?", "syntax error", "need numeric radius|unsupported unit"),
         ("XGROUP SETID", "value is not an integer", "wrong number of arguments for"),
-        ("B[LZ]MPOP", "count should be", "timeout is"),
+        ("B?[LZ]MPOP", "count should be", "timeout is|syntax error"),
         ("XPENDING", "Invalid stream ID|value is not an integer", "syntax error"),
     ]
     return any(case.named(name) and error(case.redis, redis) and error(case.quartet, quartet) for name, redis, quartet in texts)

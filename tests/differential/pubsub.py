@@ -70,7 +70,8 @@ def publish(episode: Episode, subscribers: list[Client]) -> None:
     mode = episode.random.choice(("plain", "plain", "multi", "script"))
     client = episode.client(mode)
     if mode == "multi":
-        episode.run(client, command("MULTI"), each)
+        for connection in client.both:
+            connection.pipeline([words("MULTI"), each.argv])
         results = [connection.call("EXEC") for connection in client.both]
         episode.checker.check(each, client.context, *(result.items[0] if result.items else result for result in results))
     elif mode == "script":

@@ -15,7 +15,7 @@ from itertools import permutations
 from typing import NamedTuple
 
 import known
-from command import Command, Context
+from command import Command
 from normalize import GEO_SEARCHES
 from resp import Argv, Reply, words
 
@@ -36,7 +36,7 @@ class Reference(NamedTuple):
     expected: Callable[[list[Reply]], Expected]
 
 
-def reference(command: Command, context: Context, quartet: Reply | None, started_ms: int) -> Reference:
+def reference(command: Command, quartet: Reply | None, started_ms: int) -> Reference:
     """`quartet` is None if the command did not run, as in an aborted transaction."""
     argv, name = command.argv, command.name
     if quartet and is_try_again(quartet):
@@ -64,7 +64,7 @@ def reference(command: Command, context: Context, quartet: Reply | None, started
             return scan_page(command, quartet)
         case "XADD" if b"*" in argv and quartet.kind == "$":
             return automatic_id(argv, quartet, started_ms)
-        case "SORT" | "SORT_RO" if b"nosort" in argv and not command.has("STORE") and context.mode != "script":
+        case "SORT" | "SORT_RO" if b"nosort" in argv and not command.has("STORE"):
             return unsorted(command, quartet)
         case "ZINTER" | "ZINTERSTORE" | "ZUNION" | "ZUNIONSTORE":
             return combined_scores(command, quartet)

@@ -23,7 +23,7 @@ def reply(value: Plain) -> Reply:
 def accepts(line: str, redis: list[Plain], quartet: Plain) -> bool:
     """`redis` has the replies to the commands of the reference."""
     checker, context, sent = Checker(Statistics(), trace=False), Context("plain", 0, 1, 2), command(*line.split())
-    expected = reference(sent, context, reply(quartet), checker.started_ms).expected([reply(each) for each in redis])
+    expected = reference(sent, reply(quartet), checker.started_ms).expected([reply(each) for each in redis])
     checker.check(sent, context, expected.reply, reply(quartet))
     return not checker.failures
 
