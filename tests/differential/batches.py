@@ -56,7 +56,9 @@ def watch(episode: Episode) -> None:
     transaction(episode, client, generator.commands(4), watching.keys, tuple(between))
 
 
-def transaction(episode: Episode, client: Client, commands: list[Command], watched: tuple[bytes, ...], between: tuple[Command, ...] = ()) -> None:
+def transaction(
+    episode: Episode, client: Client, commands: list[Command], watched: tuple[bytes, ...], between: tuple[Command, ...] = ()
+) -> None:
     keys = tuple(key for each in commands for key in each.keys)
     client = client.in_mode("multi", keys + watched)
     checker, context = episode.checker, client.context

@@ -23,7 +23,9 @@ class Wait:
 
 def draw_wait(episode: Episode) -> Wait:
     random, expand = episode.random, episode.generator.expand
-    name = random.choice(("BLPOP", "BRPOP", "BLMPOP", "BLMOVE", "BRPOPLPUSH", "BZPOPMIN", "BZPOPMAX", "BZMPOP", "XREAD", "XREADGROUP"))
+    name = random.choice(
+        ("BLPOP", "BRPOP", "BLMPOP", "BLMOVE", "BRPOPLPUSH", "BZPOPMIN", "BZPOPMAX", "BZMPOP", "XREAD", "XREADGROUP")
+    )
     kind = "stream" if name.startswith("X") else "zset" if name.startswith("BZ") else "list"
     keys = tuple(random.sample(keys_of(kind, episode.generator.arguments.tagged), 3))
     sources = keys[: 1 if name in ("BLMOVE", "BRPOPLPUSH") else random.randint(1, 3)]
@@ -44,7 +46,10 @@ def draw_wait(episode: Episode) -> Wait:
     if kind == "stream":
         feed, capacity = command("XADD", target, "1-1", *expand("field value").argv, keys=(target,)), 3 if name == "XREAD" else 1
     elif kind == "zset":
-        feed, capacity = command("ZADD", target, *(word for one in elements for word in (random.randrange(3), one)), keys=(target,)), len(elements)
+        feed, capacity = (
+            command("ZADD", target, *(word for one in elements for word in (random.randrange(3), one)), keys=(target,)),
+            len(elements),
+        )
     else:
         feed, capacity = command(random.choice(("LPUSH", "RPUSH")), target, *elements, keys=(target,)), len(elements)
     return Wait(setup, command(name, *arguments.get(name, (*sources, timeout)), keys=keys), feed, capacity)
@@ -90,7 +95,9 @@ def run_wait(episode: Episode, served: int, leaving: int) -> None:
             how = random.choice(ENDINGS)
             checker.record(wait.blocking, client.context)
             if not episode.clients.disconnect(client, ids, how):
-                checker.fail(wait.blocking, client.context, "gone", "still connected", f"{how} with {len(behind)} commands behind ")
+                checker.fail(
+                    wait.blocking, client.context, "gone", "still connected", f"{how} with {len(behind)} commands behind "
+                )
     if leaving:
         expect_blocked(episode, waiters[0][0], wait, len(staying))
 

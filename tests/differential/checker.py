@@ -79,7 +79,7 @@ class Checker:
         self.compare(command, context, redis, quartet)
 
     def compare(self, command: Command, context: Context, redis: Reply, quartet: Reply) -> None:
-        case = known.Case(command, context, normalize(command, redis), normalize(command, quartet))
+        case = known.Case(command, context, normalize(command, redis), normalize(command, quartet), self.history)
         if self.is_suspect(command):
             self.statistics.unjudged += not self.agree(case)
             self.distrust(command)
@@ -113,7 +113,9 @@ class Checker:
         return visit(case.redis, case.quartet)
 
     def is_suspect(self, command: Command) -> bool:
-        return self.all_suspect or (bool(self.suspect) and (command.reads_unnamed_keys or not self.suspect.isdisjoint(command.keys)))
+        return self.all_suspect or (
+            bool(self.suspect) and (command.reads_unnamed_keys or not self.suspect.isdisjoint(command.keys))
+        )
 
     def distrust(self, command: Command) -> None:
         self.suspect.update(command.keys)
@@ -123,10 +125,16 @@ class Checker:
 
     def fail(self, command: Command, context: Context, redis: object, quartet: object, what: str = "") -> None:
         keys = set(command.keys)
-        related = [f"[{where}] {earlier}" for earlier, where in self.history if where.database == context.database and keys & set(earlier.keys)]
+        related = [
+            f"[{where}] {earlier}"
+            for earlier, where in self.history
+            if where.database == context.database and keys & set(earlier.keys)
+        ]
         parts: tuple[Reply, ...] = ()
         if isinstance(redis, Reply) and isinstance(quartet, Reply):
-            parts = next(self.unexplained(known.Case(command, context, normalize(command, redis), normalize(command, quartet))), ())
+            parts = next(
+                self.unexplained(known.Case(command, context, normalize(command, redis), normalize(command, quartet))), ()
+            )
         signature = f"{what}{command.name} {[part.data[:24] if part.is_error else part.kind for part in parts]}"
         first = " against ".join(map(str, parts)) if parts != (redis, quartet) else ""
         self.failures.append(Failure(f"{what}{command}", context, str(redis), str(quartet), first, signature, related[-8:]))
@@ -143,7 +151,10 @@ class Checker:
         def read(commands: list[Command]) -> list[known.Case]:
             for connection in client.both:
                 connection.send(each.argv for each in commands)
-            cases = [known.Case(c, client.context, normalize(c, client.redis.read()), normalize(c, client.quartet.read())) for c in commands]
+            cases = [
+                known.Case(c, client.context, normalize(c, client.redis.read()), normalize(c, client.quartet.read()))
+                for c in commands
+            ]
             for case in cases:
                 if not self.agree(case):
                     found.setdefault(case.command.keys[0], case)

@@ -39,7 +39,9 @@ class Clients:
 
     def open(self, node: int, database: int, protocol: int) -> Client:
         """A client that the caller may block, subscribe or disconnect."""
-        client = Client(Connection(self.servers.redis), Connection(self.servers.nodes[node]), Context("plain", node, database, protocol))
+        client = Client(
+            Connection(self.servers.redis), Connection(self.servers.nodes[node]), Context("plain", node, database, protocol)
+        )
         self.opened += client.both
         client.quartet.require("CONSISTENCY", "linearizable", "DEADLINE", DEADLINE_MS)
         for connection in client.both:

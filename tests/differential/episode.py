@@ -37,7 +37,9 @@ class Episode:
         started_ms = self.checker.started_ms
         return [reference(each, replies[at] if replies else None, started_ms) for at, each in enumerate(commands)]
 
-    def judge(self, client: Client, commands: list[Command], references: list[Reference], redis: list[Reply], quartet: list[Reply]) -> None:
+    def judge(
+        self, client: Client, commands: list[Command], references: list[Reference], redis: list[Reply], quartet: list[Reply]
+    ) -> None:
         """`redis` has the replies to the commands of all references, in order."""
         remaining = iter(redis)
         for each, asked, reply in zip(commands, references, quartet, strict=True):

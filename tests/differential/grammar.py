@@ -1,10 +1,10 @@
 """The notation of command templates, and its expansion into arguments.
 
-    WORD, 12, ~   a literal                     [a b]    optional
-    'word         a literal in lower case       (a | b)  one alternative
-    name          a value from `arguments.py`   a...     one to four times
-    #a            a count, then that many       &a       one to three times, without the count
-    =a            as many as the last `#` or `&`
+WORD, 12, ~   a literal                     [a b]    optional
+'word         a literal in lower case       (a | b)  one alternative
+name          a value from `arguments.py`   a...     one to four times
+#a            a count, then that many       &a       one to three times, without the count
+=a            as many as the last `#` or `&`
 """
 
 import re

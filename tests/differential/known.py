@@ -12,7 +12,7 @@ narrow, and delete one when its cause is fixed: the report lists those that a ru
 
 import math
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
 from command import Command, Context
@@ -26,6 +26,8 @@ class Case(NamedTuple):
     context: Context
     redis: Reply
     quartet: Reply
+    # The seed's commands so far.
+    history: Sequence[tuple[Command, Context]] = ()
 
     def named(self, names: str) -> bool:
         """`names` is a regular expression."""
@@ -110,8 +112,9 @@ def number(value: Reply) -> float | None:
 
 @part
 def score_digits(case: Case, redis: Reply, quartet: Reply) -> Reply | None:
-    """Scores have 17 significant digits; Redis 7.2 and later print the shortest form."""
-    if case.named("B?Z.*") and (score := number(redis)) is not None:
+    """Scores and other doubles have 17 significant digits; Redis 7.2 and later print the shortest form."""
+    returns_double = case.named("FCALL") or (case.named("EVAL(_RO)?") and b"{double" in case.command.argv[1])
+    if (case.named("B?Z.*") or returns_double) and (score := number(redis)) is not None:
         return redis._replace(data=b"%.17g" % score)
     return None
 
@@ -134,7 +137,8 @@ def xread_last_entry(case: Case) -> bool:
 def blocking_command_in_script(case: Case) -> bool:
     """Scripts cannot call blocking commands; in Redis 7.2 and later these return at once."""
     return case.context.mode == "script" and (
-        (case.named("B[LRZ].*") and error(case.quartet, "not allowed from script")) or error(case.quartet, "not allowed with BLOCK option")
+        (case.named("B[LRZ].*") and error(case.quartet, "not allowed from script"))
+        or error(case.quartet, "not allowed with BLOCK option")
     )
 
 
@@ -220,7 +224,11 @@ def field_expiry_syntax(case: Case) -> bool:
 @part
 def unknown_command_text(case: Case, redis: Reply, quartet: Reply) -> Reply | None:
     """The error for an unknown command mentions arguments even when there are none."""
-    return redis._replace(data=redis.data + b", with args beginning with: ") if error(redis, "^ERR unknown command '[^']*'$") else None
+    return (
+        redis._replace(data=redis.data + b", with args beginning with: ")
+        if error(redis, "^ERR unknown command '[^']*'$")
+        else None
+    )
 
 
 @hidden
@@ -240,7 +248,12 @@ def reference_counts(case: Case) -> bool:
 @effect
 def sort_leading_space(case: Case) -> bool:
     """SORT accepts a space before a number, as Redis 7.0 does."""
-    return case.named("SORT(_RO)?") and error(case.redis, "can't be converted") and b" 1" in case.quartet.leaves()
+    if not case.named("SORT(_RO)?") or not error(case.redis, "can't be converted") or case.quartet.is_error:
+        return False
+    return any(
+        b" 1" in earlier.argv[2:] and re.fullmatch("[LR]PUSHX?|LSET|LINSERT|[SZ]ADD|ZINCRBY|[MH]SET", earlier.name)
+        for earlier, _ in case.history
+    )
 
 
 @effect
@@ -260,6 +273,14 @@ def not_in_script_or_transaction(case: Case) -> bool:
     return case.named("DUMP") and error(case.quartet, "not allowed (from script|inside a transaction)")
 
 
+@part
+def binary_verbatim_string(case: Case, redis: Reply, quartet: Reply) -> Reply | None:
+    """A verbatim string must be UTF-8. Other bytes from a script are returned as a bulk string."""
+    if redis.kind == "=" and redis.data.decode(errors="ignore").encode() != redis.data:
+        return Reply("$", redis.data[4:])
+    return None
+
+
 @reply
 def script_arity_error_text(case: Case) -> bool:
     """A script's call with the wrong number of arguments or an unknown subcommand is rejected with another text."""
@@ -268,13 +289,19 @@ def script_arity_error_text(case: Case) -> bool:
         ("Unknown Redis command called", "unknown subcommand"),
         ("Wrong number of args calling|arguments for 'ping'", "not allowed from script"),
     ]
-    return case.context.mode == "script" and any(error(case.redis, redis) and error(case.quartet, quartet) for redis, quartet in texts)
+    return case.context.mode == "script" and any(
+        error(case.redis, redis) and error(case.quartet, quartet) for redis, quartet in texts
+    )
 
 
 @reply
 def deferred_publish_count(case: Case) -> bool:
     """PUBLISH returns 0 in a script or transaction, because the message is sent after the commit."""
-    return case.named("S?PUBLISH") and case.context.mode in ("script", "multi") and (case.redis.kind, case.quartet) == (":", Reply(":", b"0"))
+    return (
+        case.named("S?PUBLISH")
+        and case.context.mode in ("script", "multi")
+        and (case.redis.kind, case.quartet) == (":", Reply(":", b"0"))
+    )
 
 
 def script_cache_is_local(command: Command) -> bool:
@@ -413,7 +440,11 @@ def star_matches_empty_channel(case: Case) -> bool:
 def bitfield_saturation(command: Command) -> Argv | None:
     """Redis saturates the lowest 64-bit integer to a field's maximum. It gets -2^62, which is equivalent for up to 32 bits."""
     words = command.upper
-    narrow = {at + 3 for at in range(len(words) - 3) if re.fullmatch(rb"SET I(1|5|8|32) \S+ -9223372036854775808", b" ".join(words[at : at + 4]))}
+    narrow = {
+        at + 3
+        for at in range(len(words) - 3)
+        if re.fullmatch(rb"SET I(1|5|8|32) \S+ -9223372036854775808", b" ".join(words[at : at + 4]))
+    }
     if command.name != "BITFIELD" or not narrow:
         return None
     return tuple(b"%d" % -(2**62) if at in narrow else word for at, word in enumerate(command.argv))
@@ -439,12 +470,14 @@ def encoding_has_no_history(case: Case) -> bool:
 @reply
 def arguments_checked_first(case: Case) -> bool:
     """Arguments are validated before the request reaches its shard. For these commands Redis looks at the key first."""
-    commands = "GETEX|LINDEX|LSET|RESTORE|[SHZ]SCAN|HP?(EXPIRE(AT)?|TTL|EXPIRETIME)|HPERSIST|X(ACK|DEL|CLAIM|PENDING|READ|READGROUP|GROUP .*|INFO STREAM)|GEO(DIST|SEARCH.*|RADIUS.*)"
-    no_data = case.redis.leaves() in ([], [b"0"]) or error(case.redis, "^(WRONGTYPE|NOGROUP|BUSYKEY)|no such key|requires the key|could not decode")
+    commands = "GETEX|LCS|Z(DIFF|INTER|UNION)(STORE|CARD)?|LINDEX|LSET|RESTORE|[SHZ]SCAN|HP?(EXPIRE(AT)?|TTL|EXPIRETIME)|HPERSIST|X(ACK|DEL|CLAIM|PENDING|READ|READGROUP|GROUP .*|INFO STREAM)|GEO(DIST|SEARCH.*|RADIUS.*)"
+    no_data = case.redis.leaves() in ([], [b"0"]) or error(
+        case.redis, "^(WRONGTYPE|NOGROUP|BUSYKEY)|no such key|requires the key|could not decode|must contain string"
+    )
     return case.named(commands) and no_data and error(case.quartet, ARGUMENT_ERRORS)
 
 
-ARGUMENT_ERRORS = "^ERR (syntax error|value is not|invalid (expire|cursor|longitude)|Invalid|Unrecognized|unsupported unit|COUNT must|need numeric|.* cannot be negative|Mandatory|The `numfields`|Number of fields|unknown subcommand or wrong)"
+ARGUMENT_ERRORS = "^ERR (syntax error|value is not|invalid (expire|cursor|longitude)|Invalid|Unrecognized|unsupported unit|COUNT must|need numeric|If you want both|weight value|LIMIT can|.* cannot be negative|Mandatory|The `numfields`|Number of fields|unknown subcommand or wrong)"
 
 
 @part
@@ -460,13 +493,26 @@ def binary_name_in_error(case: Case, redis: Reply, quartet: Reply) -> Reply | No
 def lenient_unsigned_numbers(case: Case) -> bool:
     """Stream IDs and cursors must be plain digits. Redis also takes a leading space, sign or zero, and an empty cursor."""
     odd = {b" 1", b"+1", b"01", b""}
-    return error(case.quartet, "Invalid stream ID|invalid cursor|Unrecognized XCLAIM option") and not odd.isdisjoint(case.command.argv)
+    return error(case.quartet, "Invalid stream ID|invalid cursor|Unrecognized XCLAIM option") and not odd.isdisjoint(
+        case.command.argv
+    )
 
 
 @reply
 def cursor_range(case: Case) -> bool:
     """SCAN rejects a cursor that it cannot have returned."""
-    return case.named("SCAN") and error(case.quartet, "invalid cursor") and case.command.argv[1].isdigit() and int(case.command.argv[1]) >= 2**53
+    return (
+        case.named("SCAN")
+        and error(case.quartet, "invalid cursor")
+        and case.command.argv[1].isdigit()
+        and int(case.command.argv[1]) >= 2**53
+    )
+
+
+@effect
+def repeated_mkstream(case: Case) -> bool:
+    """XGROUP CREATE accepts a repeated option even where Redis finds the command too long."""
+    return case.named("XGROUP CREATE") and len(case.command.argv) > 8 and error(case.redis, "wrong number of arguments")
 
 
 @effect

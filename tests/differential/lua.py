@@ -8,7 +8,21 @@ from episode import Episode
 
 NUMBERS = ("0", "1", "-7", "3.99", "-0.5", "255", "1e14", "2^31", "2^53", "0.1", "1/3")
 STRINGS = ("''", "'a'", "'10'", "'two words'", r"'\255\0x'", r"'tab\t\"/'", "'é'", "ARGV[1]", "KEYS[1]")
-JSON = ("[1,2.5,null]", '{"a":{"b":[]}}', '"\\u00e9\\n"', "1e3", "true", '"\\255"', "[1,", "", "nul", "{}", " [ ] ", "-0", '{"a":1}x')
+JSON = (
+    "[1,2.5,null]",
+    '{"a":{"b":[]}}',
+    '"\\u00e9\\n"',
+    "1e3",
+    "true",
+    '"\\255"',
+    "[1,",
+    "",
+    "nul",
+    "{}",
+    " [ ] ",
+    "-0",
+    '{"a":1}x',
+)
 CALLS = (
     "'GET', KEYS[1]",
     "'SET', KEYS[1], ARGV[1]",
@@ -74,15 +88,29 @@ def fill(random: Random, template: str, depth: int = 0) -> str:
     if tail[1:2] != ">":
         return head + found + fill(random, tail, depth)
     plain = ["<N>", "<S>", "true", "false"] + (["{}", "{<T>, <T>}"] if depth < 2 else [])
-    typed = ["nil", "{ok = 'fine'}", "{err = 'MY error'}", "{double = <N>}", "{big_number = '12345678901234567890'}", "{set = {a = true}}"]
-    typed += ["{verbatim_string = {format = 'txt', string = <S>}}"] + (["{map = {a = <T>}}", "{<V>, <V>, <V>}"] if depth < 2 else [])
+    typed = [
+        "nil",
+        "{ok = 'fine'}",
+        "{err = 'MY error'}",
+        "{double = <N>}",
+        "{big_number = '12345678901234567890'}",
+        "{set = {a = true}}",
+    ]
+    typed += ["{verbatim_string = {format = 'txt', string = <S>}}"] + (
+        ["{map = {a = <T>}}", "{<V>, <V>, <V>}"] if depth < 2 else []
+    )
     choices = {"N": NUMBERS, "S": STRINGS, "C": CALLS, "T": plain, "V": plain + typed, "J": [f"[==[{text}]==]" for text in JSON]}
     return head + fill(random, random.choice(choices[tail[0]]), depth + 1) + fill(random, tail[2:], depth)
 
 
 def body(random: Random) -> str:
     """Leading newlines vary the line number in error messages."""
-    return "\n" * random.randrange(3) + random.choice(("", "", "redis.setresp(3) ")) + "return " + fill(random, random.choice(EXPRESSIONS))
+    return (
+        "\n" * random.randrange(3)
+        + random.choice(("", "", "redis.setresp(3) "))
+        + "return "
+        + fill(random, random.choice(EXPRESSIONS))
+    )
 
 
 def invoke(episode: Episode, name: str, target: str) -> Command:
@@ -108,7 +136,9 @@ def values(episode: Episode) -> None:
 def management(episode: Episode) -> None:
     random, expand = episode.random, episode.generator.expand
     for _ in range(random.randint(4, 12)):
-        code = random.choice(("return 1", "return ARGV[1]", "return redis.call('EXISTS', KEYS[1], KEYS[2])", "return {KEYS[2], 2}"))
+        code = random.choice(
+            ("return 1", "return ARGV[1]", "return redis.call('EXISTS', KEYS[1], KEYS[2])", "return {KEYS[2], 2}")
+        )
         sha, name = hashlib.sha1(code.encode()).hexdigest(), random.choice(("one", "two"))
         choices = [
             command("SCRIPT", "LOAD", code),
@@ -119,7 +149,9 @@ def management(episode: Episode) -> None:
             command("EVAL", "return 0", random.choice(("-1", "1", "x"))),
             command("FUNCTION", "LOAD", *expand("[REPLACE]").argv, library(name, code, random.random() < 0.5)),
             command("FUNCTION", "LOAD", "REPLACE", library(name, code, random.random() < 0.5)),
-            command("FUNCTION", "LOAD", random.choice(("return 1", "#!lua name=empty\nlocal a = 1", "#!other name=x\n", "#!lua\n"))),
+            command(
+                "FUNCTION", "LOAD", random.choice(("return 1", "#!lua name=empty\nlocal a = 1", "#!other name=x\n", "#!lua\n"))
+            ),
             command("FUNCTION", "DELETE", name),
             invoke(episode, "FCALL", f"{name}_f"),
             invoke(episode, "FCALL_RO", f"{name}_f"),

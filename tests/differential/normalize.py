@@ -10,8 +10,12 @@ from arguments import FAR_FUTURE_S, MAX, MIN
 from command import Command
 from resp import AGGREGATES, Reply
 
-UNORDERED = frozenset(("HKEYS", "HVALS", "KEYS", "SDIFF", "SINTER", "SMEMBERS", "SUNION", "PUBSUB CHANNELS", "PUBSUB SHARDCHANNELS"))
-GEO_SEARCHES = frozenset(("GEORADIUS", "GEORADIUS_RO", "GEORADIUSBYMEMBER", "GEORADIUSBYMEMBER_RO", "GEOSEARCH", "GEOSEARCHSTORE"))
+UNORDERED = frozenset(
+    ("HKEYS", "HVALS", "KEYS", "SDIFF", "SINTER", "SMEMBERS", "SUNION", "PUBSUB CHANNELS", "PUBSUB SHARDCHANNELS")
+)
+GEO_SEARCHES = frozenset(
+    ("GEORADIUS", "GEORADIUS_RO", "GEORADIUSBYMEMBER", "GEORADIUSBYMEMBER_RO", "GEOSEARCH", "GEOSEARCHSTORE")
+)
 CLOCK_FIELDS = (b"idle", b"inactive", b"seen-time", b"active-time")
 # These describe how a server stores a stream.
 STORAGE_FIELDS = (b"radix-tree-keys", b"radix-tree-nodes")

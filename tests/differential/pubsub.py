@@ -62,7 +62,9 @@ def sort_channels(frames: list[Reply]) -> list[Reply]:
     if any(len(frame.items) != 3 for frame in frames):
         return frames
     channels = sorted(frame.items[1] for frame in frames)
-    return [frame._replace(items=(frame.items[0], channel, frame.items[2])) for frame, channel in zip(frames, channels, strict=True)]
+    return [
+        frame._replace(items=(frame.items[0], channel, frame.items[2])) for frame, channel in zip(frames, channels, strict=True)
+    ]
 
 
 def publish(episode: Episode, subscribers: list[Client]) -> None:
@@ -108,7 +110,9 @@ def exchange(episode: Episode) -> None:
     for _ in range(random.randint(4, 16)):
         action = random.random()
         if action < 0.35:
-            subscriber_command(episode, random.choice(subscribers), expand(random.choice(SUBSCRIBE + UNSUBSCRIBE + WHILE_SUBSCRIBED)))
+            subscriber_command(
+                episode, random.choice(subscribers), expand(random.choice(SUBSCRIBE + UNSUBSCRIBE + WHILE_SUBSCRIBED))
+            )
         elif action < 0.75:
             publish(episode, subscribers)
         else:

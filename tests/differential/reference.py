@@ -107,7 +107,9 @@ def accept_if(is_valid: bool, quartet: Reply, redis: Reply) -> Expected:
 def conditional_delete(argv: Argv) -> Reference:
     """DELIFEQ is Valkey's name for Redis's `DELEX key IFEQ value`. GET supplies Valkey's error for other types."""
     if len(argv) != 3:
-        return Reference([words("GET")], lambda replies: Expected(replies[0]._replace(data=replies[0].data.replace(b"'get'", b"'delifeq'"))))
+        return Reference(
+            [words("GET")], lambda replies: Expected(replies[0]._replace(data=replies[0].data.replace(b"'get'", b"'delifeq'")))
+        )
     commands = [words("GET", argv[1]), words("DELEX", argv[1], "IFEQ", argv[2])]
     return Reference(commands, lambda replies: Expected(replies[0] if replies[0].is_error else replies[1]))
 

@@ -64,8 +64,7 @@ def words(*arguments: bytes | str | int) -> Argv:
 
 def encode(commands: Iterable[Argv]) -> bytes:
     return b"".join(
-        b"*%d\r\n" % len(argv) + b"".join(b"$%d\r\n%s\r\n" % (len(argument), argument) for argument in argv)
-        for argv in commands
+        b"*%d\r\n" % len(argv) + b"".join(b"$%d\r\n%s\r\n" % (len(argument), argument) for argument in argv) for argv in commands
     )
 
 

@@ -46,15 +46,23 @@ def parse_options() -> argparse.Namespace:
     epilog = f"Families: {', '.join(FAMILIES)}. Scenarios: {', '.join(SCENARIOS)}."
     parser = argparse.ArgumentParser(description=(__doc__ or "").splitlines()[0], epilog=epilog)
     parser.add_argument("--seed", type=int, default=time.time_ns() // 1000, help="the first seed (default: a fresh one)")
-    parser.add_argument("--commands", type=int, default=1, help="run consecutive seeds until so many commands were sent (default: one seed)")
+    parser.add_argument(
+        "--commands", type=int, default=1, help="run consecutive seeds until so many commands were sent (default: one seed)"
+    )
     parser.add_argument("--without", type=names, default=[], metavar="NAME,...", help="leave out these families and scenarios")
-    parser.add_argument("--only", type=names, default=[], metavar="NAME,...", help="use only these families, or scenarios, or both")
+    parser.add_argument(
+        "--only", type=names, default=[], metavar="NAME,...", help="use only these families, or scenarios, or both"
+    )
     parser.add_argument("--nodes", type=int, default=3, help="the size of the cluster; one node is faster (default: 3)")
     parser.add_argument("--trace", action="store_true", help="print every command")
     parser.add_argument("--max-failures", type=int, default=5, help="stop after so many failed seeds (default: 5)")
-    parser.add_argument("--redis", default=os.environ.get("REDIS_SERVER"), help="the Redis server (default: $REDIS_SERVER, or that of .ci/run)")
+    parser.add_argument(
+        "--redis", default=os.environ.get("REDIS_SERVER"), help="the Redis server (default: $REDIS_SERVER, or that of .ci/run)"
+    )
     # The default lies below the ports that the system uses for outgoing connections.
-    parser.add_argument("--ports", type=port_range, default="12000-29999", metavar="FIRST-LAST", help="where to look for free ports")
+    parser.add_argument(
+        "--ports", type=port_range, default="12000-29999", metavar="FIRST-LAST", help="where to look for free ports"
+    )
     options = parser.parse_args()
     options.redis = options.redis or (str(INSTALLED_REDIS) if INSTALLED_REDIS.exists() else "redis-server")
     options.quartet = os.environ.get("QUARTET_BIN", "")
@@ -73,8 +81,24 @@ def select(available: list[str], only: list[str], without: list[str]) -> list[st
 
 
 def report_failure(seed: int, failure: Failure, options: argparse.Namespace) -> None:
-    selection = [word for option in ("only", "without") if (chosen := getattr(options, option)) for word in (f"--{option}", ",".join(chosen))]
-    again = ["python3", sys.argv[0], "--redis", options.redis, "--nodes", str(options.nodes), "--seed", str(seed), *selection, "--trace"]
+    selection = [
+        word
+        for option in ("only", "without")
+        if (chosen := getattr(options, option))
+        for word in (f"--{option}", ",".join(chosen))
+    ]
+    again = [
+        "python3",
+        sys.argv[0],
+        "--redis",
+        options.redis,
+        "--nodes",
+        str(options.nodes),
+        "--seed",
+        str(seed),
+        *selection,
+        "--trace",
+    ]
     lines = [f"FAILED seed {seed}: {failure.what}"]
     if failure.context:
         lines += [f"  context: {failure.context}", f"  Redis:   {failure.redis}", f"  Quartet: {failure.quartet}"]
@@ -95,7 +119,9 @@ def report_totals(statistics: Statistics, commands: dict[str, bool]) -> None:
     }
     for title, entries in paragraphs.items():
         print(textwrap.fill(f"{title}: {', '.join(entries) or 'none'}", 120, subsequent_indent="  ", break_on_hyphens=False))
-    print(f"error replies: {statistics.errors}; TRYAGAIN: {statistics.not_applied}; replies not judged after an earlier difference: {statistics.unjudged}")
+    print(
+        f"error replies: {statistics.errors}; TRYAGAIN: {statistics.not_applied}; replies not judged after an earlier difference: {statistics.unjudged}"
+    )
 
 
 def run(options: argparse.Namespace, running: servers.Servers) -> tuple[int, int]:

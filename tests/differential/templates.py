@@ -29,7 +29,9 @@ DETAILS = "[WITHCOORD] [WITHDIST] [WITHHASH]"
 SORTED = "(list | set | zset)"
 
 FAMILIES = {
-    "strings": family("str num", f"""
+    "strings": family(
+        "str num",
+        f"""
         4* SET str value [NX | XX | IFEQ member | IFNE member] [GET] [{EXPIRY} | KEEPTTL]
         2* SET num (integer | number)
         SET str value (NX | XX | KEEPTTL | GET | EX seconds | PXAT atmillis)...
@@ -55,8 +57,11 @@ FAMILIES = {
         SETRANGE str offset value
         STRLEN (str | num)
         SUBSTR str index index
-    """),
-    "bitmaps": family("bits", """
+    """,
+    ),
+    "bitmaps": family(
+        "bits",
+        """
         3* SETBIT bits offset (0 | 1 | 1)
         SET bits value
         GETBIT bits offset
@@ -68,14 +73,20 @@ FAMILIES = {
         BITOP NOT bits bits
         3* BITFIELD bits (GET encoding slot | [OVERFLOW (WRAP | SAT | FAIL)] (SET | INCRBY) encoding slot integer)...
         BITFIELD_RO bits (GET encoding slot)...
-    """),
-    "hyperloglog": family("hll", """
+    """,
+    ),
+    "hyperloglog": family(
+        "hll",
+        """
         3* PFADD hll (element | value)... element...
         PFADD hll
         2* PFCOUNT hll...
         PFMERGE hll [hll...]
-    """),
-    "lists": family("list", f"""
+    """,
+    ),
+    "lists": family(
+        "list",
+        f"""
         4* LPUSH list member...
         4* RPUSH list (member | field)...
         LPUSHX list member...
@@ -93,8 +104,11 @@ FAMILIES = {
         LSET list index member
         LTRIM list index index
         RPOPLPUSH list list
-    """),
-    "sets": family("set", """
+    """,
+    ),
+    "sets": family(
+        "set",
+        """
         6* SADD set (member... | number...)
         SCARD set
         SDIFF set...
@@ -112,8 +126,11 @@ FAMILIES = {
         SSCAN set 0 [MATCH pattern] [COUNT positive]
         SUNION set...
         SUNIONSTORE set set...
-    """),
-    "sorted-sets": family("zset lex set", f"""
+    """,
+    ),
+    "sorted-sets": family(
+        "zset lex set",
+        f"""
         6* ZADD zset (score member)...
         3* ZADD zset [NX | XX] [GT | LT] [CH] [INCR] score member [score member]
         3* ZADD lex (0 member)...
@@ -151,8 +168,11 @@ FAMILIES = {
         ZSCORE zset member
         ZUNION {ZSETS} {COMBINE} [WITHSCORES]
         ZUNIONSTORE zset {ZSETS} {COMBINE}
-    """),
-    "hashes": family("hash", f"""
+    """,
+    ),
+    "hashes": family(
+        "hash",
+        f"""
         6* HSET hash (field (value | number))...
         HDEL hash field...
         HEXISTS hash field
@@ -178,8 +198,11 @@ FAMILIES = {
         HTTL hash FIELDS #field
         HPTTL hash FIELDS #field
         HPERSIST hash FIELDS #field
-    """),
-    "streams": family("stream", f"""
+    """,
+    ),
+    "streams": family(
+        "stream",
+        f"""
         8* XADD stream newid (field value)...
         2* XADD stream [NOMKSTREAM] [{TRIM}] (newid | newid | newid | id | *) field value
         XDEL stream id...
@@ -203,16 +226,22 @@ FAMILIES = {
         XINFO GROUPS stream
         XPENDING stream group
         XPENDING stream group [IDLE minidle] start end count [consumer]
-    """),
-    "multi-stream-reads": family("stream", """
+    """,
+    ),
+    "multi-stream-reads": family(
+        "stream",
+        """
         3* XADD stream newid field value
         XGROUP CREATE stream group 0 MKSTREAM
         XREAD [COUNT count] STREAMS &stream =(0 | id | $)
         XREADGROUP GROUP group consumer [COUNT count] [NOACK] STREAMS &stream =(> | > | 0)
         ! XREAD [COUNT count] BLOCK 1 STREAMS &stream =(0 | id | $)
         ! XREADGROUP GROUP group consumer [COUNT count] BLOCK 1 STREAMS &stream =(> | > | 0)
-    """),
-    "geo": family("geo", f"""
+    """,
+    ),
+    "geo": family(
+        "geo",
+        f"""
         6* GEOADD geo [NX | XX] [CH] (longitude latitude member)...
         GEODIST geo member member [unit]
         GEOHASH geo member...
@@ -223,8 +252,11 @@ FAMILIES = {
         GEORADIUSBYMEMBER_RO geo member distance unit {NEAREST} {DETAILS}
         3* GEOSEARCH geo {AREA} {NEAREST} {DETAILS}
         GEOSEARCHSTORE (geo geo {AREA} {NEAREST} | zset geo {AREA} {NEAREST} STOREDIST)
-    """),
-    "keys": family("", f"""
+    """,
+    ),
+    "keys": family(
+        "",
+        f"""
         2* COPY key key [REPLACE]
         DBSIZE
         DEL key...
@@ -252,9 +284,12 @@ FAMILIES = {
         TTL key
         TYPE key
         UNLINK key
-    """),
+    """,
+    ),
     # Ties under `BY ... ALPHA` have no defined order, so that form returns only the weights themselves.
-    "sort": family("list set zset", f"""
+    "sort": family(
+        "list set zset",
+        f"""
         2* RPUSH list number...
         2* SADD set number...
         ZADD zset (score number)...
@@ -267,9 +302,12 @@ FAMILIES = {
         ! SORT_RO {SORTED} ALPHA [DESC]
         ! SORT {SORTED} (junk | LIMIT junk junk | BY | STORE)
         ! SORT_RO {SORTED} STORE list
-    """),
+    """,
+    ),
     # No other client writes during these commands, so the timeout does not affect the result.
-    "blocking": family("list zset stream", f"""
+    "blocking": family(
+        "list zset stream",
+        f"""
         4* RPUSH list member...
         3* ZADD zset (score member)...
         2* XADD stream newid field value
@@ -284,8 +322,11 @@ FAMILIES = {
         ! BZPOPMIN zset... timeout
         ! XREAD [COUNT count] BLOCK (1 | 1 | 1 | -1 | 1.5) STREAMS stream (0 | id | $)
         ! XREADGROUP GROUP group consumer [COUNT count] BLOCK 1 [NOACK] STREAMS stream (> | > | 0)
-    """),
-    "server": family("str", """
+    """,
+    ),
+    "server": family(
+        "str",
+        """
         8* SET str value
         4* ECHO value
         4* PING [value]
@@ -294,5 +335,6 @@ FAMILIES = {
         2* NOSUCHCOMMAND [member...]
         FLUSHDB [SYNC | ASYNC]
         FLUSHALL [SYNC | ASYNC]
-    """),
+    """,
+    ),
 }
