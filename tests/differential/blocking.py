@@ -56,7 +56,8 @@ def draw_wait(episode: Episode) -> Wait:
 
 
 def expect_blocked(episode: Episode, client: Client, wait: Wait, count: int) -> None:
-    if not settles(lambda: episode.clients.blocked() == (count, count)):
+    if not episode.checker.stuck and not settles(lambda: episode.clients.blocked() == (count, count)):
+        episode.checker.stuck = True
         episode.checker.fail(wait.blocking, client.context, *episode.clients.blocked(), f"blocked_clients is not {count} after ")
 
 
@@ -95,6 +96,7 @@ def run_wait(episode: Episode, served: int, leaving: int) -> None:
             how = random.choice(ENDINGS)
             checker.record(wait.blocking, client.context)
             if not episode.clients.disconnect(client, ids, how):
+                checker.stuck = True
                 checker.fail(
                     wait.blocking, client.context, "gone", "still connected", f"{how} with {len(behind)} commands behind "
                 )

@@ -62,6 +62,8 @@ class Checker:
         self.history: list[tuple[Command, Context]] = []
         self.suspect: set[bytes] = set()
         self.all_suspect = False
+        # Set when a server keeps a client that it should not. The seed then ends, as every later wait would time out.
+        self.stuck = False
         # Known differences that show only in the stored data, by key.
         self.hidden: dict[bytes, tuple[str, known.PartPredicate]] = {}
 

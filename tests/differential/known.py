@@ -8,6 +8,9 @@ narrow, and delete one when its cause is fixed: the report lists those that a ru
 * `@effect`: the reply differs, and the stored data may. The checker brings the command's keys back in step.
 * `@hidden`: the replies agree, but the stored data may differ. Returns a test for the parts that may.
 * `@avoided`: returns a variant of the command to send to Redis, which does what Quartet is known to do.
+
+Commands that Quartet lacks, and server commands inside scripts and transactions, are not generated and so
+not listed; docs/redis.md has them.
 """
 
 import math
@@ -85,7 +88,8 @@ def explain(case: Case) -> Entry | None:
 
 
 def hidden_in(case: Case) -> tuple[str, PartPredicate] | None:
-    return next(((function.__name__, accepts) for function in HIDDEN if (accepts := function(case))), None)
+    found = {function.__name__: accepts for function in HIDDEN if (accepts := function(case))}
+    return (next(iter(found)), lambda *part: any(accepts(*part) for accepts in found.values())) if found else None
 
 
 def substitute(command: Command) -> Argv | None:
@@ -467,17 +471,28 @@ def encoding_has_no_history(case: Case) -> bool:
     return case.named("OBJECT ENCODING") and (case.redis.data, case.quartet.data) in pairs
 
 
-@reply
+@effect
 def arguments_checked_first(case: Case) -> bool:
-    """Arguments are validated before the request reaches its shard. For these commands Redis looks at the key first."""
-    commands = "GETEX|LCS|Z(DIFF|INTER|UNION)(STORE|CARD)?|LINDEX|LSET|RESTORE|[SHZ]SCAN|HP?(EXPIRE(AT)?|TTL|EXPIRETIME)|HPERSIST|X(ACK|DEL|CLAIM|PENDING|READ|READGROUP|GROUP .*|INFO STREAM)|GEO(DIST|SEARCH.*|RADIUS.*)"
-    no_data = case.redis.leaves() in ([], [b"0"]) or error(
-        case.redis, "^(WRONGTYPE|NOGROUP|BUSYKEY)|no such key|requires the key|could not decode|must contain string"
+    """Arguments are validated before the request reaches its shard. For these commands Redis looks at the key first.
+
+    This excuses only replies about a missing or unsuitable key. With a suitable one, both must reject the arguments alike.
+    """
+    returns_early = "GETEX|LINDEX|[SHZ]SCAN|XACK|XDEL|GEORADIUSBYMEMBER(_RO)?"
+    checks_key_first = (
+        "LCS|LSET|RESTORE|Z(DIFF|INTER|UNION)(STORE|CARD)?|HP?(EXPIRE(AT)?|TTL|EXPIRETIME)|HPERSIST"
+        "|X(CLAIM|PENDING|READ|READGROUP|GROUP .*|INFO STREAM)|GEO(DIST|SEARCH.*|RADIUS.*)"
     )
-    return case.named(commands) and no_data and error(case.quartet, ARGUMENT_ERRORS)
-
-
-ARGUMENT_ERRORS = "^ERR (syntax error|value is not|invalid (expire|cursor|longitude)|Invalid|Unrecognized|unsupported unit|COUNT must|need numeric|If you want both|weight value|LIMIT can|.* cannot be negative|Mandatory|The `numfields`|Number of fields|unknown subcommand or wrong)"
+    key_errors = "^(WRONGTYPE|NOGROUP|BUSYKEY)|no such key|requires the key|could not decode|must contain string"
+    argument_errors = (
+        "^ERR (syntax error|value is not|invalid (expire|cursor|longitude)|Invalid|Unrecognized|unsupported unit"
+        "|COUNT must|need numeric|If you want both|weight value|LIMIT can|.* cannot be negative|Mandatory"
+        "|The `numfields`|Number of fields|unknown subcommand or wrong)"
+    )
+    if not error(case.quartet, argument_errors):
+        return False
+    if case.redis.is_error:
+        return case.named(f"{returns_early}|{checks_key_first}") and error(case.redis, key_errors)
+    return case.named(returns_early) and case.redis.leaves() in ([], [b"0"])
 
 
 @part

@@ -120,7 +120,8 @@ def invoke(episode: Episode, name: str, target: str) -> Command:
 
 def library(name: str, code: str, read_only: bool) -> str:
     flags = "'no-writes'" if read_only else ""
-    return f"#!lua name={name}\nredis.register_function{{function_name = '{name}_f', flags = {{{flags}}}, callback = function(KEYS, ARGV) {code} end}}"
+    fields = f"function_name = '{name}_f', flags = {{{flags}}}, callback = function(KEYS, ARGV) {code} end"
+    return f"#!lua name={name}\nredis.register_function{{{fields}}}"
 
 
 def values(episode: Episode) -> None:

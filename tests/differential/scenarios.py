@@ -72,11 +72,14 @@ def run_seed(seed: int, servers: Servers, checker: Checker, families: list[str],
             episode.generator.arguments.tagged = random.random() < tagged_share
             SCENARIOS[name].run(episode)
             episode.resynchronize()
+            if checker.stuck:
+                break
         for episode.database in DATABASES:
             client = episode.client()
             episode.run(client, command("KEYS", "*"), command("DBSIZE"))
             checker.check_keys(client, checker.all_keys(client))
-    except OSError as error:
+    except (OSError, ValueError, IndexError) as error:
+        # The last two come from a reply of an impossible shape.
         checker.abort(f"in scenario {name}: {error!r}")
     finally:
         clients.close()
