@@ -18,6 +18,7 @@ import re
 from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
+from arguments import MAX, MIN
 from command import Command, Context
 from resp import Argv, Reply
 
@@ -454,6 +455,12 @@ def bitfield_saturation(command: Command) -> Argv | None:
     return tuple(b"%d" % -(2**62) if at in narrow else word for at, word in enumerate(command.argv))
 
 
+@effect
+def lset_index_overflow(case: Case) -> bool:
+    """Redis truncates a 64-bit index of LSET on a small list, and overwrites some element."""
+    return case.named("LSET") and case.command.argv[2:3] in ((MIN,), (MAX,)) and error(case.quartet, "index out of range")
+
+
 # Quartet's design.
 
 
@@ -537,16 +544,37 @@ def lenient_score_bounds(case: Case) -> bool:
 
 
 @reply
-def argument_error_text(case: Case) -> bool:
-    """Both reject the command. Quartet has another text, or names another of several invalid arguments."""
+def options_checked_before_values(case: Case) -> bool:
+    """Both reject a malformed list of options. Quartet reports the syntax error, Redis the first value that it cannot read."""
+    commands = "[SZ]INTERCARD|X(REV)?RANGE|XPENDING|XGROUP SETID|B?[LZ]MPOP|RESTORE"
+    value_errors = (
+        "^ERR (value is not an integer|LIMIT can't be|count should be|Invalid (stream ID|IDLETIME)|invalid (start|end))"
+    )
+    return case.named(commands) and error(case.redis, value_errors) and error(case.quartet, "^ERR (syntax error$|unknown sub)")
+
+
+@reply
+def first_of_several_errors(case: Case) -> bool:
+    """Both reject a command with several invalid arguments, but name different ones."""
     texts = [
-        ("RESTORE", "Invalid IDLETIME", "syntax error"),
-        ("GEORADIUSBYMEMBER(_RO)?", "syntax error", "need numeric radius|unsupported unit"),
-        ("XGROUP SETID", "value is not an integer", "wrong number of arguments for"),
-        ("B?[LZ]MPOP", "count should be", "timeout is|syntax error"),
-        ("XPENDING", "Invalid stream ID|value is not an integer", "syntax error"),
+        ("GEORADIUSBYMEMBER(_RO)?", "syntax error", "need numeric radius|unsupported unit|radius cannot be"),
+        ("B[LZ]MPOP", "count should be", "timeout is"),
     ]
     return any(case.named(name) and error(case.redis, redis) and error(case.quartet, quartet) for name, redis, quartet in texts)
+
+
+@reply
+def xpending_extra_argument(case: Case) -> bool:
+    """XPENDING rejects an argument after the consumer, which Redis ignores."""
+    return (
+        case.named("XPENDING") and len(case.command.argv) == 8 and not case.command.has("IDLE") and error(case.quartet, "syntax")
+    )
+
+
+@effect
+def lrem_lowest_count(case: Case) -> bool:
+    """LREM accepts the lowest 64-bit integer as its count."""
+    return case.named("LREM") and case.command.argv[2:3] == (MIN,) and error(case.redis, "out of range")
 
 
 @reply
