@@ -470,6 +470,15 @@ def no_cached_cardinality(command: Command) -> Argv | None:
     return (*command.argv, command.argv[1]) if command.name == "PFCOUNT" and len(command.argv) == 2 else None
 
 
+@effect
+def corrupted_hyperloglog(case: Case) -> bool:
+    """A HyperLogLog that a string command has damaged is rejected at once. Redis checks only the part that it reads."""
+    if not case.named("PF.*") or not error(case.quartet, "^INVALIDOBJ"):
+        return False
+    edits = (earlier for earlier, _ in case.history if re.fullmatch("APPEND|SETRANGE|SETBIT|BITFIELD|BITOP", earlier.name))
+    return any(b"hll" in key for edit in edits for key in edit.keys)
+
+
 @reply
 def encoding_has_no_history(case: Case) -> bool:
     """OBJECT ENCODING is derived from the content; in Redis it also depends on the commands that built the value."""
@@ -508,7 +517,7 @@ def binary_name_in_error(case: Case, redis: Reply, quartet: Reply) -> Reply | No
     if not redis.is_error or not quartet.is_error:
         return None
     text = redis.data.decode(errors="replace").encode()
-    return quartet if re.sub(rb"\x00[^']*", b"", quartet.data) == text else None
+    return quartet if text in (quartet.data, re.sub(rb"\x00[^']*", b"", quartet.data), quartet.data.split(b"\x00")[0]) else None
 
 
 @effect
