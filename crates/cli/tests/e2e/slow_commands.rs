@@ -2,7 +2,8 @@
 
 use crate::support::harness::TestCluster;
 use crate::support::socket::{Socket, until};
-use proto::limits::{MAX_COMBINED_ELEMENTS, MAX_NODE_REPLY_BYTES};
+use crate::support::web;
+use proto::limits::{MAX_COMBINED_ELEMENTS, MAX_NODE_REPLY_BYTES, MAX_SCRIPT_BUDGET};
 use proto::reply::Reply;
 use std::time::{Duration, Instant};
 
@@ -85,4 +86,40 @@ fn a_large_message_reaches_many_subscribers_within_the_reply_limit() {
         assert!(subscriber.reply() == expected);
     }
     assert!(cluster.peak_resident_bytes(1) < MAX_NODE_REPLY_BYTES as u64);
+}
+
+const ENDLESS: &str = "xpcall(function() while true do end end, function() while true do end end)";
+
+#[test]
+fn an_endless_script_returns_the_error_of_its_budget_and_causes_no_election() {
+    let mut cluster = TestCluster::start(3);
+    let mut clients: Vec<Socket> = (1..=2).map(|node| Socket::connect(&cluster.node(node).resp)).collect();
+    cluster.leads_evenly();
+    let before = terms(&cluster);
+    // The second script waits at the leader behind the first, beyond the default deadline.
+    clients.iter_mut().for_each(|client| client.send_words(&["EVAL", ENDLESS, "1", "k"]));
+    for client in &mut clients {
+        let reply = client.reply();
+        assert!(matches!(&reply, Reply::Error(text) if text.contains("exceeded its budget")), "{reply:?}");
+    }
+    assert_eq!(terms(&cluster), before);
+}
+
+#[test]
+fn a_stuck_worker_fails_the_health_check_and_its_script_stops_no_other_node() {
+    let flags = ["--shards", "1", "--script-budget", &MAX_SCRIPT_BUDGET.to_string()].map(Into::into);
+    let cluster = TestCluster::start_with(3, |plan| plan.flags.extend(flags));
+    let follower = cluster.main_leader(1) % 3 + 1;
+    let mut client = Socket::connect(&cluster.node(follower).resp);
+    assert!(!client.call("CONSISTENCY linearizable DEADLINE 80000").is_error());
+    client.send_words(&["EVAL", ENDLESS, "1", "k"]);
+    let reply = client.reply();
+    assert!(
+        matches!(&reply, Reply::Error(text) if text.contains("not sent to the next leader")),
+        "{reply:?}"
+    );
+    assert_eq!(client.call("INCR k"), Reply::Int(1));
+    let mut statuses = [1, 2, 3].map(|node| web::get(&cluster.node(node).http, "/healthz").status);
+    statuses.sort_unstable();
+    assert_eq!(statuses, [200, 200, 503]);
 }
