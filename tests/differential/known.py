@@ -327,6 +327,13 @@ def watch_sees_consumer_groups(case: Case) -> bool:
     return case.named("EXEC") and groups and case.quartet.is_nil and case.redis.kind == "*"
 
 
+@effect
+def watch_sees_unchanged_bits(case: Case) -> bool:
+    """SETBIT and BITFIELD count as a change to a watched key even when they leave its value as it was."""
+    bits = any(each.name in ("SETBIT", "BITFIELD") for each in case.context.since_watch)
+    return case.named("EXEC") and bits and case.quartet.is_nil and case.redis.kind == "*"
+
+
 @part
 def function_flag_type(case: Case, redis: Reply, quartet: Reply) -> Reply | None:
     """FUNCTION LIST returns flags as bulk strings instead of simple strings."""
@@ -395,6 +402,21 @@ def forced_claim_deliveries(case: Case) -> PartPredicate | None:
     if case.named("XCLAIM") and case.command.has("FORCE") and case.redis.items:
         return lambda redis, quartet: redis.kind == quartet.kind == ":" and int(redis.data) == int(quartet.data) + 1
     return None
+
+
+@hidden
+def restore_drops_deleted_pending(case: Case) -> PartPredicate | None:
+    """RESTORE rebuilds pending lists with XCLAIM, and so drops the IDs whose entries were deleted from the stream."""
+    if case.named("RESTORE") and case.command.argv[3].startswith(b"\x13") and not case.redis.is_error:
+        return is_shorter_pending_list
+    return None
+
+
+def is_shorter_pending_list(redis: Reply, quartet: Reply) -> bool:
+    if redis.kind == quartet.kind == ":":
+        return int(quartet.data) < int(redis.data)
+    has_idle_times = all("~ms" in (part.kind for part in row.items) for row in redis.items)
+    return len(quartet.items) < len(redis.items) and has_idle_times and all(len(row.items) <= 4 for row in redis.items)
 
 
 @part
