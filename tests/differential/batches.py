@@ -50,7 +50,10 @@ def watch(episode: Episode) -> None:
     watching = generator.expand("WATCH key...")
     episode.run(client, watching)
     between = generator.commands(3)
+    reads = [words(name, key) for key in watching.keys for name in ("DUMP", "PEXPIRETIME")]
+    before = client.redis.pipeline(reads)
     episode.run(episode.client("pipeline"), *between)
+    client = replace(client, context=replace(client.context, watched_unchanged=client.redis.pipeline(reads) == before))
     if episode.random.random() < 0.1:
         episode.run(client, command("UNWATCH"))
     transaction(episode, client, generator.commands(4), watching.keys, tuple(between))

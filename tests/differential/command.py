@@ -55,7 +55,8 @@ class Context:
     protocol: int
     # Whether the enclosing transaction or script has keys that may be in different shards.
     several_shards: bool = False
-    # For EXEC: whether a watched key is absent, and the commands on watched keys since WATCH.
+    # For EXEC: the state of the watched keys, and the commands on them since WATCH.
+    watched_unchanged: bool = False
     watches_absent_key: bool = False
     since_watch: tuple[Command, ...] = ()
 

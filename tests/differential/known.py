@@ -331,7 +331,15 @@ def watch_sees_consumer_groups(case: Case) -> bool:
 def watch_sees_unchanged_bits(case: Case) -> bool:
     """SETBIT and BITFIELD count as a change to a watched key even when they leave its value as it was."""
     bits = any(each.name in ("SETBIT", "BITFIELD") for each in case.context.since_watch)
-    return case.named("EXEC") and bits and case.quartet.is_nil and case.redis.kind == "*"
+    return case.named("EXEC") and bits and case.context.watched_unchanged and case.quartet.is_nil and case.redis.kind == "*"
+
+
+@effect
+def watch_ignores_writes_without_effect(case: Case) -> bool:
+    """These commands do not abort a transaction if they leave the watched key as it was. In Redis they do."""
+    names = "LTRIM|H?P?EXPIREAT|GETEX"
+    written = any(re.fullmatch(names, each.name) for each in case.context.since_watch)
+    return case.named("EXEC") and written and case.context.watched_unchanged and case.redis.is_nil and case.quartet.kind == "*"
 
 
 @part
