@@ -316,7 +316,7 @@ def script_cache_is_local(command: Command) -> bool:
 
 @effect
 def watch_of_absent_key(case: Case) -> bool:
-    """A transaction that watches an absent key may be aborted when other keys of its shard are deleted."""
+    """A transaction that watches an absent key may be aborted by any deletion in its shard, even one that finds nothing."""
     return case.named("EXEC") and case.context.watches_absent_key and case.quartet.is_nil and case.redis.kind == "*"
 
 
