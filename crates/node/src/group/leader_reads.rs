@@ -345,6 +345,7 @@ mod tests {
             deadline: Mono(u64::MAX),
             read: Read::String(StringRead::Get { key: Bytes::from_static(b"k") }),
             judged_at_ms: None,
+            is_slow: false,
         }
     }
 
@@ -364,6 +365,21 @@ mod tests {
         reads.proven(round, LogIndex(5), Term(2), LeaseTerms { enabled: false, ..LEASE });
         assert!(reads.take_answerable(LogIndex(4), |_| true).is_empty());
         assert_eq!(reads.take_answerable(LogIndex(5), |_| true).len(), 1);
+    }
+
+    #[test]
+    fn a_slow_read_is_proven_by_a_round_even_under_a_lease() {
+        let mut reads = Reads::default();
+        proven_lease(&mut reads);
+        reads.add(PendingRead { is_slow: true, ..read() });
+        let round = reads.begin_round(Mono(1));
+        reads.add(read());
+        reads.use_lease(Mono(2), Term(2), LogIndex(5), LEASE);
+        assert!(matches!(&reads.take_answerable(LogIndex(5), |_| true)[..], [only] if !only.read.is_slow));
+        reads.proven(round, LogIndex(5), Term(2), LEASE);
+        assert!(
+            matches!(&reads.take_answerable(LogIndex(5), |_| true)[..], [slow] if slow.valid_until.is_none())
+        );
     }
 
     #[test]

@@ -156,6 +156,7 @@ mod tests {
             deadline: Mono(1_000 * MS),
             read: Read::String(StringRead::Get { key: Bytes::from_static(b"k") }),
             judged_at_ms: None,
+            is_slow: false,
         }
     }
 
