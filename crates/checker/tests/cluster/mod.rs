@@ -30,7 +30,6 @@ struct Entry {
 struct Tentative {
     dot: Dot,
     key: String,
-    op: OpName,
     value: Option<String>,
     time: u64,
     seen: u64,
@@ -298,7 +297,6 @@ impl Cluster {
         self.shards[shard].pending.push(Tentative {
             dot,
             key: record.key.clone(),
-            op: record.op,
             value: record.value.clone(),
             time: last + 1 + random.below(3),
             seen,
