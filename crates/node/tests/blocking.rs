@@ -293,3 +293,42 @@ fn a_message_reaches_the_subscribers_of_all_nodes_and_leaves_a_transaction_when_
     cluster.pass(1_500);
     assert_eq!(cluster.call(0, "PUBLISH news cut"), Reply::Int(2), "what is sent during a cut is missed");
 }
+
+/// Sends these commands on one connection, whose client disconnects a moment later. Returns the last.
+fn ask_and_disconnect(cluster: &mut Cluster, at: usize, lines: &[&str]) -> (usize, u64) {
+    let connection = ConnectionId(1_000 + cluster.next_request);
+    let requests: Vec<u64> =
+        lines.iter().map(|line| cluster.send_by(at, connection, request(line))).collect();
+    cluster.pass(1);
+    cluster.inputs.push_back((at, Input::StopWaiting { connection }));
+    cluster.pass(2);
+    (at, *requests.last().expect("a command"))
+}
+
+#[test]
+fn a_pop_that_a_failover_delays_takes_nothing_that_was_pushed_after_the_disconnect() {
+    for lines in [&["BLPOP q 0"][..], &["SET acknowledged 1", "BLPOP q 0"], &["BLPOP other q 0"]] {
+        for (worker, producer) in [(1, 2), (2, 1)] {
+            let mut cluster = Cluster::new(3, 1).upgraded();
+            let leader = leader_of(&cluster, 0);
+            let (worker, producer) = ((leader + worker) % 3, (leader + producer) % 3);
+            cluster.kill(leader);
+            let pop = ask_and_disconnect(&mut cluster, worker, lines);
+            assert_eq!(cluster.call(producer, "RPUSH q job"), Reply::Int(1));
+            cluster.outcome_of(pop.0, pop.1, "the pop");
+            assert_eq!(cluster.call(producer, "LLEN q"), Reply::Int(1), "{lines:?}");
+        }
+    }
+}
+
+#[test]
+fn a_client_that_has_half_closed_still_gets_an_element_that_was_there() {
+    let mut cluster = Cluster::new(3, 4).upgraded();
+    for at in 0..3 {
+        cluster.call(0, "RPUSH q early");
+        let pop = ask_and_disconnect(&mut cluster, at, &["SET k 1", "BLPOP other q 0"]);
+        assert_eq!(answer(&mut cluster, pop), element("q", "early"));
+        let pop = ask_and_disconnect(&mut cluster, at, &["SET k 1", "RPUSH q own", "BLPOP q 0"]);
+        assert_eq!(answer(&mut cluster, pop), element("q", "own"));
+    }
+}

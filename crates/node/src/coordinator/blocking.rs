@@ -13,7 +13,7 @@
 //! the element is lost with the answer, as in Redis.
 
 use crate::coordinator::waiting::RequestPart;
-use crate::coordinator::{Answer, Coordinator, plain, stream_reads};
+use crate::coordinator::{Answer, Coordinator, plain, stop_waiting, stream_reads};
 use crate::core::outbox::Outbox;
 use crate::planted::Planted;
 use crate::state_machine::{arbitration, query};
@@ -21,6 +21,7 @@ use bytes::Bytes;
 use directory::routing::Routing;
 use proto::blocking::{Blocking, WaitingStep, awaited};
 use proto::command::{Command, Request};
+use proto::hlc::Timestamp;
 use proto::ids::{ConnectionId, GroupId, Incarnation, NodeId, RequestId, Term};
 use proto::limits::DEFAULT_DEADLINE_MS;
 use proto::ops::{Place, Read, Step, StreamRead, Write};
@@ -54,6 +55,10 @@ struct Blocked {
     trying: Option<Trying>,
     since_ms: u64,
     until: Option<Mono>,
+    /// Whether it may wait, and `Input::StopWaiting` has not come.
+    may_wait: bool,
+    /// When that input came, until the versions of the keys were compared with it.
+    stopped: Option<Timestamp>,
     /// The leaders that have noted it, by group.
     told: BTreeMap<GroupId, (Term, NodeId)>,
     /// Everybody who was ever told.
@@ -77,6 +82,9 @@ enum Trying {
     Ends(usize),
     /// The check that all streams of this operation have its consumer group.
     Groups(usize),
+    /// The versions of the keys of all operations in `to_try`, for a client that stopped waiting at
+    /// this time (`stop_waiting`).
+    Versions(Timestamp),
 }
 
 /// All clients of this node that wait.
@@ -91,6 +99,8 @@ pub(crate) struct BlockedClients {
     tried: Vec<Answer>,
     /// Who need not be woken any more, and by whom.
     over: Vec<(GroupId, NodeId, u64)>,
+    /// Connections whose next command has stopped waiting before it began, and when.
+    stopped: BTreeMap<ConnectionId, Timestamp>,
     /// Leaders that still have clients of an earlier start of this node.
     outdated: BTreeSet<(GroupId, NodeId)>,
     /// A group may have another leader.
@@ -123,6 +133,26 @@ impl BlockedClients {
     pub(super) fn of(&self, connection: ConnectionId, request: RequestId) -> Option<u64> {
         let id = *self.by_connection.get(&connection)?;
         self.clients.get(&id).filter(|client| client.request == request).map(|_| id)
+    }
+
+    /// The client of this connection must not wait. Returns its request if that is news.
+    pub(super) fn stop(&mut self, connection: ConnectionId, at: Timestamp) -> Option<RequestId> {
+        let client = self.clients.get_mut(self.by_connection.get(&connection)?)?;
+        std::mem::take(&mut client.may_wait).then(|| {
+            client.stopped = Some(at);
+            client.request
+        })
+    }
+
+    /// The same for a command that has not begun.
+    pub(super) fn stop_next(&mut self, connection: ConnectionId, at: Timestamp) {
+        self.stopped.insert(connection, at);
+    }
+
+    /// Whether an operation of this connection's client is in flight.
+    pub(super) fn is_trying(&self, connection: ConnectionId) -> bool {
+        let client = self.by_connection.get(&connection).and_then(|id| self.clients.get(id));
+        client.is_some_and(|client| client.trying == Some(Trying::Operation))
     }
 
     fn end(&mut self, id: u64) -> Option<Blocked> {
@@ -176,6 +206,8 @@ impl Coordinator {
             trying: None,
             since_ms: self.wall_ms,
             until,
+            may_wait: until != Some(now),
+            stopped: blocked.stopped.remove(&connection),
             told: BTreeMap::new(),
             sent: BTreeSet::new(),
         };
@@ -188,6 +220,11 @@ impl Coordinator {
         let Some(client) = self.blocked.clients.get_mut(&id) else { return };
         if client.trying.is_some() && !self.planted.is(Planted::TwoPopsAtOnce) {
             return;
+        }
+        if let Some(stopped) = client.stopped.take_if(|_| !client.to_try.is_empty()) {
+            let keys = client.to_try.iter().flat_map(|at| awaited(&client.tries[*at].step));
+            let command = Command::Watch { keys: keys.map(|(key, _)| key).collect() };
+            return self.start_try(id, Trying::Versions(stopped), command, now, routing);
         }
         let Some(at) = client.to_try.pop_front() else {
             let untold = client
@@ -242,6 +279,15 @@ impl Coordinator {
                     client.to_try.push_front(at);
                     self.try_next(id, now, routing);
                     continue;
+                }
+                (Some(Trying::Versions(stopped)), Outcome::Done { reply, .. }) => {
+                    let found = std::mem::replace(reply, Reply::Nil);
+                    let versions = if let Reply::Array(versions) = found { versions } else { Vec::new() };
+                    let (mut rest, tries) = (&versions[..], &client.tries);
+                    client.to_try.retain(|at| {
+                        let own = rest.split_off(..awaited(&tries[*at].step).len()).unwrap_or_default();
+                        stop_waiting::predates(&tries[*at].step, own, stopped, client.session.hlc)
+                    });
                 }
                 (Some(Trying::Groups(at)), Outcome::Done { reply, .. }) if !reply.is_error() => {
                     // This try also sees the entries for which the client was woken meanwhile.
@@ -321,6 +367,7 @@ impl Coordinator {
 
     /// The client has closed its connection.
     pub(super) fn close_blocked(&mut self, connection: ConnectionId) {
+        self.blocked.stopped.remove(&connection);
         if let Some(id) = self.blocked.by_connection.get(&connection).copied() {
             self.blocked.end(id);
         }

@@ -90,6 +90,8 @@ pub struct Stream {
     lost_leaders: BTreeMap<u64, BTreeSet<NodeId>>,
     /// The scripts that were withdrawn and have no answer yet.
     withdrawn: BTreeSet<u64>,
+    /// Pops whose clients have disconnected, each with the only leader that may get it.
+    abandoned: BTreeMap<u64, Option<NodeId>>,
 }
 
 impl Stream {
@@ -109,6 +111,7 @@ impl Stream {
             busy: None,
             lost_leaders: BTreeMap::new(),
             withdrawn: BTreeSet::new(),
+            abandoned: BTreeMap::new(),
         }
     }
 
@@ -156,6 +159,9 @@ impl Stream {
 
     /// Sends the leader all that it was not sent yet.
     pub fn send(&mut self, leader: Option<NodeId>, incarnation: Incarnation, now: Mono, outbox: &mut Outbox) {
+        if !self.abandoned.is_empty() {
+            self.withdraw_abandoned(leader);
+        }
         if self.target != leader {
             self.withdraw_scripts();
             self.target = leader;
@@ -209,6 +215,26 @@ impl Stream {
                 self.pending_bytes -= std::mem::replace(&mut pending.deed, Deed::Nothing).weight_bytes();
                 pending.client = None;
                 self.withdrawn.insert(pending.number);
+            }
+        }
+    }
+
+    /// The client of this pop has disconnected. At another leader it would arrive much later, and
+    /// could take an element that was pushed in between.
+    pub(crate) fn abandon(&mut self, number: u64) {
+        let pending = self.at(number).map(|at| &self.pending[at]);
+        if let Some(pending) = pending.filter(|pending| matches!(pending.deed, Deed::Apply(_))) {
+            self.abandoned.insert(number, pending.handed_to.last().copied());
+        }
+    }
+
+    fn withdraw_abandoned(&mut self, leader: Option<NodeId>) {
+        let Some(leader) = leader else { return };
+        let is_moved = |_: &u64, only: &mut Option<NodeId>| *only.get_or_insert(leader) != leader;
+        for (number, _) in self.abandoned.extract_if(.., is_moved).collect::<Vec<_>>() {
+            if let Some(pending) = self.at(number).map(|at| &mut self.pending[at]) {
+                self.pending_bytes -= std::mem::replace(&mut pending.deed, Deed::Nothing).weight_bytes();
+                pending.client = None;
             }
         }
     }
@@ -354,6 +380,9 @@ impl Stream {
         let deed = std::mem::replace(&mut pending.deed, Deed::Nothing);
         if deed != Deed::Nothing {
             self.pending_bytes -= deed.weight_bytes();
+        }
+        if !self.abandoned.is_empty() {
+            self.abandoned.remove(&pending.number);
         }
         if matches!(deed, Deed::Run(_) | Deed::Nothing) {
             self.lost_leaders.remove(&pending.number);

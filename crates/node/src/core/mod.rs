@@ -231,8 +231,8 @@ impl Core {
             }
             Input::StopWaiting { connection } => {
                 self.pass_on_arrived();
-                self.sibling_reads.stop_waiting(connection);
-                self.coordinator.stop_waiting(connection, now.mono);
+                let is_held_back = self.sibling_reads.stop_waiting(connection);
+                self.coordinator.stop_waiting(connection, is_held_back, now.mono);
             }
             Input::Subscribe { connection, subscription, is_on } => {
                 self.subscribe(connection, subscription, is_on);

@@ -60,10 +60,10 @@ impl SiblingReads {
     }
 
     /// The requests that are held back must not wait once they begin (`Input::StopWaiting`).
-    pub(super) fn stop_waiting(&mut self, connection: ConnectionId) {
-        if let Some(away) = self.connections.get_mut(&connection) {
-            away.behind.iter_mut().for_each(|(_, body)| clear_timeout(body));
-        }
+    /// Returns whether one is a blocking command that would have.
+    pub(super) fn stop_waiting(&mut self, connection: ConnectionId) -> bool {
+        let behind = self.connections.get_mut(&connection).into_iter().flat_map(|away| &mut away.behind);
+        behind.fold(false, |any, (_, body)| any | clear_timeout(body))
     }
 }
 

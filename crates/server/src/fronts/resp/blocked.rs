@@ -12,6 +12,7 @@ use super::connection::{Awaited, Connection, SMALL_BYTES};
 use bytes::BytesMut;
 use node::core::Core;
 use node::io::Input;
+use proto::error::{ErrorKind, Failure};
 use proto::ids::RequestId;
 use proto::limits::{MAX_CONNECTION_REQUEST_BYTES, MAX_NODE_REQUEST_BYTES};
 use proto::outcome::Outcome;
@@ -34,13 +35,18 @@ impl Connection {
     /// The blocking command has its outcome. Returns the one for the client.
     pub(super) fn unblocked(&mut self, request: RequestId, mut outcome: Outcome) -> Outcome {
         let has_overflowed = std::mem::take(&mut self.has_overflowed);
-        if let Outcome::Done { reply: reply @ (Reply::Nil | Reply::NilArray), .. } = &mut outcome {
-            if self.is_disconnected() {
+        match &mut outcome {
+            Outcome::Done { reply: Reply::Nil | Reply::NilArray, .. }
+            | Outcome::Failed(Failure { kind: ErrorKind::Unknown, .. })
+                if self.is_disconnected() =>
+            {
                 self.pipeline.silence(request);
                 (self.input, self.is_closing) = (BytesMut::new(), true);
-            } else if has_overflowed {
+            }
+            Outcome::Done { reply: reply @ (Reply::Nil | Reply::NilArray), .. } if has_overflowed => {
                 *reply = Reply::error(TOO_MUCH_INPUT);
             }
+            _ => {}
         }
         outcome
     }
