@@ -94,7 +94,10 @@ fn open(arguments: &Import, progress: &mut Progress) -> Result<Source, Failure> 
     }
     let file = arguments.file.as_deref().filter(|file| *file != Path::new("-"));
     let Some(file) = file else { return recognized(BufReader::with_capacity(BUFFER_BYTES, io::stdin())) };
-    let unread = |error| Failure::bad_input(format!("cannot read {}: {error}", file.display()));
+    // The name may be a URL that was meant for --from-redis.
+    let name = file.to_string_lossy();
+    let unread =
+        |error| Failure::bad_input(format!("cannot read {}: {error}", proto::printable::redact_url(&name)));
     let mut opened = File::open(file).map_err(unread)?;
     let source = recognized(BufReader::with_capacity(BUFFER_BYTES, opened.try_clone().map_err(unread)?))?;
     let Source::Rdb(from) = source else { return Ok(source) };
