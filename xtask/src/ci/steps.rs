@@ -175,7 +175,7 @@ fn from_source() -> Vec<Step> {
         Step {
             name: "simulation",
             path: Some("crates/sim/src/main.rs"),
-            commands: &["{target}/ci/sim --seeds 150", "{target}/ci/sim --from {seed} --seeds 50"],
+            commands: &["{target}/ci/sim --seeds 150"],
             ..Step::DEFAULT
         },
         Step {
@@ -283,6 +283,15 @@ mod tests {
             assert_eq!(names.len(), steps.len());
             assert!(steps.iter().all(|step| !step.commands.is_empty()));
         }
+    }
+
+    /// A fresh seed could fail a change for a bug that it did not bring.
+    #[test]
+    fn only_the_soak_draws_fresh_seeds() {
+        let draws = |steps: Vec<Step>| {
+            steps.iter().flat_map(|step| step.commands).any(|line| line.contains("{seed}"))
+        };
+        assert!(!draws(gate()) && draws(soak()));
     }
 
     #[test]
