@@ -36,6 +36,8 @@ pub(crate) struct Meter {
     next_check: AtomicU64,
     /// Memory that library functions hold outside the Lua heap.
     reserved_bytes: AtomicUsize,
+    /// Calls of string functions in this run.
+    string_calls: AtomicUsize,
     limits: Mutex<Limits>,
 }
 
@@ -54,6 +56,7 @@ impl Meter {
             is_charging: true.into(),
             next_check: 0.into(),
             reserved_bytes: 0.into(),
+            string_calls: 0.into(),
             limits: Mutex::new(limits),
         }
     }
@@ -67,7 +70,13 @@ impl Meter {
         // Many short scripts in one MULTI must not escape the CPU limit.
         let delay = if budget.used == 0 { CPU_CHECK_INTERVAL } else { Duration::ZERO };
         self.limits().next_cpu_check = Instant::now() + delay;
+        self.string_calls.store(0, Relaxed);
         self.set(budget);
+    }
+
+    /// Counts a call of a string function, and returns how many this run has made.
+    pub(crate) fn count_string_call(&self) -> usize {
+        self.string_calls.fetch_add(1, Relaxed) + 1
     }
 
     /// The budget with everything that was charged.

@@ -2,6 +2,7 @@
 -- the next one finds. `own` has the functions and libraries that are written in Rust. `catch` and
 -- `compile` are from `metered.lua`, and `protect` is Lua's own xpcall.
 local own, catch, compile, protect = ...
+local short_strings = own.short_strings
 local error, ipairs, pairs, rawset, select, setfenv, setmetatable, tostring, type, unpack =
   error, ipairs, pairs, rawset, select, setfenv, setmetatable, tostring, type, unpack
 local seed_random = math.randomseed
@@ -107,7 +108,10 @@ local function run(body, call, protected_call, keys, arguments, seconds, seed, c
   local environment = called and {} or { KEYS = keys, ARGV = arguments }
   environment._G = environment
   local functions, is_loading = {}, called ~= nil
-  failed_line = nil
+  failed_line, short_strings.environment = nil, environment
+  if short_strings.is_on then
+    short_strings.off()
+  end
 
   local function of_redis()
     local library = copiers.redis()
@@ -187,7 +191,7 @@ local function run(body, call, protected_call, keys, arguments, seconds, seed, c
     is_ok, result = protect(function() return functions[called].callback(keys, arguments) end, locate)
   end
   -- Neither the cached script nor this file may keep the run's values alive.
-  find = nil
+  find, short_strings.environment = nil, nil
   setfenv(body, NOTHING)
   if not is_ok then
     return false, catch(result), failed_line

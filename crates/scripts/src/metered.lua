@@ -180,8 +180,13 @@ function math.min(...)
   return min(...)
 end
 
+local short_gmatch = strings.switch.gmatch
+
 function string.gmatch(subject, pattern)
-  if type(subject) ~= "string" and type(subject) ~= "number" then
+  local following = short_gmatch(subject, pattern)
+  if following then
+    return following
+  elseif type(subject) ~= "string" and type(subject) ~= "number" then
     expected(1, "gmatch", "string", subject)
   elseif type(pattern) ~= "string" and type(pattern) ~= "number" then
     expected(2, "gmatch", "string", pattern)
@@ -353,5 +358,7 @@ local function compile(text, name, units_per_byte)
   end
   return compiled
 end
+
+own.short_strings = strings.switch
 
 return catch, compile

@@ -291,6 +291,24 @@ impl<'a> Pattern<'a> {
         }
     }
 
+    /// The longest subject on which any backtracking matcher needs at most `steps` steps, for all
+    /// start positions together. `None` if there is none, or if matching can raise an error.
+    pub(crate) fn longest_subject(&self, steps: f64) -> Option<usize> {
+        let (mut steps, mut exponent) = (steps / (self.items.len() + 1) as f64, 1);
+        for item in &self.items {
+            match item {
+                Item::Mistake(_) => return None,
+                Item::Longest { repeats: false, .. } => steps /= 2.0,
+                Item::Longest { .. } | Item::Shortest(_) | Item::Again(_) | Item::Balanced(..) => {
+                    exponent += 1
+                }
+                Item::One(_) | Item::Open(_) | Item::Close(_) | Item::Frontier(_) | Item::End => {}
+            }
+        }
+        let is_finished = self.captures.iter().all(|(kind, _)| *kind != Kind::Unfinished);
+        (steps.powf(1.0 / f64::from(exponent)) as usize).checked_sub(1).filter(|_| is_finished)
+    }
+
     pub(crate) fn capture_count(&self) -> usize {
         self.captures.len()
     }

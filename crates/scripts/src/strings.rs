@@ -17,6 +17,14 @@ const CONCAT: &str = "concat";
 const INDEX: &str = "index";
 /// A call from Rust into Lua.
 const CALLBACK_UNITS: usize = 40;
+/// Lua's own matcher gets a subject of at most so many bytes, and only if its worst case is within
+/// so many steps (`short_strings.lua`).
+const UNMETERED_BYTES: usize = 1_024;
+const UNMETERED_STEPS: f64 = 2e6;
+/// The fast paths begin after so many calls in one run.
+const CALLS_UNTIL_FAST: usize = 10_000;
+/// The registry slot of the Lua function that switches them on.
+const SWITCH_ON: &str = "switch_on";
 
 /// The replacements. `metered.lua` installs them.
 pub(crate) fn library(lua: &Lua, meter: &Arc<Meter>) -> mlua::Result<Table> {
@@ -26,17 +34,33 @@ pub(crate) fn library(lua: &Lua, meter: &Arc<Meter>) -> mlua::Result<Table> {
         lua.set_named_registry_value(slot, function)?;
     }
     let library = Exports::new(lua, meter)?;
-    library.add("find", |call| find(call, true))?;
-    library.add("match", |call| find(call, false))?;
-    library.add("next_match", next_match)?;
-    library.add("gsub", gsub)?;
+    library.add("find", |call| counted(call).and_then(|()| find(call, true)))?;
+    library.add("match", |call| counted(call).and_then(|()| find(call, false)))?;
+    library.add("next_match", |call| counted(call).and_then(|()| next_match(call)))?;
+    library.add("gsub", |call| counted(call).and_then(|()| gsub(call)))?;
     library.add("rep", rep)?;
-    library.add("upper", |call| changed(call, <[u8]>::make_ascii_uppercase))?;
-    library.add("lower", |call| changed(call, <[u8]>::make_ascii_lowercase))?;
+    library.add("upper", |call| counted(call).and_then(|()| changed(call, <[u8]>::make_ascii_uppercase)))?;
+    library.add("lower", |call| counted(call).and_then(|()| changed(call, <[u8]>::make_ascii_lowercase)))?;
     library.add("reverse", |call| changed(call, <[u8]>::reverse))?;
-    library.add("format", format)?;
-    library.add("concat", concat)?;
+    library.add("format", |call| counted(call).and_then(|()| format(call)))?;
+    library.add("concat", |call| counted(call).and_then(|()| concat(call)))?;
+    library.add("longest_subject", |call| {
+        let longest = Pattern::compile(&call.bytes(1)?, call.meter)?.longest_subject(UNMETERED_STEPS);
+        Ok(longest.map_or(-1, |longest| longest.min(UNMETERED_BYTES) as i64))
+    })?;
+    let switch: Table =
+        lua.load(include_str!("short_strings.lua")).set_name(errors::SANDBOX).call(&library.table)?;
+    lua.set_named_registry_value(SWITCH_ON, switch.get::<Function>("on")?)?;
+    library.table.set("switch", switch)?;
     Ok(library.table)
+}
+
+/// Counts a call of a function that has a fast path, and switches these on after many.
+fn counted(call: &Call<'_>) -> mlua::Result<()> {
+    if call.meter.count_string_call() == CALLS_UNTIL_FAST {
+        call.lua.named_registry_value::<Function>(SWITCH_ON)?.call::<()>(())?;
+    }
+    Ok(())
 }
 
 /// The offset of a position, which counts from 1 or back from -1.

@@ -35,15 +35,27 @@ const LETTERS: &[&str] = &[
     "a", "a", "a", "b", "b", "(", ")", "1", " ", "\\v", "Z", "]", "-", "^", "%", "_", "\\0", "\\127", "\\200",
 ];
 
+/// Enough calls to switch the fast paths on.
+const MANY_CALLS: &str = "for _ = 1, 10000 do string.upper('') end";
+
 #[test]
 fn string_functions_agree_with_those_of_lua() {
+    agree_after("", 200);
+}
+
+#[test]
+fn the_fast_paths_agree_with_lua_too() {
+    agree_after(MANY_CALLS, 50);
+}
+
+fn agree_after(prologue: &str, rounds: usize) {
     let (original, mut scripts) = (mlua::Lua::new(), LuaScripts::default());
     let mut state = 1_u64;
     let mut draw = |below: usize| {
         state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         (state >> 33) as usize % below
     };
-    for _ in 0..200 {
+    for _ in 0..rounds {
         let mut cases = Vec::new();
         for _ in 0..100 {
             // An empty string ends a decimal escape before a digit.
@@ -58,7 +70,7 @@ fn string_functions_agree_with_those_of_lua() {
                 draw(12) as i64 - 4
             ));
         }
-        let source = format!("{CHECK} return {{{}}}", cases.join(",\n"));
+        let source = format!("{prologue} {CHECK} return {{{}}}", cases.join(",\n"));
         let expected: Vec<mlua::LuaString> = original.load(&source).eval().expect("it runs");
         let Ok(Reply::Array(found)) = run_with(&mut scripts, &source, &[]) else { panic!("{source}") };
         assert_eq!(found.len(), cases.len());
@@ -73,4 +85,22 @@ fn a_long_pattern_needs_no_deep_stack() {
     let source = "return {string.find(string.rep('a', 400000), string.rep('a?', 400000))}";
     assert_eq!(run(source), Reply::Array(vec![Reply::Int(1), Reply::Int(400_000)]));
     fails("return string.find('a', string.rep('a?', 600000))", "pattern too complex");
+}
+
+#[test]
+fn a_short_pattern_that_backtracks_is_metered() {
+    let source = format!("{MANY_CALLS} return string.find(string.rep('a', 60), string.rep('a*', 20) .. 'b')");
+    let error = run_with(&mut LuaScripts::default(), &source, &[]).expect_err("it takes years");
+    assert!(format!("{error:?}").contains("work units"), "{error:?}");
+}
+
+#[test]
+fn the_fast_paths_begin_after_many_calls_and_end_with_the_run() {
+    let mut scripts = LuaScripts::default();
+    let source = format!(
+        "local first = string.find {MANY_CALLS} return first ~= string.find and ('').find == string.find"
+    );
+    for _ in 0..2 {
+        assert_eq!(run_with(&mut scripts, &source, &[]), Ok(Reply::Int(1)));
+    }
 }
