@@ -1,4 +1,5 @@
-//! The integration tests of the directory crate. They are one program, which links faster than many.
+//! The integration tests of the directory crate. They are one program, which links faster than
+//! many.
 
 mod planner;
 mod stored_forms;

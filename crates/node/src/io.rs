@@ -91,8 +91,8 @@ pub enum Input {
         /// The peer.
         node: NodeId,
     },
-    /// A core is in a long step or drain, usually because of a slow command. The driver repeats this
-    /// at least every 100 ms while it lasts. That core itself gets it before its next drain.
+    /// A core is in a long step or drain, usually because of a slow command. The driver repeats
+    /// this at least every 100 ms while it lasts. That core itself gets it before its next drain.
     Busy(Busy),
     /// Another core of this node has put out this mail.
     Mail(Mail),

@@ -294,7 +294,8 @@ fn a_message_reaches_the_subscribers_of_all_nodes_and_leaves_a_transaction_when_
     assert_eq!(cluster.call(0, "PUBLISH news cut"), Reply::Int(2), "what is sent during a cut is missed");
 }
 
-/// Sends these commands on one connection, whose client disconnects a moment later. Returns the last.
+/// Sends these commands on one connection, whose client disconnects a moment later. Returns the
+/// last.
 fn ask_and_disconnect(cluster: &mut Cluster, at: usize, lines: &[&str]) -> (usize, u64) {
     let connection = ConnectionId(1_000 + cluster.next_request);
     let requests: Vec<u64> =

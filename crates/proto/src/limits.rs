@@ -281,7 +281,8 @@ pub const DEFAULT_DEADLINE_MS: u64 = 2_000;
 /// The longest deadline that a request may name, in milliseconds.
 pub const MAX_DEADLINE_MS: u64 = 600_000;
 /// How long a worker thread may stay in one turn of its loop, in milliseconds. Until then its node
-/// keeps its leaderships, and default deadlines are extended. Afterwards the worker counts as stuck.
+/// keeps its leaderships, and default deadlines are extended. Afterwards the worker counts as
+/// stuck.
 pub const MAX_BUSY_MS: u64 = 20_000;
 /// The longest extension of the default deadline of a script or command over several shards, in
 /// milliseconds. It runs again whenever its keys have changed, so its limit is lower.

@@ -30,7 +30,8 @@ impl Ending {
     }
 }
 
-/// A blocking command, the write that would serve it, and the command that must then find the element.
+/// A blocking command, the write that would serve it, and the command that must then find the
+/// element.
 const CASES: [(&str, &str, &str); 10] = [
     ("BLPOP jobs 0", "RPUSH jobs job", "LPOP jobs"),
     ("BRPOP other jobs 0", "RPUSH jobs job", "LPOP jobs"),

@@ -3,7 +3,8 @@
 //! Blocking commands and `WAIT` behave as if their timeout had expired. A blocking command still
 //! gets its first attempt, but must not take an element that was pushed after the disconnect:
 //!
-//! * An attempt that begins later first reads the versions of its keys, and leaves newer ones alone.
+//! * An attempt that begins later first reads the versions of its keys, and leaves newer ones
+//!   alone.
 //! * An attempt that is in flight is not sent to another leader.
 
 use crate::coordinator::Coordinator;
@@ -32,8 +33,8 @@ pub(crate) fn clear_timeout(body: &mut Request) -> bool {
 const OWN_WRITES_MS: u64 = 20;
 
 /// Whether an operation can only consume what its keys held at `stopped`, or what the client itself
-/// has pushed. `versions` is the reply of `Command::Watch` for these keys, and `session` the time of
-/// the client's last write.
+/// has pushed. `versions` is the reply of `Command::Watch` for these keys, and `session` the time
+/// of the client's last write.
 pub(super) fn predates(step: &Step, versions: &[Reply], stopped: Timestamp, session: Timestamp) -> bool {
     let limit = stopped.max(session.min(Timestamp::from_wall_ms(stopped.wall_ms() + OWN_WRITES_MS)));
     let is_old = |version: Timestamp| version <= limit || version == session;

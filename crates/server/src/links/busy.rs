@@ -38,8 +38,8 @@ impl Links {
         self.busy_notices.clone()
     }
 
-    /// Reports a notice that this outgoing link has read. The peer sends no frames meanwhile, so the
-    /// notice also keeps its own link to this node open.
+    /// Reports a notice that this outgoing link has read. The peer sends no frames meanwhile, so
+    /// the notice also keeps its own link to this node open.
     pub(super) fn take_busy_notice(&mut self, at: usize, now: Mono) {
         let Some(out) = &mut self.outgoing[at] else { return };
         let (true, &Target::Member(node)) = (std::mem::take(&mut out.link.has_busy_notice), &out.target)
