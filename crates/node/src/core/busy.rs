@@ -101,6 +101,7 @@ impl Core {
         if std::mem::take(&mut self.busy.is_own_new) && gap > REPORT_SPAN {
             self.time.ignore_echoes_before(now);
             self.peers.excuse(gap, now);
+            self.mesh.excuse(gap, now);
             self.disk_health.excuse(gap, now);
         }
     }

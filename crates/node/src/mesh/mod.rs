@@ -113,6 +113,11 @@ impl Mesh {
         }
     }
 
+    /// This node was too busy to read for so long. That time is no silence of its links.
+    pub(crate) fn excuse(&mut self, span: Duration, now: Mono) {
+        self.hearings.values_mut().for_each(|hearing| hearing.last = now.min(hearing.last + span));
+    }
+
     /// Takes in link states from a peer. Returns the nodes whose link states are news: they receive
     /// from other nodes than before. This node passes these states on at once. `is_member` is true
     /// for the nodes that may have one.
