@@ -82,7 +82,7 @@ pub const MAX_TRANSACTION_COMMANDS: usize = 65_536;
 /// have the outcome yet.
 pub const MAX_UNFINISHED_TRANSACTIONS: usize = 16_384;
 /// Bytes of the write commands and published messages of a script, or of all scripts of one MULTI.
-pub const MAX_SCRIPT_EFFECT_BYTES: usize = 8 * 1024 * 1024;
+pub const MAX_SCRIPT_EFFECT_BYTES: usize = 24 * 1024 * 1024;
 /// Bytes of the reply of a script, or of a MULTI that contains one (`Reply::weight_bytes`).
 pub const MAX_SCRIPT_REPLY_BYTES: usize = 32 * 1024 * 1024;
 /// Bytes of the names of the keys that a script uses, with 16 more for each key.
@@ -94,11 +94,11 @@ pub const MAX_SCRIPT_GROWTH_BYTES: u64 = 128 * 1024 * 1024;
 pub const MAX_SCRIPT_MEMORY_BYTES: usize = 64 * 1024 * 1024;
 /// Work units of a script, or of all scripts of one MULTI, unless the node is configured otherwise.
 /// One unit is one Lua instruction.
-pub const DEFAULT_SCRIPT_BUDGET: u64 = 400_000_000;
+pub const DEFAULT_SCRIPT_BUDGET: u64 = 800_000_000;
 /// The smallest script budget that can be configured.
 pub const MIN_SCRIPT_BUDGET: u64 = 100_000;
 /// The largest script budget that can be configured.
-pub const MAX_SCRIPT_BUDGET: u64 = 100 * DEFAULT_SCRIPT_BUDGET;
+pub const MAX_SCRIPT_BUDGET: u64 = 50 * DEFAULT_SCRIPT_BUDGET;
 /// Work units of a library during FUNCTION LOAD.
 pub const LIBRARY_LOAD_BUDGET: u64 = 50_000_000;
 /// CPU time of a script in milliseconds, for the work that cannot be counted in units. A budget

@@ -5,6 +5,7 @@ use bytes::Bytes;
 use proto::command::{Command, Request};
 use proto::commands::parse;
 use proto::database::Database;
+use proto::limits::MAX_SCRIPT_EFFECT_BYTES;
 use proto::ops::Watch;
 use proto::reply::Reply;
 use proto::script::{Data, Interpreter, Script};
@@ -26,7 +27,7 @@ impl Interpreter for Lines {
             assert_ne!(line, "panic");
             if line == "much" {
                 let set = [Bytes::from("SET"), Bytes::from("much"), Bytes::from(vec![b'x'; 1 << 20])];
-                last = (0..9).map(|_| data.call(&set)).last().expect("nine answers");
+                last = (0..=MAX_SCRIPT_EFFECT_BYTES >> 20).map(|_| data.call(&set)).last().expect("answers");
                 continue;
             }
             let before = match &last {
