@@ -11,8 +11,8 @@ state k
 1: SET k v → OK
 3: SET@causal k w → OK (tentative)
 3 finds the clock of 3 wrong
-2 finds the clock of 3 wrong
 1 finds the clock of 3 wrong
+2 finds the clock of 3 wrong
 k at 1 2 3: "w"
 
 1: SET@causal k x
