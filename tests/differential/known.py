@@ -503,10 +503,33 @@ def no_cached_cardinality(command: Command) -> Argv | None:
 @effect
 def corrupted_hyperloglog(case: Case) -> bool:
     """A HyperLogLog that a string command has damaged is rejected at once. Redis checks only the part that it reads."""
-    if not case.named("PF.*") or not error(case.quartet, "^INVALIDOBJ"):
-        return False
+    return case.named("PF.*") and error(case.quartet, "^INVALIDOBJ") and bool(edited_hyperloglogs(case))
+
+
+def edited_hyperloglogs(case: Case) -> set[bytes]:
     edits = (earlier for earlier, _ in case.history if re.fullmatch("APPEND|SETRANGE|SETBIT|BITFIELD|BITOP", earlier.name))
-    return any(b"hll" in key for edit in edits for key in edit.keys)
+    return {key for edit in edits for key in edit.keys if b"hll" in key}
+
+
+@effect
+def edited_hyperloglog_header(case: Case) -> bool:
+    """PFADD and PFMERGE write a new header. Redis keeps the header bits that a string command has set."""
+    reads_bytes = case.named("GET.*|MGET|SUBSTR|BITCOUNT|BITPOS|BITFIELD.*|SETBIT")
+    return reads_bytes and not edited_hyperloglogs(case).isdisjoint(case.command.keys)
+
+
+@effect
+def score_is_no_position(case: Case) -> bool:
+    """A member with a negative or huge score has no position. Redis converts the score to an unsigned integer."""
+    if not case.named("GEO(HASH|POS|DIST|SEARCH.*|RADIUSBYMEMBER.*)"):
+        return False
+    writers = (earlier for earlier, _ in case.history if re.fullmatch("Z.*|COPY|RENAME.*|RESTORE", earlier.name))
+    if not any(set(writer.keys) & set(case.command.keys) for writer in writers):
+        return False
+    if case.named("GEO(HASH|POS)"):
+        pairs = zip(case.redis.items, case.quartet.items, strict=False)
+        return any(ours.is_nil and not theirs.is_nil for theirs, ours in pairs)
+    return case.quartet.is_nil or error(case.quartet, "could not decode requested zset member")
 
 
 @reply
