@@ -97,6 +97,16 @@ pub(super) fn soak() -> Vec<Step> {
         limit: Duration::from_secs(60 * 60),
         ..Step::DEFAULT
     });
+    // Any change of timing gives each seed another run, so these cannot judge a single change.
+    steps.push(Step {
+        name: "planted bugs are caught by pinned seeds",
+        tools: &[NEXTEST],
+        commands: &[
+            "cargo nextest run --cargo-profile ci --locked -p sim -p node --features sim/planted,node/planted --test simulation -E test(/^planted::/)",
+        ],
+        limit: Duration::from_secs(90 * 60),
+        ..Step::DEFAULT
+    });
     steps.push(Step {
         name: "simulation at length",
         commands: &["cargo run --profile soak --locked -p sim -- --from {seed} --minutes 30"],
@@ -179,15 +189,15 @@ fn from_source() -> Vec<Step> {
             ..Step::DEFAULT
         },
         Step {
-            name: "planted bugs are caught",
-            path: Some("crates/sim/tests/planted.rs"),
+            name: "planted bugs are caught by stories",
+            path: Some("crates/sim/tests/planted_stories.rs"),
             commands: &[
-                "cargo nextest run --cargo-profile ci --locked -p sim -p node --features sim/planted,node/planted --test simulation --test scenarios -E test(/^planted/)~|~package(node)",
+                "cargo nextest run --cargo-profile ci --locked -p sim -p node --features sim/planted,node/planted --test simulation --test scenarios -E test(/^planted_stories::/)~|~package(node)",
             ],
             fallback: Some((
                 NEXTEST,
                 &[
-                    "cargo test --profile ci --locked -p sim -p node --features sim/planted,node/planted --test simulation --test scenarios",
+                    "cargo test --profile ci --locked -p sim -p node --features sim/planted,node/planted --test simulation --test scenarios -- --skip planted::",
                 ],
             )),
             ..Step::DEFAULT
