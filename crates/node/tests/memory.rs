@@ -4,6 +4,7 @@
 use crate::cluster::Cluster;
 use proto::error::ErrorKind;
 use proto::outcome::Outcome;
+use proto::reply::Reply;
 
 const KIB: u64 = 1024;
 const LIMIT: u64 = 8 * 1024 * KIB;
@@ -55,6 +56,17 @@ fn a_pipeline_of_small_commands_with_large_effects_stays_within_the_limit() {
     let (done, refused) =
         pipeline(&mut cluster, (0..1_000).map(|n| format!("SUNIONSTORE {{t}}u{n} {{t}}a {{t}}u{}", n / 2)));
     assert!(done >= 60 && refused > 0, "{done} were done and {refused} refused");
+}
+
+#[test]
+fn a_sort_that_stores_one_value_many_times_is_weighed_by_all_copies() {
+    let mut cluster = Cluster::with_memory(1, 1, Some(2 * LIMIT));
+    cluster.ready();
+    cluster.call(0, &format!("SETRANGE {{t}}value:a {} x", 256 * KIB - 1));
+    cluster.call(0, &format!("RPUSH {{t}}list {}", ["a"; 100].join(" ")));
+    let sort = "SORT {t}list ALPHA GET {t}value:* STORE {t}copies";
+    assert_eq!(cluster.fails(0, sort), ErrorKind::OutOfMemory);
+    assert_eq!(cluster.call(0, &format!("{sort} LIMIT 0 10")), Reply::Int(10));
 }
 
 #[test]

@@ -7,7 +7,7 @@
 //! The estimate is an upper bound, in the unit in which the state counts its bytes. It holds for
 //! the state as it is now. The caller adds what is under way before the write (`core::memory`).
 
-use crate::state_machine::types::{sorted_set_unions, sorted_sets};
+use crate::state_machine::types::{sort, sorted_set_unions, sorted_sets};
 use bytes::Bytes;
 use proto::ops::{
     BitStep, BitmapWrite, HashWrite, KeyWrite, ListWrite, SelectionWrite, SetOperation, SetWrite,
@@ -98,7 +98,7 @@ pub(crate) fn weigh<'a>(state: &ShardState, write: &'a Write) -> Growth<'a> {
             let (to, from) = write.keys();
             let gets = match write {
                 SelectionWrite::Sorted { query, .. } if query.looks_elsewhere() => {
-                    query.get.len() as u64 * proto::limits::MAX_VALUE_BYTES as u64
+                    query.get.len() as u64 * held(from) + sort::fetched_bytes(state, from, query)
                 }
                 SelectionWrite::Sorted { query, .. } => query.get.len() as u64 * held(from),
                 SelectionWrite::Places { .. } => 0,

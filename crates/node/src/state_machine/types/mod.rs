@@ -31,7 +31,7 @@ mod long_double;
 mod scan;
 pub(crate) mod selections;
 pub(crate) mod sets;
-mod sort;
+pub(crate) mod sort;
 pub(crate) mod sorted_set_unions;
 pub(crate) mod sorted_sets;
 mod stream_groups;

@@ -75,7 +75,11 @@ pub(super) fn weight_bytes(state: &ShardState, key: &[u8], query: &SortQuery) ->
 }
 
 /// The bytes of the values that `GET` fetches, at most.
-pub(super) fn fetched_bytes(state: &ShardState, key: &[u8], query: &SortQuery) -> u64 {
+pub(crate) fn fetched_bytes(state: &ShardState, key: &[u8], query: &SortQuery) -> u64 {
+    let visited = elements(state, key).map_or(0, |all| all.len()).saturating_mul(1 + query.get.len());
+    if may_combine(&[visited], SetOperation::Union).is_err() {
+        return 0; // the command is rejected before it fetches anything
+    }
     let most = u64::try_from(query.count).unwrap_or(u64::MAX);
     let fetched = |pattern: &Bytes| {
         let lengths = named_lengths(state, key, pattern);
