@@ -30,37 +30,44 @@ collectgarbage("setstepmul", 0)
 watch()
 
 -- Errors. `caught` raises again if the script has exceeded a limit.
-local function catch(failure)
+local first_byte, BRACKET = string.byte, string.byte("[")
+
+local function catch(failure, interval_before)
   -- A finalizer that is called on a full stack fails before it has made its successor.
   if not watcher[1] then
     watch()
   end
   -- The error may have come from a coroutine that changed the hook's interval.
-  restart_hook()
+  if interval ~= interval_before then
+    restart_hook()
+  elseif type(failure) == "string" and failure ~= "not enough memory" and first_byte(failure) ~= BRACKET then
+    -- The error of a limit is never a string, and this one has no position in the sandbox to remove.
+    return failure
+  end
   return caught(failure)
 end
 
-local function after_pcall(is_ok, ...)
+local function after_pcall(interval_before, is_ok, ...)
   if is_ok then
     return true, ...
   end
-  local failure = catch((...))
+  local failure = catch((...), interval_before)
   local text = type(failure) == "table" and rawget(failure, "err")
   return false, type(text) == "string" and text or failure
 end
 
 function _G.pcall(...)
-  return after_pcall(pcall(...))
+  return after_pcall(interval, pcall(...))
 end
 
 -- Lua runs a message handler where the error was raised. If that is in the hook or in a finalizer,
 -- hooks are off and nothing could stop the handler. So it runs after the stack is unwound, which a
 -- script cannot tell without the debug library.
-local function after_xpcall(handler, is_ok, ...)
+local function after_xpcall(interval_before, handler, is_ok, ...)
   if is_ok then
     return true, ...
   end
-  local is_handled, result = pcall(handler, catch((...)))
+  local is_handled, result = pcall(handler, catch((...), interval_before))
   if not is_handled then
     catch(result)
     result = "error in error handling"
@@ -72,7 +79,7 @@ function _G.xpcall(body, ...)
   if select("#", ...) == 0 then
     error("bad argument #2 to 'xpcall' (value expected)", 2)
   end
-  return after_xpcall((...), pcall(body))
+  return after_xpcall(interval, (...), pcall(body))
 end
 
 -- Coroutines. Each has its own hook, which must follow the interval after every switch.
@@ -99,7 +106,7 @@ local function after_resume(is_ok, ...)
   if is_ok then
     return true, ...
   end
-  return false, catch((...))
+  return false, catch((...), interval)
 end
 
 function coroutine.create(body)

@@ -31,6 +31,7 @@ fn lua_code_is_counted_wherever_it_runs_and_cannot_catch_the_end() {
             "xpcall(error, spin) return 1",
             "local function deep() return 1 + deep() end xpcall(deep, spin)",
             "pcall(spin) redis.call('SET')",
+            "while true do pcall(error, 'x') end",
             "coroutine.resume(coroutine.create(spin)) return 1",
             "while true do coroutine.wrap(function() for i = 1, 100 do end end)() end",
             "local f = coroutine.wrap(function() while true do coroutine.yield() end end) while true do f() end",
@@ -48,6 +49,12 @@ fn lua_code_is_counted_wherever_it_runs_and_cannot_catch_the_end() {
         Reply::Int(0)
     );
     fails("return newproxy(true)", "nonexistent global");
+}
+
+#[test]
+fn a_caught_lua_error_costs_little() {
+    let source = "for i = 1, 10000 do pcall(error, 'x') end";
+    assert_eq!(outcome(&mut LuaScripts::default(), source, 1_000_000).0, None);
 }
 
 #[test]
