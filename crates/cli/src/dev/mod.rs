@@ -23,6 +23,7 @@ mod plan;
 mod presence;
 
 pub use cluster::{Cluster, Death, DevError};
+pub use occupied::check_port;
 pub use plan::{Host, NodePlan, Plan};
 
 pub(crate) use command::run;

@@ -5,8 +5,9 @@
 
 use super::cluster::{DevError, PAUSE, STOP_LIMIT};
 use super::plan::NodePlan;
+use socket2::{Domain, Socket, Type};
 use std::io::{Read, Write};
-use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
+use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::time::{Duration, Instant};
 
 /// A process that was killed keeps its folder and its ports for a moment. A node that still answers
@@ -48,7 +49,20 @@ pub(super) fn by_hand(node: &NodePlan) -> Option<u32> {
 fn used_port(node: &NodePlan) -> Option<(u16, std::io::Error)> {
     // A node on a host of its own also has the ports of that host to itself.
     let host = node.host.parse::<Ipv4Addr>().ok().filter(Ipv4Addr::is_loopback)?;
-    node.ports().into_iter().find_map(|port| TcpListener::bind((host, port)).err().map(|error| (port, error)))
+    node.ports().into_iter().find_map(|port| check_port((host, port).into()).err().map(|error| (port, error)))
+}
+
+/// Checks that a node could listen at this address.
+///
+/// It binds without listening. A process that another thread starts at that moment briefly inherits
+/// the socket, and a listening socket would keep the port in use.
+///
+/// # Errors
+/// The address is in use, or may not be bound.
+pub fn check_port(address: SocketAddr) -> std::io::Result<()> {
+    let socket = Socket::new(Domain::for_address(address), Type::STREAM, None)?;
+    socket.set_reuse_address(true)?;
+    socket.bind(&address.into())
 }
 
 /// Whether a node takes commands. One that is ending does not.
