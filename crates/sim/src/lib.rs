@@ -30,6 +30,7 @@
 pub mod aims;
 pub mod batch;
 mod body;
+mod catch_up;
 mod client_transport;
 pub mod clocks;
 pub mod cores;

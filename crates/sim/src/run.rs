@@ -6,10 +6,13 @@
 //! asked for its contents, at every level. At the end the contents of the nodes and the clients'
 //! history are judged. Then a disaster may come (`disasters`).
 //!
+//! Where the contract lets sessions wait for clocks, `LIVENESS_NS` starts later (`catch_up`).
+//!
 //! Invariant: a run always ends, because virtual time is bounded, and so is the number of events in
 //! a virtual second. A panic anywhere in the core is a failure, even one that the core caught.
 
 use crate::aims::Aim;
+use crate::catch_up::{Deadline, unshared_lead_ms};
 use crate::coverage::Coverage;
 use crate::judges::{Evidence, Judged, as_far_as_known, judge_history};
 use crate::overrides::Overrides;
@@ -227,6 +230,7 @@ fn phases(world: &mut World, judged: &mut Judged) -> u64 {
 /// Runs the world until everything has come to rest and stays so, or until something fails.
 fn come_to_rest(world: &mut World, since: Instant) {
     let mut rests_since = None;
+    let mut deadline = Deadline::new(since, LIVENESS_NS, world.params.drift_ppm);
     while world.failure.is_none() {
         world.run_until(world.next_look().after(100 * MILLISECOND));
         match world.is_converged() {
@@ -236,7 +240,8 @@ fn come_to_rest(world: &mut World, since: Instant) {
             }
             Err(failure) => {
                 rests_since = None;
-                if world.now() >= since.after(LIVENESS_NS) {
+                deadline.observe(world.now(), unshared_lead_ms(world));
+                if world.now() >= deadline.at() {
                     world.fail(failure);
                 } else if world.now() >= since.after(DECISION_NS)
                     && let Err(failure) = world.is_decided()
@@ -245,5 +250,43 @@ fn come_to_rest(world: &mut World, since: Instant) {
                 }
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::disasters::DisasterParams;
+    use crate::members::MemberParams;
+
+    #[test]
+    fn liveness_waits_for_the_clocks_to_catch_up_with_an_unreplicated_shard() {
+        let mut params = Params::draw_aimed(1, Some(50), Some(Aim::Nowhere));
+        (params.nodes, params.replicas, params.shards, params.most_cores) = (2, 1, 2, 1);
+        (params.members, params.disasters) = (MemberParams::default(), DisasterParams::NONE);
+        (params.network.loss_ppm, params.founding_by_messages) = (0, false);
+        (params.workload.clients, params.workload.brief) = (4, false);
+        params.workload.weak.acks_percent = 0;
+        let mut world = World::new(params, TraceParams::default());
+        world.plan = None;
+        world.run_until(Instant(3 * SECOND));
+        world.heal();
+        come_to_rest(&mut world, Instant(3 * SECOND));
+
+        // The second node restarts alone, so nothing contradicts its clock. The lead is longer than
+        // the timeout: a session that sees that time once cannot finish within it.
+        world.crash_for(0, false, 3_600 * SECOND);
+        world.crash_for(1, false, SECOND);
+        world.machines[1].clocks.jump_wall(75_000);
+        world.run_until(world.now().after(6 * SECOND));
+        world.heal();
+        world.settle();
+        let healed_at = world.now();
+        come_to_rest(&mut world, healed_at);
+
+        assert!(world.failure.is_none(), "{:?}", world.failure);
+        assert!(world.now() > healed_at.after(LIVENESS_NS + 2 * REST_NS), "the run did not need to wait");
+        world.judge_holdings().unwrap();
+        judge_history(&world.history()).unwrap();
     }
 }
