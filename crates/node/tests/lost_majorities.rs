@@ -4,6 +4,7 @@ use crate::cluster::{Cluster, text};
 use directory::state::Change;
 use node::core::Core;
 use node::io::Input;
+use node::planted::Planted;
 use proto::ids::{GroupId, NodeId};
 use proto::reply::Reply;
 
@@ -134,4 +135,35 @@ fn a_shard_of_which_nothing_is_left_begins_empty() {
     assert_eq!(cluster.call(others[0], "GET k"), Reply::Nil);
     assert_eq!(cluster.call(others[1], "SET k new"), Reply::OK);
     assert_eq!(cluster.call(others[0], "INCR@causal n"), Reply::Int(1));
+}
+
+/// Writes a key, loses two of three nodes, recovers the shard on the third, and reads the key. The
+/// write is too small to cause a snapshot, so only the log has it.
+fn read_after_forced_recovery(planted: Planted) -> Reply {
+    let mut cluster = Cluster::with_bug(3, 1, planted).upgraded();
+    assert_eq!(cluster.call(0, "SET k v"), Reply::OK);
+    cluster.pass(200);
+    cluster.kill(1);
+    cluster.kill(2);
+    cluster.until("the directory is lost", |cluster| {
+        cluster.core(0).why_not_recover(GroupId::DIRECTORY).is_none()
+    });
+    cluster.order(0, Input::RecoverDirectory { lost: vec![NodeId(2), NodeId(3)] });
+    let leads =
+        |cluster: &Cluster, group| cluster.core(0).views().any(|(id, view, _)| id == group && view.serves);
+    cluster.until("node 1 leads the directory", |cluster| leads(cluster, GroupId::DIRECTORY));
+    cluster.recover(0, GroupId(1), 0);
+    cluster.until("node 1 leads the shard", |cluster| leads(cluster, GroupId(1)));
+    cluster.call(0, "GET k")
+}
+
+#[test]
+fn forced_recovery_keeps_the_log_after_the_last_snapshot() {
+    assert_eq!(read_after_forced_recovery(Planted::Nothing), text("v"));
+}
+
+#[cfg(feature = "planted")]
+#[test]
+fn forced_recovery_that_drops_the_log_is_caught() {
+    assert_eq!(read_after_forced_recovery(Planted::RecoveredWithoutLog), Reply::Nil);
 }

@@ -2,7 +2,11 @@
 //! only say they speak: it has nothing new.
 
 use crate::cluster::{Cluster, text};
+use directory::placement::Seat;
+use directory::state::{Change, DirectoryState};
 use node::core::Core;
+use node::io::Input;
+use proto::ids::{GroupId, NodeId};
 use proto::reply::Reply;
 use proto::versions::Versions;
 
@@ -36,4 +40,44 @@ fn a_cluster_goes_on_to_a_version_when_every_node_speaks_it_and_never_goes_back(
     let refusal = cluster.begin(1).map(|_| ()).expect_err("an earlier version may not understand the log");
     assert!(refusal.to_string().contains("start the newer version"), "{refusal}");
     assert_eq!(cluster.call(0, "GET k"), text("v"));
+}
+
+fn directory(cluster: &Cluster) -> &DirectoryState {
+    cluster.cores[0].as_ref().expect("it runs").directory()
+}
+
+/// Restarts the running nodes together, with a build whose newest protocol version is `version`.
+fn restart_with(cluster: &mut Cluster, version: u8) {
+    let running: Vec<usize> = (0..cluster.cores.len()).filter(|at| cluster.cores[*at].is_some()).collect();
+    running.iter().for_each(|at| cluster.kill(*at));
+    cluster.inputs.clear();
+    cluster.speaks.fill(version);
+    running.iter().for_each(|at| cluster.start(*at));
+    cluster.ready();
+}
+
+/// Before `Versions::COMPLETED`, a removed node stays a member if a move to it is abandoned. It is
+/// gone, so it never reports which versions it speaks.
+#[test]
+fn a_removed_node_that_is_still_a_member_does_not_block_an_upgrade() {
+    let old = Versions::COMPLETED - 1;
+    // The directory has seven replicas and the shard three, so the eighth node has none.
+    let (mut cluster, node, group) = (Cluster::new(8, 1), NodeId(8), GroupId(1));
+    restart_with(&mut cluster, old);
+    cluster.until("all use the old version", |cluster| protocols(cluster) == [old; 8]);
+    cluster.kill(7);
+    let from = directory(&cluster).membership.groups[&group].now.clone();
+    let voters = vec![Seat::Kept(from.voters[0]), Seat::Kept(from.voters[1]), Seat::New(node)];
+    let changes =
+        [Change::Move { group, from, voters, learners: Vec::new() }, Change::Remove { node, force: true }];
+    cluster.inputs.extend(changes.map(|change| (0, Input::Change { change })));
+    cluster.until("the node is removed and the move is abandoned", |cluster| {
+        let membership = &directory(cluster).membership;
+        membership.removed.contains(&node) && !membership.has_replicas(node)
+    });
+
+    assert!(directory(&cluster).members.contains_key(&node), "the old version keeps the member");
+    restart_with(&mut cluster, Versions::OURS.newest);
+    cluster.until("all use the newest version", |cluster| protocols(cluster) == [Versions::OURS.newest; 7]);
+    assert!(!directory(&cluster).members.contains_key(&node), "the upgrade drops the member");
 }

@@ -271,3 +271,36 @@ impl Interpreter for Scripts {
         Ok(Reply::Array(COUNTERS.map(one).into()))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proto::outcome::Certificate;
+
+    /// The judge sees an answer twice if its node is paused while the answer leaves. By the second
+    /// time, the client has sent its next request.
+    #[test]
+    fn a_repeated_answer_is_not_matched_to_the_next_request() {
+        let connection = ConnectionId(FIRST_CONNECTION);
+        let awaits = Some((Asked::Raise, 0));
+        let client = Client { node: 0, process: 1, connection, request: RequestId(1), awaits, seen: 0 };
+        let mut judge = Transacting {
+            random: Random::new(0),
+            clients: [Some(client), None, None, None],
+            count: 2,
+            possible: 2,
+            raised: BTreeSet::new(),
+            handed_out: BTreeSet::new(),
+        };
+        let accepts = |judge: &mut Transacting, request, value| {
+            let reply = Reply::Array(vec![Reply::Int(value); COUNTERS.len()]);
+            let outcome = Outcome::Done { reply, certificate: Certificate::default() };
+            judge.answered(RequestId(request), connection, &outcome).is_ok()
+        };
+        assert!(accepts(&mut judge, 1, 1));
+        let client = judge.clients[0].as_mut().expect("it is connected");
+        (client.request, client.awaits) = (RequestId(2), Some((Asked::Raise, 1)));
+        assert!(accepts(&mut judge, 1, 1), "the repeated answer is ignored");
+        assert!(!accepts(&mut judge, 2, 1), "the answer to the second request is still judged");
+    }
+}

@@ -377,3 +377,55 @@ pub(crate) fn number_of(id: NodeId) -> usize {
 pub(crate) fn id_of(node: usize) -> NodeId {
     NodeId(node as u64 + 1)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::aims::Aim;
+    use crate::disasters::DisasterParams;
+    use crate::members::MemberParams;
+    use std::collections::BTreeSet;
+
+    /// Three nodes without clients or faults, which have converged.
+    fn idle_world() -> World {
+        let mut params = Params::draw_aimed(1, Some(0), Some(Aim::Nowhere));
+        (params.nodes, params.replicas, params.shards, params.most_cores) = (3, 3, 1, 1);
+        (params.members, params.disasters) = (MemberParams::default(), DisasterParams::NONE);
+        (params.network.loss_ppm, params.founding_by_messages) = (0, false);
+        params.left.only_clients = Some(BTreeSet::new());
+        let mut world = World::new(params, TraceParams::default());
+        world.heal();
+        converge(&mut world);
+        world
+    }
+
+    fn converge(world: &mut World) {
+        let limit = world.now().after(20 * SECOND);
+        while let Err(failure) = world.is_converged() {
+            assert!(world.failure.is_none(), "{:?}", world.failure);
+            assert!(world.now() < limit, "the world does not converge: {failure}");
+            world.run_until(world.next_look().after(100 * MILLISECOND));
+        }
+    }
+
+    #[test]
+    fn healing_starts_a_node_whose_restart_is_scheduled_for_later() {
+        let mut world = idle_world();
+        world.crash_for(0, false, 3_600 * SECOND);
+        assert!(world.machines[0].process.is_none());
+        world.heal();
+        world.run_until(world.now().after(SECOND));
+        assert!(world.machines[0].process.is_some(), "the node is still down");
+    }
+
+    #[test]
+    fn a_world_does_not_converge_before_delayed_frames_arrive() {
+        let mut world = idle_world();
+        let arrival = world.now().after(2 * SECOND);
+        world.trouble.clog(0, arrival);
+        // Healing ends the clog, but frames that it has delayed keep their arrival time.
+        world.heal();
+        converge(&mut world);
+        assert!(world.now() >= arrival, "a delayed frame may still carry a write");
+    }
+}

@@ -2,10 +2,11 @@
 
 mod teller;
 
+mod fixed_seeds;
 mod partitions;
+mod past_failures;
 mod planted;
 mod planted_stories;
 mod same_seed;
-mod seeds_of_old;
 mod shiviz;
 mod stories;

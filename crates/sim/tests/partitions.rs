@@ -29,21 +29,25 @@ fn every_shape(nodes: usize, replicas: usize, seeds: u64) {
 }
 
 #[test]
+#[ignore = "soak: slow"]
 fn three_nodes_write_again_within_one_and_a_half_seconds_of_any_cut() {
     every_shape(3, 3, 3);
 }
 
 #[test]
+#[ignore = "soak: slow"]
 fn five_nodes_write_again_within_one_and_a_half_seconds_of_any_cut() {
     every_shape(5, 5, 2);
 }
 
 #[test]
+#[ignore = "soak: slow"]
 fn five_nodes_with_three_replicas_a_shard_write_again_within_one_and_a_half_seconds_of_any_cut() {
     every_shape(5, 3, 2);
 }
 
 #[test]
+#[ignore = "soak: slow"]
 fn seven_nodes_write_again_within_one_and_a_half_seconds_of_any_cut() {
     every_shape(7, 7, 1);
 }

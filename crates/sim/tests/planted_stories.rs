@@ -2,8 +2,8 @@
 //! otherwise then. So the stories prove that they can find something.
 //!
 //! Built only with the feature `planted` (`docs/simulator.md`). Seeds that catch the same bugs are
-//! in `planted.rs`. No story meets two of the bugs, because no leader proposes what would meet them
-//! (`PredecessorNotChecked`, `FloorNotEnforced`). `crates/node/tests/arbitration.rs` catches them.
+//! in `planted.rs`, but no bug depends on a seed: one without a story has a scenario in
+//! `crates/node/tests`, named in `every_bug_has_its_story`.
 
 #![cfg(feature = "planted")]
 
@@ -33,35 +33,30 @@ macro_rules! caught {
         fn every_bug_has_its_story() {
             let caught = [$(Planted::$planted),*];
             let known = [
+                // The tests at the end of this file reuse a story for each of these.
                 Planted::ReadDoesNotJoinDots,
                 Planted::OutboxGoesWithReplica,
+                Planted::OnlyBeginnerLeavesJoint,
+                // Scenarios in `crates/node/tests` catch the rest. `arbitration.rs`:
                 Planted::PredecessorNotChecked,
                 Planted::FloorNotEnforced,
-                // Small clusters of `crates/node/tests` catch these: `listed_origins`,
-                // `quarantine`.
+                // `listed_origins.rs` and `quarantine.rs`:
                 Planted::TakesUnlisted,
                 Planted::ListingUnseen,
                 Planted::BaseIsNewest,
                 Planted::FloorOfReplicas,
-                // So do `away_origins` and `own_replicas`.
+                // `away_origins.rs`:
                 Planted::FoldOfOwnShards,
+                // `own_replicas.rs`:
                 Planted::LateCopyMakesReplica,
-                // `cuts` catches these.
+                // `cuts.rs`:
                 Planted::CutTooLate,
                 Planted::CutByOwnClock,
                 Planted::RestoredMarksStay,
-                // Only the seeds of `planted` have clusters that go on by force, and changes of
-                // members that are cut short in the right place.
+                // `lost_majorities.rs`:
                 Planted::RecoveredWithoutLog,
-                Planted::OnlyBeginnerLeavesJoint,
-                Planted::PromotedOnOldWord,
-                Planted::CoverageInSnapshot,
-                // `crates/node/tests/leaving.rs`
+                // `leaving.rs`:
                 Planted::NumbersForgotten,
-                // The nodes of stories have one core.
-                Planted::DurableWhenHandedOver,
-                Planted::WatermarkOfOneCore,
-                Planted::NumbersNotLeftOut,
             ];
             let rules = include_str!("../../node/tests/transaction_rules.rs");
             for planted in Planted::ALL.iter().filter(|bug| !rules.contains(&format!("Planted::{bug:?}"))) {
@@ -110,6 +105,11 @@ caught! {
     OldWordUnlists by a_late_word_does_not_end_a_new_listing: "members";
     FrontRowDropped by a_late_write_of_a_removed_node_counts_once: "members";
     RemovalTakesUnseen by a_member_that_was_added_again_survives_its_removal: "tentative";
+    PromotedOnOldWord by a_replica_that_does_not_respond_is_not_promoted: "members";
+    CoverageInSnapshot by a_new_replica_waits_for_tentative_writes_that_its_snapshot_lacks: "members";
+    DurableWhenHandedOver by a_write_is_not_answered_before_the_first_core_has_synced_it: "cores";
+    WatermarkOfOneCore by a_watermark_waits_for_the_writes_of_every_core: "cores";
+    NumbersNotLeftOut by a_core_skips_the_numbers_that_another_core_has_passed: "cores";
 }
 
 /// The same story meets another bug.
@@ -124,5 +124,15 @@ fn a_write_that_goes_with_its_replica_is_caught_too() {
     assert!(!ends_as_recorded(
         Planted::OutboxGoesWithReplica,
         "members/a_node_that_still_holds_a_write_stays_on_the_list"
+    ));
+}
+
+/// A leader whose replica moves transfers its leadership in the joint configuration, so the move
+/// completes only if its successor leaves that configuration.
+#[test]
+fn a_successor_that_stays_in_the_joint_configuration_is_caught() {
+    assert!(!ends_as_recorded(
+        Planted::OnlyBeginnerLeavesJoint,
+        "members/a_replica_moves_while_clients_write"
     ));
 }

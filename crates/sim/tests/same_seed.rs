@@ -4,27 +4,38 @@
 
 use sim::run::{Options, run};
 
-fn lines(seed: u64) -> (u64, String) {
-    #[allow(clippy::needless_update)] // with the feature `planted` there is one more field
-    let ended = run(seed, Options { with_lines: true, ..Options::default() });
+fn lines(seed: u64, is_short: bool) -> (u64, String) {
+    let ended = run(seed, Options { with_lines: true, is_short, ..Options::default() });
     (ended.fingerprint, ended.lines)
 }
 
-#[test]
-fn the_same_seed_twice_gives_the_same_trace_byte_for_byte() {
-    for seed in [3, 9] {
-        let (first, second) = (lines(seed), lines(seed));
-        let differs = first.1.lines().zip(second.1.lines()).find(|(a, b)| a != b);
-        assert_eq!(differs, None, "seed {seed}");
-        assert_eq!(first.1.len(), second.1.len());
-        assert_eq!(first.0, second.0);
-        assert!(first.1.lines().count() > 10_000, "a trace of a minute is long");
-    }
+fn assert_repeats(seed: u64, is_short: bool) {
+    let (first, second) = (lines(seed, is_short), lines(seed, is_short));
+    let differs = first.1.lines().zip(second.1.lines()).find(|(a, b)| a != b);
+    assert_eq!(differs, None, "seed {seed}");
+    assert_eq!(first.1.len(), second.1.len());
+    assert_eq!(first.0, second.0);
+    assert!(first.1.lines().count() > 10_000, "the trace is too short to prove anything");
 }
 
 #[test]
+#[ignore = "ci: slow"]
+fn a_short_run_gives_the_same_trace_twice() {
+    assert_repeats(3, true);
+    assert_repeats(9, true);
+}
+
+#[test]
+#[ignore = "soak: slow"]
+fn the_same_seed_twice_gives_the_same_trace_byte_for_byte() {
+    assert_repeats(3, false);
+    assert_repeats(9, false);
+}
+
+#[test]
+#[ignore = "soak: slow"]
 fn lines_do_not_change_what_happens_and_seeds_do() {
     let without = run(3, Options::default()).fingerprint;
-    assert_eq!(lines(3).0, without);
+    assert_eq!(lines(3, false).0, without);
     assert_ne!(run(4, Options::default()).fingerprint, without);
 }

@@ -1,8 +1,8 @@
 //! Hand-written stories over real cores, with recorded output. Each story is a test of its own, so
 //! that a failure names it.
 //!
-//! `docs/simulator.md` describes what a story can do. `UPDATE_GOLDENFILES=1 cargo nextest run -p
-//! sim stories::` records the output anew: read the difference.
+//! `docs/simulator.md` describes what a story can do. Run the tests with `UPDATE_GOLDENFILES=1` to
+//! record the output again, then read the diff.
 
 use crate::teller::Teller;
 
@@ -40,6 +40,7 @@ stories! {
         a_new_leader_with_a_slow_clock_brings_no_expired_key_back
         a_replica_with_a_fast_clock_expires_no_key_by_itself
         a_session_goes_forward_over_a_clock_that_went_back
+        a_session_waits_until_the_clocks_catch_up_with_an_unreplicated_shard
         a_strong_write_stands_behind_the_decisions_that_it_depends_on
         an_expired_key_is_gone_at_every_node_at_the_same_entry
         a_write_at_a_node_whose_clock_is_far_ahead_is_decided_at_once
@@ -47,6 +48,11 @@ stories! {
         clocks_that_all_go_forward_are_followed_after_some_seconds
         the_newest_wins_although_a_clock_was_behind
         what_a_session_writes_later_has_a_later_version_on_every_shard
+    }
+    cores {
+        a_core_skips_the_numbers_that_another_core_has_passed
+        a_watermark_waits_for_the_writes_of_every_core
+        a_write_is_not_answered_before_the_first_core_has_synced_it
     }
     disks {
         a_damaged_snapshot_is_refused_and_never_served
@@ -85,7 +91,9 @@ stories! {
         a_numbered_write_may_be_repeated_through_another_node
         a_read_does_not_overtake_its_own_connections_write
         a_refused_condition_is_remembered_as_well
+        a_retry_is_not_refused_for_memory_while_its_first_attempt_can_commit
         a_write_that_never_arrived_leaves_no_gap
+        every_write_of_a_pipeline_through_a_follower_gets_oom
         the_table_survives_the_loss_of_all_power
     }
     lease {
@@ -142,14 +150,18 @@ stories! {
     members {
         a_late_word_does_not_end_a_new_listing
         a_late_write_of_a_removed_node_counts_once
+        a_new_replica_waits_for_tentative_writes_that_its_snapshot_lacks
         a_node_that_still_holds_a_write_stays_on_the_list
         a_node_whose_replica_has_gone_uses_no_number_twice
         a_removed_replica_votes_until_the_others_know
         a_replica_moves_while_clients_write
+        a_replica_that_does_not_respond_is_not_promoted
         a_replica_that_has_moved_away_stays_away_at_a_start
         a_replica_that_goes_and_comes_back_is_another_one
         a_replica_that_slept_through_a_change_hears_the_new_ones
+        a_session_does_not_wait_for_the_lost_watermark_of_a_removed_node
         a_strong_write_stands_behind_what_a_removed_replica_took
+        leadership_does_not_return_to_a_replica_that_is_leaving
         what_only_a_node_had_that_was_removed_by_force_is_given_up
         what_only_a_removed_replica_held_is_still_decided
     }

@@ -6,7 +6,7 @@
 
 use super::Family;
 
-/// A batch of so many seeds must have reached all kinds that are not listed here. The gate runs as
+/// A batch of so many seeds must have reached all kinds that are not listed here. The soak runs as
 /// many.
 pub(super) const GATE_SEEDS: u64 = 150;
 /// A batch of so many seeds must have reached the rare kinds too.

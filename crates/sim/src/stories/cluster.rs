@@ -5,6 +5,9 @@
 //! carried out at once. All clocks are right until the story changes them. Machines, disks, clocks
 //! and the schedule are the simulator's own (`machine`, `sim_disk`, `clocks`, `schedule`).
 //!
+//! If a node has several cores, all clients connect to the first, and mail between cores takes no
+//! time.
+//!
 //! Invariant: events of one instant happen in the order in which they were put in.
 
 use super::clients::Clients;
@@ -24,8 +27,9 @@ use node::core::Core;
 use node::event::Event as Observation;
 use node::io::{Input, Output};
 use proto::ids::{ClusterId, GroupId, Term};
+use proto::limits::MAX_CORES;
 use proto::time::{Mono, Now};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use storage::disk::{DiskError, DiskJob, DiskOp};
 
@@ -77,6 +81,8 @@ pub(super) struct Settings {
     snapshot_log_bytes: u64,
     /// Whether the cluster plans changes of replicas by itself.
     moves: bool,
+    /// How many cores each node runs.
+    cores: u8,
     pub(super) shards: u32,
 }
 
@@ -112,6 +118,7 @@ impl Cluster {
             memory_limit_bytes: None,
             snapshot_log_bytes: 1024 * 1024,
             moves: false,
+            cores: 1,
             shards: 1,
         };
         let mut replicas = nodes.min(3) as u32;
@@ -121,6 +128,10 @@ impl Cluster {
             match key {
                 "shards" => told.shards = number()? as u32,
                 "replicas" => replicas = number()? as u32,
+                "cores" => {
+                    let cores = value.parse().ok().filter(|cores| (1..=MAX_CORES).contains(cores));
+                    told.cores = cores.ok_or_else(|| format!("a node has 1 to {MAX_CORES} cores"))?;
+                }
                 "lease" => told.lease = value == "on",
                 "moves" => told.moves = value == "on",
                 "settle" => told.settle = Duration::from_nanos(words::span_ns(value)?),
@@ -195,6 +206,7 @@ impl Cluster {
             .ok_or("a founder is not in its own set")?;
         let member = founders::member(node, identity.node, identity.incarnation);
         let mut config = Config::new(identity, set, member, 11 ^ (node as u64) << 32);
+        config.cores = self.settings.cores;
         config.lease = self.settings.lease;
         config.settle = self.settings.settle;
         config.moves_replicas = self.settings.moves;
@@ -207,12 +219,12 @@ impl Cluster {
         {
             config.planted = self.planted;
         }
-        let core = Core::start(config, &mut machine.disk, machine.clocks.now(now))
+        let cores = Core::start_all(&config, &mut machine.disk, machine.clocks.now(now))
             .map_err(|error| error.to_string())?;
         self.lives += 1;
         let process = Process::new(
             self.lives,
-            Program::Core(Box::new(Cores::new(vec![core], Random::new(0)))),
+            Program::Core(Box::new(Cores::new(cores, Random::new(0)))),
             self.machines.len(),
         );
         self.machines[node].process = Some(process);
@@ -298,13 +310,14 @@ impl Cluster {
         let clocks_now = self.said[node].looked_before_pause.take().unwrap_or(drained_at);
         let inputs = std::mem::take(&mut process.inbox);
         let Program::Core(core) = &mut process.program else { return };
-        if core.next_deadline() <= clocks_now.mono {
+        let cores = &mut core.node.0;
+        for core in cores.iter_mut().filter(|core| core.next_deadline() <= clocks_now.mono) {
             core.step(clocks_now, Input::Tick);
         }
         for input in inputs {
-            core.step(clocks_now, input);
+            cores[0].step(clocks_now, input);
         }
-        let outputs = core.drain(drained_at);
+        let outputs = drain_all(cores, drained_at);
         let deadline = core.next_deadline();
         let answers = core.needs_lease_recheck()
             || outputs.iter().any(|output| matches!(output, Output::Answer { .. }));
@@ -445,4 +458,23 @@ impl Cluster {
         let first = self.first_terms.get(&group).map_or(0, |first| first.0);
         (term.0 + 1).saturating_sub(first)
     }
+}
+
+/// Drains the cores of a node in their order, and again each core that has received mail, until no
+/// mail is left. Unlike `Cores::drain`, this never delays a core at random.
+fn drain_all(cores: &mut [Core], now: Now) -> Vec<Output> {
+    let mut outputs = Vec::new();
+    let mut due: BTreeSet<usize> = (0..cores.len()).collect();
+    while let Some(core) = due.pop_first() {
+        for output in cores[core].drain(now) {
+            match output {
+                Output::Mail { to, mail } => {
+                    cores[to.index()].step(now, Input::Mail(mail));
+                    due.insert(to.index());
+                }
+                output => outputs.push(output),
+            }
+        }
+    }
+    outputs
 }

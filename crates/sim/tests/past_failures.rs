@@ -1,0 +1,141 @@
+//! Seeds that once exposed a bug in the node, the simulator or a judge.
+//!
+//! Any change of timing gives a seed a different run, so these seeds may no longer reach their
+//! bugs. They run only in the soak. Each comment names the deterministic test that guards the bug;
+//! stories are in `crates/sim/tests/stories`.
+
+use sim::aims::Aim;
+use sim::run::{Options, run};
+
+fn passes(seed: u64) {
+    passes_in(seed, Options::default());
+}
+
+fn passes_in(seed: u64, options: Options) {
+    let ended = run(seed, options);
+    assert!(ended.failure.is_none(), "seed {seed}: {:?}", ended.failure);
+}
+
+/// A client got OOM although an earlier leader had proposed its write, which was committed later.
+///
+/// Guarded by the story `a_retry_is_not_refused_for_memory_while_its_first_attempt_can_commit`.
+#[test]
+#[ignore = "soak: a pinned seed"]
+fn an_oom_reply_holds_for_every_attempt_of_a_write() {
+    passes(1417);
+}
+
+/// With full memory, a follower forwarded each write of a pipeline more than once, so clients got
+/// UNKNOWN instead of OOM.
+///
+/// Guarded by the story `every_write_of_a_pipeline_through_a_follower_gets_oom`.
+#[test]
+#[ignore = "soak: a pinned seed"]
+fn a_pipeline_through_a_follower_gets_oom() {
+    passes(931);
+}
+
+/// The simulator drew an outage that outlasted the run, so the node was still down in the liveness
+/// phase.
+///
+/// Guarded by `healing_starts_a_node_whose_restart_is_scheduled_for_later` in
+/// `crates/sim/src/world.rs`.
+#[test]
+#[ignore = "soak: a pinned seed"]
+fn healing_ends_an_outage_of_any_length() {
+    passes(717);
+}
+
+/// The causal judge treated a strong deletion of an absent key as a read. It then required later
+/// readers to see the dependencies of an earlier deletion, which the strong one had cleared.
+///
+/// Guarded by `a_strong_deletion_that_found_nothing_wipes_the_causes_of_the_one_before` in
+/// `crates/checker/tests/causal.rs`.
+#[test]
+#[ignore = "soak: a pinned seed"]
+fn a_strong_deletion_of_an_absent_key_clears_its_causal_dependencies() {
+    passes_in(2418, Options { aim: Some(Aim::Leases), ..Options::default() });
+}
+
+/// A read was lost and sent again, so it returned a newer state than the next read of its pipeline.
+///
+/// Guarded by the story `a_read_that_was_lost_is_not_overtaken_by_the_one_behind_it`.
+#[test]
+#[ignore = "soak: a pinned seed"]
+fn pipelined_reads_keep_their_order_when_one_is_lost() {
+    passes(25);
+}
+
+/// A leader's replica was moving. To balance the leaders, its successor transferred the leadership
+/// back before leaving the joint configuration, and this repeated forever.
+///
+/// Guarded by the story `leadership_does_not_return_to_a_replica_that_is_leaving`.
+#[test]
+#[ignore = "soak: a pinned seed"]
+fn leadership_is_not_transferred_back_to_a_leaving_replica() {
+    passes(255_608_031_179_870);
+}
+
+/// A leader applied its own removal while it had a log write in flight. The Raft library panicked
+/// when the write completed.
+///
+/// Guarded by `a_removed_leader_steps_down_when_its_pending_write_completes` in
+/// `crates/node/tests/removed_leader.rs`.
+#[test]
+#[ignore = "soak: a pinned seed"]
+fn a_leader_can_be_removed_while_it_has_a_log_write_in_flight() {
+    passes_in(1_000_664, Options { aim: Some(Aim::Members), ..Options::default() });
+}
+
+/// The last watermark of a removed node was lost, and sessions that had read the node's writes
+/// waited for it forever.
+///
+/// Guarded by the story `a_session_does_not_wait_for_the_lost_watermark_of_a_removed_node`.
+#[test]
+#[ignore = "soak: a pinned seed"]
+fn sessions_do_not_wait_for_the_watermark_of_a_removed_node() {
+    passes(100_089);
+}
+
+/// The simulator considered the cluster converged while a clogged link still held a write.
+///
+/// Guarded by `a_world_does_not_converge_before_delayed_frames_arrive` in
+/// `crates/sim/src/world.rs`.
+#[test]
+#[ignore = "soak: a pinned seed"]
+fn a_run_does_not_converge_while_frames_are_delayed() {
+    passes_in(101_191, Options { aim: Some(Aim::Members), ..Options::default() });
+}
+
+/// A node was lost before the cluster had reached its newest protocol version. The old version kept
+/// the removed node as a member, and the upgrade waited for every member.
+///
+/// Guarded by `a_removed_node_that_is_still_a_member_does_not_block_an_upgrade` in
+/// `crates/node/tests/versions.rs`.
+#[test]
+#[ignore = "soak: a pinned seed"]
+fn a_removed_node_does_not_block_a_protocol_upgrade() {
+    passes_in(103_870, Options { aim: Some(Aim::Members), ..Options::default() });
+}
+
+/// The transaction judge saw the answer of a paused node twice, and matched it to the client's next
+/// request the second time.
+///
+/// Guarded by `a_repeated_answer_is_not_matched_to_the_next_request` in
+/// `crates/sim/src/transacting.rs`.
+#[test]
+#[ignore = "soak: a pinned seed"]
+fn an_answer_is_judged_once() {
+    passes_in(105_333, Options { aim: Some(Aim::Members), ..Options::default() });
+}
+
+/// A shard with one replica was 17 s ahead of the clocks, and the liveness check demanded answers
+/// before the clocks had caught up.
+///
+/// Guarded by `liveness_waits_for_the_clocks_to_catch_up_with_an_unreplicated_shard` in
+/// `crates/sim/src/run.rs`.
+#[test]
+#[ignore = "soak: a pinned seed"]
+fn liveness_is_not_demanded_before_the_clocks_have_caught_up() {
+    passes_in(18_254, Options { most_cores: Some(4), is_short: true, ..Options::default() });
+}

@@ -1,0 +1,24 @@
+# The memory is full, and a client pipelines writes through a follower. The first forwards are
+# delayed, so the follower sends each write more than once.
+# Wrong would be: UNKNOWN, or a write that takes effect.
+nodes 3 memory=150000
+fill 1 keys=125 bytes=1000
+1: SETRANGE pad 12000 x
+run 100ms
+hold forward-write from 2
+2: WITH a linearizable DEADLINE 5000 DO SET a 1 [later]
+2: WITH b linearizable DEADLINE 5000 DO SET b 2 [later]
+2: WITH c linearizable DEADLINE 5000 DO SET c 3 [later]
+run 2s
+deliver
+run 200ms
+2: EXISTS a b c
+---
+1: SETRANGE pad 12000 x → 12001
+the memory of 1 is full
+the memory of 2 is full
+the memory of 3 is full
+2 hears WITH a linearizable DEADLINE 5000 DO SET a 1 → OOM
+2 hears WITH b linearizable DEADLINE 5000 DO SET b 2 → OOM
+2 hears WITH c linearizable DEADLINE 5000 DO SET c 3 → OOM
+2: EXISTS a b c → 0
