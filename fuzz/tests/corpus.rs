@@ -1,8 +1,8 @@
-//! Runs every file of every corpus, and a fixed number of mutations, in the gate and without
-//! libFuzzer.
+//! Runs every file of every corpus, and a fixed number of mutations, without libFuzzer.
 //!
 //! Before the first input the process gets a limit of address space. A decoder that reserves memory
-//! which was only announced does not get it, and the test ends.
+//! which was only announced does not get it, and the test ends. Each test therefore needs its own
+//! process, which nextest gives it.
 
 use fuzz::mutate::{Draw, mutated};
 use fuzz::{TARGETS, Target};
@@ -66,7 +66,13 @@ fn run_all(target: &Target, corpus: Vec<(PathBuf, Vec<u8>)>) {
 
 macro_rules! targets {
     ($($name:ident)*) => {
-        $(#[test] fn $name() { bounded(stringify!($name)); })*
+        $(
+            #[test]
+            #[ignore = "ci: limits the memory of its process"]
+            fn $name() {
+                bounded(stringify!($name));
+            }
+        )*
 
         #[test]
         fn every_target_is_run_here() {
@@ -84,6 +90,7 @@ targets! {
 }
 
 #[test]
+#[ignore = "ci: limits the memory of its process"]
 fn what_was_only_announced_is_not_to_be_had_by_any_input() {
     let run = |_: &[u8]| {
         let mut announced: Vec<u8> = Vec::new();
@@ -94,7 +101,7 @@ fn what_was_only_announced_is_not_to_be_had_by_any_input() {
 }
 
 #[test]
-#[ignore = "writes files"]
+#[ignore = "manual: writes files"]
 fn write_seeds() {
     for target in TARGETS {
         std::fs::create_dir_all(folder(target)).expect("a folder");

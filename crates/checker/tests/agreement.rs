@@ -116,7 +116,7 @@ fn both_judges_agree_on_spoilt_histories() {
 }
 
 #[test]
-#[ignore = "soak: a minute or two"]
+#[ignore = "soak: slow"]
 fn both_judges_agree_at_length() {
     correct_store(SOAK);
     store_with_bugs(SOAK);

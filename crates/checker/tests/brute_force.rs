@@ -1,8 +1,8 @@
 //! Compares the judges' verdicts with searches that use only the words of the contract (`brute`),
 //! on thousands of small histories, right and wrong. A difference is a bug on one of the two sides.
 //!
-//! The gate compares 20,000 histories a level. `a_larger_comparison` takes a million a level:
-//! `cargo nextest run --cargo-profile ci -p checker brute_force --run-ignored only`.
+//! `cargo test` compares 20,000 histories a level. `a_larger_comparison` takes a million a level:
+//! `cargo test --workspace --test histories brute_force -- --ignored`.
 
 use crate::brute::weather::{Weather, draw, spoil, untie};
 use crate::brute::{causal, linearizable, sequential};
@@ -145,7 +145,7 @@ fn causal_agrees_with_a_search_of_all_replica_states() {
 }
 
 #[test]
-#[ignore = "minutes"]
+#[ignore = "soak: slow"]
 fn a_larger_comparison() {
     assert_mixed(&of_linearizable(1_000_000..1_000_000 + AT_LENGTH), AT_LENGTH);
     assert_mixed(&of_sequential(1_000_000..1_000_000 + AT_LENGTH), AT_LENGTH);

@@ -305,7 +305,7 @@ fn an_answer_that_was_surely_spoilt_is_found() {
 }
 
 #[test]
-#[ignore = "soak: minutes"]
+#[ignore = "soak: slow"]
 fn the_judge_agrees_with_a_search_of_all_orders_at_length() {
     agree(SOAK);
 }

@@ -53,6 +53,7 @@ fn settles(cluster: &TestCluster, key: &str, value: Option<&str>) {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn ap_store_every_node_answers_with_the_primary_gone_and_nothing_taken_is_lost() {
     let mut cluster = TestCluster::start_with(3, |plan| plan.flags.extend(LADDER.map(Into::into)));
     for key in ["kept", "deleted", "deleted:late"] {

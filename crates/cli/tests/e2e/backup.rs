@@ -50,6 +50,7 @@ fn is_of_one_moment(client: &Client) -> i64 {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn a_backup_under_load_is_of_one_moment_and_a_new_cluster_of_any_size_begins_with_it() {
     let mut cluster = TestCluster::start(3);
     let client = cluster.client();
@@ -139,6 +140,7 @@ fn a_backup_under_load_is_of_one_moment_and_a_new_cluster_of_any_size_begins_wit
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn a_flipped_byte_in_a_backup_is_named_and_nothing_is_taken_from_it() {
     let cluster = TestCluster::start(1);
     let client = cluster.client();

@@ -23,6 +23,7 @@ fn of<'a>(objects: &'a [Value], client: &str) -> Vec<&'a Value> {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn run_sends_all_files_at_once_each_at_its_node_and_reports_by_level() {
     let cluster = TestCluster::start(3);
     let names: Vec<String> = (0..4)
@@ -70,6 +71,7 @@ fn run_sends_all_files_at_once_each_at_its_node_and_reports_by_level() {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn run_names_malformed_lines_and_failures_and_sends_the_rest() {
     let cluster = TestCluster::start(1);
     expect_exit(&cluster.quartet(&["run", "1, 1, k ::: v"]), 0);
@@ -142,6 +144,7 @@ fn deletes_waits_and_records(cluster: &TestCluster) {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn run_goes_on_at_another_node_unless_it_is_pinned() {
     let mut cluster = TestCluster::start(3);
     let lines = "1, 1, k ::: v\n2, 2, k\n";

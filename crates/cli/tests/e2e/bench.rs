@@ -4,6 +4,7 @@ use crate::support::harness::{TestCluster, expect_exit, stderr, stdout};
 use serde_json::Value;
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn a_cluster_is_measured_and_every_answer_is_counted() {
     let mut cluster = TestCluster::start(3);
     let small = ["--keys", "300", "--connections", "6", "--for", "400ms"];

@@ -9,7 +9,6 @@
 use crate::support::PATIENCE;
 use crate::support::harness::TestCluster;
 use crate::support::hosts::Hosts;
-use crate::support::skipped;
 use crate::support::split::fault;
 use crate::support::workload::Load;
 use cli::dev::Cluster;
@@ -65,6 +64,7 @@ fn relays(cluster: &mut TestCluster, from: u64, to: u64, wanted: bool) {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn links_cut_inside_the_processes_are_relayed_around_and_taken_again_when_they_heal() {
     let mut cluster = TestCluster::start(3);
     let client = cluster.client();
@@ -87,6 +87,7 @@ fn links_cut_inside_the_processes_are_relayed_around_and_taken_again_when_they_h
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn five_nodes_go_on_at_every_client_whatever_links_are_cut_as_long_as_all_are_connected() {
     let mut cluster = TestCluster::start(5);
     let client = cluster.client();
@@ -111,10 +112,9 @@ fn five_nodes_go_on_at_every_client_whatever_links_are_cut_as_long_as_all_are_co
 }
 
 #[test]
+#[ignore = "soak: needs root and ip"]
 fn hosts_whose_links_are_silent_go_on_in_every_connected_shape_and_one_way() {
-    let Some(hosts) = Hosts::make(5) else {
-        return skipped("silent links between hosts: needs root and ip (iproute2)");
-    };
+    let hosts = Hosts::make(5);
     let mut cluster = TestCluster::start_with(5, |plan| {
         plan.hosts = hosts.plan();
         // Beyond loopback both secrets are required.

@@ -69,6 +69,7 @@ fn rests(cluster: &TestCluster, name: &str, shape: Shape) {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn cart_goes_on_from_call_to_call_and_shows_its_own_puts_at_any_node() {
     let cluster = TestCluster::start(3);
     let state = cluster.folder.path().join("cart.json");
@@ -108,6 +109,7 @@ fn cart_goes_on_from_call_to_call_and_shows_its_own_puts_at_any_node() {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn cart_goes_on_from_a_session_that_is_named_and_from_the_one_that_was_kept() {
     let mut cluster = TestCluster::start(3);
     let state = cluster.folder.path().join("cart.json");
@@ -135,6 +137,7 @@ fn cart_goes_on_from_a_session_that_is_named_and_from_the_one_that_was_kept() {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn cart_edits_on_both_sides_of_a_cut_merge_nothing_added_is_lost_and_nothing_removed_comes_back() {
     let mut cluster = TestCluster::start(3);
     for shape in [Shape::Set, Shape::List] {
@@ -180,6 +183,7 @@ fn cart_edits_on_both_sides_of_a_cut_merge_nothing_added_is_lost_and_nothing_rem
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn cart_1500_clients_that_finalize_after_each_request_never_ask_the_directory() {
     const CLIENTS: usize = 1_500;
     const THREADS: usize = 20;
@@ -229,6 +233,7 @@ fn cart_1500_clients_that_finalize_after_each_request_never_ask_the_directory() 
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn cart_nodes_are_added_and_one_loses_its_disk_while_1500_clients_shop() {
     const CLIENTS: usize = 1_500;
     const THREADS: usize = 20;

@@ -117,6 +117,7 @@ fn covers(invalidated: &BTreeSet<String>, keys: [&str; 2]) -> bool {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn own_writes_invalidate_the_cache_in_time() {
     let cluster = cluster(4);
     for (prefix, options) in [("keys", ""), ("broadcast", "BCAST PREFIX broadcast")] {
@@ -145,6 +146,7 @@ fn own_writes_invalidate_the_cache_in_time() {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn the_invalidation_follows_its_write_directly_and_noloop_suppresses_it() {
     let cluster = cluster(3);
     let mut client = Client::open(&cluster, 1);

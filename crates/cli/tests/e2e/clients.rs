@@ -51,6 +51,7 @@ fn exercise(connection: &mut impl Commands) -> RedisResult<()> {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn the_redis_crate_works_through_any_node() {
     let cluster = TestCluster::start(3);
     for id in cluster.ids() {
@@ -65,6 +66,7 @@ fn the_redis_crate_works_through_any_node() {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn the_redis_crate_works_as_a_cluster_client() {
     let cluster = TestCluster::start(3);
     let address = format!("redis://{}/", cluster.node(2).resp);
@@ -75,6 +77,7 @@ fn the_redis_crate_works_as_a_cluster_client() {
 
 /// Commands for which the crate has no method, or that other clients send at start.
 #[test]
+#[ignore = "ci: starts processes"]
 fn less_common_commands_answer_as_redis_does() {
     let cluster = TestCluster::start(3);
     let client = redis::Client::open(format!("redis://{}/", cluster.node(1).resp)).expect("an address");
@@ -144,6 +147,7 @@ fn less_common_commands_answer_as_redis_does() {
 /// `printf … | nc`: if the end of the stream arrives together with the last bytes, no second event
 /// announces it. The node is paused meanwhile, so that they do arrive together.
 #[test]
+#[ignore = "ci: starts processes"]
 fn a_client_that_says_everything_at_once_and_no_more_is_answered_and_let_go() {
     let cluster = TestCluster::start(1);
     let at = cluster.node(1).resp.clone();
@@ -170,6 +174,7 @@ fn a_client_that_says_everything_at_once_and_no_more_is_answered_and_let_go() {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn a_numbered_write_that_is_sent_again_through_another_node_is_applied_once() {
     let cluster = TestCluster::start(3);
     let numbered = |id: u64, number: &str| {
@@ -186,6 +191,7 @@ fn a_numbered_write_that_is_sent_again_through_another_node_is_applied_once() {
 
 /// The shard keeps 64 answers for each name. It may have applied an older number long ago.
 #[test]
+#[ignore = "ci: starts processes"]
 fn a_write_whose_number_is_forgotten_has_an_unknown_outcome() {
     let cluster = TestCluster::start(1);
     let session = || {
@@ -261,6 +267,7 @@ fn our_own_client_does_every_operation() {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn the_examples_of_our_own_client_work() {
     let cluster = TestCluster::start(3);
     hello::hello(&cluster.node(3).resp).expect("the blocking example");

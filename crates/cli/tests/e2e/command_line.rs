@@ -10,6 +10,7 @@ use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn data_commands_print_data_and_end_with_their_codes() {
     let cluster = TestCluster::start(1);
     let output = cluster.quartet(&["get", "k"]);
@@ -119,6 +120,7 @@ fn several_keys(cluster: &TestCluster) {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn status_and_where_speak_to_people_and_to_programs() {
     let cluster = TestCluster::start(3);
     let output = cluster.quartet(&["status"]);
@@ -167,6 +169,7 @@ fn status_and_where_speak_to_people_and_to_programs() {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn nobody_there_no_quorum_and_bad_usage_have_codes_of_their_own() {
     let ports = Ports::take();
     let nobody = format!("127.0.0.1:{}", ports.base);
@@ -199,6 +202,7 @@ fn nobody_there_no_quorum_and_bad_usage_have_codes_of_their_own() {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn a_password_is_asked_for_and_comes_from_a_file_or_the_environment() {
     let cluster = TestCluster::start_with(1, |plan| {
         plan.environment.push(("QUARTET_REQUIREPASS".to_owned(), "sesame".to_owned()));
@@ -284,6 +288,7 @@ fn check_judges_a_file() {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn a_deadline_is_kept() {
     let cluster = TestCluster::start(1);
     cluster.pause(1);

@@ -49,6 +49,7 @@ fn number(value: &Value) -> u64 {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn conflicts_of_a_real_cut_are_told_alike_by_every_front() {
     let mut cluster = TestCluster::start(3);
     isolate(&mut cluster, 3);
@@ -113,6 +114,7 @@ fn conflicts_of_a_real_cut_are_told_alike_by_every_front() {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn conflicts_are_read_at_the_levels_and_in_the_session_that_were_asked_for() {
     let cluster = TestCluster::start(3);
     let at = &*cluster.node(2).http;

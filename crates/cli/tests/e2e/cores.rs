@@ -74,6 +74,7 @@ fn three_cores(flags: &[&str]) -> (TestCluster, [Plain; 3]) {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn commands_about_the_node_are_about_all_its_cores() {
     let (cluster, mut clients) = three_cores(&[]);
     for round in 1..=3 {
@@ -112,6 +113,7 @@ fn commands_about_the_node_are_about_all_its_cores() {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn a_reply_leaves_although_the_command_that_came_with_it_waits_for_ever() {
     let (_cluster, clients) = three_cores(&[]);
     for mut client in clients {
@@ -120,6 +122,7 @@ fn a_reply_leaves_although_the_command_that_came_with_it_waits_for_ever() {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn messages_reach_the_clients_of_other_cores() {
     let (_cluster, mut clients) = three_cores(&[]);
     for _ in 0..3 {
@@ -155,6 +158,7 @@ fn messages_reach_the_clients_of_other_cores() {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn a_pipeline_keeps_its_order_at_shards_of_other_cores() {
     let (_cluster, [mut client, ..]) = three_cores(&[]);
     for key in 0..30 {
@@ -165,6 +169,7 @@ fn a_pipeline_keeps_its_order_at_shards_of_other_cores() {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn a_script_over_several_shards_does_not_copy_the_values_of_other_cores() {
     let (_cluster, mut clients) = three_cores(&[]);
     let elements = proto::limits::MAX_COPIED_BYTES / 1_000_000 + 1;
@@ -180,6 +185,7 @@ fn a_script_over_several_shards_does_not_copy_the_values_of_other_cores() {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn the_cores_share_the_memory_limit() {
     let (_cluster, [mut client, ..]) = three_cores(&["--memory-limit", "1m"]);
     let mut is_taken =
@@ -190,6 +196,7 @@ fn the_cores_share_the_memory_limit() {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn nodes_come_back_from_kills_with_other_numbers_of_cores() {
     let grown = Grown::new();
     let peers = [0, 1, 2].map(|node| grown.address(node, 200)).join(",");

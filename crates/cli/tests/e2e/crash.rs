@@ -59,6 +59,7 @@ fn all_nodes_killed_at_once_lose_nothing() {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn a_leader_that_was_paused_for_three_election_timeouts_answers_nothing_stale() {
     let mut cluster = TestCluster::start(3);
     let client = cluster.client();

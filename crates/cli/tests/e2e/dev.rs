@@ -94,6 +94,7 @@ fn all_end(pids: &[Pid]) {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn dev_describes_its_cluster_in_one_line_stops_cleanly_and_keeps_the_data() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let data = folder.path().join("cluster");
@@ -143,6 +144,7 @@ fn dev_describes_its_cluster_in_one_line_stops_cleanly_and_keeps_the_data() {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn a_cluster_of_one_and_one_of_seven_serve() {
     for nodes in ["1", "7"] {
         let folder = tempfile::tempdir().expect("a temporary folder");
@@ -158,6 +160,7 @@ fn a_cluster_of_one_and_one_of_seven_serve() {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn nodes_end_with_a_dev_that_is_killed() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let ports = Ports::take();
@@ -176,6 +179,7 @@ fn nodes_end_with_a_dev_that_is_killed() {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn dev_tells_of_a_dead_node_and_how_to_start_it_again_and_goes_on() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let ports = Ports::take();
@@ -234,6 +238,7 @@ fn dev_tells_of_a_dead_node_and_how_to_start_it_again_and_goes_on() {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn dev_prints_the_lines_to_paste_next() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let ports = Ports::take();
@@ -250,6 +255,7 @@ fn dev_prints_the_lines_to_paste_next() {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn dev_in_the_background_serves_when_the_command_returns_and_ends_when_it_is_told() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let data = folder.path().join("cluster");

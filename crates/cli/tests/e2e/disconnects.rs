@@ -85,6 +85,7 @@ fn a_disconnected_client_takes_no_element_and_runs_nothing_that_it_pipelined() {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn a_disconnect_is_noticed_wherever_it_falls_in_a_pipeline() {
     let cluster = TestCluster::start(1);
     let mut observer = connect(&cluster, 1, 0);

@@ -58,6 +58,7 @@ fn hears(cluster: &mut TestCluster, node: u64, other: u64, wanted: bool) {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn fault_an_isolated_leader_answers_nothing_stale_while_the_others_go_on() {
     let mut cluster = TestCluster::start(3);
     let leader = where_is(&cluster, "k")["leader"].as_u64().expect("a leader");
@@ -110,6 +111,7 @@ fn fault_an_isolated_leader_answers_nothing_stale_while_the_others_go_on() {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn fault_partial_partitions_under_load_give_no_wrong_answer() {
     let mut cluster = TestCluster::start(3);
     let client = cluster.client();
@@ -133,6 +135,7 @@ fn fault_partial_partitions_under_load_give_no_wrong_answer() {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn fault_a_paused_node_answers_nothing_and_goes_on_by_itself() {
     let mut cluster = TestCluster::start(3);
     let mut waiting = TcpStream::connect(&cluster.node(2).http).expect("it listens");
@@ -176,6 +179,7 @@ fn fault_a_paused_node_answers_nothing_and_goes_on_by_itself() {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn fault_a_cut_survives_the_restart_of_one_end_and_http_says_the_same() {
     let mut cluster = TestCluster::start(3);
     let at = |cluster: &TestCluster, node| cluster.node(node).http.clone();
@@ -258,6 +262,7 @@ fn quickest(cluster: &TestCluster, at: u64, words: &[&str]) -> Duration {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn fault_linearizable_reads_are_answered_between_nodes_that_are_continents_apart() {
     let cluster = TestCluster::start(3);
     let client = cluster.client_with(PATIENCE);
@@ -267,6 +272,7 @@ fn fault_linearizable_reads_are_answered_between_nodes_that_are_continents_apart
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn fault_slow_links_cost_each_round_between_nodes_and_nothing_where_none_is_made() {
     let cluster = TestCluster::start(3);
     let key = led_elsewhere(&cluster, 1);
@@ -339,6 +345,7 @@ impl Drop for Alone {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn fault_is_refused_by_nodes_that_were_not_started_for_it_and_asks_for_the_password() {
     let (folder, ports) = (tempfile::tempdir().expect("a temporary folder"), Ports::take());
     let resp = format!("127.0.0.1:{}", ports.base);

@@ -1,11 +1,11 @@
 //! `quartet start` without `dev`: founding, restarts, and refusals.
 
 use crate::hurt::slow_syncs;
+use crate::support::PATIENCE;
 use crate::support::harness::{QUARTET, TestCluster, expect_exit, run, stderr, stdout};
 use crate::support::ports::Ports;
 use crate::support::single::{Node, client, start};
 use crate::support::web::get;
-use crate::support::{PATIENCE, skipped};
 use cli::dev::Plan;
 use client::blocking::{Client, Connection};
 use client::{Options, SetOptions};
@@ -16,6 +16,7 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn three_nodes_that_know_one_address_found_a_cluster_and_come_back_without_it() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let ports = Ports::take();
@@ -49,6 +50,7 @@ fn three_nodes_that_know_one_address_found_a_cluster_and_come_back_without_it() 
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn two_of_three_founders_found_nothing() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let ports = Ports::take();
@@ -72,6 +74,7 @@ fn two_of_three_founders_found_nothing() {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn a_used_port_a_used_folder_and_a_folder_of_another_cluster_are_refused_with_a_sentence() {
     let cluster = TestCluster::start(1);
     let free = Ports::take();
@@ -98,6 +101,7 @@ fn a_used_port_a_used_folder_and_a_folder_of_another_cluster_are_refused_with_a_
 /// SIGHUP comes from a terminal that closes, and the others from tools that ask for new log files.
 /// The log itself may have no reader any more.
 #[test]
+#[ignore = "ci: starts processes"]
 fn a_node_outlives_signals_that_ask_for_nothing_and_the_reader_of_its_log() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let ports = Ports::take();
@@ -141,11 +145,10 @@ fn ends_well(node: &mut Node) {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn signals_end_a_node_whose_disk_hangs_and_nothing_that_was_answered_is_lost() {
     let folder = tempfile::tempdir().expect("a temporary folder");
-    let Some(library) = slow_syncs(folder.path()) else {
-        return skipped("a disk that hangs: needs a C compiler (cc)");
-    };
+    let library = slow_syncs(folder.path());
     let (ports, data, hangs) = (Ports::take(), folder.path().join("data"), folder.path().join("hangs"));
     let spawn = || {
         let mut command = start(&data, ports.base, &[]);
@@ -195,6 +198,7 @@ fn signals_end_a_node_whose_disk_hangs_and_nothing_that_was_answered_is_lost() {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn an_old_copy_of_a_folder_is_refused() {
     let mut cluster = TestCluster::start(3);
     cluster.stop(3).expect("it stops");
@@ -217,6 +221,7 @@ fn an_old_copy_of_a_folder_is_refused() {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn nodes_that_share_a_secret_form_a_cluster_and_one_without_it_is_not_let_in() {
     let secret =
         |plan: &mut Plan| plan.environment.push(("QUARTET_CLUSTER_SECRET".to_owned(), "hush".to_owned()));

@@ -1,13 +1,11 @@
 //! A full disk with real processes. Growth is refused early and by name, reads and deletes go on,
 //! and writes go on by themselves when there is space again.
 //!
-//! The cluster is on a small file system in memory, which the test fills. This needs root. Without
-//! it the test reports by name that it was skipped.
+//! The cluster is on a small file system in memory, which the test fills. This needs root.
 
 use crate::support::PATIENCE;
 use crate::support::disks::SmallDisk;
 use crate::support::harness::{QUARTET, TestCluster, run};
-use crate::support::skipped;
 use client::SetOptions;
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -32,12 +30,10 @@ fn disk_is(cluster: &TestCluster, word: &str) {
 }
 
 #[test]
+#[ignore = "soak: needs root"]
 fn a_full_disk_refuses_growth_by_name_and_goes_on_by_itself() {
     let folder = tempfile::tempdir().expect("a temporary folder");
-    let Some(disk) = SmallDisk::make(folder.path().join("disk"), 512) else {
-        skipped("a full disk: needs root to mount a small file system in memory");
-        return;
-    };
+    let disk = SmallDisk::make(folder.path().join("disk"), 512);
     let data = disk.0.join("cluster");
     let mut cluster = TestCluster::start_with(3, |plan| plan.data = data);
     let client = cluster.client();

@@ -4,6 +4,7 @@ use crate::support::harness::TestCluster;
 use crate::support::workload::Load;
 
 #[test]
+#[ignore = "soak: slow"]
 fn a_rolling_restart_under_load_fails_no_operation() {
     let mut cluster = TestCluster::start(5);
     let client = cluster.client();

@@ -56,7 +56,7 @@ fn felt(records: &[Record], span: &Range<Duration>) -> String {
 }
 
 #[test]
-#[ignore = "soak: measures"]
+#[ignore = "manual: a benchmark"]
 fn soak_a_cluster_grows_to_ten_nodes_and_shrinks_under_fire() {
     let cluster = Grown::new();
     let quartet = |line: &str| {

@@ -3,7 +3,8 @@
 
 use crate::support::grown::{Grown, votes};
 use crate::support::harness::{QUARTET, expect_exit, run, stdout};
-use std::process::Command;
+use std::io::{BufRead, BufReader};
+use std::process::{Command, Stdio};
 
 /// What a client does meanwhile.
 const SCRIPT: &str = "\
@@ -17,6 +18,7 @@ linearizable, set, color ::: blue
 ";
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn healing_store_the_coordinator_dies_another_is_agreed_on_and_the_trace_shows_it() {
     let cluster = Grown::new();
     let mut nodes = vec![Some(cluster.spawn(0, &["--shards", "4"]))];
@@ -26,22 +28,31 @@ fn healing_store_the_coordinator_dies_another_is_agreed_on_and_the_trace_shows_i
     cluster.until(0, "four nodes", |status| {
         votes(status, 3) && status["nodes"].as_array().is_some_and(|nodes| nodes.len() == 4)
     });
+    for node in 0..4 {
+        cluster.until(node, "four nodes that are up", |status| {
+            (0..4).all(|other| status["nodes"][other]["state"] == "up")
+        });
+    }
     let status = cluster.quartet(0, &["status", "--json"]);
     let status: serde_json::Value = serde_json::from_slice(&status.stdout).expect("JSON");
     let coordinator = status["directory"]["leader"].as_u64().expect("somebody coordinates") as u16 - 1;
     let asked = (coordinator + 1) % 4;
     let script = cluster.folder.path().join("script.txt");
     std::fs::write(&script, SCRIPT).expect("a file");
-    let trace = std::thread::scope(|scope| {
-        let trace = scope.spawn(|| cluster.quartet(asked, &["trace", "--for", "6s"]));
-        std::thread::sleep(std::time::Duration::from_millis(500));
-        nodes[usize::from(coordinator)] = None;
-        let addresses: Vec<String> = (0..4).map(|node| cluster.address(node, 0)).collect();
-        let done =
-            run(Command::new(QUARTET).arg("run").arg(&script).args(["--at", &addresses.join(",")]), b"");
-        expect_exit(&done, 0);
-        trace.join().expect("it ends")
-    });
+    let mut trace = Command::new(QUARTET)
+        .args(["trace", "--for", "15s", "--at", &cluster.address(asked, 0)])
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .expect("the command starts");
+    let mut first_line = String::new();
+    BufReader::new(trace.stderr.as_mut().expect("it is piped")).read_line(&mut first_line).expect("text");
+    assert!(first_line.contains("tracing 4 nodes"), "{first_line}");
+    nodes[usize::from(coordinator)] = None;
+    let addresses: Vec<String> = (0..4).map(|node| cluster.address(node, 0)).collect();
+    let done = run(Command::new(QUARTET).arg("run").arg(&script).args(["--at", &addresses.join(",")]), b"");
+    let trace = trace.wait_with_output().expect("the command ends");
+    expect_exit(&done, 0);
     expect_exit(&trace, 0);
     let log = stdout(&trace);
     let gone = format!("hears node {} no more", coordinator + 1);

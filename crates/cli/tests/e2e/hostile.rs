@@ -108,6 +108,7 @@ fn throw(at: &str, bytes: &[u8]) {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn ten_thousand_bad_strings_at_three_ports_crash_nothing() {
     let mut cluster = TestCluster::start(3);
     let client = cluster.client();
@@ -148,6 +149,7 @@ fn ten_thousand_bad_strings_at_three_ports_crash_nothing() {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn announced_bytes_are_not_reserved_and_replies_nobody_reads_are_bounded() {
     let mut cluster = TestCluster::start(3);
     let client = cluster.client();

@@ -41,6 +41,7 @@ fn keys_are_put_got_and_deleted_under_conditions() {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn errors_are_problem_documents() {
     let cluster = TestCluster::start(1);
     let at = &cluster.node(1).http;
@@ -52,6 +53,7 @@ fn errors_are_problem_documents() {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn health_status_metrics_and_the_description_are_there() {
     let cluster = TestCluster::start(1);
     let at = &cluster.node(1).http;

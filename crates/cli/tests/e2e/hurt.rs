@@ -9,7 +9,6 @@ use crate::support::PATIENCE;
 use crate::support::harness::TestCluster;
 use crate::support::hosts::Hosts;
 use crate::support::mixed::Mixed;
-use crate::support::skipped;
 use crate::support::web::get;
 use cli::dev::Host;
 use client::Reply;
@@ -38,15 +37,6 @@ pub(crate) fn on_hosts(hosts: &Hosts) -> TestCluster {
     })
 }
 
-/// Makes this many hosts, or reports what is skipped without them.
-pub(crate) fn hosts(count: u64) -> Option<Hosts> {
-    let hosts = Hosts::make(count);
-    if hosts.is_none() {
-        skipped("faults on hosts of their own: needs root and ip (iproute2)");
-    }
-    hosts
-}
-
 /// Whether a node answers a ping in time.
 pub(crate) fn answers(cluster: &TestCluster, id: u64) -> bool {
     let limit = Duration::from_millis(300);
@@ -57,8 +47,9 @@ pub(crate) fn answers(cluster: &TestCluster, id: u64) -> bool {
 }
 
 #[test]
+#[ignore = "soak: needs root and ip"]
 fn hurt_a_link_is_cut_while_a_node_is_killed_and_both_come_back() {
-    let Some(hosts) = hosts(5) else { return };
+    let hosts = Hosts::make(5);
     let mut cluster = on_hosts(&hosts);
     let load = start(&cluster);
     load.goes_on(A_WHILE);
@@ -78,8 +69,9 @@ fn hurt_a_link_is_cut_while_a_node_is_killed_and_both_come_back() {
 }
 
 #[test]
+#[ignore = "soak: needs root and ip"]
 fn hurt_a_node_stands_still_while_another_is_isolated_in_one_direction() {
-    let Some(hosts) = hosts(5) else { return };
+    let hosts = Hosts::make(5);
     let mut cluster = on_hosts(&hosts);
     let load = start(&cluster);
     load.goes_on(A_WHILE);
@@ -101,8 +93,9 @@ fn hurt_a_node_stands_still_while_another_is_isolated_in_one_direction() {
 }
 
 #[test]
+#[ignore = "soak: needs root and ip"]
 fn hurt_connections_between_nodes_are_reset_each_second_while_a_node_restarts_in_order() {
-    let Some(hosts) = hosts(3) else { return };
+    let hosts = Hosts::make(3);
     let mut cluster = on_hosts(&hosts);
     let load = start(&cluster);
     load.goes_on(A_WHILE);
@@ -116,17 +109,16 @@ fn hurt_connections_between_nodes_are_reset_each_second_while_a_node_restarts_in
         load.goes_on(50);
         std::thread::sleep(Duration::from_secs(1));
     }
-    if resets == 0 {
-        return skipped("resets of connections between nodes: this kernel ends none by ss -K");
-    }
+    assert!(resets > 0, "this test needs a kernel on which `ss -K` resets connections");
     cluster.serves();
     load.goes_on(A_WHILE);
     load.finish_and_judge();
 }
 
 #[test]
+#[ignore = "soak: needs root and ip"]
 fn hurt_a_cut_of_a_minute_heals_and_everybody_is_reached_again_soon() {
-    let Some(hosts) = hosts(3) else { return };
+    let hosts = Hosts::make(3);
     let mut cluster = on_hosts(&hosts);
     let password = cluster.plan().password.clone();
     let load = Mixed::start_with(&cluster.addresses(), password.as_deref(), Duration::from_millis(150));
@@ -169,10 +161,9 @@ fn set_clock(file: &Path, seconds: i64) {
 }
 
 #[test]
+#[ignore = "soak: needs libfaketime"]
 fn hurt_wall_clocks_jump_back_and_forth_while_a_node_is_killed() {
-    let Some(library) = libfaketime() else {
-        return skipped("wall clocks that jump: needs libfaketime (the Debian package libfaketime)");
-    };
+    let library = libfaketime().expect("this test needs the Debian package libfaketime");
     let folder = tempfile::tempdir().expect("a temporary folder");
     let clock = |id: u64| folder.path().join(format!("clock-{id}"));
     (1..=3).for_each(|id| set_clock(&clock(id), 0));
@@ -232,7 +223,7 @@ fn wall_clock_of(cluster: &TestCluster, id: u64) -> u64 {
 
 /// A library that makes each sync of one process slow, or hang. It is built here, from the source
 /// beside this file.
-pub(crate) fn slow_syncs(folder: &Path) -> Option<PathBuf> {
+pub(crate) fn slow_syncs(folder: &Path) -> PathBuf {
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/e2e/support/slow_sync.c");
     let library = folder.join("slow_sync.so");
     let built = Command::new("cc")
@@ -242,15 +233,15 @@ pub(crate) fn slow_syncs(folder: &Path) -> Option<PathBuf> {
         .stdout(Stdio::null())
         .stderr(Stdio::null())
         .status();
-    built.is_ok_and(|status| status.success()).then_some(library)
+    assert!(built.is_ok_and(|status| status.success()), "this test needs a C compiler (cc)");
+    library
 }
 
 #[test]
+#[ignore = "soak: slow"]
 fn hurt_one_disk_is_slow_while_half_open_connections_pile_up_at_another_node() {
     let folder = tempfile::tempdir().expect("a temporary folder");
-    let Some(library) = slow_syncs(folder.path()) else {
-        return skipped("a slow disk: needs a C compiler (cc)");
-    };
+    let library = slow_syncs(folder.path());
     let counted = folder.path().join("slowed");
     let host = |id: u64| Host {
         address: "127.0.0.1".to_owned(),

@@ -1,11 +1,11 @@
 //! Like `hurt`, with faults of disks and of clients: no power, no space, floods, and clients that
 //! read nothing, each together with another fault.
 
-use crate::hurt::{A_WHILE, answers, hosts, on_hosts, start};
+use crate::hurt::{A_WHILE, answers, on_hosts, start};
 use crate::support::PATIENCE;
 use crate::support::disks::{PowerLine, SmallDisk};
 use crate::support::harness::{QUARTET, TestCluster, run};
-use crate::support::skipped;
+use crate::support::hosts::Hosts;
 use client::SetOptions;
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -16,13 +16,10 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 #[test]
+#[ignore = "soak: needs root and xfs_io"]
 fn hurt_all_nodes_lose_power_while_one_of_them_stands_still() {
     let folder = tempfile::tempdir().expect("a temporary folder");
-    let Some(power) = PowerLine::make(folder.path()) else {
-        return skipped(
-            "a power cut under load at all levels: needs root, loop mounts and xfs_io (xfsprogs)",
-        );
-    };
+    let power = PowerLine::make(folder.path());
     let data = power.mount.join("cluster");
     let mut cluster = TestCluster::start_with(3, |plan| plan.data = data);
     let load = start(&cluster);
@@ -63,12 +60,11 @@ fn disk_is(cluster: &TestCluster, id: u64, wanted: &str) {
 }
 
 #[test]
+#[ignore = "soak: needs root"]
 fn hurt_one_disk_is_full_while_readers_take_nothing_and_another_node_is_killed() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let data = folder.path().join("cluster");
-    let Some(disk) = SmallDisk::make(data.join("node-2"), 512) else {
-        return skipped("one full disk of three: needs root to mount a small file system in memory");
-    };
+    let disk = SmallDisk::make(data.join("node-2"), 512);
     let mut cluster = TestCluster::start_with(3, |plan| plan.data = data);
     cluster.client().set("big", vec![b'x'; 1 << 20], &SetOptions::new()).expect("a write");
     let load = start(&cluster);
@@ -170,8 +166,9 @@ impl Flood {
 }
 
 #[test]
+#[ignore = "soak: needs root and ip"]
 fn hurt_one_node_is_flooded_while_a_link_is_cut_and_another_node_is_killed() {
-    let Some(hosts) = hosts(5) else { return };
+    let hosts = Hosts::make(5);
     let mut cluster = on_hosts(&hosts);
     let load = start(&cluster);
     load.goes_on(A_WHILE);

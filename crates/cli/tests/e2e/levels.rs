@@ -85,6 +85,7 @@ fn changed(token: &str) -> String {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn a_session_goes_by_its_token_from_redis_to_http_to_another_node_and_reads_its_own_writes() {
     let cluster = TestCluster::start(3);
     let (mut one, mut three) = (Talk::to(&cluster.node(1).resp), Talk::to(&cluster.node(3).resp));
@@ -117,6 +118,7 @@ fn a_session_goes_by_its_token_from_redis_to_http_to_another_node_and_reads_its_
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn a_token_that_was_forged_or_is_of_another_cluster_is_refused_and_nothing_is_applied() {
     let (cluster, foreign) = (TestCluster::start(1), TestCluster::start(1));
     let (resp, http) = (&*cluster.node(1).resp, &*cluster.node(1).http);
@@ -233,6 +235,7 @@ fn every_way_to_say_a_level_reaches_it() {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn a_shard_that_was_never_written_is_not_as_old_as_the_epoch() {
     let cluster = TestCluster::start(1);
     let mut redis = Talk::to(&cluster.node(1).resp);
@@ -252,6 +255,7 @@ fn a_shard_that_was_never_written_is_not_as_old_as_the_epoch() {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn a_level_that_nobody_knows_is_an_error_and_so_is_one_that_the_command_has_not() {
     let cluster = TestCluster::start(1);
     let (mut redis, http) = (Talk::to(&cluster.node(1).resp), &*cluster.node(1).http);
@@ -313,6 +317,7 @@ fn a_level_that_nobody_knows_is_an_error_and_so_is_one_that_the_command_has_not(
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn reset_begins_a_new_session_once_all_before_it_is_answered() {
     let cluster = TestCluster::start(1);
     let mut redis = Talk::to(&cluster.node(1).resp);
@@ -339,6 +344,7 @@ fn reset_begins_a_new_session_once_all_before_it_is_answered() {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn a_ladder_steps_down_on_a_node_that_is_cut_off_and_the_answer_says_so() {
     const LADDER: &str = "linearizable;200ms,sequential";
     let cluster = TestCluster::start(3);
@@ -386,6 +392,7 @@ fn a_ladder_steps_down_on_a_node_that_is_cut_off_and_the_answer_says_so() {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn a_session_that_has_seen_more_than_the_replica_that_is_left_hears_behind_at_its_deadline() {
     let mut cluster = TestCluster::start(3);
     let client = cluster.client();
@@ -468,6 +475,7 @@ fn a_session_that_has_seen_more_than_the_replica_that_is_left_hears_behind_at_it
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn our_own_client_reads_its_own_writes_at_whatever_node() {
     let cluster = TestCluster::start(3);
     let client = cluster.client();

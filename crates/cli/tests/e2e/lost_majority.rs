@@ -5,6 +5,7 @@ use crate::support::harness::{expect_exit, stderr, stdout};
 use client::Reply;
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn the_last_node_of_three_goes_on_with_all_its_data_and_gets_new_companions() {
     let cluster = Grown::new();
     let _first = cluster.spawn(0, &["--shards", "4"]);

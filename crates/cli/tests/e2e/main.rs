@@ -1,8 +1,11 @@
 //! End-to-end tests: the real binary, real processes, real sockets, real kills.
 //!
-//! They are one program, because linking takes most of the time. Each test has its own cluster, in
-//! its own folder and at its own ports. It waits for the status of the nodes and never for a fixed
-//! time. The limits are generous: they end a test that hangs, and measure nothing.
+//! Each test has its own cluster, data directory and ports, so tests can run in parallel. A test
+//! waits for a condition, with a generous timeout that only ends a hang. It sleeps only to give a
+//! fault its duration, or to show that something does not happen.
+//!
+//! `cargo test` runs a few of them. The others are marked as ignored with the tier that runs them
+//! (`docs/testing.md`). A test fails if it is run without the rights or tools that it needs.
 
 #![allow(clippy::print_stderr)] // a failed test prints the last log lines of its nodes
 

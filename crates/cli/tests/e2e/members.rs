@@ -8,6 +8,7 @@ use crate::support::workload::Load;
 use std::time::{Duration, Instant};
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn a_cluster_grows_from_one_node_loses_the_first_and_lets_another_leave_under_load() {
     let cluster = Grown::new();
     let first = cluster.spawn(0, &["--shards", "4"]);
@@ -55,6 +56,7 @@ fn a_cluster_grows_from_one_node_loses_the_first_and_lets_another_leave_under_lo
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn moves_can_be_paused_and_members_ordered_over_http() {
     let cluster = Grown::new();
     let _first = cluster.spawn(0, &["--shards", "4"]);

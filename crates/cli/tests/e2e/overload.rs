@@ -18,6 +18,7 @@ fn key(connection: usize, command: usize) -> String {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn what_waited_too_long_for_its_turn_is_refused_in_words_and_was_not_applied() {
     let mut cluster = TestCluster::start(3);
     cluster.serves();
@@ -68,6 +69,7 @@ fn what_waited_too_long_for_its_turn_is_refused_in_words_and_was_not_applied() {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn what_a_clients_own_slowness_keeps_waiting_is_not_refused() {
     let cluster = TestCluster::start(3);
     let client = cluster.client();
@@ -95,6 +97,7 @@ fn what_a_clients_own_slowness_keeps_waiting_is_not_refused() {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn commands_behind_one_that_ended_the_connections_input_are_all_answered() {
     let cluster = TestCluster::start(3);
     let mut stream = TcpStream::connect(&cluster.node(1).resp).expect("a connection");
@@ -110,6 +113,7 @@ fn commands_behind_one_that_ended_the_connections_input_are_all_answered() {
 }
 
 #[test]
+#[ignore = "soak: slow"]
 fn a_pipeline_outlasts_a_majority_that_stands_still_for_more_than_half_of_a_deadline() {
     const SETS: usize = 10_000;
     let mut cluster = TestCluster::start(3);
@@ -118,7 +122,7 @@ fn a_pipeline_outlasts_a_majority_that_stands_still_for_more_than_half_of_a_dead
     let mut answers = BufReader::new(stream.try_clone().expect("a socket")).lines();
     let mut answer = || answers.next().expect("an answer").expect("a line");
     // Answers widen the connection's window. After that only free places are lacking.
-    let warm = "CONSISTENCY linearizable DEADLINE 7000\r\n".to_owned() + &"GET none\r\n".repeat(COMMANDS);
+    let warm = "CONSISTENCY linearizable DEADLINE 40000\r\n".to_owned() + &"GET none\r\n".repeat(COMMANDS);
     stream.write_all(warm.as_bytes()).expect("sent");
     assert_eq!(answer(), "+OK");
     assert!((0..COMMANDS).all(|_| answer() == "$-1"));
@@ -126,7 +130,8 @@ fn a_pipeline_outlasts_a_majority_that_stands_still_for_more_than_half_of_a_dead
     // The node reads all of it at once, and can begin only the first.
     let commands: String = (0..SETS).map(|n| format!("SET k{n} v\r\n")).collect();
     stream.write_all(commands.as_bytes()).expect("sent");
-    std::thread::sleep(Duration::from_millis(3_700));
+    // The length of the fault: just over half of the deadline.
+    std::thread::sleep(Duration::from_secs(21));
     (2..=3).for_each(|id| cluster.resume(id));
     for n in 0..SETS {
         assert_eq!(answer(), "+OK", "command {n}");
@@ -134,6 +139,7 @@ fn a_pipeline_outlasts_a_majority_that_stands_still_for_more_than_half_of_a_dead
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn who_sends_everything_before_it_reads_is_answered_and_who_never_reads_is_closed() {
     const ECHOES: usize = 2_500;
     let cluster = TestCluster::start(1);

@@ -1,10 +1,9 @@
 //! The commands of the packages, word for word. A container's network and folders are namespaces,
 //! so the test needs no container engine.
 //!
-//! It needs root, `unshare` and `ip`. Without them it reports by name that it was skipped.
+//! It needs root, `unshare` and `ip`.
 
 use crate::support::harness::{QUARTET, expect_exit, run, stderr, stdout};
-use crate::support::skipped;
 use std::path::Path;
 use std::process::Command;
 
@@ -40,12 +39,10 @@ wait "$node"
 "#;
 
 #[test]
+#[ignore = "soak: needs root and ip"]
 fn the_containers_own_command_starts_a_node_that_serves_and_says_where() {
     let may = run(Command::new("unshare").args(["--net", "--mount", "ip", "link", "set", "lo", "up"]), b"");
-    if !may.status.success() {
-        skipped("the container's command: needs root, unshare and ip");
-        return;
-    }
+    assert!(may.status.success(), "this test needs root, unshare and ip");
     assert_eq!(words_of("ENTRYPOINT "), ["/usr/bin/quartet"]);
     for (address, told, said) in [
         ("", "127.0.0.1", "no address but loopback"),

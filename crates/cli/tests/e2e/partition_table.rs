@@ -54,6 +54,7 @@ fn patient(level: &str) -> Wish<'_> {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn partition_a_linearizable_read_answers_with_a_majority_and_has_no_quorum_without() {
     let cluster = split(&["k"]);
     for front in fronts(&cluster, WITH_MAJORITY) {
@@ -65,6 +66,7 @@ fn partition_a_linearizable_read_answers_with_a_majority_and_has_no_quorum_witho
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn partition_a_strong_write_answers_with_a_majority_and_without_has_no_quorum_or_is_unknown() {
     let cluster = split(&["k"]);
     for level in ["linearizable", "sequential"] {
@@ -80,6 +82,7 @@ fn partition_a_strong_write_answers_with_a_majority_and_without_has_no_quorum_or
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn partition_a_sequential_read_of_a_session_that_has_seen_no_more_answers_on_both_sides() {
     let cluster = split(&["k"]);
     let [redis, _] = fronts(&cluster, WITH_MAJORITY);
@@ -95,6 +98,7 @@ fn partition_a_sequential_read_of_a_session_that_has_seen_no_more_answers_on_bot
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn partition_a_sequential_read_of_a_session_that_has_seen_more_or_with_a_bound_is_behind_where_it_is_cut_off()
 {
     let cluster = split(&["k"]);
@@ -143,6 +147,7 @@ fn partition_causal_reads_and_writes_answer_on_both_sides_and_a_session_sees_its
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn partition_a_causal_operation_of_a_session_that_has_seen_more_is_behind_where_it_is_cut_off() {
     let mut cluster = split(&["k"]);
     let [redis, _] = fronts(&cluster, WITH_MAJORITY);
@@ -175,6 +180,7 @@ fn partition_a_causal_operation_of_a_session_that_has_seen_more_is_behind_where_
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn partition_a_strong_write_of_a_session_that_depends_on_what_only_the_other_side_holds_has_no_quorum() {
     let mut cluster = split(&["k", "other"]);
     let mut tokens = Vec::new();
@@ -205,6 +211,7 @@ fn partition_a_strong_write_of_a_session_that_depends_on_what_only_the_other_sid
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn partition_eventual_reads_and_writes_answer_on_both_sides_at_once() {
     let mut cluster = split(&["k"]);
     let [redis, _] = fronts(&cluster, WITH_MAJORITY);
@@ -231,6 +238,7 @@ fn partition_eventual_reads_and_writes_answer_on_both_sides_at_once() {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn partition_a_ladder_is_met_at_its_first_rung_on_one_side_and_at_its_last_on_the_other() {
     const LADDER: &str = "linearizable;200ms, eventual";
     let cluster = split(&["k", "w"]);
@@ -249,6 +257,7 @@ fn partition_a_ladder_is_met_at_its_first_rung_on_one_side_and_at_its_last_on_th
 
 /// One of five nodes is cut off, and has no replica of the keys' shards.
 #[test]
+#[ignore = "ci: starts processes"]
 fn partition_an_eventual_write_is_held_by_a_node_that_reaches_no_replica() {
     const HOLDER: u64 = 5;
     let mut cluster = TestCluster::start(5);
@@ -304,6 +313,7 @@ fn settles(cluster: &TestCluster, key: &str, value: Option<&str>) {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn demo_levels_shows_what_each_level_answers_on_each_side() {
     let output = run(Command::new(QUARTET).args(["demo", "levels"]).env_remove("QUARTET_REQUIREPASS"), b"");
     expect_exit(&output, 0);

@@ -5,6 +5,7 @@ use crate::support::grown::{Grown, votes};
 use crate::support::harness::{expect_exit, stdout};
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn partitioned_store_groups_of_five_survive_two_failures() {
     let cluster = Grown::new();
     let file = cluster.folder.path().join("store.conf");

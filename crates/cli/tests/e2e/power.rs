@@ -2,21 +2,17 @@
 //!
 //! `kill -9` cannot show this, because the page cache survives it. Here the whole cluster is on a
 //! file system of its own, on a loop device. The cut is the shutdown call of the file system, which
-//! drops all data that was not synced. This needs root and `xfs_io`. Without them the test reports
-//! by name that it was skipped.
+//! drops all data that was not synced. This needs root and `xfs_io`.
 
 use crate::support::disks::PowerLine;
 use crate::support::harness::TestCluster;
-use crate::support::skipped;
 use crate::support::workload::Load;
 
 #[test]
+#[ignore = "soak: needs root and xfs_io"]
 fn a_power_cut_of_all_nodes_at_once_loses_nothing_that_was_acknowledged() {
     let folder = tempfile::tempdir().expect("a temporary folder");
-    let Some(power) = PowerLine::make(folder.path()) else {
-        skipped("power cut of every node's file system: needs root, loop mounts and xfs_io (xfsprogs)");
-        return;
-    };
+    let power = PowerLine::make(folder.path());
     let data = power.mount.join("cluster");
     let mut cluster = TestCluster::start_with(3, |plan| plan.data = data);
     let client = cluster.client();

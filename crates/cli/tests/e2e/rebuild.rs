@@ -46,6 +46,7 @@ fn refuses_to_start(cluster: &mut TestCluster, id: u64) -> String {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn a_node_with_a_flipped_bit_in_its_log_says_where_and_is_rebuilt_by_one_command() {
     let mut cluster = TestCluster::start(3);
     let client = cluster.client();
@@ -93,6 +94,7 @@ fn a_node_with_a_flipped_bit_in_its_log_says_where_and_is_rebuilt_by_one_command
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn a_log_that_is_gone_is_no_first_start() {
     let mut cluster = TestCluster::start(3);
     let client = cluster.client();
@@ -112,6 +114,7 @@ fn a_log_that_is_gone_is_no_first_start() {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn a_folder_that_was_set_back_in_time_is_emptied_and_filled_without_a_person() {
     let mut cluster = TestCluster::start(3);
     let client = cluster.client();

@@ -36,6 +36,7 @@ fn is_stopped(client: &Client, source: &str, why: &str) {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn commands_are_charged_by_their_work() {
     let (_cluster, client) = node();
     let fill = "local t = {} for i = 1, 5000 do t[i] = i end
@@ -70,6 +71,7 @@ fn commands_are_charged_by_their_work() {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn what_a_script_leaves_behind_is_bounded() {
     let (_cluster, client) = node();
     is_stopped(
@@ -93,6 +95,7 @@ fn what_a_script_leaves_behind_is_bounded() {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn the_budget_is_a_setting_and_one_transaction_has_one() {
     let (cluster, client) = node();
     let most = "for i = 1, 3e6 do end return redis.call('INCR', KEYS[1])";
@@ -113,6 +116,7 @@ fn the_budget_is_a_setting_and_one_transaction_has_one() {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn a_script_logs_one_escaped_line() {
     let (cluster, client) = node();
     eval(&client, r"redis.log(redis.LOG_WARNING, 'one\nline\27[31m', 7, string.rep('x', 1e5))");

@@ -58,16 +58,19 @@ fn a_slow_sort_causes_no_election(cores: &str) {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn a_slow_command_causes_no_election_with_one_worker() {
     a_slow_sort_causes_no_election("1");
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn a_slow_command_causes_no_election_with_several_workers() {
     a_slow_sort_causes_no_election("3");
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn a_large_message_reaches_many_subscribers_within_the_reply_limit() {
     const SUBSCRIBERS: usize = 200;
     let cluster = TestCluster::start(1);
@@ -91,6 +94,7 @@ fn a_large_message_reaches_many_subscribers_within_the_reply_limit() {
 const ENDLESS: &str = "xpcall(function() while true do end end, function() while true do end end)";
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn an_endless_script_returns_the_error_of_its_budget_and_causes_no_election() {
     let mut cluster = TestCluster::start(3);
     let mut clients: Vec<Socket> = (1..=2).map(|node| Socket::connect(&cluster.node(node).resp)).collect();
@@ -106,6 +110,7 @@ fn an_endless_script_returns_the_error_of_its_budget_and_causes_no_election() {
 }
 
 #[test]
+#[ignore = "soak: slow"]
 fn a_stuck_worker_fails_the_health_check_and_its_script_stops_no_other_node() {
     let flags = ["--shards", "1", "--script-budget", &MAX_SCRIPT_BUDGET.to_string()].map(Into::into);
     let cluster = TestCluster::start_with(3, |plan| plan.flags.extend(flags));

@@ -30,7 +30,7 @@ fn key_led_by(cluster: &TestCluster, leader: u64) -> String {
 }
 
 #[test]
-#[ignore = "soak: measures"]
+#[ignore = "manual: a benchmark"]
 fn soak_writes_flow_again_after_a_kill() {
     let mut cluster = TestCluster::start(3);
     let mut spans = Vec::new();
@@ -64,7 +64,7 @@ fn soak_writes_flow_again_after_a_kill() {
 }
 
 #[test]
-#[ignore = "soak: measures"]
+#[ignore = "manual: a benchmark"]
 fn soak_a_graceful_stop_is_hardly_felt() {
     let mut cluster = TestCluster::start(3);
     let client = cluster.client();
@@ -87,7 +87,7 @@ fn soak_a_graceful_stop_is_hardly_felt() {
 }
 
 #[test]
-#[ignore = "soak: measures"]
+#[ignore = "manual: a benchmark"]
 fn soak_slow_readers_slow_nobody_else() {
     let cluster = TestCluster::start(3);
     let client = cluster.client();

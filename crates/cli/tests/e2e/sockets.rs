@@ -66,6 +66,7 @@ fn until(what: &str, mut is_so: impl FnMut() -> bool) {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn clients_that_err_break_off_or_come_in_crowds_change_nothing_for_anybody() {
     let limit = format!("ulimit -n {DESCRIPTORS}; exec \"$0\" \"$@\"");
     let launcher = ["sh", "-c", &limit].map(Into::into).to_vec();

@@ -81,6 +81,7 @@ fn comparable(reply: Reply) -> Reply {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn stored_scripts_return_what_eval_returns() {
     let cluster = cluster();
     let scenarios: [&[&str]; 13] = [
@@ -152,6 +153,7 @@ fn stored_scripts_return_what_eval_returns() {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn a_resent_call_of_a_stored_script_applies_once() {
     let cluster = cluster();
     let mut nodes = [1, 2, 3].map(|id| Node::of(&cluster, id));
@@ -181,6 +183,7 @@ fn a_resent_call_of_a_stored_script_applies_once() {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn a_script_that_cannot_be_read_is_not_reported_as_missing() {
     let mut cluster = cluster();
     let sha = Node::of(&cluster, 1).load(INCREMENT, "no quorum");

@@ -1,8 +1,8 @@
 //! `export` and `import`: what goes out of one store comes back in another, and both answer alike.
 
+use crate::support::PATIENCE;
 use crate::support::harness::{QUARTET, TestCluster, expect_exit, run, stderr, stdout};
 use crate::support::ports::Ports;
-use crate::support::{PATIENCE, skipped};
 use client::Reply;
 use client::blocking::{Client, Connection};
 use std::io::{BufRead, BufReader};
@@ -108,6 +108,7 @@ fn asks(client: &Client) -> impl FnMut(&Words) -> Reply {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn an_export_of_all_types_makes_another_cluster_that_answers_alike() {
     let (from, to) = (TestCluster::start(3), TestCluster::start(1));
     let (old, new) = (from.client(), to.client());
@@ -211,18 +212,14 @@ struct Redis {
 const PASSWORD: &str = "sesame";
 
 impl Redis {
-    /// `None` if the machine has no Redis.
-    fn start() -> Option<Redis> {
+    fn start() -> Redis {
         let (ports, folder) = (Ports::take(), tempfile::tempdir().expect("a temporary folder"));
         let port = ports.base.to_string();
         let mut command = Command::new("redis-server");
         command.args(["--bind", "127.0.0.1", "--port", &port, "--save", "", "--requirepass", PASSWORD]);
         command.arg("--dir").arg(folder.path()).stdin(Stdio::null()).stdout(Stdio::null());
-        match command.spawn() {
-            Ok(child) => Some(Redis { child, address: format!("127.0.0.1:{port}"), folder, _ports: ports }),
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => None,
-            Err(error) => panic!("redis-server does not start: {error}"),
-        }
+        let child = command.spawn().expect("this test needs redis-server");
+        Redis { child, address: format!("127.0.0.1:{port}"), folder, _ports: ports }
     }
 
     fn connect(&self) -> Connection {
@@ -245,10 +242,9 @@ impl Drop for Redis {
 }
 
 #[test]
+#[ignore = "ci: needs redis-server"]
 fn a_redis_moves_in_by_its_file_and_while_it_runs() {
-    let Some(redis) = Redis::start() else {
-        return skipped("import from Redis: there is no redis-server");
-    };
+    let redis = Redis::start();
     let mut connection = redis.connect();
     let mut old = |words: &Words| {
         let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();

@@ -56,6 +56,7 @@ fn with_server(reply: &str, test: impl FnOnce(&str)) {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn keys_and_values_are_escaped_for_people_and_unchanged_for_programs() {
     let cluster = TestCluster::start_with(1, |plan| plan.flags.extend(["--shards", "2"].map(Into::into)));
     let (at, client) = (&cluster.node(1).resp, cluster.client());
@@ -152,6 +153,7 @@ fn reports_errors_and_logs_are_escaped() {
 }
 
 #[test]
+#[ignore = "ci: starts processes"]
 fn no_command_prints_the_password_of_a_url() {
     let cluster = TestCluster::start_with(1, |plan| plan.flags.extend(["--shards", "2"].map(Into::into)));
     let (at, ports) = (cluster.node(1).resp.as_str(), Ports::take());

@@ -466,7 +466,7 @@ fn more_nodes(seeds: Range<u64>) {
 }
 
 #[test]
-#[ignore = "a soak of minutes: cargo test --release -p directory -- --ignored"]
+#[ignore = "soak: slow"]
 fn twenty_thousand_further_storms_of_each_kind() {
     crashes(500..20_500);
     lost_disks(500..20_500);

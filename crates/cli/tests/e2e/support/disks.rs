@@ -1,5 +1,5 @@
 //! File systems of a test's own: a small one in memory, and one on a loop device whose power can be
-//! cut. Both need root. Without it the test reports by name what it skipped.
+//! cut. Both need root.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -9,12 +9,13 @@ use std::time::Duration;
 pub(crate) struct SmallDisk(pub(crate) PathBuf);
 
 impl SmallDisk {
-    /// Mounts it at this path, which must not exist yet. `None` if this user cannot.
-    pub(crate) fn make(mount: PathBuf, mib: u32) -> Option<SmallDisk> {
-        std::fs::create_dir_all(&mount).ok()?;
+    /// Mounts it at this path, which must not exist yet.
+    pub(crate) fn make(mount: PathBuf, mib: u32) -> SmallDisk {
+        std::fs::create_dir_all(&mount).expect("a mount point");
         let size = format!("size={mib}m");
         let status = Command::new("mount").args(["-t", "tmpfs", "-o", &size, "tmpfs"]).arg(&mount).status();
-        status.is_ok_and(|status| status.success()).then_some(SmallDisk(mount))
+        assert!(status.is_ok_and(|status| status.success()), "this test needs root to mount a tmpfs");
+        SmallDisk(mount)
     }
 }
 
@@ -36,15 +37,16 @@ fn run(program: &str, arguments: &[&std::ffi::OsStr]) -> bool {
 }
 
 impl PowerLine {
-    /// Makes and mounts it. `None` if this user cannot.
-    pub(crate) fn make(folder: &Path) -> Option<PowerLine> {
+    /// Makes and mounts it.
+    pub(crate) fn make(folder: &Path) -> PowerLine {
         let (image, mount) = (folder.join("disk.img"), folder.join("disk"));
-        std::fs::create_dir(&mount).ok()?;
-        std::fs::File::create(&image).and_then(|file| file.set_len(2 << 30)).ok()?;
+        std::fs::create_dir(&mount).expect("a mount point");
+        std::fs::File::create(&image).and_then(|file| file.set_len(2 << 30)).expect("a disk image");
         let line = PowerLine { image, mount };
         let formatted = run("mkfs.ext4", &["-q".as_ref(), "-F".as_ref(), line.image.as_os_str()]);
         let cuts = run("xfs_io", &["-V".as_ref()]);
-        (formatted && cuts && line.on()).then_some(line)
+        assert!(formatted && cuts && line.on(), "this test needs root, loop devices, mkfs.ext4 and xfs_io");
+        line
     }
 
     /// Mounts it again. `false` if that fails.

@@ -62,18 +62,25 @@ impl TestCluster {
         view.leads().into_iter().max_by_key(|&(_, shards)| shards).expect("there are nodes").0
     }
 
-    /// Demands that within ten seconds all nodes lead as many shards as each other, give or take
-    /// one.
+    /// Waits until every node reports each shard's preferred leader, its first replica. No further
+    /// leadership transfer is due then, and the nodes lead equally many shards, give or take one.
     pub(crate) fn leads_evenly(&mut self) {
-        let even = |cluster: &Cluster| {
-            let leads = match cluster.view(1) {
-                Ok(view) => view.leads(),
-                Err(error) => return Some(error.to_string()),
-            };
-            let (least, most) = (leads.iter().map(|&(_, n)| n).min()?, leads.iter().map(|&(_, n)| n).max()?);
-            (most - least > 1).then(|| format!("leaders are uneven: {leads:?}"))
+        let pending = |cluster: &Cluster| {
+            cluster.ids().into_iter().find_map(|id| match cluster.view(id) {
+                Ok(view) => {
+                    let shard = view.shards.iter().find(|shard| shard.leader != Some(shard.replicas[0]))?;
+                    Some(format!(
+                        "node {id} reports {:?} as the leader of shard {}",
+                        shard.leader, shard.shard
+                    ))
+                }
+                Err(error) => Some(error.to_string()),
+            })
         };
-        self.wait_until(Duration::from_secs(10), even).expect("leaders are even");
+        self.wait_until(PATIENCE, pending).expect("the preferred leaders take over");
+        let leads = self.view(1).expect("a status").leads();
+        let counts = || leads.iter().map(|&(_, shards)| shards);
+        assert!(counts().max() <= counts().min().map(|least| least + 1), "leaders are uneven: {leads:?}");
     }
 
     /// Resident memory of a node, in bytes.

@@ -6,8 +6,7 @@
 //! permanent neighbour entry with a hardware address that no host has. So the test needs `ip` and
 //! no firewall. Clients reach every host over the bridge, whatever is cut between the nodes.
 //!
-//! This needs root, `ip` and bash. Without them [`Hosts::make`] returns `None`, and the test
-//! reports by name that it was skipped.
+//! This needs root, `ip` and bash.
 
 use cli::dev::Host;
 use std::process::{Command, Stdio};
@@ -29,17 +28,19 @@ fn ip(words: &[&str]) -> bool {
 
 impl Hosts {
     /// Makes this many hosts, numbered from 1.
-    pub(crate) fn make(count: u64) -> Option<Hosts> {
+    pub(crate) fn make(count: u64) -> Hosts {
         // Whoever makes a bridge owns its number. A test that shared one would remove the other's
         // bridge, whose clients would then follow the default route out of the machine.
-        let number =
-            (20..220).find(|number| ip(&["link", "add", &format!("qt{number}b"), "type", "bridge"]))?;
+        let number = (20..220)
+            .find(|number| ip(&["link", "add", &format!("qt{number}b"), "type", "bridge"]))
+            .expect("this test needs root and ip (iproute2)");
         let hosts = Hosts { name: format!("qt{number}"), net: format!("10.91.{number}"), count };
         let bridge = hosts.bridge();
         let made = ip(&["addr", "add", &format!("{}.254/24", hosts.net), "dev", &bridge])
             && ip(&["link", "set", &bridge, "up"])
             && (1..=count).all(|host| hosts.add(host));
-        made.then_some(hosts)
+        assert!(made, "cannot create network namespaces");
+        hosts
     }
 
     fn add(&self, host: u64) -> bool {
@@ -165,11 +166,10 @@ impl Drop for Hosts {
 }
 
 #[test]
+#[ignore = "soak: needs root and ip"]
 fn two_tests_in_one_process_have_networks_of_their_own() {
-    let Some(first) = Hosts::make(1) else {
-        return super::skipped("networks of their own: needs root and ip (iproute2)");
-    };
-    let second = Hosts::make(1).expect("a second network");
+    let first = Hosts::make(1);
+    let second = Hosts::make(1);
     assert_ne!(first.address(1), second.address(1));
     drop(second);
     assert!(ip(&["link", "show", &first.bridge()]));

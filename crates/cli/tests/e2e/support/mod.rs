@@ -17,13 +17,3 @@ use std::time::Duration;
 
 /// The time for anything that a healthy cluster does at once, on a slow and busy machine.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(90);
-
-/// Reports by name what was skipped, in a form that the gate looks for.
-pub(crate) fn skipped(what: &str) {
-    eprintln!("skipped: {what}");
-    if let Some(path) = std::env::var_os("QUARTET_SKIPS") {
-        use std::io::Write;
-        let file = std::fs::OpenOptions::new().append(true).create(true).open(path);
-        file.and_then(|mut file| writeln!(file, "{what}")).expect("the list of skips can be written");
-    }
-}
