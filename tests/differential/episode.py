@@ -21,9 +21,13 @@ class Episode:
         self.clients = clients
         self.checker = checker
         self.database = 0
+        self.nodes = self.all_nodes()
+
+    def all_nodes(self) -> list[int]:
+        return list(range(len(self.clients.servers.nodes)))
 
     def place(self) -> tuple[int, int, int]:
-        return self.random.randrange(len(self.clients.servers.nodes)), self.database, self.random.choice((2, 3))
+        return self.random.choice(self.nodes), self.database, self.random.choice((2, 3))
 
     def client(self, mode: str = "plain") -> Client:
         """A long-lived client of the current database, with a random node and protocol."""
@@ -62,7 +66,7 @@ class Episode:
         quartet = client.quartet.pipeline([each.argv for each in commands])
         self.replay(client, list(commands), quartet)
         if any(map(known.script_cache_is_local, commands)):
-            for node in range(len(self.clients.servers.nodes)):
+            for node in self.all_nodes():
                 for connection in self.clients.control(node).both:
                     connection.require("SCRIPT", "FLUSH")
         return quartet

@@ -443,11 +443,6 @@ def stored_distance_rounding(case: Case) -> PartPredicate | None:
 
 # Pub/Sub.
 
-# Delivery is at most once: a node that is silent for some hundred milliseconds, as on a busy machine, is
-# left out of messages and counts. An exchange fails only if it also differs in so many repetitions.
-PUBSUB_REPEATS = 3
-
-
 @part
 def numsub_is_a_map(case: Case, redis: Reply, quartet: Reply) -> Reply | None:
     """PUBSUB NUMSUB returns a map in RESP3, where Redis returns a flat array."""

@@ -1,6 +1,5 @@
-"""A scenario with subscribers and publishers on different nodes."""
+"""Scenarios with subscribers and publishers, on one node or on several."""
 
-import known
 from clients import Client, ids_of
 from command import Command, command
 from episode import Episode
@@ -88,20 +87,17 @@ def publish(episode: Episode, subscribers: list[Client]) -> None:
         episode.checker.compare(each, subscriber.context, as_one(expected), as_one(received))
 
 
-def messages(episode: Episode) -> None:
-    """Repeats the same exchange after a difference, because a stalled node may miss messages. A bug shows every time."""
-    failures, state = episode.checker.failures, episode.random.getstate()
-    before = len(failures)
-    exchange(episode)
-    for _ in range(known.PUBSUB_REPEATS):
-        if len(failures) > before:
-            episode.checker.statistics.known["pubsub_repeats"] += 1
-            del failures[before:]
-            episode.random.setstate(state)
-            exchange(episode)
+def on_one_node(episode: Episode) -> None:
+    """The result does not depend on timing, unlike that of an exchange across nodes."""
+    episode.nodes = [episode.random.choice(episode.nodes)]
+    try:
+        exchange(episode)
+    finally:
+        episode.nodes = episode.all_nodes()
 
 
 def exchange(episode: Episode) -> None:
+    """Delivery is at most once: a node that stalls for 300 ms is left out of messages and counts."""
     random, expand = episode.random, episode.generator.expand
     subscribers = [episode.new_client("subscribed") for _ in range(random.randint(1, 3))]
     ids = [ids_of(client) for client in subscribers]

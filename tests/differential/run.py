@@ -1,6 +1,6 @@
 """Sends the same generated commands to Redis and to a Quartet cluster, and compares replies and data.
 
-    QUARTET_BIN=target/ci/quartet python3 tests/differential/run.py --seed 1 --commands 20000
+    QUARTET_BIN=target/debug/quartet python3 tests/differential/run.py --seed 1 --commands 20000
 
 docs/testing.md describes the test; known.py lists the accepted differences.
 """

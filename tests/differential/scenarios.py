@@ -39,11 +39,12 @@ SCENARIOS = {
     "blocked-disconnect": Scenario(blocking.abandoned, 2),
     "disconnect": Scenario(disconnects.interrupted, 3),
     "pubsub": Scenario(
-        pubsub.messages,
-        2,
+        pubsub.on_one_node,
+        1,
         "SUBSCRIBE, PSUBSCRIBE, SSUBSCRIBE, UNSUBSCRIBE, PUNSUBSCRIBE, SUNSUBSCRIBE, "
         "PUBSUB CHANNELS, PUBSUB NUMPAT, PUBSUB NUMSUB, PUBSUB SHARDCHANNELS, PUBSUB SHARDNUMSUB",
     ),
+    "pubsub-nodes": Scenario(pubsub.exchange, 2),
     "scan": Scenario(keyspace.scan, 2),
     "dump": Scenario(keyspace.dump, 2, "RESTORE"),
     "lua": Scenario(lua.values, 4, "EVAL_RO"),

@@ -113,8 +113,6 @@ run_unit() {
 
 for unit in "${units[@]}"; do
   run_unit "$unit"
-  # Clients wait in some units. A few tests look at once for what a waiting client gets a moment later, so such a unit has a second chance.
-  case " ${numbered[*]} tracking " in *" $unit "*) [ "$unit_failed" -eq 0 ] || run_unit "$unit" ;; esac
   passed=$((passed + unit_passed)) failed=$((failed + unit_failed)) skipped=$((skipped + $(wc -l <"$work/left-out")))
 done
 
