@@ -2,15 +2,17 @@
 """Holds the hot pieces of a request's way to the instructions of `budget.json`. They are counted by valgrind, and not timed.
 
 `run.py PROGRAM` fails if a piece needs over 10 % more. `run.py PROGRAM --record` writes the budget anew.
-PROGRAM is the example `hot_paths` of the crate `node`, built with the profile `ci`. A piece in capitals is the whole way
+PROGRAM is the example `hot_paths` of the crate `node`, as `cargo test --workspace` builds it. A piece in capitals is the whole way
 of that command through three cores: for a write from the proposal to the log, and to the state of each replica.
 """
 
 import json
+import os
 import platform
 import re
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 BUDGET = Path(__file__).with_name("budget.json")
@@ -30,7 +32,11 @@ def main(program, option=None):
         print(f"the budget is of x86-64\n0 passed, 0 failed, {len(budget)} skipped")
         return 0
     # What a run needs to begin is in both counts.
-    counts = {piece: (instructions(program, piece, TIMES) - instructions(program, piece, 0)) // TIMES for piece in budget}
+    def count(piece):
+        return (instructions(program, piece, TIMES) - instructions(program, piece, 0)) // TIMES
+
+    with ThreadPoolExecutor(os.cpu_count()) as pool:
+        counts = dict(zip(budget, pool.map(count, budget), strict=True))
     if option == "--record":
         budget = counts
         BUDGET.write_text(json.dumps(counts, indent=2) + "\n")

@@ -1,5 +1,5 @@
-//! The project's own chores, as `cargo xtask`: `tidy` checks the rules of the house, `ci` runs the
-//! whole gate, `package` makes packages, and `pgo` the fastest binary.
+//! The project's own chores, as `cargo xtask`: `tidy` checks the repository's rules, `ci` runs CI
+//! or the soak, `package` makes packages, and `pgo` the fastest binary.
 //!
 //! They are Rust and not scripts so that a rule has a unit test like any other code. This crate is
 //! outside the layers: it imports none of the product's crates and none of them imports it.
@@ -9,11 +9,13 @@
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command-line tool talks to its user")]
 
 mod ci;
+mod files;
 mod licences;
 mod package;
 mod pgo;
 mod source;
 mod tidy;
+mod tiers;
 mod workspace;
 
 use std::process::{Command, ExitCode};
@@ -23,11 +25,13 @@ use anyhow::{Result, bail};
 const HELP: &str = "\
 cargo xtask COMMAND
 
-  tidy            check the rules of the house (layers, determinism, headers, links …); reads only
-  ci [--strict]   the whole gate, the same here and in CI; --strict makes a skipped check a failure
-  ci --list       the gate's steps, the tools that each needs, and whether they are here
-  ci --only WORD  only the steps whose name contains WORD
-  ci --soak       what takes too long for each change: the release binary, simulations at length …
+  tidy            check the repository's rules (layers, determinism, headers, links, and so on)
+  ci              run the lints and tests of CI; steps whose tools are missing are skipped
+    --soak        run the soak instead: the release binary, real faults, long simulations
+    --list        print the steps, their commands and the tools that they need
+    --only A,B    run only the steps with these names, or whose names contain these words
+    --resume      leave out the steps that have already passed on the same source
+    --strict      fail if a tool is missing
   package         build a Debian package and a tar file of the release binary, below target/package
   pgo             build a faster binary with profile-guided optimisation: target/pgo/quartet
   package --pgo   pack that one
@@ -51,7 +55,7 @@ fn run(arguments: &[String]) -> Result<ExitCode> {
     let rest = arguments.get(1..).unwrap_or_default();
     match arguments.first().map(String::as_str) {
         Some("tidy") => tidy::run(&root),
-        Some("ci") => ci::run(&root, &ci::Options::parse(rest)?),
+        Some("ci") => ci::run(&root, &target, &ci::Options::parse(rest)?),
         Some("package") => match rest.iter().find(|word| *word != "--pgo") {
             Some(other) => bail!("`package` has no option `{other}`; see `cargo xtask help`"),
             None => package::run(&root, &target, !rest.is_empty()).map(|()| ExitCode::SUCCESS),

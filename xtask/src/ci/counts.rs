@@ -1,8 +1,8 @@
-//! Counts the tests that ran, from the closing lines of test runners, so that the gate can close
+//! Counts the tests that ran, from the closing lines of test runners, so that a run can close
 //! with one such line.
 //!
 //! It reads nextest's `Summary`, `test result:` of cargo test, and a line that is
-//! `N passed, N failed, N skipped`. Tests that the gate leaves out of a run on purpose (soak tests,
+//! `N passed, N failed, N skipped`. Tests that a step leaves out on purpose (soak tests,
 //! another step's share) are not skips and are not counted.
 
 use std::fmt;

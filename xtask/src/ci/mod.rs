@@ -1,298 +1,199 @@
-//! `cargo xtask ci`: the whole gate, one command, the same on every machine.
+//! `cargo xtask ci`: runs the steps of CI (`checks.rs`) or of the soak (`soak.rs`).
 //!
-//! The steps are data (`steps.rs`). This file runs them in order and goes on after a failure, so
-//! that one run shows every failure. It closes with the failures, the skips with their reasons, and
-//! a line of counts. With `--strict` a skip is a failure. CI runs the gate like that, so that a
-//! missing tool cannot pass for a passing test.
+//! A failed lint or build ends the run. After a failed test the run continues, so that it shows
+//! every failure. A step whose tools are missing is skipped; with `--strict`, which `.ci/run` uses,
+//! it fails. The run ends with the result and the duration of each step.
 //!
-//! The gate reads the source tree and writes only below the target folder.
+//! Nothing is written outside the target directory.
 
+mod checks;
+mod context;
 mod counts;
+mod options;
 mod process;
-mod steps;
+mod progress;
+mod soak;
+mod step;
 mod tools;
 
-use std::path::{Path, PathBuf};
-use std::process::{Command, ExitCode};
+use std::path::Path;
+use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, bail};
+use anyhow::Result;
 
+use context::Context;
 use counts::Counts;
-use steps::Step;
-
-/// The options of the command line.
-#[derive(Debug, Default)]
-pub(crate) struct Options {
-    /// A skipped check fails the gate.
-    strict: bool,
-    /// Print the steps instead of running them.
-    list: bool,
-    /// The steps that take long, instead of the gate's.
-    soak: bool,
-    /// Only steps whose name contains this.
-    only: Option<String>,
-}
-
-impl Options {
-    pub(crate) fn parse(arguments: &[String]) -> Result<Options> {
-        let mut options = Options::default();
-        let mut rest = arguments.iter();
-        while let Some(argument) = rest.next() {
-            match argument.as_str() {
-                "--strict" => options.strict = true,
-                "--list" => options.list = true,
-                "--soak" => options.soak = true,
-                "--only" => {
-                    options.only = Some(rest.next().context("--only wants a word of a step's name")?.clone())
-                }
-                other => bail!("`ci` has no option `{other}`; see `cargo xtask help`"),
-            }
-        }
-        Ok(options)
-    }
-}
+pub(crate) use options::Options;
+use progress::Progress;
+use step::Step;
 
 /// How one step ended.
-enum Verdict {
+#[derive(Debug, PartialEq, Eq)]
+enum Outcome {
     Passed,
+    /// `--resume` found that it had passed on the same source.
+    PassedBefore,
     Failed(String),
     Skipped(String),
+    /// A fatal step before it failed.
+    NotRun,
 }
 
-/// Runs the gate. The exit code is success only if nothing failed and, with `--strict`, nothing was
-/// skipped.
-pub(crate) fn run(root: &Path, options: &Options) -> Result<ExitCode> {
-    let place = Place::find(root, options.soak)?;
-    let steps = if options.soak { steps::soak() } else { steps::gate() };
-    let steps: Vec<Step> = steps
-        .into_iter()
-        .filter(|step| options.only.as_ref().is_none_or(|word| step.name.contains(word.as_str())))
-        .collect();
-    if steps.is_empty() {
-        bail!("no step's name contains that; `cargo xtask ci --list` shows them");
-    }
+/// One line of the summary.
+struct Row {
+    name: &'static str,
+    outcome: Outcome,
+    duration: Duration,
+}
+
+/// Runs the selected steps. The exit code is 0 if none failed.
+pub(crate) fn run(root: &Path, target: &Path, options: &Options) -> Result<ExitCode> {
+    let steps = options.steps()?;
+    let context = Context::new(root.to_owned(), target.to_owned(), crate::files::load(root)?);
     if options.list {
-        list(&steps, &place);
+        list(&steps, &context);
         return Ok(ExitCode::SUCCESS);
     }
-    std::fs::create_dir_all(place.skips_file.parent().unwrap_or(root))?;
-
-    let begin = Instant::now();
+    let tier = if options.soak { "soak" } else { "ci" };
+    let progress = Progress::new(target.join("gate/passed").join(tier), &context.files);
     let mut counts = Counts::default();
-    let mut table = Vec::new();
-    let mut failures = Vec::new();
-    let mut skips = Vec::new();
-    for (index, step) in steps.iter().enumerate() {
-        println!("\n=== {}/{} {}", index + 1, steps.len(), step.name);
-        let step_begin = Instant::now();
-        std::fs::write(&place.skips_file, "")?;
-        let mut step_counts = Counts::default();
-        let verdict = run_step(step, &place, &mut step_counts);
-        for reason in std::fs::read_to_string(&place.skips_file).unwrap_or_default().lines() {
-            skips.push(format!("{}: {reason}", step.name));
-            step_counts.skipped += 1;
-        }
-        let (word, note) = match verdict {
-            Verdict::Passed => {
-                step_counts.passed += u64::from(step_counts.passed == 0);
-                ("ok", String::new())
-            }
-            Verdict::Failed(why) => {
-                step_counts.failed += u64::from(step_counts.failed == 0);
-                failures.push(format!("{}: {why}", step.name));
-                ("FAILED", why)
-            }
-            Verdict::Skipped(why) => {
-                step_counts.skipped += 1;
-                skips.push(format!("{}: {why}", step.name));
-                ("skipped", why)
-            }
-        };
-        counts += step_counts;
-        let row = format!("{word:8}{:>8}  {}", seconds(step_begin.elapsed()), step.name);
-        println!("--- {row}{}{note}", if note.is_empty() { "" } else { ": " });
-        table.push(row);
-    }
-
-    println!("\n=== gate: {}", seconds(begin.elapsed()));
-    for row in table {
-        println!("{row}");
-    }
-    for skip in &skips {
-        println!("skipped, {skip}");
-    }
-    for failure in &failures {
-        println!("FAILED, {failure}");
-    }
-    let refused = options.strict && !skips.is_empty();
-    if refused {
-        println!(
-            "--strict: what was skipped counts as failed; install what it names, or run without --strict"
-        );
-        counts.failed += counts.skipped;
-        counts.skipped = 0;
-    }
+    let rows = run_steps(&steps, &context, options, &progress, &mut counts)?;
+    println!("\n=== {tier}: {}", format_duration(rows.iter().map(|row| row.duration).sum()));
+    rows.iter().for_each(|row| println!("{row}"));
     println!("{counts}");
-    Ok(if failures.is_empty() && !refused { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    let has_failed = rows.iter().any(|row| matches!(row.outcome, Outcome::Failed(_)));
+    Ok(if has_failed { ExitCode::FAILURE } else { ExitCode::SUCCESS })
 }
 
-fn run_step(step: &Step, place: &Place, counts: &mut Counts) -> Verdict {
-    if let Some(path) = step.path.filter(|path| !place.root.join(path).exists()) {
-        return Verdict::Skipped(format!("{path} is not there"));
-    }
-    if let Some(missing) = step.tools.iter().find(|tool| !tool.is_here(place)) {
-        return Verdict::Skipped(format!("needs {missing}"));
-    }
-    let commands = match step.fallback {
-        Some((tool, commands)) if !tool.is_here(place) => commands,
-        _ => step.commands,
-    };
-    for line in commands {
-        let words = place.fill(line);
-        println!("$ {}", words.join(" "));
-        let outcome =
-            process::run(&words, &place.environment(step), &place.root, step.limit, |line| counts.read(line));
-        if let Err(error) = outcome {
-            return Verdict::Failed(format!("{error:#}"));
-        }
-    }
-    Verdict::Passed
-}
-
-fn list(steps: &[Step], place: &Place) {
+fn run_steps(
+    steps: &[Step],
+    context: &Context,
+    options: &Options,
+    progress: &Progress,
+    counts: &mut Counts,
+) -> Result<Vec<Row>> {
+    let mut rows = Vec::new();
+    let mut is_stopped = false;
     for (index, step) in steps.iter().enumerate() {
-        println!("{:>2}  {}", index + 1, step.name);
-        for line in step.commands {
-            println!("      $ {line}");
+        let is_done = options.resume && progress.has_passed(step.name);
+        if is_stopped || is_done {
+            let outcome = if is_done { Outcome::PassedBefore } else { Outcome::NotRun };
+            rows.push(Row { name: step.name, outcome, duration: Duration::ZERO });
+            continue;
         }
+        println!("\n=== {}/{} {}", index + 1, steps.len(), step.name);
+        progress.record(step.name, false)?;
+        let (begin, mut step_counts) = (Instant::now(), Counts::default());
+        let outcome = match run_step(step, context, &mut step_counts) {
+            Outcome::Skipped(reason) if options.strict => Outcome::Failed(reason),
+            outcome => outcome,
+        };
+        // A step that reports no counts is one test.
+        match outcome {
+            Outcome::Passed => step_counts.passed = step_counts.passed.max(1),
+            Outcome::Failed(_) => step_counts.failed = step_counts.failed.max(1),
+            _ => step_counts.skipped += 1,
+        }
+        *counts += step_counts;
+        progress.record(step.name, outcome == Outcome::Passed)?;
+        is_stopped = step.is_fatal && matches!(outcome, Outcome::Failed(_));
+        let row = Row { name: step.name, outcome, duration: begin.elapsed() };
+        println!("--- {row}");
+        rows.push(row);
+    }
+    Ok(rows)
+}
+
+fn run_step(step: &Step, context: &Context, counts: &mut Counts) -> Outcome {
+    if let Some(missing) = step.tools.iter().find(|tool| !tool.is_installed(context)) {
+        return Outcome::Skipped(format!("needs {missing}"));
+    }
+    let environment = context.environment(step);
+    for command in step.all_commands() {
+        // The expanded filters of tests are too long to read.
+        let arguments = context.expand(command);
+        println!("$ {}", if command.contains("{tests:") { command.to_owned() } else { arguments.join(" ") });
+        let result =
+            process::run(&arguments, &environment, &context.root, step.timeout, |line| counts.read(line));
+        if let Err(error) = result {
+            return Outcome::Failed(format!("{error:#}"));
+        }
+    }
+    Outcome::Passed
+}
+
+fn list(steps: &[Step], context: &Context) {
+    for step in steps {
+        println!("{}", step.name);
+        step.all_commands().for_each(|command| println!("    $ {command}"));
         for tool in step.tools {
-            println!("      needs {tool}{}", if tool.is_here(place) { "" } else { "  (not here)" });
-        }
-        if let Some(path) = step.path.filter(|path| !place.root.join(path).exists()) {
-            println!("      {path} is not there");
+            println!("    needs {tool}{}", if tool.is_installed(context) { "" } else { " (missing)" });
         }
     }
 }
 
-fn seconds(duration: Duration) -> String {
-    let total = duration.as_secs();
-    if total < 60 {
-        format!("{:.1} s", duration.as_secs_f64())
-    } else {
-        format!("{}:{:02} min", total / 60, total % 60)
+fn format_duration(duration: Duration) -> String {
+    match duration.as_secs() {
+        0..60 => format!("{:.1} s", duration.as_secs_f64()),
+        seconds => format!("{}:{:02} min", seconds / 60, seconds % 60),
     }
 }
 
-/// The folders of this machine, and the tree under test.
-pub(crate) struct Place {
-    root: PathBuf,
-    target: PathBuf,
-    /// A test that cannot run here appends one line with the reason to this file.
-    skips_file: PathBuf,
-    /// A number made from the tree under test: the first seed of the fresh simulations.
-    tree_seed: u64,
-    /// The binary that is tried from outside.
-    binary: PathBuf,
-}
-
-impl Place {
-    fn find(root: &Path, is_soak: bool) -> Result<Place> {
-        let target = std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root.join("target"), PathBuf::from);
-        let tree = Command::new("git").args(["rev-parse", "HEAD^{tree}"]).current_dir(root).output()?;
-        let tree = String::from_utf8_lossy(&tree.stdout).trim().to_owned();
-        // 48 bits: short enough to type again, and far from the seeds 1, 2, 3 … of the fixed run.
-        let tree_seed = tree
-            .get(..12)
-            .and_then(|digits| u64::from_str_radix(digits, 16).ok())
-            .context("`git rev-parse HEAD^{tree}` gives no tree; the gate runs in a clone with a commit")?;
-        Ok(Place {
-            root: root.to_owned(),
-            skips_file: target.join("gate/skips"),
-            binary: target.join(if is_soak { "release/quartet" } else { "ci/quartet" }),
-            target,
-            tree_seed,
-        })
-    }
-
-    /// The folder into which `.ci/run` puts packages of other languages.
-    fn tools_folder(&self) -> PathBuf {
-        self.root.join("target/gate")
-    }
-
-    fn fill(&self, line: &str) -> Vec<String> {
-        let target = self.target.to_string_lossy();
-        let xtask = std::env::current_exe().unwrap_or_default();
-        line.split_whitespace()
-            .map(|word| {
-                word.replace("{target}", &target)
-                    .replace("{seed}", &self.tree_seed.to_string())
-                    .replace("{xtask}", &xtask.to_string_lossy())
-                    .replace('~', " ")
-            })
-            .collect()
-    }
-
-    /// The variables that every command of the gate finds in its environment, beside those that
-    /// were there.
-    fn environment(&self, step: &Step) -> Vec<(String, String)> {
-        let mut environment = vec![
-            ("QUARTET_SKIPS".to_owned(), self.skips_file.to_string_lossy().into_owned()),
-            ("QUARTET_BIN".to_owned(), self.binary.to_string_lossy().into_owned()),
-            ("PYTHONPATH".to_owned(), self.tools_folder().join("python").to_string_lossy().into_owned()),
-            ("PYTHONUNBUFFERED".to_owned(), "1".to_owned()),
-            (
-                "NODE_PATH".to_owned(),
-                self.tools_folder().join("node/node_modules").to_string_lossy().into_owned(),
-            ),
-            ("REDIS_SOURCE".to_owned(), self.tools_folder().join("redis").to_string_lossy().into_owned()),
-        ];
-        environment
-            .extend(step.environment.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())));
-        environment
+impl std::fmt::Display for Row {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let (word, reason) = match &self.outcome {
+            Outcome::Passed => ("ok", None),
+            Outcome::PassedBefore => ("ok", Some("passed in an earlier run")),
+            Outcome::Failed(reason) => ("FAILED", Some(reason.as_str())),
+            Outcome::Skipped(reason) => ("skipped", Some(reason.as_str())),
+            Outcome::NotRun => ("not run", None),
+        };
+        write!(formatter, "{word:8}{:>10}  {}", format_duration(self.duration), self.name)?;
+        reason.map_or(Ok(()), |reason| write!(formatter, ": {reason}"))
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use super::tools::Tool;
     use super::*;
 
-    fn place() -> Place {
-        Place {
-            root: ".".into(),
-            target: "/t".into(),
-            skips_file: "/t/gate/skips".into(),
-            tree_seed: 7,
-            binary: "/t/ci/quartet".into(),
-        }
+    const PASSES: Step = Step { name: "passes", commands: &["true"], ..Step::DEFAULT };
+    const FAILS: Step = Step { name: "fails", commands: &["true", "false"], ..Step::DEFAULT };
+
+    fn outcomes(steps: &[Step], flag: Option<&str>, directory: &Path) -> Vec<Outcome> {
+        let options = Options::parse(flag.map(str::to_owned).as_slice()).unwrap();
+        let context = Context::of(&[]);
+        let progress = Progress::new(directory.to_owned(), &context.files);
+        let rows = run_steps(steps, &context, &options, &progress, &mut Counts::default()).unwrap();
+        rows.into_iter().map(|row| row.outcome).collect()
     }
 
     #[test]
-    fn options_are_read_and_unknown_ones_refused() {
-        let words = |line: &str| line.split_whitespace().map(str::to_owned).collect::<Vec<_>>();
-        let options = Options::parse(&words("--strict --only sim")).unwrap();
-        assert!(options.strict && options.only.as_deref() == Some("sim"));
-        assert!(Options::parse(&words("--fast")).is_err());
-        assert!(Options::parse(&words("--only")).is_err());
-    }
-
-    #[test]
-    fn placeholders_are_filled_and_a_tilde_is_a_blank() {
-        assert_eq!(place().fill("{target}/ci/sim --from {seed} a~b"), ["/t/ci/sim", "--from", "7", "a b"]);
-    }
-
-    #[test]
-    fn a_step_fails_skips_or_passes() {
-        let step = Step { name: "x", commands: &["true"], ..Step::DEFAULT };
-        let verdict = |step: Step| run_step(&step, &place(), &mut Counts::default());
-        assert!(matches!(verdict(step), Verdict::Passed));
-        assert!(matches!(verdict(Step { commands: &["true", "false"], ..step }), Verdict::Failed(_)));
-        assert!(matches!(verdict(Step { path: Some("no/such/file"), ..step }), Verdict::Skipped(_)));
+    fn only_a_failed_fatal_step_ends_the_run() {
+        let directory = tempfile::tempdir().unwrap();
+        let steps = [FAILS, Step { is_fatal: true, ..PASSES }, Step { is_fatal: true, ..FAILS }, PASSES];
         assert!(matches!(
-            verdict(Step { tools: &[tools::Tool::Program("no-such-program")], ..step }),
-            Verdict::Skipped(_)
+            outcomes(&steps, None, directory.path())[..],
+            [Outcome::Failed(_), Outcome::Passed, Outcome::Failed(_), Outcome::NotRun]
         ));
-        let fallback = Some((tools::Tool::Program("no-such-program"), &["false"][..]));
-        assert!(matches!(verdict(Step { fallback, ..step }), Verdict::Failed(_)));
+    }
+
+    #[test]
+    fn a_missing_tool_skips_a_step_unless_the_run_is_strict() {
+        let directory = tempfile::tempdir().unwrap();
+        let steps = [Step { tools: &[Tool::Program("no-such-program")], ..PASSES }];
+        assert!(matches!(outcomes(&steps, None, directory.path())[..], [Outcome::Skipped(_)]));
+        assert!(matches!(outcomes(&steps, Some("--strict"), directory.path())[..], [Outcome::Failed(_)]));
+    }
+
+    #[test]
+    fn resuming_repeats_only_the_steps_that_have_not_passed() {
+        let directory = tempfile::tempdir().unwrap();
+        let run = |flag| outcomes(&[PASSES, FAILS], flag, directory.path());
+        assert!(matches!(run(Some("--resume"))[..], [Outcome::Passed, Outcome::Failed(_)]));
+        assert!(matches!(run(Some("--resume"))[..], [Outcome::PassedBefore, Outcome::Failed(_)]));
+        assert!(matches!(run(None)[..], [Outcome::Passed, Outcome::Failed(_)]));
     }
 }

@@ -1,8 +1,8 @@
-//! Runs one command of the gate. Its output goes on to ours line by line, a reader gets each line
+//! Runs one command of a step. Its output goes on to ours line by line, a reader gets each line
 //! too, and the command must end in time.
 //!
 //! Caveat: at the limit only the command itself gets a signal (SIGTERM, ten seconds later SIGKILL).
-//! The programs that the gate starts then end their own children. A process that leaves its parent
+//! The programs that the steps start then end their own children. A process that leaves its parent
 //! stays, and is the test's bug.
 
 use std::io::{BufRead, BufReader, Read, Write};
@@ -32,7 +32,11 @@ pub(super) fn run(
     mut read: impl FnMut(&str),
 ) -> Result<()> {
     let Some((program, arguments)) = words.split_first() else { bail!("an empty command") };
-    let mut child = Command::new(program)
+    let mut command = Command::new(program);
+    for (name, _) in std::env::vars_os().filter(|(name, _)| is_set_by_cargo_run(&name.to_string_lossy())) {
+        command.env_remove(name);
+    }
+    let mut child = command
         .args(arguments)
         .envs(environment.iter().map(|(name, value)| (name, value)))
         .current_dir(folder)
@@ -46,7 +50,7 @@ pub(super) fn run(
     forward(child.stderr.take(), sender);
     let status = wait(&mut child, &lines, limit, |line| {
         read(line);
-        // If nobody reads our own output any more, the gate still goes on.
+        // If nobody reads our own output any more, the step still goes on.
         let _ = writeln!(std::io::stdout(), "{line}");
     })?;
     match status {
@@ -54,6 +58,12 @@ pub(super) fn run(
         Some(status) => bail!("`{program}` ended with {status}"),
         None => bail!("`{program}` was ended after {} minutes", limit.as_secs() / 60),
     }
+}
+
+/// `cargo run` describes this package in environment variables. Some build scripts watch them, so
+/// passing them on would rebuild dependencies whenever a developer alternates with plain `cargo`.
+fn is_set_by_cargo_run(variable: &str) -> bool {
+    variable.starts_with("CARGO_PKG_") || variable.starts_with("CARGO_MANIFEST_")
 }
 
 /// Sends each line of a stream, on a thread of its own, so that neither stream can block the other.
@@ -139,9 +149,13 @@ mod tests {
 
     #[test]
     fn a_command_that_hangs_is_ended() {
-        let begin = Instant::now();
-        let (outcome, _) = shell("exec sleep 60", Duration::from_millis(300));
+        let (outcome, _) = shell("exec sleep 1000000", Duration::from_millis(300));
         assert!(outcome.unwrap_err().to_string().contains("was ended"));
-        assert!(begin.elapsed() < Duration::from_secs(30));
+    }
+
+    #[test]
+    fn the_variables_of_this_package_are_not_passed_on() {
+        let (_, seen) = shell("echo \"[$CARGO_PKG_NAME$CARGO_MANIFEST_DIR]\"", Duration::from_secs(60));
+        assert_eq!(seen, ["[]"]);
     }
 }

@@ -1,12 +1,11 @@
-//! The tools that a step needs from the machine, and whether they are here.
+//! The tools that a step needs, and how to find out whether they are installed.
 
 use std::fmt;
-use std::path::Path;
 use std::process::{Command, Stdio};
 
-use super::Place;
+use super::context::Context;
 
-/// Something that `.ci/run` installs and a developer's machine may lack.
+/// Something that `.ci/run` provides and a developer's machine may lack.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Tool {
     /// A program on the PATH.
@@ -15,29 +14,49 @@ pub(super) enum Tool {
     PythonModule(&'static str),
     /// A package that `node` can require.
     NodeModule(&'static str),
-    /// A folder below `target/gate`, filled by `.ci/run`.
-    Folder(&'static str),
+    /// A directory in `target/gate`.
+    Directory(&'static str),
+    /// The rights to mount file systems and create network namespaces.
+    Root,
 }
 
+pub(super) const NEXTEST: Tool = Tool::Program("cargo-nextest");
+pub(super) const PYTHON: Tool = Tool::Program("python3");
+pub(super) const APPLICATIONS: &[Tool] = &[PYTHON, Tool::Program("node"), Tool::Directory("applications")];
+pub(super) const DIFFERENTIAL: &[Tool] = &[PYTHON, Tool::Directory("redis-server")];
+pub(super) const REDIS_UNITS: &[Tool] =
+    &[Tool::Program("tclsh"), Tool::Program("redis-cli"), Tool::Directory("redis")];
+pub(super) const CLIENTS: &[Tool] = &[
+    PYTHON,
+    Tool::PythonModule("redis"),
+    Tool::Program("node"),
+    Tool::NodeModule("ioredis"),
+    Tool::NodeModule("redis"),
+    Tool::Program("redis-cli"),
+    Tool::Program("redis-benchmark"),
+    Tool::Program("curl"),
+];
+
 impl Tool {
-    pub(super) fn is_here(self, place: &Place) -> bool {
+    pub(super) fn is_installed(self, context: &Context) -> bool {
+        let succeeds = |program: &str, arguments: [&str; 2]| {
+            Command::new(program)
+                .args(arguments)
+                .envs(context.tool_variables())
+                .stdin(Stdio::null())
+                .stdout(Stdio::null())
+                .stderr(Stdio::null())
+                .status()
+                .is_ok_and(|status| status.success())
+        };
         match self {
             Tool::Program(name) => std::env::var_os("PATH").is_some_and(|path| {
-                std::env::split_paths(&path).any(|folder| is_program(&folder.join(name)))
+                std::env::split_paths(&path).any(|directory| directory.join(name).is_file())
             }),
-            Tool::PythonModule(name) => {
-                let path = place.tools_folder().join("python");
-                succeeds(
-                    Command::new("python3").env("PYTHONPATH", path).arg("-c").arg(format!("import {name}")),
-                )
-            }
-            Tool::NodeModule(name) => {
-                let path = place.tools_folder().join("node/node_modules");
-                succeeds(
-                    Command::new("node").env("NODE_PATH", path).arg("-e").arg(format!("require('{name}')")),
-                )
-            }
-            Tool::Folder(name) => place.tools_folder().join(name).is_dir(),
+            Tool::PythonModule(name) => succeeds("python3", ["-c", &format!("import {name}")]),
+            Tool::NodeModule(name) => succeeds("node", ["-e", &format!("require('{name}')")]),
+            Tool::Directory(name) => context.tools().join(name).is_dir(),
+            Tool::Root => succeeds("sh", ["-c", "test $(id -u) = 0"]),
         }
     }
 }
@@ -46,22 +65,10 @@ impl fmt::Display for Tool {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Tool::Program(name) => write!(formatter, "the program {name}"),
-            Tool::PythonModule(name) => write!(formatter, "Python's package {name}"),
-            Tool::NodeModule(name) => write!(formatter, "node's package {name}"),
-            Tool::Folder(name) => write!(formatter, "target/gate/{name}, which .ci/run fills"),
+            Tool::PythonModule(name) => write!(formatter, "the Python package {name}"),
+            Tool::NodeModule(name) => write!(formatter, "the npm package {name}"),
+            Tool::Directory(name) => write!(formatter, "target/gate/{name}, which .ci/run installs"),
+            Tool::Root => write!(formatter, "root"),
         }
     }
-}
-
-fn is_program(path: &Path) -> bool {
-    path.is_file()
-}
-
-fn succeeds(command: &mut Command) -> bool {
-    command
-        .stdin(Stdio::null())
-        .stdout(Stdio::null())
-        .stderr(Stdio::null())
-        .status()
-        .is_ok_and(|status| status.success())
 }

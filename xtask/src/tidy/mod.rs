@@ -11,6 +11,7 @@ mod dependency_lines;
 mod determinism;
 mod file_size;
 mod headers;
+mod ignored_tests;
 mod layers;
 mod library_border;
 mod links;
@@ -20,12 +21,12 @@ mod planted;
 mod widths;
 mod words;
 
-use std::collections::BTreeMap;
 use std::path::Path;
-use std::process::{Command, ExitCode};
+use std::process::ExitCode;
 
-use anyhow::{Context, Result, bail};
+use anyhow::Result;
 
+use crate::files::{self, Files};
 use crate::licences;
 use crate::workspace::Workspace;
 
@@ -33,8 +34,7 @@ use crate::workspace::Workspace;
 /// workspace as cargo describes it.
 #[derive(Default)]
 pub(crate) struct Tree {
-    /// Text by path from the root, with `/`. A file that is not UTF-8 is there with empty text.
-    files: BTreeMap<String, String>,
+    files: Files,
     workspace: Workspace,
 }
 
@@ -60,6 +60,7 @@ const RULES: &[(&str, Rule)] = &[
     ("determinism", determinism::check),
     ("library border", library_border::check),
     ("planted bugs", planted::check),
+    ("ignored tests", ignored_tests::check),
     ("headers", headers::check),
     ("file size", file_size::check),
     ("dead files", dead_files::check),
@@ -104,22 +105,7 @@ fn licence_findings(tree: &Tree) -> Vec<Finding> {
 
 impl Tree {
     fn load(root: &Path) -> Result<Tree> {
-        let listed = Command::new("git")
-            .args(["ls-files", "-z", "--cached", "--others", "--exclude-standard"])
-            .current_dir(root)
-            .output()
-            .context("git does not start; tidy asks it which files are ours")?;
-        if !listed.status.success() {
-            bail!("git ls-files failed: {}", String::from_utf8_lossy(&listed.stderr));
-        }
-        let mut files = BTreeMap::new();
-        for path in String::from_utf8_lossy(&listed.stdout).split('\0').filter(|path| !path.is_empty()) {
-            // A file deleted but not yet committed is still listed.
-            if let Ok(bytes) = std::fs::read(root.join(path)) {
-                files.insert(path.to_owned(), String::from_utf8(bytes).unwrap_or_default());
-            }
-        }
-        Ok(Tree { files, workspace: Workspace::load(root)? })
+        Ok(Tree { files: files::load(root)?, workspace: Workspace::load(root)? })
     }
 
     /// Every file whose path ends so, with its text.
@@ -144,8 +130,7 @@ impl Tree {
 impl Tree {
     /// A tree of a few files, for a rule's own test.
     fn of(files: &[(&str, &str)]) -> Tree {
-        let files = files.iter().map(|(path, text)| ((*path).to_owned(), (*text).to_owned())).collect();
-        Tree { files, workspace: Workspace::default() }
+        Tree { files: files::of(files), workspace: Workspace::default() }
     }
 
     /// Adds a package of ours in `crates/`, with a library at `src/lib.rs` and path dependencies on

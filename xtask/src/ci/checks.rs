@@ -1,0 +1,131 @@
+//! The steps of CI, cheapest first.
+//!
+//! They must finish within 25 minutes on two CPUs without a build cache, and give the same result
+//! every time. Anything slower, and anything that uses a random seed, belongs in `soak.rs`.
+//!
+//! Builds take most of the time, so the steps share the build of `cargo test --workspace`. Only the
+//! crates with planted bugs are built a second time.
+
+use super::step::Step;
+use super::tools::{CLIENTS, DIFFERENTIAL, NEXTEST, PYTHON, REDIS_UNITS, Tool};
+
+/// Every step of CI.
+pub(super) fn steps() -> Vec<Step> {
+    [lints(), rust_tests(), external_tests()].concat()
+}
+
+fn lints() -> Vec<Step> {
+    vec![
+        Step { name: "format", commands: &["cargo fmt --all --check"], ..Step::FATAL },
+        Step { name: "tidy", commands: &["{xtask} tidy"], ..Step::FATAL },
+        Step {
+            name: "lint-python",
+            tools: &[PYTHON, Tool::PythonModule("ruff"), Tool::PythonModule("mypy")],
+            commands: &[
+                "python3 -m ruff check --no-cache --select E4,E7,E9,F,B benches tests/applications tests/instructions {scripts:py}",
+                "python3 -m mypy --strict --cache-dir {tools}/mypy tests/differential",
+            ],
+            ..Step::FATAL
+        },
+        Step {
+            name: "lint-javascript",
+            tools: &[Tool::Program("node"), Tool::NodeModule("eslint")],
+            commands: &["{tools}/node/node_modules/.bin/eslint --config .ci/eslint.config.js {scripts:js}"],
+            ..Step::FATAL
+        },
+        Step {
+            name: "lint-shell",
+            tools: &[Tool::Program("shellcheck")],
+            commands: &["shellcheck .ci/run {scripts:sh}"],
+            ..Step::FATAL
+        },
+        Step {
+            name: "clippy",
+            commands: &["cargo clippy --locked --workspace --all-targets -- -D warnings"],
+            ..Step::FATAL
+        },
+        Step {
+            name: "rustdoc",
+            environment: &[("RUSTDOCFLAGS", "-D warnings")],
+            commands: &["cargo doc --locked --workspace --no-deps"],
+            ..Step::FATAL
+        },
+    ]
+}
+
+fn rust_tests() -> Vec<Step> {
+    vec![
+        Step { name: "build", is_fatal: true, ..Step::TEST },
+        // The command that the README names.
+        Step { name: "cargo-test", commands: &["cargo test --workspace --locked"], ..Step::TEST },
+        Step {
+            name: "ci-tests",
+            tools: &[NEXTEST, Tool::Program("redis-server")],
+            commands: &[
+                "cargo nextest run --workspace --locked --profile ci --run-ignored only -E {tests:ci}",
+            ],
+            ..Step::TEST
+        },
+        Step {
+            name: "instructions",
+            tools: &[PYTHON, Tool::Program("valgrind")],
+            commands: &["python3 tests/instructions/run.py {target}/debug/examples/hot_paths"],
+            ..Step::TEST
+        },
+        // `cargo test` runs the seeds before these.
+        Step { name: "fixed-seeds", commands: &["{target}/debug/sim --from 5 --seeds 12"], ..Step::TEST },
+        Step {
+            name: "planted-stories",
+            environment: &[("CARGO_INCREMENTAL", "0")],
+            tools: &[NEXTEST],
+            commands: &[
+                "cargo nextest run --workspace --locked --features sim/planted,node/planted --test simulation --test scenarios --config .config/unoptimized.toml -E {tests:planted}",
+            ],
+            ..Step::DEFAULT
+        },
+    ]
+}
+
+fn external_tests() -> Vec<Step> {
+    vec![
+        Step { name: "clients", tools: CLIENTS, commands: &["python3 tests/clients/run.py"], ..Step::TEST },
+        Step {
+            name: "redis-units",
+            tools: REDIS_UNITS,
+            commands: &["bash tests/redis/run.sh type/string type/incr type/hash keyspace multi dump"],
+            ..Step::TEST
+        },
+        Step {
+            name: "differential",
+            tools: DIFFERENTIAL,
+            commands: &[
+                "python3 tests/differential/self_test.py",
+                // A busy machine can make a node miss a message from another node.
+                "python3 tests/differential/run.py --seed 1 --commands 20000 --without pubsub-nodes",
+            ],
+            ..Step::TEST
+        },
+    ]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A random seed could fail a change because of a bug that was already there.
+    #[test]
+    fn no_step_uses_a_random_seed() {
+        for line in steps().iter().flat_map(|step| step.commands) {
+            assert!(!line.contains("{seed}"), "{line}");
+            assert!(!line.contains("differential/run.py") || line.contains("--seed "), "{line}");
+        }
+    }
+
+    #[test]
+    fn the_test_command_of_the_readme_is_a_step() {
+        let first_screen: Vec<&str> = include_str!("../../../README.md").lines().take(25).collect();
+        let is_command = |line: &&str| line.starts_with("cargo test --workspace ");
+        assert!(first_screen.iter().any(is_command));
+        assert!(steps().iter().flat_map(|step| step.commands).any(is_command));
+    }
+}

@@ -1,0 +1,156 @@
+//! The steps of the soak: tests that are too slow for CI, need root, or depend on random seeds.
+//!
+//! The tests that drive a cluster from outside use the release binary.
+
+use std::time::Duration;
+
+use super::step::{Build, Step};
+use super::tools::{APPLICATIONS, CLIENTS, DIFFERENTIAL, NEXTEST, PYTHON, REDIS_UNITS, Tool};
+
+const LONG: Step = Step { timeout: Duration::from_secs(2 * 60 * 60), ..Step::DEFAULT };
+const RELEASE: Step = Step { build: Some(Build::Release), ..LONG };
+const TEST: Step = Step { build: Some(Build::Test), ..LONG };
+const THREE_CORES: &[(&str, &str)] = &[("QUARTET_CORES", "3")];
+
+/// Every step of the soak.
+pub(super) fn steps() -> Vec<Step> {
+    [release_binary(), real_faults(), three_cores(), simulation()].concat()
+}
+
+fn release_binary() -> Vec<Step> {
+    vec![
+        Step { name: "release-build", is_fatal: true, ..RELEASE },
+        Step {
+            name: "packages",
+            tools: &[PYTHON, Tool::Program("dpkg-deb"), Tool::Program("systemd-analyze")],
+            commands: &[
+                "{xtask} package",
+                "bash packaging/verify-packages.sh",
+                "bash packaging/verify-unit.sh",
+            ],
+            ..RELEASE
+        },
+        Step { name: "clients", tools: CLIENTS, commands: &["python3 tests/clients/run.py"], ..RELEASE },
+        Step {
+            name: "applications",
+            tools: APPLICATIONS,
+            commands: &["python3 tests/applications/run.py"],
+            ..RELEASE
+        },
+        Step {
+            name: "openapi",
+            tools: &[PYTHON, Tool::PythonModule("schemathesis")],
+            commands: &["python3 tests/api/run.py"],
+            ..RELEASE
+        },
+        Step { name: "redis-units", tools: REDIS_UNITS, commands: &["bash tests/redis/run.sh"], ..RELEASE },
+        Step {
+            name: "slow-redis-units",
+            tools: REDIS_UNITS,
+            environment: &[("SOAK", "1")],
+            commands: &[
+                "bash tests/redis/run.sh type/list-2 type/list-3 geo hyperloglog sort type/list type/set type/zset scan",
+            ],
+            ..RELEASE
+        },
+        Step {
+            name: "differential",
+            tools: DIFFERENTIAL,
+            commands: &["python3 tests/differential/run.py --commands 200000"],
+            ..RELEASE
+        },
+    ]
+}
+
+fn real_faults() -> Vec<Step> {
+    vec![Step {
+        name: "soak-tests",
+        tools: &[NEXTEST, Tool::Root, Tool::Program("ip"), Tool::Program("xfs_io")],
+        commands: &[
+            "cargo nextest run --workspace --locked --profile soak --run-ignored only -E {tests:soak}",
+        ],
+        ..TEST
+    }]
+}
+
+/// By default a node on a small machine has one worker thread. These steps give each node three.
+fn three_cores() -> Vec<Step> {
+    vec![
+        Step {
+            name: "three-cores-e2e",
+            tools: &[NEXTEST, Tool::Root, Tool::Program("ip"), Tool::Program("xfs_io")],
+            environment: THREE_CORES,
+            commands: &[
+                "cargo nextest run --workspace --locked --profile soak --test e2e --run-ignored all -E {tests:ci}|{tests:soak}",
+            ],
+            ..TEST
+        },
+        Step {
+            name: "three-cores-clients",
+            tools: CLIENTS,
+            environment: THREE_CORES,
+            commands: &["python3 tests/clients/run.py"],
+            ..RELEASE
+        },
+        Step {
+            name: "three-cores-applications",
+            tools: APPLICATIONS,
+            environment: THREE_CORES,
+            commands: &["python3 tests/applications/run.py"],
+            ..RELEASE
+        },
+        Step {
+            name: "three-cores-redis-units",
+            tools: REDIS_UNITS,
+            environment: THREE_CORES,
+            commands: &["bash tests/redis/run.sh"],
+            ..RELEASE
+        },
+    ]
+}
+
+/// Any change of timing gives a seed a different run, so these steps cannot judge a single change.
+/// They share one build. The feature `planted` changes nothing unless a bug is selected.
+fn simulation() -> Vec<Step> {
+    vec![
+        // From 150 seeds on, the simulator also checks its coverage expectations.
+        Step {
+            name: "coverage",
+            commands: &["cargo run --profile soak --locked -p sim --features planted -- --seeds 150"],
+            ..LONG
+        },
+        Step {
+            name: "planted-seeds",
+            tools: &[NEXTEST],
+            commands: &[
+                "cargo nextest run --cargo-profile soak --locked -p sim --features planted --test simulation --profile soak -E test(/^planted::/)",
+            ],
+            ..LONG
+        },
+        Step {
+            name: "fresh-seeds",
+            commands: &[
+                "cargo run --profile soak --locked -p sim --features planted -- --from {seed} --minutes 30",
+            ],
+            ..LONG
+        },
+    ]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The tests run no container engine, so this compares the container file with the soak.
+    #[test]
+    fn the_container_file_builds_what_the_soak_builds_with_the_same_toolchain() {
+        let file = include_str!("../../../packaging/Containerfile");
+        let build = file.lines().find_map(|line| line.strip_prefix("RUN cargo ")).expect("it builds");
+        assert_eq!(format!("cargo {}", build.replace("--package", "-p")), Build::Release.command());
+        let toolchain = include_str!("../../../rust-toolchain.toml");
+        let version =
+            toolchain.lines().find_map(|line| line.strip_prefix("channel = \"")).expect("a version");
+        let image = file.lines().find_map(|line| line.split_once("/rust:")).expect("an image").1;
+        assert!(version.starts_with(image.split('-').next().expect("a version")), "{version} is not {image}");
+    }
+}
