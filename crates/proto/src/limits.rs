@@ -103,7 +103,7 @@ pub const MAX_SCRIPT_BUDGET: u64 = 50 * DEFAULT_SCRIPT_BUDGET;
 pub const LIBRARY_LOAD_BUDGET: u64 = 50_000_000;
 /// CPU time of a script in milliseconds, for the work that cannot be counted in units. A budget
 /// above the default raises it in proportion.
-pub const MAX_SCRIPT_CPU_MS: u64 = 4_000;
+pub const MAX_SCRIPT_CPU_MS: u64 = 4_800;
 /// Items of one Lua pattern: characters, classes and parentheses.
 pub const MAX_SCRIPT_PATTERN_ITEMS: usize = 500_000;
 /// How deep the values that `cjson` and `cmsgpack` read may nest, and those that `cjson` writes.

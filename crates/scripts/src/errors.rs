@@ -15,7 +15,7 @@ pub(crate) const SANDBOX: &str = "=[sandbox]";
 /// The registry slot of the value that a `Failure::Thrown` stands for.
 const THROWN: &str = "thrown";
 /// Raising an error: mlua builds a traceback for each.
-const RAISE_UNITS: usize = 1_500;
+const RAISE_UNITS: usize = 300;
 /// The search for the script's frame ends after this many.
 const MOST_FRAMES: usize = 32;
 

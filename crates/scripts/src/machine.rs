@@ -57,6 +57,9 @@ impl Machine {
         let (catch, compile): (Function, Function) =
             chunk(include_str!("metered.lua")).call((&own, strings::library(&lua, &meter)?))?;
         let run = chunk(include_str!("environment.lua")).call((own, catch, &compile, xpcall))?;
+        // For each frame of an error's traceback, mlua searches the globals for the function's name.
+        // The sandbox's own functions keep the old table, and scripts have their own.
+        lua.set_globals(lua.create_table()?)?;
         lua.gc_collect()?;
         lua.set_memory_limit(ALLOCATOR_LIMIT_BYTES)?;
         Ok(Machine {

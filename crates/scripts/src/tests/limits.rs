@@ -52,9 +52,11 @@ fn lua_code_is_counted_wherever_it_runs_and_cannot_catch_the_end() {
 }
 
 #[test]
-fn a_caught_lua_error_costs_little() {
-    let source = "for i = 1, 10000 do pcall(error, 'x') end";
-    assert_eq!(outcome(&mut LuaScripts::default(), source, 1_000_000).0, None);
+fn a_caught_error_costs_little() {
+    for (call, units) in [("pcall(error, 'x')", 100), ("pcall(redis.call)", 800)] {
+        let source = format!("for i = 1, 10000 do {call} end");
+        assert_eq!(outcome(&mut LuaScripts::default(), &source, 10_000 * units).0, None, "{call}");
+    }
 }
 
 #[test]
