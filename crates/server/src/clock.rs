@@ -62,8 +62,9 @@ mod tests {
 
     #[test]
     fn monotonic_time_begins_at_zero_runs_as_fast_as_any_other_and_never_goes_back() {
+        let before = std::time::Instant::now();
         let clock = Clock::start();
-        assert!(clock.mono() < Mono::default() + Duration::from_secs(1));
+        assert!(clock.mono() < Mono::default() + before.elapsed() + Duration::from_millis(10));
         let (then, begun) = (clock.mono(), std::time::Instant::now());
         let mut last = then;
         while begun.elapsed() < Duration::from_millis(20) {

@@ -96,9 +96,18 @@ mod tests {
             waiting.wait(&mut poll, &mut events, span).expect("waited");
             assert!(events.is_empty() && begun.elapsed() >= span, "nothing came, and it waited");
             assert!(!waiting.is_busy, "nothing came in time");
-            waker.wake().expect("woken");
-            waiting.wait(&mut poll, &mut events, Duration::from_secs(60)).expect("waited");
-            assert_eq!(events.iter().map(mio::event::Event::token).collect::<Vec<_>>(), [Token(7)]);
+            // A wait in which this thread lost the CPU is not a quick one, and proves nothing.
+            loop {
+                waker.wake().expect("woken");
+                let woken = Instant::now();
+                waiting.wait(&mut poll, &mut events, Duration::from_secs(60)).expect("waited");
+                let took = woken.elapsed();
+                assert_eq!(events.iter().map(mio::event::Event::token).collect::<Vec<_>>(), [Token(7)]);
+                if took <= LONGEST_AWAKE {
+                    break;
+                }
+                assert!(begun.elapsed() < Duration::from_secs(60), "no event ends a wait quickly");
+            }
             assert!(waiting.is_busy, "it came at once");
             waiting.wait(&mut poll, &mut events, Duration::from_micros(50)).expect("waited");
             assert!(events.is_empty() && waiting.is_busy, "too short a wait to call it quiet");

@@ -322,11 +322,9 @@ fn a_cut_that_is_healed_at_once_leaves_the_link_as_it_was() {
     assert_eq!(ups(&one, 2), 1);
 }
 
-/// Gives both nodes turns until `two` has received `wanted` frames; returns how long that took.
-fn until_heard(one: &mut Node, two: &mut Node, wanted: usize) -> Duration {
-    let begun = Instant::now();
+/// Gives both nodes turns until `two` has received `wanted` frames.
+fn until_heard(one: &mut Node, two: &mut Node, wanted: usize) {
     until(&mut [one, two], |nodes| frames(nodes[1]) == wanted);
-    begun.elapsed()
 }
 
 #[test]
@@ -339,12 +337,16 @@ fn a_slow_link_holds_each_frame_at_the_end_that_sends_and_a_healed_one_none() {
     // that it receives.
     obeys(&mut one, &order);
     obeys(&mut two, &order);
+    let sent = Instant::now();
     one.say(NodeId(2), frame(1, 2));
     one.say(NodeId(2), frame(1, 2));
     assert!(one.links.deadline(one.clock.mono()) <= one.clock.mono() + slow, "the loop wakes for it");
-    assert!(until_heard(&mut one, &mut two, 2) >= slow);
+    until_heard(&mut one, &mut two, 2);
+    assert!(sent.elapsed() >= slow);
+    let sent = Instant::now();
     two.say(NodeId(1), frame(2, 1));
-    assert!(until_heard(&mut two, &mut one, 1) >= slow);
+    until_heard(&mut two, &mut one, 1);
+    assert!(sent.elapsed() >= slow);
     // The receiver alone holds nothing: the sender's frames leave at once.
     obeys(&mut one, &Order::HealAll);
     one.say(NodeId(2), frame(1, 2));
@@ -355,9 +357,10 @@ fn a_slow_link_holds_each_frame_at_the_end_that_sends_and_a_healed_one_none() {
     assert_eq!(held(&one), 0);
     until_heard(&mut one, &mut two, 3);
     // Frames that are held when the delay ends leave before later ones; a cut drops them.
+    let sent = Instant::now();
     two.say(NodeId(1), frame(2, 1));
     two.turn();
-    assert!(held(&two) > 0);
+    assert!(held(&two) > 0 || sent.elapsed() >= slow);
     obeys(&mut two, &Order::HealAll);
     two.turn();
     assert_eq!(held(&two), 0);
