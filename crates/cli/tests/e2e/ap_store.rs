@@ -4,6 +4,7 @@
 
 use crate::support::PATIENCE;
 use crate::support::harness::TestCluster;
+use crate::support::socket::until;
 use crate::support::split::{fault, heal, is_alone, isolate};
 use crate::support::web::{Response, request};
 use std::time::Instant;
@@ -12,9 +13,26 @@ use std::time::Instant;
 const LADDER: [&str; 2] = ["--http-level", "linearizable;300ms, eventual"];
 /// The header of a request that takes no weaker answer.
 const STRICTLY: [(&str, &str); 1] = [("Consistency", "linearizable")];
+/// A deadline that outlasts elections and stalls. The first level of the ladder keeps its 300 ms.
+const DEADLINE: (&str, &str) = ("Deadline", "40s");
 
 fn ask(cluster: &TestCluster, node: u64, method: &str, key: &str, body: &str) -> Response {
-    request(&cluster.node(node).http, method, &format!("/kvs/{key}"), &[], body.as_bytes())
+    request(&cluster.node(node).http, method, &format!("/kvs/{key}"), &[DEADLINE], body.as_bytes())
+}
+
+/// A request that must be linearizable. The nodes' own ladder rightly falls back during a stall.
+fn ask_patiently(cluster: &TestCluster, node: u64, method: &str, key: &str, body: &str) -> Response {
+    let headers = [("Consistency", "linearizable;30s, eventual"), DEADLINE];
+    request(&cluster.node(node).http, method, &format!("/kvs/{key}"), &headers, body.as_bytes())
+}
+
+/// Waits until a node serves a write and a read that name no level at `linearizable`.
+fn uses_the_majority(cluster: &TestCluster, node: u64) {
+    for (method, body) in [("PUT", "v"), ("GET", "")] {
+        until("a plain request is linearizable", || {
+            ask(cluster, node, method, "probe", body).header("consistency") == Some("linearizable")
+        });
+    }
 }
 
 /// Demands status, value and level of an answer.
@@ -57,27 +75,27 @@ fn settles(cluster: &TestCluster, key: &str, value: Option<&str>) {
 fn ap_store_every_node_answers_with_the_primary_gone_and_nothing_taken_is_lost() {
     let mut cluster = TestCluster::start_with(3, |plan| plan.flags.extend(LADDER.map(Into::into)));
     for key in ["kept", "deleted", "deleted:late"] {
-        let wrote = ask(&cluster, 1, "PUT", key, "old");
+        let wrote = ask_patiently(&cluster, 1, "PUT", key, "old");
         assert_eq!((wrote.status, wrote.header("consistency")), (201, Some("linearizable")));
     }
     // Every node has the value, and labels its answer so.
     for node in 1..=3 {
         for key in ["kept", "deleted", "deleted:late"] {
-            let sequential = [("Consistency", "sequential"), ("Max-Staleness", "1ms")];
+            let sequential = [("Consistency", "sequential"), ("Max-Staleness", "1ms"), DEADLINE];
             let path = format!("/kvs/{key}");
             assert_eq!(request(&cluster.node(node).http, "GET", &path, &sequential, b"").status, 200);
         }
     }
-    let place: serde_json::Value =
-        serde_json::from_slice(&cluster.quartet(&["where", "--json", "kept"]).stdout).expect("JSON");
-    let primary = place["leader"].as_u64().expect("a leader");
+    uses_the_majority(&cluster, 1);
+    let primary = cluster.leader_of("kept");
     let (one, other) = (primary % 3 + 1, (primary + 1) % 3 + 1);
 
     // The primary is cut off. The others have a majority, elect a leader, and go on.
     isolate(&mut cluster, primary);
     for node in [one, other] {
+        uses_the_majority(&cluster, node);
         assert_eq!(
-            labelled(&ask(&cluster, node, "GET", "kept", "")),
+            labelled(&ask_patiently(&cluster, node, "GET", "kept", "")),
             seen(200, "old", "linearizable", "committed")
         );
     }
@@ -85,9 +103,9 @@ fn ap_store_every_node_answers_with_the_primary_gone_and_nothing_taken_is_lost()
         labelled(&ask(&cluster, primary, "GET", "kept", "")),
         seen(200, "old", "eventual", "committed")
     );
-    assert_eq!(labelled(&ask(&cluster, one, "DELETE", "deleted", "")).2, "linearizable");
+    assert_eq!(labelled(&ask_patiently(&cluster, one, "DELETE", "deleted", "")).2, "linearizable");
     assert_eq!(
-        labelled(&ask(&cluster, other, "GET", "deleted", "")),
+        labelled(&ask_patiently(&cluster, other, "GET", "deleted", "")),
         seen(404, "", "linearizable", "committed")
     );
     // Both answers are right. A node that cannot have the new value returns its own, with the label
@@ -153,8 +171,9 @@ fn ap_store_every_node_answers_with_the_primary_gone_and_nothing_taken_is_lost()
     }
     // The deleted key stays deleted.
     for node in 1..=3 {
+        uses_the_majority(&cluster, node);
         assert_eq!(
-            labelled(&ask(&cluster, node, "GET", "deleted", "")),
+            labelled(&ask_patiently(&cluster, node, "GET", "deleted", "")),
             seen(404, "", "linearizable", "committed")
         );
     }

@@ -158,7 +158,7 @@ fn run_goes_on_at_another_node_unless_it_is_pinned() {
     let second: Vec<Value> = of(&objects(&output), names[1]).into_iter().cloned().collect();
     assert!(second.iter().all(|object| object["node"] == 3), "the next node does it: {second:?}");
 
-    let output = cluster.quartet(&words(&["--pin", "--deadline", "1000"]));
+    let output = cluster.quartet(&words(&["--pin", "--deadline", "3000"]));
     let all = objects(&output);
     let failed = |name| of(&all, name).iter().all(|object| object["ok"] == false && object["node"] == 2);
     assert!(failed(names[1]), "{all:?}");

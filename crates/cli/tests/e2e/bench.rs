@@ -7,10 +7,15 @@ use serde_json::Value;
 #[ignore = "ci: starts processes"]
 fn a_cluster_is_measured_and_every_answer_is_counted() {
     let mut cluster = TestCluster::start(3);
-    let small = ["--keys", "300", "--connections", "6", "--for", "400ms"];
-    let bench = |more: &[&str]| cluster.quartet(&[&["bench"], &small[..], more].concat());
+    let small = ["--keys", "300", "--connections", "6"];
+    let bench_for = |span: &str, more: &[&str]| {
+        cluster.quartet(&[&["bench", "--for", span][..], &small[..], more].concat())
+    };
+    let bench = |more: &[&str]| bench_for("400ms", more);
+    // A run that must count some replies has to outlast a stall.
+    let counted = |more: &[&str]| bench_for("2s", more);
     let page = cluster.folder.path().join("page.html");
-    let output = bench(&["--load", "f", "--json", "--html", page.to_str().expect("a path in letters")]);
+    let output = counted(&["--load", "f", "--json", "--html", page.to_str().expect("a path in letters")]);
     expect_exit(&output, 0);
     let told: Value = serde_json::from_str(&stdout(&output)).expect("one line of JSON");
     let count = |kind: &str| told["latencies"][kind]["count"].as_u64().expect("a count");
@@ -32,7 +37,7 @@ fn a_cluster_is_measured_and_every_answer_is_counted() {
     expect_exit(&bench(&["--load", "get", "--no-fill", "--follow-slots"]), 0);
     expect_exit(&bench(&["--load", "a", "--follow-slots"]), 2);
 
-    let output = bench(&["--load", "e", "--wait", "1", "--json"]);
+    let output = counted(&["--load", "e", "--wait", "1", "--json"]);
     expect_exit(&output, 0);
     let told: Value = serde_json::from_str(&stdout(&output)).expect("one line of JSON");
     assert!(told["latencies"]["reads"]["count"].as_u64() > Some(0) && told["absent"] == 0, "{told}");

@@ -148,7 +148,9 @@ fn own_writes_invalidate_the_cache_in_time() {
 #[test]
 #[ignore = "ci: starts processes"]
 fn the_invalidation_follows_its_write_directly_and_noloop_suppresses_it() {
-    let cluster = cluster(3);
+    let mut cluster = cluster(3);
+    // A change of leader may cause additional invalidations.
+    cluster.leads_evenly();
     let mut client = Client::open(&cluster, 1);
     client.pipeline("CLIENT TRACKING ON");
     for key in (0..40).map(|nth| format!("key{nth}")) {

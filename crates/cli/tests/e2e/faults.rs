@@ -38,10 +38,6 @@ fn expect_error(reply: &Reply, words: &[&str]) {
     assert!(words.iter().any(|word| text.starts_with(word)), "{text}");
 }
 
-fn where_is(cluster: &TestCluster, key: &str) -> serde_json::Value {
-    serde_json::from_slice(&cluster.quartet(&["where", "--json", key]).stdout).expect("JSON")
-}
-
 /// Waits until one node receives from another on a direct link, or no longer does. Relayed frames
 /// do not count.
 fn hears(cluster: &mut TestCluster, node: u64, other: u64, wanted: bool) {
@@ -61,7 +57,7 @@ fn hears(cluster: &mut TestCluster, node: u64, other: u64, wanted: bool) {
 #[ignore = "ci: starts processes"]
 fn fault_an_isolated_leader_answers_nothing_stale_while_the_others_go_on() {
     let mut cluster = TestCluster::start(3);
-    let leader = where_is(&cluster, "k")["leader"].as_u64().expect("a leader");
+    let leader = cluster.leader_of("k");
     let (one, other) = (leader % 3 + 1, (leader + 1) % 3 + 1);
     assert_eq!(say(&cluster, leader, &["SET", "k", "old"]), Reply::OK);
     let isolated = leader.to_string();
@@ -245,7 +241,7 @@ fn fault_a_cut_survives_the_restart_of_one_end_and_http_says_the_same() {
 /// A key whose leader is another node.
 fn led_elsewhere(cluster: &TestCluster, node: u64) -> String {
     let keys = (0..200).map(|n| format!("far{n}"));
-    let mut far = keys.filter(|key| where_is(cluster, key)["leader"].as_u64() != Some(node));
+    let mut far = keys.filter(|key| cluster.leader_of(key) != node);
     far.next().expect("leaders are spread")
 }
 
@@ -274,7 +270,9 @@ fn fault_linearizable_reads_are_answered_between_nodes_that_are_continents_apart
 #[test]
 #[ignore = "ci: starts processes"]
 fn fault_slow_links_cost_each_round_between_nodes_and_nothing_where_none_is_made() {
-    let cluster = TestCluster::start(3);
+    let mut cluster = TestCluster::start(3);
+    // Otherwise a planned transfer could make node 1 the key's leader.
+    cluster.leads_evenly();
     let key = led_elsewhere(&cluster, 1);
     let (strong, weak) = (["SET", &key, "v"], ["SET@eventual", &key, "v"]);
     expect_exit(&fault(&cluster, 2, &["delay", "30"]), 0);

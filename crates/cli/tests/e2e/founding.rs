@@ -5,6 +5,7 @@ use crate::support::PATIENCE;
 use crate::support::harness::{QUARTET, TestCluster, expect_exit, run, stderr, stdout};
 use crate::support::ports::Ports;
 use crate::support::single::{Node, client, start};
+use crate::support::socket::until;
 use crate::support::web::get;
 use cli::dev::Plan;
 use client::blocking::{Client, Connection};
@@ -230,6 +231,9 @@ fn nodes_that_share_a_secret_form_a_cluster_and_one_without_it_is_not_let_in() {
     cluster.stop(3).expect("it stops");
     let node = cluster.node(3).clone();
     let port: u16 = node.resp.rsplit_once(':').and_then(|(_, port)| port.parse().ok()).expect("a port");
+    until("node 1 notices the stop", || {
+        cluster.view(1).is_ok_and(|view| view.nodes.iter().any(|node| node.id == 3 && node.state != "up"))
+    });
     let _stranger =
         Node(start(&node.data, port, &[]).env("QUARTET_CLUSTER_SECRET", "wrong").spawn().expect("it starts"));
     // The node tries to connect and gets no answer. To the others node 3 stays away.

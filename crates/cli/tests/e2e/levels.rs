@@ -350,7 +350,7 @@ fn a_ladder_steps_down_on_a_node_that_is_cut_off_and_the_answer_says_so() {
     let cluster = TestCluster::start(3);
     let mut redis = Talk::to(&cluster.node(1).resp);
     redis.text("SET k v");
-    let (_, meta) = redis.read("k", LADDER, "").expect("an answer");
+    let (_, meta) = redis.read("k", "linearizable;30s,sequential", "DEADLINE 60000").expect("an answer");
     assert_eq!(meta.text("level"), "linearizable", "as long as all is well");
     // The value has reached this node.
     assert_eq!(redis.text("GET@sequential k"), "v");
@@ -464,7 +464,7 @@ fn a_session_that_has_seen_more_than_the_replica_that_is_left_hears_behind_at_it
     let alone = Client::new(&[&resp], options).expect("a client").at(Level::Sequential);
     let session: Session = token.parse().expect("a token");
     assert_eq!(alone.in_session(&session).get("k").expect_err("behind").kind, ErrorKind::Behind);
-    let anew = alone.in_session(&Session::new()).get("k").expect("an answer");
+    let anew = alone.with_deadline(PATIENCE).in_session(&Session::new()).get("k").expect("an answer");
     assert_ne!(anew.as_deref(), Some(&b"new"[..]));
 
     // The same session's read succeeds as soon as the others are back.

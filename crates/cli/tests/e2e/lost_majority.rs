@@ -18,6 +18,8 @@ fn the_last_node_of_three_goes_on_with_all_its_data_and_gets_new_companions() {
     for key in 0..200 {
         assert_eq!(client.execute(&["SET", &format!("k{key}"), "kept"]), Ok(Reply::OK));
     }
+    // A node's own lag does not count entries that it has not heard of yet.
+    expect_exit(&cluster.quartet(0, &["wait", "--settled"]), 0);
     let is_even = |status: &serde_json::Value| {
         status["shards"].as_array().expect("shards").iter().all(|shard| shard["local"]["lag"] == 0)
     };

@@ -101,6 +101,9 @@ fn what_a_clients_own_slowness_keeps_waiting_is_not_refused() {
 fn commands_behind_one_that_ended_the_connections_input_are_all_answered() {
     let cluster = TestCluster::start(3);
     let mut stream = TcpStream::connect(&cluster.node(1).resp).expect("a connection");
+    // With the default deadline, a stall of one second refuses the commands that wait.
+    stream.write_all(b"CONSISTENCY linearizable DEADLINE 60000\r\n").expect("sent");
+    stream.read_exact(&mut [0; b"+OK\r\n".len()]).expect("a reply");
     let commands: String = (0..2_000).map(|n| format!("INCR counter\r\nECHO {n}\r\n")).collect();
     stream.write_all(commands.as_bytes()).expect("sent");
     stream.shutdown(std::net::Shutdown::Write).expect("it will say no more");

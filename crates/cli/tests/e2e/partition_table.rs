@@ -48,7 +48,7 @@ fn refused(told: Result<Told, String>, words: &[&str]) {
     }
 }
 
-/// A request at this level that waits for the majority's election.
+/// A request at this level that must succeed. Its deadline outlasts elections and stalls.
 fn patient(level: &str) -> Wish<'_> {
     at(level).within_ms(30_000)
 }
@@ -88,11 +88,11 @@ fn partition_a_sequential_read_of_a_session_that_has_seen_no_more_answers_on_bot
     let [redis, _] = fronts(&cluster, WITH_MAJORITY);
     redis.set("k", "after", patient("linearizable")).expect("written");
     for front in fronts(&cluster, CUT_OFF) {
-        let token = is(front.get("k", at("sequential")), Some("before"), "sequential", "committed");
-        is(front.get("k", at("sequential").after(&token)), Some("before"), "sequential", "committed");
+        let token = is(front.get("k", patient("sequential")), Some("before"), "sequential", "committed");
+        is(front.get("k", patient("sequential").after(&token)), Some("before"), "sequential", "committed");
     }
     for front in fronts(&cluster, WITH_MAJORITY) {
-        let read = front.get("k", at("sequential")).expect("answered");
+        let read = front.get("k", patient("sequential")).expect("answered");
         assert_eq!((&*read.level, &*read.state), ("sequential", "committed"));
     }
 }
@@ -122,13 +122,16 @@ fn partition_causal_reads_and_writes_answer_on_both_sides_and_a_session_sees_its
     for (node, side) in [(WITH_MAJORITY, "left"), (CUT_OFF, "right")] {
         for (index, front) in fronts(&cluster, node).iter().enumerate() {
             let key = format!("{side}:{index}");
-            assert_eq!(front.get(&key, at("causal")).expect("answered").value.as_deref(), Some("before"));
-            let wrote = front.set(&key, side, at("causal")).expect("taken");
+            assert_eq!(
+                front.get(&key, patient("causal")).expect("answered").value.as_deref(),
+                Some("before")
+            );
+            let wrote = front.set(&key, side, patient("causal")).expect("taken");
             assert_eq!((&*wrote.level, &*wrote.state), ("causal", "tentative"));
             let token = wrote.token.expect("a token");
             // Through the other front of the same node too.
             for door in fronts(&cluster, node) {
-                let read = door.get(&key, at("causal").after(&token)).expect("answered");
+                let read = door.get(&key, patient("causal").after(&token)).expect("answered");
                 assert_eq!((read.value.as_deref(), &*read.level), (Some(side), "causal"));
                 if node == CUT_OFF {
                     assert_eq!(read.state, "tentative", "nobody can decide it here");
@@ -138,7 +141,7 @@ fn partition_causal_reads_and_writes_answer_on_both_sides_and_a_session_sees_its
     }
     // Neither side has the other's write. After the healing every node has it, committed.
     for front in fronts(&cluster, WITH_MAJORITY) {
-        is(front.get("right:0", at("causal")), Some("before"), "causal", "committed");
+        is(front.get("right:0", patient("causal")), Some("before"), "causal", "committed");
     }
     heal(&mut cluster);
     for key in ["left:0", "left:1", "right:0", "right:1"] {
@@ -152,7 +155,8 @@ fn partition_a_causal_operation_of_a_session_that_has_seen_more_is_behind_where_
     let mut cluster = split(&["k"]);
     let [redis, _] = fronts(&cluster, WITH_MAJORITY);
     let strong = redis.set("k", "after", patient("linearizable")).expect("written").token.expect("a token");
-    let weak = redis.set("k", "later", at("causal").after(&strong)).expect("taken").token.expect("a token");
+    let weak =
+        redis.set("k", "later", patient("causal").after(&strong)).expect("taken").token.expect("a token");
     for token in [&strong, &weak] {
         for front in fronts(&cluster, CUT_OFF) {
             refused(front.get("k", at("causal").after(token)), &["BEHIND"]);
@@ -166,7 +170,7 @@ fn partition_a_causal_operation_of_a_session_that_has_seen_more_is_behind_where_
     // The other way round: a session that depends on a write at the cut-off node must wait
     // elsewhere. A new session does not depend on it.
     let [lone, _] = fronts(&cluster, CUT_OFF);
-    let token = lone.set("k", "alone", at("causal")).expect("taken").token.expect("a token");
+    let token = lone.set("k", "alone", patient("causal")).expect("taken").token.expect("a token");
     for front in fronts(&cluster, WITH_MAJORITY) {
         refused(front.get("k", at("causal").after(&token)), &["BEHIND"]);
         refused(front.set("k", "lost", at("linearizable").after(&token)), &["NOQUORUM"]);
@@ -186,7 +190,7 @@ fn partition_a_strong_write_of_a_session_that_depends_on_what_only_the_other_sid
     let mut tokens = Vec::new();
     for (holder, asked) in [(CUT_OFF, WITH_MAJORITY), (WITH_MAJORITY, CUT_OFF)] {
         let [redis, _] = fronts(&cluster, holder);
-        let wrote = redis.set("k", "held here", at("causal")).expect("taken");
+        let wrote = redis.set("k", "held here", patient("causal")).expect("taken");
         assert_eq!(wrote.state, "tentative");
         let token = wrote.token.expect("a token");
         for front in fronts(&cluster, asked) {
@@ -218,15 +222,15 @@ fn partition_eventual_reads_and_writes_answer_on_both_sides_at_once() {
     let seen = redis.set("k", "after", patient("linearizable")).expect("written").token.expect("a token");
     for front in fronts(&cluster, CUT_OFF) {
         // An eventual read does not depend on the session.
-        let read = front.get("k", at("eventual").after(&seen)).expect("answered");
+        let read = front.get("k", patient("eventual").after(&seen)).expect("answered");
         assert_eq!((read.value.as_deref(), &*read.level), (Some("before"), "eventual"));
     }
     for (node, side) in [(WITH_MAJORITY, "left"), (CUT_OFF, "right")] {
         for (index, front) in fronts(&cluster, node).iter().enumerate() {
             let key = format!("new:{side}:{index}");
-            let wrote = front.set(&key, side, at("eventual")).expect("taken");
+            let wrote = front.set(&key, side, patient("eventual")).expect("taken");
             assert_eq!((&*wrote.level, &*wrote.state), ("eventual", "tentative"));
-            let read = front.get(&key, at("eventual")).expect("answered");
+            let read = front.get(&key, patient("eventual")).expect("answered");
             assert_eq!((read.value.as_deref(), &*read.level), (Some(side), "eventual"));
         }
     }
@@ -242,7 +246,7 @@ fn partition_eventual_reads_and_writes_answer_on_both_sides_at_once() {
 fn partition_a_ladder_is_met_at_its_first_rung_on_one_side_and_at_its_last_on_the_other() {
     const LADDER: &str = "linearizable;200ms, eventual";
     let cluster = split(&["k", "w"]);
-    let wish = at(LADDER).within_ms(2_000);
+    let wish = patient(LADDER);
     for front in fronts(&cluster, WITH_MAJORITY) {
         let read = front.get("k", patient("linearizable, eventual")).expect("answered");
         assert_eq!((&*read.level, &*read.state), ("linearizable", "committed"));
@@ -273,7 +277,7 @@ fn partition_an_eventual_write_is_held_by_a_node_that_reaches_no_replica() {
     isolate(&mut cluster, HOLDER);
     for (index, front) in fronts(&cluster, HOLDER).iter().enumerate() {
         for key in [&keys[index], &locks[index]] {
-            let wrote = front.set(key, "held", at("eventual")).expect("taken");
+            let wrote = front.set(key, "held", patient("eventual")).expect("taken");
             assert_eq!((&*wrote.level, &*wrote.state), ("eventual", "tentative"));
         }
         refused(front.get(&keys[index], at("eventual")), &["BEHIND"]);

@@ -3,6 +3,7 @@
 
 use crate::support::PATIENCE;
 use crate::support::harness::{QUARTET, TestCluster, expect_exit, run, stderr};
+use crate::support::socket::until;
 use crate::support::workload::Load;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
@@ -71,8 +72,10 @@ fn a_node_with_a_flipped_bit_in_its_log_says_where_and_is_rebuilt_by_one_command
     cluster.restart(2).expect("it starts");
     load.goes_on(300);
     cluster.serves();
-    let log = std::fs::read_to_string(&cluster.node(2).log).expect("a log");
-    assert!(log.contains("rebuilding:") && log.contains("rebuilt shard 0"), "{log}");
+    until("the node logs its rebuild", || {
+        let log = std::fs::read_to_string(&cluster.node(2).log).expect("a log");
+        log.contains("rebuilding:") && log.contains("rebuilt shard 0")
+    });
     let refused = run(Command::new(QUARTET).arg("rebuild").arg(&data), b"");
     expect_exit(&refused, 2);
     assert!(stderr(&refused).contains("another node is using"), "{}", stderr(&refused));

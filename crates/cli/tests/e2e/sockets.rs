@@ -153,12 +153,14 @@ fn whoever_is_silent_is_asked_and_closed_if_so_wished(cluster: &TestCluster) {
     let port =
         |address: std::io::Result<std::net::SocketAddr>| format!(":{:04X}", address.expect("one").port());
     let (own, theirs) = (port(client.0.get_ref().local_addr()), port(client.0.get_ref().peer_addr()));
-    let table = std::fs::read_to_string("/proc/net/tcp").expect("Linux shows it");
-    let socket = table.lines().map(|line| line.split_whitespace().collect::<Vec<_>>()).find(|fields| {
-        fields[1].ends_with(&theirs) && fields[2].ends_with(&own) // from the node's side
+    // Until the reply is acknowledged, the table shows the retransmission timer instead.
+    until("a keep-alive timer runs", || {
+        let table = std::fs::read_to_string("/proc/net/tcp").expect("Linux shows it");
+        let socket = table.lines().map(|line| line.split_whitespace().collect::<Vec<_>>()).find(|fields| {
+            fields[1].ends_with(&theirs) && fields[2].ends_with(&own) // from the node's side
+        });
+        socket.expect("the node's socket")[5].starts_with("02:")
     });
-    let timer = socket.expect("the node's socket")[5];
-    assert!(timer.starts_with("02:"), "{timer} is no timer for keep-alive");
 
     let mut idle = Client::new(cluster);
     are(&idle.ask("CONFIG SET timeout soon\nCONFIG SET timeout 1", 2), &["-ERR CONFIG SET failed", "+OK"]);

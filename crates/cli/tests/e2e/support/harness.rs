@@ -3,6 +3,7 @@
 
 use super::PATIENCE;
 use super::ports::Ports;
+use super::socket::until;
 use cli::dev::{Cluster, Plan};
 use client::Options;
 use client::blocking::Client;
@@ -60,6 +61,18 @@ impl TestCluster {
     pub(crate) fn main_leader(&self, asked: u64) -> u64 {
         let view = self.view(asked).expect("a status");
         view.leads().into_iter().max_by_key(|&(_, shards)| shards).expect("there are nodes").0
+    }
+
+    /// The leader of a key's shard. Waits if there is none, as during an election.
+    pub(crate) fn leader_of(&self, key: &str) -> u64 {
+        let mut leader = None;
+        until("the key has a leader", || {
+            let output = self.quartet(&["where", "--json", key]);
+            let place: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
+            leader = place["leader"].as_u64();
+            leader.is_some()
+        });
+        leader.expect("a leader")
     }
 
     /// Waits until every node reports each shard's preferred leader, its first replica. No further
