@@ -1,5 +1,7 @@
 """What a test may say: that two things are equal, in value and in type, and that a call is refused with certain words."""
 
+import time
+
 
 def same(found, wanted):
     if type(found) is not type(wanted) or found != wanted:
@@ -9,6 +11,11 @@ def same(found, wanted):
 def holds(condition, what):
     if not condition:
         raise AssertionError(what)
+
+
+def is_left(seconds: float, whole: float, begun: float) -> bool:
+    """Whether `seconds` can remain of a TTL of `whole` seconds that was set after the monotonic time `begun`."""
+    return whole - (time.monotonic() - begun) - 1 <= seconds <= whole
 
 
 def refused(words, call, *arguments, **options):

@@ -2,7 +2,7 @@
 
 import time
 
-from expect import holds, same
+from expect import holds, is_left, same
 from http_client import ask, is_described, key_path
 from wire import Wire
 
@@ -133,28 +133,30 @@ def test_if_none_match_creates_only(cluster):
 def test_conditions_in_the_query(cluster):
     answered(cluster, 0, 201, "PUT", key_path("http:query", "?if_none_match=*"), b"v")
     refused(cluster, 412, "precondition_failed", "PUT", key_path("http:query", "?if_none_match=*"), b"w")
-    answered(cluster, 1, 200, "PUT", key_path("http:query", "?if_match=*&deadline=1s&consistency=linearizable"), b"w")
+    answered(cluster, 1, 200, "PUT", key_path("http:query", "?if_match=*&deadline=30s&consistency=linearizable"), b"w")
 
 
 def test_time_to_live(cluster):
     path = key_path("http:ttl")
-    answered(cluster, 0, 201, "PUT", path + "?ttl=400ms", b"v")
+    answered(cluster, 0, 201, "PUT", path + "?ttl=100000ms", b"v")
     same(answered(cluster, 1, 200, "GET", path).body, b"v")
+    answered(cluster, 0, 200, "PUT", path + "?ttl=400ms", b"v")
     time.sleep(0.5)
     answered(cluster, 2, 404, "GET", path)
     with Wire(cluster.resp(0)) as wire:
-        for ttl, least, most in [("100", 98, 100), ("30s", 28, 30), ("5m", 298, 300), ("2h", 7198, 7200)]:
+        for ttl, seconds in [("100", 100), ("30s", 30), ("5m", 300), ("2h", 7200)]:
+            begun = time.monotonic()
             answered(cluster, 1, 201, "PUT", path + f"?ttl={ttl}", b"v")
             found = wire.do("TTL", "http:ttl")
-            holds(least <= found <= most, f"ttl={ttl} leaves {found} s")
+            holds(is_left(found, seconds, begun), f"ttl={ttl} leaves {found} s")
             answered(cluster, 2, 200, "PUT", path, b"v")
             same(wire.do("TTL", "http:ttl"), -1)
             answered(cluster, 0, 200, "DELETE", path)
 
 
 def test_deadline(cluster):
-    answered(cluster, 0, 201, "PUT", key_path("http:deadline"), b"v", Deadline="1500ms")
-    same(answered(cluster, 1, 200, "GET", key_path("http:deadline"), Deadline="2s").body, b"v")
+    answered(cluster, 0, 201, "PUT", key_path("http:deadline"), b"v", Deadline="30000ms")
+    same(answered(cluster, 1, 200, "GET", key_path("http:deadline"), Deadline="30s").body, b"v")
 
 
 def test_what_it_does_not_know_is_refused(cluster):

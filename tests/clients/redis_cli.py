@@ -37,8 +37,10 @@ def test_cluster_mode(cluster):
 
 
 def test_pipe(cluster):
-    found = run("redis-cli", cluster, 2, "--pipe", stdin=b"".join(encode(["SET", f"cli:pipe:{i}", i]) for i in range(5_000)))
-    holds("errors: 0, replies: 5000" in found, found)
+    # With the default deadline, a stall of one second refuses the commands that wait.
+    deadline = encode(["CONSISTENCY", "linearizable", "DEADLINE", 60_000])
+    found = run("redis-cli", cluster, 2, "--pipe", stdin=deadline + b"".join(encode(["SET", f"cli:pipe:{i}", i]) for i in range(5_000)))
+    holds("errors: 0, replies: 5001" in found, found)
     same(run("redis-cli", cluster, 0, "GET", "cli:pipe:4999"), "4999\n")
 
 

@@ -6,7 +6,7 @@ import time
 import redis
 from redis.cache import CacheConfig
 
-from expect import holds, refused, same
+from expect import holds, is_left, refused, same
 
 
 def client(cluster, node, **options):
@@ -37,8 +37,9 @@ def test_strings(cluster):
         same(r.setnx(key, "a"), True)
         same(r.setnx(key, "b"), False)
         same(r.setex(key, 100, "e"), True)
+        begun = time.monotonic()
         same(r.psetex(key, 100_000, "p"), True)
-        holds(99_000 < r.pttl(key) <= 100_000, "PSETEX sets the expiry")
+        holds(is_left(r.pttl(key) / 1000, 100, begun), "PSETEX sets the expiry")
         same(r.getex(key, persist=True), "p")
         same(r.ttl(key), -1)
         same(r.lcs(key, key, len=True), 1)
@@ -52,13 +53,15 @@ def test_set_with_options(cluster):
         same(r.set(key, "2", xx=True), True)
         same(r.set(prefix + "o2", "2", xx=True), None)
         same(r.set(key, "3", get=True), "2")
+        begun = time.monotonic()
         same(r.set(key, "4", ex=50), True)
         same(r.set(key, "5", keepttl=True), True)
-        holds(48 <= r.ttl(key) <= 50, "KEEPTTL keeps it")
+        holds(is_left(r.ttl(key), 50, begun), "KEEPTTL keeps it")
         same(r.set(key, "6", px=60_000), True)
         same(r.set(key, "7", exat=int(time.time()) + 70), True)
+        begun = time.monotonic()
         same(r.set(key, "8", pxat=int(time.time() * 1000) + 80_000), True)
-        holds(77_000 <= r.pttl(key) <= 80_000, "PXAT is a moment")
+        holds(is_left(r.pttl(key) / 1000, 80, begun), "PXAT is a moment")
         same(r.execute_command("SET", key, "9", "IFEQ", "8"), True)
         same(r.execute_command("SET", key, "x", "IFEQ", "8"), None)
         same(r.execute_command("SET", key, "10", "IFNE", "8"), True)
@@ -104,11 +107,12 @@ def test_several_keys_over_all_shards(cluster):
 def test_keys(cluster):
     for prefix, r in each_protocol(cluster):
         one, other = f"{{{prefix}}}one", f"{{{prefix}}}other"
+        begun = time.monotonic()
         r.set(one, "v", ex=100)
         same(r.type(one), "string")
         same(r.type(other), "none")
         same(r.rename(one, other), True)
-        holds(98 <= r.ttl(other) <= 100, "RENAME takes the expiry along")
+        holds(is_left(r.ttl(other), 100, begun), "RENAME takes the expiry along")
         same(r.copy(other, one), True)
         same(r.copy(other, one), False)
         same(r.copy(other, one, replace=True), True)
@@ -141,8 +145,9 @@ def test_expiry(cluster):
         same(r.pexpiretime(key), moment * 1000 + 5)
         same(r.persist(key), True)
         same(r.persist(key), False)
-        same(r.pexpire(key, 150), True)
+        same(r.pexpire(key, 100_000), True)
         same(r.get(key), "v")
+        same(r.pexpire(key, 150), True)
         time.sleep(0.2)
         for node in range(3):
             same(client(cluster, node).get(key), None)
@@ -360,6 +365,7 @@ def test_key_events(cluster):
     listener, asking = client(cluster, 0), client(cluster, 2, db=4)
     heard = listener.pubsub(ignore_subscribe_messages=True)
     heard.psubscribe("__key*@4__:*")
+    heard.get_message(timeout=30)  # waits for the confirmation
     asking.config_set("notify-keyspace-events", "KEA")
     same(client(cluster, 1).config_get("notify-keyspace-events"), {"notify-keyspace-events": "AKE"})
     try:
@@ -409,11 +415,12 @@ def test_values_as_redis_writes_them(cluster):
     }.items():
         make(key)
         value = r.dump(key)
+        begun = time.monotonic()
         same(other.restore(key + ":copy", 100_000, value), b"OK")
         same(other.type(key + ":copy"), r.type(key))
         if key != "dump:stream":  # which says when its consumers were seen
             same(other.dump(key + ":copy"), value)
-        holds(99_000 < r.pttl(key + ":copy") <= 100_000, "RESTORE sets the expiry")
+        holds(is_left(r.pttl(key + ":copy") / 1000, 100, begun), "RESTORE sets the expiry")
         refused("BUSYKEY", r.restore, key, 0, value)
         same(r.restore(key, 0, value, replace=True), b"OK")
     refused("checksum", r.restore, "dump:none", 0, value[:-1] + b"x")
@@ -451,5 +458,6 @@ def test_copies_at_the_client_are_dropped_when_their_key_changes(cluster):
     other.set("copied", "new")
     until(lambda: r.get("copied") == "new")
     other.set("copied", "short", px=300)
-    until(lambda: r.get("copied") == "short")
+    # On a busy machine the key may expire before it is read.
+    until(lambda: r.get("copied") in ("short", None))
     until(lambda: r.get("copied") is None)

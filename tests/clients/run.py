@@ -99,6 +99,8 @@ def main():
     tally = Tally(" ".join(sys.argv[1:]))
 
     def open_cluster(cluster):
+        # Planned leadership transfers follow the start.
+        settled(cluster)
         for module in MODULES:
             run_module(tally, module, cluster)
         for script in SCRIPTS:

@@ -68,6 +68,7 @@ def test_a_bucket_keeps_backups_and_a_cluster_begins_with_one(cluster):
     at = cluster.nodes[0]["resp"]
     large = os.urandom(7_000_000)
     with Wire(cluster.resp(0)) as wire:
+        same(wire.do("CONSISTENCY", "linearizable", "DEADLINE", "60000"), Simple("OK"))
         for key in LARGE:
             same(wire.do("SET", key, large), Simple("OK"))
         same(wire.do("SET", "in the bucket", "grüße"), Simple("OK"))

@@ -14,6 +14,7 @@ def test_inline_commands(cluster):
 
 def test_a_pipeline_is_answered_in_order(cluster):
     with Wire(cluster.resp(1)) as wire:
+        same(wire.do("CONSISTENCY", "linearizable", "DEADLINE", "60000"), Simple("OK"))
         # Keys of many shards, and each read after its write.
         wire.raw(b"".join(encode(["SET", f"wire:line:{i}", i]) + encode(["GET", f"wire:line:{i}"]) for i in range(500)))
         for i in range(500):
@@ -129,6 +130,7 @@ def test_limits_of_keys_and_values(cluster):
         same(wire.do("WITH", "wire:large", "linearizable", "DEADLINE", "60000", "DO", "SET", "wire:large", value), Simple("OK"))
         same(wire.do("STRLEN", "wire:large"), len(value))
     with Wire(cluster.resp(1)) as wire:
+        same(wire.do("CONSISTENCY", "linearizable", "DEADLINE", "60000"), Simple("OK"))
         same(wire.do("GET", "wire:large") == value, True)
         refusal(wire.do("APPEND", "wire:large", "v"), "ERR")
         refusal(wire.do("SETRANGE", "wire:large", len(value), "v"), "ERR")

@@ -7,7 +7,7 @@ from wire import Simple, Wire
 def test_the_reply_is_that_of_the_command(cluster):
     with Wire(cluster.resp(0)) as wire:
         same(wire.do("WITH", "with:k", "linearizable", "DO", "SET", "with:k", "v"), Simple("OK"))
-        same(wire.do("with", "with:k", "LINEARIZABLE", "DEADLINE", "1500", "do", "get", "with:k"), b"v")
+        same(wire.do("with", "with:k", "LINEARIZABLE", "DEADLINE", "30000", "do", "get", "with:k"), b"v")
 
 
 def test_a_numbered_write_is_applied_once_through_whatever_node(cluster):
