@@ -20,9 +20,9 @@ use std::time::{Duration, Instant};
 
 const LEFT: u64 = 1;
 const RIGHT: u64 = 3;
-/// The time for one question during the partition.
+/// The deadline of a request that the isolated node cannot serve.
 const DEADLINE: Duration = Duration::from_millis(600);
-/// The time for one question before and after it.
+/// The deadline of every other request.
 const PATIENCE: Duration = Duration::from_secs(20);
 /// The pause between two looks at what settles.
 const GLANCE: Duration = Duration::from_millis(50);
@@ -104,8 +104,12 @@ fn table(stage: &Stage) -> Result<(), Failure> {
     row("", "left: nodes 1 and 2", "right: node 3, cut off")?;
     for level in Level::ALL {
         stage.goes_on()?;
-        let side = |name, node| Side { name, session: stage.session(node, DEADLINE) };
-        let (mut left, mut right) = (side("left", LEFT), side("right", RIGHT));
+        let needs_quorum = matches!(level, Level::Linearizable | Level::Sequential);
+        let mut left = Side { name: "left", session: stage.session(LEFT, PATIENCE) };
+        let mut right = Side {
+            name: "right",
+            session: stage.session(RIGHT, if needs_quorum { DEADLINE } else { PATIENCE }),
+        };
         let written: Vec<String> = [&mut left, &mut right]
             .into_iter()
             .map(|side| {
@@ -124,7 +128,7 @@ fn table(stage: &Stage) -> Result<(), Failure> {
             Level::Linearizable | Level::Eventual => reads("", &mut left.session, &mut right.session)?,
             Level::Sequential => {
                 reads(", left's session", &mut left.session, &mut handed)?;
-                let (mut one, mut other) = (stage.session(LEFT, DEADLINE), stage.session(RIGHT, DEADLINE));
+                let (mut one, mut other) = (stage.session(LEFT, PATIENCE), stage.session(RIGHT, PATIENCE));
                 reads(", new session", &mut one, &mut other)?;
             }
             Level::Causal => {
@@ -146,9 +150,9 @@ fn merging(stage: &Stage) -> Result<Session, Failure> {
         cell::write(&answer, took)
     };
     let mut write =
-        |node, level, words: &[&str]| in_session(&mut stage.session(node, DEADLINE), level, words);
+        |node, level, words: &[&str]| in_session(&mut stage.session(node, PATIENCE), level, words);
     let taken = write(LEFT, Level::Linearizable, &["SET", LOCK, "left"]);
-    let mut cut_off = stage.session(RIGHT, DEADLINE);
+    let mut cut_off = stage.session(RIGHT, PATIENCE);
     let tentative = in_session(&mut cut_off, Level::Causal, &["SET", LOCK, "right"]);
     row("SET demo:lock", &format!("linearizable: {taken}"), &format!("causal: {tentative}"))?;
     let visits = |write: &mut dyn FnMut(u64, Level, &[&str]) -> String, node, times| {
@@ -200,7 +204,7 @@ fn settled(stage: &Stage) -> Result<bool, Failure> {
 fn look(stage: &Stage, node: u64, key: &str) -> Answer {
     let words: [&[u8]; 2] =
         if key == GUESTS { [b"SMEMBERS", key.as_bytes()] } else { [b"GET", key.as_bytes()] };
-    stage.session(node, DEADLINE).read(Level::Eventual, &words)
+    stage.session(node, PATIENCE).read(Level::Eventual, &words)
 }
 
 /// The value, if all nodes answer the same and it is committed.
