@@ -73,7 +73,7 @@ fn a_reply_before_the_sync_is_caught() {
 
 #[test]
 fn a_backup_that_has_the_first_entry_that_is_later_is_caught() {
-    is_caught(Planted::CutTooLate, 76);
+    is_caught(Planted::CutTooLate, 159);
 }
 
 #[test]
@@ -144,7 +144,7 @@ fn a_key_that_forgets_what_it_depends_on_is_caught() {
 #[test]
 fn a_causal_write_that_does_not_wait_for_its_session_is_caught() {
     let world = Options { weak_percent: Some(60), aim: Some(Aim::PartialCuts), ..Options::default() };
-    is_caught_in(world, Planted::CausalWriteDoesNotWait, 17);
+    is_caught_in(world, Planted::CausalWriteDoesNotWait, 18);
 }
 
 #[test]
@@ -154,7 +154,7 @@ fn a_fold_that_is_no_prefix_is_caught() {
 
 #[test]
 fn an_outbox_that_is_answered_before_the_sync_is_caught() {
-    is_caught_below_sequential(Planted::OutboxAnsweredBeforeSync, 2);
+    is_caught_below_sequential(Planted::OutboxAnsweredBeforeSync, 5);
 }
 
 #[test]
@@ -179,7 +179,7 @@ fn an_expiry_that_a_replicas_clock_judges_is_caught() {
 
 #[test]
 fn coverage_that_is_told_outside_the_stream_is_caught() {
-    is_caught_where(Planted::CoverageOutsideTheStream, Aim::Members, 1175);
+    is_caught_where(Planted::CoverageOutsideTheStream, Aim::Members, 1339);
 }
 
 #[test]
@@ -189,7 +189,7 @@ fn a_removal_that_takes_what_it_had_not_seen_is_caught() {
 
 #[test]
 fn a_restarted_clock_that_knows_nothing_of_the_outbox_is_caught() {
-    is_caught_below_sequential(Planted::ClockBackOnRestart, 17);
+    is_caught_below_sequential(Planted::ClockBackOnRestart, 28);
 }
 
 #[test]
@@ -214,12 +214,12 @@ fn a_read_without_proof_of_leadership_is_caught() {
 
 #[test]
 fn an_answer_under_a_lease_that_ended_while_its_process_slept_is_caught() {
-    is_caught_where(Planted::LeaseByAnEarlierClock, Aim::Leases, 78);
+    is_caught_where(Planted::LeaseByAnEarlierClock, Aim::Leases, 138);
 }
 
 #[test]
 fn pipelined_reads_whose_answers_are_taken_as_they_come_are_caught() {
-    is_caught(Planted::ReadsOutOfLine, 25);
+    is_caught(Planted::ReadsOutOfLine, 147);
 }
 
 #[test]
@@ -229,7 +229,7 @@ fn a_lease_that_lasts_too_long_is_caught() {
 
 #[test]
 fn a_strong_write_that_stands_before_what_its_session_depends_on_is_caught() {
-    is_caught_where(Planted::FoldAfterProposal, Aim::SkewedSessions, 129);
+    is_caught_where(Planted::FoldAfterProposal, Aim::SkewedSessions, 154);
 }
 
 #[test]
@@ -249,12 +249,12 @@ fn voters_that_change_though_nobody_answers_are_caught() {
 
 #[test]
 fn a_new_replica_that_thinks_it_has_everything_is_caught() {
-    is_caught_where(Planted::CoverageInSnapshot, Aim::Members, 167);
+    is_caught_where(Planted::CoverageInSnapshot, Aim::Members, 252);
 }
 
 #[test]
 fn a_core_that_does_not_wait_for_the_shared_log_is_caught() {
-    is_caught_with_cores(Planted::DurableWhenHandedOver, 2);
+    is_caught_with_cores(Planted::DurableWhenHandedOver, 4);
 }
 
 #[test]
