@@ -38,6 +38,32 @@ fn a_command_that_multiplies_a_large_value_is_rejected() {
 }
 
 #[test]
+fn values_from_the_same_transaction_or_pipeline_count() {
+    let push = format!("RPUSH {{a}}names{}", " large".repeat(40));
+    let bitop = format!("BITOP OR {{a}}result{}", " {a}large".repeat(1_000));
+    for last in ["SORT {a}names BY nosort GET {a}* STORE {a}result", &bitop] {
+        let mut cluster = Cluster::new(3, 4).upgraded();
+        let lines = ["SETRANGE {a}large 8388607 0", &push, last];
+        let request = cluster.send_request(1, transaction(Vec::new(), &lines));
+        assert_rejected(&cluster.reply_to(1, request));
+        assert_eq!(cluster.call(1, "EXISTS {a}large {a}names {a}result"), Reply::Int(0));
+
+        let requests = lines.map(|line| cluster.send(1, line));
+        assert_rejected(&cluster.reply_to(1, requests[2]));
+        assert_eq!(cluster.call(1, "EXISTS {a}large {a}names {a}result"), Reply::Int(2));
+    }
+}
+
+#[test]
+fn a_transaction_that_passes_its_trial_is_applied_once() {
+    let mut cluster = Cluster::new(3, 4).upgraded();
+    let lines = ["INCR {a}value", "RPUSH {a}names value", "SORT {a}names ALPHA GET {a}* STORE {a}result"];
+    let request = cluster.send_request(1, transaction(Vec::new(), &lines));
+    assert_eq!(cluster.reply_to(1, request), Reply::Array(vec![Reply::Int(1); 3]));
+    assert_eq!(cluster.call(1, "LRANGE {a}result 0 -1"), Reply::Array(vec![text("1")]));
+}
+
+#[test]
 fn a_transaction_counts_all_its_commands_and_is_rejected_whole() {
     let mut cluster = with_large_value(4);
     // The marks are in one shard with the large value, and in shards before and behind it.

@@ -396,17 +396,17 @@ impl Group {
                         _ => Room::There,
                     };
                     let copy = sandbox.take().filter(|sandbox| sandbox.is_after(entries));
+                    let is_first = entries == 0 && is_quiet;
+                    let fresh = || Sandbox::new(&shard.state, at, ctx.protocol);
                     let (done, mut copy) = match &forward.deed {
                         Deed::Run(program) => {
-                            let fresh = || {
-                                (entries == 0 && is_quiet)
-                                    .then(|| Sandbox::new(&shard.state, at, ctx.protocol))
+                            let Some(mut copy) = copy.or_else(|| is_first.then(fresh)) else {
+                                return (Room::Unsure, None);
                             };
-                            let Some(mut copy) = copy.or_else(fresh) else { return (Room::Unsure, None) };
                             let done = copy.run(program, scripts, None);
                             (Some(Deed::Together(Box::new(done))), Some(copy))
                         }
-                        deed => match work_limit::check(&shard.state, deed, entries == 0 && is_quiet) {
+                        deed => match work_limit::check(&shard.state, deed, is_first, fresh) {
                             Verdict::Propose => (None, copy),
                             Verdict::Wait => return (Room::Unsure, None),
                             Verdict::Replace(rejection) => (Some(Deed::Together(rejection)), None),

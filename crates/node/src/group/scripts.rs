@@ -109,7 +109,8 @@ impl Sandbox {
         }
     }
 
-    fn write(&mut self, write: &Write) -> Reply {
+    /// Applies a write to the copy.
+    pub(super) fn write(&mut self, write: &Write) -> Reply {
         if let Write::Key(KeyWrite::FlushDatabase { database }) = write {
             let keys = self.state.iter_database(*database).map(|(key, _)| key.to_vec());
             for key in keys.collect::<Vec<_>>() {

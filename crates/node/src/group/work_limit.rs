@@ -1,9 +1,14 @@
 //! Applies the work limit (`state_machine::types::work`) to the writes that a leader proposes.
+//!
+//! An estimate uses the sizes of values, which earlier writes of the same pipeline or transaction
+//! can change. If that could carry a write over the limit, it waits for the entries before it, and
+//! a transaction is first run on a copy of the state.
 
+use super::scripts::Sandbox;
 use crate::state_machine::types::work;
 use proto::limits::MAX_COMMAND_WORK;
 use proto::log_entry::Deed;
-use proto::ops::{ScriptResult, Transaction};
+use proto::ops::{ScriptResult, Step, Transaction};
 use storage::state::ShardState;
 
 /// A write with more work than this waits until all entries before it are applied. So its estimate
@@ -19,20 +24,51 @@ pub(super) enum Verdict {
     Replace(Box<Transaction>),
 }
 
-/// Checks a write. `is_first`: all entries before it are applied.
-pub(super) fn check(state: &ShardState, deed: &Deed, is_first: bool) -> Verdict {
-    let work = match deed {
-        Deed::Apply(write) => work::of_write(state, write),
-        Deed::Together(transaction) => work::of_steps(state, &transaction.steps),
-        Deed::Prepare(part) => work::of_steps(state, &part.transaction.steps),
-        Deed::Commit(part) => work::of_steps(state, &part.transaction.steps),
-        _ => 0,
+/// Checks a write. `is_first`: all entries before it are applied. `copy` makes a copy of `state`.
+pub(super) fn check(
+    state: &ShardState,
+    deed: &Deed,
+    is_first: bool,
+    copy: impl FnOnce() -> Sandbox,
+) -> Verdict {
+    let steps: &[Step] = match deed {
+        Deed::Together(transaction) => &transaction.steps,
+        Deed::Prepare(part) => &part.transaction.steps,
+        Deed::Commit(part) => &part.transaction.steps,
+        _ => &[],
     };
-    if work > HEAVY && !is_first {
+    let (mut work, potential) = match deed {
+        Deed::Apply(write) => (work::of_write(state, write), work::potential_of_write(write)),
+        _ => (
+            work::of_steps(state, steps),
+            steps.iter().map(work::potential_of_step).fold(0, u64::saturating_add),
+        ),
+    };
+    let could_exceed = potential > MAX_COMMAND_WORK;
+    if (work > HEAVY || could_exceed) && !is_first {
         return Verdict::Wait;
+    }
+    if could_exceed && work <= MAX_COMMAND_WORK && steps.len() > 1 {
+        work = work_in_trial(copy(), steps);
     }
     work::rejection(work).map_or(Verdict::Propose, |reply| {
         let script = Some(ScriptResult { reply, looked_at: Vec::new() });
         Verdict::Replace(Box::new(Transaction { script, ..Transaction::default() }))
     })
+}
+
+/// The work of a transaction, with each step estimated on the state that the earlier ones leave.
+/// It stops before the step that would exceed the limit.
+fn work_in_trial(mut copy: Sandbox, steps: &[Step]) -> u64 {
+    let mut work = 0_u64;
+    for (index, step) in steps.iter().enumerate() {
+        work = work.saturating_add(work::of_step(copy.state(), step));
+        if work > MAX_COMMAND_WORK || index + 1 == steps.len() {
+            break;
+        }
+        if let Step::Write(write) = step {
+            copy.write(write);
+        }
+    }
+    work
 }

@@ -13,7 +13,7 @@ use super::sorted_set_unions::members;
 use super::sorted_sets::selected_len;
 use super::{geo, sort};
 use bytes::Bytes;
-use proto::limits::{MAX_COMBINED_ELEMENTS, MAX_COMMAND_WORK, MAX_LCS_CELLS};
+use proto::limits::{MAX_COMBINED_ELEMENTS, MAX_COMMAND_WORK, MAX_LCS_CELLS, MAX_VALUE_BYTES};
 use proto::ops::{
     BitmapRead, BitmapWrite, GeoQuery, KeyRead, KeySpaceRead, ListRead, ListWrite, Read, SelectionRead,
     SelectionWrite, SetOperation, SetRead, SetWrite, SortQuery, SortedSetRead, SortedSetWrite, Step,
@@ -32,6 +32,9 @@ const DUPLICATED_BYTE: u64 = 32;
 const SKETCH: u64 = 20_000;
 /// Bytes that are copied or scanned in one nanosecond.
 const BYTES_AT_ONCE: u64 = 8;
+/// The bytes of a string, and the elements of a collection, whose size is not known yet.
+const LARGE_STRING: u64 = MAX_VALUE_BYTES as u64;
+const LARGE_COLLECTION: u64 = MAX_COMBINED_ELEMENTS as u64;
 
 /// The error for this much work, if it exceeds the limit.
 pub(crate) fn rejection(work: u64) -> Option<Reply> {
@@ -116,6 +119,60 @@ pub(crate) fn of_write(state: &ShardState, write: &Write) -> u64 {
         Write::Selection(SelectionWrite::Sorted { from, query, .. }) => sorted(state, from, query, true),
         _ => 0,
     }
+}
+
+/// The work that a step could need if earlier writes made its values large. It looks at no state.
+pub(crate) fn potential_of_step(step: &Step) -> u64 {
+    match step {
+        Step::Read(read) => potential_of_read(read),
+        Step::Write(Write::String(StringWrite::GetEx { .. })) => LARGE_STRING * DUPLICATED_BYTE,
+        Step::Write(write) => potential_of_write(write),
+        Step::Publish(_) => 0,
+    }
+}
+
+fn potential_of_read(read: &Read) -> u64 {
+    match read {
+        Read::String(StringRead::Lcs { .. }) | Read::Selection(SelectionRead::Places { .. }) => {
+            MAX_COMMAND_WORK / 2
+        }
+        Read::List(ListRead::Position { .. }) => LARGE_COLLECTION,
+        Read::Set(SetRead::Combine { keys, .. } | SetRead::InterCard { keys, .. })
+        | Read::SortedSet(SortedSetRead::InterCard { keys, .. }) => potential_of_combining(keys),
+        Read::SortedSet(SortedSetRead::Combine { combination, .. }) => {
+            potential_of_combining(&combination.keys)
+        }
+        Read::Bitmap(BitmapRead::Count { .. }) => LARGE_STRING / BYTES_AT_ONCE,
+        Read::Selection(SelectionRead::Sorted { query, .. }) => potential_of_sorting(query),
+        _ => 0,
+    }
+}
+
+/// The same for a write outside a transaction.
+pub(crate) fn potential_of_write(write: &Write) -> u64 {
+    match write {
+        Write::String(StringWrite::Append { .. } | StringWrite::SetRange { .. })
+        | Write::Bitmap(BitmapWrite::Set { .. } | BitmapWrite::Fields { .. }) => LARGE_STRING / BYTES_AT_ONCE,
+        Write::Bitmap(BitmapWrite::Combine { keys, .. }) => keys.len() as u64 * LARGE_STRING,
+        Write::List(ListWrite::Remove { .. } | ListWrite::Insert { .. }) => LARGE_COLLECTION,
+        Write::Set(SetWrite::Store { keys, .. }) => potential_of_combining(keys),
+        Write::SortedSet(SortedSetWrite::Store { combination, .. }) => {
+            potential_of_combining(&combination.keys)
+        }
+        Write::SortedSet(SortedSetWrite::StoreRange { .. })
+        | Write::Selection(SelectionWrite::Places { .. }) => MAX_COMMAND_WORK / 2,
+        Write::Selection(SelectionWrite::Sorted { query, .. }) => potential_of_sorting(query),
+        _ => 0,
+    }
+}
+
+fn potential_of_combining(keys: &[Bytes]) -> u64 {
+    keys.len() as u64 * LARGE_COLLECTION * VISITED
+}
+
+/// With patterns, every element can name the same large value.
+fn potential_of_sorting(query: &SortQuery) -> u64 {
+    if query.by.is_some() || !query.get.is_empty() { u64::MAX } else { LARGE_COLLECTION * BUILT }
 }
 
 fn bytes(state: &ShardState, key: &[u8]) -> u64 {
