@@ -133,9 +133,10 @@ local function run(body, call, protected_call, keys, arguments, seconds, seed, c
   end
 
   local function loadstring(text, name)
-    if type(text) ~= "string" then
-      return nil, "only text can be loaded"
+    if type(text) ~= "string" and type(text) ~= "number" then
+      error("bad argument #1 to 'loadstring' (string expected, got " .. type(text) .. ")", 2)
     end
+    text = tostring(text)
     local loaded, why = compile(text, name or text, COMPILE_UNITS)
     if loaded then
       setfenv(loaded, environment)
@@ -144,9 +145,15 @@ local function run(body, call, protected_call, keys, arguments, seconds, seed, c
   end
 
   local function load(next_piece, name)
+    if type(next_piece) ~= "function" then
+      error("bad argument #1 to 'load' (function expected, got " .. type(next_piece) .. ")", 2)
+    end
     local pieces = {}
-    for piece in next_piece do
-      if piece == "" then
+    while true do
+      local is_ok, piece = plain.pcall(next_piece)
+      if not is_ok then
+        return nil, piece
+      elseif piece == nil or piece == "" then
         break
       end
       pieces[#pieces + 1] = piece

@@ -120,6 +120,13 @@ fn calls_return_what_resp2_has_and_errors_can_be_caught() {
 }
 
 #[test]
+fn load_rejects_bad_arguments_and_returns_the_error_of_its_reader() {
+    fails("loadstring(nil)", "bad argument #1 to 'loadstring' (string expected, got nil)");
+    fails("load('return 1')", "bad argument #1 to 'load' (function expected, got string)");
+    assert_eq!(run("local f, why = load(function() error('r', 0) end) return why"), text("r"));
+}
+
+#[test]
 fn no_script_changes_what_the_next_one_finds() {
     let mut scripts = LuaScripts::default();
     let mut run = |source: &str| run_with(&mut scripts, source, &[]).expect("within the limits");
