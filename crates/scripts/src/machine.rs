@@ -57,7 +57,7 @@ impl Machine {
         let (catch, compile): (Function, Function) =
             chunk(include_str!("metered.lua")).call((&own, strings::library(&lua, &meter)?))?;
         let run = chunk(include_str!("environment.lua")).call((own, catch, &compile, xpcall))?;
-        // For each frame of an error's traceback, mlua searches the globals for the function's name.
+        // For each frame of an error's traceback, mlua searches the globals for a name.
         // The sandbox's own functions keep the old table, and scripts have their own.
         lua.set_globals(lua.create_table()?)?;
         lua.gc_collect()?;
