@@ -11,6 +11,10 @@ const LONG: Step = Step { timeout: Duration::from_secs(2 * 60 * 60), ..Step::DEF
 const RELEASE: Step = Step { build: Some(Build::Release), ..LONG };
 const TEST: Step = Step { build: Some(Build::Test), ..LONG };
 const THREE_CORES: &[(&str, &str)] = &[("QUARTET_CORES", "3")];
+/// Builds the `sim` command together with its tests, so that all simulations share one build. The
+/// feature `planted` changes nothing unless a bug is selected.
+const BUILD_SIMULATOR: &str =
+    "cargo test --profile soak --locked -p sim --features planted --test simulation --no-run";
 
 /// Every step of the soak.
 pub(super) fn steps() -> Vec<Step> {
@@ -110,15 +114,10 @@ fn three_cores() -> Vec<Step> {
 }
 
 /// Any change of timing gives a seed a different run, so these steps cannot judge a single change.
-/// They share one build. The feature `planted` changes nothing unless a bug is selected.
 fn simulation() -> Vec<Step> {
     vec![
         // From 150 seeds on, the simulator also checks its coverage expectations.
-        Step {
-            name: "coverage",
-            commands: &["cargo run --profile soak --locked -p sim --features planted -- --seeds 150"],
-            ..LONG
-        },
+        Step { name: "coverage", commands: &[BUILD_SIMULATOR, "{target}/soak/sim --seeds 150"], ..LONG },
         Step {
             name: "planted-seeds",
             tools: &[NEXTEST],
@@ -129,9 +128,7 @@ fn simulation() -> Vec<Step> {
         },
         Step {
             name: "fresh-seeds",
-            commands: &[
-                "cargo run --profile soak --locked -p sim --features planted -- --from {seed} --minutes 30",
-            ],
+            commands: &[BUILD_SIMULATOR, "{target}/soak/sim --from {seed} --minutes 30"],
             ..LONG
         },
     ]
