@@ -61,8 +61,8 @@ impl Context {
 
     fn planted_filter(&self) -> String {
         let planting = self.files.iter().filter(|(_, text)| text.contains("Planted"));
-        let modules =
-            planting.filter_map(|(path, _)| path.strip_prefix("crates/node/tests/")?.strip_suffix(".rs"));
+        let modules = planting
+            .filter_map(|(path, _)| path.strip_prefix("crates/node/tests/")?.split(['/', '.']).next());
         let modules: Vec<&str> = modules.chain(["planted_stories"]).collect();
         format!("test(/^({})::/)", modules.join("|"))
     }
@@ -114,9 +114,12 @@ mod tests {
 
     #[test]
     fn the_scenarios_that_plant_a_bug_are_selected() {
-        let files =
-            [("crates/node/tests/cuts.rs", "Planted::CutTooLate"), ("crates/node/tests/model.rs", "")];
-        assert_eq!(Context::of(&files).expand("{tests:planted}"), ["test(/^(cuts|planted_stories)::/)"]);
+        let files = [
+            ("crates/node/tests/cuts.rs", "Planted::CutTooLate"),
+            ("crates/node/tests/model.rs", ""),
+            ("crates/node/tests/sub/mod.rs", "Planted"),
+        ];
+        assert_eq!(Context::of(&files).expand("{tests:planted}"), ["test(/^(cuts|sub|planted_stories)::/)"]);
     }
 
     #[test]
