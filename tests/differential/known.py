@@ -359,6 +359,14 @@ def whole_database_in_script(case: Case) -> bool:
 
 
 @effect
+def sort_pattern_in_sharded_transaction(case: Case) -> bool:
+    """A transaction over several shards cannot contain SORT with patterns."""
+    is_sharded = case.context.mode == "multi" and case.context.several_shards
+    has_patterns = case.named("SORT(_RO)?") and case.command.reads_unnamed_keys
+    return is_sharded and has_patterns and error(case.quartet, "looks at all shards")
+
+
+@effect
 def whole_database_in_transaction(case: Case) -> bool:
     """A transaction in database 0 cannot contain SCAN, nor combine a command on all keys with one over several shards."""
     rejected = "^ERR (SCAN cannot be part of a transaction|a command on all keys cannot be in one transaction)"
@@ -449,18 +457,6 @@ def numsub_is_a_map(case: Case, redis: Reply, quartet: Reply) -> Reply | None:
     if case.named("PUBSUB (SHARD)?NUMSUB") and (redis.kind, quartet.kind) == ("*", "%"):
         return Reply("%", b"", tuple(item for pair in sorted(redis.pairs()) for item in pair))
     return None
-
-
-@reply
-def star_matches_empty_channel(case: Case) -> bool:
-    """The pattern `*` matches the channel with the empty name; in Redis it does not."""
-    if case.named("PUBSUB (SHARD)?CHANNELS"):
-        return case.command.has("*") and case.quartet.items == (Reply("$"), *case.redis.items)
-    if not case.named("PUBLISH") or case.command.argv[1:2] != (b"",):
-        return False
-    if case.redis.kind == case.quartet.kind == ":":
-        return int(case.quartet.data) > int(case.redis.data)
-    return case.redis.items == tuple(message for message in case.quartet.items if message.leaves()[:2] != [b"pmessage", b"*"])
 
 
 # Bugs in Redis.
@@ -566,6 +562,15 @@ def binary_name_in_error(case: Case, redis: Reply, quartet: Reply) -> Reply | No
         return None
     text = redis.data.decode(errors="replace").encode()
     return quartet if text in (quartet.data, re.sub(rb"\x00[^']*", b"", quartet.data), quartet.data.split(b"\x00")[0]) else None
+
+
+@part
+def binary_arguments_in_error(case: Case, redis: Reply, quartet: Reply) -> Reply | None:
+    """Those bytes also count towards the 128 that are quoted of an unknown command's arguments, so the quotation ends earlier."""
+    if not error(redis, "^ERR unknown command") or not error(quartet, "with args beginning with: .*(\ufffd|\x00)"):
+        return None
+    quoted = re.sub("\x00[^']*", "", quartet.data.decode()).rstrip("' \ufffd")
+    return quartet if redis.data.decode(errors="replace").startswith(quoted) else None
 
 
 @effect

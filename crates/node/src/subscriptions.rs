@@ -96,7 +96,7 @@ impl Subscriptions {
                     _ => None,
                 });
                 let is_asked =
-                    |channel: &&Bytes| pattern.as_ref().is_none_or(|pattern| glob::matches(pattern, channel));
+                    |channel: &&Bytes| pattern.as_ref().is_none_or(|pattern| matches(pattern, channel));
                 Reply::Array(channels.filter(is_asked).cloned().map(Reply::Bulk).collect())
             }
             ToSubscribers::Count { channels, is_sharded } => {
@@ -150,7 +150,7 @@ impl Subscriptions {
         }
         for (subscription, clients) in self.subscribers.range(Subscription::Pattern(Bytes::new())..) {
             let Subscription::Pattern(pattern) = subscription else { break };
-            if glob::matches(pattern, channel) {
+            if matches(pattern, channel) {
                 let words = [Reply::bulk("pmessage"), Reply::Bulk(pattern.clone())];
                 push(clients, [&words[..], &[channel_word.clone(), message_word.clone()]].concat());
             }
@@ -235,6 +235,11 @@ impl Subscriptions {
     }
 }
 
+/// As in Redis, only the empty pattern matches the channel with the empty name.
+fn matches(pattern: &[u8], channel: &[u8]) -> bool {
+    if channel.is_empty() { pattern.is_empty() } else { glob::matches(pattern, channel) }
+}
+
 fn of_channel(channel: &Bytes, is_sharded: bool) -> Subscription {
     if is_sharded {
         Subscription::ShardChannel(channel.clone())
@@ -317,6 +322,16 @@ mod tests {
         );
         subscriptions.set(one, Subscription::Channel(name("news")), false);
         assert!(subscriptions.subscribers.is_empty() && subscriptions.by_connection.is_empty());
+    }
+
+    #[test]
+    fn a_star_does_not_match_the_empty_channel() {
+        let mut subscriptions = Subscriptions::default();
+        let client = (CoreId::FIRST, ConnectionId(1));
+        subscriptions.set(client, Subscription::Pattern(name("*")), true);
+        assert_eq!(publish(&subscriptions, "", false), (0, 0));
+        subscriptions.set(client, Subscription::Pattern(name("")), true);
+        assert_eq!(publish(&subscriptions, "", false), (1, 1));
     }
 
     #[test]
