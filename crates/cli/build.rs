@@ -2,7 +2,7 @@
 //! `0.1.0 (5fd7ffe012)`. Without a repository, as in a source archive, it is `0.1.0` alone.
 //!
 //! The script runs again only when another commit is checked out. Debug builds leave the commit
-//! out, because each new one would link them anew.
+//! out, because each new one would relink them.
 
 #![allow(clippy::print_stdout)] // a build script talks to cargo on stdout
 

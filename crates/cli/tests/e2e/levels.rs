@@ -464,8 +464,8 @@ fn a_session_that_has_seen_more_than_the_replica_that_is_left_hears_behind_at_it
     let alone = Client::new(&[&resp], options).expect("a client").at(Level::Sequential);
     let session: Session = token.parse().expect("a token");
     assert_eq!(alone.in_session(&session).get("k").expect_err("behind").kind, ErrorKind::Behind);
-    let anew = alone.with_deadline(PATIENCE).in_session(&Session::new()).get("k").expect("an answer");
-    assert_ne!(anew.as_deref(), Some(&b"new"[..]));
+    let fresh = alone.with_deadline(PATIENCE).in_session(&Session::new()).get("k").expect("an answer");
+    assert_ne!(fresh.as_deref(), Some(&b"new"[..]));
 
     // The same session's read succeeds as soon as the others are back.
     cluster.restart(2).expect("it starts");
