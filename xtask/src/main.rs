@@ -53,7 +53,8 @@ fn run(arguments: &[String]) -> Result<ExitCode> {
     let root = workspace::root();
     let target = std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root.join("target"), Into::into);
     let rest = arguments.get(1..).unwrap_or_default();
-    match arguments.first().map(String::as_str) {
+    let wants_help = rest.iter().any(|word| word == "--help" || word == "-h");
+    match arguments.first().map(String::as_str).filter(|_| !wants_help) {
         Some("tidy") => tidy::run(&root),
         Some("ci") => ci::run(&root, &target, &ci::Options::parse(rest)?),
         Some("package") => match rest.iter().find(|word| *word != "--pgo") {

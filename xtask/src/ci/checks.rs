@@ -36,7 +36,7 @@ fn lints() -> Vec<Step> {
         Step {
             name: "lint-shell",
             tools: &[Tool::Program("shellcheck")],
-            commands: &["shellcheck .ci/run {scripts:sh}"],
+            commands: &["shellcheck {scripts:sh}"],
             ..Step::FATAL
         },
         Step {

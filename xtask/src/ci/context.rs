@@ -1,8 +1,9 @@
 //! The directories and source files of a run. From them come the placeholders and the environment
 //! of each command (see `step.rs`).
 
+use std::ffi::OsStr;
 use std::hash::{BuildHasher, RandomState};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use super::step::Step;
 use crate::files::Files;
@@ -69,9 +70,10 @@ impl Context {
 
     fn scripts(&self, extension: &str) -> Vec<String> {
         let exempt: Vec<&str> = self.files.get(UNLINTED).map_or(Vec::new(), |list| list.lines().collect());
-        let ending = format!(".{extension}");
-        let is_linted = |path: &&String| path.ends_with(&ending) && !exempt.contains(&path.as_str());
-        self.files.keys().filter(is_linted).cloned().collect()
+        let is_linted = |(path, text): &(&String, &String)| {
+            language(path, text) == Some(extension) && !exempt.contains(&path.as_str())
+        };
+        self.files.iter().filter(is_linted).map(|(path, _)| path.clone()).collect()
     }
 
     /// The variables that tell programs where the installed tools are.
@@ -94,6 +96,18 @@ impl Context {
     }
 }
 
+/// The usual extension of a script's language. A file without an extension is judged by its first
+/// line.
+fn language(path: &str, text: &str) -> Option<&'static str> {
+    let interpreter = || text.lines().next()?.strip_prefix("#!")?.rsplit(['/', ' ']).next();
+    match Path::new(path).extension().and_then(OsStr::to_str).or_else(interpreter)? {
+        "py" | "python3" => Some("py"),
+        "js" | "cjs" | "mjs" | "node" => Some("js"),
+        "sh" | "bash" => Some("sh"),
+        _ => None,
+    }
+}
+
 #[cfg(test)]
 impl Context {
     /// A context with a few files, for tests.
@@ -105,6 +119,12 @@ impl Context {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn scripts_are_found_by_extension_or_interpreter() {
+        let context = Context::of(&[("a.mjs", ""), ("hook", "#!/usr/bin/env bash\n"), ("LICENSE", "sh")]);
+        assert_eq!(context.expand("{scripts:js} {scripts:sh}"), ["a.mjs", "hook"]);
+    }
 
     #[test]
     fn placeholders_are_replaced() {

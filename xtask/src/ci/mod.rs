@@ -56,7 +56,7 @@ pub(crate) fn run(root: &Path, target: &Path, options: &Options) -> Result<ExitC
         return Ok(ExitCode::SUCCESS);
     }
     let tier = if options.soak { "soak" } else { "ci" };
-    let progress = Progress::new(target.join("gate/passed").join(tier), &context.files);
+    let progress = Progress::new(target.join("gate/passed").join(tier), root, &context.files);
     let mut counts = Counts::default();
     let rows = run_steps(&steps, &context, options, &progress, &mut counts)?;
     println!("\n=== {tier}: {}", format_duration(rows.iter().map(|row| row.duration).sum()));
@@ -107,7 +107,7 @@ fn run_steps(
 
 fn run_step(step: &Step, context: &Context, counts: &mut Counts) -> Outcome {
     if let Some(missing) = step.tools.iter().find(|tool| !tool.is_installed(context)) {
-        return Outcome::Skipped(format!("needs {missing}"));
+        return Outcome::Skipped(format!("needs {missing}; see .ci/run"));
     }
     let environment = context.environment(step);
     for command in step.all_commands() {
@@ -165,7 +165,7 @@ mod tests {
     fn outcomes(steps: &[Step], flag: Option<&str>, directory: &Path) -> Vec<Outcome> {
         let options = Options::parse(flag.map(str::to_owned).as_slice()).unwrap();
         let context = Context::of(&[]);
-        let progress = Progress::new(directory.to_owned(), &context.files);
+        let progress = Progress::new(directory.to_owned(), directory, &context.files);
         let rows = run_steps(steps, &context, &options, &progress, &mut Counts::default()).unwrap();
         rows.into_iter().map(|row| row.outcome).collect()
     }

@@ -27,6 +27,9 @@ impl Options {
                 "--resume" => options.resume = true,
                 "--only" => {
                     let names = rest.next().context("--only needs the name of a step")?;
+                    if names.split(',').any(str::is_empty) {
+                        bail!("--only `{names}` contains an empty name");
+                    }
                     options.only.extend(names.split(',').map(str::to_owned));
                 }
                 other => bail!("`ci` has no option `{other}`; see `cargo xtask help`"),
@@ -44,7 +47,12 @@ impl Options {
         };
         if let Some(word) = self.only.iter().find(|word| !all.iter().any(|step| selects(word, step))) {
             let names: Vec<&str> = all.iter().map(|step| step.name).collect();
-            bail!("no step matches `{word}`; the steps are: {}", names.join(", "));
+            let (tier, other) = if self.soak {
+                ("the soak", "omit --soak for CI")
+            } else {
+                ("CI", "add --soak for the soak")
+            };
+            bail!("no step of {tier} matches `{word}` ({other}); its steps are: {}", names.join(", "));
         }
         let is_selected =
             |step: &&Step| self.only.is_empty() || self.only.iter().any(|word| selects(word, step));
@@ -63,7 +71,7 @@ mod tests {
 
     #[test]
     fn unknown_options_and_steps_are_rejected() {
-        for line in ["--fast", "--only", "--only tidy,nothing", "--only fresh-seeds"] {
+        for line in ["--fast", "--only", "--only tidy,", "--only tidy,nothing", "--only fresh-seeds"] {
             assert!(selected(line).is_err(), "{line}");
         }
     }

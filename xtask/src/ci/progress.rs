@@ -3,7 +3,7 @@
 //! A record holds a hash of the source files. It no longer counts once one of them changes.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 
@@ -16,9 +16,13 @@ pub(super) struct Progress {
 }
 
 impl Progress {
-    pub(super) fn new(directory: PathBuf, files: &Files) -> Progress {
+    pub(super) fn new(directory: PathBuf, root: &Path, files: &Files) -> Progress {
         let mut hasher = DefaultHasher::new();
         files.hash(&mut hasher);
+        // `Files` has no content for binary files, such as fixtures and fuzz corpora.
+        for (path, _) in files.iter().filter(|(_, text)| text.is_empty()) {
+            std::fs::read(root.join(path)).ok().hash(&mut hasher);
+        }
         Progress { directory, source_hash: format!("{:016x}", hasher.finish()) }
     }
 
@@ -43,7 +47,9 @@ mod tests {
     #[test]
     fn a_pass_counts_until_the_step_fails_or_the_source_changes() {
         let directory = tempfile::tempdir().unwrap();
-        let progress = |text| Progress::new(directory.path().join("soak"), &files::of(&[("a.rs", text)]));
+        let progress = |text| {
+            Progress::new(directory.path().join("soak"), directory.path(), &files::of(&[("a.rs", text)]))
+        };
         assert!(!progress("one").has_passed("clients"));
         progress("one").record("clients", true).unwrap();
         assert!(progress("one").has_passed("clients"));
@@ -51,5 +57,17 @@ mod tests {
         assert!(!progress("two").has_passed("clients"));
         progress("one").record("clients", false).unwrap();
         assert!(!progress("one").has_passed("clients"));
+    }
+
+    #[test]
+    fn a_changed_binary_file_is_a_change_of_the_source() {
+        let directory = tempfile::tempdir().unwrap();
+        let progress = |bytes: &[u8]| {
+            std::fs::write(directory.path().join("fixture"), bytes).unwrap();
+            Progress::new(directory.path().join("soak"), directory.path(), &files::of(&[("fixture", "")]))
+        };
+        progress(b"\xff\x01").record("clients", true).unwrap();
+        assert!(progress(b"\xff\x01").has_passed("clients"));
+        assert!(!progress(b"\xff\x02").has_passed("clients"));
     }
 }

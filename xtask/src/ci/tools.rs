@@ -67,7 +67,7 @@ impl fmt::Display for Tool {
             Tool::Program(name) => write!(formatter, "the program {name}"),
             Tool::PythonModule(name) => write!(formatter, "the Python package {name}"),
             Tool::NodeModule(name) => write!(formatter, "the npm package {name}"),
-            Tool::Directory(name) => write!(formatter, "target/gate/{name}, which .ci/run installs"),
+            Tool::Directory(name) => write!(formatter, "the directory target/gate/{name}"),
             Tool::Root => write!(formatter, "root"),
         }
     }
