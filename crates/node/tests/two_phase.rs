@@ -226,6 +226,21 @@ fn lost_messages_delay_the_outcome_and_change_nothing() {
     }
 }
 
+/// Participants abort an attempt that takes too long. That is no reason to fail the request.
+#[test]
+fn a_transaction_outlasts_a_slow_network_within_its_deadline() {
+    for delay_ms in [60, 100, 140] {
+        let mut cluster = started(3, 4);
+        cluster.delay_ms = delay_ms;
+        let body = Request { deadline_ms: Some(30_000), ..transaction(vec![], &ADD) };
+        let request = cluster.send_request(0, body);
+        cluster.pass(2_000);
+        cluster.delay_ms = 1;
+        assert_eq!(replies(cluster.outcome_of(0, request, "a transaction")), vec![Reply::Int(1); 4]);
+        assert_eq!(at_one_moment(&mut cluster, 1), [1; 4], "{delay_ms} ms");
+    }
+}
+
 /// Clients move amounts between accounts, each in another order, and others look at all of them.
 #[test]
 fn transfers_that_cross_each_other_lose_nothing_and_nobody_sees_half_of_one() {

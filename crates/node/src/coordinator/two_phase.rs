@@ -7,7 +7,8 @@
 //! Two transactions may each have one shard and wait for that of the other. So if not all have
 //! prepared after a moment, the coordinator gives that attempt up, and asks one shard after the
 //! other, in the order of their numbers. Nobody waits in a circle then. Its next transactions ask
-//! in that order from their beginning, for a while.
+//! in that order from their beginning, for a while. An attempt that a participant has aborted
+//! because it took too long is repeated, within the deadline.
 //!
 //! Nothing behind a transaction begins on its connection until it is answered. If this node dies,
 //! the participants ask the shard that decides (`group::two_phase`).
@@ -19,6 +20,7 @@ use crate::core::disk_health::no_room;
 use crate::core::outbox::Outbox;
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
+use crate::state_machine::two_phase::TOO_LATE;
 use directory::routing::Routing;
 use proto::error::{ErrorKind, Failure};
 use proto::hlc::Timestamp;
@@ -38,6 +40,8 @@ const AT_ONCE: Duration = Duration::from_millis(100);
 /// For so long after that no transaction asks them at once: each circle stops its shards for
 /// `AT_ONCE`.
 const IN_ORDER: Duration = Duration::from_secs(10);
+/// The most attempts of one request. Each has a transaction number of its own.
+const ATTEMPTS: u64 = 64;
 /// The clocks of the shards may be so far ahead of this node's.
 const CLOCKS_APART_MS: u64 = 60_000;
 
@@ -62,10 +66,19 @@ struct Transacting {
     stage: Stage,
     /// Whether one shard is asked after the other.
     is_in_order: bool,
-    is_second_attempt: bool,
+    /// The number of attempts before this one.
+    attempt: u64,
     /// How many shards were asked, from the first on.
     asked: usize,
     outcomes: Vec<Option<Outcome>>,
+}
+
+impl Transacting {
+    /// Any retryable failure is worth a second attempt. Only an abort for slowness is worth more.
+    fn may_repeat_after(&self, failure: &Failure) -> bool {
+        let most = if failure.message == TOO_LATE { ATTEMPTS } else { 2 };
+        failure.kind == ErrorKind::Retry && self.attempt + 1 < most
+    }
 }
 
 /// All transactions over several shards of this node's clients.
@@ -106,7 +119,7 @@ impl Coordinator {
             deeds,
             stage: Stage::Prepares,
             is_in_order: now < self.two_phase.in_order_until,
-            is_second_attempt: false,
+            attempt: 0,
             asked: 0,
         };
         self.two_phase.connections.insert(flight.connection);
@@ -122,8 +135,7 @@ impl Coordinator {
         let id = TransactionId {
             coordinator: self.me,
             incarnation: self.incarnation,
-            // A request has two attempts at most.
-            number: 2 * flight_id + u64::from(transacting.is_second_attempt),
+            number: ATTEMPTS * flight_id + transacting.attempt,
             decider: flight.parts.last().map_or(GroupId::DIRECTORY, |part| part.group),
             latest: Timestamp::from_wall_ms(self.wall_ms + left_ms + CLOCKS_APART_MS),
         };
@@ -141,14 +153,14 @@ impl Coordinator {
         (0..first).for_each(|_| self.ask_next(flight_id));
     }
 
-    /// Gives the first attempt up, and asks one shard after the other.
+    /// Gives the current attempt up, and asks one shard after the other.
     fn attempt_in_order(&mut self, flight_id: u64, now: Mono) {
         reached(Mark::TransactionInOrder);
         self.forget_parts(flight_id);
         self.tell_participants(flight_id, None);
         if let Some(transacting) = self.two_phase.under_way.get_mut(&flight_id) {
             (transacting.stage, transacting.is_in_order) = (Stage::Prepares, true);
-            transacting.is_second_attempt = true;
+            transacting.attempt += 1;
             // A single participant is in order anyway.
             if transacting.deeds.len() > 2 {
                 self.two_phase.in_order_until = now + IN_ORDER;
@@ -215,7 +227,7 @@ impl Coordinator {
             // It met another one, or a shard was without a leader for too long. Nothing was
             // applied.
             (Stage::Prepares | Stage::Commits, Outcome::Failed(failure))
-                if failure.kind == ErrorKind::Retry && !transacting.is_second_attempt =>
+                if transacting.may_repeat_after(failure) =>
             {
                 self.attempt_in_order(part.flight, now);
             }
@@ -234,7 +246,7 @@ impl Coordinator {
         outcome: Option<Outcome>,
         dots: &Dots,
     ) {
-        let flight_id = id.number / 2;
+        let flight_id = id.number / ATTEMPTS;
         let transacting = self.two_phase.under_way.get_mut(&flight_id);
         let Some(transacting) = transacting.filter(|transacting| transacting.id == *id) else { return };
         let Some(flight) = self.in_flight.get_mut(&flight_id) else { return };

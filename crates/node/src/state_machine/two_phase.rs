@@ -103,6 +103,10 @@ impl TwoPhase {
     }
 }
 
+/// The error for a part of a transaction that was aborted before the part arrived.
+pub(crate) const TOO_LATE: &str =
+    "this transaction over several shards came too late; nothing of it was applied";
+
 fn refused(why: &str) -> (Outcome, Dots) {
     reached(Mark::TransactionRefused);
     (Outcome::Failed(Failure::new(ErrorKind::Retry, why)), Dots::NONE)
@@ -127,7 +131,7 @@ impl ShardMachine {
         let is_late = at > id.latest && !self.arbitration.planted.is(Planted::PreparesTooLate)
             || self.two_phase.refused.contains(&(id.latest, *id));
         if is_late {
-            return Some("this transaction over several shards came too late; nothing of it was applied");
+            return Some(TOO_LATE);
         }
         // No leader proposes one meanwhile.
         self.two_phase.prepared.is_some().then_some("another transaction is under way")
