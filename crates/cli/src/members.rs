@@ -76,15 +76,8 @@ fn hand_over(access: &Access, node: u64) -> Result<(), Failure> {
                 ),
             ));
         }
-        let View { undecided: held, shards, .. } = match reach::ask_at(
-            std::slice::from_ref(&member.resp),
-            access,
-            &[b"QUARTET", b"STATUS"],
-            Kind::Question,
-        ) {
-            Ok(reply) => View::from_reply(&reply).map_err(Failure::bad_input)?,
-            Err(failure) => return Err(failure),
-        };
+        let View { undecided: held, shards, .. } =
+            reach::Member::new(access, &all, member)?.view(access.deadline)?;
         let copies = shards.iter().filter(|shard| shard.local.is_some()).count();
         if held == 0 && copies == 0 {
             return Ok(());

@@ -2,10 +2,15 @@
 //!
 //! Most commands use a [`Client`], which sends each key's requests to the leader of its shard.
 //! Status questions and fault commands go to exactly the nodes that the person names ([`ask`]).
+//! Commands for one particular member go through [`Member`], which needs no address but `--at`.
 //!
 //! Every command tries until its deadline, so a cluster that is just starting serves it as soon as
 //! it can. If no node listens at all, a message appears after a moment, and the command goes on
 //! trying.
+
+mod member;
+
+pub(crate) use member::{Member, in_parallel};
 
 use crate::access::Access;
 use crate::exit::{Exit, Failure};
@@ -77,12 +82,31 @@ pub(crate) fn password(access: &Access) -> Result<Option<String>, Failure> {
     secret::from_file_or_environment(access.requirepass_file.as_deref(), secret::REQUIREPASS)
 }
 
-/// A client at the default level, in a session of its own.
+/// A client at the default level, in a session of its own, for commands with many requests.
+///
+/// If the address of a member does not lead to it from this machine, the client avoids it, and the
+/// other nodes forward its requests. Otherwise each of them could wait for a timeout, or go to
+/// another cluster.
 pub(crate) fn client(access: &Access) -> Result<Client, Failure> {
-    let addresses = addresses(access)?;
-    let client = Client::new(&addresses, options(access)?)?;
-    tell_if_nobody_listens(&addresses, access.deadline);
+    let (mut addresses, options) = (addresses(access)?, options(access)?);
+    let mut direct = Vec::new();
+    if let Ok(view) = View::from_reply(&ask(access, &[b"QUARTET", b"STATUS"], Kind::Question)?) {
+        let member = |node| Member::at(&addresses, options.password.as_deref(), &view, node);
+        let mut up: Vec<Member> = view.nodes.iter().filter(|node| node.state == "up").map(member).collect();
+        direct = in_parallel(&mut up, |member| member.direct_address());
+    }
+    if !direct.contains(&None) {
+        return Ok(Client::new(&addresses, options)?);
+    }
+    addresses.extend(direct.into_iter().flatten());
+    let client = Client::new(&addresses, options)?;
+    client.restrict_to_known_addresses();
     Ok(client)
+}
+
+/// The status of the first of the named nodes that answers.
+pub(crate) fn status(access: &Access) -> Result<View, Failure> {
+    View::from_reply(&ask(access, &[b"QUARTET", b"STATUS"], Kind::Question)?).map_err(Failure::bad_input)
 }
 
 /// Sends these words to the first of the named nodes that answers. While the cluster is founded or

@@ -1,14 +1,16 @@
-//! `recover`: a cluster goes on without nodes that are lost for good, although a majority of copies
-//! is lost with them.
+//! `recover`: lets a cluster continue after it has permanently lost a majority of some replicas.
 //!
-//! It asks every node that answers what it has, and says what would be lost. With `--force` each
-//! group goes on from the node with the longest log. The nodes do the work (`node::core`); this
-//! command gives the orders, and repeats them until their effect shows.
+//! It asks every member what it has, and says what would be lost. With `--force` each group
+//! continues from the node with the longest log. The nodes do the work (`node::core`); this command
+//! gives the orders, and repeats them until their effect shows.
+//!
+//! Invariant: a node counts as lost only if neither this machine nor any member that answers
+//! reaches it. The nodes check that again before they obey.
 
 use crate::access::Access;
 use crate::arguments::Recover;
 use crate::exit::{Exit, Failure};
-use crate::reach::{self, Kind};
+use crate::reach::{self, Member};
 use crate::view::{ShardView, View};
 use crate::{moment, output};
 use client::Reply;
@@ -29,24 +31,35 @@ const PATIENCE: Duration = Duration::from_secs(120);
 pub(crate) fn run(arguments: &Recover) -> Result<Exit, Failure> {
     let Recover { what, force, access } = arguments;
     let wanted = Wanted::read(what)?;
-    let cluster = Cluster::ask(access)?;
-    let plan = cluster.plan(&wanted);
-    for line in plan.lines(&cluster) {
+    let (cluster, mut members) = Cluster::ask(access)?;
+    let (plan, everything) = (cluster.plan(&wanted), cluster.plan(&Wanted::ALL));
+    cluster.check(&wanted, &plan, &everything)?;
+    let rest = everything.rest_after(&plan);
+    for line in plan.lines(&cluster, rest.is_some()) {
         output::print(format_args!("{line}"))?;
     }
-    if !plan.directory && plan.shards.is_empty() {
-        return Ok(Exit::Done);
+    if !plan.is_empty() && *force {
+        carry_out(&plan, &cluster, &mut members)?;
+        let recovered = match rest.is_none() && everything.waiting == 0 {
+            true => "everything has a leader again",
+            false => &format!("recovered {}", plan.names()),
+        };
+        output::print(format_args!(
+            "done: {recovered}; start new nodes with `quartet start --join HOST:PORT` to restore the replicas"
+        ))?;
     }
-    if !force {
+    if let Some(rest) = rest {
+        output::print(format_args!(
+            "still without a quorum: {}; run `quartet recover` to see the details",
+            rest.names()
+        ))?;
+    }
+    if !plan.is_empty() && !force {
         return Err(Failure::new(
             Exit::Refused,
-            "nothing was changed; if these nodes are lost for good, say it again with --force",
+            "nothing was changed; if these nodes are permanently lost, run the command again with --force",
         ));
     }
-    carry_out(&plan, &cluster, access)?;
-    output::print(format_args!(
-        "done: everything has a leader again; `quartet start --join HOST:PORT` on new machines brings the copies back"
-    ))?;
     Ok(Exit::Done)
 }
 
@@ -59,9 +72,11 @@ struct Wanted {
 }
 
 impl Wanted {
+    const ALL: Wanted = Wanted { directory: true, shards: None };
+
     fn read(words: &[String]) -> Result<Wanted, Failure> {
         if words.is_empty() {
-            return Ok(Wanted { directory: true, shards: None });
+            return Ok(Wanted::ALL);
         }
         let (mut directory, mut shards) = (false, BTreeSet::new());
         for word in words {
@@ -90,8 +105,10 @@ impl Wanted {
 /// What every node that answers says.
 struct Cluster {
     views: BTreeMap<u64, View>,
-    /// The members that do not answer.
+    /// The members that nobody reaches.
     silent: BTreeSet<u64>,
+    /// The members that the cluster reaches and this command does not, each with the reason.
+    unasked: BTreeMap<u64, String>,
 }
 
 /// What is lost, and what goes on from where.
@@ -109,55 +126,112 @@ struct Plan {
 }
 
 impl Cluster {
-    /// Asks all nodes. Right after a loss the others still go by what they have heard before, so
-    /// this waits until they have noticed it.
-    fn ask(access: &Access) -> Result<Cluster, Failure> {
+    /// Asks all members, and returns those that have answered. Right after a failure the others
+    /// still count the failed node as up, so this waits until they have noticed it.
+    fn ask(access: &Access) -> Result<(Cluster, Vec<Member>), Failure> {
         let end = Instant::now() + NOTICED;
         loop {
-            let cluster = Cluster::ask_once(access)?;
-            let mut known = cluster.views.values().flat_map(|view| &view.nodes);
-            let is_news = known.any(|node| cluster.silent.contains(&node.id) && node.state == "up");
-            if !is_news || Instant::now() >= end {
-                return Ok(cluster);
+            let first = reach::status(access)?;
+            let members = first.nodes.iter().map(|node| Member::new(access, &first, node));
+            let mut members = members.collect::<Result<Vec<_>, _>>()?;
+            let cluster =
+                Cluster::of(reach::in_parallel(&mut members, |member| match member.id == first.node {
+                    true => (member.id, Ok(first.clone())),
+                    false => (member.id, member.view(ATTEMPT).map_err(|error| error.message)),
+                }));
+            if cluster.views.is_empty() {
+                let why = format!("node {} is no longer a member; name another node with --at", first.node);
+                return Err(Failure::bad_input(why));
+            }
+            if cluster.unasked.is_empty() || Instant::now() >= end {
+                members.retain(|member| cluster.views.contains_key(&member.id));
+                return Ok((cluster, members));
             }
             std::thread::sleep(PAUSE);
         }
     }
 
-    fn ask_once(access: &Access) -> Result<Cluster, Failure> {
-        let first = View::from_reply(&reach::ask(access, &[b"QUARTET", b"STATUS"], Kind::Question)?)
-            .map_err(Failure::bad_input)?;
-        let password = reach::password(access)?;
-        let (mut views, mut silent) = (BTreeMap::new(), BTreeSet::new());
-        for node in first.nodes.iter().filter(|node| node.id != first.node) {
-            match reach::view(&node.resp, password.as_deref(), ATTEMPT) {
-                Ok(view) => drop(views.insert(node.id, view)),
-                Err(_) => drop(silent.insert(node.id)),
+    /// Sorts the members by their answers.
+    fn of(answers: Vec<(u64, Result<View, String>)>) -> Cluster {
+        let (mut views, mut failed) = (BTreeMap::new(), BTreeMap::new());
+        for (node, answer) in answers {
+            match answer {
+                Ok(view) => drop(views.insert(node, view)),
+                Err(why) => drop(failed.insert(node, why)),
             }
         }
-        views.insert(first.node, first);
-        Ok(Cluster { views, silent })
+        let is_reached = |node: u64| views.values().any(|view: &View| view.reaches(node));
+        let silent = failed.keys().copied().filter(|node| !is_reached(*node)).collect();
+        failed.retain(|node, _| is_reached(*node));
+        Cluster { views, silent, unasked: failed }
+    }
+
+    /// Rejects a plan that cannot work, or that could lose more than it must.
+    fn check(&self, wanted: &Wanted, plan: &Plan, everything: &Plan) -> Result<(), Failure> {
+        let count = self.views.values().map(|view| view.shards.len()).max().unwrap_or_default();
+        if let Some(shard) = wanted.shards.iter().flatten().find(|shard| **shard as usize >= count) {
+            return Err(Failure::bad_input(format!(
+                "there is no shard {shard}; `quartet status --shards` lists them"
+            )));
+        }
+        if plan.is_empty() {
+            return Ok(());
+        }
+        if let Some((node, why)) = self.unasked.first_key_value() {
+            return Err(Failure::new(
+                Exit::Unreachable,
+                format!(
+                    "nothing was changed: node {node} is running and may have the newest data, but cannot be asked ({why}); run the command on a machine that reaches its client port"
+                ),
+            ));
+        }
+        if everything.directory && !plan.directory {
+            return Err(Failure::new(
+                Exit::Refused,
+                "nothing was changed: the directory has lost its quorum too, and no shard can be recovered without it; add `directory` to the command",
+            ));
+        }
+        Ok(())
+    }
+
+    /// The silent voters of a group, if the others are no majority.
+    fn lost_majority(&self, replicas: &[u64], followers: &[u64]) -> Option<Vec<u64>> {
+        let voters = || replicas.iter().copied().filter(|node| !followers.contains(node));
+        let lost: Vec<u64> = voters().filter(|node| self.silent.contains(node)).collect();
+        (2 * lost.len() >= voters().count()).then_some(lost)
+    }
+
+    fn is_directory_lost(&self) -> bool {
+        let mut views = self.views.values();
+        match self.views.values().find_map(|view| view.directory_placement.as_ref()) {
+            Some(placement) => self.lost_majority(&placement.replicas, &placement.followers).is_some(),
+            // Older nodes do not list its replicas.
+            None => {
+                let has_leader = views.any(|view| {
+                    view.directory
+                        .as_ref()
+                        .and_then(|here| here.leader)
+                        .is_some_and(|leader| !self.silent.contains(&leader))
+                });
+                !has_leader && !self.silent.is_empty()
+            }
+        }
     }
 
     fn plan(&self, wanted: &Wanted) -> Plan {
         let mut plan = Plan::default();
-        let has_directory =
-            self.views.values().any(|view| view.directory.as_ref().is_some_and(|here| here.leader.is_some()));
-        if wanted.directory && !has_directory && !self.silent.is_empty() {
+        if wanted.directory && self.is_directory_lost() {
             plan.directory = true;
             plan.lost.clone_from(&self.silent);
         }
         let first = self.views.values().next().expect("one has answered");
         for shard in first.shards.iter().filter(|shard| wanted.has(shard.shard)) {
-            let voters: Vec<u64> =
-                shard.replicas.iter().filter(|node| !shard.followers.contains(node)).copied().collect();
-            let lost: Vec<u64> = voters.iter().filter(|node| self.silent.contains(node)).copied().collect();
-            if 2 * (voters.len() - lost.len()) > voters.len() {
+            let Some(lost) = self.lost_majority(&shard.replicas, &shard.followers) else {
                 let all = self.views.values().flat_map(|view| &view.shards);
                 let is_led = all.filter(|other| other.shard == shard.shard).any(|s| s.leader.is_some());
                 plan.waiting += usize::from(!is_led);
                 continue;
-            }
+            };
             plan.lost.extend(lost);
             plan.shards.insert(shard.shard, self.longest(shard));
         }
@@ -179,58 +253,78 @@ impl Cluster {
         let of_node = self.views[&node].shards.iter().filter(local).filter_map(|shard| shard.local.as_ref());
         of_node.map(|local| local.applied_at_ms).max().unwrap_or_default()
     }
-
-    /// The addresses of all nodes that answer.
-    fn addresses(&self) -> Vec<String> {
-        let own = |(node, view): (&u64, &View)| {
-            view.nodes.iter().find(|member| member.id == *node).map(|member| member.resp.clone())
-        };
-        self.views.iter().filter_map(own).collect()
-    }
 }
 
 impl Plan {
+    fn is_empty(&self) -> bool {
+        !self.directory && self.shards.is_empty()
+    }
+
+    /// The groups of this plan that `part` does not recover, if there are any.
+    fn rest_after(&self, part: &Plan) -> Option<Plan> {
+        let mut shards = self.shards.clone();
+        shards.retain(|shard, _| !part.shards.contains_key(shard));
+        let rest = Plan { directory: self.directory && !part.directory, shards, ..Plan::default() };
+        Some(rest).filter(|rest| !rest.is_empty())
+    }
+
+    /// Its groups: `the directory and shards 0 to 3`.
+    fn names(&self) -> String {
+        let numbers: Vec<u32> = self.shards.keys().copied().collect();
+        let shards = (!numbers.is_empty()).then(|| shard_list(&numbers));
+        let directory = self.directory.then(|| "the directory".to_owned());
+        directory.into_iter().chain(shards).collect::<Vec<_>>().join(" and ")
+    }
+
     /// The node from which the directory goes on. All that answer have the same copy.
     fn directory_node(cluster: &Cluster) -> u64 {
         *cluster.views.keys().next().expect("one has answered")
     }
 
-    fn lines(&self, cluster: &Cluster) -> Vec<String> {
+    /// `has_rest`: groups outside this plan are lost.
+    fn lines(&self, cluster: &Cluster, has_rest: bool) -> Vec<String> {
         let mut lines = Vec::new();
         if self.waiting > 0 {
             lines.push(format!(
-                "{} shards have no leader, but most of their copies are there: wait a moment, and look again",
+                "{} shards have no leader, but a majority of their replicas is up: wait a moment, and look again",
                 self.waiting
             ));
         }
-        if !self.directory && self.shards.is_empty() {
-            lines.push("no majority is lost: there is nothing to recover".to_owned());
+        if self.is_empty() {
+            lines.push(match has_rest {
+                true => "the groups that you named have their quorum, and need no recovery".to_owned(),
+                false => "no majority is lost: there is nothing to recover".to_owned(),
+            });
             return lines;
         }
         let lost: Vec<String> = self.lost.iter().map(u64::to_string).collect();
         lines.push(format!(
-            "lost: node {}, with a majority of copies; the cluster forgets it, and it must never start on its old data again",
+            "lost: node {}, with a majority of replicas; a lost node is removed, and must never start on its old data again",
             lost.join(", node ")
         ));
         if self.directory {
-            lines.push(format!("the directory goes on from node {}", Self::directory_node(cluster)));
+            lines.push(format!("the directory continues from node {}", Self::directory_node(cluster)));
         }
         let mut by_node: BTreeMap<Option<u64>, Vec<u32>> = BTreeMap::new();
         for (shard, node) in &self.shards {
             by_node.entry(*node).or_default().push(*shard);
         }
         for (node, shards) in &by_node {
-            let names = ranges(shards);
+            let names = shard_list(shards);
             lines.push(match node {
                 Some(node) => format!(
-                    "from node {node} go on shards {names}: the newest write that it has of them is of {}; what was written later is lost",
+                    "node {node} has the longest log of {names}: its newest write there is from {}, and later writes are lost",
                     moment::utc_ms(cluster.newest_ms(*node, shards))
                 ),
-                None => format!("no node has anything of shards {names}: they begin empty"),
+                None => format!("no node has a replica of {names}: all keys there are lost"),
             });
         }
         lines
     }
+}
+
+fn shard_list(numbers: &[u32]) -> String {
+    format!("{} {}", if numbers.len() == 1 { "shard" } else { "shards" }, ranges(numbers))
 }
 
 /// Rising numbers in few words: `0 to 3, 7`.
@@ -250,86 +344,104 @@ fn ranges(numbers: &[u32]) -> String {
     runs.iter().map(text).collect::<Vec<_>>().join(", ")
 }
 
-fn carry_out(plan: &Plan, cluster: &Cluster, access: &Access) -> Result<(), Failure> {
-    let addresses = cluster.addresses();
-    let lost: Vec<String> = plan.lost.iter().map(u64::to_string).collect();
+/// `members` are those that have answered, in the order of their ids.
+fn carry_out(plan: &Plan, cluster: &Cluster, members: &mut [Member]) -> Result<(), Failure> {
+    let anybody = Plan::directory_node(cluster);
     if plan.directory {
-        let node = Plan::directory_node(cluster);
-        let at = addresses[..1].to_vec();
-        let words: Vec<&str> =
-            ["QUARTET", "RECOVER", "DIRECTORY"].into_iter().chain(lost.iter().map(String::as_str)).collect();
-        until(access, &at, |view| {
-            let leads = view.directory.as_ref().is_some_and(|here| here.leader == Some(node));
-            if leads { Vec::new() } else { vec![words.iter().map(|word| (*word).to_owned()).collect()] }
+        until(plan, &mut members[..1], |view| {
+            let leads = view.directory.as_ref().is_some_and(|here| here.leader == Some(anybody));
+            (!leads).then(|| ("DIRECTORY", plan.lost.iter().copied().collect())).into_iter().collect()
         })?;
     } else {
-        until(access, &addresses, |view| {
-            let is_left = |id: &&String| {
-                let known = view.nodes.iter().find(|node| node.id.to_string() == **id);
-                known.is_some_and(|node| node.leaving != "removed")
-            };
-            let remove =
-                |id: &String| ["QUARTET", "MEMBER", "REMOVE", id, "FORCE"].map(str::to_owned).to_vec();
-            lost.iter().filter(is_left).map(remove).collect()
+        until(plan, members, |view| {
+            plan.lost
+                .iter()
+                .filter(|node| is_member(view, **node))
+                .map(|node| ("REMOVE", vec![*node]))
+                .collect()
         })?;
     }
-    let anybody = *cluster.views.keys().next().expect("one has answered");
-    until(access, &addresses, |view| {
+    until(plan, members, |view| {
         let is_open = |shard: &&ShardView| {
             let is_there =
                 shard.leader.is_some() && !shard.replicas.iter().any(|node| plan.lost.contains(node));
             plan.shards.contains_key(&shard.shard) && !is_there
         };
         let order = |shard: &ShardView| {
-            let node = plan.shards[&shard.shard].unwrap_or(anybody);
-            let numbers = [shard.shard.to_string(), node.to_string()];
-            ["QUARTET", "RECOVER", "SHARD"].map(str::to_owned).into_iter().chain(numbers).collect()
+            ("SHARD", vec![u64::from(shard.shard), plan.shards[&shard.shard].unwrap_or(anybody)])
         };
         view.shards.iter().filter(is_open).map(order).collect()
     })
 }
 
-/// Gives the orders that are still needed, again now and then, until none is.
-fn until(
-    access: &Access,
-    addresses: &[String],
-    needed: impl Fn(&View) -> Vec<Vec<String>>,
-) -> Result<(), Failure> {
-    let (end, mut asked) = (Instant::now() + PATIENCE, None::<Instant>);
-    let patient = Access { deadline: PATIENCE, ..access.clone() };
-    loop {
-        let reply = reach::ask_at(addresses, &patient, &[b"QUARTET", b"STATUS"], Kind::Question)?;
-        let orders = needed(&View::from_reply(&reply).map_err(Failure::bad_input)?);
-        if orders.is_empty() {
-            return Ok(());
-        }
-        let mut refused = None;
-        if asked.is_none_or(|asked| asked.elapsed() >= ASK_AGAIN) {
-            asked = Some(Instant::now());
-            for words in &orders {
-                let words: Vec<&[u8]> = words.iter().map(String::as_bytes).collect();
-                if let Reply::Error(text) = reach::ask_at(addresses, &patient, &words, Kind::Question)? {
-                    refused = Some(text);
+fn is_member(view: &View, id: u64) -> bool {
+    view.nodes.iter().any(|node| node.id == id && node.leaving != "removed")
+}
+
+/// A subcommand of QUARTET RECOVER, and its numbers.
+type Order = (&'static str, Vec<u64>);
+
+/// Gives the orders that are still needed, again now and then, until none is. Nodes restart
+/// meanwhile, so it goes on while none answers.
+fn until(plan: &Plan, members: &mut [Member], needed: impl Fn(&View) -> Vec<Order>) -> Result<(), Failure> {
+    let (end, mut asked, mut why) = (Instant::now() + PATIENCE, None::<Instant>, String::new());
+    while Instant::now() < end {
+        for member in &mut *members {
+            let view = match member.view(ATTEMPT) {
+                Ok(view) => view,
+                Err(error) => {
+                    why = format!(" ({})", error.message);
+                    continue;
+                }
+            };
+            let orders = needed(&view);
+            if orders.is_empty() {
+                return Ok(());
+            }
+            if let Some(node) = plan.lost.iter().find(|node| is_member(&view, **node) && view.reaches(**node))
+            {
+                let why = format!(
+                    "stopped, because node {node} is back; run `quartet recover` to see what is still lost"
+                );
+                return Err(Failure::new(Exit::Refused, why));
+            }
+            if asked.is_none_or(|asked| asked.elapsed() >= ASK_AGAIN) {
+                asked = Some(Instant::now());
+                for order in &orders {
+                    match give(member, order) {
+                        Ok(Reply::Error(text)) => why = format!(" ({text})"),
+                        Ok(_) => {}
+                        Err(_) => break, // the next status shows what is still needed
+                    }
                 }
             }
-        }
-        if Instant::now() >= end {
-            let why = refused.map_or_else(String::new, |text| format!(" ({text})"));
-            return Err(Failure::new(
-                Exit::Unreachable,
-                format!(
-                    "it is not done after {} s{why}; say it again, it goes on from there",
-                    PATIENCE.as_secs()
-                ),
-            ));
+            break;
         }
         std::thread::sleep(PAUSE);
+    }
+    let seconds = PATIENCE.as_secs();
+    Err(Failure::new(
+        Exit::Unreachable,
+        format!("recovery has not finished after {seconds} s{why}; run the command again to continue"),
+    ))
+}
+
+fn give(member: &mut Member, (what, numbers): &Order) -> Result<Reply, client::Error> {
+    let numbers: Vec<String> = numbers.iter().map(u64::to_string).collect();
+    let words = ["QUARTET", "RECOVER", what].into_iter().chain(numbers.iter().map(String::as_str));
+    match member.call(&words.map(str::as_bytes).collect::<Vec<_>>(), ATTEMPT)? {
+        // Older nodes do not have this subcommand.
+        Reply::Error(text) if *what == "REMOVE" && text.starts_with("ERR use QUARTET RECOVER") => {
+            member.call(&[b"QUARTET", b"MEMBER", b"REMOVE", numbers[0].as_bytes(), b"FORCE"], ATTEMPT)
+        }
+        reply => Ok(reply),
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::view::PlacementView;
 
     fn view(node: u64, nodes: u64, shards: serde_json::Value, leader: Option<u64>) -> (u64, View) {
         let member = |id: u64| {
@@ -364,7 +476,7 @@ mod tests {
             ])
         };
         let views = [view(1, 5, of([Some(7), None]), Some(1)), view(2, 5, of([None, Some(8)]), Some(1))];
-        Cluster { views: views.into(), silent: [4, 5].into() }
+        Cluster { views: views.into(), silent: [4, 5].into(), unasked: BTreeMap::new() }
     }
 
     #[test]
@@ -374,9 +486,9 @@ mod tests {
         assert!(!plan.directory, "it has a leader");
         assert_eq!(plan.shards, [(0, Some(1)), (1, Some(2))].into());
         assert_eq!(plan.lost, [4, 5].into());
-        let text = plan.lines(&cluster()).join("\n");
+        let text = plan.lines(&cluster(), false).join("\n");
         assert!(
-            text.contains("lost: node 4, node 5") && text.contains("from node 2 go on shards 1:"),
+            text.contains("lost: node 4, node 5") && text.contains("node 2 has the longest log of shard 1:"),
             "{text}"
         );
         let one = Wanted::read(&["shard".into(), "1".into()]).expect("one");
@@ -389,7 +501,67 @@ mod tests {
         cluster.silent = [4].into();
         let plan = cluster.plan(&Wanted::read(&[]).expect("all"));
         assert!(plan.shards.is_empty() && plan.waiting == 2);
-        assert!(plan.lines(&cluster)[0].contains("wait a moment"));
+        assert!(plan.lines(&cluster, false)[0].contains("wait a moment"));
+    }
+
+    fn wanted(words: &str) -> Wanted {
+        Wanted::read(&words.split_whitespace().map(str::to_owned).collect::<Vec<_>>()).expect("valid")
+    }
+
+    fn checked(cluster: &Cluster, words: &str) -> Result<(), Exit> {
+        let wanted = wanted(words);
+        cluster
+            .check(&wanted, &cluster.plan(&wanted), &cluster.plan(&Wanted::ALL))
+            .map_err(|failure| failure.exit)
+    }
+
+    #[test]
+    fn a_node_that_the_cluster_reaches_is_not_lost_because_this_machine_does_not() {
+        let only_first = |first: &View| {
+            let others = (2..=5).map(|node| (node, Err("connection refused".to_owned())));
+            Cluster::of([(1, Ok(first.clone()))].into_iter().chain(others).collect())
+        };
+        let mut first = cluster().views[&1].clone();
+        let healthy = only_first(&first);
+        assert!(healthy.silent.is_empty() && healthy.plan(&Wanted::ALL).is_empty());
+        assert_eq!(checked(&healthy, ""), Ok(()));
+
+        (first.nodes[3].state, first.nodes[4].state) = ("silent".to_owned(), "silent".to_owned());
+        let damaged = only_first(&first);
+        assert_eq!(damaged.plan(&Wanted::ALL).lost, [4, 5].into());
+        assert_eq!(checked(&damaged, ""), Err(Exit::Unreachable), "node 2 has the last replica of shard 1");
+
+        first.nodes[1].hears = vec![(4, 20)];
+        assert_eq!(only_first(&first).silent, [5].into());
+    }
+
+    #[test]
+    fn a_partial_recovery_names_what_is_left() {
+        let cluster = cluster();
+        let rest = |words| {
+            cluster.plan(&Wanted::ALL).rest_after(&cluster.plan(&wanted(words))).map(|rest| rest.names())
+        };
+        assert_eq!(rest("shard 1").as_deref(), Some("shard 0"));
+        assert_eq!(rest("shard 2").as_deref(), Some("shards 0, 1"));
+        assert_eq!(rest("shard 0 1"), None);
+        assert_eq!(checked(&cluster, "shard 3"), Err(Exit::BadInput));
+    }
+
+    #[test]
+    fn the_directory_is_lost_with_a_majority_of_its_voters_and_must_be_recovered_first() {
+        let on = |replicas: [u64; 3]| {
+            let mut cluster = cluster();
+            for view in cluster.views.values_mut() {
+                view.directory = None;
+                view.directory_placement =
+                    Some(PlacementView { replicas: replicas.into(), followers: Vec::new() });
+            }
+            cluster
+        };
+        assert!(!on([1, 2, 5]).plan(&Wanted::ALL).directory, "it only has no leader yet");
+        assert!(on([1, 4, 5]).plan(&Wanted::ALL).directory);
+        assert_eq!(checked(&on([1, 4, 5]), "shard 1"), Err(Exit::Refused));
+        assert_eq!(checked(&on([1, 4, 5]), "directory shard 1"), Ok(()));
     }
 
     #[test]

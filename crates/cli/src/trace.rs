@@ -7,9 +7,8 @@ use crate::access::Access;
 use crate::arguments::Trace;
 use crate::exit::{Exit, Failure};
 use crate::output;
-use crate::reach::{self, Kind};
+use crate::reach::{self, Member};
 use crate::reply::json_of;
-use crate::view::View;
 use checker::shiviz::{Host, ShiViz, Stamp};
 use serde::Deserialize;
 use std::collections::{HashMap, HashSet, VecDeque};
@@ -21,24 +20,21 @@ const MARGIN: Duration = Duration::from_secs(10);
 
 pub(crate) fn run(arguments: &Trace) -> Result<Exit, Failure> {
     let Trace { span, access } = arguments;
-    let view = View::from_reply(&reach::ask(access, &[b"QUARTET", b"STATUS"], Kind::Question)?)
-        .map_err(Failure::bad_input)?;
-    let nodes: Vec<&str> =
-        view.nodes.iter().filter(|node| node.state == "up").map(|node| node.resp.as_str()).collect();
+    let mut nodes = Member::all_up(access, &reach::status(access)?)?;
     let seconds = (*span + MARGIN).as_secs().to_string();
-    for node in &nodes {
+    for node in &mut nodes {
         ask(access, node, &[b"QUARTET", b"TRACE", seconds.as_bytes()])?;
     }
     output::say(format_args!("tracing {} nodes for {:?}", nodes.len(), span));
     std::thread::sleep(*span);
     let mut all = Vec::new();
-    for node in &nodes {
+    for node in &mut nodes {
         match ask(access, node, &[b"QUARTET", b"TRACE", b"END"]) {
             Ok(text) => all.push(serde_json::from_str::<Records>(&text).map_err(|error| {
-                Failure::bad_input(format!("the records of the node at {node} cannot be read: {error}"))
+                Failure::bad_input(format!("the records of node {} cannot be read: {error}", node.id))
             })?),
             // A node may have died meanwhile. That is often what people want to see.
-            Err(_) => output::say(format_args!("the node at {node} does not answer: its events are missing")),
+            Err(_) => output::say(format_args!("node {} does not answer: its events are missing", node.id)),
         }
     }
     let lost: u64 = all.iter().map(|records| records.lost).sum();
@@ -50,9 +46,8 @@ pub(crate) fn run(arguments: &Trace) -> Result<Exit, Failure> {
     Ok(Exit::Done)
 }
 
-fn ask(access: &Access, node: &str, words: &[&[u8]]) -> Result<String, Failure> {
-    let reply = reach::ask_at(&[node.to_owned()], access, words, Kind::Question)?;
-    match reply {
+fn ask(access: &Access, node: &mut Member, words: &[&[u8]]) -> Result<String, Failure> {
+    match node.call(words, access.deadline)? {
         client::Reply::Error(text) => {
             Err(Failure::bad_input(text.strip_prefix("ERR ").unwrap_or(&text).to_owned()))
         }

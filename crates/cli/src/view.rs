@@ -26,6 +26,9 @@ pub struct View {
     /// The answering node's replica of the directory, if it has one.
     #[serde(default)]
     pub directory: Option<GroupView>,
+    /// Which nodes replicate the directory. Older nodes leave this out.
+    #[serde(default)]
+    pub directory_placement: Option<PlacementView>,
     /// Replicas of the answering node that are being rebuilt from its peers.
     #[serde(default)]
     pub rebuilding: u64,
@@ -152,6 +155,15 @@ pub struct ShardView {
     pub local: Option<GroupView>,
 }
 
+/// The replicas of the directory.
+#[derive(Clone, Debug, Deserialize)]
+pub struct PlacementView {
+    /// The nodes with a replica.
+    pub replicas: Vec<u64>,
+    /// Those of them whose replica does not vote.
+    pub followers: Vec<u64>,
+}
+
 /// A replica of the answering node.
 #[derive(Clone, Debug, Deserialize)]
 pub struct GroupView {
@@ -237,6 +249,13 @@ impl View {
             return Some(format!("node {node} is not ready"));
         }
         None
+    }
+
+    /// Whether the answering node reaches this member, or reaches a node that hears it.
+    pub fn reaches(&self, node: u64) -> bool {
+        let mut answering =
+            self.nodes.iter().filter(|other| matches!(other.state.as_str(), "up" | "stopping"));
+        answering.any(|other| other.id == node || other.hears.iter().any(|(heard, _)| *heard == node))
     }
 
     /// How many shards each node leads, in the order of the ids.

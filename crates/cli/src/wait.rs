@@ -6,8 +6,9 @@
 
 use crate::arguments::Wait;
 use crate::exit::{Exit, Failure};
+use crate::output;
+use crate::reach::{self, Member};
 use crate::view::View;
-use crate::{output, reach};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
@@ -85,17 +86,14 @@ fn look(addresses: &[String], password: Option<&str>, settled: bool) -> Result<V
         }
     }
     let Some(first) = first else { return Err(Trouble::Passes(why)) };
-    let mut absent = Vec::new();
-    let mut views = Vec::new();
-    for node in &first.nodes {
-        match view(&node.resp)? {
+    let others = first.nodes.iter().filter(|node| node.id != first.node);
+    let mut others: Vec<Member> = others.map(|node| Member::at(addresses, password, &first, node)).collect();
+    let (mut absent, mut views) = (Vec::new(), vec![first]);
+    for (id, view) in reach::in_parallel(&mut others, |member| (member.id, member.view(ATTEMPT))) {
+        match view {
             Ok(view) => views.push(view),
-            Err(_) => absent.push(node.id),
+            Err(_) => absent.push(id),
         }
-    }
-    // A node behind a translated address answers only at the address that the person named.
-    if views.is_empty() {
-        views.push(first);
     }
     let trouble = views.iter().find_map(|view| view.trouble(view.node));
     let trouble = trouble.or_else(|| if settled { unsettled(&views) } else { None });

@@ -67,6 +67,8 @@ pub struct Config {
     /// Whether the core keeps applied entries for `Core::take_applied`. The judges of the simulator
     /// read them.
     pub record_applied: bool,
+    /// Whether clients need a password. The core only shows this in its status.
+    pub has_password: bool,
     /// The newest version of the protocol between nodes that this node speaks.
     pub speaks: u8,
     /// A bug that is planted to test a checker.
@@ -101,6 +103,7 @@ impl Config {
             tail_bytes: MAX_TAIL_BYTES_PER_GROUP,
             expired_at_once: 64,
             record_applied: false,
+            has_password: false,
             speaks: Versions::OURS.newest,
             planted: Planted::Nothing,
         }

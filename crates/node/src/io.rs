@@ -26,6 +26,7 @@
 
 use bytes::Bytes;
 use directory::state;
+use proto::admin::AdminMessage;
 use proto::changed_keys::Change;
 use proto::command::Request;
 use proto::hlc::Timestamp;
@@ -151,6 +152,14 @@ pub enum Input {
         /// Whether it subscribes.
         is_on: bool,
     },
+    /// Send an administrative message to a member. The first core gets this. It drops the message
+    /// if it has no route there, and a request if the cluster's protocol version is too old for it.
+    Admin {
+        /// The member.
+        to: NodeId,
+        /// The message.
+        message: AdminMessage,
+    },
     /// Stop in good order: the core hands its leaderships over, finishes the requests that are
     /// under way, and then puts out `Output::Stopped`.
     Stop,
@@ -215,6 +224,13 @@ pub enum Output {
     },
     /// Run a job and hand its result back as `Input::DiskDone`.
     Disk(DiskJob),
+    /// A member has sent an administrative message. The driver handles it.
+    Admin {
+        /// The member.
+        from: NodeId,
+        /// The message.
+        message: AdminMessage,
+    },
     /// An observation for logs and metrics.
     Event(Event),
     /// The members or their addresses have changed. `Core::directory()` has the new ones; keep a

@@ -100,6 +100,7 @@ kinds! {
         SnapshotReceived "snapshot-received" = Message::Snapshot { step: SnapshotStep::Received { .. }, .. },
         SnapshotFinished "snapshot-finished" = Message::Snapshot { step: SnapshotStep::Finished { .. }, .. },
         ProposeDirectory "propose-directory" = Message::ProposeDirectory { .. },
+        Admin "admin" = Message::Admin(_),
         DirectoryWanted "directory-wanted" = Message::DirectoryWanted { .. },
         DirectoryCopy "directory-copy" = Message::DirectoryCopy { .. },
         Waiting "waiting" = Message::Waiting { .. },

@@ -63,6 +63,11 @@ struct GroupLabels {
     group: u32,
 }
 
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct FindingLabels {
+    kind: &'static str,
+}
+
 /// All metrics of a node. Shared between the loop, the disk threads and the HTTP front.
 #[derive(Debug)]
 pub struct Metrics {
@@ -88,6 +93,7 @@ pub struct Metrics {
     relayed_bytes: Counter,
     term: Family<GroupLabels, Gauge>,
     lag_entries: Family<GroupLabels, Gauge>,
+    finding: Family<FindingLabels, Gauge>,
     /// Open client connections of all fronts.
     pub connected_clients: Gauge,
     /// Bytes that the state holds in memory.
@@ -153,6 +159,7 @@ impl Metrics {
             relayed_bytes: Counter::default(),
             term: Family::default(),
             lag_entries: Family::default(),
+            finding: Family::default(),
             connected_clients: Gauge::default(),
             state_bytes: Gauge::default(),
             snapshot_bytes_in: Counter::default(),
@@ -235,6 +242,11 @@ impl Metrics {
             "Decided log entries that this node has not applied",
             self.lag_entries.clone(),
         );
+        r.register(
+            "finding",
+            "Whether this node sees a problem of this kind (1) or not (0)",
+            self.finding.clone(),
+        );
         r.register("connected_clients", "Open client connections", self.connected_clients.clone());
         let received = self.snapshot_bytes_in.clone();
         r.register_with_unit(
@@ -276,6 +288,11 @@ impl Metrics {
     pub fn log_synced(&self, took: Duration, bytes: usize) {
         self.log_sync_seconds.observe(took.as_secs_f64());
         self.log_bytes.inc_by(bytes as u64);
+    }
+
+    /// Sets whether the health checks report a problem of this kind.
+    pub fn finding(&self, kind: &'static str, is_found: bool) {
+        self.finding.get_or_create(&FindingLabels { kind }).set(i64::from(is_found));
     }
 
     /// Counts an event of the node.

@@ -5,6 +5,7 @@
 //!
 //! Invariant: this crate is deterministic. It has no clock, thread, socket, file or random source.
 
+pub mod admin;
 pub mod blocking;
 pub mod changed_keys;
 pub mod command;

@@ -314,6 +314,20 @@ pub const MAX_MOVES: usize = 4;
 /// The longest name of a zone.
 pub const MAX_ZONE_BYTES: usize = 64;
 
+/// A command that a node relays to another (`QUARTET RELAY`), with one byte for each space.
+pub const MAX_RELAYED_COMMAND_BYTES: usize = 4 * 1024;
+/// Commands that a node has relayed to one member and that are not answered yet. Further ones get
+/// TRYAGAIN.
+pub const MAX_RELAYED_COMMANDS: usize = 8;
+/// How long a node waits for the reply to a relayed command, in milliseconds.
+pub const MAX_RELAY_WAIT_MS: u64 = 10_000;
+/// Messages about relayed commands that a node takes from its peers in one turn of its loop. It
+/// drops further ones, and their senders report a timeout.
+pub const MAX_ADMIN_MESSAGES: usize = 2 * MAX_NODES * (MAX_RELAYED_COMMANDS + 1);
+/// Clients that wait for the next health check of a node (`QUARTET DOCTOR`). Further ones get
+/// TRYAGAIN.
+pub const MAX_DOCTOR_REQUESTS: usize = 64;
+
 /// Events that a node keeps for `quartet trace`. It counts further ones.
 pub const MAX_TRACE_RECORDS: usize = 50_000;
 /// The longest text of such an event.

@@ -7,6 +7,7 @@
 //! Any message may be lost, doubled or overtaken. Raft allows for that; for the others, the node
 //! that needs an answer sends again.
 
+use crate::admin::AdminMessage;
 use crate::blocking::WaitingStep;
 use crate::changed_keys::ChangedKeysStep;
 use crate::hlc::Timestamp;
@@ -386,6 +387,8 @@ pub enum Message {
         /// The step.
         step: ChangedKeysStep,
     },
+    /// An administrative command for the receiver, or its reply (`Versions::ADMIN_RELAY`).
+    Admin(AdminMessage),
 }
 
 /// The hash of a replica's state at one place of its group's log.

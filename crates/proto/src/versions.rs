@@ -36,6 +36,8 @@ impl Versions {
     pub const LEAVES_ITSELF: u8 = 11;
     /// The version from which on each core of a node may have clients.
     pub const CORES: u8 = 12;
+    /// The first version in which nodes relay administrative commands to each other.
+    pub const ADMIN_RELAY: u8 = 13;
     /// The version from which on a reply may contain big numbers and nest `MAX_NESTING` deep.
     pub const SCRIPT_REPLIES: u8 = 13;
 

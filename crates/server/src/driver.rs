@@ -16,6 +16,7 @@
 //! Steps 2 to 4 have a time limit each, and a second signal ends the process at once. Whatever was
 //! answered is durable by then: an unfinished disk job costs no answered write.
 
+use crate::admin::Admin;
 use crate::body::{Body, LINKS, RESP, SIGNALS};
 use crate::cores::{OtherCores, Seat};
 use crate::disk_threads::DiskThreads;
@@ -87,6 +88,8 @@ pub(crate) struct Driver {
     desk: PendingFaults,
     /// Those that clients of other cores have just given.
     asked_elsewhere: Vec<AskedFault>,
+    /// Relayed commands and health checks in flight.
+    admin: Admin,
     unready: Unready,
     /// Until then clients may be left waiting; `None` once the node has been ready.
     settles_until: Option<Mono>,
@@ -117,6 +120,7 @@ impl Driver {
             link_events: Vec::new(),
             desk: PendingFaults::new(me),
             asked_elsewhere: Vec::new(),
+            admin: Admin::new(crate::random::number()),
             unready: Unready::new(now),
             settles_until: Some(now + LONGEST_SETTLING),
         }
@@ -301,6 +305,7 @@ impl Driver {
                 }
                 Output::Relay { to, frame } => self.body.links.relay(to, frame, sent),
                 Output::Disk(job) => self.lanes.submit(job),
+                Output::Admin { from, message } => self.admin.receive(from, message),
                 Output::Event(event) => {
                     self.seat.resp.trace().noticed(&event);
                     self.body.metrics.observe(&event);
@@ -329,7 +334,8 @@ impl Driver {
 
     /// Answers the commands and calls that are about the whole node.
     fn speak_for_all_cores(&mut self) -> Result<(), Refusal> {
-        if !(self.seat.is_wanted || self.seat.resp.wants_all_cores() || self.body.calls.want_all_cores()) {
+        let is_wanted = self.seat.is_wanted || self.admin.wants_a_turn(self.body.clock.mono());
+        if !(is_wanted || self.seat.resp.wants_all_cores() || self.body.calls.want_all_cores()) {
             return Ok(());
         }
         let mut lent = self.others.borrow(&self.seat);
@@ -337,6 +343,7 @@ impl Driver {
         let mut seats: Vec<&mut Seat> = [&mut self.seat].into_iter().chain(&mut lent).collect();
         let now = self.body.clock.now();
         Seat::run_parked(&mut seats, now);
+        self.admin.turn(&mut seats, self.body.calls.admin_requests(), now);
         seats.iter_mut().for_each(|seat| seat.resp.add_to_metrics());
         self.body.calls.report(&whole(&seats), now);
         // What a command has set holds on every core before its client goes on.

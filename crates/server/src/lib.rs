@@ -5,7 +5,8 @@
 //! peer links (`links`), steps the core, drains it, and writes. Two threads wait for the disk
 //! (`disk_threads`, `disk`), one runs HTTP (`fronts::http`), one resolves names, and the
 //! `watchdog` notices slow turns. `run` puts a node together. `founding` runs until the node has a
-//! cluster. `rebuild` empties a damaged folder.
+//! cluster. `rebuild` empties a damaged folder. `admin` relays administrative commands between
+//! members, and `doctor` has the health checks.
 //!
 //! Invariants:
 //!
@@ -15,6 +16,7 @@
 //!
 //! It decides nothing about data: the core decides which answer may leave, and when.
 
+mod admin;
 mod advertised;
 pub mod backup;
 mod body;
@@ -24,6 +26,7 @@ mod cores;
 mod descriptors;
 mod disk;
 mod disk_threads;
+pub mod doctor;
 mod driver;
 mod faults;
 mod founding;

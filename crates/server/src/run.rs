@@ -182,6 +182,7 @@ fn start_cores(
 ) -> Result<Vec<Core>, Refusal> {
     let mut settings = node::config::Config::new(identity, set, member, crate::random::number());
     settings.memory_limit_bytes = config.memory_limit_bytes;
+    settings.has_password = config.password.is_some();
     settings.cores = config.wanted_cores(settings.founding.shards);
     Core::start_all(&settings, disk, body.clock.now()).map_err(|error| Refusal::new(error.to_string()))
 }

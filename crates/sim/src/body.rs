@@ -247,6 +247,7 @@ impl World {
                 Output::Disk(job) => self.begin_job(node, job),
                 Output::Event(observation) => self.observe(node, observation),
                 Output::MembersChanged
+                | Output::Admin { .. }
                 | Output::Mail { .. }
                 | Output::Push { .. }
                 | Output::Changed { .. } => {}

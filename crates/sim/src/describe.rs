@@ -107,6 +107,7 @@ fn message(message: &Message) -> String {
         | Message::Links { .. }
         | Message::StateDigests { .. }
         | Message::ProposeDirectory { .. }
+        | Message::Admin(_)
         | Message::DirectoryWanted { .. }
         | Message::Subscribers { .. }
         | Message::DirectoryCopy { .. } => name.to_owned(),

@@ -631,6 +631,9 @@ pub(crate) struct Trace {
 
 #[derive(Debug, Args)]
 pub(crate) struct Doctor {
+    /// Print the findings as JSON, as GET /admin/doctor returns them
+    #[arg(long)]
+    pub(crate) json: bool,
     #[command(flatten)]
     pub(crate) access: Access,
 }

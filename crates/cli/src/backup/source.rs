@@ -5,11 +5,10 @@
 
 use crate::access::Access;
 use crate::exit::{Exit, Failure};
-use crate::reach::{self, Kind};
+use crate::reach::{self, Kind, Member};
 use crate::reply::json_of;
 use crate::view::View;
 use client::Reply;
-use client::blocking::Connection;
 use proto::hlc::Timestamp;
 use serde::Deserialize;
 use server::backup::{ShardFile, checksum};
@@ -31,14 +30,8 @@ const SETTLED: Duration = Duration::from_secs(10);
 pub(super) struct Source {
     cluster: String,
     at: Timestamp,
-    nodes: Vec<Node>,
+    nodes: Vec<Member>,
     states: Vec<State>,
-    password: Option<String>,
-}
-
-struct Node {
-    address: String,
-    connection: Option<Connection>,
 }
 
 /// The answer to `QUARTET BACKUP STATE`.
@@ -82,10 +75,8 @@ impl Source {
     pub(super) fn begin(access: &Access) -> Result<Source, Failure> {
         let view = View::from_reply(&reach::ask(access, &[b"QUARTET", b"STATUS"], Kind::Question)?)
             .map_err(Failure::bad_input)?;
-        let up = view.nodes.iter().filter(|node| node.state == "up");
-        let nodes = up.map(|node| Node { address: node.resp.clone(), connection: None }).collect();
-        let (cluster, password) = (view.cluster, reach::password(access)?);
-        let mut source = Source { cluster, at: Timestamp::ZERO, nodes, states: Vec::new(), password };
+        let (nodes, cluster) = (Member::all_up(access, &view)?, view.cluster);
+        let mut source = Source { cluster, at: Timestamp::ZERO, nodes, states: Vec::new() };
         for _ in 0..TRIES {
             if source.cut()? {
                 return Ok(source);
@@ -106,7 +97,7 @@ impl Source {
             if self.at != Timestamp::ZERO {
                 words.push(at.as_bytes());
             }
-            match self.nodes[node].ask(&words, self.password.as_deref()) {
+            match self.nodes[node].call(&words, PATIENCE) {
                 Ok(Reply::Int(at)) => self.at = Timestamp(at.unsigned_abs()),
                 Ok(Reply::Error(text)) => return Err(Failure::new(Exit::Refused, text)),
                 Ok(_) | Err(_) => {} // others have the same shards
@@ -130,7 +121,7 @@ impl Source {
 
     /// What a node has; nothing if it does not answer.
     fn state(&mut self, node: usize) -> State {
-        let reply = self.nodes[node].ask(&[b"QUARTET", b"BACKUP", b"STATE"], self.password.as_deref());
+        let reply = self.nodes[node].call(&[b"QUARTET", b"BACKUP", b"STATE"], PATIENCE);
         let state = reply.ok().and_then(|reply| serde_json::from_str(json_of(&reply).ok()?).ok());
         state.unwrap_or(State { shards: Vec::new(), hints_left_out: 0, replicas: 0, count: 0 })
     }
@@ -202,7 +193,7 @@ impl Source {
         loop {
             let from = offset.to_string();
             let words: [&[u8]; 5] = [b"QUARTET", b"BACKUP", b"READ", shard.as_bytes(), from.as_bytes()];
-            match self.nodes[node].ask(&words, self.password.as_deref()) {
+            match self.nodes[node].call(&words, PATIENCE) {
                 Ok(Reply::Bulk(bytes)) if bytes.is_empty() => break,
                 Ok(Reply::Bulk(bytes)) => {
                     file.write_all(&bytes).map_err(here)?;
@@ -210,7 +201,7 @@ impl Source {
                     progress(bytes.len() as u64);
                 }
                 Ok(other) => return Err(Stopped::There(format!("{other:?}"))),
-                Err(text) => return Err(Stopped::There(text)),
+                Err(error) => return Err(Stopped::There(error.to_string())),
             }
         }
         file.into_inner().map_err(|error| here(error.into_error()))?.sync_all().map_err(here)
@@ -246,7 +237,7 @@ impl Source {
     /// The nodes need not keep their states any more.
     pub(super) fn end(&mut self) {
         for node in &mut self.nodes {
-            let _lets_go_by_itself = node.ask(&[b"QUARTET", b"BACKUP", b"END"], self.password.as_deref());
+            let _lets_go_by_itself = node.call(&[b"QUARTET", b"BACKUP", b"END"], PATIENCE);
         }
     }
 }
@@ -257,19 +248,4 @@ enum Stopped {
     Here(Failure),
     /// The node cannot. Another may.
     There(String),
-}
-
-impl Node {
-    /// Asks once more on a new connection if the one at hand is broken.
-    fn ask(&mut self, words: &[&[u8]], password: Option<&str>) -> Result<Reply, String> {
-        if let Some(connection) = &mut self.connection
-            && let Ok(reply) = connection.call(words, PATIENCE)
-        {
-            return Ok(reply);
-        }
-        let opened =
-            Connection::open(&self.address, password, PATIENCE).map_err(|error| error.to_string())?;
-        let reply = self.connection.insert(opened).call(words, PATIENCE);
-        reply.map_err(|error| error.to_string())
-    }
 }

@@ -92,6 +92,13 @@ impl Client {
         Ok(Client { shared: Arc::new(shared), habits })
     }
 
+    /// Makes this client and its clones use only the addresses that it knows now, and none that
+    /// nodes advertise. Every node forwards requests, so one address is enough. Use this behind a
+    /// tunnel or a port-forward.
+    pub fn restrict_to_known_addresses(&self) {
+        locked(&self.shared.core).routing().restrict();
+    }
+
     /// The same client with another deadline for each operation.
     pub fn with_deadline(&self, deadline: Duration) -> Client {
         self.with(|habits| habits.deadline = deadline)

@@ -60,6 +60,8 @@ pub struct Routing {
     moved: BTreeMap<u16, usize>,
     asked_at: Option<Mono>,
     doubted: bool,
+    /// Whether addresses that nodes name are ignored, unless they are known already.
+    is_restricted: bool,
     turn: usize,
 }
 
@@ -71,6 +73,7 @@ impl Routing {
             moved: BTreeMap::new(),
             asked_at: None,
             doubted: true,
+            is_restricted: false,
             turn: 0,
         };
         for address in addresses {
@@ -86,6 +89,15 @@ impl Routing {
             true => Err(Error::invalid("no address was given; name at least one node as HOST:PORT")),
             false => Ok(routing),
         }
+    }
+
+    /// Learns no further addresses. Slots whose leader has another one go to any known node.
+    pub(crate) fn restrict(&mut self) {
+        self.is_restricted = true;
+    }
+
+    fn may_use(&self, address: &str) -> bool {
+        !self.is_restricted || self.find(address).is_some()
     }
 
     /// All addresses, beginning with those that the client was given.
@@ -151,7 +163,7 @@ impl Routing {
     /// A node answered that the node at `address` leads this slot.
     pub(crate) fn moved(&mut self, slot: Slot, address: &str) {
         self.doubted = true;
-        if split(address).is_some() && slot.0 < SLOT_COUNT {
+        if split(address).is_some() && slot.0 < SLOT_COUNT && self.may_use(address) {
             let node = self.index_of(address);
             self.moved.insert(slot.0, node);
         }
@@ -170,11 +182,13 @@ impl Routing {
         let mut runs = Vec::with_capacity(rows.len());
         for row in rows {
             let Some((first, last, address)) = slots_row(row, from_host) else { return };
-            let node = self.index_of(&address);
-            runs.push(Run { first, last, node });
+            if self.may_use(&address) {
+                let node = self.index_of(&address);
+                runs.push(Run { first, last, node });
+            }
         }
         runs.sort_by_key(|run| run.first);
-        self.doubted = runs.is_empty();
+        self.doubted = rows.is_empty();
         self.runs = runs;
         self.moved.clear();
     }
@@ -297,6 +311,17 @@ mod tests {
         assert_eq!(at(routing.choose(Mono(0), Some(Slot(8)), None)), "h:1");
         routing.learn("h:1", &Reply::Array(vec![row(0, 16383, 2)]));
         assert_eq!(at(routing.choose(Mono(0), Some(Slot(7)), None)), "h:2");
+    }
+
+    #[test]
+    fn a_restricted_client_uses_only_the_addresses_that_it_was_given() {
+        let mut routing = Routing::new(&["h:1".to_owned(), "h:3".to_owned()]).unwrap();
+        routing.restrict();
+        routing.learn("h:1", &Reply::Array(vec![row(0, 8191, 2), row(8192, 16383, 3)]));
+        routing.moved(Slot(7), "h:4");
+        assert_eq!(routing.addresses().map(|address| &**address).collect::<Vec<_>>(), ["h:1", "h:3"]);
+        assert_eq!(routing.leader_of(Slot(7)), None);
+        assert_eq!(at(routing.choose(Mono(0), Some(Slot(9000)), None)), "h:3");
     }
 
     #[test]

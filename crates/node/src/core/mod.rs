@@ -16,7 +16,7 @@
 //! * `cuts`: the state as of one time, for backups; `restoring`: a new cluster that begins with it;
 //! * `subscribers`, `changed_keys`: messages for clients;
 //! * `letters`, `sibling_reads`: the mail of the node's other cores;
-//! * `busy`: nodes that run a slow command;
+//! * `busy`: nodes that run a slow command; `admin`: relayed administrative commands;
 //! * `prefetch`: keys on their way into the processor's cache;
 //! * `report`, `figures`, `whole_node`: the view from outside.
 //!
@@ -35,6 +35,7 @@
 //! 7. `free_some`: the core frees a part of the deleted data.
 //! 8. `send_mail`: one mail for each sibling.
 
+mod admin;
 mod announce;
 mod batching;
 mod belonging;
@@ -253,6 +254,7 @@ impl Core {
                 self.follow_changes(self.layout.me, is_on);
             }
             Input::AwaitChanges { group, up_to } => self.await_changes(group, up_to),
+            Input::Admin { to, message } => self.send_admin(to, message),
             Input::RecoverDirectory { lost } => self.recover_directory(&lost),
             Input::Cut { at } => {
                 self.outbox.post_to_all(|| Letter::Cut(at));

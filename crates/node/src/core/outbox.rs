@@ -279,6 +279,7 @@ pub(crate) fn weight_bytes(message: &Message) -> usize {
             Message::Snapshot { step: SnapshotStep::Offer { slots, rebuilds, .. }, .. } => {
                 slots.len() * 20 + rebuilds.len()
             }
+            Message::Admin(message) => message.weight_bytes(),
             Message::DirectoryCopy { state, .. } => state.len(),
             Message::ForwardTentative { write, .. } => write.weight_bytes(),
             Message::TentativeAnswer { outcome, .. } => outcome_bytes(outcome),

@@ -215,6 +215,7 @@ impl Core {
             Message::TimeWanted { group, at } => self.time_wanted(group, at),
             Message::Snapshot { group, step } => self.snapshot_step(from, group, step),
             Message::ProposeDirectory { change } => self.change_arrived(change),
+            Message::Admin(message) => self.admin_arrived(from, message),
             Message::DirectoryWanted { have } => self.directory_wanted(from, have),
             Message::DirectoryCopy { index, state } => self.directory_copied(from, index, &state),
             Message::Waiting { group, step } => self.waiting_step(sender, group, step),

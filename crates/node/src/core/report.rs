@@ -7,7 +7,9 @@
 
 use crate::consensus::View;
 use crate::core::Core;
-use crate::core::status::{GroupStatus, LocalKey, LogStatus, NodeStatus, ShardStatus, Status, Whereabouts};
+use crate::core::status::{
+    DirectoryPlacement, GroupStatus, LocalKey, LogStatus, NodeStatus, ShardStatus, Status, Whereabouts,
+};
 use crate::group::Group;
 use crate::state_machine::Applied;
 use crate::state_machine::arbitration::Verdict;
@@ -17,7 +19,7 @@ use directory::placement::Placement;
 use directory::routing::Routing;
 use directory::state::DirectoryState;
 use proto::hlc::Timestamp;
-use proto::ids::{GroupId, LogIndex, NodeId, ReplicaId, ShardId, Term};
+use proto::ids::{GroupId, LogIndex, NodeId, ReplicaId, Term};
 use proto::ops::Read;
 use proto::reply::Reply;
 use proto::slots::slot_of;
@@ -242,6 +244,8 @@ impl Core {
             nodes: self.directory.members.keys().map(|node| self.node_status(*node, now)).collect(),
             shards: self.routing.map().shards.iter().map(|placement| self.shard_status(placement)).collect(),
             directory: self.groups.get(&GroupId::DIRECTORY).map(|group| self.group_status(group)),
+            directory_placement: self.directory_placement(),
+            has_password: self.config.has_password,
             rebuilding: self.rebuilding.len(),
             data_bytes: self.data_bytes(),
             memory_limit_bytes: self.config.memory_limit_bytes,
@@ -270,6 +274,7 @@ impl Core {
             },
             transfers: self.transfers.under_way(now.mono),
             moves_paused: directory::moves::is_paused(&self.directory),
+            replication_factor: self.directory.map.replication_factor,
         }
     }
 
@@ -289,8 +294,9 @@ impl Core {
             }
         };
         let via = self.mesh.hops().get(&id).copied().filter(|hop| *hop != id);
-        let leads =
-            |placement: &&directory::map::ShardPlacement| self.known_leader(placement.shard) == Some(id);
+        let leads = |placement: &&directory::map::ShardPlacement| {
+            self.known_leader(placement.shard.group()) == Some(id)
+        };
         let membership = &self.directory.membership;
         let has = |placement: &&Placement| placement.on(id).is_some() || placement.now.on(id).is_some();
         NodeStatus {
@@ -299,6 +305,7 @@ impl Core {
             http: member.http.to_string(),
             peer: member.peer.to_string(),
             incarnation: member.incarnation.0,
+            newest_protocol: if id == self.me { Some(self.config.speaks) } else { self.peers.speaks(id) },
             state,
             heard_ms_ago,
             hears,
@@ -325,19 +332,28 @@ impl Core {
             first_slot: placement.first_slot.0,
             last_slot: placement.last_slot.0,
             replicas: placement.replicas.clone(),
-            leader: self.known_leader(placement.shard),
+            leader: self.known_leader(placement.shard.group()),
             rebuilding: self.rebuilding.contains(placement.shard.group()),
             local: self.groups.get(&placement.shard.group()).map(|group| self.group_status(group)),
         }
     }
 
-    /// The leader of a shard, as its replica here has it. A node that is cut off then shows no
+    fn directory_placement(&self) -> DirectoryPlacement {
+        let seats = self.directory.membership.groups.get(&GroupId::DIRECTORY).map(|placement| &placement.now);
+        DirectoryPlacement {
+            replicas: seats.iter().flat_map(|seats| seats.iter()).map(ReplicaId::node).collect(),
+            followers: seats.iter().flat_map(|seats| &seats.learners).map(|replica| replica.node()).collect(),
+            leader: self.known_leader(GroupId::DIRECTORY),
+        }
+    }
+
+    /// The leader of a group, as its replica here has it. A node that is cut off then shows no
     /// leader, whatever it had received before. Without a replica here it is the leader that was
     /// last announced, unless that is silent.
-    fn known_leader(&self, shard: ShardId) -> Option<NodeId> {
-        match self.groups.get(&shard.group()) {
+    fn known_leader(&self, id: GroupId) -> Option<NodeId> {
+        match self.groups.get(&id) {
             Some(group) => Some(group.view().leader).filter(|leader| leader.0 != 0).map(ReplicaId::node),
-            None => self.routing.leader_hint(shard).filter(|leader| {
+            None => self.routing.group_leader(id).map(|(_, leader)| leader).filter(|leader| {
                 self.peers.get(*leader, self.now.mono).is_some_and(|(_, silent, _)| !silent)
             }),
         }
@@ -388,7 +404,7 @@ impl Core {
                 .placement(shard)
                 .map(|placement| placement.replicas.clone())
                 .unwrap_or_default(),
-            leader: self.known_leader(shard),
+            leader: self.known_leader(shard.group()),
             local,
         }
     }

@@ -29,6 +29,10 @@ pub struct Status {
     pub shards: Vec<ShardStatus>,
     /// Its replica of the directory, if it has one.
     pub directory: Option<GroupStatus>,
+    /// Which nodes replicate the directory.
+    pub directory_placement: DirectoryPlacement,
+    /// Whether its clients need a password.
+    pub has_password: bool,
     /// How many replicas this node is rebuilding from its peers.
     pub rebuilding: usize,
     /// Bytes of data, as the node counts them.
@@ -59,6 +63,8 @@ pub struct Status {
     pub transfers: Vec<TransferStatus>,
     /// Whether people have paused the plan that gives nodes their replicas.
     pub moves_paused: bool,
+    /// How many voting replicas each shard should have.
+    pub replication_factor: u32,
 }
 
 fn as_text<S: serde::Serializer>(cluster: &ClusterId, serializer: S) -> Result<S::Ok, S::Error> {
@@ -78,6 +84,8 @@ pub struct NodeStatus {
     pub peer: String,
     /// Its newest start that the directory has.
     pub incarnation: u64,
+    /// The newest protocol version that it supports, once it has announced one.
+    pub newest_protocol: Option<u8>,
     /// `up`, `stopping`, `silent`, or `never heard`.
     pub state: &'static str,
     /// How long ago its last frame arrived here, in milliseconds. 0 for the node that answers.
@@ -120,6 +128,17 @@ pub struct ShardStatus {
     pub rebuilding: bool,
     /// The local replica, if there is one.
     pub local: Option<GroupStatus>,
+}
+
+/// The replicas of the directory. The fields mean the same as those of [`ShardStatus`].
+#[derive(Clone, Debug, Serialize)]
+pub struct DirectoryPlacement {
+    /// The nodes that replicate it.
+    pub replicas: Vec<NodeId>,
+    /// Those of them that do not vote.
+    pub followers: Vec<NodeId>,
+    /// Its leader, if one is known.
+    pub leader: Option<NodeId>,
 }
 
 /// A local replica of a group.

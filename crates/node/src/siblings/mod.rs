@@ -86,6 +86,7 @@ impl Layout {
             | Message::Links { .. }
             | Message::Watermark { .. }
             | Message::ProposeDirectory { .. }
+            | Message::Admin(_)
             | Message::DirectoryWanted { .. }
             | Message::DirectoryCopy { .. }
             | Message::Subscribers { .. } => Some(CoreId::FIRST),

@@ -308,6 +308,7 @@ impl Cluster {
                     Output::Fatal { message } | Output::Forgotten { message } => {
                         panic!("node {} gave up: {message}", at + 1)
                     }
+                    Output::Admin { .. } => {}
                     Output::StartAgain { .. } => again.push(at),
                     Output::Event(event @ (Event::ClockJudged { .. } | Event::ClocksDisputed { .. })) => {
                         self.of_clocks.push((at, event));

@@ -5,9 +5,12 @@ use crate::body::Body;
 use crate::clock::Clock;
 use crate::fronts::resp::{RespFront, Sibling};
 use crate::watchdog::Watched;
+use bytes::Bytes;
 use mio::Registry;
 use node::core::Core;
 use node::io::{Busy, Input, Output};
+use proto::commands::Row;
+use proto::reply::Reply;
 use proto::time::{Mono, Now};
 use std::mem::ManuallyDrop;
 
@@ -84,6 +87,16 @@ impl Seat {
             seat.resp.run_parked(&mut seat.core, &mut others, now);
             seat.step_orders(now);
         }
+    }
+
+    /// Runs a command that another node has relayed, on the first of these seats.
+    pub(crate) fn run_relayed(seats: &mut [&mut Seat], row: &Row, argv: &[Bytes], now: Now) -> Reply {
+        let (seat, others) = seats.split_first_mut().expect("a node has a core");
+        let mut others: Vec<_> =
+            others.iter_mut().map(|Seat { core, resp, .. }| Sibling { core, front: resp }).collect();
+        let reply = seat.resp.run_relayed(row, argv, &seat.core, &mut others, now);
+        seat.step_orders(now);
+        reply
     }
 
     /// Drains a core that is not the first.

@@ -348,6 +348,7 @@ impl Cluster {
                 Output::Disk(job) => self.begin_job(node, job),
                 Output::Event(observation) => self.observe(node, &observation),
                 Output::MembersChanged
+                | Output::Admin { .. }
                 | Output::Mail { .. }
                 | Output::Push { .. }
                 | Output::Changed { .. } => {}

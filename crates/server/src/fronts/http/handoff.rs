@@ -1,6 +1,7 @@
 //! The way from the HTTP thread to the core and back: one channel there, a one-shot channel back
 //! for each call, and the loop's waker.
 
+use crate::admin;
 use crate::faults::{Asker, FaultCommand, FaultError, FaultErrorKind, FaultView, Report, StatusWithFaults};
 use crate::fronts::resp::{class_of, foreign_connection, members};
 use bytes::Bytes;
@@ -37,6 +38,7 @@ enum Call {
     Members { answer: oneshot::Sender<Option<String>> },
     Member { words: Vec<Bytes>, answer: oneshot::Sender<Result<(), String>> },
     Fault { command: FaultCommand, answer: oneshot::Sender<Result<Report, FaultError>> },
+    Doctor { answer: oneshot::Sender<Reply> },
 }
 
 /// A node also serves while its clock is wrong.
@@ -59,6 +61,7 @@ pub(crate) struct Calls {
     metrics: Arc<Metrics>,
     tally: Tally,
     fault_commands: Vec<(Asker, FaultCommand)>,
+    admin_requests: Vec<(admin::Client, admin::Request)>,
     faults: Arc<FaultView>,
 }
 
@@ -79,6 +82,7 @@ pub(crate) fn channel(waker: Arc<Waker>, metrics: Arc<Metrics>) -> (Handoff, Cal
         metrics,
         tally: Tally::default(),
         fault_commands: Vec::new(),
+        admin_requests: Vec::new(),
         faults: Arc::default(),
     };
     (Handoff { calls: sender, waker }, calls)
@@ -131,6 +135,11 @@ impl Handoff {
         self.call(|answer| Call::Member { words, answer }).await
     }
 
+    /// The reply to QUARTET DOCTOR. `None` while there is no cluster.
+    pub(crate) async fn doctor(&self) -> Option<Reply> {
+        self.call(|answer| Call::Doctor { answer }).await
+    }
+
     /// Carries out a fault command.
     pub(crate) async fn fault(&self, command: FaultCommand) -> Result<Report, FaultError> {
         self.call(|answer| Call::Fault { command, answer }).await.unwrap_or_else(|| {
@@ -170,13 +179,16 @@ impl Calls {
                     }));
                 }
                 Call::Fault { command, answer } => self.fault_commands.push((Asker::Http(answer), command)),
+                Call::Doctor { answer } => {
+                    self.admin_requests.push((admin::Client::Http(answer), admin::Request::Doctor))
+                }
             }
         }
     }
 
-    /// Whether calls wait for [`Calls::report`].
+    /// Whether calls wait for [`Calls::report`] or [`Calls::admin_requests`].
     pub(crate) fn want_all_cores(&self) -> bool {
-        !self.reports.is_empty()
+        !self.reports.is_empty() || !self.admin_requests.is_empty()
     }
 
     /// Answers the calls that are about the whole node.
@@ -205,6 +217,7 @@ impl Calls {
                 Call::Member { answer, .. } => drop(answer), // the caller hears that the node is not ready
                 Call::Ready { answer } => drop(answer.send(Err(why.to_owned()))),
                 Call::Metrics { answer } => drop(answer.send(self.metrics.text())),
+                Call::Doctor { answer } => drop(answer),
                 Call::Fault { answer, .. } => {
                     drop(answer.send(Err(FaultError::new(FaultErrorKind::NotReady, why))));
                 }
@@ -239,6 +252,11 @@ impl Calls {
         std::mem::take(&mut self.fault_commands)
     }
 
+    /// Requests that involve other nodes, since the last call.
+    pub(crate) fn admin_requests(&mut self) -> Vec<(admin::Client, admin::Request)> {
+        std::mem::take(&mut self.admin_requests)
+    }
+
     /// Sets the faults that the status shows from now on.
     pub(crate) fn show_faults(&mut self, view: Arc<FaultView>) {
         self.faults = view;
@@ -264,6 +282,7 @@ impl Calls {
         );
         self.metrics.undecided.set(i64::try_from(status.undecided).unwrap_or(i64::MAX));
         self.metrics.hints.set(i64::try_from(status.hints).unwrap_or(i64::MAX));
+        crate::doctor::update_metrics(&status, &self.metrics);
         self.metrics.text()
     }
 }

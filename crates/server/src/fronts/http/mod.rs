@@ -8,7 +8,7 @@
 //!   query. `preconditions`: If-Match and If-None-Match. `strangers`: refuses requests that a
 //!   browser sends for other sites' pages.
 //! * `kvs`: the keys. `conflicts`: their superseded writes. `achieved`: the headers of answers from
-//!   the state. `faults`: fault commands. `admin`: everything else.
+//!   the state. `faults`: fault commands. `doctor`: health checks. `admin`: everything else.
 //! * `stillness`: a paused node answers nothing here.
 //! * `problem`: errors as problem documents (RFC 9457) with stable codes. `openapi`, `parameters`,
 //!   `onward`: `/openapi.json`.
@@ -17,6 +17,7 @@ mod achieved;
 mod admin;
 mod conditions;
 mod conflicts;
+mod doctor;
 mod faults;
 mod handoff;
 mod kvs;
@@ -80,6 +81,7 @@ fn router(handoff: Handoff, settings: Settings, is_local: bool) -> Router {
     let front = Front { handoff, password, ladder, watchdog, is_local, bodies };
     let admin = Router::new()
         .route("/admin/status", get(admin::status))
+        .route("/admin/doctor", get(doctor::doctor))
         .route("/admin/members", get(members::members).post(members::order_member))
         .route("/admin/faults", get(faults::list).post(faults::make).delete(faults::heal))
         .route_layer(from_fn_with_state(front.clone(), no_strangers));

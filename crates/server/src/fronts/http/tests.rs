@@ -176,7 +176,15 @@ fn the_password_guards_data_and_status_but_not_health() {
     let get = |path: &str| -> String {
         talk(format!("GET {path} HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n").leak(), Some("secret"))
     };
-    for path in ["/kvs/k", "/conflicts/k", "/admin/status", "/admin/members", "/admin/faults", "/metrics"] {
+    for path in [
+        "/kvs/k",
+        "/conflicts/k",
+        "/admin/status",
+        "/admin/doctor",
+        "/admin/members",
+        "/admin/faults",
+        "/metrics",
+    ] {
         let answer = get(path);
         assert!(
             answer.starts_with("HTTP/1.1 401 ")
@@ -191,6 +199,7 @@ fn the_password_guards_data_and_status_but_not_health() {
         "/healthz",
         "/readyz",
         "/admin/status",
+        "/admin/doctor",
         "/admin/members",
         "/admin/faults",
         "/metrics",

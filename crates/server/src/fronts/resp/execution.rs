@@ -195,6 +195,7 @@ impl RespFront {
             Family::Server if row.name == faults::NAME => {
                 self.fault(connection, argv, asked, now).map_or(Said::Nothing, Said::Reply)
             }
+            Family::Server if super::admin::is_for_admin(row) => self.ask_admin(connection, argv, asked, now),
             Family::Server if row.name == "config|set" && key_events::is_named(argv) => {
                 self.set_events(connection, argv, asked, core, now)
             }

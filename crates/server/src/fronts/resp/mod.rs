@@ -11,6 +11,7 @@
 //! * `connection_commands`, `server_commands`, `info`, `settings`, `cluster`, `faults`: commands
 //!   that never reach the core. `context`, `rates`: the data that they read.
 //! * `siblings`, `buffers`: the fronts of the node's other cores.
+//! * `admin`: commands that other nodes answer, and those that they relay here.
 //! * `refused`: the effect of a refused command on those behind it.
 //! * `admission`: which commands may begin, and which have waited too long. `scheduling`: the order
 //!   of the connections' turns.
@@ -26,6 +27,7 @@
 //! * Above the node's budget, only small requests and one large one at a time go on.
 //! * Nothing here blocks.
 
+mod admin;
 mod admission;
 mod answers;
 mod backup;
@@ -192,6 +194,8 @@ pub(crate) struct RespFront {
     throttle: Throttle,
     /// Fault commands that arrived since the last turn.
     fault_commands: Vec<AskedFault>,
+    /// Requests that involve other nodes, since the last turn.
+    admin_requests: Vec<(crate::admin::Client, crate::admin::Request)>,
 }
 
 impl RespFront {
@@ -235,6 +239,7 @@ impl RespFront {
             monitors: Vec::new(),
             throttle: Throttle::default(),
             fault_commands: Vec::new(),
+            admin_requests: Vec::new(),
         })
     }
 

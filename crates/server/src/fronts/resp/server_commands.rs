@@ -61,7 +61,7 @@ pub(super) fn run(row: &Row, argv: &[Bytes], context: &mut Context<'_>) -> Reply
             }
             Err(refusal) => refusal,
         },
-        "quartet|recover" => match recovery::order(argv, context.node().first()) {
+        "quartet|recover" => match recovery::order(argv, context) {
             Ok(order) => {
                 context.shared.orders.push(order);
                 Reply::OK

@@ -116,9 +116,12 @@ impl RespFront {
             }
     }
 
-    /// Whether commands are parked, or the node must find the client with most unread replies.
+    /// Whether commands wait for all cores, or the node must find the client with most unread
+    /// replies.
     pub(crate) fn wants_all_cores(&self) -> bool {
-        !self.parked.is_empty() || self.shared.buffers.replies.bytes() > MAX_NODE_REPLY_BYTES
+        !self.parked.is_empty()
+            || !self.admin_requests.is_empty()
+            || self.shared.buffers.replies.bytes() > MAX_NODE_REPLY_BYTES
     }
 
     /// Closes the clients with most unread replies, until the node is within its budget.

@@ -1,0 +1,29 @@
+//! Transports administrative messages between the drivers of two members.
+//!
+//! They travel in ordinary frames. So they are authenticated like all peer traffic, and they reach
+//! every node that the cluster reaches, also around a broken link. The core does not read them.
+
+use crate::core::Core;
+use crate::io::Output;
+use proto::admin::AdminMessage;
+use proto::ids::NodeId;
+use proto::peer::Message;
+use proto::versions::Versions;
+
+impl Core {
+    pub(super) fn send_admin(&mut self, to: NodeId, message: AdminMessage) {
+        // A node of an earlier version would reject the whole frame. One that has asked is not such
+        // a node, even if the copy of the directory here does not show the new version yet.
+        let is_understood = self.directory.protocol() >= Versions::ADMIN_RELAY
+            || matches!(message, AdminMessage::Reply { .. });
+        if is_understood && self.directory.members.contains_key(&to) {
+            self.outbox.send(to, Message::Admin(message));
+        }
+    }
+
+    pub(super) fn admin_arrived(&mut self, from: NodeId, message: AdminMessage) {
+        if self.directory.members.contains_key(&from) {
+            self.out.push(Output::Admin { from, message });
+        }
+    }
+}

@@ -1,0 +1,278 @@
+//! Administrative requests that involve other members: `QUARTET RELAY` and the health check.
+//!
+//! An operator often reaches only one node, through a port-forward or a load balancer. That node
+//! relays commands to the others in peer frames (`proto::admin`). So a client names a member by its
+//! id and never by an address, and the node opens no connection for it.
+//!
+//! [`Admin`] does no I/O and never waits. The driver hands it requests and messages, gives it a
+//! turn while all cores are at hand, and drains the cores afterwards.
+//!
+//! * `policy`: which commands may be relayed. `turn`: the connection to cores and fronts.
+//!
+//! Invariants:
+//!
+//! * Every request gets exactly one reply, at the latest when its time limit has passed.
+//! * A relayed command is never relayed again.
+//! * Every queue has a limit (`proto::limits`).
+
+mod policy;
+mod turn;
+
+use crate::doctor::{CATCH_UP, Survey};
+use bytes::Bytes;
+use policy::{Caller, authorize};
+use proto::admin::AdminMessage;
+use proto::commands::Row;
+use proto::ids::{ConnectionId, NodeId, RequestId};
+use proto::limits::{MAX_ADMIN_MESSAGES, MAX_DOCTOR_REQUESTS, MAX_RELAY_WAIT_MS, MAX_RELAYED_COMMANDS};
+use proto::reply::Reply;
+use proto::time::Mono;
+use proto::versions::Versions;
+use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio::sync::oneshot;
+
+/// How long the health check waits for the status of a member.
+const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
+const RELAY_TIMEOUT: Duration = Duration::from_millis(MAX_RELAY_WAIT_MS);
+static STATUS: [Bytes; 2] = [Bytes::from_static(b"QUARTET"), Bytes::from_static(b"STATUS")];
+
+/// A request of an authenticated client.
+#[derive(Debug)]
+pub(crate) enum Request {
+    /// Run a command on a member.
+    Relay { to: NodeId, client: String, words: Vec<Bytes> },
+    /// Check the health of the cluster.
+    Doctor,
+}
+
+/// Where the reply to a request goes.
+#[derive(Debug)]
+pub(crate) enum Client {
+    Resp(ConnectionId, RequestId),
+    Http(oneshot::Sender<Reply>),
+}
+
+/// The node on which [`Admin`] works.
+trait Host {
+    fn me(&self) -> NodeId;
+    /// The cluster's protocol version.
+    fn protocol(&self) -> u8;
+    /// Whether frames of a member arrive. `None` if the node is no member.
+    fn hears(&self, node: NodeId) -> Option<bool>;
+    /// Runs a command that the policy allows.
+    fn run(&mut self, row: &'static Row, words: &[Bytes]) -> Reply;
+    fn send(&mut self, to: NodeId, message: AdminMessage);
+    fn reply(&mut self, client: Client, reply: Reply);
+}
+
+/// A command that was sent to a member.
+#[derive(Debug)]
+struct Pending {
+    to: NodeId,
+    until: Mono,
+    /// `None` for a status that the health check needs.
+    client: Option<Client>,
+}
+
+/// The health check in progress.
+#[derive(Debug)]
+struct Check {
+    clients: Vec<Client>,
+    survey: Survey,
+    /// When the second survey begins, while the check waits for that.
+    resumes: Option<Mono>,
+}
+
+/// All administrative requests in progress on one node.
+#[derive(Debug)]
+pub(crate) struct Admin {
+    next_number: u64,
+    inbox: Vec<(NodeId, AdminMessage)>,
+    pending: BTreeMap<u64, Pending>,
+    check: Option<Check>,
+    /// They share the next check. The running one may have seen a state from before their request.
+    waiting: Vec<Client>,
+}
+
+impl Admin {
+    /// `first_number` must be random, so that a reply for an earlier process matches no request.
+    pub(crate) fn new(first_number: u64) -> Admin {
+        Admin {
+            next_number: first_number,
+            inbox: Vec::new(),
+            pending: BTreeMap::new(),
+            check: None,
+            waiting: Vec::new(),
+        }
+    }
+
+    /// Keeps a message of a member for the next turn.
+    pub(crate) fn receive(&mut self, from: NodeId, message: AdminMessage) {
+        if self.inbox.len() < MAX_ADMIN_MESSAGES {
+            self.inbox.push((from, message));
+        }
+    }
+
+    /// Whether a message has arrived or a time limit has passed.
+    pub(crate) fn wants_a_turn(&self, now: Mono) -> bool {
+        !self.inbox.is_empty()
+            || self.pending.values().any(|pending| now >= pending.until)
+            || self.check.as_ref().is_some_and(|check| check.resumes.is_some_and(|at| now >= at))
+    }
+
+    fn work(&mut self, requests: Vec<(Client, Request)>, host: &mut impl Host, now: Mono) {
+        for (from, message) in std::mem::take(&mut self.inbox) {
+            self.handle(from, message, host);
+        }
+        let overdue: Vec<u64> =
+            self.pending.iter().filter(|(_, p)| now >= p.until).map(|(n, _)| *n).collect();
+        for number in overdue {
+            let why = format!("UNREACHABLE node {} did not reply in time", self.pending[&number].to);
+            self.finish(number, Reply::error(why), host);
+        }
+        for (client, request) in requests {
+            match request {
+                Request::Relay { to, client: address, words } => {
+                    self.relay(client, (to, address, words), host, now);
+                }
+                Request::Doctor if self.waiting.len() < MAX_DOCTOR_REQUESTS => self.waiting.push(client),
+                Request::Doctor => {
+                    let why =
+                        format!("TRYAGAIN {MAX_DOCTOR_REQUESTS} clients wait for a health check already");
+                    host.reply(client, Reply::error(why));
+                }
+            }
+        }
+        self.advance_check(host, now);
+    }
+
+    fn handle(&mut self, from: NodeId, message: AdminMessage, host: &mut impl Host) {
+        match message {
+            AdminMessage::Request { number, client, words } => {
+                let reply = run_here(Caller { node: from, client: &client }, &words, host);
+                host.send(from, AdminMessage::Reply { number, reply });
+            }
+            AdminMessage::Reply { number, reply } => {
+                if self.pending.get(&number).is_some_and(|pending| pending.to == from) {
+                    self.finish(number, reply, host);
+                }
+            }
+        }
+    }
+
+    fn finish(&mut self, number: u64, reply: Reply, host: &mut impl Host) {
+        match (self.pending.remove(&number), &mut self.check) {
+            (Some(Pending { client: Some(client), .. }), _) => host.reply(client, reply),
+            (Some(Pending { to, .. }), Some(check)) => check.survey.add(to.0, json_in(&reply)),
+            _ => {}
+        }
+    }
+
+    fn relay(
+        &mut self,
+        client: Client,
+        (to, address, words): (NodeId, String, Vec<Bytes>),
+        host: &mut impl Host,
+        now: Mono,
+    ) {
+        let caller = Caller { node: host.me(), client: &address };
+        if to == host.me() {
+            let reply = run_here(caller, &words, host);
+            return host.reply(client, reply);
+        }
+        if let Err(error) = authorize(caller, to, &words).and_then(|_| check_route(to, host)) {
+            return host.reply(client, error);
+        }
+        let relayed = self.pending.values().filter(|pending| pending.to == to && pending.client.is_some());
+        if relayed.count() >= MAX_RELAYED_COMMANDS {
+            let why = format!("TRYAGAIN {MAX_RELAYED_COMMANDS} relayed commands wait for node {to} already");
+            return host.reply(client, Reply::error(why));
+        }
+        self.send(Pending { to, until: now + RELAY_TIMEOUT, client: Some(client) }, address, words, host);
+    }
+
+    fn send(&mut self, pending: Pending, client: String, words: Vec<Bytes>, host: &mut impl Host) {
+        let number = self.next_number;
+        self.next_number = number.wrapping_add(1);
+        host.send(pending.to, AdminMessage::Request { number, client, words });
+        self.pending.insert(number, pending);
+    }
+
+    /// Takes the health checks as far as they go without waiting.
+    fn advance_check(&mut self, host: &mut impl Host, now: Mono) {
+        while self.pending.values().all(|pending| pending.client.is_some()) {
+            match self.check.take() {
+                None if self.waiting.is_empty() => return,
+                None => {
+                    let (clients, survey) = (std::mem::take(&mut self.waiting), self.begin_survey(host, now));
+                    self.check = Some(Check { clients, survey, resumes: None });
+                }
+                Some(Check { clients, survey: earlier, resumes: Some(at) }) if now >= at => {
+                    let mut survey = self.begin_survey(host, now);
+                    survey.follow(&earlier);
+                    self.check = Some(Check { clients, survey, resumes: None });
+                }
+                Some(mut check) if check.resumes.is_some() || check.survey.needs_second() => {
+                    check.resumes.get_or_insert(now + CATCH_UP);
+                    self.check = Some(check);
+                    return;
+                }
+                Some(Check { clients, survey, .. }) => {
+                    let json =
+                        serde_json::to_vec(&survey.report()).expect("texts and numbers are valid JSON");
+                    let reply = Reply::bulk(json);
+                    clients.into_iter().for_each(|client| host.reply(client, reply.clone()));
+                }
+            }
+        }
+    }
+
+    /// Takes this node's status, and asks the other members for theirs.
+    fn begin_survey(&mut self, host: &mut impl Host, now: Mono) -> Survey {
+        let own = run_here(Caller { node: host.me(), client: "" }, &STATUS, host);
+        let mut survey = json_in(&own).and_then(Survey::new).expect("a node reads its own status");
+        for to in survey.others().into_iter().map(NodeId) {
+            match check_route(to, host) {
+                Ok(()) => {
+                    let pending = Pending { to, until: now + STATUS_TIMEOUT, client: None };
+                    self.send(pending, String::new(), STATUS.to_vec(), host);
+                }
+                Err(error) => survey.add(to.0, json_in(&error)),
+            }
+        }
+        survey
+    }
+}
+
+fn run_here(caller: Caller<'_>, words: &[Bytes], host: &mut impl Host) -> Reply {
+    match authorize(caller, host.me(), words) {
+        Ok(row) => host.run(row, words),
+        Err(error) => error,
+    }
+}
+
+/// Whether a request can be sent to this node now.
+fn check_route(to: NodeId, host: &impl Host) -> Result<(), Reply> {
+    let why = match host.hears(to) {
+        None => format!("the cluster has no node {to}"),
+        Some(false) => format!("node {} does not reach node {to}", host.me()),
+        Some(true) if host.protocol() < Versions::ADMIN_RELAY => {
+            "nodes relay commands only after all of them have been upgraded".to_owned()
+        }
+        Some(true) => return Ok(()),
+    };
+    Err(Reply::error(format!("UNREACHABLE {why}")))
+}
+
+/// The JSON in a reply, or the text of its error.
+fn json_in(reply: &Reply) -> Result<&[u8], String> {
+    match reply {
+        Reply::Bulk(json) => Ok(json),
+        Reply::Error(text) => Err(text.strip_prefix("UNREACHABLE ").unwrap_or(text).to_owned()),
+        _ => Err("the reply is not a status".to_owned()),
+    }
+}
+
+#[cfg(test)]
+mod tests;

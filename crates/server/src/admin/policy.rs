@@ -1,0 +1,47 @@
+//! Decides which commands one node may run for a client of another.
+//!
+//! Every relayed command passes [`authorize`] twice: on the node that the client is connected to,
+//! after the front has authenticated the client, and on the node that runs it. Checks of users and
+//! audit records belong here.
+
+use bytes::Bytes;
+use proto::commands::{Row, resolve};
+use proto::ids::NodeId;
+use proto::limits::MAX_RELAYED_COMMAND_BYTES;
+use proto::reply::Reply;
+
+/// These commands answer at once, do not depend on the client's connection, and relay nothing
+/// themselves.
+const RELAYED: &[&str] = &[
+    "quartet|backup",
+    "quartet|member",
+    "quartet|plan",
+    "quartet|recover",
+    "quartet|status",
+    "quartet|trace",
+];
+
+/// Who asks for a relayed command.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Caller<'a> {
+    /// The node that the client is connected to.
+    pub node: NodeId,
+    /// The client's address. Empty if that node asks for itself.
+    pub client: &'a str,
+}
+
+/// The command's row in the table, or the error for the client.
+pub(super) fn authorize(caller: Caller<'_>, target: NodeId, words: &[Bytes]) -> Result<&'static Row, Reply> {
+    if words.iter().map(|word| word.len() + 1).sum::<usize>() > MAX_RELAYED_COMMAND_BYTES {
+        return Err(Reply::error(format!(
+            "ERR a relayed command has at most {MAX_RELAYED_COMMAND_BYTES} bytes"
+        )));
+    }
+    let row = if words.is_empty() { None } else { Some(resolve(words)?) };
+    let Some(row) = row.filter(|row| RELAYED.contains(&row.name)) else {
+        let names = RELAYED.join(", ").replace('|', " ").to_ascii_uppercase();
+        return Err(Reply::error(format!("ERR this command cannot be relayed; only these can: {names}")));
+    };
+    tracing::debug!("client {:?} of node {} runs {} on node {target}", caller.client, caller.node, row.name);
+    Ok(row)
+}

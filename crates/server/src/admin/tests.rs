@@ -1,0 +1,204 @@
+//! Tests of relaying and of the health check, on a node whose peers are played by the test.
+
+use super::*;
+use crate::doctor::Report;
+use crate::doctor::tests::Cluster;
+
+/// Node 1. It hears nodes 2 and 3, and not node 4.
+struct Fake {
+    protocol: u8,
+    ran: Vec<&'static str>,
+    sent: Vec<(NodeId, AdminMessage)>,
+    replies: Vec<Reply>,
+}
+
+impl Host for Fake {
+    fn me(&self) -> NodeId {
+        NodeId(1)
+    }
+
+    fn protocol(&self) -> u8 {
+        self.protocol
+    }
+
+    fn hears(&self, node: NodeId) -> Option<bool> {
+        (1..=4).contains(&node.0).then_some(node.0 != 4)
+    }
+
+    fn run(&mut self, row: &'static Row, _: &[Bytes]) -> Reply {
+        self.ran.push(row.name);
+        Reply::bulk(Cluster::of(3).0[0].to_string())
+    }
+
+    fn send(&mut self, to: NodeId, message: AdminMessage) {
+        self.sent.push((to, message));
+    }
+
+    fn reply(&mut self, _: Client, reply: Reply) {
+        self.replies.push(reply);
+    }
+}
+
+struct Test {
+    admin: Admin,
+    host: Fake,
+    now: Mono,
+}
+
+fn words(line: &str) -> Vec<Bytes> {
+    line.split_whitespace().map(|word| Bytes::from(word.to_owned())).collect()
+}
+
+impl Test {
+    fn new() -> Test {
+        let host =
+            Fake { protocol: Versions::ADMIN_RELAY, ran: Vec::new(), sent: Vec::new(), replies: Vec::new() };
+        Test { admin: Admin::new(u64::MAX), host, now: Mono(0) }
+    }
+
+    fn ask(&mut self, request: Request) {
+        let client = Client::Resp(ConnectionId(1), RequestId(1));
+        self.admin.work(vec![(client, request)], &mut self.host, self.now);
+    }
+
+    fn relay(&mut self, to: u64, line: &str) {
+        self.ask(Request::Relay { to: NodeId(to), client: "c:1".to_owned(), words: words(line) });
+    }
+
+    /// Lets time pass. Like the driver, it gives a turn only if one is wanted.
+    fn wait(&mut self, span: Duration) {
+        self.now = self.now + span;
+        if self.admin.wants_a_turn(self.now) {
+            self.admin.work(Vec::new(), &mut self.host, self.now);
+        }
+    }
+
+    fn receive(&mut self, from: u64, message: AdminMessage) {
+        self.admin.receive(NodeId(from), message);
+        self.wait(Duration::ZERO);
+    }
+
+    /// The nodes and numbers of the requests that were sent since the last call.
+    fn requests(&mut self) -> Vec<(u64, u64)> {
+        let number = |(to, message): (NodeId, AdminMessage)| match message {
+            AdminMessage::Request { number, .. } => (to.0, number),
+            AdminMessage::Reply { .. } => panic!("a reply"),
+        };
+        self.host.sent.drain(..).map(number).collect()
+    }
+
+    fn answer_with(&mut self, cluster: &Cluster) {
+        for (node, number) in self.requests() {
+            let reply = Reply::bulk(cluster.0[node as usize - 1].to_string());
+            self.receive(node, AdminMessage::Reply { number, reply });
+        }
+    }
+
+    #[track_caller]
+    fn fails_with(&mut self, start: &str) {
+        let replies = std::mem::take(&mut self.host.replies);
+        assert!(matches!(&replies[..], [Reply::Error(text)] if text.starts_with(start)), "{replies:?}");
+    }
+
+    /// The kinds of findings in each reply since the last call.
+    fn reports(&mut self) -> Vec<String> {
+        let kinds = |reply: Reply| {
+            let report: Report = serde_json::from_slice(json_in(&reply).expect("JSON")).expect("a report");
+            report.findings.into_iter().map(|finding| finding.kind).collect::<Vec<_>>().join(" ")
+        };
+        self.host.replies.drain(..).map(kinds).collect()
+    }
+}
+
+#[test]
+fn a_reply_counts_once_and_only_from_the_node_that_was_asked() {
+    let mut test = Test::new();
+    test.relay(2, "QUARTET BACKUP END");
+    let [(2, number)] = test.requests()[..] else { panic!("one request to node 2") };
+    test.receive(3, AdminMessage::Reply { number, reply: Reply::Int(3) });
+    test.receive(2, AdminMessage::Reply { number, reply: Reply::Int(2) });
+    test.receive(2, AdminMessage::Reply { number, reply: Reply::Int(2) });
+    test.wait(RELAY_TIMEOUT);
+    assert_eq!(test.host.replies, [Reply::Int(2)]);
+}
+
+#[test]
+fn nothing_is_sent_to_a_stranger_a_silent_member_or_an_old_cluster() {
+    let mut test = Test::new();
+    test.relay(9, "QUARTET STATUS");
+    test.fails_with("UNREACHABLE the cluster has no node 9");
+    test.relay(4, "QUARTET STATUS");
+    test.fails_with("UNREACHABLE node 1 does not reach node 4");
+    test.host.protocol -= 1;
+    test.relay(2, "QUARTET STATUS");
+    test.fails_with("UNREACHABLE nodes relay commands only after");
+    test.ask(Request::Doctor);
+    assert_eq!(test.reports(), ["node_not_inspected node_not_inspected"]);
+    assert_eq!(test.requests(), []);
+}
+
+#[test]
+fn both_ends_reject_commands_that_are_not_listed_or_too_long() {
+    let mut test = Test::new();
+    let long = format!("QUARTET TRACE {}", "1".repeat(5_000));
+    let relay = "QUARTET RELAY 3 QUARTET STATUS";
+    for line in
+        ["", "FLUSHALL", "CONFIG SET a b", "QUARTET DOCTOR", "QUARTET FAULT HEAL", "QUARTET", relay, &long]
+    {
+        for to in [1, 2] {
+            test.relay(to, line);
+            test.fails_with("ERR ");
+        }
+        test.receive(2, AdminMessage::Request { number: 7, client: String::new(), words: words(line) });
+        let sent = std::mem::take(&mut test.host.sent);
+        assert!(
+            matches!(sent[..], [(_, AdminMessage::Reply { number: 7, reply: Reply::Error(_) })]),
+            "{line}"
+        );
+    }
+    assert!(test.host.ran.is_empty());
+    test.receive(
+        2,
+        AdminMessage::Request { number: 8, client: String::new(), words: words("quartet status") },
+    );
+    assert_eq!(test.host.ran, ["quartet|status"]);
+}
+
+#[test]
+fn a_member_that_does_not_reply_holds_few_requests_for_a_limited_time() {
+    let mut test = Test::new();
+    (0..=MAX_RELAYED_COMMANDS).for_each(|_| test.relay(2, "QUARTET STATUS"));
+    test.fails_with("TRYAGAIN ");
+    test.relay(3, "QUARTET STATUS");
+    assert_eq!(test.requests().len(), MAX_RELAYED_COMMANDS + 1);
+    test.wait(RELAY_TIMEOUT);
+    assert_eq!(test.host.replies.len(), MAX_RELAYED_COMMANDS + 1);
+    assert_eq!(test.host.replies[0], Reply::error("UNREACHABLE node 2 did not reply in time"));
+    assert!(test.admin.pending.is_empty());
+}
+
+#[test]
+fn clients_that_arrive_during_a_health_check_share_the_next_one() {
+    let mut test = Test::new();
+    (0..MAX_DOCTOR_REQUESTS + 2).for_each(|_| test.ask(Request::Doctor));
+    test.fails_with("TRYAGAIN ");
+    test.answer_with(&Cluster::of(3));
+    assert_eq!(test.reports(), [""]);
+    test.wait(STATUS_TIMEOUT);
+    assert_eq!(test.reports(), ["node_not_inspected node_not_inspected"; MAX_DOCTOR_REQUESTS]);
+}
+
+#[test]
+fn a_replica_that_is_behind_gets_a_second_look() {
+    let behind = Cluster::of(3).at(3, |status| status["shards"][0]["local"]["applied"] = 50.into());
+    for (later, kinds) in [(&Cluster::of(3), ""), (&behind, "replica_lagging")] {
+        let mut test = Test::new();
+        test.ask(Request::Doctor);
+        test.answer_with(&behind);
+        test.wait(CATCH_UP / 2);
+        assert!(test.host.sent.is_empty() && test.host.replies.is_empty());
+        test.wait(CATCH_UP / 2);
+        test.answer_with(later);
+        assert_eq!(test.reports(), [kinds]);
+    }
+}

@@ -1,0 +1,82 @@
+//! Checks of memory and disk: what a node holds now, and whether the replicas that it is to hold
+//! will fit.
+
+use super::finding::{Finding, Kind};
+use super::status::{GroupId, Status};
+use super::survey::Survey;
+use proto::limits::DISK_RESERVE_BYTES;
+
+/// Memory is low from this share of the limit on.
+const LOW_MEMORY_PERCENT: u64 = 90;
+
+pub(super) fn check(survey: &Survey, found: &mut Vec<Finding>) {
+    let first = survey.first();
+    let size_of = |shard| {
+        let replicas = survey.statuses.values().filter_map(|status| status.replica(GroupId::Shard(shard)));
+        replicas.map(|replica| replica.data_bytes).max().unwrap_or(0)
+    };
+    let sizes: Vec<u64> = (0..first.shards.len()).map(size_of).collect();
+    let has_no_spare_node = first.replication_factor.is_some_and(|factor| first.hosts().count() <= factor);
+    for status in survey.statuses.values() {
+        let gets_all = has_no_spare_node && first.hosts().any(|host| host.id == status.node);
+        let is_due = |shard: &usize| gets_all || first.shards[*shard].is_placed_on(status.node);
+        let absent = (0..sizes.len()).filter(|shard| status.replica(GroupId::Shard(*shard)).is_none());
+        let incoming = absent.filter(is_due).fold(0_u64, |sum, shard| sum.saturating_add(sizes[shard]));
+        found.extend(memory(status, incoming));
+        found.extend(disk(status, incoming));
+    }
+}
+
+fn memory(status: &Status, incoming_bytes: u64) -> Option<Finding> {
+    let (node, used, limit) = (status.node, status.data_bytes, status.memory_limit_bytes?);
+    let needed = used.saturating_add(incoming_bytes);
+    let usage = format!("{} of its memory limit of {}", size(used), size(limit));
+    let (kind, message) = if used >= limit {
+        (Kind::MemoryFull, format!("node {node} uses {usage}, so writes that add data fail with OOM"))
+    } else if needed >= limit {
+        let (needed, limit) = (size(needed), size(limit));
+        (
+            Kind::MemoryTooSmall,
+            format!("node {node} needs {needed} for its replicas, but its memory limit is {limit}"),
+        )
+    } else if used.saturating_mul(100) >= limit.saturating_mul(LOW_MEMORY_PERCENT) {
+        (Kind::MemoryLow, format!("node {node} uses {usage}"))
+    } else {
+        return None;
+    };
+    Some(kind.finding([node], message, "raise its --memory-limit, delete keys, or add nodes"))
+}
+
+fn disk(status: &Status, incoming_bytes: u64) -> Option<Finding> {
+    let (node, reserve) = (status.node, size(DISK_RESERVE_BYTES));
+    let enlarge = "free some space, or give it a larger disk";
+    let (kind, state, action) = match (status.disk.as_str(), status.disk_free_bytes) {
+        ("out", _) => (Kind::DiskFull, "is full, so the node stores no writes".to_owned(), enlarge),
+        ("low", _) => {
+            (Kind::DiskLow, format!("has too little space: the node keeps {reserve} in reserve"), enlarge)
+        }
+        ("stalled", _) => (
+            Kind::DiskStalled,
+            "does not complete fsync in time".to_owned(),
+            "check the machine's kernel log and I/O load",
+        ),
+        (_, Some(free)) if incoming_bytes > 0 && free < incoming_bytes.saturating_add(DISK_RESERVE_BYTES) => {
+            let (free, incoming) = (size(free), size(incoming_bytes));
+            let state = format!(
+                "has {free} free, too little for {incoming} of new replicas and a reserve of {reserve}"
+            );
+            (Kind::DiskTooSmall, state, enlarge)
+        }
+        _ => return None,
+    };
+    Some(kind.finding([node], format!("the disk of node {node} {state}"), action))
+}
+
+fn size(bytes: u64) -> String {
+    const MIB: f64 = 1024.0 * 1024.0;
+    match bytes as f64 / MIB {
+        mib if mib < 1.0 => format!("{} KiB", bytes / 1024),
+        mib if mib < 1024.0 => format!("{mib:.1} MiB"),
+        mib => format!("{:.1} GiB", mib / 1024.0),
+    }
+}

@@ -1,0 +1,148 @@
+//! The results of the health checks.
+//!
+//! Programs match on the names of kinds and severities, so these never change. Messages may.
+
+use serde::{Deserialize, Serialize};
+use std::fmt;
+use utoipa::ToSchema;
+
+/// The result of all checks.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Report {
+    /// The node whose view of the cluster was checked.
+    pub node: u64,
+    /// The problems, the most severe first. Empty if the cluster is healthy.
+    pub findings: Vec<Finding>,
+}
+
+/// One problem.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Finding {
+    /// A stable name such as `node_down`. Later versions may add names.
+    pub kind: String,
+    /// How urgent it is.
+    pub severity: Severity,
+    /// The nodes that it is about. May be empty.
+    pub nodes: Vec<u64>,
+    /// What is wrong.
+    pub message: String,
+    /// What to do.
+    pub action: String,
+}
+
+impl fmt::Display for Finding {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let severity = match self.severity {
+            Severity::Critical => "critical",
+            Severity::Warning => "warning",
+            Severity::Info => "info",
+        };
+        write!(f, "{severity}: {}; {} [{}]", self.message, self.action, self.kind)
+    }
+}
+
+/// How urgent a finding is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum Severity {
+    /// Requests fail now, or data is exposed.
+    Critical,
+    /// Fault tolerance is reduced or unknown, or a resource is running out.
+    Warning,
+    /// Expected during maintenance.
+    Info,
+}
+
+macro_rules! kinds {
+    ($($kind:ident $name:literal $severity:ident,)*) => {
+        /// The kinds of findings. `docs/doctor.md` describes them.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub(super) enum Kind {
+            $($kind,)*
+        }
+
+        impl Kind {
+            pub(super) const ALL: &[Kind] = &[$(Kind::$kind,)*];
+
+            pub(super) fn name(self) -> &'static str {
+                match self {
+                    $(Kind::$kind => $name,)*
+                }
+            }
+
+            pub(super) fn severity(self) -> Severity {
+                match self {
+                    $(Kind::$kind => Severity::$severity,)*
+                }
+            }
+        }
+    };
+}
+
+kinds! {
+    ShardQuorumLost "shard_quorum_lost" Critical,
+    MetadataQuorumLost "metadata_quorum_lost" Critical,
+    NoLeader "no_leader" Critical,
+    MemoryFull "memory_full" Critical,
+    DiskFull "disk_full" Critical,
+    PasswordMissing "password_missing" Critical,
+    NodeDown "node_down" Warning,
+    NodeReplaced "node_replaced" Warning,
+    NodeNotInspected "node_not_inspected" Warning,
+    NodeNotReady "node_not_ready" Warning,
+    NodeRebuilding "node_rebuilding" Warning,
+    ReplicaLagging "replica_lagging" Warning,
+    LinkDown "link_down" Warning,
+    QuorumAtRisk "quorum_at_risk" Warning,
+    TooFewNodes "too_few_nodes" Warning,
+    SingleVoter "single_voter" Warning,
+    TwoVoters "two_voters" Warning,
+    EvenVoters "even_voters" Warning,
+    UnderReplicated "under_replicated" Warning,
+    ShardZoneRisk "shard_zone_risk" Warning,
+    MetadataZoneRisk "metadata_zone_risk" Warning,
+    MemoryLow "memory_low" Warning,
+    MemoryTooSmall "memory_too_small" Warning,
+    DiskLow "disk_low" Warning,
+    DiskTooSmall "disk_too_small" Warning,
+    DiskStalled "disk_stalled" Warning,
+    ClockWrong "clock_wrong" Warning,
+    MovesPaused "moves_paused" Warning,
+    MixedVersions "mixed_versions" Info,
+}
+
+impl Kind {
+    /// Whether one node's status is not enough to find it.
+    pub(super) fn compares_nodes(self) -> bool {
+        matches!(
+            self,
+            Kind::PasswordMissing
+                | Kind::NodeNotInspected
+                | Kind::ReplicaLagging
+                | Kind::MemoryTooSmall
+                | Kind::DiskTooSmall
+        )
+    }
+
+    /// A finding of this kind.
+    pub(super) fn finding(
+        self,
+        nodes: impl IntoIterator<Item = u64>,
+        message: impl Into<String>,
+        action: impl Into<String>,
+    ) -> Finding {
+        Finding {
+            kind: self.name().to_owned(),
+            severity: self.severity(),
+            nodes: nodes.into_iter().collect(),
+            message: message.into(),
+            action: action.into(),
+        }
+    }
+}
+
+/// `node 1` or `nodes 1, 2`.
+pub(super) fn node_list<'a>(nodes: impl IntoIterator<Item = &'a u64>) -> String {
+    let ids: Vec<String> = nodes.into_iter().map(u64::to_string).collect();
+    format!("{} {}", if ids.len() == 1 { "node" } else { "nodes" }, ids.join(", "))
+}

@@ -1,0 +1,60 @@
+//! The health checks behind `quartet doctor`, `QUARTET DOCTOR` and `GET /admin/doctor`.
+//!
+//! The checks are a pure function of a [`Survey`], which holds the statuses of the members. A node
+//! fills it over its peer links (`crate::admin`). The command line fills it itself while the
+//! cluster has nodes that are too old for that, so both give the same findings.
+//!
+//! * `status`: the fields of a status that the checks read. `survey`: the statuses of all members.
+//! * `nodes`, `groups`, `capacity`: the checks. `finding`: their results.
+//!
+//! Invariant: there are no findings only if every member was inspected, and every group keeps its
+//! quorum when any one node or zone fails.
+
+mod capacity;
+mod finding;
+mod groups;
+mod nodes;
+mod status;
+mod survey;
+
+pub use finding::{Finding, Report, Severity};
+pub use survey::{CATCH_UP, Survey};
+
+use finding::Kind;
+use observe::metrics::Metrics;
+
+impl Survey {
+    /// Runs all checks. The most severe findings come first.
+    pub fn report(&self) -> Report {
+        let mut findings = Vec::new();
+        groups::check(self, &mut findings);
+        nodes::check(self, &mut findings);
+        capacity::check(self, &mut findings);
+        findings.sort_by_key(|finding| finding.severity);
+        Report { node: self.first().node, findings }
+    }
+}
+
+impl Report {
+    /// Whether every member that is up was inspected.
+    pub fn is_complete(&self) -> bool {
+        !self.has(Kind::NodeNotInspected)
+    }
+
+    fn has(&self, kind: Kind) -> bool {
+        self.findings.iter().any(|finding| finding.kind == kind.name())
+    }
+}
+
+/// Sets `quartet_finding` from this node's own status. A scrape asks no other node, so the kinds
+/// that compare nodes have no series.
+pub(crate) fn update_metrics(status: &node::core::status::Status, metrics: &Metrics) {
+    let json = serde_json::to_vec(status).expect("texts and numbers are valid JSON");
+    let report = Survey::new(&json).expect("a node reads its own status").report();
+    for kind in Kind::ALL.iter().filter(|kind| !kind.compares_nodes()) {
+        metrics.finding(kind.name(), report.has(*kind));
+    }
+}
+
+#[cfg(test)]
+pub(crate) mod tests;

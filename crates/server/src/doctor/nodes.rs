@@ -1,0 +1,157 @@
+//! Checks of the members: whether they are up and were inspected, their links, clocks, passwords
+//! and versions.
+
+use super::finding::{Finding, Kind, Severity, node_list};
+use super::status::Member;
+use super::survey::Survey;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// `found` must have the findings about groups already.
+pub(super) fn check(survey: &Survey, found: &mut Vec<Finding>) {
+    readiness(survey, found);
+    presence(survey, found);
+    links(survey, found);
+    clocks(survey, found);
+    passwords(survey, found);
+    versions(survey, found);
+    if survey.first().moves_paused {
+        let message = "moves are paused, so lost replicas are not replaced";
+        found.push(Kind::MovesPaused.finding([], message, "run `quartet plan --resume`"));
+    }
+}
+
+/// Nodes that are not ready, for a reason that no other finding gives.
+fn readiness(survey: &Survey, found: &mut Vec<Finding>) {
+    if found.iter().any(|finding| finding.severity == Severity::Critical) {
+        return;
+    }
+    for status in survey.statuses.values().filter(|status| !status.ready && status.rebuilding == 0) {
+        found.push(Kind::NodeNotReady.finding(
+            [status.node],
+            format!("node {} is not ready", status.node),
+            "wait a moment; if this lasts, its log says why",
+        ));
+    }
+}
+
+fn presence(survey: &Survey, found: &mut Vec<Finding>) {
+    let members = &survey.first().nodes;
+    for member @ Member { id, state, peer, .. } in members {
+        if member.is_up() {
+            if !survey.statuses.contains_key(id) {
+                let why = survey.errors.get(id).map_or("it was not asked", String::as_str);
+                found.push(Kind::NodeNotInspected.finding(
+                    [*id],
+                    format!("node {id} is up, but its state is unknown: {why}"),
+                    "run `quartet doctor` on a machine that reaches its client port",
+                ));
+            }
+        } else if member.leaving == "removed" {
+            // Older versions may keep a removed node without replicas in the list.
+            if member.replicas > 0 {
+                found.push(Kind::NodeDown.finding(
+                    [*id],
+                    format!(
+                        "node {id} was removed, and {} of its replicas are not replaced yet",
+                        member.replicas
+                    ),
+                    "`quartet plan` shows the moves; if there are none, add a node with --join",
+                ));
+            }
+        } else if let Some(new) = members.iter().find(|other| other.is_up() && other.peer == *peer) {
+            found.push(Kind::NodeReplaced.finding(
+                [*id],
+                format!("node {id} is {state}, and node {} now has its address {peer}", new.id),
+                format!(
+                    "unless its data directory can be brought back, it can be removed: `quartet remove {id} --force`"
+                ),
+            ));
+        } else {
+            found.push(Kind::NodeDown.finding(
+                [*id],
+                format!("node {id} is {state}"),
+                format!("start it, or run `quartet remove {id} --force` if it is permanently lost"),
+            ));
+        }
+    }
+}
+
+/// Pairs of nodes that are both up, and have no direct link.
+fn links(survey: &Survey, found: &mut Vec<Finding>) {
+    let mut pairs = BTreeSet::new();
+    for status in survey.statuses.values() {
+        let others =
+            status.nodes.iter().filter(|other| other.id != status.node && survey.first().is_up(other.id));
+        for other in others.filter(|other| other.via.is_some() || !other.is_up()) {
+            pairs.insert((status.node.min(other.id), status.node.max(other.id)));
+        }
+    }
+    if let Some((a, b)) = pairs.first() {
+        let more = match pairs.len() {
+            1 => String::new(),
+            count => format!(" ({count} links are down in all)"),
+        };
+        found.push(Kind::LinkDown.finding(
+            pairs.iter().flat_map(|(a, b)| [*a, *b]).collect::<BTreeSet<u64>>(),
+            format!("nodes {a} and {b} have no direct link{more}"),
+            "check the network between their peer ports",
+        ));
+    }
+}
+
+fn clocks(survey: &Survey, found: &mut Vec<Finding>) {
+    let action = "set the time, and keep it synchronized with NTP";
+    for member in survey.first().nodes.iter().filter(|member| member.clock_ahead_ms.is_some()) {
+        let message = format!("the clock of node {} is wrong", member.id);
+        found.push(Kind::ClockWrong.finding([member.id], message, action));
+    }
+    if survey.first().clock == "disputed" {
+        found.push(Kind::ClockWrong.finding(
+            [],
+            "the clocks of the nodes differ, and no majority agrees",
+            action,
+        ));
+    }
+}
+
+fn passwords(survey: &Survey, found: &mut Vec<Finding>) {
+    let with = |has_password: bool| -> Vec<u64> {
+        let all = survey.statuses.values().filter(|status| status.has_password == Some(has_password));
+        all.map(|status| status.node).collect()
+    };
+    let (protected, open) = (with(true), with(false));
+    if !protected.is_empty() && !open.is_empty() {
+        let message = format!(
+            "anybody can read and write all keys through {}: a password is set only on {}",
+            node_list(&open),
+            node_list(&protected)
+        );
+        let action = "restart every node that has none with the password (--requirepass-file)";
+        found.push(Kind::PasswordMissing.finding(open, message, action));
+    }
+}
+
+/// Two builds may have the same version number, so the protocols that they support count too.
+fn versions(survey: &Survey, found: &mut Vec<Finding>) {
+    let mut builds: BTreeMap<(Option<&str>, Option<u8>), Vec<u64>> = BTreeMap::new();
+    for member in survey.first().nodes.iter().filter(|member| member.is_up()) {
+        let own = survey.statuses.get(&member.id);
+        let mut views = own.into_iter().chain(survey.statuses.values());
+        let protocol = views.find_map(|status| status.member(member.id)?.newest_protocol);
+        builds.entry((own.map(|status| status.version.as_str()), protocol)).or_default().push(member.id);
+    }
+    let numbers: BTreeSet<&str> = builds.keys().filter_map(|(version, _)| *version).collect();
+    let protocols: BTreeSet<u8> = builds.keys().filter_map(|(_, protocol)| *protocol).collect();
+    if numbers.len() > 1 || protocols.len() > 1 {
+        let describe = |((version, protocol), nodes): (&(Option<&str>, Option<u8>), &Vec<u64>)| {
+            let protocol = protocol.map_or_else(String::new, |protocol| format!(" (protocol {protocol})"));
+            format!("{}{protocol} on {}", version.unwrap_or("unknown version"), node_list(nodes))
+        };
+        let list = builds.iter().map(describe).collect::<Vec<_>>().join(" and ");
+        found.push(Kind::MixedVersions.finding(
+            [],
+            format!("versions are mixed: {list}"),
+            "upgrade the older nodes",
+        ));
+    }
+}

@@ -1,0 +1,133 @@
+//! The fields of `QUARTET STATUS` that the checks read.
+//!
+//! Statuses come from nodes of several versions. Unknown fields are skipped, and fields that older
+//! nodes do not send are optional.
+
+use serde::Deserialize;
+
+/// The cluster as one node sees it. See `node::core::status` for the fields.
+#[derive(Clone, Debug, Deserialize)]
+pub(super) struct Status {
+    pub cluster: String,
+    pub node: u64,
+    pub version: String,
+    pub ready: bool,
+    pub nodes: Vec<Member>,
+    pub shards: Vec<Shard>,
+    pub directory: Option<Replica>,
+    pub directory_placement: Option<Placement>,
+    pub replication_factor: Option<usize>,
+    pub has_password: Option<bool>,
+    #[serde(default)]
+    pub rebuilding: usize,
+    pub data_bytes: u64,
+    pub memory_limit_bytes: Option<u64>,
+    #[serde(default)]
+    pub disk: String,
+    pub disk_free_bytes: Option<u64>,
+    #[serde(default)]
+    pub clock: String,
+    #[serde(default)]
+    pub moves_paused: bool,
+}
+
+#[derive(Clone, Debug, Deserialize)]
+pub(super) struct Member {
+    pub id: u64,
+    pub peer: String,
+    pub state: String,
+    pub newest_protocol: Option<u8>,
+    pub via: Option<u64>,
+    /// Groups with a replica on it, now or after their move. The metadata group counts too.
+    #[serde(default)]
+    pub replicas: usize,
+    #[serde(default)]
+    pub leaving: String,
+    pub zone: Option<String>,
+    pub clock_ahead_ms: Option<i64>,
+}
+
+#[derive(Clone, Debug, Deserialize)]
+pub(super) struct Shard {
+    pub replicas: Vec<u64>,
+    #[serde(default)]
+    pub followers: Vec<u64>,
+    pub next: Option<Vec<u64>>,
+    pub leader: Option<u64>,
+    #[serde(default)]
+    pub rebuilding: bool,
+    pub local: Option<Replica>,
+}
+
+#[derive(Clone, Debug, Deserialize)]
+pub(super) struct Placement {
+    pub replicas: Vec<u64>,
+    pub followers: Vec<u64>,
+    pub leader: Option<u64>,
+}
+
+#[derive(Clone, Debug, Deserialize)]
+pub(super) struct Replica {
+    pub leader: Option<u64>,
+    pub decided: u64,
+    pub applied: u64,
+    #[serde(default)]
+    pub data_bytes: u64,
+}
+
+/// A Raft group. A shard's number is its position in the status.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum GroupId {
+    Shard(usize),
+    Metadata,
+}
+
+impl Status {
+    pub(super) fn member(&self, id: u64) -> Option<&Member> {
+        self.nodes.iter().find(|member| member.id == id)
+    }
+
+    pub(super) fn is_up(&self, id: u64) -> bool {
+        self.member(id).is_some_and(Member::is_up)
+    }
+
+    pub(super) fn groups(&self) -> impl Iterator<Item = GroupId> + use<> {
+        (0..self.shards.len()).map(GroupId::Shard).chain([GroupId::Metadata])
+    }
+
+    /// This node's replica of a group.
+    pub(super) fn replica(&self, group: GroupId) -> Option<&Replica> {
+        match group {
+            GroupId::Shard(shard) => self.shards.get(shard)?.local.as_ref(),
+            GroupId::Metadata => self.directory.as_ref(),
+        }
+    }
+
+    /// Whether this node is rebuilding its replica of a group.
+    pub(super) fn rebuilds(&self, group: GroupId) -> bool {
+        match group {
+            GroupId::Shard(shard) => self.shards.get(shard).is_some_and(|shard| shard.rebuilding),
+            GroupId::Metadata => {
+                self.rebuilding > self.shards.iter().filter(|shard| shard.rebuilding).count()
+            }
+        }
+    }
+
+    /// The members that may get replicas.
+    pub(super) fn hosts(&self) -> impl Iterator<Item = &Member> {
+        self.nodes.iter().filter(|member| !matches!(member.leaving.as_str(), "drains" | "removed"))
+    }
+}
+
+impl Member {
+    pub(super) fn is_up(&self) -> bool {
+        self.state == "up"
+    }
+}
+
+impl Shard {
+    /// Whether a node has a replica, or gets one by the move in progress.
+    pub(super) fn is_placed_on(&self, node: u64) -> bool {
+        self.replicas.contains(&node) || self.next.as_ref().is_some_and(|next| next.contains(&node))
+    }
+}

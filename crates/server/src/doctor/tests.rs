@@ -1,0 +1,367 @@
+//! One test for each state of a cluster that the checks must recognize.
+
+use super::finding::Kind;
+use super::*;
+use serde_json::{Value, json};
+
+const MIB: u64 = 1024 * 1024;
+
+/// The statuses of a cluster. Node 1 is asked first.
+#[derive(Clone)]
+pub(crate) struct Cluster(pub(crate) Vec<Value>);
+
+impl Cluster {
+    /// A healthy cluster with two shards of 10 MiB. All groups are on the first three nodes.
+    pub(crate) fn of(nodes: u64) -> Cluster {
+        let voters: Vec<u64> = (1..=nodes.min(3)).collect();
+        Cluster::placed(nodes, [&voters, &voters], &voters)
+    }
+
+    fn placed(nodes: u64, shards: [&[u64]; 2], metadata: &[u64]) -> Cluster {
+        let member = |id: u64| {
+            let replicas = shards.iter().chain([&metadata]).filter(|voters| voters.contains(&id)).count();
+            json!({ "id": id, "peer": format!("h{id}:7201"), "state": "up", "leaving": "no",
+                "replicas": replicas, "newest_protocol": 13 })
+        };
+        let status = |node: u64| {
+            let local = |voters: &[u64], bytes: u64| {
+                voters.contains(&node).then(
+                    || json!({ "leader": voters[0], "decided": 100, "applied": 100, "data_bytes": bytes }),
+                )
+            };
+            let shard = |voters: &[u64]| json!({ "replicas": voters, "leader": voters[0], "local": local(voters, 10 * MIB) });
+            let held = shards.iter().filter(|voters| voters.contains(&node)).count() as u64;
+            json!({ "cluster": "c", "node": node, "version": "1.0", "ready": true, "disk": "ok",
+                "nodes": (1..=nodes).map(member).collect::<Vec<_>>(), "shards": shards.map(shard),
+                "directory": local(metadata, 0), "replication_factor": 3, "has_password": false,
+                "directory_placement": { "replicas": metadata, "followers": [], "leader": metadata[0] },
+                "data_bytes": held * 10 * MIB, "disk_free_bytes": 1024 * MIB })
+        };
+        Cluster((1..=nodes).map(status).collect())
+    }
+
+    /// Changes the status of one node.
+    pub(crate) fn at(mut self, node: usize, change: impl FnOnce(&mut Value)) -> Cluster {
+        change(&mut self.0[node - 1]);
+        self
+    }
+
+    /// Changes all statuses.
+    fn all(mut self, change: impl Fn(&mut Value)) -> Cluster {
+        self.0.iter_mut().for_each(change);
+        self
+    }
+
+    /// Changes what all nodes say about a member.
+    fn member(self, node: usize, field: &str, value: Value) -> Cluster {
+        self.all(|status| status["nodes"][node - 1][field] = value.clone())
+    }
+
+    fn down(self, node: usize) -> Cluster {
+        self.member(node, "state", json!("silent"))
+    }
+
+    fn zones(self, zones: &str) -> Cluster {
+        zones.chars().zip(1..).fold(self, |cluster, (zone, node)| cluster.member(node, "zone", json!(zone)))
+    }
+
+    fn survey(&self) -> Survey {
+        let mut survey = Survey::new(self.0[0].to_string().as_bytes()).expect("a status");
+        for node in survey.others() {
+            survey.add(node, Ok(self.0[node as usize - 1].to_string().as_bytes()));
+        }
+        survey
+    }
+
+    /// Demands exactly these kinds of findings, and returns their text.
+    #[track_caller]
+    fn finds(&self, kinds: &[&str]) -> String {
+        finds(&self.survey(), kinds)
+    }
+}
+
+#[track_caller]
+fn finds(survey: &Survey, kinds: &[&str]) -> String {
+    let findings = survey.report().findings;
+    let text = findings.iter().map(Finding::to_string).collect::<Vec<_>>().join("\n");
+    assert_eq!(findings.iter().map(|finding| finding.kind.as_str()).collect::<Vec<_>>(), kinds, "{text}");
+    text
+}
+
+#[track_caller]
+fn says(text: &str, part: &str) {
+    assert!(text.contains(part), "{text}");
+}
+
+/// Leaves out the fields that the previous release does not have.
+fn make_old(status: &mut Value) {
+    for field in ["directory_placement", "replication_factor", "has_password"] {
+        status.as_object_mut().expect("an object").remove(field);
+    }
+    for member in status["nodes"].as_array_mut().expect("members") {
+        member.as_object_mut().expect("an object").remove("newest_protocol");
+    }
+}
+
+fn rebuild_shards(status: &mut Value) {
+    for shard in 0..2 {
+        status["shards"][shard]["rebuilding"] = json!(true);
+        status["shards"][shard]["local"] = Value::Null;
+    }
+    (status["rebuilding"], status["ready"], status["data_bytes"]) = (json!(2), json!(false), json!(0));
+}
+
+fn lose_metadata_leader(status: &mut Value) {
+    status["directory_placement"]["leader"] = Value::Null;
+    if status["directory"].is_object() {
+        status["directory"]["leader"] = Value::Null;
+    }
+}
+
+#[test]
+fn a_healthy_cluster_has_no_findings() {
+    Cluster::of(3).finds(&[]);
+    Cluster::of(3).zones("abc").finds(&[]);
+    Cluster::of(4).member(4, "leaving", json!("drains")).finds(&[]);
+    Cluster::of(5).all(make_old).finds(&[]);
+    Cluster::of(3).all(|status| status["has_password"] = json!(true)).finds(&[]);
+}
+
+#[test]
+fn one_or_two_nodes_are_too_few() {
+    says(&Cluster::of(1).finds(&["too_few_nodes"]), "start two more");
+    says(&Cluster::of(2).finds(&["too_few_nodes"]), "start a third");
+}
+
+#[test]
+fn a_node_that_is_down_puts_its_groups_at_risk() {
+    let text = Cluster::of(3).down(3).finds(&["quorum_at_risk", "node_down"]);
+    says(&text, "one more failure can stop 2 shards and the metadata group, because node 3 cannot vote");
+    says(&text, "node 3 is silent; start it");
+    Cluster::of(4).down(4).finds(&["node_down"]);
+}
+
+#[test]
+fn a_removed_node_counts_until_its_replicas_are_replaced() {
+    let removed =
+        |nodes| Cluster::of(nodes).down(nodes as usize).member(nodes as usize, "leaving", json!("removed"));
+    says(&removed(3).finds(&["quorum_at_risk", "node_down"]), "3 of its replicas are not replaced");
+    removed(4).finds(&[]);
+}
+
+#[test]
+fn a_silent_member_whose_address_another_has_can_be_removed() {
+    let text = Cluster::of(4)
+        .down(3)
+        .member(4, "peer", json!("h3:7201"))
+        .finds(&["quorum_at_risk", "node_replaced"]);
+    says(&text, "node 4 now has its address h3:7201");
+    says(&text, "it can be removed: `quartet remove 3 --force`");
+}
+
+#[test]
+fn lost_quorums_come_first() {
+    let kinds = ["shard_quorum_lost", "metadata_quorum_lost", "node_down", "node_down"];
+    says(&Cluster::of(3).down(2).down(3).finds(&kinds), "no quorum for 2 shards, because nodes 2, 3 cannot");
+}
+
+#[test]
+fn the_metadata_group_can_lose_its_quorum_while_all_shards_serve() {
+    let cluster = Cluster::placed(5, [&[1, 2, 3], &[1, 2, 3]], &[1, 4, 5]).down(4).down(5);
+    let kinds = ["metadata_quorum_lost", "node_down", "node_down"];
+    says(&cluster.finds(&kinds), "because nodes 4, 5 cannot vote");
+    says(&cluster.all(lose_metadata_leader).all(make_old).finds(&kinds), "because nodes 4, 5 cannot vote");
+}
+
+#[test]
+fn an_old_cluster_does_not_lose_its_metadata_quorum_with_a_follower() {
+    let cluster = Cluster::of(2).down(2).all(make_old).all(|status| {
+        (0..2).for_each(|shard| status["shards"][shard]["followers"] = json!([2]));
+    });
+    cluster.finds(&["too_few_nodes", "node_down"]);
+}
+
+#[test]
+fn a_group_without_a_leader_is_named() {
+    let shard = Cluster::of(3).at(1, |status| status["shards"][1]["leader"] = Value::Null);
+    says(&shard.finds(&["no_leader"]), "no leader for shard 1");
+    says(&Cluster::of(3).all(lose_metadata_leader).finds(&["no_leader"]), "for the metadata group");
+    says(&Cluster::of(3).at(2, |status| status["ready"] = json!(false)).finds(&["node_not_ready"]), "node 2");
+}
+
+#[test]
+fn a_node_that_rebuilds_cannot_vote() {
+    let cluster = Cluster::of(3).at(3, rebuild_shards);
+    says(
+        &cluster.finds(&["quorum_at_risk", "node_rebuilding"]),
+        "node 3 is rebuilding its replicas of 2 shards;",
+    );
+    cluster.clone().all(make_old).finds(&["quorum_at_risk", "node_rebuilding"]);
+    cluster.down(2).finds(&["shard_quorum_lost", "quorum_at_risk", "node_rebuilding", "node_down"]);
+    let metadata =
+        Cluster::of(3).at(3, |status| (status["rebuilding"], status["directory"]) = (json!(1), Value::Null));
+    says(&metadata.finds(&["quorum_at_risk", "node_rebuilding"]), "replicas of the metadata group");
+}
+
+#[test]
+fn filling_a_replica_that_does_not_vote_yet_is_no_risk() {
+    let moving = Cluster::of(4)
+        .all(|status| (0..2).for_each(|shard| status["shards"][shard]["next"] = json!([1, 2, 4])));
+    moving.at(4, rebuild_shards).finds(&[]);
+}
+
+#[test]
+fn a_replica_lags_if_it_lacks_what_was_committed_a_moment_ago() {
+    let at = |leader: u64, follower: u64| {
+        let set = |index: u64| {
+            move |status: &mut Value| {
+                status["shards"][0]["local"]["decided"] = json!(index);
+                status["shards"][0]["local"]["applied"] = json!(index);
+            }
+        };
+        Cluster::of(3).all(set(leader)).at(3, set(follower)).survey()
+    };
+    assert!(!at(100, 100).needs_second());
+    let first = at(5_000, 4_999);
+    assert!(first.needs_second());
+    let (mut busy, mut stuck) = (at(9_000, 8_000), at(5_000, 4_999));
+    busy.follow(&first);
+    stuck.follow(&first);
+    finds(&busy, &[]);
+    says(&finds(&stuck, &["replica_lagging"]), "node 3 is 1 log entries behind in shard 0");
+    assert!(!stuck.needs_second());
+    Cluster::of(3).at(2, |status| status["shards"][0]["local"] = Value::Null).finds(&["replica_lagging"]);
+}
+
+#[test]
+fn nodes_that_cannot_be_asked_are_not_taken_for_healthy() {
+    let cluster = Cluster::of(4);
+    let mut survey = Survey::new(cluster.0[0].to_string().as_bytes()).expect("a status");
+    survey.add(2, Err("connection refused".to_owned()));
+    survey.add(3, Ok(cluster.0[1].to_string().as_bytes()));
+    let stranger = cluster.at(4, |status| status["cluster"] = json!("other"));
+    survey.add(4, Ok(stranger.0[3].to_string().as_bytes()));
+    let text = finds(&survey, &["node_not_inspected"; 3]);
+    says(&text, "node 2 is up, but its state is unknown: connection refused");
+    says(&text, "node 3 is up, but its state is unknown: another node answered");
+    assert!(!survey.report().is_complete());
+    assert!(Survey::new(b"{}").is_err());
+}
+
+#[test]
+fn a_broken_link_between_two_running_nodes_is_named() {
+    let relayed = Cluster::of(3).at(3, |status| status["nodes"][1]["via"] = json!(1));
+    says(&relayed.finds(&["link_down"]), "nodes 2 and 3 have no direct link;");
+    Cluster::of(3).at(2, |status| status["nodes"][2]["state"] = json!("silent")).finds(&["link_down"]);
+}
+
+#[test]
+fn a_drain_of_one_of_three_leaves_a_single_voter() {
+    let cluster =
+        Cluster::placed(3, [&[1, 2], &[1, 2]], &[1, 2]).member(3, "leaving", json!("drains")).all(|status| {
+            (0..2).for_each(|shard| status["shards"][shard]["followers"] = json!([2]));
+            status["directory_placement"]["followers"] = json!([2]);
+        });
+    let text = cluster.finds(&["single_voter"]);
+    says(&text, "only one voter for 2 shards and the metadata group, on node 1");
+    says(&text, "`quartet drain 3 --undo`");
+}
+
+#[test]
+fn too_few_or_an_even_number_of_voters_are_named() {
+    says(&Cluster::placed(4, [&[1, 2, 3, 4], &[1, 2, 3]], &[1, 2, 3]).finds(&["even_voters"]), "for shard 0");
+    let pair = Cluster::placed(3, [&[1, 2], &[1, 2]], &[1, 2]).member(3, "leaving", json!("drains"));
+    says(&pair.finds(&["two_voters"]), "one failure loses the quorum; run `quartet drain 3 --undo`");
+    let five = |nodes| Cluster::of(nodes).all(|status| status["replication_factor"] = json!(5));
+    says(&five(5).finds(&["under_replicated"]), "configured 5 voters for 2 shards");
+    five(3).finds(&[]);
+}
+
+#[test]
+fn a_zone_must_not_hold_a_majority() {
+    let both = ["shard_zone_risk", "metadata_zone_risk"];
+    let text = Cluster::of(3).zones("aab").finds(&both);
+    says(&text, "a failure of zone a (nodes 1, 2) would stop 2 shards; run nodes in at least three zones");
+    Cluster::of(3).zones("aaa").finds(&both);
+    Cluster::of(3).zones("a").finds(&[]);
+    let spread: [&[u64]; 2] = [&[1, 2, 3], &[4, 5, 6]];
+    let crowded = Cluster::placed(6, spread, &[1, 2, 4]).zones("abcabc");
+    says(&crowded.finds(&["metadata_zone_risk"]), "zone a (nodes 1, 4) would stop the metadata group");
+    crowded.all(make_old).finds(&["metadata_zone_risk"]);
+    Cluster::placed(6, spread, &[1, 2, 3, 4, 5]).zones("abcabc").finds(&[]);
+}
+
+#[test]
+fn memory_is_judged_against_the_limit() {
+    let limited = |mib: u64| Cluster::of(3).at(2, |status| status["memory_limit_bytes"] = json!(mib * MIB));
+    says(&limited(20).finds(&["memory_full"]), "node 2 uses 20.0 MiB of its memory limit of 20.0 MiB");
+    limited(22).finds(&["memory_low"]);
+    limited(23).finds(&[]);
+}
+
+#[test]
+fn a_new_node_is_too_small_before_it_is_filled() {
+    let small = |status: &mut Value| {
+        (status["memory_limit_bytes"], status["disk_free_bytes"]) = (json!(15 * MIB), json!(270 * MIB));
+    };
+    let spare = Cluster::of(4).at(4, small);
+    spare.finds(&[]);
+    let next = |shard: usize| move |status: &mut Value| status["shards"][shard]["next"] = json!([1, 2, 4]);
+    let one_move = spare.all(next(0));
+    one_move.finds(&[]);
+    let text = one_move.all(next(1)).finds(&["memory_too_small", "disk_too_small"]);
+    says(&text, "node 4 needs 20.0 MiB for its replicas, but its memory limit is 15.0 MiB");
+    // The third node of three must hold everything, even if no move has begun.
+    let third = Cluster::placed(3, [&[1], &[1]], &[1, 2, 3]).at(3, small);
+    third.finds(&["single_voter", "memory_too_small", "disk_too_small"]);
+}
+
+#[test]
+fn disks_clocks_and_paused_moves_are_named() {
+    for (state, kind) in [("out", "disk_full"), ("low", "disk_low"), ("stalled", "disk_stalled")] {
+        says(&Cluster::of(3).at(2, |status| status["disk"] = json!(state)).finds(&[kind]), "disk of node 2");
+    }
+    says(
+        &Cluster::of(3).member(2, "clock_ahead_ms", json!(9_000)).finds(&["clock_wrong"]),
+        "clock of node 2",
+    );
+    Cluster::of(3).at(1, |status| status["clock"] = json!("disputed")).finds(&["clock_wrong"]);
+    says(
+        &Cluster::of(3).all(|status| status["moves_paused"] = json!(true)).finds(&["moves_paused"]),
+        "--resume",
+    );
+}
+
+#[test]
+fn a_node_without_the_password_of_the_others_exposes_all_keys() {
+    let protect = |status: &mut Value| status["has_password"] = json!(true);
+    let cluster = Cluster::of(3).at(1, protect).at(2, protect);
+    says(&cluster.finds(&["password_missing"]), "through node 3: a password is set only on nodes 1, 2");
+    let mut survey = cluster.at(3, make_old).survey();
+    finds(&survey, &[]);
+    assert_eq!(survey.unknown_passwords(), [3]);
+    survey.set_password(3, false);
+    finds(&survey, &["password_missing"]);
+}
+
+#[test]
+fn a_rolling_upgrade_shows_nothing_but_mixed_versions() {
+    let numbers = Cluster::of(3).at(2, |status| status["version"] = json!("1.1"));
+    says(&numbers.finds(&["mixed_versions"]), "1.1 (protocol 13) on node 2");
+    for old in [1, 2] {
+        let cluster = Cluster::of(3).member(old, "newest_protocol", json!(12)).at(old, make_old);
+        says(
+            &cluster.finds(&["mixed_versions"]),
+            &format!("info: versions are mixed: 1.0 (protocol 12) on node {old}"),
+        );
+    }
+}
+
+#[test]
+fn the_documentation_lists_every_kind_with_its_severity() {
+    let page = include_str!("../../../../docs/doctor.md");
+    for kind in Kind::ALL {
+        let severity = json!(kind.severity());
+        says(page, &format!("| `{}` | {} |", kind.name(), severity.as_str().expect("a name")));
+    }
+}

@@ -1,0 +1,88 @@
+//! QUARTET RELAY and QUARTET DOCTOR: the reply takes its place in the pipeline, and comes when the
+//! other nodes have answered (`crate::admin`). Also runs the commands that other nodes relay here.
+
+use super::connection::Connection;
+use super::connection_commands::Said;
+use super::context::Context;
+use super::execution::Asked;
+use super::pipeline::Pending;
+use super::{RespFront, Sibling, server_commands};
+use crate::admin::{Client, Request};
+use bytes::Bytes;
+use node::core::Core;
+use proto::commands::Row;
+use proto::ids::{ConnectionId, NodeId, RequestId};
+use proto::outcome::{Achieved, Certificate, Outcome};
+use proto::reply::Reply;
+use proto::time::{Mono, Now};
+
+/// Whether this command is answered by `crate::admin`.
+pub(super) fn is_for_admin(row: &Row) -> bool {
+    matches!(row.name, "quartet|relay" | "quartet|doctor")
+}
+
+impl RespFront {
+    /// Takes such a command of an authenticated client.
+    pub(super) fn ask_admin(
+        &mut self,
+        connection: &mut Connection,
+        argv: &[Bytes],
+        asked: Asked,
+        now: Now,
+    ) -> Said {
+        let request = match argv {
+            [_, _, node, words @ ..] => {
+                let Some(node) = std::str::from_utf8(node).ok().and_then(|node| node.parse().ok()) else {
+                    return Said::Reply(Reply::error(
+                        "ERR a node is named by its number, as in QUARTET STATUS",
+                    ));
+                };
+                Request::Relay {
+                    to: NodeId(node),
+                    client: connection.remote.to_string(),
+                    words: words.to_vec(),
+                }
+            }
+            _ => Request::Doctor,
+        };
+        let shape = Connection::shape(false, false);
+        let mut pending = Pending::new(connection.session.version, shape, asked.row, asked.bytes, now.mono);
+        pending.is_silent = asked.is_silent;
+        self.admin_requests.push((Client::Resp(connection.id, connection.pipeline.push(pending)), request));
+        Said::Nothing
+    }
+
+    /// The requests since the last call.
+    pub(crate) fn admin_requests(&mut self) -> Vec<(Client, Request)> {
+        std::mem::take(&mut self.admin_requests)
+    }
+
+    /// Takes the reply to one of them.
+    pub(crate) fn answer_admin(
+        &mut self,
+        connection: ConnectionId,
+        request: RequestId,
+        reply: Reply,
+        now: Mono,
+    ) {
+        let outcome = Outcome::Done { reply, certificate: Certificate::default() };
+        self.answer(connection, request, outcome, Achieved::default(), now);
+    }
+
+    /// Runs a relayed command, like a parked one of a client here.
+    pub(crate) fn run_relayed(
+        &mut self,
+        row: &Row,
+        argv: &[Bytes],
+        core: &Core,
+        others: &mut [Sibling<'_>],
+        now: Now,
+    ) -> Reply {
+        others.iter_mut().for_each(|other| self.shared.collect(&mut other.front.shared));
+        let mut context =
+            Context { now, core, connections: &self.connections, siblings: others, shared: &mut self.shared };
+        let reply = server_commands::run(row, argv, &mut context);
+        others.iter_mut().for_each(|other| other.front.shared.follow(&self.shared));
+        reply
+    }
+}
