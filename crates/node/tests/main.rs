@@ -29,6 +29,7 @@ mod own_replicas;
 mod pipelines;
 mod promises;
 mod quarantine;
+mod reclaiming;
 mod removed_leader;
 mod resolving;
 mod scans;

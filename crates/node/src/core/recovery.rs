@@ -181,6 +181,7 @@ impl Core {
         let seed = config.seed.wrapping_add(layout.me.0.into());
         let mut coordinator = Coordinator::new(outbox.coordinator(), incarnation, seed, key);
         coordinator.planted = config.planted;
+        let snapshots = Snapshots::new(marks, &groups, now.mono);
         Core {
             tentative,
             me,
@@ -218,7 +219,7 @@ impl Core {
             told: key_events(&directory.1),
             directory: directory.1,
             directory_index: directory.0,
-            snapshots: Snapshots::new(marks),
+            snapshots,
             transfers: SnapshotTransfers::new(incarnation.0, partials),
             jobs: BTreeMap::new(),
             last_job: 0,

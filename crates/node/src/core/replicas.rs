@@ -50,6 +50,7 @@ impl Core {
     /// A group has the state of a snapshot. The core reports that to the leader that sent it, and
     /// removes the remains of earlier transfers.
     pub(super) fn snapshot_installed(&mut self, from: NodeId, id: GroupId, transfer: u64) {
+        self.snapshots.installed(id, self.groups.get(&id).map_or(0, |group| group.machine.bytes()));
         let step = SnapshotStep::Finished { transfer, installed: true };
         self.outbox.send(from, Message::Snapshot { group: id, step });
         let ops = self.transfers.forget_partial(id);

@@ -9,7 +9,7 @@
 
 use crate::core::{Core, Purpose};
 use crate::event::Event;
-use crate::group::snapshot_pace::LogPressure;
+use crate::group::snapshot_pace::{LogPressure, is_bloated};
 use crate::group::snapshot_transfer::{Offer, Piece, WantedSnapshot};
 use crate::group::snapshots::Pressing;
 use crate::marks::{Mark, reached};
@@ -47,6 +47,8 @@ impl Core {
             Some(JOURNAL) => self.tentative.pinning_shard(),
             pinning => pinning,
         };
+        let (log_bytes, data_bytes) = (self.log.disk_bytes(), self.node_data_bytes());
+        self.snapshots.plan_reclaiming(&self.groups, is_bloated(log_bytes, data_bytes), self.now.mono);
         let for_others = Pressing {
             outbox: self.tentative.pinning_shard().filter(|_| has_outgrown),
             oldest_segment: pinning.filter(|_| self.log_pressure() > LogPressure::None),
@@ -58,10 +60,13 @@ impl Core {
         }
     }
 
+    /// An estimate: the cores of a node have about as much data each.
+    fn node_data_bytes(&self) -> u64 {
+        self.data_bytes() * self.layout.serving().len() as u64
+    }
+
     fn log_pressure(&self) -> LogPressure {
-        // The cores of a node have about as much data each.
-        let data_bytes = self.data_bytes() * self.layout.serving().len() as u64;
-        LogPressure::of(self.log.disk_bytes(), data_bytes, |bytes| {
+        LogPressure::of(self.log.disk_bytes(), self.node_data_bytes(), |bytes| {
             self.disk_health.has_room_for(bytes, &self.config)
         })
     }

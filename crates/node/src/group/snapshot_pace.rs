@@ -15,6 +15,13 @@ const LEAST_LOG_LIMIT_BYTES: u64 = 128 * 1024 * 1024;
 const DATA_PER_LOG: u64 = 4;
 /// The log releases whole segments, and keeps some ready. So much above its limit is usual.
 const SLACK_BYTES: u64 = 384 * 1024 * 1024;
+/// With this much more log than data, rewriting all data is cheap compared to the space it frees.
+const BLOATED_LOG_PER_DATA: u64 = 16;
+
+/// Whether the log is above its limit and far larger than the data, as after `FLUSHALL`.
+pub(crate) fn is_bloated(log_bytes: u64, data_bytes: u64) -> bool {
+    log_bytes > LEAST_LOG_LIMIT_BYTES && log_bytes / BLOATED_LOG_PER_DATA > data_bytes
+}
 
 /// How urgently the log needs snapshots.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]

@@ -8,6 +8,9 @@
 //! A snapshot is due when the log since the last one outweighs the state. So no more is written
 //! again than was written to the log. It is also due when a group keeps the log's oldest segment.
 //!
+//! Deletions add little to the log, so neither rule frees their disk space on an idle node. A
+//! periodic check does: it replaces snapshots that have more than twice the group's present data.
+//!
 //! Not here: their pace (`snapshot_pace`), and sending and receiving (`snapshot_transfer`).
 
 use crate::by_group::GroupMap;
@@ -17,8 +20,10 @@ use crate::shared_log::SharedLog;
 use proto::ids::{GroupId, LogIndex};
 use proto::limits::SNAPSHOT_CHUNK_BYTES;
 use proto::peer::SnapshotPoint;
+use proto::time::Mono;
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
+use std::time::Duration;
 use storage::disk::DiskOp;
 use storage::log::Record;
 use storage::snapshot::{self, SnapshotWriter};
@@ -27,11 +32,14 @@ use storage::state::Remains;
 /// Each file costs syncs, however small it is. So for this many ticks after one, the next needs
 /// more log: as many times the least amount as ticks are left.
 const REST_TICKS: u64 = 8;
+/// The time between two checks for disk space that new snapshots would free.
+const RECLAIM_INTERVAL: Duration = Duration::from_secs(30);
 
 struct Taking {
     group: GroupId,
     point: SnapshotPoint,
     writer: SnapshotWriter,
+    data_bytes: u64,
     /// Whether its next piece waits for a tick.
     is_paused: bool,
     paced_pieces: u64,
@@ -54,6 +62,11 @@ pub struct Snapshots {
     rest_ticks: u64,
     /// For each group the last entry in its durable snapshot.
     durable: BTreeMap<GroupId, LogIndex>,
+    /// For each group the size of the data in that snapshot.
+    data_bytes: BTreeMap<GroupId, u64>,
+    /// Groups whose next snapshot frees disk space, and when they were chosen.
+    reclaiming: Vec<GroupId>,
+    reclaimed_at: Mono,
     /// Files that may go once the log batch that records their successors is durable.
     retiring: Vec<(GroupId, LogIndex)>,
     /// Slots that were held for a snapshot, to be freed.
@@ -61,9 +74,29 @@ pub struct Snapshots {
 }
 
 impl Snapshots {
-    /// Begins with the snapshots that were found at the start.
-    pub fn new(durable: BTreeMap<GroupId, LogIndex>) -> Snapshots {
-        Snapshots { durable, ..Snapshots::default() }
+    /// Begins with the snapshots that were found at the start. `groups` have their states.
+    pub fn new(durable: BTreeMap<GroupId, LogIndex>, groups: &GroupMap<Group>, now: Mono) -> Snapshots {
+        let data_bytes = groups.iter().map(|(id, group)| (*id, group.machine.bytes())).collect();
+        Snapshots { durable, data_bytes, reclaimed_at: now, ..Snapshots::default() }
+    }
+
+    /// A group has just taken the state of a snapshot that it received.
+    pub fn installed(&mut self, group: GroupId, data_bytes: u64) {
+        self.data_bytes.insert(group, data_bytes);
+    }
+
+    /// Chooses the groups whose next snapshot frees disk space, once in each interval. These are
+    /// the groups that have shrunk, or all groups if the log is far larger than the data.
+    pub fn plan_reclaiming(&mut self, groups: &GroupMap<Group>, is_log_bloated: bool, now: Mono) {
+        if now - self.reclaimed_at < RECLAIM_INTERVAL || !self.reclaiming.is_empty() {
+            return;
+        }
+        self.reclaimed_at = now;
+        let frees_space = |(id, group): &(&GroupId, &Group)| {
+            is_log_bloated
+                || self.data_bytes.get(id).is_some_and(|stored| *stored > 2 * group.machine.bytes())
+        };
+        self.reclaiming = groups.iter().filter(frees_space).map(|(id, _)| *id).collect();
     }
 
     /// The last entry that a group's durable snapshot contains; 0 if it has none.
@@ -98,16 +131,20 @@ impl Snapshots {
             .map(|(id, _)| *id);
         // The tentative journal comes first. It waits for a group that may have little log itself,
         // so others would always be chosen before it.
-        let due = [pressing.outbox, grown, pressing.oldest_segment].into_iter().flatten().find_map(|id| {
+        let urgent = [pressing.outbox, grown, pressing.oldest_segment].into_iter().flatten();
+        let due = urgent.chain(std::iter::from_fn(|| self.reclaiming.pop())).find_map(|id| {
             let group = groups.get(&id)?;
-            let may = !group.replica_ref().frozen() && !occupied(id) && group.applied() > self.durable(id);
+            let durable = self.durable.get(&id).copied().unwrap_or_default();
+            let may = !group.replica_ref().frozen() && !occupied(id) && group.applied() > durable;
             may.then_some((id, group))
         });
         let Some((id, group)) = due else { return false };
         let point = group.point();
         let frozen = group.machine.freeze();
         let writer = SnapshotWriter::new(id, point.clone(), frozen.slots, frozen.tables);
-        self.taking = Some(Taking { group: id, point, writer, is_paused: false, paced_pieces: 0 });
+        let data_bytes = group.machine.bytes();
+        self.taking =
+            Some(Taking { group: id, point, writer, data_bytes, is_paused: false, paced_pieces: 0 });
         true
     }
 
@@ -165,6 +202,7 @@ impl Snapshots {
         }
         log.push(Record::SnapshotMark { group, index, term: taking.point.term, reset: false });
         self.supersede(group, index);
+        self.data_bytes.insert(group, taking.data_bytes);
         Some((group, index))
     }
 
@@ -177,6 +215,7 @@ impl Snapshots {
 
     /// The group's replica here is gone, and so says the present log batch.
     pub fn forget(&mut self, group: GroupId) {
+        self.data_bytes.remove(&group);
         if let Some(old) = self.durable.remove(&group) {
             self.retiring.push((group, old));
         }
