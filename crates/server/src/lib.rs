@@ -37,6 +37,7 @@ mod greeter;
 mod links;
 mod lock;
 mod memory;
+pub mod private;
 mod random;
 mod readiness;
 pub mod rebuild;

@@ -6,7 +6,7 @@
 
 use crate::disk::sync_folder;
 use crate::refusal::Refusal;
-use std::fs::{File, OpenOptions, TryLockError};
+use std::fs::{File, TryLockError};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -33,7 +33,7 @@ impl FolderLock {
             ))
         })?;
         let path = folder.join(LOCK_FILE);
-        let mut options = OpenOptions::new();
+        let mut options = crate::private::file_options();
         // Over NFS a shared lock needs a file that is open for reading, and the other kind one that
         // is open for writing.
         let mut file =
@@ -82,7 +82,7 @@ fn make_folder(folder: &Path) -> io::Result<()> {
     let folder = std::path::absolute(folder)?;
     let missing: Vec<PathBuf> =
         folder.ancestors().take_while(|ancestor| !ancestor.exists()).map(Path::to_owned).collect();
-    std::fs::create_dir_all(&folder)?;
+    crate::private::ensure_dir(&folder)?;
     missing.iter().filter_map(|made| made.parent()).try_for_each(|parent| match sync_folder(parent) {
         // This user may make folders there, but not list them.
         Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Ok(()),

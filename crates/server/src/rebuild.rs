@@ -90,7 +90,7 @@ fn make_aside(data: &Path) -> Result<PathBuf, Refusal> {
     let names = std::iter::once(format!("damaged-{now}")).chain((2..).map(|n| format!("damaged-{now}-{n}")));
     for name in names.take(100) {
         let aside = data.join(name);
-        match std::fs::create_dir(&aside) {
+        match crate::private::create_dir(&aside) {
             Ok(()) => return Ok(aside),
             Err(error) if error.kind() == std::io::ErrorKind::AlreadyExists => {}
             Err(error) => {
