@@ -85,10 +85,13 @@ def test_a_bucket_keeps_backups_and_a_cluster_begins_with_one(cluster):
 
         first, _ = backup()
         same(backups(), [first])
-        # What is somebody else's stays, and what was cut short goes.
+        # What is somebody else's stays, and what was cut short goes once it is a day old.
         (shop / "other").mkdir()
         for file in (shop / first).glob("manifest.json*"):
             file.rename(shop / "other" / file.name)
+        two_days_ago = time.time() - 2 * 86400
+        for file in (shop / first).iterdir():
+            os.utime(file, (two_days_ago, two_days_ago))
         second, _ = backup()
         same(backups(), [second, "other"])
         third, said = backup("--keep", "1")

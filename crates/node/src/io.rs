@@ -123,11 +123,16 @@ pub enum Input {
         /// The nodes.
         lost: Vec<NodeId>,
     },
-    /// Keep the state of all shards here as of this time, for a backup. `None` lets it go; so does
-    /// a minute without this input.
+    /// Keep the state of all shards here as of this time, for a backup. The state is released
+    /// unless this input is repeated within `BACKUP_LEASE_MS`.
     Cut {
         /// The time.
-        at: Option<Timestamp>,
+        at: Timestamp,
+    },
+    /// The backup as of this time has ended.
+    EndCut {
+        /// The time.
+        at: Timestamp,
     },
     /// Clients keep copies of what they read, and want to know which keys change; or none does any
     /// more.

@@ -10,6 +10,7 @@ use node::state_machine::arbitration::Verdict;
 use node::state_machine::{Applied, StateMachine};
 use proto::hlc::Timestamp;
 use proto::ids::{NodeId, ShardId, Slot};
+use proto::limits::{BACKUP_LEASE_MS, MAX_BACKUPS};
 use proto::log_entry::LogEntry;
 use proto::ops::{StringWrite, Write};
 use proto::reply::Reply;
@@ -21,9 +22,9 @@ use storage::state::Value;
 const SHARDS: u32 = 4;
 
 /// The state machine of a shard with the state that a node keeps.
-fn machine(core: &Core, shard: u32, planted: Planted) -> (StateMachine, Timestamp, u128) {
+fn machine(core: &Core, shard: u32, at: Timestamp, planted: Planted) -> (StateMachine, Timestamp, u128) {
     let place = core.directory().map.shards[shard as usize].clone();
-    let Some(Cut::Kept(kept)) = core.cut_of(ShardId(shard)) else { panic!("shard {shard} is not kept") };
+    let Some(Cut::Kept(kept)) = core.cut_of(ShardId(shard), at) else { panic!("shard {shard} is not kept") };
     let KeptState { at, content, .. } = &**kept;
     let count = place.last_slot.0 - place.first_slot.0 + 1;
     let mut machine =
@@ -56,19 +57,21 @@ fn trouble(planted: Planted) -> Option<String> {
     cluster.pass(500);
     let (first, second) = ("a", "c");
     assert_ne!(shard_of(first), shard_of(second), "they must be in different shards");
+    let mut at = Timestamp::ZERO;
     for round in 0..60 {
         if round == 20 {
-            let at = cluster.cores[0].as_ref().expect("it runs").time_for_cut(Duration::from_millis(50));
-            (0..3).for_each(|node| cluster.inputs.push_back((node, Input::Cut { at: Some(at) })));
+            at = cluster.cores[0].as_ref().expect("it runs").time_for_cut(Duration::from_millis(50));
+            (0..3).for_each(|node| cluster.inputs.push_back((node, Input::Cut { at })));
         }
         cluster.call(round % 3, &format!("INCR {first}"));
         cluster.call((round + 1) % 3, &format!("INCR {second}"));
     }
-    let is_kept = |core: &Core| (0..SHARDS).all(|s| matches!(core.cut_of(ShardId(s)), Some(Cut::Kept(_))));
+    let is_kept =
+        |core: &Core| (0..SHARDS).all(|s| matches!(core.cut_of(ShardId(s), at), Some(Cut::Kept(_))));
     cluster.until("all is kept", |cluster| cluster.cores.iter().flatten().all(is_kept));
     let cores: Vec<&Core> = cluster.cores.iter().flatten().collect();
     for shard in 0..SHARDS {
-        let kept: Vec<_> = cores.iter().map(|core| machine(core, shard, planted)).collect();
+        let kept: Vec<_> = cores.iter().map(|core| machine(core, shard, at, planted)).collect();
         if kept.iter().any(|(_, _, digest)| *digest != kept[0].2) {
             return Some("replicas keep different states".to_owned());
         }
@@ -76,7 +79,7 @@ fn trouble(planted: Planted) -> Option<String> {
             return Some("it has an entry that is later".to_owned());
         }
     }
-    let value = |key| number(&machine(cores[0], shard_of(key), planted).0, key);
+    let value = |key| number(&machine(cores[0], shard_of(key), at, planted).0, key);
     let (first, second) = (value(first), value(second));
     assert!(first >= 20, "the cut is later than the order for it");
     (first != second && first != second + 1)
@@ -134,12 +137,13 @@ fn tentative_writes_that_a_cut_lacks_are_counted_before_and_after_they_are_resol
         assert_eq!(cluster.call(2, "INCR@causal n"), Reply::Int(number));
     }
     let at = cluster.cores[2].as_ref().expect("it runs").time_for_cut(Duration::from_millis(50));
-    (0..3).for_each(|node| cluster.inputs.push_back((node, Input::Cut { at: Some(at) })));
+    (0..3).for_each(|node| cluster.inputs.push_back((node, Input::Cut { at })));
     cluster.pass(200);
     assert_eq!(cluster.call(2, "INCR@causal n"), Reply::Int(7), "it is later than the cut");
-    let left_out =
-        |cluster: &Cluster| cluster.cores.iter().flatten().map(|core| core.left_out_of_cut(ShardId(0))).max();
-    let is_kept = |core: &Core| matches!(core.cut_of(ShardId(0)), Some(Cut::Kept(_)));
+    let left_out = |cluster: &Cluster| {
+        cluster.cores.iter().flatten().map(|core| core.left_out_of_cut(ShardId(0), at)).max()
+    };
+    let is_kept = |core: &Core| matches!(core.cut_of(ShardId(0), at), Some(Cut::Kept(_)));
     cluster
         .until("two keep it", |cluster| cluster.cores.iter().flatten().filter(|c| is_kept(c)).count() == 2);
     cluster.part(&[]);
@@ -150,7 +154,10 @@ fn tentative_writes_that_a_cut_lacks_are_counted_before_and_after_they_are_resol
         cluster.cores.iter().flatten().all(|core| core.held_operations() == 0)
     });
     assert_eq!(left_out(&cluster), Some(5));
-    assert_eq!(number(&machine(cluster.cores[0].as_ref().expect("it runs"), 0, Planted::Nothing).0, "n"), 1);
+    assert_eq!(
+        number(&machine(cluster.cores[0].as_ref().expect("it runs"), 0, at, Planted::Nothing).0, "n"),
+        1
+    );
 }
 
 #[test]
@@ -158,12 +165,55 @@ fn a_cut_that_nobody_reads_is_let_go() {
     let mut cluster = Cluster::new(1, 1);
     cluster.ready();
     let at = cluster.cores[0].as_ref().expect("it runs").time_for_cut(Duration::from_millis(50));
-    cluster.inputs.push_back((0, Input::Cut { at: Some(at) }));
-    let has =
-        |cluster: &Cluster| cluster.cores[0].as_ref().is_some_and(|core| core.cut_of(ShardId(0)).is_some());
+    cluster.inputs.push_back((0, Input::Cut { at }));
+    let has = |cluster: &Cluster| {
+        cluster.cores[0].as_ref().is_some_and(|core| core.cut_of(ShardId(0), at).is_some())
+    };
     cluster.until("it is wanted", has);
     (0..4).for_each(|_| cluster.pass(15_100));
     assert!(!has(&cluster));
+}
+
+/// Starts a cut at the only node, and waits until the node keeps it.
+fn kept_cut(cluster: &mut Cluster) -> Timestamp {
+    let at = cluster.cores[0].as_ref().expect("it runs").time_for_cut(Duration::from_millis(50));
+    cluster.inputs.push_back((0, Input::Cut { at }));
+    cluster.until("it is kept", |cluster| counter_at(cluster, at).is_some());
+    at
+}
+
+/// The key `n` in the cut as of this time, if the only node keeps it.
+fn counter_at(cluster: &Cluster, at: Timestamp) -> Option<i64> {
+    let core = cluster.cores[0].as_ref().expect("it runs");
+    let is_kept = matches!(core.cut_of(ShardId(0), at), Some(Cut::Kept(_)));
+    is_kept.then(|| number(&machine(core, 0, at, Planted::Nothing).0, "n"))
+}
+
+#[test]
+fn concurrent_cuts_are_kept_renewed_and_released_independently() {
+    let mut cluster = Cluster::new(1, 1);
+    cluster.ready();
+    let cuts = [(); 3].map(|()| {
+        cluster.call(0, "INCR n");
+        kept_cut(&mut cluster)
+    });
+    let counters = |cluster: &Cluster| cuts.map(|at| counter_at(cluster, at));
+    assert_eq!(counters(&cluster), [Some(1), Some(2), Some(3)]);
+    cluster.inputs.push_back((0, Input::EndCut { at: cuts[1] }));
+    cluster.pass(BACKUP_LEASE_MS / 2);
+    assert_eq!(counters(&cluster), [Some(1), None, Some(3)]);
+    cluster.inputs.push_back((0, Input::Cut { at: cuts[0] }));
+    cluster.pass(BACKUP_LEASE_MS / 2 + 100);
+    assert_eq!(counters(&cluster), [Some(1), None, None]);
+}
+
+#[test]
+fn the_number_of_cuts_is_limited() {
+    let mut cluster = Cluster::new(1, 1);
+    cluster.ready();
+    let cuts: Vec<Timestamp> = (0..=MAX_BACKUPS).map(|_| kept_cut(&mut cluster)).collect();
+    assert_eq!(counter_at(&cluster, cuts[0]), None);
+    assert!(cuts[1..].iter().all(|at| counter_at(&cluster, *at).is_some()));
 }
 
 #[cfg(feature = "planted")]

@@ -290,10 +290,10 @@ fn a_session_that_has_seen_one_part_sees_them_all() {
 }
 
 /// What a node keeps of a key for a backup.
-fn kept(core: &Core, key: &str) -> i64 {
+fn kept(core: &Core, key: &str, at: Timestamp) -> i64 {
     let map = &core.directory().map;
     let place = map.placement(map.shard_of(slot_of(key.as_bytes()))).expect("there is one");
-    let Some(Cut::Kept(kept)) = core.cut_of(place.shard) else { panic!("{key} is not kept") };
+    let Some(Cut::Kept(kept)) = core.cut_of(place.shard, at) else { panic!("{key} is not kept") };
     let mut machine = StateMachine::shard(place.first_slot, place.last_slot.0 - place.first_slot.0 + 1);
     assert!(machine.restore(kept.content.slots.iter().cloned().collect(), &kept.content.tables));
     let item = machine.as_shard().and_then(|shard| shard.state.get(key.as_bytes()));
@@ -310,15 +310,16 @@ fn a_backup_holds_whole_transactions() {
     for delay in 0..12 {
         let mut cluster = started(3, 4);
         let at = cluster.cores[0].as_ref().expect("it runs").time_for_cut(Duration::from_millis(20 + delay));
-        (0..3).for_each(|node| cluster.inputs.push_back((node, Input::Cut { at: Some(at) })));
+        (0..3).for_each(|node| cluster.inputs.push_back((node, Input::Cut { at })));
         for client in 0..30 {
             cluster.send_by(client % 3, ConnectionId(client as u64 + 1), transaction(vec![], &ADD));
             cluster.pass(3);
         }
-        let all = |core: &Core| (0..4).all(|shard| matches!(core.cut_of(ShardId(shard)), Some(Cut::Kept(_))));
+        let all =
+            |core: &Core| (0..4).all(|shard| matches!(core.cut_of(ShardId(shard), at), Some(Cut::Kept(_))));
         cluster.until("all is kept", |cluster| cluster.cores.iter().flatten().all(all));
         for core in cluster.cores.iter().flatten() {
-            let values = KEYS.map(|key| kept(core, key));
+            let values = KEYS.map(|key| kept(core, key, at));
             assert!(are_equal(&values), "{delay} ms: {values:?}");
             halves += values[0];
         }

@@ -327,6 +327,10 @@ pub const MAX_ADMIN_MESSAGES: usize = 2 * MAX_NODES * (MAX_RELAYED_COMMANDS + 1)
 /// Clients that wait for the next health check of a node (`QUARTET DOCTOR`). Further ones get
 /// TRYAGAIN.
 pub const MAX_DOCTOR_REQUESTS: usize = 64;
+/// Backups for which a node keeps a state at the same time. Further ones are rejected.
+pub const MAX_BACKUPS: usize = 8;
+/// How long a node keeps the state for a backup that does not renew it, in milliseconds.
+pub const BACKUP_LEASE_MS: u64 = 60_000;
 
 /// Events that a node keeps for `quartet trace`. It counts further ones.
 pub const MAX_TRACE_RECORDS: usize = 50_000;

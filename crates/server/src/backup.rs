@@ -9,21 +9,25 @@
 use crate::disk::FolderDisk;
 use crate::founding;
 use crate::refusal::Refusal;
+use crate::restore_target::Target;
 use bytes::Bytes;
-use directory::Address;
 use directory::founding::{Founder, FoundingSet};
 use directory::map::{ShardMap, ShardPlacement};
+use directory::state::PROTOCOL_SETTING;
+use directory::{Address, Change, ChangeOutcome, DirectoryState};
 use node::core::restoring::{self, RestoreError};
 use node::state_machine::StateMachine;
 use proto::ids::{ClusterId, GroupId, LogIndex, NodeId, ShardId, Slot};
+use proto::limits::{MAX_REPLICAS, MAX_SHARDS};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use storage::disk::{Disk, DiskError};
 use storage::log::SegmentSizes;
-use storage::snapshot;
+use storage::snapshot::{self, SnapshotError};
 
 /// The name of the file that says what a backup has.
 pub const MANIFEST: &str = "manifest.json";
@@ -45,6 +49,9 @@ pub struct Manifest {
     pub replicas: u32,
     /// Writes at `causal` and `eventual` that were not resolved at that time, and so are not in it.
     pub undecided: u64,
+    /// The cluster's settings, without the protocol version. Earlier versions do not write them.
+    #[serde(default)]
+    pub settings: BTreeMap<String, String>,
     /// All shards, in order.
     pub shards: Vec<ShardFile>,
 }
@@ -78,6 +85,38 @@ impl ShardFile {
     /// The name of its file.
     pub fn name(&self) -> String {
         snapshot::file_name(self.group(), LogIndex(self.index))
+    }
+
+    /// Checks the file in this directory against its checksum, and that it is a complete snapshot
+    /// of this shard. It does not load the data into memory.
+    ///
+    /// # Errors
+    /// What is wrong with the file.
+    pub fn check(&self, folder: &Path) -> Result<(), String> {
+        self.compare_checksum(folder)?;
+        self.check_blocks(folder)
+    }
+
+    /// Like [`ShardFile::check`], for a file whose checksum has just been computed.
+    ///
+    /// # Errors
+    /// What is wrong with the file.
+    pub fn check_blocks(&self, folder: &Path) -> Result<(), String> {
+        snapshot::check_blocks(&mut ReadOnly(folder), self.group(), LogIndex(self.index)).map_err(described)
+    }
+
+    fn compare_checksum(&self, folder: &Path) -> Result<(), String> {
+        let (found, _) = checksum(&folder.join(self.name())).map_err(|error| error.to_string())?;
+        if found == self.checksum { Ok(()) } else { Err("it does not match its checksum".to_owned()) }
+    }
+}
+
+/// The error without its advice, which is meant for a data directory.
+fn described(error: SnapshotError) -> String {
+    match error {
+        SnapshotError::Missing { .. } => "it is missing".to_owned(),
+        SnapshotError::Damage { offset, why, .. } => format!("it is damaged at byte {offset}: {why}"),
+        other => other.to_string(),
     }
 }
 
@@ -134,7 +173,14 @@ impl Manifest {
                 manifest.format
             )));
         }
-        let map = ShardMap::even(&[NodeId(1)], 1, u32::try_from(manifest.shards.len()).unwrap_or(0).max(1));
+        if !(1..=MAX_REPLICAS).contains(&(manifest.replicas as usize)) {
+            return Err(refused(format!(
+                "it is damaged: a shard cannot have {} replicas",
+                manifest.replicas
+            )));
+        }
+        let count = u32::try_from(manifest.shards.len()).unwrap_or(0).clamp(1, MAX_SHARDS);
+        let map = ShardMap::even(&[NodeId(1)], 1, count);
         let is_of_map = manifest.shards.len() == map.shards.len()
             && manifest.shards.iter().zip(&map.shards).all(|(file, place)| {
                 (file.shard, file.first_slot, file.last_slot)
@@ -217,9 +263,10 @@ pub fn checksum(path: &Path) -> std::io::Result<(String, u64)> {
 /// A sentence that names the first file that is not what was written.
 pub fn verify(from: &mut dyn Files, mut each: impl FnMut(&ShardFile)) -> Result<Manifest, Refusal> {
     let manifest = from.manifest()?;
+    setting_changes(&manifest, &founding_set(0, &manifest, Options::default()))?;
     for file in &manifest.shards {
         each(file);
-        read(from, file)?;
+        machine(from, file)?;
     }
     Ok(manifest)
 }
@@ -231,60 +278,64 @@ fn read(from: &mut dyn Files, file: &ShardFile) -> Result<snapshot::Snapshot, Re
     let refused = |why: String| {
         Refusal::new(format!("{place}: {why}; nothing was taken from this backup, use another one"))
     };
-    let (checksum, _) = checksum(&folder.join(file.name())).map_err(|error| refused(error.to_string()))?;
-    if checksum != file.checksum {
-        return Err(refused("its bytes are not what was written".to_owned()));
-    }
+    file.compare_checksum(&folder).map_err(refused)?;
     snapshot::read(&mut ReadOnly(&folder), file.group(), LogIndex(file.index))
-        .map_err(|error| refused(error.to_string()))
+        .map_err(|error| refused(described(error)))
 }
 
-/// Makes the data folder of a new cluster of one node from a backup, with as many shards as the
-/// backup has or with another number. `each` is called before each shard. Until all is done the
-/// folder has another name, so a restore that was cut short begins anew.
+/// How a restored cluster differs from the one in the backup.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Options {
+    /// Another number of shards, from 1 to `MAX_SHARDS`.
+    pub shards: Option<u32>,
+    /// Another number of replicas for each shard, from 1 to `MAX_REPLICAS`.
+    pub replicas: Option<u32>,
+}
+
+/// Fills the data directory of a new one-node cluster from a backup. `each` is called before each
+/// shard. Returns the manifest, with the settings and the replica count of the new cluster.
 ///
 /// # Errors
-/// A sentence: the folder exists and has something in it, the backup is damaged, or the disk
-/// failed.
+/// The directory is not empty, the backup is damaged, or the disk failed. Nothing is left in the
+/// directory then.
 pub fn restore(
     from: &mut dyn Files,
     data: &Path,
-    shards: Option<u32>,
+    options: Options,
     mut each: impl FnMut(u32),
 ) -> Result<Manifest, Refusal> {
-    let is_taken = std::fs::read_dir(data).is_ok_and(|mut entries| entries.next().is_some());
-    if is_taken || data.is_file() {
-        return Err(Refusal::new(format!(
-            "{} is not empty: a backup is never mixed with data that is there; name a new folder",
-            data.display()
-        )));
-    }
-    let manifest = from.manifest()?;
-    let mut name = data.file_name().unwrap_or_default().to_owned();
-    name.push(".restoring");
-    let unfinished = data.with_file_name(name);
-    let failed = |why: String| Refusal::new(format!("{}: {why}", unfinished.display()));
-    let of_disk = |error: std::io::Error| failed(error.to_string());
-    if unfinished.exists() {
-        std::fs::remove_dir_all(&unfinished).map_err(of_disk)?;
-    }
-    std::fs::create_dir_all(&unfinished).map_err(of_disk)?;
-    let mut disk = FolderDisk::new(&unfinished);
-    let shards =
-        shards.unwrap_or_else(|| u32::try_from(manifest.shards.len()).expect("as many as a map has"));
-    let set = founding_set(&mut disk, &manifest, shards)?;
+    let mut manifest = from.manifest()?;
+    let target = Target::begin(data)?;
+    let mut disk = FolderDisk::new(data);
+    let set = founding_set(founding::founder_id(&mut disk)?, &manifest, options);
+    let (changes, directory) = setting_changes(&manifest, &set)?;
     let mut old = OldShards { from, files: &manifest.shards, read: None };
     let state_of = |place: &ShardPlacement| {
         each(place.shard.0);
         old.slots(place)
     };
-    restoring::restore(&mut disk, set, SegmentSizes::default(), state_of).map_err(|error| match error {
-        RestoreError::Folder(why) => failed(why),
+    let restored = restoring::restore(&mut disk, set, &changes, SegmentSizes::default(), state_of);
+    drop(disk);
+    restored.map_err(|error| match error {
+        RestoreError::Folder(why) => Refusal::new(format!("cannot restore into {}: {why}", data.display())),
         RestoreError::State(refusal) => refusal,
     })?;
-    let _was_empty = std::fs::remove_dir(data);
-    std::fs::rename(&unfinished, data).map_err(of_disk)?;
+    target.finish()?;
+    (manifest.replicas, manifest.settings) = (directory.map.replication_factor, directory.settings);
     Ok(manifest)
+}
+
+/// The changes that give a new cluster the backup's settings, and its directory after them.
+fn setting_changes(manifest: &Manifest, set: &FoundingSet) -> Result<(Vec<Change>, DirectoryState), Refusal> {
+    let (mut changes, mut directory) = (Vec::new(), DirectoryState::genesis(set));
+    for (name, value) in manifest.settings.iter().filter(|(name, _)| *name != PROTOCOL_SETTING) {
+        let change = Change::Setting { name: name.clone(), value: value.clone() };
+        if let ChangeOutcome::Refused(why) = directory.apply(&change) {
+            return Err(Refusal::new(format!("the backup's setting `{name}` is invalid: {why}")));
+        }
+        changes.push(change);
+    }
+    Ok((changes, directory))
 }
 
 /// The shards of the backup. Each is read once: both maps are in the order of the slots.
@@ -330,17 +381,17 @@ fn machine(from: &mut dyn Files, file: &ShardFile) -> Result<StateMachine, Refus
 }
 
 /// What a new cluster's only node has founded.
-fn founding_set(disk: &mut FolderDisk, manifest: &Manifest, shards: u32) -> Result<FoundingSet, Refusal> {
+fn founding_set(founder: u128, manifest: &Manifest, options: Options) -> FoundingSet {
     // The first start says where the node listens. Nobody is at these ports until then.
     let at = |port| Address::new("127.0.0.1", port);
-    let founder = Founder { id: founding::founder_id(disk)?, peer: at(1), resp: at(2), http: at(3) };
-    Ok(FoundingSet {
+    let count = u32::try_from(manifest.shards.len()).expect("as many as a map has");
+    FoundingSet {
         cluster: ClusterId(crate::random::bytes()),
         token_key: crate::random::bytes(),
-        members: vec![founder],
-        replicas: manifest.replicas,
-        shards,
-    })
+        members: vec![Founder { id: founder, peer: at(1), resp: at(2), http: at(3) }],
+        replicas: options.replicas.unwrap_or(manifest.replicas),
+        shards: options.shards.unwrap_or(count),
+    }
 }
 
 /// A folder of which nothing is changed.

@@ -42,6 +42,7 @@ mod random;
 mod readiness;
 pub mod rebuild;
 mod refusal;
+mod restore_target;
 mod run;
 mod settled;
 mod signals;

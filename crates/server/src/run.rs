@@ -44,6 +44,7 @@ pub fn run(mut config: Config) -> Result<(), Refusal> {
     // The operating system unlocks the folder when the last thread of this process has ended. A
     // disk thread may still be writing when this function returns.
     let _lock = ManuallyDrop::new(FolderLock::take(&config.data)?);
+    crate::restore_target::check_finished(&config.data)?;
     if let Some(done) = rebuild::finish(&config.data)? {
         tracing::warn!(
             "the data folder was emptied, and the other nodes fill it again; its {} files are in {}",
@@ -227,7 +228,7 @@ fn with_fronts(
         faults: Arc::new(FaultView::default()),
         scripts: KnownScripts::default(),
         trace: Trace::default(),
-        reading: None,
+        backups: Default::default(),
         orders: Vec::new(),
     };
     let mut doors = vec![Door { listener, consistency: Consistency::default() }];

@@ -181,7 +181,7 @@ pub(super) const BACKUP: &str = "Examples:
   quartet backup /backups --verify
   AWS_ACCESS_KEY_ID=… AWS_SECRET_ACCESS_KEY=… quartet backup s3://my-bucket/shop
 
-Numbered writes and the conflict log are in it too. Writes at causal or eventual that were not resolved at that time are left out and counted.";
+Cluster settings, functions, numbered writes and the conflict log are in it too. Writes at causal or eventual that were not resolved at that time are left out and counted.";
 
 pub(super) const RESTORE: &str = "Example:
   quartet restore /backups --data d1 && quartet start --data d1

@@ -462,7 +462,7 @@ pub(crate) struct Backup {
     /// Make none, but read all of the newest one there, and name what is damaged (exit 3)
     #[arg(long)]
     pub(crate) verify: bool,
-    /// Afterwards remove all but so many of the newest
+    /// Afterwards remove this cluster's backups there, except for the newest N
     #[arg(long, value_name = "N")]
     pub(crate) keep: Option<NonZeroUsize>,
     /// Read at most so many bytes a second (suffixes k, m, g)
@@ -477,12 +477,15 @@ pub(crate) struct Restore {
     /// A backup, or the folder or s3://BUCKET/PREFIX in which they are: then the newest
     #[arg(value_name = "FROM")]
     pub(crate) place: PathBuf,
-    /// The data folder to make; it must be empty or missing
+    /// The data directory to fill; it must be empty or missing, and keeps its owner and mode
     #[arg(long, value_name = "DIR")]
     pub(crate) data: PathBuf,
     /// Another number of shards than the backup has
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=i64::from(MAX_SHARDS)))]
     pub(crate) shards: Option<u32>,
+    /// Another number of replicas for each shard than the backed-up cluster had
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=proto::limits::MAX_REPLICAS as i64))]
+    pub(crate) replicas: Option<u32>,
 }
 
 #[derive(Debug, Args)]

@@ -1,17 +1,28 @@
 //! Backups in a bucket of an object store: the same files under the same names as in a folder.
 //!
 //! A backup counts when its manifest is there, which is written last. Files pass through a folder
-//! for temporary files, one at a time.
+//! for temporary files, one at a time. An object is read back and verified unless the store has
+//! confirmed its checksum.
+//!
+//! A bucket has no locks, so an incomplete backup counts as running for a day after its last write.
 
 use super::failed;
-use super::repository::Repository;
-use super::s3::{Object, Store};
+use super::repository::{Repository, Reuse, name_of};
+use super::s3::{Object, Store, Upload};
 use crate::exit::{Exit, Failure};
+use proto::hlc::Timestamp;
 use server::Refusal;
 use server::backup::{self, Files, MANIFEST, Manifest, ShardFile};
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::fs::Permissions;
+use std::os::unix::fs::PermissionsExt;
+use std::path::PathBuf;
 use tempfile::TempDir;
+
+/// An incomplete backup is abandoned if nothing was written for so long, in milliseconds.
+const ABANDONED_AFTER_MS: u64 = 24 * 3600 * 1000;
+/// How often an object is uploaded if it is damaged each time it is read back.
+const UPLOADS: usize = 3;
 
 /// A place in a bucket, below which each backup has a folder.
 pub(super) struct Bucket {
@@ -20,75 +31,74 @@ pub(super) struct Bucket {
     /// What all keys begin with: nothing, or text that ends with a slash.
     prefix: String,
     staging: TempDir,
-    newest: Option<String>,
     /// The backup that is being made.
     name: String,
+    /// Cleared once a copy has used up its retries, so that the other shards do not wait too.
+    copies: bool,
 }
 
 /// The files of a backup, by their names.
-type Contents = BTreeMap<String, u64>;
+type Contents = BTreeMap<String, Object>;
+
+/// A temporary directory that only this user can read.
+fn staging() -> Result<TempDir, Failure> {
+    let made = tempfile::Builder::new().permissions(Permissions::from_mode(0o700)).tempdir();
+    made.map_err(|error| failed(&std::env::temp_dir(), &error))
+}
 
 impl Bucket {
-    /// The place of this name, if it is one in a bucket.
-    pub(super) fn named(place: &Path) -> Option<Result<Bucket, Failure>> {
-        let rest = place.to_str()?.strip_prefix("s3://")?;
-        let (bucket, prefix) = rest.split_once('/').unwrap_or((rest, ""));
-        Some(Bucket::new(bucket, prefix.trim_end_matches('/')))
-    }
-
-    fn new(bucket: &str, prefix: &str) -> Result<Bucket, Failure> {
-        if bucket.is_empty() {
-            return Err(Failure::bad_input("write s3://BUCKET or s3://BUCKET/PREFIX"));
-        }
-        let store = Store::from_environment(bucket)?;
-        let staging = tempfile::tempdir().map_err(|error| failed(&std::env::temp_dir(), &error))?;
+    pub(super) fn new(store: Store, bucket: &str, prefix: &str) -> Result<Bucket, Failure> {
         let prefix = if prefix.is_empty() { String::new() } else { format!("{prefix}/") };
-        Ok(Bucket { store, bucket: bucket.to_owned(), prefix, staging, newest: None, name: String::new() })
+        Ok(Bucket {
+            store,
+            bucket: bucket.to_owned(),
+            prefix,
+            staging: staging()?,
+            name: String::new(),
+            copies: true,
+        })
     }
 
-    /// All folders that are named as backups are, the oldest first, and what is in them.
-    fn folders(&self) -> Result<BTreeMap<String, Contents>, Failure> {
+    /// The folders that are named as backups are and begin with `start`, the oldest first, and what
+    /// is in them.
+    fn folders(&self, start: &str) -> Result<BTreeMap<String, Contents>, Failure> {
         let mut folders: BTreeMap<String, Contents> = BTreeMap::new();
-        for Object { key, bytes } in self.store.list(&self.prefix)? {
-            let name = key.strip_prefix(&self.prefix).and_then(|rest| rest.split_once('/'));
+        for object in self.store.list(&format!("{}{start}", self.prefix))? {
+            let name = object.key.strip_prefix(&self.prefix).and_then(|rest| rest.split_once('/'));
             if let Some((folder, file)) = name
                 && backup::is_name(folder)
             {
-                folders.entry(folder.to_owned()).or_default().insert(file.to_owned(), bytes);
+                folders.entry(folder.to_owned()).or_default().insert(file.to_owned(), object.clone());
             }
         }
         Ok(folders)
     }
 
-    /// The name of the newest backup that has all its files.
-    fn newest_whole(&self) -> Result<Option<String>, Failure> {
-        let mut newest_first = self.folders()?.into_iter().rev();
-        Ok(newest_first.find(|(_, contents)| contents.contains_key(MANIFEST)).map(|(name, _)| name))
+    fn contents(&self, folder: &str) -> Result<Contents, Failure> {
+        Ok(self.folders(&format!("{folder}/"))?.remove(folder).unwrap_or_default())
     }
 
     fn key(&self, folder: &str, file: &str) -> String {
         format!("{}{folder}/{file}", self.prefix)
     }
 
-    /// Removes a backup. First goes what makes it one: if this is cut short, the rest must not look
-    /// whole.
-    fn remove(&self, folder: &str, contents: &Contents) -> Result<(), Failure> {
-        if contents.contains_key(MANIFEST) {
-            self.store.delete(&self.key(folder, MANIFEST))?;
+    /// Downloads a file of the new backup. Returns what is wrong with it, if anything.
+    fn read_back(&self, file: &ShardFile) -> Result<Option<String>, Failure> {
+        let folder = staging()?;
+        let (key, path) = (self.key(&self.name, &file.name()), folder.path().join(file.name()));
+        if !self.store.download(&key, &path, file.bytes.saturating_add(1))? {
+            return Ok(Some("it is missing".to_owned()));
         }
-        contents
-            .keys()
-            .filter(|file| *file != MANIFEST)
-            .try_for_each(|file| self.store.delete(&self.key(folder, file)))
+        Ok(file.check(folder.path()).err())
     }
 
     /// The backup of this name, or else the newest one below it.
-    pub(super) fn stored(self) -> Result<Stored, Failure> {
+    pub(super) fn stored(mut self) -> Result<Stored, Failure> {
         let itself = format!("{}{MANIFEST}", self.prefix);
         let (folder, manifest) = match self.store.get(&itself)? {
             Some(manifest) => (self.prefix.clone(), Some(manifest)),
             None => {
-                let newest = self.newest_whole()?;
+                let newest = self.names()?.pop();
                 let folder = format!("{}{}/", self.prefix, newest.unwrap_or_default());
                 let manifest = self.store.get(&format!("{folder}{MANIFEST}"))?;
                 (folder, manifest)
@@ -105,54 +115,102 @@ impl Bucket {
     }
 }
 
+fn not_stored(name: &str, why: &str) -> Failure {
+    Failure::new(
+        Exit::Refused,
+        format!(
+            "the object store did not store {name} correctly: {why}; no backup was made, check the store"
+        ),
+    )
+}
+
 impl Repository for Bucket {
-    fn newest(&mut self) -> Result<Option<Manifest>, Failure> {
-        let Some(newest) = self.newest_whole()? else { return Ok(None) };
-        let manifest = self.store.get(&self.key(&newest, MANIFEST))?;
-        self.newest = Some(newest);
-        Ok(manifest.and_then(|bytes| Manifest::parse(&bytes, MANIFEST).ok()))
+    fn names(&mut self) -> Result<Vec<String>, Failure> {
+        let complete = self.folders("")?.into_iter().filter(|(_, contents)| contents.contains_key(MANIFEST));
+        Ok(complete.map(|(name, _)| name).collect())
+    }
+
+    fn manifest(&mut self, name: &str) -> Result<Option<Manifest>, Failure> {
+        let bytes = self.store.get(&self.key(name, MANIFEST))?;
+        Ok(bytes.and_then(|bytes| Manifest::parse(&bytes, MANIFEST).ok()))
+    }
+
+    fn remove_abandoned(&mut self, now: Timestamp) -> Result<(), Failure> {
+        // In the form of a backup's name, times compare as text.
+        let cutoff = name_of(Timestamp::from_wall_ms(now.wall_ms().saturating_sub(ABANDONED_AFTER_MS)));
+        for (folder, contents) in self.folders("")? {
+            let is_old =
+                |object: &Object| object.modified.as_ref().unwrap_or(&folder).replace(':', "-") < cutoff;
+            if !contents.contains_key(MANIFEST) && contents.values().all(is_old) {
+                contents.values().try_for_each(|object| self.store.delete(&object.key))?;
+            }
+        }
+        Ok(())
     }
 
     fn begin(&mut self, name: &str) -> Result<PathBuf, Failure> {
-        for (folder, contents) in self.folders()?.iter().filter(|(_, files)| !files.contains_key(MANIFEST)) {
-            self.remove(folder, contents)?;
-        }
         name.clone_into(&mut self.name);
         Ok(self.staging.path().to_owned())
     }
 
-    fn reuse(&mut self, file: &ShardFile) -> bool {
-        let Some(newest) = &self.newest else { return false };
-        self.store.copy(&self.key(newest, &file.name()), &self.key(&self.name, &file.name()))
+    fn reuse(&mut self, from: &str, file: &ShardFile) -> Reuse {
+        if !self.copies {
+            return Reuse::Unavailable;
+        }
+        let key = self.key(&self.name, &file.name());
+        if let Err(failure) = self.store.copy(&self.key(from, &file.name()), &key) {
+            self.copies = failure.exit != Exit::Unreachable;
+            return Reuse::Unavailable;
+        }
+        let reuse = match self.read_back(file) {
+            Ok(None) => return Reuse::Done,
+            Ok(Some(why)) => Reuse::Damaged(why),
+            Err(_) => Reuse::Unavailable,
+        };
+        // If the copy stays, it is overwritten, or the manifest does not name it.
+        let _best_effort = self.store.delete(&key);
+        reuse
     }
 
     fn take(&mut self, file: &ShardFile) -> Result<(), Failure> {
-        let path = self.staging.path().join(file.name());
-        self.store.upload(&self.key(&self.name, &file.name()), &path)?;
-        std::fs::remove_file(&path).map_err(|error| failed(&path, &error))
+        let (key, path) = (self.key(&self.name, &file.name()), self.staging.path().join(file.name()));
+        let mut why = String::new();
+        for _ in 0..UPLOADS {
+            let damage = match self.store.upload(&key, &path)? {
+                Upload::Confirmed => None,
+                Upload::Unconfirmed => self.read_back(file)?,
+            };
+            match damage {
+                None => return std::fs::remove_file(&path).map_err(|error| failed(&path, &error)),
+                Some(damage) => why = damage,
+            }
+        }
+        Err(not_stored(&file.name(), &why))
     }
 
     fn complete(&mut self, manifest: &Manifest) -> Result<String, Failure> {
-        // Another backup into this place would have taken these files for leftovers.
-        let there = self.folders()?.remove(&self.name).unwrap_or_default();
-        if let Some(lost) = manifest.shards.iter().find(|file| there.get(&file.name()) != Some(&file.bytes)) {
-            return Err(Failure::new(
-                Exit::Refused,
-                format!(
-                    "{} is not in the bucket as it was sent; make one backup at a time into a place",
-                    lost.name()
-                ),
-            ));
+        // Earlier versions remove every incomplete backup that they find.
+        let there = self.contents(&self.name)?;
+        let is_there =
+            |file: &ShardFile| there.get(&file.name()).is_some_and(|object| object.bytes == file.bytes);
+        if let Some(lost) = manifest.shards.iter().find(|file| !is_there(file)) {
+            return Err(not_stored(&lost.name(), "it was removed or changed while the backup was running"));
         }
-        self.store.put(&self.key(&self.name, MANIFEST), manifest.text().as_bytes())?;
-        Ok(format!("s3://{}/{}{}", self.bucket, self.prefix, self.name))
+        let (key, text) = (self.key(&self.name, MANIFEST), manifest.text().into_bytes());
+        for _ in 0..UPLOADS {
+            if self.store.put(&key, &text)? == Upload::Confirmed
+                || self.store.get(&key)?.as_ref() == Some(&text)
+            {
+                return Ok(format!("s3://{}/{}{}", self.bucket, self.prefix, self.name));
+            }
+        }
+        let _best_effort = self.store.delete(&key);
+        Err(not_stored(MANIFEST, "it differs from what was sent"))
     }
 
-    fn thin(&mut self, keep: usize) -> Result<(), Failure> {
-        let folders = self.folders()?;
-        let whole: Vec<_> = folders.iter().filter(|(_, files)| files.contains_key(MANIFEST)).collect();
-        let old = whole.len().saturating_sub(keep);
-        whole.into_iter().take(old).try_for_each(|(folder, contents)| self.remove(folder, contents))
+    fn remove(&mut self, name: &str) -> Result<(), Failure> {
+        self.store.delete(&self.key(name, MANIFEST))?;
+        self.contents(name)?.values().try_for_each(|object| self.store.delete(&object.key))
     }
 }
 
@@ -187,9 +245,12 @@ impl Files for Stored {
             std::fs::remove_file(old.path()).map_err(|error| refused(error.to_string()))?;
         }
         let name = file.name();
-        let brought = self.store.download(&format!("{}{name}", self.folder), &folder.join(name));
-        brought.map_err(|failure| refused(failure.sentence.unwrap_or_default()))?;
-        Ok(folder.to_owned())
+        let key = format!("{}{name}", self.folder);
+        match self.store.download(&key, &folder.join(name), file.bytes.saturating_add(1)) {
+            Ok(true) => Ok(folder.to_owned()),
+            Ok(false) => Err(refused("it is missing; use another backup".to_owned())),
+            Err(failure) => Err(refused(failure.sentence.unwrap_or_default())),
+        }
     }
 
     fn place(&self, file: &ShardFile) -> String {

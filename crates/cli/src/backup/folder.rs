@@ -1,55 +1,136 @@
-//! Backups in a folder.
+//! Backups in a directory.
 //!
-//! A backup is made under a name that is no backup's, and gets its own when everything in it is on
-//! the disk. So whatever is cut short leaves nothing that looks whole.
+//! A backup is written under a hidden name, and renamed when everything in it is on the disk. So an
+//! interrupted one never looks complete. While it runs, it holds a lock on a file in its directory:
+//! that tells other commands not to remove it.
 
 use super::failed;
-use super::repository::Repository;
+use super::repository::{Repository, Reuse};
 use crate::exit::Failure;
+use proto::hlc::Timestamp;
 use server::backup::{self, Files, MANIFEST, Manifest, ShardFile};
+use server::private;
 use std::fs::File;
-use std::io::Write;
+use std::io::{self, ErrorKind, Write};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
-/// The name of a backup that is not complete.
+/// How the name of an incomplete backup begins. Earlier versions use it as the whole name.
 const UNFINISHED: &str = ".unfinished";
+const LOCK: &str = "lock";
+/// An incomplete backup without a lock file is abandoned if nothing was written for so long.
+const ABANDONED_AFTER: Duration = Duration::from_secs(3600);
 
 pub(super) struct Folder {
     path: PathBuf,
-    unfinished: PathBuf,
-    /// The newest backup, as long as the next one is being made.
-    newest: Option<PathBuf>,
+    /// The backup that is being made.
     name: String,
+    /// Whether its unfinished directory exists.
+    is_running: bool,
+    lock: Option<File>,
 }
 
 impl Folder {
-    /// Finds out whether anything can be written there.
+    /// Creates the directory if it is missing.
     pub(super) fn open(path: &Path) -> Result<Folder, Failure> {
-        let unfinished = path.join(UNFINISHED);
-        if unfinished.exists() {
-            std::fs::remove_dir_all(&unfinished).map_err(|error| failed(&unfinished, &error))?;
+        private::ensure_dir(path).map_err(|error| failed(path, &error))?;
+        Ok(Folder { path: path.to_owned(), name: String::new(), is_running: false, lock: None })
+    }
+
+    fn unfinished(&self) -> PathBuf {
+        self.path.join(format!("{UNFINISHED}-{}", self.name))
+    }
+
+    /// Links or copies a file into the new backup. A link would share the mode of a file that
+    /// others may read, so such a file is copied, unless the file system ignores modes.
+    fn link_or_copy(&self, old: &Path, new: &Path) -> io::Result<()> {
+        let is_private = |path: &Path| std::fs::metadata(path).map(|found| found.mode() & 0o077 == 0);
+        if (is_private(old)? || !is_private(&self.unfinished())?) && std::fs::hard_link(old, new).is_ok() {
+            return Ok(());
         }
-        std::fs::create_dir_all(&unfinished).map_err(|error| failed(&unfinished, &error))?;
-        Ok(Folder { path: path.to_owned(), unfinished, newest: None, name: String::new() })
+        let mut copy = private::create_file(new)?;
+        io::copy(&mut File::open(old)?, &mut copy)?;
+        copy.sync_all()
     }
 }
 
+/// Takes the lock of a new backup. The file gets its name only when it is locked, so nobody finds
+/// it unlocked. `None` if the file system has no locks.
+fn lock(unfinished: &Path) -> io::Result<Option<File>> {
+    let temporary = unfinished.join("lock.tmp");
+    let file = private::create_file(&temporary)?;
+    if file.try_lock().is_err() {
+        drop(file);
+        return std::fs::remove_file(&temporary).map(|()| None);
+    }
+    std::fs::rename(&temporary, unfinished.join(LOCK))?;
+    Ok(Some(file))
+}
+
+fn is_abandoned(unfinished: &Path) -> io::Result<bool> {
+    match File::options().write(true).open(unfinished.join(LOCK)) {
+        // A backup that completes removes the file before it releases the lock.
+        Ok(file) => return Ok(file.try_lock().is_ok() && unfinished.join(LOCK).exists()),
+        Err(error) if error.kind() == ErrorKind::NotFound => {}
+        Err(error) => return Err(error),
+    }
+    let mut written = std::fs::metadata(unfinished)?.modified()?;
+    for entry in std::fs::read_dir(unfinished)? {
+        written = written.max(entry?.metadata()?.modified()?);
+    }
+    Ok(written.elapsed().is_ok_and(|age| age > ABANDONED_AFTER))
+}
+
+/// Another command may have removed the same files.
+fn unless_gone(result: io::Result<()>) -> io::Result<()> {
+    result.or_else(|error| if error.kind() == ErrorKind::NotFound { Ok(()) } else { Err(error) })
+}
+
 impl Repository for Folder {
-    fn newest(&mut self) -> Result<Option<Manifest>, Failure> {
-        self.newest = backup::all(&self.path).pop();
-        // One that cannot be read is no help for the next, and does not stand in its way.
-        Ok(self.newest.as_mut().and_then(|path| path.manifest().ok()))
+    fn names(&mut self) -> Result<Vec<String>, Failure> {
+        let all = backup::all(&self.path);
+        Ok(all.iter().filter_map(|path| Some(path.file_name()?.to_str()?.to_owned())).collect())
+    }
+
+    fn manifest(&mut self, name: &str) -> Result<Option<Manifest>, Failure> {
+        Ok(self.path.join(name).manifest().ok())
+    }
+
+    fn remove_abandoned(&mut self, _: Timestamp) -> Result<(), Failure> {
+        let entries = std::fs::read_dir(&self.path).map_err(|error| failed(&self.path, &error))?;
+        let is_unfinished = |name: &str| {
+            let rest = name.strip_prefix(UNFINISHED);
+            rest.is_some_and(|rest| rest.is_empty() || rest.strip_prefix('-').is_some_and(backup::is_name))
+        };
+        for entry in entries.flatten().filter(|entry| entry.file_name().to_str().is_some_and(is_unfinished)) {
+            let path = entry.path();
+            let removed =
+                is_abandoned(&path).and_then(|is| if is { std::fs::remove_dir_all(&path) } else { Ok(()) });
+            unless_gone(removed).map_err(|error| failed(&path, &error))?;
+        }
+        Ok(())
     }
 
     fn begin(&mut self, name: &str) -> Result<PathBuf, Failure> {
         name.clone_into(&mut self.name);
-        Ok(self.unfinished.clone())
+        let unfinished = self.unfinished();
+        private::create_dir(&unfinished).map_err(|error| failed(&unfinished, &error))?;
+        self.is_running = true;
+        self.lock = lock(&unfinished).map_err(|error| failed(&unfinished, &error))?;
+        Ok(unfinished)
     }
 
-    fn reuse(&mut self, file: &ShardFile) -> bool {
-        let Some(newest) = &self.newest else { return false };
-        let (old, new) = (newest.join(file.name()), self.unfinished.join(file.name()));
-        std::fs::hard_link(&old, &new).is_ok() || std::fs::copy(&old, &new).is_ok()
+    fn reuse(&mut self, from: &str, file: &ShardFile) -> Reuse {
+        let (old, new) = (self.path.join(from).join(file.name()), self.unfinished().join(file.name()));
+        let reuse = match self.link_or_copy(&old, &new) {
+            Ok(()) => file.check(&self.unfinished()).map_or_else(Reuse::Damaged, |()| Reuse::Done),
+            Err(_) => Reuse::Unavailable,
+        };
+        if reuse != Reuse::Done {
+            let _may_not_exist = std::fs::remove_file(&new);
+        }
+        reuse
     }
 
     fn take(&mut self, _: &ShardFile) -> Result<(), Failure> {
@@ -57,26 +138,37 @@ impl Repository for Folder {
     }
 
     fn complete(&mut self, manifest: &Manifest) -> Result<String, Failure> {
-        let path = self.path.join(&self.name);
-        let written = || -> std::io::Result<()> {
-            let mut file = File::create(self.unfinished.join(MANIFEST))?;
+        let (unfinished, path) = (self.unfinished(), self.path.join(&self.name));
+        let mut written = || -> io::Result<()> {
+            let mut file = private::create_file(&unfinished.join(MANIFEST))?;
             file.write_all(manifest.text().as_bytes())?;
             file.sync_all()?;
-            File::open(&self.unfinished)?.sync_all()?;
-            std::fs::rename(&self.unfinished, &path)?;
+            drop(file);
+            if let Some(_released_afterwards) = self.lock.take() {
+                std::fs::remove_file(unfinished.join(LOCK))?;
+            }
+            File::open(&unfinished)?.sync_all()?;
+            std::fs::rename(&unfinished, &path)?;
             File::open(&self.path)?.sync_all()
         };
         written().map_err(|error| failed(&path, &error))?;
+        self.is_running = false;
         Ok(path.display().to_string())
     }
 
-    fn thin(&mut self, keep: usize) -> Result<(), Failure> {
-        let all = backup::all(&self.path);
-        for old in all.iter().take(all.len().saturating_sub(keep)) {
-            // First what makes it a backup: one that lacks files must not look whole.
-            std::fs::remove_file(old.join(MANIFEST)).map_err(|error| failed(old, &error))?;
-            std::fs::remove_dir_all(old).map_err(|error| failed(old, &error))?;
+    fn remove(&mut self, name: &str) -> Result<(), Failure> {
+        let path = self.path.join(name);
+        unless_gone(std::fs::remove_file(path.join(MANIFEST)))
+            .and_then(|()| unless_gone(std::fs::remove_dir_all(&path)))
+            .map_err(|error| failed(&path, &error))
+    }
+}
+
+impl Drop for Folder {
+    fn drop(&mut self) {
+        if self.is_running {
+            self.lock = None;
+            let _a_later_backup_tries_again = std::fs::remove_dir_all(self.unfinished());
         }
-        Ok(())
     }
 }

@@ -6,16 +6,22 @@
 
 mod bucket;
 mod folder;
+mod node;
+mod place;
 mod repository;
 mod s3;
 mod source;
+#[cfg(test)]
+mod tests;
 
 use crate::arguments::{Backup, Restore};
 use crate::exit::{Exit, Failure};
 use crate::transfer::progress::{Progress, keys};
 use crate::{moment, output};
+use directory::Change;
 use proto::hlc::Timestamp;
-use server::backup::{self, FORMAT, Manifest, ShardFile};
+use repository::{Repository, Reuse};
+use server::backup::{self, Options, ShardFile};
 use source::Source;
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -26,56 +32,49 @@ pub(crate) fn run(arguments: &Backup) -> Result<Exit, Failure> {
         return verified(place);
     }
     let mut repository = repository::open(place)?;
-    let before = repository.newest()?;
+    let earlier = repository.names()?;
     let mut source = Source::begin(access)?;
-    let name = moment::utc(source.at()).replace(" UTC", "Z").replace(' ', "T").replace(':', "-");
+    let mut manifest = source.manifest()?;
+    let (name, at) = (repository::name_of(Timestamp(manifest.at)), Timestamp(manifest.at));
+    if let Err(failure) = repository.remove_abandoned(at) {
+        let why = failure.sentence.unwrap_or_default();
+        output::say(format_args!("warning: cannot remove what an interrupted backup has left: {why}"));
+    }
+    let base = repository::newest_of(&mut *repository, earlier, &manifest.cluster);
     let folder = repository.begin(&name)?;
     let mut pace = Pace::new(*rate);
     let mut progress = Progress::new(false);
-    let (mut shards, mut unchanged, count) = (Vec::new(), 0, source.shards().len());
+    let (mut unchanged, count) = (0, source.shards().len());
     for shard in source.shards() {
-        let known = before.as_ref().and_then(|manifest| {
+        let known = base.as_ref().and_then(|(name, base)| {
             let same = |file: &&ShardFile| file.shard == shard.shard && file.digest == shard.digest;
-            manifest.shards.iter().find(same)
+            Some((name, base.shards.iter().find(same)?))
         });
         let file = match known {
-            Some(file) if repository.reuse(file) => {
+            Some((from, file)) if reused(&mut *repository, from, file, &mut progress) => {
                 unchanged += 1;
                 file.clone()
             }
             _ => {
-                let file = source.fetch(&shard, &folder, |bytes| {
+                let file = source.fetch(shard.shard, &folder, |bytes| {
                     pace.sent(bytes);
-                    progress.show(format_args!(
-                        "{} of {count} shards, {} MiB",
-                        shards.len(),
-                        pace.bytes >> 20
-                    ));
+                    let done = manifest.shards.len();
+                    progress.show(format_args!("{done} of {count} shards, {} MiB", pace.bytes >> 20));
                 })?;
                 repository.take(&file)?;
                 file
             }
         };
-        shards.push(file);
+        manifest.shards.push(file);
     }
-    let manifest = Manifest {
-        format: FORMAT,
-        cluster: source.cluster(),
-        at: source.at().0,
-        replicas: source.replicas(),
-        undecided: source.undecided(),
-        shards,
-    };
-    source.end();
+    drop(source);
     let made = repository.complete(&manifest)?;
-    if let Some(keep) = keep {
-        repository.thin(keep.get())?;
-    }
+    let pruned = keep.map(|keep| repository::prune(&mut *repository, &name, &manifest.cluster, keep.get()));
     let found: u64 = manifest.shards.iter().map(|file| file.keys).sum();
     progress.say(format_args!(
         "{} as of {}; {unchanged} of {count} shards are as in the backup before",
         keys(found),
-        moment::utc(Timestamp(manifest.at))
+        moment::utc(at)
     ));
     if manifest.undecided > 0 {
         progress.say(format_args!(
@@ -84,7 +83,30 @@ pub(crate) fn run(arguments: &Backup) -> Result<Exit, Failure> {
         ));
     }
     output::print_data(format_args!("{made}"))?;
+    match pruned {
+        None | Some(Ok(0)) => {}
+        Some(Ok(others)) => progress.say(format_args!(
+            "warning: --keep did not touch backups of other clusters or with a damaged manifest ({others} found); remove them by hand when you no longer need them"
+        )),
+        Some(Err(Failure { exit, sentence })) => {
+            let why = sentence.unwrap_or_default();
+            return Err(Failure::new(exit, format!("the backup is complete, but --keep cannot remove older ones: {why}")));
+        }
+    }
     Ok(Exit::Done)
+}
+
+/// Takes a file over from an earlier backup if it is intact, and warns if it is damaged.
+fn reused(repository: &mut dyn Repository, from: &str, file: &ShardFile, progress: &mut Progress) -> bool {
+    let reuse = repository.reuse(from, file);
+    if let Reuse::Damaged(why) = &reuse {
+        progress.say(format_args!(
+            "warning: {from}/{} is damaged ({why}); the new backup reads shard {} from the cluster instead",
+            file.name(),
+            file.shard
+        ));
+    }
+    reuse == Reuse::Done
 }
 
 fn verified(place: &Path) -> Result<Exit, Failure> {
@@ -104,14 +126,27 @@ fn verified(place: &Path) -> Result<Exit, Failure> {
 }
 
 pub(crate) fn restore(arguments: &Restore) -> Result<Exit, Failure> {
-    let Restore { place, data, shards } = arguments;
-    let (mut files, _) = repository::find(place)?;
+    let Restore { place, data, shards, replicas } = arguments;
+    let (mut files, place) = repository::find(place)?;
     let mut progress = Progress::new(false);
     let each = |shard| progress.show(format_args!("writes shard {shard}"));
-    let manifest = backup::restore(&mut *files, data, *shards, each)
+    let manifest = backup::restore(&mut *files, data, Options { shards: *shards, replicas: *replicas }, each)
         .map_err(|why| Failure::new(Exit::Refused, why.to_string()))?;
     let found: u64 = manifest.shards.iter().map(|file| file.keys).sum();
     progress.say(format_args!("{} as of {}", keys(found), moment::utc(Timestamp(manifest.at))));
+    let settings: String =
+        manifest.settings.iter().map(|(name, value)| format!(", {name}={value}")).collect();
+    progress.say(format_args!(
+        "restored from {place}, a backup of cluster {}; settings: replicas={}{settings}",
+        manifest.cluster, manifest.replicas
+    ));
+    if let Change::Setting { name, value } = directory::moves::pause(true)
+        && manifest.settings.get(&name) == Some(&value)
+    {
+        progress.say(format_args!(
+            "warning: replica moves are paused, so nodes that join get no data until you run `quartet plan --resume`"
+        ));
+    }
     output::print(format_args!("quartet start --data {}", data.display()))?;
     output::say(format_args!("starts it as a new cluster; others join it with --join and empty folders"));
     Ok(Exit::Done)

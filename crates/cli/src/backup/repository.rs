@@ -1,22 +1,33 @@
-//! Where backups are kept: a folder or a bucket.
+//! Where backups are kept, and the rules that directories and buckets share: which backup is the
+//! base of the next one, and which ones `--keep` removes.
 
 use super::bucket::Bucket;
 use super::folder::Folder;
+use super::place::Place;
+use super::s3::Store;
 use crate::exit::Failure;
+use crate::moment;
+use proto::hlc::Timestamp;
 use server::backup::{Files, Manifest, ShardFile};
 use std::path::{Path, PathBuf};
 
-/// A place for backups. Each has a folder of its own there, which is named by its time.
+/// A place for backups. Each has its own directory there, named by its time. Several commands may
+/// use one place at the same time.
 pub(super) trait Repository {
-    /// What the newest backup has, if there is one.
-    fn newest(&mut self) -> Result<Option<Manifest>, Failure>;
+    /// The names of the complete backups, oldest first.
+    fn names(&mut self) -> Result<Vec<String>, Failure>;
 
-    /// Begins a backup, and returns the folder in which its files are made. What is left of one
-    /// that was cut short goes.
+    /// The manifest of a backup; `None` if it is missing or damaged.
+    fn manifest(&mut self, name: &str) -> Result<Option<Manifest>, Failure>;
+
+    /// Removes what interrupted backups have left, and nothing of those that are still running.
+    fn remove_abandoned(&mut self, now: Timestamp) -> Result<(), Failure>;
+
+    /// Begins a backup, and returns the directory in which its files are made.
     fn begin(&mut self, name: &str) -> Result<PathBuf, Failure>;
 
-    /// Uses a file of the newest backup once more. `false` if the place cannot do that.
-    fn reuse(&mut self, file: &ShardFile) -> bool;
+    /// Takes a file over from an earlier backup, and verifies the result.
+    fn reuse(&mut self, from: &str, file: &ShardFile) -> Reuse;
 
     /// Takes a file that is complete.
     fn take(&mut self, file: &ShardFile) -> Result<(), Failure>;
@@ -24,25 +35,76 @@ pub(super) trait Repository {
     /// Makes the backup one that counts, now that all its files are there. Returns its place.
     fn complete(&mut self, manifest: &Manifest) -> Result<String, Failure>;
 
-    /// Removes all but so many of the newest.
-    fn thin(&mut self, keep: usize) -> Result<(), Failure>;
+    /// Removes a backup, its manifest first: a backup that lacks files must not look complete.
+    fn remove(&mut self, name: &str) -> Result<(), Failure>;
 }
 
-/// The place of this name: `s3://BUCKET/PREFIX` or a folder.
+/// The result of [`Repository::reuse`].
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Reuse {
+    Done,
+    /// The file could not be linked, copied or read.
+    Unavailable,
+    /// What is wrong with the file.
+    Damaged(String),
+}
+
+/// Opens a place for a new backup.
 pub(super) fn open(place: &Path) -> Result<Box<dyn Repository>, Failure> {
-    match Bucket::named(place) {
-        Some(bucket) => Ok(Box::new(bucket?)),
-        None => Ok(Box::new(Folder::open(place)?)),
-    }
+    Ok(match Place::parse(place)? {
+        Place::Bucket { bucket, prefix } => {
+            Box::new(Bucket::new(Store::from_environment(bucket)?, bucket, prefix)?)
+        }
+        Place::Folder(path) => Box::new(Folder::open(path)?),
+    })
 }
 
 /// A backup that is to be read, and its place: the one of this name, or the newest that is there.
 pub(super) fn find(place: &Path) -> Result<(Box<dyn Files>, String), Failure> {
-    if let Some(bucket) = Bucket::named(place) {
-        let stored = bucket?.stored()?;
+    if let Place::Bucket { bucket, prefix } = Place::parse(place)? {
+        let stored = Bucket::new(Store::from_environment(bucket)?, bucket, prefix)?.stored()?;
         let place = stored.place();
         return Ok((Box::new(stored), place));
     }
     let path = server::backup::newest(place).map_err(|why| Failure::bad_input(why.to_string()))?;
     Ok((Box::new(path.clone()), path.display().to_string()))
+}
+
+/// The name of the backup as of this time, such as `2026-12-20T02-23-55.911Z`.
+pub(super) fn name_of(at: Timestamp) -> String {
+    moment::utc(at).replace(" UTC", "Z").replace(' ', "T").replace(':', "-")
+}
+
+/// The newest of these backups that belongs to the cluster.
+pub(super) fn newest_of(
+    repository: &mut dyn Repository,
+    names: Vec<String>,
+    cluster: &str,
+) -> Option<(String, Manifest)> {
+    names.into_iter().rev().find_map(|name| {
+        // A backup that cannot be read does not stand in the way of the next.
+        let manifest = repository.manifest(&name).ok()??;
+        (manifest.cluster == cluster).then_some((name, manifest))
+    })
+}
+
+/// Removes the cluster's backups except for the newest `keep`. The backup `own`, which was just
+/// made, and all later ones stay in any case. Returns how many backups were left alone because they
+/// belong to another cluster or cannot be read.
+pub(super) fn prune(
+    repository: &mut dyn Repository,
+    own: &str,
+    cluster: &str,
+    keep: usize,
+) -> Result<usize, Failure> {
+    let (mut ours, mut others) = (Vec::new(), 0);
+    for name in repository.names()? {
+        match repository.manifest(&name)? {
+            Some(manifest) if manifest.cluster == cluster => ours.push(name),
+            _ => others += 1,
+        }
+    }
+    ours.truncate(ours.len().saturating_sub(keep));
+    ours.iter().filter(|name| name.as_str() < own).try_for_each(|name| repository.remove(name))?;
+    Ok(others)
 }

@@ -1,27 +1,23 @@
 //! Gets the state of all shards as of one time from the nodes.
 //!
-//! All nodes keep the state as of the same time. Each shard is read from a node that has it; if
-//! that node does not answer any more, the shard begins anew at another.
+//! All nodes keep the state as of the same time, until the [`Source`] is dropped. Each shard is
+//! read from a node that has it. If that node fails, or the file does not verify, the shard is read
+//! again from another.
 
+use super::node::{Kept, Node, NotKept, State};
 use crate::access::Access;
 use crate::exit::{Exit, Failure};
-use crate::reach::{self, Kind, Member};
-use crate::reply::json_of;
+use crate::reach::{self, Kind};
 use crate::view::View;
-use client::Reply;
 use proto::hlc::Timestamp;
-use serde::Deserialize;
-use server::backup::{ShardFile, checksum};
+use server::backup::{FORMAT, Manifest, ShardFile, checksum};
 use std::collections::BTreeMap;
-use std::fs::File;
 use std::io::{BufWriter, Write};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
 /// How often the nodes may be asked for another time, because one of them was later already.
 const TRIES: usize = 5;
-/// After so long without an answer a node counts as gone.
-const PATIENCE: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(50);
 /// The nodes have their states within this time after it has come.
 const SETTLED: Duration = Duration::from_secs(10);
@@ -30,44 +26,10 @@ const SETTLED: Duration = Duration::from_secs(10);
 pub(super) struct Source {
     cluster: String,
     at: Timestamp,
-    nodes: Vec<Member>,
+    nodes: Vec<Node>,
     states: Vec<State>,
-}
-
-/// The answer to `QUARTET BACKUP STATE`.
-#[derive(Debug, Deserialize)]
-struct State {
-    shards: Vec<Kept>,
-    /// Hints that are in no shard's log yet.
-    #[serde(default)]
-    hints_left_out: u64,
-    replicas: u32,
-    count: usize,
-}
-
-#[derive(Clone, Debug, Deserialize)]
-struct Kept {
-    shard: u32,
-    first_slot: u16,
-    last_slot: u16,
-    at: u64,
-    state: String,
-    #[serde(default)]
-    index: u64,
-    #[serde(default)]
-    keys: u64,
-    #[serde(default)]
-    digest: String,
-    /// Tentative writes that this replica knows, and that were not resolved by then.
-    #[serde(default)]
-    left_out: u64,
-}
-
-/// A shard that some node keeps.
-#[derive(Clone, Debug)]
-pub(super) struct Shard {
-    pub(super) shard: u32,
-    pub(super) digest: String,
+    /// Why the last node that could not be reached was not.
+    unreachable: Option<String>,
 }
 
 impl Source {
@@ -75,170 +37,158 @@ impl Source {
     pub(super) fn begin(access: &Access) -> Result<Source, Failure> {
         let view = View::from_reply(&reach::ask(access, &[b"QUARTET", b"STATUS"], Kind::Question)?)
             .map_err(Failure::bad_input)?;
-        let (nodes, cluster) = (Member::all_up(access, &view)?, view.cluster);
-        let mut source = Source { cluster, at: Timestamp::ZERO, nodes, states: Vec::new() };
+        let nodes = Node::all_up(access, &view)?;
+        let mut source = Source {
+            cluster: view.cluster,
+            at: Timestamp::ZERO,
+            nodes,
+            states: Vec::new(),
+            unreachable: None,
+        };
         for _ in 0..TRIES {
-            if source.cut()? {
+            if source.cut()? && source.is_settled() {
                 return Ok(source);
             }
         }
+        let cause = source.unreachable.take().map(|why| format!(" ({why})")).unwrap_or_default();
         Err(Failure::new(
             Exit::Unreachable,
-            "some shard has no node that kept its state; look at `quartet status`, and try again",
+            format!(
+                "no reachable node has the current state of some shard{cause}; check `quartet status`, and try again"
+            ),
         ))
     }
 
-    /// Whether some node has each shard as of a new time.
+    /// Lets the first node that replies choose a new time, and tells it to the others. They are
+    /// told in parallel, because one that hangs must not make the others miss the time. Returns
+    /// whether any node has replied.
     fn cut(&mut self) -> Result<bool, Failure> {
-        self.at = Timestamp::ZERO;
-        for node in 0..self.nodes.len() {
-            let at = self.at.0.to_string();
-            let mut words: Vec<&[u8]> = vec![b"QUARTET", b"BACKUP", b"BEGIN"];
-            if self.at != Timestamp::ZERO {
-                words.push(at.as_bytes());
+        self.nodes.iter_mut().for_each(Node::release);
+        self.unreachable = None;
+        let mut note = |kept| match kept {
+            Ok(at) => Ok(Some(at)),
+            Err(NotKept::Rejected(why)) => Err(Failure::new(Exit::Refused, why)),
+            Err(NotKept::Unreachable(why)) => {
+                self.unreachable = Some(why);
+                Ok(None)
             }
-            match self.nodes[node].call(&words, PATIENCE) {
-                Ok(Reply::Int(at)) => self.at = Timestamp(at.unsigned_abs()),
-                Ok(Reply::Error(text)) => return Err(Failure::new(Exit::Refused, text)),
-                Ok(_) | Err(_) => {} // others have the same shards
+        };
+        let mut nodes = self.nodes.iter_mut();
+        let at = loop {
+            let Some(node) = nodes.next() else { return Ok(false) };
+            if let Some(at) = note(node.keep(None))? {
+                break at;
             }
-        }
+        };
+        std::thread::scope(|scope| {
+            let threads: Vec<_> = nodes.map(|node| scope.spawn(move || node.keep(Some(at)))).collect();
+            threads
+                .into_iter()
+                .try_for_each(|thread| note(thread.join().expect("it does not panic")).map(drop))
+        })?;
+        self.at = at;
+        Ok(true)
+    }
+
+    /// Waits until some node has each shard, or that cannot be expected any more.
+    fn is_settled(&mut self) -> bool {
         let end = Instant::now() + SETTLED;
         loop {
-            self.states = (0..self.nodes.len()).map(|node| self.state(node)).collect();
+            let state =
+                |node: &mut Node| if node.is_reachable { node.state(self.at) } else { State::default() };
+            self.states = self.nodes.iter_mut().map(state).collect();
             let count = self.states.iter().map(|state| state.count).max().unwrap_or_default();
-            let of_cut = || self.states.iter().flat_map(|state| &state.shards).filter(|k| k.at == self.at.0);
-            let (kept, waits) = (self.shards().len(), of_cut().any(|kept| kept.state == "waits"));
-            if kept == count && count > 0 {
-                return Ok(true);
+            if self.shards().len() == count && count > 0 {
+                return true;
             }
+            let waits = self.states.iter().flat_map(|state| &state.shards).any(|kept| kept.state == "waits");
             if !waits && Instant::now() >= end - SETTLED / 2 || Instant::now() >= end {
-                return Ok(false);
+                return false;
             }
             std::thread::sleep(PAUSE);
         }
     }
 
-    /// What a node has; nothing if it does not answer.
-    fn state(&mut self, node: usize) -> State {
-        let reply = self.nodes[node].call(&[b"QUARTET", b"BACKUP", b"STATE"], PATIENCE);
-        let state = reply.ok().and_then(|reply| serde_json::from_str(json_of(&reply).ok()?).ok());
-        state.unwrap_or(State { shards: Vec::new(), hints_left_out: 0, replicas: 0, count: 0 })
+    fn kept(&self) -> impl Iterator<Item = &Kept> {
+        self.states.iter().flat_map(|state| &state.shards).filter(|kept| kept.state == "kept")
     }
 
     /// All shards that some node has, in order.
-    pub(super) fn shards(&self) -> Vec<Shard> {
-        let all = self.states.iter().flat_map(|state| &state.shards).filter(|kept| self.has(kept));
-        let by_number: BTreeMap<u32, &Kept> = all.map(|kept| (kept.shard, kept)).collect();
-        by_number.into_values().map(|kept| Shard { shard: kept.shard, digest: kept.digest.clone() }).collect()
+    pub(super) fn shards(&self) -> Vec<Kept> {
+        let by_number: BTreeMap<u32, &Kept> = self.kept().map(|kept| (kept.shard, kept)).collect();
+        by_number.into_values().cloned().collect()
     }
 
-    fn has(&self, kept: &Kept) -> bool {
-        kept.state == "kept" && kept.at == self.at.0
+    /// The manifest, without its files.
+    pub(super) fn manifest(&mut self) -> Result<Manifest, Failure> {
+        let undecided = self.undecided();
+        let answered = self.states.iter().zip(&mut self.nodes).filter(|(state, _)| state.count > 0);
+        let (newest, node) =
+            answered.max_by_key(|(state, _)| state.directory_index).expect("some node has shards");
+        let settings =
+            newest.settings.clone().map_or_else(|| node.settings_by_config(), Ok).map_err(|why| {
+                Failure::new(
+                    Exit::Unreachable,
+                    format!("the cluster's settings cannot be read: {why}; try again"),
+                )
+            })?;
+        Ok(Manifest {
+            format: FORMAT,
+            cluster: self.cluster.clone(),
+            at: self.at.0,
+            replicas: newest.replicas,
+            undecided,
+            settings,
+            shards: Vec::new(),
+        })
     }
 
-    /// Writes the file of a shard. `progress` hears of each piece.
+    /// Writes and verifies the file of a shard. `progress` hears of each piece.
     pub(super) fn fetch(
         &mut self,
-        shard: &Shard,
+        shard: u32,
         folder: &Path,
         mut progress: impl FnMut(u64),
     ) -> Result<ShardFile, Failure> {
         let mut why = "no node has it".to_owned();
-        // One shard after the other comes from another node.
-        let first = shard.shard as usize;
-        for step in 0..self.nodes.len() {
-            let node = (first + step) % self.nodes.len();
+        // One shard after the other comes from another node. Nodes that have failed come last.
+        let count = self.nodes.len();
+        let mut order: Vec<usize> = (0..count).map(|step| (shard as usize + step) % count).collect();
+        order.sort_by_key(|node| !self.nodes[*node].is_reachable);
+        for node in order {
             let kept =
-                self.states[node].shards.iter().find(|kept| kept.shard == shard.shard && self.has(kept));
-            let Some(kept) = kept.cloned() else { continue };
-            let Kept { shard: number, first_slot, last_slot, index, keys, digest, .. } = kept;
-            let mut file = ShardFile {
-                shard: number,
-                first_slot,
-                last_slot,
-                index,
-                keys,
-                bytes: 0,
-                checksum: String::new(),
-                digest,
+                self.states[node].shards.iter().find(|kept| kept.shard == shard && kept.state == "kept");
+            let Some(Kept { first_slot, last_slot, index, keys, digest, .. }) = kept.cloned() else {
+                continue;
             };
-            let path = folder.join(file.name());
-            match self.read(node, number, &path, &mut progress) {
-                Ok(()) => {
-                    (file.checksum, file.bytes) =
-                        checksum(&path).map_err(|error| super::failed(&path, &error))?;
-                    return Ok(file);
-                }
+            let checksum = String::new();
+            let mut file =
+                ShardFile { shard, first_slot, last_slot, index, keys, bytes: 0, checksum, digest };
+            let node = &mut self.nodes[node];
+            match read(node, self.at, &mut file, folder, &mut progress) {
+                Ok(()) => return Ok(file),
                 Err(Stopped::Here(failure)) => return Err(failure),
-                Err(Stopped::There(text)) => why = text,
-            }
-        }
-        Err(Failure::new(
-            Exit::Unreachable,
-            format!("shard {} cannot be read: {why}; try again", shard.shard),
-        ))
-    }
-
-    fn read(
-        &mut self,
-        node: usize,
-        shard: u32,
-        path: &Path,
-        progress: &mut impl FnMut(u64),
-    ) -> Result<(), Stopped> {
-        let here = |error: std::io::Error| Stopped::Here(super::failed(path, &error));
-        let mut file = BufWriter::new(File::create(path).map_err(here)?);
-        let (shard, mut offset) = (shard.to_string(), 0_u64);
-        loop {
-            let from = offset.to_string();
-            let words: [&[u8]; 5] = [b"QUARTET", b"BACKUP", b"READ", shard.as_bytes(), from.as_bytes()];
-            match self.nodes[node].call(&words, PATIENCE) {
-                Ok(Reply::Bulk(bytes)) if bytes.is_empty() => break,
-                Ok(Reply::Bulk(bytes)) => {
-                    file.write_all(&bytes).map_err(here)?;
-                    offset += bytes.len() as u64;
-                    progress(bytes.len() as u64);
+                Err(Stopped::There(text)) => {
+                    let hint =
+                        if node.is_old { " (its version serves only one backup at a time)" } else { "" };
+                    why = format!("node {}: {text}{hint}", node.id());
+                    let _best_effort = std::fs::remove_file(folder.join(file.name()));
                 }
-                Ok(other) => return Err(Stopped::There(format!("{other:?}"))),
-                Err(error) => return Err(Stopped::There(error.to_string())),
             }
         }
-        file.into_inner().map_err(|error| here(error.into_error()))?.sync_all().map_err(here)
-    }
-
-    /// The cluster's id.
-    pub(super) fn cluster(&self) -> String {
-        self.cluster.clone()
-    }
-
-    /// The time of the state.
-    pub(super) fn at(&self) -> Timestamp {
-        self.at
-    }
-
-    /// Wanted copies of each shard.
-    pub(super) fn replicas(&self) -> u32 {
-        self.states.iter().map(|state| state.replicas).max().unwrap_or(3)
+        Err(Failure::new(Exit::Unreachable, format!("shard {shard} cannot be read: {why}; try again")))
     }
 
     /// How many tentative writes were taken by then and not resolved. Replicas hold the same ones,
     /// or some of them.
-    pub(super) fn undecided(&self) -> u64 {
+    fn undecided(&self) -> u64 {
         let mut by_shard: BTreeMap<u32, u64> = BTreeMap::new();
-        for kept in self.states.iter().flat_map(|state| &state.shards).filter(|kept| self.has(kept)) {
+        for kept in self.kept() {
             let known = by_shard.entry(kept.shard).or_default();
             *known = kept.left_out.max(*known);
         }
         let hints: u64 = self.states.iter().map(|state| state.hints_left_out).sum();
         by_shard.into_values().sum::<u64>() + hints
-    }
-
-    /// The nodes need not keep their states any more.
-    pub(super) fn end(&mut self) {
-        for node in &mut self.nodes {
-            let _lets_go_by_itself = node.call(&[b"QUARTET", b"BACKUP", b"END"], PATIENCE);
-        }
     }
 }
 
@@ -248,4 +198,32 @@ enum Stopped {
     Here(Failure),
     /// The node cannot. Another may.
     There(String),
+}
+
+/// Reads a shard's file from one node, and sets its length and checksum.
+fn read(
+    node: &mut Node,
+    at: Timestamp,
+    file: &mut ShardFile,
+    folder: &Path,
+    progress: &mut impl FnMut(u64),
+) -> Result<(), Stopped> {
+    let path = folder.join(file.name());
+    let here = |error: std::io::Error| Stopped::Here(super::failed(&path, &error));
+    // Never an existing file: it could be a hard link into an earlier backup.
+    let created = server::private::file_options().write(true).create_new(true).open(&path);
+    let (mut out, mut offset) = (BufWriter::new(created.map_err(here)?), 0);
+    loop {
+        let bytes = node.read(at, file.shard, offset).map_err(Stopped::There)?;
+        if bytes.is_empty() {
+            break;
+        }
+        out.write_all(&bytes).map_err(here)?;
+        offset += bytes.len() as u64;
+        progress(bytes.len() as u64);
+    }
+    out.into_inner().map_err(|error| here(error.into_error()))?.sync_all().map_err(here)?;
+    (file.checksum, file.bytes) = checksum(&path).map_err(here)?;
+    file.check_blocks(folder)
+        .map_err(|why| Stopped::There(format!("the file from it does not verify: {why}")))
 }

@@ -11,6 +11,7 @@
 
 mod ap_store;
 mod backup;
+mod backup_safety;
 mod batch;
 mod bench;
 mod broken_links;

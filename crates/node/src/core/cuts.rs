@@ -1,48 +1,58 @@
 //! The state of all shards here as of one time, for a backup (`group::cut`).
 //!
 //! The core asks the leaders for an entry that is later, so that a quiet shard does not keep a
-//! backup waiting. It lets the cut go when nobody has asked for it for a while: the backup has
-//! ended, or whoever made it is gone.
+//! backup waiting. Each backup has its own cut, identified by its time. A cut is released when its
+//! backup ends or stops renewing it.
 
 use crate::core::Core;
 use crate::group::cut::Cut;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, ShardId};
+use proto::limits::{BACKUP_LEASE_MS, MAX_BACKUPS};
 use proto::peer::Message;
 use proto::time::Mono;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// A cut that nobody asks for is kept for so long.
-const KEPT_FOR: Duration = Duration::from_secs(60);
-
-/// The cut that is wanted or kept.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct WantedCut {
-    at: Timestamp,
-    until: Mono,
-}
+/// The times of the cuts that are wanted or kept, and when each expires.
+pub(super) type WantedCuts = BTreeMap<Timestamp, Mono>;
 
 impl Core {
-    /// Keeps the state of all shards as of this time, or goes on keeping it. `None` lets it go.
-    pub(super) fn cut(&mut self, at: Option<Timestamp>) {
-        self.wanted_cut = at.map(|at| WantedCut { at, until: self.now.mono + KEPT_FOR });
+    /// Keeps the state of all shards as of this time, or renews it.
+    pub(super) fn cut(&mut self, at: Timestamp) {
+        self.wanted_cuts.insert(at, self.now.mono + Duration::from_millis(BACKUP_LEASE_MS));
         for (_, group) in self.groups.iter_mut().filter(|(id, _)| **id != GroupId::DIRECTORY) {
-            match at {
-                Some(at) => group.want_cut(at),
-                None => group.cut = None,
-            }
+            group.want_cut(at);
+        }
+        // The driver rejects backups above the limit, but it sees a lease expire a moment earlier.
+        if self.wanted_cuts.len() > MAX_BACKUPS
+            && let Some((&stalest, _)) = self.wanted_cuts.iter().min_by_key(|(_, until)| **until)
+        {
+            self.end_cut(stalest);
         }
     }
 
-    /// Asks the leaders of quiet shards for an entry that is later than the cut.
-    pub(super) fn go_past_cut(&mut self) {
-        let Some(WantedCut { at, until }) = self.wanted_cut else { return };
-        if self.now.mono >= until {
-            return self.cut(None);
+    /// Releases the state as of this time.
+    pub(super) fn end_cut(&mut self, at: Timestamp) {
+        self.wanted_cuts.remove(&at);
+        self.groups.values_mut().for_each(|group| group.cuts.retain(|cut| cut.at() != at));
+    }
+
+    /// Releases expired cuts, and asks the leaders of quiet shards for an entry that is later than
+    /// the others.
+    pub(super) fn go_past_cuts(&mut self) {
+        if self.wanted_cuts.is_empty() {
+            return;
+        }
+        while let Some((&at, _)) = self.wanted_cuts.iter().find(|(_, until)| self.now.mono >= **until) {
+            self.end_cut(at);
         }
         for (id, group) in self.groups.iter() {
             let leader = group.view().leader;
-            if matches!(group.cut, Some(Cut::Wanted(_))) && leader.0 != 0 {
+            let earliest = group.cuts.iter().filter(|cut| matches!(cut, Cut::Wanted(_))).map(Cut::at).min();
+            if let Some(at) = earliest
+                && leader.0 != 0
+            {
                 self.outbox.send(leader.node(), Message::TimeWanted { group: *id, at: at.next() });
             }
         }
@@ -54,26 +64,21 @@ impl Core {
         Timestamp::from_wall_ms(self.now.wall_ms.max(self.clock.newest().wall_ms()).saturating_add(lead_ms))
     }
 
-    /// How many tentative writes of a shard were taken by the time of the cut that is kept here,
-    /// and are not in it.
-    pub fn left_out_of_cut(&self, shard: ShardId) -> u64 {
-        let Some(Cut::Kept(kept)) = self.cut_of(shard) else { return 0 };
+    /// How many tentative writes of a shard were taken by the time of a cut that is kept here, and
+    /// are not in it.
+    pub fn left_out_of_cut(&self, shard: ShardId, at: Timestamp) -> u64 {
+        let Some(Cut::Kept(kept)) = self.cut_of(shard, at) else { return 0 };
         let held = self.tentative.shard(shard.group()).map_or(0, |held| held.holdings.taken_by(kept.at));
         kept.resolved_later + held as u64
     }
 
-    /// How many hints this node has taken by the time of the cut, and still holds.
-    pub fn hints_left_out_of_cut(&self) -> u64 {
-        self.wanted_cut.map_or(0, |cut| self.tentative.hints_taken_by(cut.at) as u64)
+    /// How many hints this node has taken by the time of a cut, and still holds.
+    pub fn hints_left_out_of_cut(&self, at: Timestamp) -> u64 {
+        self.tentative.hints_taken_by(at) as u64
     }
 
-    /// Whether a backup wants a cut.
-    pub fn keeps_cut(&self) -> bool {
-        self.wanted_cut.is_some()
-    }
-
-    /// The cut of a shard here.
-    pub fn cut_of(&self, shard: ShardId) -> Option<&Cut> {
-        self.groups.get(&shard.group())?.cut.as_ref()
+    /// The cut of a shard here as of this time.
+    pub fn cut_of(&self, shard: ShardId, at: Timestamp) -> Option<&Cut> {
+        self.groups.get(&shard.group())?.cuts.iter().find(|cut| cut.at() == at)
     }
 }

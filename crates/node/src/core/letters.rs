@@ -55,6 +55,7 @@ impl Core {
                 }
                 Letter::Memory(bytes) => self.memory.set_elsewhere(from, bytes),
                 Letter::Cut(at) => self.cut(at),
+                Letter::EndCut(at) => self.end_cut(at),
                 Letter::Follows(is_on) => self.follow_changes(from, is_on),
                 Letter::FollowedSince(times) => self.followed_at_sibling(times),
                 Letter::ChangedUpTo(times) => self.changed.reported(times),

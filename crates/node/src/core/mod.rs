@@ -78,7 +78,7 @@ use crate::coordinator::Coordinator;
 use crate::core::batching::Batching;
 use crate::core::busy::BusyReports;
 use crate::core::changed_keys::ChangedKeys;
-use crate::core::cuts::WantedCut;
+use crate::core::cuts::WantedCuts;
 use crate::core::disk_health::DiskHealth;
 use crate::core::disk_jobs::Purpose;
 use crate::core::letters::{CoreState, HeldFrames};
@@ -158,7 +158,7 @@ pub struct Core {
     rebuilding: RebuildingReplicas,
     digests: Digests,
     comings: Comings,
-    wanted_cut: Option<WantedCut>,
+    wanted_cuts: WantedCuts,
     /// How often a leader has named entries that a replica here had acknowledged and does not have.
     proofs_of_loss: u32,
     dirty: GroupSet,
@@ -259,6 +259,10 @@ impl Core {
             Input::Cut { at } => {
                 self.outbox.post_to_all(|| Letter::Cut(at));
                 self.cut(at);
+            }
+            Input::EndCut { at } => {
+                self.outbox.post_to_all(|| Letter::EndCut(at));
+                self.end_cut(at);
             }
             Input::Stop => {
                 if self.layout.is_first() {
@@ -553,7 +557,7 @@ impl Core {
         self.with_tentative(|tentative, ctx| tentative.tick(ctx));
         self.tell_decided();
         self.look_at_snapshots();
-        self.go_past_cut();
+        self.go_past_cuts();
         self.stop_if_done();
         if self.layout.is_first() {
             self.show_view();

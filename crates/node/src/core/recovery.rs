@@ -200,7 +200,7 @@ impl Core {
             rebuilding,
             digests: Digests::default(),
             comings: Comings::default(),
-            wanted_cut: None,
+            wanted_cuts: BTreeMap::new(),
             proofs_of_loss: 0,
             unsealed: GroupSet::default(),
             awaited: GroupSet::default(),

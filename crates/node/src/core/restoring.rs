@@ -10,10 +10,14 @@
 
 use crate::consensus::founding_point;
 use crate::state_machine::StateMachine;
+use bytes::Bytes;
+use directory::Change;
 use directory::founding::{FoundingSet, StoredFounding};
 use directory::map::{ShardMap, ShardPlacement};
+use proto::hlc::Timestamp;
 use proto::ids::{GroupId, Incarnation, LogIndex, NodeId, ReplicaId, ReplicaNumber, Term};
-use proto::peer::SnapshotPoint;
+use proto::log_entry::LogEntry;
+use proto::peer::{ConsensusEntry, EntryKind, SnapshotPoint};
 use storage::disk::{Disk, DiskError};
 use storage::folder::{self, Folder, Phase};
 use storage::identity::{self, Identity};
@@ -48,13 +52,14 @@ pub fn empty_shard(place: &ShardPlacement) -> StateMachine {
 
 /// Fills an empty folder. `state_of` returns the state with which a shard begins
 /// ([`StateMachine::take_over`]). It is called for one shard after the other, in the order of the
-/// slots.
+/// slots. The cluster applies `changes` to its directory at its first start.
 ///
 /// # Errors
 /// The disk failed, or a state could not be had. The folder is then of no use.
 pub fn restore<E>(
     disk: &mut dyn Disk,
     set: FoundingSet,
+    changes: &[Change],
     segment_sizes: SegmentSizes,
     mut state_of: impl FnMut(&ShardPlacement) -> Result<StateMachine, E>,
 ) -> Result<(), RestoreError<E>> {
@@ -73,6 +78,7 @@ pub fn restore<E>(
         let state = HardState { term: point.term, vote: ReplicaId(0), commit: point.index };
         log.push(Record::HardState { group, state });
     }
+    push_changes(&mut log, changes);
     if let Some((batch, ops)) = log.seal() {
         storage::disk::run(disk, &ops).map_err(RestoreError::folder)?;
         log.completed(batch);
@@ -80,6 +86,23 @@ pub fn restore<E>(
     let founding = StoredFounding { set, founded: true }.encode();
     let identity = Identity { cluster, node, incarnation, cores: 1, founding };
     identity::store(disk, &identity).map_err(RestoreError::folder)
+}
+
+/// Begins the directory's log with committed changes. A snapshot would also fix the node's
+/// addresses, which are only known at its first start.
+fn push_changes(log: &mut Log, changes: &[Change]) {
+    let (group, replica) = (GroupId::DIRECTORY, ReplicaId::of(ReplicaNumber::FOUNDER, NODE));
+    let SnapshotPoint { index: founded, term, .. } = founding_point(vec![replica]);
+    let entry = |(change, index): (&Change, u64)| {
+        let entry = LogEntry::Directory { proposed: Timestamp::ZERO, change: change.encode() };
+        let data = postcard::to_stdvec(&entry).expect("writing to memory cannot fail").into();
+        ConsensusEntry { index: LogIndex(index), term, kind: EntryKind::Normal, data, context: Bytes::new() }
+    };
+    let entries: Vec<ConsensusEntry> = changes.iter().zip(founded.0 + 1..).map(entry).collect();
+    let Some(commit) = entries.last().map(|entry| entry.index) else { return };
+    log.push(Record::Born { group, replica });
+    log.push(Record::Entries { group, entries });
+    log.push(Record::HardState { group, state: HardState { term, vote: ReplicaId(0), commit } });
 }
 
 /// Writes a shard as a snapshot of the new cluster. Returns its place in the new log.

@@ -7,6 +7,7 @@ use super::report::Probe;
 use super::status::{Status, Whereabouts};
 use crate::consensus::View;
 use crate::group::cut::Cut;
+use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex, ShardId};
 use proto::ops::Read;
 use proto::reply::Reply;
@@ -73,10 +74,10 @@ impl<C: Borrow<Core>> WholeNode<C> {
         self.of(self.first().routing.shard_of(slot_of(key)).group()).where_key(key)
     }
 
-    /// The cut of a shard.
-    pub fn cut_of(&self, shard: ShardId) -> Option<&Cut> {
+    /// The cut of a shard as of this time.
+    pub fn cut_of(&self, shard: ShardId, at: Timestamp) -> Option<&Cut> {
         self.first().routing.placement(shard)?;
-        self.of(shard.group()).cut_of(shard)
+        self.of(shard.group()).cut_of(shard, at)
     }
 
     /// Everything that `quartet status` shows.

@@ -54,44 +54,50 @@ impl Cut {
 impl Group {
     /// Wants the state as of this time, unless the group is later already.
     pub(crate) fn want_cut(&mut self, at: Timestamp) {
-        if self.cut.as_ref().is_none_or(|cut| cut.at() != at) {
-            self.cut = Some(if self.machine.last() > at { Cut::Missed(at) } else { Cut::Wanted(at) });
+        if self.cuts.iter().all(|cut| cut.at() != at) {
+            self.cuts.push(if self.machine.last() > at { Cut::Missed(at) } else { Cut::Wanted(at) });
         }
     }
 
-    /// Keeps the state if the entry that comes next is later than a cut that is wanted.
+    /// Keeps the state for each wanted cut that is earlier than the entry that comes next.
     pub(super) fn keep_cut(&mut self, next: LogIndex, data: &[u8], ctx: &GroupContext<'_>) {
-        let Some(Cut::Wanted(at)) = self.cut else { return };
-        let comes = match ctx.planted.is(Planted::CutByOwnClock) {
-            true => Timestamp::from_wall_ms(ctx.now.wall_ms),
-            false => self.machine.time_of(data),
-        };
-        // A part that waits belongs to the state if its transaction was committed by then.
-        if comes > at && !self.machine.awaits_outcome(data, at) {
-            let index = LogIndex(next.0 - 1);
-            let point = SnapshotPoint { index, ..self.point() };
-            let content = self.machine.freeze();
-            let kept = KeptState { at, point, content, resolved_later: 0 };
-            self.cut = Some(Cut::Kept(Box::new(kept)));
+        for position in 0..self.cuts.len() {
+            let Cut::Wanted(at) = self.cuts[position] else { continue };
+            let comes = match ctx.planted.is(Planted::CutByOwnClock) {
+                true => Timestamp::from_wall_ms(ctx.now.wall_ms),
+                false => self.machine.time_of(data),
+            };
+            // A part that waits belongs to the state if its transaction was committed by then.
+            if comes > at && !self.machine.awaits_outcome(data, at) {
+                let index = LogIndex(next.0 - 1);
+                let point = SnapshotPoint { index, ..self.point() };
+                let content = self.machine.freeze();
+                let kept = KeptState { at, point, content, resolved_later: 0 };
+                self.cuts[position] = Cut::Kept(Box::new(kept));
+            }
         }
     }
 
-    /// Counts an entry that has resolved a tentative write, if the write was taken before the cut
-    /// that is kept.
+    /// Counts an entry that has resolved a tentative write, for each kept cut that is later than
+    /// the write.
     pub(super) fn count_left_out(&mut self, data: &[u8], applied: &Applied) {
-        if let Some(Cut::Kept(kept)) = &mut self.cut
-            && let Applied::Tentative { verdict: Verdict::Applied | Verdict::Superseded(_), .. } = applied
-            && let Ok(LogEntry::Tentative { operation, .. }) = postcard::from_bytes(data)
-            && operation.time <= kept.at
-        {
-            kept.resolved_later += 1;
+        for cut in &mut self.cuts {
+            if let Cut::Kept(kept) = cut
+                && let Applied::Tentative { verdict: Verdict::Applied | Verdict::Superseded(_), .. } = applied
+                && let Ok(LogEntry::Tentative { operation, .. }) = postcard::from_bytes(data)
+                && operation.time <= kept.at
+            {
+                kept.resolved_later += 1;
+            }
         }
     }
 
     /// A snapshot has replaced the state.
     pub(crate) fn miss_cut(&mut self) {
-        if let Some(Cut::Wanted(at)) = self.cut {
-            self.cut = Some(Cut::Missed(at));
+        for cut in &mut self.cuts {
+            if let Cut::Wanted(at) = *cut {
+                *cut = Cut::Missed(at);
+            }
         }
     }
 }

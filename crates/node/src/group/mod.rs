@@ -145,8 +145,8 @@ pub struct Group {
     pub expired_keys: u64,
     /// Entries applied since the simulator last took them; `None` outside of it.
     pub recorded: Option<Vec<AppliedEntry>>,
-    /// The state as of one time, if a backup wants it.
-    pub cut: Option<cut::Cut>,
+    /// The states that backups want, each as of its time.
+    pub cuts: Vec<cut::Cut>,
     /// The clients that wait for an element, if this replica leads.
     pub waiting_pops: WaitingPops,
     /// Messages of transactions that have taken effect, if this replica leads.
@@ -207,7 +207,7 @@ impl Group {
             applied_count: 0,
             expired_keys: 0,
             recorded: None,
-            cut: None,
+            cuts: Vec::new(),
             waiting_pops: WaitingPops::default(),
             published: Vec::new(),
             steps: Vec::new(),

@@ -76,8 +76,10 @@ pub(crate) enum Letter {
     Leader(GroupId, Term, NodeId),
     /// The sender's shards have so many bytes of data.
     Memory(u64),
-    /// The cut that a backup wants.
-    Cut(Option<Timestamp>),
+    /// A backup wants this cut.
+    Cut(Timestamp),
+    /// It does not need the cut any more.
+    EndCut(Timestamp),
     /// Whether clients of the sender want to know which keys change.
     Follows(bool),
     /// The sender will tell all changes of these shards after these times.

@@ -136,7 +136,7 @@ const SYNTAX: &[(&str, &str)] = &[
     ("pubsub|shardchannels", "[pattern]"),
     ("pubsub|shardnumsub", "[shardchannel...]"),
     ("punsubscribe", "[pattern...]"),
-    ("quartet|backup", "BEGIN [time] | STATE | READ shard offset | END"),
+    ("quartet|backup", "KEEP [time] | BEGIN [time] | STATE [time] | READ shard offset [time] | END [time]"),
     ("quartet|fault", "[action...]"),
     ("quartet|member", "DRAIN node | KEEP node | REMOVE node [FORCE] | ZONE node name"),
     ("quartet|plan", "[PAUSE | RESUME]"),

@@ -109,6 +109,7 @@ impl World {
                 Err(failure) => return self.fail(failure),
                 Ok(is_whole) => {
                     let is_over = is_whole || self.now() >= under_way.begun.after(PATIENCE_NS);
+                    let at = under_way.backup.at;
                     if is_whole {
                         self.read_backup(&under_way);
                         self.backups.newest = Some(under_way.backup);
@@ -116,7 +117,7 @@ impl World {
                         self.backups.under_way = Some(under_way);
                     }
                     if is_over {
-                        (0..self.nodes()).for_each(|node| self.enqueue(node, Input::Cut { at: None }));
+                        (0..self.nodes()).for_each(|node| self.enqueue(node, Input::EndCut { at }));
                         if self.plan.is_none() {
                             return;
                         }
@@ -135,7 +136,7 @@ impl World {
         let core = self.machines[*first].core().expect("it serves");
         let (at, count) = (core.first().time_for_cut(LEAD), core.first().directory().map.shards.len());
         self.note(*first, "backup", || format!("as of {at}"));
-        serving.into_iter().for_each(|node| self.enqueue(node, Input::Cut { at: Some(at) }));
+        serving.into_iter().for_each(|node| self.enqueue(node, Input::Cut { at }));
         let backup = Backup { at, shards: BTreeMap::new() };
         let compared = BTreeSet::new();
         self.backups.under_way = Some(UnderWay { backup, count, begun: self.now(), compared });
@@ -147,8 +148,8 @@ impl World {
         for (node, machine) in self.machines.iter().enumerate() {
             let Some(core) = machine.core() else { continue };
             for place in &core.first().directory().map.shards {
-                let Some(Cut::Kept(kept)) = core.cut_of(place.shard) else { continue };
-                if kept.at != backup.at || !compared.insert((node, place.shard)) {
+                let Some(Cut::Kept(kept)) = core.cut_of(place.shard, backup.at) else { continue };
+                if !compared.insert((node, place.shard)) {
                     continue;
                 }
                 let (_, first) =

@@ -93,7 +93,7 @@ fn restore(
     planted: Planted,
 ) -> Result<(), String> {
     let sizes = SegmentSizes { first_bytes: params.segment_bytes, largest_bytes: 4 * params.segment_bytes };
-    let restored = restoring::restore::<Infallible>(disk, set, sizes, |place| {
+    let restored = restoring::restore::<Infallible>(disk, set, &[], sizes, |place| {
         let mut new = restoring::empty_shard(place).with_planted(planted);
         backup.machines().for_each(|(_, old)| new.take_over(&old));
         Ok(new)

@@ -6,7 +6,7 @@
 //! under a temporary name, synced and renamed, so a file with the final name is whole.
 //!
 //! * [`SnapshotWriter`] returns the work in jobs, and the caller sets the pace.
-//! * [`read`] checks every byte.
+//! * [`read`] checks every byte. [`check_blocks`] verifies the checksums without loading the data.
 //! * [`SlotPieces`] and [`SlotAssembler`] carry single slots.
 //! * [`Partial`] keeps the slots that have arrived of a transfer, so that a receiver that was
 //!   killed asks for the rest only.
@@ -22,7 +22,7 @@ mod writer;
 
 pub use partial::Partial;
 pub use pieces::{AssembleError, SlotAssembler, SlotPiece, SlotPieces};
-pub use reader::{Snapshot, read};
+pub use reader::{Snapshot, check_blocks, read};
 pub use writer::SnapshotWriter;
 
 use crate::disk::{Disk, DiskError, DiskOp};

@@ -30,19 +30,7 @@ pub fn read(disk: &mut dyn Disk, group: GroupId, index: LogIndex) -> Result<Snap
     let file = file_name(group, index);
     let damage =
         |offset: u64, why: &str| SnapshotError::Damage { file: file.clone(), offset, why: why.to_owned() };
-    let Some(len_bytes) = disk.len_bytes(&file)? else { return Err(SnapshotError::Missing { file }) };
-    let header = disk.read(&file, 0, FILE_HEADER_BYTES as u64)?;
-    match block::is_file_header(&header, FileKind::Snapshot, group, index) {
-        Ok(true) => {}
-        Ok(false) => return Err(damage(0, "it does not begin like this snapshot")),
-        Err(version) => return Err(SnapshotError::TooNew { file, version }),
-    }
-    let mut blocks = Blocks {
-        file: file.clone(),
-        salt: FileSalt::new(group, index),
-        offset: header.len() as u64,
-        len_bytes,
-    };
+    let mut blocks = open(disk, group, index)?;
     let mut slots: BTreeMap<Slot, (u64, SlotState)> = BTreeMap::new();
     let mut builder: Option<(Slot, u64, SlotBuilder)> = None;
     let mut tables = BytesMut::new();
@@ -83,7 +71,7 @@ pub fn read(disk: &mut dyn Disk, group: GroupId, index: LogIndex) -> Result<Snap
         }
     };
     let end = blocks.offset;
-    if end != len_bytes {
+    if end != blocks.len_bytes {
         return Err(damage(end, "bytes follow its footer"));
     }
     if builder.is_some() || footer.point.index != index || footer.tables_bytes != tables.len() as u64 {
@@ -101,6 +89,41 @@ pub fn read(disk: &mut dyn Disk, group: GroupId, index: LogIndex) -> Result<Snap
         return Err(damage(offset, &format!("slot {slot} is not in the footer")));
     }
     Ok(Snapshot { point: footer.point, slots: found, tables: tables.freeze() })
+}
+
+/// Checks that a file is the complete snapshot of this group and index, and that every block has
+/// its checksum. Holds one block in memory at a time. Blocking.
+///
+/// # Errors
+/// [`SnapshotError`].
+pub fn check_blocks(disk: &mut dyn Disk, group: GroupId, index: LogIndex) -> Result<(), SnapshotError> {
+    let mut blocks = open(disk, group, index)?;
+    let why = loop {
+        match blocks.next(disk)? {
+            None => break "its bytes are not what was written",
+            Some((header, _)) if header.kind != BlockKind::Footer => {}
+            Some(_) if blocks.offset == blocks.len_bytes => return Ok(()),
+            Some(_) => break "bytes follow its footer",
+        }
+    };
+    Err(SnapshotError::Damage { file: blocks.file, offset: blocks.offset, why: why.to_owned() })
+}
+
+/// Checks the file's header, and returns the blocks behind it.
+fn open(disk: &mut dyn Disk, group: GroupId, index: LogIndex) -> Result<Blocks, SnapshotError> {
+    let file = file_name(group, index);
+    let Some(len_bytes) = disk.len_bytes(&file)? else { return Err(SnapshotError::Missing { file }) };
+    let header = disk.read(&file, 0, FILE_HEADER_BYTES as u64)?;
+    match block::is_file_header(&header, FileKind::Snapshot, group, index) {
+        Ok(true) => {
+            Ok(Blocks { file, salt: FileSalt::new(group, index), offset: header.len() as u64, len_bytes })
+        }
+        Ok(false) => {
+            let why = "it does not begin like this snapshot".to_owned();
+            Err(SnapshotError::Damage { file, offset: 0, why })
+        }
+        Err(version) => Err(SnapshotError::TooNew { file, version }),
+    }
 }
 
 /// Reads the blocks of a file, one after the other.

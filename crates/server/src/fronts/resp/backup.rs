@@ -4,15 +4,22 @@
 //! The command line asks all nodes to keep the state as of the same time, and reads each shard from
 //! one of them. A reader names the offset that it has come to. So it may ask again if an answer was
 //! lost, and go on at another node from the beginning.
+//!
+//! A backup is identified by its time, so several can run at once. KEEP starts or renews one.
+//! Command lines of earlier versions start with BEGIN and name no time afterwards: such commands
+//! refer to the latest BEGIN, which also ends the one before it.
 
 use super::context::Context;
 use bytes::{Bytes, BytesMut};
-use node::core::Core;
+use directory::state::PROTOCOL_SETTING;
 use node::group::cut::{Cut, KeptState};
 use node::io::Input;
 use proto::hlc::Timestamp;
 use proto::ids::ShardId;
+use proto::limits::{BACKUP_LEASE_MS, MAX_BACKUPS};
 use proto::reply::Reply;
+use proto::time::Mono;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 use storage::disk::DiskOp;
@@ -22,11 +29,27 @@ use storage::snapshot::SnapshotWriter;
 const LEAD: Duration = Duration::from_millis(500);
 /// About how many bytes one answer has. The node does nothing else while it encodes them.
 const ANSWER_BYTES: usize = 1024 * 1024;
-const USAGE: &str = "ERR use QUARTET BACKUP BEGIN [time], QUARTET BACKUP STATE, QUARTET BACKUP READ shard offset or QUARTET BACKUP END";
+const USAGE: &str =
+    "ERR use QUARTET BACKUP KEEP [time], BEGIN [time], STATE [time], READ shard offset [time] or END [time]";
+const NOT_KEPT: &str =
+    "ERR this node keeps no such state: it has restarted, or the backup was not renewed in time";
+
+/// The backups in progress at this node. The front that ran the latest command has them all.
+#[derive(Debug, Default)]
+pub(crate) struct Backups {
+    leases: BTreeMap<Timestamp, Lease>,
+    /// The time of the latest BEGIN.
+    begun: Option<Timestamp>,
+}
+
+#[derive(Debug, Default)]
+struct Lease {
+    until: Mono,
+    reading: Option<Reading>,
+}
 
 /// The shard that is being read.
-pub(crate) struct Reading {
-    at: Timestamp,
+struct Reading {
     shard: ShardId,
     writer: SnapshotWriter,
     /// The newest answer, and where in the file it begins.
@@ -35,7 +58,22 @@ pub(crate) struct Reading {
 
 impl fmt::Debug for Reading {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Reading").field("at", &self.at).field("shard", &self.shard).finish_non_exhaustive()
+        f.debug_struct("Reading").field("shard", &self.shard).finish_non_exhaustive()
+    }
+}
+
+impl Backups {
+    /// Takes over those of another core's front.
+    pub(super) fn collect(&mut self, other: &mut Backups) {
+        self.leases.append(&mut other.leases);
+        self.begun = self.begun.or(other.begun.take());
+    }
+
+    /// Forgets the backups that were not renewed. The cores release their states by themselves.
+    pub(super) fn expire(&mut self, now: Mono) {
+        if !self.leases.is_empty() {
+            self.leases.retain(|_, lease| now < lease.until);
+        }
     }
 }
 
@@ -43,35 +81,71 @@ pub(super) fn run(argv: &[Bytes], context: &mut Context<'_>) -> Reply {
     let what = argv.get(2).map(|word| word.to_ascii_lowercase()).unwrap_or_default();
     let numbers: Option<Vec<u64>> =
         argv.iter().skip(3).map(|word| std::str::from_utf8(word).ok()?.parse().ok()).collect();
+    let begun = context.shared.backups.begun;
+    let named = |time: &[u64]| time.first().map(|at| Timestamp(*at));
+    let meant = |time: &[u64]| named(time).or(begun).unwrap_or_default();
     match (&what[..], numbers.as_deref()) {
-        (b"begin", Some(given @ ([] | [_]))) => {
-            let at = given.first().map_or_else(|| context.core.time_for_cut(LEAD), |at| Timestamp(*at));
-            context.shared.orders.push(Input::Cut { at: Some(at) });
-            Reply::Int(i64::try_from(at.0).unwrap_or(i64::MAX))
+        (b"keep", Some(time @ ([] | [_]))) => {
+            keep(named(time).unwrap_or_else(|| unused_time(context)), context)
         }
-        (b"state", Some([])) => state(context),
-        (b"read", Some(&[shard, offset])) => {
-            read(ShardId(u32::try_from(shard).unwrap_or(u32::MAX)), offset, context)
+        (b"begin", Some(time @ ([] | [_]))) => {
+            let at = named(time).unwrap_or_else(|| unused_time(context));
+            if let Some(before) = context.shared.backups.begun.replace(at).filter(|before| *before != at) {
+                end(before, context);
+            }
+            keep(at, context)
         }
-        (b"end", Some([])) => {
-            context.shared.reading = None;
-            context.shared.orders.push(Input::Cut { at: None });
+        (b"state", Some(time @ ([] | [_]))) => state(meant(time), context),
+        (b"read", Some([shard, offset, time @ ..])) if time.len() <= 1 => {
+            read(meant(time), ShardId(u32::try_from(*shard).unwrap_or(u32::MAX)), *offset, context)
+        }
+        (b"end", Some(time @ ([] | [_]))) => {
+            end(meant(time), context);
             Reply::OK
         }
         _ => Reply::error(USAGE),
     }
 }
 
-/// What this node has of the cut.
-fn state(context: &Context<'_>) -> Reply {
-    let (node, map) = (context.node(), &context.core.directory().map);
-    let shards = map.shards.iter().filter_map(|place| {
-        let cut = node.cut_of(place.shard)?;
+/// A time for a new backup. Backups are named by the millisecond, so each gets its own.
+fn unused_time(context: &Context<'_>) -> Timestamp {
+    let mut at = context.core.time_for_cut(LEAD);
+    while context.shared.backups.leases.contains_key(&at) {
+        at = Timestamp::from_wall_ms(at.wall_ms() + 1);
+    }
+    at
+}
+
+/// Starts or renews the backup as of this time, and returns the time.
+fn keep(at: Timestamp, context: &mut Context<'_>) -> Reply {
+    let leases = &mut context.shared.backups.leases;
+    if leases.len() >= MAX_BACKUPS && !leases.contains_key(&at) {
+        return Reply::error(format!(
+            "ERR {MAX_BACKUPS} backups are already in progress; try again when one has finished (an interrupted one counts for {} s)",
+            BACKUP_LEASE_MS / 1000
+        ));
+    }
+    leases.entry(at).or_default().until = context.now.mono + Duration::from_millis(BACKUP_LEASE_MS);
+    context.shared.orders.push(Input::Cut { at });
+    Reply::Int(i64::try_from(at.0).unwrap_or(i64::MAX))
+}
+
+fn end(at: Timestamp, context: &mut Context<'_>) {
+    context.shared.backups.leases.remove(&at);
+    context.shared.orders.push(Input::EndCut { at });
+}
+
+/// What this node has of the cut, and the cluster's settings.
+fn state(at: Timestamp, context: &Context<'_>) -> Reply {
+    let node = context.node();
+    let (directory_index, directory) = node.first().directory_copy();
+    let shards = directory.map.shards.iter().filter_map(|place| {
+        let cut = node.cut_of(place.shard, at)?;
         let mut shown = serde_json::json!({
             "shard": place.shard.0,
             "first_slot": place.first_slot.0,
             "last_slot": place.last_slot.0,
-            "at": cut.at().0,
+            "at": at.0,
             "state": match cut {
                 Cut::Wanted(_) => "waits",
                 Cut::Missed(_) => "missed",
@@ -82,43 +156,44 @@ fn state(context: &Context<'_>) -> Reply {
             shown["index"] = kept.point.index.0.into();
             shown["keys"] = kept.content.keys().into();
             shown["digest"] = format!("{:032x}", kept.content.digest()).into();
-            shown["left_out"] = node.of(place.shard.group()).left_out_of_cut(place.shard).into();
+            shown["left_out"] = node.of(place.shard.group()).left_out_of_cut(place.shard, at).into();
         }
         Some(shown)
     });
+    let mut settings = directory.settings.clone();
+    settings.remove(PROTOCOL_SETTING);
     let all = serde_json::json!({
         "node": context.core.node().0,
         "shards": shards.collect::<Vec<_>>(),
         "undecided": node.undecided(),
-        "hints_left_out": node.cores().map(Core::hints_left_out_of_cut).sum::<u64>(),
-        "replicas": map.replication_factor,
-        "count": map.shards.len(),
+        "hints_left_out": node.cores().map(|core| core.hints_left_out_of_cut(at)).sum::<u64>(),
+        "replicas": directory.map.replication_factor,
+        "count": directory.map.shards.len(),
+        "settings": settings,
+        "directory_index": directory_index.0,
     });
     Reply::Bulk(Bytes::from(all.to_string()))
 }
 
-/// The bytes of a shard's file from this offset on; none at its end.
-fn read(shard: ShardId, offset: u64, context: &mut Context<'_>) -> Reply {
+/// The bytes of a shard's file from this offset on; none at its end. Reading renews the backup.
+fn read(at: Timestamp, shard: ShardId, offset: u64, context: &mut Context<'_>) -> Reply {
     let node = context.node();
-    let Some(Cut::Kept(kept)) = node.cut_of(shard) else {
-        return Reply::error("ERR this node keeps no such state; see QUARTET BACKUP STATE");
+    let (Some(Cut::Kept(kept)), Some(lease)) =
+        (node.cut_of(shard, at), context.shared.backups.leases.get_mut(&at))
+    else {
+        return Reply::error(NOT_KEPT);
     };
-    let KeptState { at, point, content, .. } = &**kept;
-    // As long as somebody reads, the nodes keep what they have.
-    context.shared.orders.push(Input::Cut { at: Some(*at) });
-    let is_at_hand = |reading: &Reading| reading.at == *at && reading.shard == shard;
-    if offset == 0
-        && !context
-            .shared
-            .reading
-            .as_ref()
-            .is_some_and(|reading| is_at_hand(reading) && reading.answer.0 == 0)
-    {
+    lease.until = context.now.mono + Duration::from_millis(BACKUP_LEASE_MS);
+    context.shared.orders.push(Input::Cut { at });
+    let is_at_start =
+        lease.reading.as_ref().is_some_and(|reading| reading.shard == shard && reading.answer.0 == 0);
+    if offset == 0 && !is_at_start {
+        let KeptState { point, content, .. } = &**kept;
         let (slots, tables) = (content.slots.clone(), content.tables.clone());
         let writer = SnapshotWriter::new(shard.group(), point.clone(), slots, tables);
-        context.shared.reading = Some(Reading { at: *at, shard, writer, answer: (0, Bytes::new()) });
+        lease.reading = Some(Reading { shard, writer, answer: (0, Bytes::new()) });
     }
-    let Some(reading) = context.shared.reading.as_mut().filter(|reading| is_at_hand(reading)) else {
+    let Some(reading) = lease.reading.as_mut().filter(|reading| reading.shard == shard) else {
         return Reply::error("ERR another shard was read meanwhile; begin again at offset 0");
     };
     let next = reading.answer.0 + reading.answer.1.len() as u64;

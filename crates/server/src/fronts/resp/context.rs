@@ -1,7 +1,7 @@
 //! The data that a command of the front may read: the node, the clock, the settings, the other
 //! connections.
 
-use super::backup::Reading;
+use super::backup::Backups;
 use super::connection::Connection;
 use super::copies::Copies;
 use super::latency::Latency;
@@ -94,8 +94,8 @@ pub(crate) struct Shared {
     pub copies: Copies,
     /// What this node does, while somebody traces it.
     pub trace: Trace,
-    /// The shard that a backup reads.
-    pub reading: Option<Reading>,
+    /// The backups in progress.
+    pub backups: Backups,
     /// What clients have asked of the core since the last turn, beside data.
     pub orders: Vec<Input>,
 }
@@ -114,7 +114,7 @@ impl Shared {
         self.slow_log.collect(&mut other.slow_log);
         self.latency.collect(&mut other.latency);
         self.trace.collect(&mut other.trace);
-        self.reading = self.reading.take().or(other.reading.take());
+        self.backups.collect(&mut other.backups);
     }
 
     /// Follows what such a command has set at another core.

@@ -36,8 +36,7 @@ struct Turn<'a> {
 impl RespFront {
     /// Accepts, reads, and steps the core with whole commands.
     pub(crate) fn turn(&mut self, registry: &Registry, core: &mut Core, now: Now, scratch: &mut [u8]) {
-        // Whoever read it for a backup is gone.
-        drop(self.shared.reading.take_if(|_| !core.keeps_cut()));
+        self.shared.backups.expire(now.mono);
         self.accept(registry, core, now.mono);
         self.look_at_events(core, now);
         self.admission.tick(!self.line.is_empty(), now.mono);

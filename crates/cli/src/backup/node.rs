@@ -1,0 +1,198 @@
+//! One node as a backup sees it: the `QUARTET BACKUP` commands, and the lease on its state.
+//!
+//! A node releases the state of a backup that is not renewed. Reading a shard elsewhere, uploading
+//! and verifying can all take longer than the lease, so a thread renews it until the backup ends.
+//!
+//! Nodes of earlier versions do not know KEEP. They keep one state, and their commands name no
+//! time.
+
+use crate::reach::Member;
+use crate::access::Access;
+use crate::exit::Failure;
+use crate::reply::json_of;
+use crate::view::View;
+use client::Reply;
+use proto::hlc::Timestamp;
+use proto::key_events;
+use proto::limits::BACKUP_LEASE_MS;
+use serde::Deserialize;
+use std::collections::BTreeMap;
+use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
+use std::sync::{Arc, Mutex};
+use std::thread::JoinHandle;
+use std::time::Duration;
+
+/// After so long without a reply a node counts as unreachable.
+const PATIENCE: Duration = Duration::from_secs(10);
+const RENEW_EVERY: Duration = Duration::from_millis(BACKUP_LEASE_MS / 6);
+
+/// The reply to `QUARTET BACKUP STATE`.
+#[derive(Debug, Default, Deserialize)]
+pub(super) struct State {
+    pub(super) shards: Vec<Kept>,
+    /// Hints that are in no shard's log yet.
+    #[serde(default)]
+    pub(super) hints_left_out: u64,
+    pub(super) replicas: u32,
+    pub(super) count: usize,
+    /// The cluster's settings, and how new this node's copy of them is. Earlier versions send
+    /// neither.
+    pub(super) settings: Option<BTreeMap<String, String>>,
+    pub(super) directory_index: Option<u64>,
+}
+
+/// One shard in that reply.
+#[derive(Clone, Debug, Deserialize)]
+pub(super) struct Kept {
+    pub(super) shard: u32,
+    pub(super) first_slot: u16,
+    pub(super) last_slot: u16,
+    at: u64,
+    pub(super) state: String,
+    #[serde(default)]
+    pub(super) index: u64,
+    #[serde(default)]
+    pub(super) keys: u64,
+    #[serde(default)]
+    pub(super) digest: String,
+    /// Tentative writes that this replica knows, and that were not resolved by then.
+    #[serde(default)]
+    pub(super) left_out: u64,
+}
+
+/// Why a node does not keep its state.
+pub(super) enum NotKept {
+    Unreachable(String),
+    Rejected(String),
+}
+
+pub(super) struct Node {
+    member: Member,
+    /// The same node over another connection, for the thread that renews the lease.
+    twin: Option<Arc<Mutex<Node>>>,
+    /// Whether the latest command got a reply.
+    pub(super) is_reachable: bool,
+    /// Whether it runs a version without KEEP.
+    pub(super) is_old: bool,
+    /// The thread that renews the lease. Dropping the sender makes it end the backup at the node.
+    renewal: Option<(SyncSender<()>, JoinHandle<()>)>,
+}
+
+impl Node {
+    /// All nodes that are up.
+    pub(super) fn all_up(access: &Access, view: &View) -> Result<Vec<Node>, Failure> {
+        let node = |member, twin| Node { member, twin, is_reachable: true, is_old: false, renewal: None };
+        let pairs = Member::all_up(access, view)?.into_iter().zip(Member::all_up(access, view)?);
+        Ok(pairs.map(|(member, twin)| node(member, Some(Arc::new(Mutex::new(node(twin, None)))))).collect())
+    }
+
+    pub(super) fn id(&self) -> u64 {
+        self.member.id
+    }
+
+    /// Makes the node keep its state as of this time, or as of one that it chooses, until
+    /// [`Node::release`]. Returns the time.
+    pub(super) fn keep(&mut self, at: Option<Timestamp>) -> Result<Timestamp, NotKept> {
+        let time: Vec<u64> = at.iter().map(|at| at.0).collect();
+        let mut reply = self.command("KEEP", &time);
+        self.is_old = matches!(&reply, Ok(Reply::Error(text)) if text.starts_with("ERR use QUARTET BACKUP"));
+        if self.is_old {
+            reply = self.command("BEGIN", &time);
+        }
+        let told = |text: String| format!("node {}: {text}", self.id());
+        let at = match reply {
+            Ok(Reply::Int(at)) => Timestamp(at.unsigned_abs()),
+            Ok(Reply::Error(text)) => return Err(NotKept::Rejected(told(text))),
+            Ok(other) => return Err(NotKept::Unreachable(told(format!("unexpected reply {other:?}")))),
+            Err(why) => return Err(NotKept::Unreachable(told(why))),
+        };
+        let (twin, is_old) = (self.twin.clone().expect("a twin starts no backup"), self.is_old);
+        let (stop, stopped) = sync_channel(0);
+        let thread = std::thread::spawn(move || {
+            let mut twin = twin.lock().expect("no thread has panicked");
+            twin.is_old = is_old;
+            while stopped.recv_timeout(RENEW_EVERY) == Err(RecvTimeoutError::Timeout) {
+                twin.control_lease(at, false);
+            }
+            twin.control_lease(at, true);
+        });
+        self.renewal = Some((stop, thread));
+        Ok(at)
+    }
+
+    /// Renews the lease or ends it. If that fails, the node releases the state by itself.
+    fn control_lease(&mut self, at: Timestamp, ends: bool) {
+        // An old node may have gone on to another backup, which either command would end.
+        if self.is_old && self.state(at).shards.is_empty() {
+            return;
+        }
+        let _best_effort = match (ends, self.is_old) {
+            (false, false) => self.command("KEEP", &[at.0]),
+            (false, true) => self.command("BEGIN", &[at.0]),
+            (true, _) => self.command_at("END", &[], at),
+        };
+    }
+
+    /// Lets the node release its state.
+    pub(super) fn release(&mut self) {
+        if let Some((stop, thread)) = self.renewal.take() {
+            drop(stop);
+            if self.is_reachable {
+                let _panic_was_printed = thread.join();
+            }
+        }
+    }
+
+    /// What the node has as of this time; nothing if it does not reply.
+    pub(super) fn state(&mut self, at: Timestamp) -> State {
+        let reply = self.command_at("STATE", &[], at).ok();
+        let mut state: State =
+            reply.and_then(|reply| serde_json::from_str(json_of(&reply).ok()?).ok()).unwrap_or_default();
+        state.shards.retain(|kept| kept.at == at.0);
+        state
+    }
+
+    /// The next bytes of a shard's file; none at its end.
+    pub(super) fn read(&mut self, at: Timestamp, shard: u32, offset: u64) -> Result<bytes::Bytes, String> {
+        match self.command_at("READ", &[shard.into(), offset], at)? {
+            Reply::Bulk(bytes) => Ok(bytes),
+            Reply::Error(text) => Err(text),
+            other => Err(format!("unexpected reply {other:?}")),
+        }
+    }
+
+    /// The cluster setting that an old node shows to clients.
+    pub(super) fn settings_by_config(&mut self) -> Result<BTreeMap<String, String>, String> {
+        let value = match self.call(&[b"CONFIG", b"GET", key_events::SETTING.as_bytes()])? {
+            Reply::Array(mut pair) => pair.pop(),
+            Reply::Map(mut pairs) => pairs.pop().map(|(_, value)| value),
+            other => return Err(format!("unexpected reply {other:?}")),
+        };
+        let value = value.as_ref().map(json_of).transpose()?.filter(|value| !value.is_empty());
+        Ok(value.map(|value| (key_events::SETTING.to_owned(), value.to_owned())).into_iter().collect())
+    }
+
+    /// A command about the backup as of this time.
+    fn command_at(&mut self, name: &str, numbers: &[u64], at: Timestamp) -> Result<Reply, String> {
+        let numbers: Vec<u64> = numbers.iter().copied().chain((!self.is_old).then_some(at.0)).collect();
+        self.command(name, &numbers)
+    }
+
+    fn command(&mut self, name: &str, numbers: &[u64]) -> Result<Reply, String> {
+        let numbers: Vec<String> = numbers.iter().map(u64::to_string).collect();
+        let words = ["QUARTET", "BACKUP", name].into_iter().chain(numbers.iter().map(String::as_str));
+        self.call(&words.map(str::as_bytes).collect::<Vec<_>>())
+    }
+
+    fn call(&mut self, words: &[&[u8]]) -> Result<Reply, String> {
+        let reply = self.member.call(words, PATIENCE);
+        self.is_reachable = reply.is_ok();
+        reply.map_err(|error| error.message)
+    }
+}
+
+impl Drop for Node {
+    fn drop(&mut self) {
+        self.release();
+    }
+}

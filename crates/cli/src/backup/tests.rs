@@ -1,0 +1,224 @@
+//! Directories and buckets keep the same promises: what they reuse is intact, `--keep` stays within
+//! one cluster, and concurrent backups do not disturb each other.
+
+use super::bucket::Bucket;
+use super::folder::Folder;
+use super::repository::{Repository, Reuse, name_of, newest_of, prune};
+use super::s3::mock::{Fault, MODIFIED_MS, Mock};
+use crate::exit::Failure;
+use proto::hlc::Timestamp;
+use server::backup::{self, Files, MANIFEST, Manifest};
+use std::path::{Path, PathBuf};
+use tempfile::TempDir;
+
+const HOUR_MS: u64 = 3_600_000;
+
+/// A real backup, whose files the tests store.
+fn stored() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/stored/backup-1")
+}
+
+fn manifest(cluster: &str) -> Manifest {
+    Manifest { cluster: cluster.to_owned(), ..stored().manifest().unwrap() }
+}
+
+fn time(hour: u64) -> Timestamp {
+    Timestamp::from_wall_ms(MODIFIED_MS + hour * HOUR_MS)
+}
+
+fn name(hour: u64) -> String {
+    name_of(time(hour))
+}
+
+enum Place {
+    Folder(TempDir),
+    Bucket(Mock),
+}
+
+fn places() -> [Place; 2] {
+    [Place::Folder(tempfile::tempdir().unwrap()), Place::Bucket(Mock::start())]
+}
+
+fn bucket(mock: &Mock) -> Bucket {
+    // Several parts for each file.
+    Bucket::new(mock.store(manifest("").shards[0].bytes / 2), "bucket", "shop").unwrap()
+}
+
+impl Place {
+    fn open(&self) -> Box<dyn Repository> {
+        match self {
+            Place::Folder(folder) => Box::new(Folder::open(folder.path()).unwrap()),
+            Place::Bucket(mock) => Box::new(bucket(mock)),
+        }
+    }
+
+    fn change(&self, backup: &str, file: &str, change: impl FnOnce(&mut Vec<u8>)) {
+        match self {
+            Place::Folder(folder) => {
+                let path = folder.path().join(backup).join(file);
+                let mut bytes = std::fs::read(&path).unwrap();
+                change(&mut bytes);
+                std::fs::write(path, bytes).unwrap();
+            }
+            Place::Bucket(mock) => {
+                change(mock.state().objects.get_mut(&format!("shop/{backup}/{file}")).unwrap())
+            }
+        }
+    }
+
+    fn newest_verifies(&self) -> bool {
+        match self {
+            Place::Folder(folder) => {
+                backup::verify(&mut backup::newest(folder.path()).unwrap(), |_| ()).is_ok()
+            }
+            Place::Bucket(mock) => backup::verify(&mut bucket(mock).stored().unwrap(), |_| ()).is_ok(),
+        }
+    }
+
+    fn make(&self, hour: u64, cluster: &str) {
+        let mut repository = self.open();
+        fill(&mut *repository, hour).unwrap();
+        repository.complete(&manifest(cluster)).unwrap();
+    }
+}
+
+/// Begins a backup and stores its files.
+fn fill(repository: &mut dyn Repository, hour: u64) -> Result<(), Failure> {
+    let folder = repository.begin(&name(hour))?;
+    manifest("").shards.iter().try_for_each(|file| {
+        let content = std::fs::read(stored().join(file.name())).unwrap();
+        let mut copy = server::private::create_file(&folder.join(file.name())).unwrap();
+        std::io::Write::write_all(&mut copy, &content).unwrap();
+        repository.take(file)
+    })
+}
+
+#[test]
+fn a_damaged_file_is_not_reused() {
+    let damages: [fn(&mut Vec<u8>); 3] =
+        [|bytes| bytes[40] ^= 1, |bytes| bytes.truncate(10), |bytes| bytes.push(0)];
+    for damage in damages {
+        for place in places() {
+            place.make(1, "a");
+            let files = manifest("a").shards;
+            place.change(&name(1), &files[0].name(), damage);
+            let mut repository = place.open();
+            let folder = repository.begin(&name(2)).unwrap();
+            assert!(matches!(repository.reuse(&name(1), &files[0]), Reuse::Damaged(_)));
+            assert!(!folder.join(files[0].name()).exists());
+            assert_eq!(repository.reuse(&name(0), &files[1]), Reuse::Unavailable);
+            assert_eq!(repository.reuse(&name(1), &files[1]), Reuse::Done);
+        }
+    }
+}
+
+#[test]
+fn a_file_of_another_point_in_the_log_does_not_verify_although_its_checksum_fits() {
+    let (folder, mut file) = (tempfile::tempdir().unwrap(), manifest("").shards.remove(0));
+    let original = stored().join(file.name());
+    assert_eq!(file.check(&stored()), Ok(()));
+    file.index += 1;
+    std::fs::copy(original, folder.path().join(file.name())).unwrap();
+    assert!(file.check(folder.path()).is_err());
+}
+
+#[test]
+fn keep_counts_and_removes_only_readable_backups_of_the_same_cluster() {
+    for place in places() {
+        (1..)
+            .zip(["old", "old", "new", "new", "new", "new"])
+            .for_each(|(hour, cluster)| place.make(hour, cluster));
+        place.change(&name(3), MANIFEST, Vec::clear);
+        let mut repository = place.open();
+        assert_eq!(prune(&mut *repository, &name(6), "new", 2).unwrap(), 3);
+        let names = repository.names().unwrap();
+        assert_eq!(names, [1, 2, 3, 5, 6].map(name));
+        assert_eq!(newest_of(&mut *repository, names, "old").unwrap().0, name(2));
+        // A slow backup that finishes after a later one does not remove itself.
+        prune(&mut *repository, &name(5), "new", 1).unwrap();
+        assert_eq!(repository.names().unwrap(), [1, 2, 3, 5, 6].map(name));
+    }
+}
+
+#[test]
+fn a_second_backup_leaves_a_running_one_alone() {
+    for place in places() {
+        let mut first = place.open();
+        fill(&mut *first, 0).unwrap();
+        place.open().remove_abandoned(time(23)).unwrap();
+        first.complete(&manifest("a")).unwrap();
+        assert!(place.newest_verifies());
+    }
+}
+
+#[test]
+fn what_a_killed_backup_has_left_in_a_directory_is_removed() {
+    let folder = tempfile::tempdir().unwrap();
+    let make = |name: &str| {
+        std::fs::create_dir(folder.path().join(name)).unwrap();
+        folder.path().join(name)
+    };
+    let (killed, without_lock, foreign) =
+        (make(&format!(".unfinished-{}", name(1))), make(".unfinished"), make(".unfinished-notes"));
+    std::fs::write(killed.join("lock"), "").unwrap();
+    let clean = || Folder::open(folder.path()).unwrap().remove_abandoned(time(2)).unwrap();
+    clean();
+    assert!(!killed.exists() && without_lock.exists());
+    for path in [&without_lock, &foreign] {
+        std::fs::File::open(path).unwrap().set_modified(std::time::UNIX_EPOCH).unwrap();
+    }
+    clean();
+    assert!(!without_lock.exists() && foreign.exists());
+}
+
+#[test]
+fn what_a_killed_backup_has_left_in_a_bucket_is_removed_after_a_day() {
+    let mock = Mock::start();
+    let mut complete = bucket(&mock);
+    fill(&mut complete, 0).unwrap();
+    complete.complete(&manifest("a")).unwrap();
+    let before = mock.state().objects.clone();
+    fill(&mut bucket(&mock), 1).unwrap();
+    bucket(&mock).remove_abandoned(time(25)).unwrap();
+    assert_eq!(mock.state().objects, before);
+}
+
+#[test]
+fn a_store_that_ignores_checksums_and_damages_uploads_is_found_out() {
+    for (mut damaged, succeeds) in [(1, true), (usize::MAX, false)] {
+        let mock = Mock::start();
+        mock.inject(move |request| {
+            if request.method == "PUT" && damaged > 0 {
+                damaged -= 1;
+                request.headers.remove("content-md5");
+                request.body[0] ^= 1;
+            }
+            None
+        });
+        let mut repository = bucket(&mock);
+        let made = fill(&mut repository, 1).and_then(|()| repository.complete(&manifest("a")));
+        assert_eq!(made.is_ok(), succeeds, "{made:?}");
+        assert!(!succeeds || Place::Bucket(mock).newest_verifies());
+    }
+}
+
+#[test]
+fn a_multipart_upload_that_the_store_has_forgotten_is_repeated() {
+    let (mock, mut is_first) = (Mock::start(), true);
+    mock.inject(move |request| {
+        let completes = request.method == "POST" && request.query.contains_key("uploadId");
+        (completes && std::mem::take(&mut is_first)).then(|| Fault::Error(404, String::new(), "NoSuchUpload"))
+    });
+    let place = Place::Bucket(mock);
+    place.make(1, "a");
+    assert!(place.newest_verifies());
+}
+
+#[test]
+fn a_manifest_with_impossible_values_is_rejected() {
+    let good = manifest("a");
+    let many = Manifest { shards: vec![good.shards[0].clone(); 20_000], ..good.clone() };
+    for bad in [Manifest { replicas: 0, ..good.clone() }, Manifest { replicas: 99, ..good }, many] {
+        assert!(Manifest::parse(bad.text().as_bytes(), "here").is_err());
+    }
+}
