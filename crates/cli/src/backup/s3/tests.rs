@@ -63,7 +63,8 @@ fn transient_errors_are_retried_with_growing_pauses() {
     for (status, code) in
         [(400, "RequestTimeout"), (503, "SlowDown"), (502, ""), (429, ""), (200, "InternalError")]
     {
-        let mock = failing(8, status, "", code);
+        // Some stores name their region in every error.
+        let mock = failing(8, status, "x-amz-bucket-region: elsewhere\r\n", code);
         assert_eq!(mock.store(4).put("k", b"v").unwrap(), Upload::Confirmed, "{status} {code}");
         let pauses = &mock.state().pauses;
         assert!(pauses.len() == 8 && pauses[0] < Duration::from_secs(1), "{pauses:?}");

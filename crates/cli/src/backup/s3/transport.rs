@@ -138,11 +138,14 @@ impl Transport {
         let retry_after = header(&response, "retry-after").and_then(retry_after);
         let region = header(&response, REGION_HEADER).map(str::to_owned);
         let text = String::from_utf8_lossy(&bytes(response).unwrap_or_default()).into_owned();
-        match region.or_else(|| element(&text, "Region")) {
-            Some(region) if region != self.region && matches!(status, 300..=400) => Error::Permanent(
-                format!("the bucket is in region {region}, not in {}; set AWS_REGION={region}", self.region),
-            ),
-            _ => classify(status, &text, retry_after),
+        let other_region =
+            region.or_else(|| element(&text, "Region")).filter(|region| *region != self.region);
+        match (classify(status, &text, retry_after), other_region) {
+            (Error::Permanent(why), Some(region)) if status <= 400 => Error::Permanent(format!(
+                "{why}; the bucket is in region {region}, not in {}: set AWS_REGION={region}",
+                self.region
+            )),
+            (error, _) => error,
         }
     }
 }
