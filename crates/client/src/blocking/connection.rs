@@ -72,6 +72,19 @@ impl Connection {
         Err(last)
     }
 
+    /// Selects a database on a new connection.
+    pub(crate) fn select(mut self, database: u8, until: Instant) -> Result<Connection, (Failed, String)> {
+        if database == 0 {
+            return Ok(self);
+        }
+        let select = vec![Bytes::from_static(b"SELECT"), Bytes::from(database.to_string())];
+        match self.exchange(&[select], until).map_err(|(_, what)| (Failed::NotSent, what))?.remove(0) {
+            Reply::Error(text) if text.starts_with("ERR DB index") => Err((Failed::Denied, text)),
+            Reply::Error(text) => Err((Failed::NotSent, text)),
+            _ => Ok(self),
+        }
+    }
+
     pub(crate) fn exchange(
         &mut self,
         commands: &[Vec<Bytes>],

@@ -49,18 +49,22 @@ const IDLE_CONNECTIONS: usize = 32;
 /// A handle to a cluster.
 ///
 /// Clones are cheap and share everything: connections, the map of leaders, and the session. `at`,
-/// `max_staleness`, `acks`, `with_deadline` and `in_session` make a clone that differs in this one
-/// point.
+/// `max_staleness`, `acks`, `with_deadline`, `in_session` and `in_database` make a clone that
+/// differs in this one point.
 #[derive(Clone, Debug)]
 pub struct Client {
     shared: Arc<Shared>,
     habits: Habits,
+    database: u8,
 }
+
+/// The address of a node, and the database that a connection to it has selected.
+type Endpoint = (Arc<str>, u8);
 
 #[derive(Debug)]
 struct Shared {
     core: Mutex<Core>,
-    idle: Mutex<HashMap<Arc<str>, Vec<Connection>>>,
+    idle: Mutex<HashMap<Endpoint, Vec<Connection>>>,
     options: Options,
     birth: Instant,
 }
@@ -89,7 +93,7 @@ impl Client {
         let core = Mutex::new(Core::new(&addresses, crate::name::random_name()?)?);
         let habits = Habits::new(options.deadline);
         let shared = Shared { core, idle: Mutex::new(HashMap::new()), options, birth: Instant::now() };
-        Ok(Client { shared: Arc::new(shared), habits })
+        Ok(Client { shared: Arc::new(shared), habits, database: 0 })
     }
 
     /// Makes this client and its clones use only the addresses that it knows now, and none that
@@ -146,6 +150,13 @@ impl Client {
     /// session by themselves.
     pub fn in_session(&self, session: &Session) -> Client {
         self.with(|habits| (habits.session, habits.has_own_session) = (session.clone(), false))
+    }
+
+    /// The same client with operations in this database, 0 to 15. With a higher number every
+    /// operation fails as [`Invalid`](crate::ErrorKind::Invalid).
+    #[must_use]
+    pub fn in_database(&self, database: u8) -> Client {
+        Client { database, ..self.clone() }
     }
 
     /// The session that the operations of this handle belong to.
@@ -337,7 +348,7 @@ impl Client {
                 }
                 Step::Wait(until) => std::thread::sleep(until - shared.now()),
                 Step::Attempt(attempt) => {
-                    let outcome = shared.attempt(&attempt);
+                    let outcome = shared.attempt(&attempt, self.database);
                     let mut core = locked(&shared.core);
                     match outcome {
                         Ok(replies) => running.call.answered(shared.now(), core.routing(), replies),
@@ -366,16 +377,18 @@ impl Shared {
         Mono(0) + self.birth.elapsed()
     }
 
-    fn attempt(&self, attempt: &Attempt) -> Result<Vec<Reply>, (Failed, String)> {
+    fn attempt(&self, attempt: &Attempt, database: u8) -> Result<Vec<Reply>, (Failed, String)> {
         let until = self.birth + (attempt.until - Mono(0));
-        let mut connection = match self.idle_connection(&attempt.to) {
+        let endpoint = (attempt.to.clone(), database);
+        let mut connection = match self.idle_connection(&endpoint) {
             Some(connection) => connection,
-            None => Connection::open_until(&attempt.to, self.options.password.as_deref(), until)?,
+            None => Connection::open_until(&attempt.to, self.options.password.as_deref(), until)?
+                .select(database, until)?,
         };
         match connection.exchange(&attempt.commands, until) {
             Ok(replies) => {
                 let mut idle = locked(&self.idle);
-                let idle = idle.entry(attempt.to.clone()).or_default();
+                let idle = idle.entry(endpoint).or_default();
                 if idle.len() < IDLE_CONNECTIONS {
                     idle.push(connection);
                 }
@@ -383,16 +396,16 @@ impl Shared {
             }
             Err(failed) => {
                 // The other idle connections to this node are likely to be broken too.
-                locked(&self.idle).remove(&attempt.to);
+                locked(&self.idle).retain(|(address, _), _| *address != attempt.to);
                 Err(failed)
             }
         }
     }
 
     /// An idle connection that the node has not closed.
-    fn idle_connection(&self, address: &str) -> Option<Connection> {
+    fn idle_connection(&self, endpoint: &Endpoint) -> Option<Connection> {
         let mut idle = locked(&self.idle);
-        let idle = idle.get_mut(address)?;
+        let idle = idle.get_mut(endpoint)?;
         while let Some(connection) = idle.pop() {
             if connection.is_quiet() {
                 return Some(connection);
