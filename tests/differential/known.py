@@ -186,9 +186,9 @@ def xsetid_below_deleted(case: Case) -> bool:
 
 @hidden
 def restored_active_time(case: Case) -> PartPredicate | None:
-    """DUMP writes streams in the format of Redis 7.0, which has no active time for consumers."""
+    """DUMP writes streams in the format of Redis 7.0, which has no active time. RESTORE uses the seen time for it."""
     if case.named("RESTORE") and case.command.argv[3].startswith(b"\x13") and not case.redis.is_error:
-        return lambda redis, quartet: (redis.kind, quartet.data) == ("~ms", b"-1")
+        return lambda redis, quartet: quartet.kind == "~ms" and (redis.kind == "~ms" or redis.data == b"-1")
     return None
 
 
@@ -259,12 +259,6 @@ def sort_leading_space(case: Case) -> bool:
         b" 1" in earlier.argv[2:] and re.fullmatch("[LR]PUSHX?|LSET|LINSERT|[SZ]ADD|ZINCRBY|[MH]SET", earlier.name)
         for earlier, _ in case.history
     )
-
-
-@effect
-def newer_dump_format(case: Case) -> bool:
-    """RESTORE rejects payloads of RDB versions after 12, which is that of Redis 7.4."""
-    return case.named("RESTORE") and case.command.argv[3][-10:-8] > b"\x0c\x00" and error(case.quartet, "payload version")
 
 
 # Scripts and transactions.
@@ -418,21 +412,6 @@ def forced_claim_deliveries(case: Case) -> PartPredicate | None:
     if case.named("XCLAIM") and case.command.has("FORCE") and case.redis.items:
         return lambda redis, quartet: redis.kind == quartet.kind == ":" and int(redis.data) == int(quartet.data) + 1
     return None
-
-
-@hidden
-def restore_drops_deleted_pending(case: Case) -> PartPredicate | None:
-    """RESTORE rebuilds pending lists with XCLAIM, and so drops the IDs whose entries were deleted from the stream."""
-    if case.named("RESTORE") and case.command.argv[3].startswith(b"\x13") and not case.redis.is_error:
-        return is_shorter_pending_list
-    return None
-
-
-def is_shorter_pending_list(redis: Reply, quartet: Reply) -> bool:
-    if redis.kind == quartet.kind == ":":
-        return int(quartet.data) < int(redis.data)
-    has_idle_times = all("~ms" in (part.kind for part in row.items) for row in redis.items)
-    return len(quartet.items) < len(redis.items) and has_idle_times and all(len(row.items) <= 4 for row in redis.items)
 
 
 @part

@@ -1,4 +1,5 @@
-//! `export`: all keys, or those with a prefix, as lines that `import` reads.
+//! `export`: the keys of all databases and the function libraries, or some of the keys, as lines
+//! that `import` reads.
 //!
 //! Several keys are read at once. A collection of more than one part keeps stdout to itself until
 //! its last line is written, so its lines stand together, and what is in memory stays small.
@@ -13,15 +14,20 @@ use crate::exit::{Exit, Failure};
 use crate::keys::{at_once, beginning_with, each_page};
 use crate::transfer::pages::{Pages, expiries};
 use crate::transfer::progress::{self, Progress};
-use crate::transfer::{Content, Kind, Part, groups, line, quoted};
+use crate::transfer::{Kind, Part, Unread, groups, libraries, line, quoted};
 use crate::view::View;
 use crate::{output, reach};
 use client::blocking::Client;
-use client::core::Command;
+use client::core::{self, Command};
 use client::{Bytes, ErrorKind, Reply};
+use proto::database::Database;
 use proto::hlc::Timestamp;
 use proto::versions::Versions;
+use std::fs::{File, Permissions};
+use std::io;
+use std::os::fd::AsFd;
 use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::PermissionsExt;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// How often a key is read again that is written all the time. Then it is taken as it comes.
@@ -30,54 +36,70 @@ const TRIES: usize = 5;
 const WRITE_BYTES: usize = 64 * 1024;
 
 pub(crate) fn run(arguments: &Export) -> Result<Exit, Failure> {
-    let client = reach::client(&arguments.access)?;
-    let exporter =
-        Exporter { fields_expire: fields_expire(&arguments.access)?, client, out: Mutex::default() };
     let mut progress = Progress::new(true);
+    if let Err(error) = restrict_new_file() {
+        progress.say(format_args!("quartet: cannot make the file readable by its owner only: {error}"));
+    }
+    let client = reach::client(&arguments.access)?;
+    let protocol = protocol(&arguments.access)?;
+    let has_databases = protocol >= Versions::TOGETHER;
+    let databases: Vec<u8> = match arguments.db {
+        Some(database) => vec![database],
+        None if has_databases => (0..).map_while(Database::selected).map(Database::number).collect(),
+        None => vec![0],
+    };
     let prefixes: Vec<&[u8]> = arguments.prefixes.iter().map(|prefix| prefix.as_bytes()).collect();
+    let is_everything = prefixes.is_empty() && arguments.db.is_none();
     let patterns: Vec<Option<Vec<u8>>> = match &prefixes[..] {
         [] => vec![None],
         _ => apart(prefixes).into_iter().map(|prefix| Some(beginning_with(prefix))).collect(),
     };
+    let sources = if is_everything && has_databases { library_sources(&client)? } else { Vec::new() };
+    let mut out = Out::default();
+    sources.iter().for_each(|source| line::write_library(source, &mut out.0));
+    let (out, fields_expire) = (Mutex::new(out), protocol >= Versions::FIELD_EXPIRY);
     let mut count = 0;
-    let done = patterns.iter().try_for_each(|pattern| {
-        each_page(&exporter.client, pattern.as_deref(), |keys| {
-            for was_there in at_once(keys, |key| exporter.export(key)) {
-                count += u64::from(was_there?);
-            }
-            progress.show(format_args!("{} exported", progress::keys(count)));
-            Ok(())
+    let done = databases.into_iter().try_for_each(|database| {
+        let exporter = Exporter { client: client.in_database(database), database, fields_expire, out: &out };
+        patterns.iter().try_for_each(|pattern| {
+            each_page(&exporter.client, pattern.as_deref(), |keys| {
+                for was_there in at_once(keys, |key| exporter.export(key)) {
+                    count += u64::from(was_there?);
+                }
+                progress.show(format_args!("{} exported", progress::keys(count)));
+                Ok(())
+            })
         })
     });
     // What was read whole is of use also if the rest is missing.
-    exporter.written().flush()?;
+    out.into_inner().unwrap_or_else(PoisonError::into_inner).flush()?;
     done?;
-    progress.say(format_args!("{} exported", progress::keys(count)));
-    for line in others(&exporter.client) {
-        progress.say(format_args!("not exported: {line}; a backup has them"));
-    }
+    let libraries = progress::and_libraries(sources.len() as u64);
+    progress.say(format_args!("{} exported{libraries}", progress::keys(count)));
     Ok(Exit::Done)
 }
 
-/// Whether the cluster has a version in which fields of hashes expire.
-fn fields_expire(access: &Access) -> Result<bool, Failure> {
-    let status = reach::ask(access, &[b"QUARTET", b"STATUS"], reach::Kind::Question)?;
-    Ok(View::from_reply(&status).map_err(Failure::bad_input)?.protocol >= Versions::FIELD_EXPIRY)
+/// If stdout is an empty file, as after `> FILE`, takes away the permissions of group and others.
+/// A file with content is being appended to, and keeps the mode that its owner chose.
+fn restrict_new_file() -> io::Result<()> {
+    let file = File::from(io::stdout().as_fd().try_clone_to_owned()?);
+    let metadata = file.metadata()?;
+    let mode = metadata.permissions().mode();
+    if metadata.is_file() && metadata.len() == 0 && mode & 0o077 != 0 {
+        file.set_permissions(Permissions::from_mode(mode & 0o700))?;
+    }
+    Ok(())
 }
 
-/// The other databases that have keys, in words.
-fn others(client: &Client) -> Vec<String> {
-    let text = match client.execute(&["INFO", "keyspace"]) {
-        Ok(Reply::Verbatim(_, text)) => text,
-        Ok(Reply::Bulk(text)) => String::from_utf8_lossy(&text).into_owned(),
-        _ => return Vec::new(),
-    };
-    let other = |line: &str| {
-        let (database, figures) = line.strip_prefix("db")?.split_once(":keys=")?;
-        let keys = figures.split(',').next()?;
-        (database != "0").then(|| format!("database {database} with {keys} keys"))
-    };
-    text.lines().filter_map(other).collect()
+/// The protocol version of the cluster.
+fn protocol(access: &Access) -> Result<u8, Failure> {
+    let status = reach::ask(access, &[b"QUARTET", b"STATUS"], reach::Kind::Question)?;
+    Ok(View::from_reply(&status).map_err(Failure::bad_input)?.protocol)
+}
+
+fn library_sources(client: &Client) -> Result<Vec<Bytes>, Failure> {
+    let list = Command::without_key(crate::transfer::words(libraries::LIST), core::Access::Read)?;
+    libraries::sources(client.perform(list)?.reply).map_err(Failure::bad_input)
 }
 
 /// The prefixes without those that begin with another one, whose keys would come twice.
@@ -93,10 +115,12 @@ fn apart(mut prefixes: Vec<&[u8]>) -> Vec<&[u8]> {
     apart
 }
 
-struct Exporter {
+/// Exports keys of one database.
+struct Exporter<'a> {
     client: Client,
+    database: u8,
     fields_expire: bool,
-    out: Mutex<Out>,
+    out: &'a Mutex<Out>,
 }
 
 /// Whole lines on their way to stdout.
@@ -114,7 +138,7 @@ impl Out {
     }
 }
 
-impl Exporter {
+impl Exporter<'_> {
     fn written(&self) -> MutexGuard<'_, Out> {
         self.out.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -132,10 +156,15 @@ impl Exporter {
             };
             let (Some(kind), Reply::Int(expiry @ -1..)) = (kind, expiry) else { return Ok(false) };
             let expires_at_ms = u64::try_from(expiry).ok();
-            match self.export_value(&key, kind, expires_at_ms, version, tries_left == 0)? {
-                Found::Whole => return Ok(true),
-                Found::Gone => return Ok(false),
-                Found::Changed => {}
+            match self.export_value(&key, kind, expires_at_ms, version, tries_left == 0) {
+                Ok(Found::Whole) => return Ok(true),
+                Ok(Found::Gone) => return Ok(false),
+                Ok(Found::Changed) => {}
+                Err(Unread::Rejected(why)) if why.starts_with(WRONG_TYPE) => {}
+                Err(Unread::Rejected(why)) => {
+                    return Err(Failure::bad_input(format!("{}: {why}", quoted(&key))));
+                }
+                Err(Unread::Failed(failure)) => return Err(failure),
             }
         }
         let why = format!("{} changes its type all the time; export it again", quoted(&key));
@@ -150,9 +179,9 @@ impl Exporter {
         expires_at_ms: Option<u64>,
         version: Timestamp,
         takes_any: bool,
-    ) -> Result<Found, Failure> {
+    ) -> Result<Found, Unread> {
         let mut pages = Pages::of(key.clone(), kind);
-        let mut out = None;
+        let (mut out, database) = (None, u64::from(self.database));
         let mut number = 0;
         while let Some(question) = pages.question() {
             let (reply, found) = self.ask(question)?;
@@ -164,25 +193,22 @@ impl Exporter {
                 // The first line of the next try replaces those that are written already.
                 return Ok(Found::Changed);
             }
-            let content = pages.answered(reply);
-            let content = content.map_err(|why| Failure::bad_input(format!("{}: {why}", quoted(key))))?;
-            let Some(content) = content else { continue };
+            let Some(content) = pages.answered(reply).map_err(Unread::Rejected)? else { continue };
             let expiries = match self.fields_expire {
                 true => expiries(key, &content, |question| self.ask(question).map(|(reply, _)| reply))?,
                 false => None,
             };
             for content in [content].into_iter().chain(expiries) {
                 number += 1;
-                let part = Part { key: key.clone(), number, expires_at_ms, content, line: None };
+                let part = Part { database, key: key.clone(), number, expires_at_ms, content, line: None };
                 out.get_or_insert_with(|| self.written()).add(&part)?;
             }
         }
         if kind == Kind::Stream {
-            let groups = groups::read(key, |question| self.ask(question).map(|(reply, _)| reply))?;
-            if !groups.is_empty() {
+            let state = groups::read(key, &mut |question| self.ask(question).map(|(reply, _)| reply))?;
+            for content in state.contents {
                 number += 1;
-                let content = Content::Groups(groups);
-                let part = Part { key: key.clone(), number, expires_at_ms, content, line: None };
+                let part = Part { database, key: key.clone(), number, expires_at_ms, content, line: None };
                 out.get_or_insert_with(|| self.written()).add(&part)?;
             }
         }

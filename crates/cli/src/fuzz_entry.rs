@@ -13,8 +13,8 @@ pub fn cart(bytes: &[u8]) {
     crate::cart::read_all(bytes);
 }
 
-/// Reads lines of an export, or an RDB file, as `import` does. What was read is the same once it
-/// was exported.
+/// Reads lines of an export, an RDB file, an AOF or its manifest, as `import` does. What was read
+/// is the same once it was exported.
 pub fn import_file(bytes: &[u8]) {
     crate::import::read_all(bytes);
 }

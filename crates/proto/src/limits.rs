@@ -368,3 +368,10 @@ pub const MAX_IMPORT_PACKED_BYTES: usize = 64 * 1024 * 1024;
 pub const MAX_IMPORT_WAITING_BYTES: usize = 64 * 1024 * 1024;
 /// What `quartet import` could not take and lists at its end. It only counts the rest.
 pub const MAX_IMPORT_REMARKS: usize = 1_000;
+/// Entries of one stream that `quartet import` holds in memory until it has read the stream's
+/// consumer groups. Further entries go to a temporary file.
+pub const MAX_IMPORT_HELD_BYTES: usize = 64 * 1024 * 1024;
+/// Databases that `quartet import` tries with SELECT on a running server, or replays from an AOF.
+pub const MAX_IMPORT_DATABASES: u64 = 4_096;
+/// A stream that RESTORE has unpacked from its payload. It is one log entry, so it fits a frame.
+pub const MAX_RESTORED_STREAM_BYTES: usize = 96 * 1024 * 1024;

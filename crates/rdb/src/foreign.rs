@@ -1,5 +1,5 @@
-//! Passes over what Quartet has no place for: the values of modules. They can only be passed over
-//! piece by piece, because no length stands before them.
+//! Skips what Quartet does not support: the data of modules, and arrays. They are skipped piece by
+//! piece, because no length precedes them.
 
 use crate::Damaged;
 use crate::input::Input;
@@ -17,6 +17,36 @@ pub fn pass_module<R: BufRead>(input: &mut Input<R>) -> Result<(), Damaged> {
             _ => return Err(input.damaged("a module's value has an unknown form")),
         }
     }
+}
+
+/// Skips the metadata that modules have attached to the next key, since Redis 8.6.
+pub fn pass_key_metadata<R: BufRead>(input: &mut Input<R>) -> Result<(), Damaged> {
+    for _ in 0..input.number()? {
+        // The name and version of the metadata's class.
+        input.pass(4)?;
+        pass_module(input)?;
+    }
+    Ok(())
+}
+
+/// Skips an array of Redis 8.8.
+pub fn pass_array<R: BufRead>(input: &mut Input<R>) -> Result<(), Damaged> {
+    let elements = input.number()?;
+    // Whether the position of the last insertion follows.
+    if input.number()? != 0 {
+        input.number()?;
+    }
+    for _ in 0..elements {
+        let (_index, encoding) = (input.number()?, input.number()?);
+        match encoding {
+            // A long or a short string.
+            0 | 3 => input.pass_string()?,
+            // An integer or a double.
+            1 | 2 => input.pass(8)?,
+            _ => return Err(input.damaged("an element of an array has an unknown encoding")),
+        }
+    }
+    Ok(())
 }
 
 /// The name of a module's type: nine letters of six bits each, above ten bits for its version.

@@ -58,6 +58,11 @@ impl<R: BufRead> Input<R> {
         self.checksum
     }
 
+    /// How many bytes were read.
+    pub fn position(&self) -> u64 {
+        self.at
+    }
+
     /// A failure that names the place.
     pub fn damaged(&self, why: &str) -> Damaged {
         Damaged(format!("the RDB file is damaged before byte {}: {why}", self.at))

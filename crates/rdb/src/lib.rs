@@ -1,7 +1,8 @@
 //! Values in the form in which Redis writes them, to its RDB files and in the answers of `DUMP`.
 //!
 //! * `input` has numbers, strings and the checksum, `packed` takes apart what Redis packs into one
-//!   string, `stream` reads entries, `foreign` passes over modules, `output` writes.
+//!   string, `stream` reads entries, `foreign` skips types that Quartet lacks, `output` writes.
+//! * `dialect` has the supported versions, and what a type byte means in each.
 //! * [`read`] takes a collection apart and passes on each element ([`Elements`]).
 //!
 //! The reader is ours, because it must do what no crate does: read a collection of any size in
@@ -13,24 +14,24 @@
 //!
 //! Not here: the keys and databases of a file (`cli::import::rdb`).
 
+mod dialect;
 pub mod foreign;
 mod input;
 pub mod output;
 mod packed;
 mod stream;
 
+pub use dialect::{Dialect, SUPPORTED, open_payload};
 pub use input::{Input, Text, crc};
-pub use stream::{Counters, Group, Pending};
+pub use stream::{Consumer, Counters, Group, Pending};
 
 use bytes::Bytes;
 use packed::{Form, Packed};
 use proto::commands::number::parse_u64;
 use proto::limits::{MAX_IMPORT_PACKED_BYTES, MAX_VALUE_BYTES};
+use proto::stream_id::StreamId;
 use std::io::BufRead;
 use stream::StreamForm;
-
-/// The newest version of the format that is read here.
-pub const NEWEST: u32 = 12;
 
 /// Why bytes could not be read, and where.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,6 +54,8 @@ pub enum Kind {
     Stream,
     /// A value of a module, which can only be passed over.
     Module,
+    /// An array of Redis 8.8, which can only be skipped.
+    Array,
 }
 
 /// Takes the elements of a collection, one after the other.
@@ -73,13 +76,22 @@ pub trait Elements {
     ///
     /// # Errors
     /// Ends the reading.
-    fn add_entry(&mut self, id: Bytes, pieces: Vec<Bytes>) -> Result<(), Self::Error>;
+    fn add_entry(&mut self, id: StreamId, pieces: Vec<Bytes>) -> Result<(), Self::Error>;
 
     /// All entries of a stream have come.
     fn end_entries(&mut self, counters: Counters);
 
     /// A group of consumers of a stream.
-    fn add_group(&mut self, group: Group);
+    ///
+    /// # Errors
+    /// Ends the reading.
+    fn add_group(&mut self, group: Group) -> Result<(), Self::Error>;
+
+    /// The stream has records of idempotent producers (`XADD IDMP`), which were skipped.
+    ///
+    /// # Errors
+    /// Ends the reading.
+    fn skip_producers(&mut self) -> Result<(), Self::Error>;
 
     /// Elements were passed over that are packed into so many bytes.
     ///
@@ -91,21 +103,7 @@ pub trait Elements {
     fn expiry(&mut self, field: Bytes, at_ms: u64);
 }
 
-/// The type of a value by the byte before it; `None` if nobody knows it.
-pub fn kind_of(byte: u8) -> Option<Kind> {
-    Some(match byte {
-        0 => Kind::String,
-        1 | 10 | 14 | 18 => Kind::List,
-        2 | 11 | 20 => Kind::Set,
-        3 | 5 | 12 | 17 => Kind::SortedSet,
-        4 | 9 | 13 | 16 | 24 | 25 => Kind::Hash,
-        7 => Kind::Module,
-        15 | 19 | 21 => Kind::Stream,
-        _ => return None,
-    })
-}
-
-/// Reads the collection that follows such a byte.
+/// Reads the collection that follows a type byte which [`Dialect::kind_of`] has accepted.
 ///
 /// # Errors
 /// Those of the bytes, and of `to`.
@@ -124,6 +122,9 @@ pub fn read<R: BufRead, E: Elements>(input: &mut Input<R>, byte: u8, to: &mut E)
         18 => quicklist(input, to),
         19 => stream::read(input, StreamForm::Second, to),
         21 => stream::read(input, StreamForm::Third, to),
+        26 => stream::read(input, StreamForm::Fourth, to),
+        27 => stream::read(input, StreamForm::Fifth, to),
+        22 => valkey_expiring_pairs(input, to),
         // Hashes some of whose fields expire by themselves, since Redis 7.4.
         24 => expiring_pairs(input, to),
         25 => {
@@ -154,6 +155,19 @@ fn expiring_pairs<R: BufRead, E: Elements>(input: &mut Input<R>, to: &mut E) -> 
         let (field, value) = (input.string(MAX_VALUE_BYTES)?, input.string(MAX_VALUE_BYTES)?);
         if let (Some(later_ms), Text::Whole(field)) = (later_ms, &field) {
             to.expiry(field.clone(), first_ms.saturating_add(later_ms));
+        }
+        to.add(field, Some(value))?;
+    }
+    Ok(())
+}
+
+/// A hash of Valkey 9: each field and value is followed by its expiry, or by -1.
+fn valkey_expiring_pairs<R: BufRead, E: Elements>(input: &mut Input<R>, to: &mut E) -> Result<(), E::Error> {
+    for _ in 0..input.number()? {
+        let (field, value) = (input.string(MAX_VALUE_BYTES)?, input.string(MAX_VALUE_BYTES)?);
+        let at_ms = u64::try_from(i64::from_le_bytes(input.array()?));
+        if let (Ok(at_ms), Text::Whole(field)) = (at_ms, &field) {
+            to.expiry(field.clone(), at_ms);
         }
         to.add(field, Some(value))?;
     }

@@ -9,12 +9,12 @@ use crate::packed::{Form, Packed};
 use crate::{Damaged, Elements};
 use bytes::Bytes;
 use proto::limits::{MAX_IMPORT_PACKED_BYTES, MAX_VALUE_BYTES};
+use proto::stream_id::StreamId;
 use std::collections::BTreeMap;
 use std::io::BufRead;
 
 /// The id of a stream's entry, as raw bytes.
-const ID_BYTES: u64 = 16;
-const TIME_BYTES: u64 = 8;
+const ID_BYTES: usize = 16;
 /// The entry was deleted.
 const FLAG_DELETED: u64 = 1;
 /// It has the fields of the first one.
@@ -29,67 +29,58 @@ pub(super) enum StreamForm {
     Second,
     /// Redis 7.2 and Valkey.
     Third,
+    /// Redis 8.6: idempotent producers.
+    Fourth,
+    /// Redis 8.8: pending entries that `XNACK` has released.
+    Fifth,
 }
 
 /// What a stream remembers beside its entries.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Counters {
     /// The last id that an entry had.
-    pub last: Bytes,
-    /// How many entries there ever were, and the highest id that was deleted. Earlier versions of
-    /// Redis do not say it.
-    pub more: Option<(Bytes, Bytes)>,
+    pub last: StreamId,
+    /// How many entries there ever were, and the highest id that was deleted. Redis has these since
+    /// 7.0.
+    pub more: Option<(u64, StreamId)>,
 }
 
-/// A group of consumers.
+/// A consumer group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Group {
     /// Its name.
     pub name: Bytes,
     /// The last id that it was given.
-    pub last: Bytes,
+    pub last: StreamId,
     /// How many entries it has read, if that is known.
     pub read: Option<u64>,
-    /// Its consumers, each with the entries that it has to acknowledge.
-    pub consumers: Vec<(Bytes, Vec<Pending>)>,
+    /// Its consumers. Entries that `XNACK` has released belong to one with an empty name, which is
+    /// how `XPENDING` shows them.
+    pub consumers: Vec<Consumer>,
+}
+
+/// A consumer of a group.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Consumer {
+    /// Its name.
+    pub name: Bytes,
+    /// When it last asked for entries, in milliseconds since the Unix epoch.
+    pub seen_ms: u64,
+    /// When it last received entries.
+    pub active_ms: Option<u64>,
+    /// The entries that it has to acknowledge. They may have been deleted from the stream.
+    pub pending: Vec<Pending>,
 }
 
 /// An entry that a consumer has to acknowledge.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Pending {
     /// Its id.
-    pub id: Bytes,
+    pub id: StreamId,
     /// When it was delivered last, in milliseconds since the Unix epoch.
     pub delivered_ms: u64,
     /// How often it was delivered.
     pub deliveries: u64,
-}
-
-impl Group {
-    /// The commands that make this group for the stream of this key.
-    pub fn commands(self, key: &Bytes) -> Vec<Vec<Bytes>> {
-        let word = |text: &'static str| Bytes::from_static(text.as_bytes());
-        let number = |number: u64| Bytes::from(number.to_string());
-        let Group { name, last, read, consumers } = self;
-        let of_group = |verb| vec![word("XGROUP"), word(verb), key.clone(), name.clone()];
-        let mut create = of_group("CREATE");
-        create.extend([last, word("MKSTREAM")]);
-        if let Some(read) = read {
-            create.extend([word("ENTRIESREAD"), number(read)]);
-        }
-        let mut commands = vec![create];
-        for (consumer, pending) in consumers {
-            commands.push([of_group("CREATECONSUMER"), vec![consumer.clone()]].concat());
-            for Pending { id, delivered_ms, deliveries } in pending {
-                let mut claim =
-                    vec![word("XCLAIM"), key.clone(), name.clone(), consumer.clone(), word("0"), id];
-                claim.extend([word("TIME"), number(delivered_ms), word("RETRYCOUNT"), number(deliveries)]);
-                claim.extend([word("FORCE"), word("JUSTID")]);
-                commands.push(claim);
-            }
-        }
-        commands
-    }
 }
 
 pub(super) fn read<R: BufRead, E: Elements>(
@@ -98,7 +89,7 @@ pub(super) fn read<R: BufRead, E: Elements>(
     to: &mut E,
 ) -> Result<(), E::Error> {
     for _ in 0..input.number()? {
-        let first = input.string(ID_BYTES as usize)?;
+        let first = input.string(ID_BYTES)?;
         match (first, input.string(MAX_IMPORT_PACKED_BYTES)?) {
             (Text::Whole(first), Text::Whole(node)) => {
                 let damaged = || input.damaged("the entries of a stream have an unknown form");
@@ -115,19 +106,22 @@ pub(super) fn read<R: BufRead, E: Elements>(
     let last = id(input)?;
     let more = if form >= StreamForm::Second {
         let (_first, newest_deleted) = (id(input)?, id(input)?);
-        Some((Bytes::from(input.number()?.to_string()), newest_deleted))
+        Some((input.number()?, newest_deleted))
     } else {
         None
     };
     to.end_entries(Counters { last, more });
     for _ in 0..input.number()? {
-        to.add_group(group(input, form)?);
+        to.add_group(group(input, form)?)?;
+    }
+    if form >= StreamForm::Fourth && pass_producers(input)? {
+        to.skip_producers()?;
     }
     Ok(())
 }
 
 /// The entries of a node that were not deleted.
-fn entries(first: &[u8], node: &[u8]) -> Option<Vec<(Bytes, Vec<Bytes>)>> {
+fn entries(first: &[u8], node: &[u8]) -> Option<Vec<(StreamId, Vec<Bytes>)>> {
     let (ms, number) = first.split_at_checked(8)?;
     let first = (u64::from_be_bytes(ms.try_into().ok()?), u64::from_be_bytes(number.try_into().ok()?));
     let mut packed = Packed::new(Form::Listpack, node)?;
@@ -146,11 +140,14 @@ fn entries(first: &[u8], node: &[u8]) -> Option<Vec<(Bytes, Vec<Bytes>)>> {
             let with_value = |name: &Bytes| Some([name.clone(), next()?]);
             names.iter().map(with_value).collect::<Option<Vec<_>>>()?.concat()
         };
+        if pieces.is_empty() {
+            return None;
+        }
         // How many parts it had.
         next()?;
         if flags & FLAG_DELETED == 0 {
-            let id = format!("{}-{}", first.0.wrapping_add(ms), first.1.wrapping_add(number));
-            entries.push((Bytes::from(id), pieces));
+            let id = StreamId { ms: first.0.wrapping_add(ms), number: first.1.wrapping_add(number) };
+            entries.push((id, pieces));
         }
     }
     Some(entries)
@@ -160,32 +157,66 @@ fn group<R: BufRead>(input: &mut Input<R>, form: StreamForm) -> Result<Group, Da
     let group_name = name(input)?;
     let last = id(input)?;
     let read = if form >= StreamForm::Second { Some(input.number()?) } else { None };
-    // Entries that are not acknowledged: the id, when it was delivered, how often.
-    let mut pending = BTreeMap::new();
+    let mut unowned = BTreeMap::new();
     for _ in 0..input.number()? {
-        let id = input.array::<{ ID_BYTES as usize }>()?;
-        let delivered_ms = u64::from_le_bytes(input.array()?);
-        pending.insert(id, (delivered_ms, input.number()?));
+        let (id, delivered_ms) = (raw_id(input)?, time(input)?.unwrap_or(0));
+        unowned.insert(id, Pending { id, delivered_ms, deliveries: input.number()? });
     }
-    // Consumers: the name, when it was seen and active, the ids that it has to acknowledge.
     let mut consumers = Vec::new();
     for _ in 0..input.number()? {
-        let consumer = name(input)?;
-        input.pass(if form >= StreamForm::Third { 2 * TIME_BYTES } else { TIME_BYTES })?;
-        let mut own = Vec::new();
-        for _ in 0..input.number()? {
-            let id = input.array::<{ ID_BYTES as usize }>()?;
-            let (delivered_ms, deliveries) = pending.get(&id).copied().unwrap_or_default();
-            let (ms, number) = id.split_at(8);
-            let half = |bytes: &[u8]| u64::from_be_bytes(bytes.try_into().expect("eight bytes"));
-            let id = Bytes::from(format!("{}-{}", half(ms), half(number)));
-            own.push(Pending { id, delivered_ms, deliveries });
+        let (name, seen_ms) = (name(input)?, time(input)?.unwrap_or(0));
+        // Redis makes the same assumption for the earlier forms.
+        let active_ms = if form >= StreamForm::Third { time(input)? } else { Some(seen_ms) };
+        consumers.push(Consumer { name, seen_ms, active_ms, pending: owned(input, &mut unowned)? });
+    }
+    if form >= StreamForm::Fifth {
+        let released = owned(input, &mut unowned)?;
+        match consumers.iter_mut().find(|consumer| consumer.name.is_empty()) {
+            Some(unnamed) => unnamed.pending.extend(released),
+            None if released.is_empty() => {}
+            None => consumers.push(Consumer { pending: released, ..Consumer::default() }),
         }
-        consumers.push((consumer, own));
+    }
+    if !unowned.is_empty() {
+        return Err(input.damaged("a pending entry belongs to no consumer"));
     }
     // An unknown number of entries that were read is -1.
     let read = read.filter(|read| i64::try_from(*read).is_ok());
     Ok(Group { name: group_name, last, read, consumers })
+}
+
+/// Reads the ids of one consumer, and takes their entries out of the group's pending list.
+fn owned<R: BufRead>(
+    input: &mut Input<R>,
+    unowned: &mut BTreeMap<StreamId, Pending>,
+) -> Result<Vec<Pending>, Damaged> {
+    let mut own = Vec::new();
+    for _ in 0..input.number()? {
+        let pending = unowned.remove(&raw_id(input)?);
+        own.push(pending.ok_or_else(|| input.damaged("a consumer has an entry that is not pending"))?);
+    }
+    Ok(own)
+}
+
+/// Skips the state of `XADD IDMP`. Returns whether it has any records.
+fn pass_producers<R: BufRead>(input: &mut Input<R>) -> Result<bool, Damaged> {
+    let (_duration, _most_records) = (input.number()?, input.number()?);
+    let mut has_records = false;
+    for _ in 0..input.number()? {
+        input.pass_string()?;
+        for _ in 0..input.number()? {
+            input.pass_string()?;
+            id(input)?;
+            has_records = true;
+        }
+    }
+    let (_added, _duplicates) = (input.number()?, input.number()?);
+    Ok(has_records)
+}
+
+/// Milliseconds since the Unix epoch, or -1 for never.
+fn time<R: BufRead>(input: &mut Input<R>) -> Result<Option<u64>, Damaged> {
+    Ok(u64::try_from(i64::from_le_bytes(input.array()?)).ok())
 }
 
 fn name<R: BufRead>(input: &mut Input<R>) -> Result<Bytes, Damaged> {
@@ -195,6 +226,10 @@ fn name<R: BufRead>(input: &mut Input<R>) -> Result<Bytes, Damaged> {
     }
 }
 
-fn id<R: BufRead>(input: &mut Input<R>) -> Result<Bytes, Damaged> {
-    Ok(Bytes::from(format!("{}-{}", input.number()?, input.number()?)))
+fn id<R: BufRead>(input: &mut Input<R>) -> Result<StreamId, Damaged> {
+    Ok(StreamId { ms: input.number()?, number: input.number()? })
+}
+
+fn raw_id<R: BufRead>(input: &mut Input<R>) -> Result<StreamId, Damaged> {
+    Ok(StreamId { ms: u64::from_be_bytes(input.array()?), number: u64::from_be_bytes(input.array()?) })
 }

@@ -121,8 +121,8 @@ pub(super) const CONFLICTS: &str = "Examples:
 
 pub(super) const EXPORT: &str = "Examples:
   quartet export > all.jsonl
-      A line for each key, a few for a large collection; `quartet import`
-      reads them.
+      All databases and function libraries: a line for each key, a few for a
+      large collection. `quartet import` reads them.
   quartet export user: order: | gzip > some.jsonl.gz
       The keys with these prefixes.
   quartet export | jq -r 'select(.type == \"hash\") | .key'
@@ -136,7 +136,9 @@ pub(super) const IMPORT: &str = "Examples:
   zcat some.jsonl.gz | quartet import --keep-existing
       The same from stdin; keys that are there stay as they are.
   quartet import /var/lib/redis/dump.rdb
-      Database 0 of a file that SAVE or BGSAVE wrote; --db 1 takes another.
+      All databases and function libraries of a file that SAVE or BGSAVE wrote.
+  quartet import /var/lib/redis/appendonlydir --db 3 --into-db 5
+      Database 3 of an AOF, into database 5.
   quartet import --from-redis redis://localhost:6379
       All keys of a running Redis or Valkey.
 

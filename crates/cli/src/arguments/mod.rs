@@ -109,7 +109,7 @@ pub(crate) enum Command {
     /// Print keys with their values as JSON lines: all, or those with a prefix
     #[command(after_help = examples::EXPORT)]
     Export(Export),
-    /// Write keys from an export, from an RDB file, or from a running Redis or Valkey
+    /// Write keys from an export, an RDB file, an AOF, or a running Redis or Valkey
     #[command(after_help = examples::IMPORT)]
     Import(Import),
     /// Write the state of the whole cluster as of one time into a folder, while it serves
@@ -449,6 +449,9 @@ pub(crate) struct Export {
     /// What the keys begin with; left out, all keys are exported
     #[arg(value_name = "PREFIX")]
     pub(crate) prefixes: Vec<OsString>,
+    /// Export only this database [default: all]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(0..=15))]
+    pub(crate) db: Option<u8>,
     #[command(flatten)]
     pub(crate) access: Access,
 }

@@ -18,7 +18,8 @@ pub(crate) struct Address {
     pub(crate) at: String,
     pub(crate) user: Option<String>,
     pub(crate) password: Option<String>,
-    pub(crate) database: u64,
+    /// `None`: all databases.
+    pub(crate) database: Option<u64>,
 }
 
 /// The password is never shown.
@@ -54,7 +55,7 @@ pub(crate) fn parse(url: &str) -> Result<Address, String> {
     if host.is_empty() || host.contains(char::is_whitespace) || !(is_name || is_ipv6) {
         return Err(form());
     }
-    let database = if database.is_empty() { 0 } else { database.parse().map_err(|_| form())? };
+    let database = if database.is_empty() { None } else { Some(database.parse().map_err(|_| form())?) };
     let decoded = |text: &str| match text {
         "" => Ok(None),
         text => {
@@ -81,14 +82,15 @@ mod tests {
     fn a_url_names_server_login_and_database() {
         let read = |url: &str| {
             let Address { at, user, password, database } = parse(url).unwrap();
+            let database = database.map_or("all".to_owned(), |number| number.to_string());
             format!("{at} {} {} {database}", user.unwrap_or_default(), password.unwrap_or_default())
         };
-        assert_eq!(read("redis://localhost:7000"), "localhost:7000   0");
-        assert_eq!(read("redis://localhost"), "localhost:6379   0");
-        assert_eq!(read("redis://[::1]:7000/"), "[::1]:7000   0");
+        assert_eq!(read("redis://localhost:7000"), "localhost:7000   all");
+        assert_eq!(read("redis://localhost"), "localhost:6379   all");
+        assert_eq!(read("redis://[::1]:7000/"), "[::1]:7000   all");
         assert_eq!(read("redis://[::1]/2"), "[::1]:6379   2");
         assert_eq!(read("redis://:p%40ss@h:1/15"), "h:1  p@ss 15");
-        assert_eq!(read("redis://ann:a@b@h:1"), "h:1 ann a@b 0");
+        assert_eq!(read("redis://ann:a@b@h:1/0"), "h:1 ann a@b 0");
         assert!(!format!("{:?}", parse("redis://ann:sesame@h:1")).contains("sesame"));
         for bad in
             ["localhost:6379", "http://h:1", "redis://", "redis://h:x", "redis://h:1/x", "redis://h:70000"]

@@ -1,15 +1,19 @@
-//! What a source of keys passes on: parts of keys, and remarks on what cannot be taken.
+//! What a source of keys passes on: parts of keys, function libraries, and remarks on what cannot
+//! be imported.
 //!
 //! Every source calls a function with them as it goes on, so nothing piles up.
 
 use crate::exit::{Exit, Failure};
 use crate::transfer::{Part, quoted};
+use client::Bytes;
 use proto::limits::MAX_VALUE_BYTES;
 
 /// One thing that a source has found.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Found {
     Part(Part),
+    /// The source code of a function library.
+    Library(Bytes),
     Left(Remark),
 }
 
@@ -24,22 +28,53 @@ pub(crate) struct Remark {
     pub(crate) text: String,
 }
 
-impl Remark {
-    /// About a key, and the line that it stands in, if it came from one.
-    pub(crate) fn of_key(exit: Exit, line: Option<u64>, key: &[u8], why: &str) -> Remark {
-        let place = line.map(|line| format!("line {line}: ")).unwrap_or_default();
-        Remark { exit, text: format!("{place}{}: {why}", quoted(key)) }
+/// A key that a remark is about.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Subject<'a> {
+    /// The line that it stands in, if it came from one.
+    pub(crate) line: Option<u64>,
+    pub(crate) database: u64,
+    pub(crate) key: &'a [u8],
+}
+
+impl<'a> Subject<'a> {
+    pub(crate) fn new(database: u64, key: &'a [u8]) -> Subject<'a> {
+        Subject { line: None, database, key }
     }
 
-    /// About elements of a collection that do not fit.
-    pub(crate) fn too_long(line: Option<u64>, key: &[u8], elements: u64) -> Remark {
+    pub(crate) fn remark(self, exit: Exit, why: &str) -> Remark {
+        let line = self.line.map(|line| format!("line {line}: ")).unwrap_or_default();
+        let database =
+            if self.database > 0 { format!(" in database {}", self.database) } else { String::new() };
+        Remark { exit, text: format!("{line}{}{database}: {why}", quoted(self.key)) }
+    }
+
+    /// The key, or some of it, was not imported.
+    pub(crate) fn left(self, why: &str) -> Found {
+        Found::Left(self.remark(Exit::Refused, why))
+    }
+
+    /// Elements of the collection do not fit.
+    pub(crate) fn too_long(self, elements: u64) -> Remark {
         let why = format!("{elements} of its elements left out: longer than {MAX_VALUE_BYTES} bytes each");
-        Remark::of_key(Exit::Refused, line, key, &why)
+        self.remark(Exit::Refused, &why)
     }
 
-    /// About a key of a type that Quartet does not have.
-    pub(crate) fn foreign(key: &[u8], kind: &str) -> Remark {
-        Remark::of_key(Exit::Refused, None, key, &format!("left out: Quartet has no type {kind}"))
+    /// The key has a type that Quartet does not have.
+    pub(crate) fn foreign(self, kind: &str) -> Found {
+        self.left(&format!("left out: Quartet has no type {kind}"))
+    }
+
+    /// The stream has records of idempotent producers.
+    pub(crate) fn has_producers(self) -> Found {
+        self.left("imported without its records of XADD IDMP, which Quartet does not support")
+    }
+}
+
+impl Remark {
+    /// Something that the user should know, and that does not change the exit code.
+    pub(crate) fn notice(text: String) -> Remark {
+        Remark { exit: Exit::Done, text }
     }
 
     /// About input that somebody has to correct.

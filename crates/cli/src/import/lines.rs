@@ -11,6 +11,7 @@
 use super::found::{Found, Remark, Take};
 use crate::exit::Failure;
 use crate::text;
+use crate::transfer::line::Line;
 use crate::transfer::{Kind, Part, line, quoted};
 use client::Bytes;
 use proto::limits::MAX_IMPORT_LINE_BYTES;
@@ -37,8 +38,8 @@ fn unread(error: io::Error) -> Failure {
 fn read_utf8(from: impl BufRead, take: &mut Take<'_>) -> Result<(), Failure> {
     let mut lines = Lines { from, number: 0, ends_in_cr: false };
     let mut bytes = Vec::new();
-    // The key of the line before, its type, and which part it was.
-    let mut before: Option<(Bytes, Kind, u64)> = None;
+    // The database and key of the line before, its type, and which part it was.
+    let mut before: Option<(u64, Bytes, Kind, u64)> = None;
     while let Some(fits) = lines.next(&mut bytes)? {
         let text = if lines.number == 1 { text::utf8(&bytes) } else { (&bytes[..]).into() };
         if fits && text.trim_ascii().is_empty() {
@@ -48,9 +49,13 @@ fn read_utf8(from: impl BufRead, take: &mut Take<'_>) -> Result<(), Failure> {
             true => line::read(&text),
             false => Err(format!("it has more than {MAX_IMPORT_LINE_BYTES} bytes; write the key in parts")),
         };
-        let part = part.and_then(|part| {
-            let this = (part.key.clone(), part.content.kind().of_key(), part.number);
-            let goes_on = before.take().is_some_and(|(key, kind, number)| (key, kind, number + 1) == this);
+        let found = part.and_then(|line| {
+            let part = match line {
+                Line::Part(part) => part,
+                Line::Library(source) => return Ok(Found::Library(source)),
+            };
+            let this = (part.database, part.key.clone(), part.content.kind().of_key(), part.number);
+            let goes_on = before.take().is_some_and(|(db, key, kind, number)| (db, key, kind, number + 1) == this);
             if part.number > 1 && !goes_on {
                 return Err(format!(
                     "part {} of {} does not stand behind part {}; keep the lines of a key together and in their order",
@@ -60,12 +65,11 @@ fn read_utf8(from: impl BufRead, take: &mut Take<'_>) -> Result<(), Failure> {
                 ));
             }
             before = Some(this);
-            Ok(part)
+            Ok(Found::Part(Part { line: Some(lines.number), ..part }))
         });
-        take(match part {
-            Ok(part) => Found::Part(Part { line: Some(lines.number), ..part }),
-            Err(why) => Found::Left(Remark::mistake(format!("line {}: {why}", lines.number))),
-        })?;
+        take(
+            found.unwrap_or_else(|why| Found::Left(Remark::mistake(format!("line {}: {why}", lines.number)))),
+        )?;
     }
     Ok(())
 }
@@ -126,6 +130,7 @@ mod tests {
         read(from, &mut |found| {
             all.push(match found {
                 Found::Part(part) => format!("{} {:?} {}", part.line.unwrap(), part.key, part.number),
+                Found::Library(_) => "library".to_owned(),
                 Found::Left(remark) => remark.text,
             });
             Ok(())

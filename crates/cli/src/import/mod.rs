@@ -1,45 +1,55 @@
-//! `import`: writes keys into the cluster, from lines of `export`, an RDB file, or a running Redis.
+//! `import`: writes keys and function libraries into the cluster, from lines of `export`, an RDB
+//! file, an AOF, or a running Redis.
 //!
-//! * Sources: `lines`, `rdb`, and `running` with `server` and `address`. Each passes on what it has
-//!   `found`.
-//! * `writers` write the keys, several at once. `report` counts them, and lists what could not be
-//!   taken.
+//! * Sources: `lines`, `rdb`, `aof`, and `running` with `server` and `address`. `input` tells the
+//!   kinds of files apart. Each source passes on what it has `found`; `gather` makes the parts.
+//! * `databases` chooses the target of each key, and `stream_order` reorders the parts of streams.
+//! * `writers` write the keys with `commands`, several at once. `report` counts them, and lists
+//!   what could not be imported.
 //!
-//! Invariants: an RDB file is read to its end, with its checksum, before the first key of it is
-//! written. What cannot be taken is named, and the rest goes on. An import can be made again: every
-//! key is written anew.
+//! Invariants: an RDB file or AOF is read to its end before the first key of it is written, unless
+//! it is an RDB file in a pipe. What cannot be imported is listed, and the rest goes on. An import
+//! can be repeated: it replaces every key.
 
 mod address;
+mod aof;
 mod arguments;
+mod commands;
+mod databases;
 mod found;
+mod gather;
+mod input;
 mod lines;
 mod rdb;
 mod report;
 mod running;
 mod server;
+mod stream_order;
 mod writers;
 
 pub(crate) use arguments::Import;
 
 use crate::exit::{Exit, Failure};
 use crate::reach::{self, Kind};
+use crate::transfer::line::{self, Line};
 use crate::transfer::progress::{self, Progress};
-use crate::transfer::{Part, now_ms};
+use crate::transfer::{Part, libraries, now_ms, quoted, words};
 use crate::view::View;
-use found::{Found, Take};
+use address::Address;
+use client::Bytes;
+use client::blocking::Client;
+use client::core::{Access, Command};
+use databases::Databases;
+use found::{Found, Remark, Take};
+use input::Input;
 use report::Report;
 use running::Running;
-use std::fs::File;
-use std::io::{self, BufRead, BufReader, Cursor, Read, Seek};
-use std::path::Path;
+use stream_order::StreamOrder;
 use writers::Writers;
-
-const BUFFER_BYTES: usize = 256 * 1024;
 
 /// Where keys come from.
 enum Source {
-    Lines(Box<dyn BufRead>),
-    Rdb(Box<dyn BufRead>),
+    Input(Input),
     Running(Running),
 }
 
@@ -48,17 +58,26 @@ pub(crate) fn run(arguments: &Import) -> Result<Exit, Failure> {
     let client = reach::client(&arguments.access)?;
     // Whoever has no cluster learns it before a long file is read.
     client.execute(&["PING"])?;
-    let source = open(arguments, &mut progress)?;
+    let mut report = Report::default();
+    let (source, only) = match &arguments.from_redis {
+        Some(address) => (Source::Running(connect(address, arguments)?), address.database),
+        None => {
+            (Source::Input(Input::open(arguments.file.as_deref(), &mut progress, &mut report)?), arguments.db)
+        }
+    };
     let writers = Writers::start(&client, arguments.keep_existing);
-    let (mut report, mut count) = (Report::default(), 0);
+    let (mut databases, mut order) = (Databases::new(only, arguments.into_db), StreamOrder::default());
+    let mut count = 0;
     let mut take = |found: Found| {
         let part: Part = match found {
             Found::Part(part) => part,
+            Found::Library(source) => return load(&client, source, arguments.keep_existing, &mut report),
             Found::Left(remark) => {
                 report.add(remark);
                 return Ok(());
             }
         };
+        let Some(database) = databases.target(&part, &mut report) else { return Ok(()) };
         let is_first = part.number == 1;
         if part.expires_at_ms.is_some_and(|at| at <= now_ms()) {
             report.expired += u64::from(is_first);
@@ -66,83 +85,76 @@ pub(crate) fn run(arguments: &Import) -> Result<Exit, Failure> {
         }
         count += u64::from(is_first);
         progress.show(format_args!("{} read", progress::keys(count)));
-        writers.write(part)
+        order.add(Part { database: u64::from(database), ..part }, &mut |part| writers.write(part))
     };
     let read = match source {
-        Source::Lines(from) => lines::read(from, &mut take),
-        Source::Rdb(from) => rdb::read(from, arguments.db, &mut take),
+        Source::Input(input) => input.read(only, &mut take),
         Source::Running(mut running) => running.read(&mut take),
     };
+    let read = read.and_then(|()| order.finish(&mut |part| writers.write(part)));
+    databases.finish(&mut report);
     let (written, end) = writers.end();
     report.join(written);
     report.tell(&mut progress, read.and(end))
 }
 
-fn open(arguments: &Import, progress: &mut Progress) -> Result<Source, Failure> {
-    if let Some(address) = &arguments.from_redis {
-        let mut running = Running::open(address, arguments.access.deadline)?;
-        if let Some(cluster) = running.cluster()? {
-            let reply = reach::ask(&arguments.access, &[b"QUARTET", b"STATUS"], Kind::Question)?;
-            if View::from_reply(&reply).is_ok_and(|view| view.cluster == cluster) {
-                return Err(Failure::bad_input(format!(
-                    "{} is a node of the cluster that --at names, and a cluster cannot be imported into itself",
-                    address.at
-                )));
-            }
+fn connect(address: &Address, arguments: &Import) -> Result<Running, Failure> {
+    let mut running = Running::open(address, arguments.access.deadline)?;
+    if let Some(cluster) = running.cluster()? {
+        let reply = reach::ask(&arguments.access, &[b"QUARTET", b"STATUS"], Kind::Question)?;
+        if View::from_reply(&reply).is_ok_and(|view| view.cluster == cluster) {
+            return Err(Failure::bad_input(format!(
+                "{} is a node of the cluster that --at names, and a cluster cannot be imported into itself",
+                address.at
+            )));
         }
-        return Ok(Source::Running(running));
     }
-    let file = arguments.file.as_deref().filter(|file| *file != Path::new("-"));
-    let Some(file) = file else { return recognized(BufReader::with_capacity(BUFFER_BYTES, io::stdin())) };
-    // The name may be a URL that was meant for --from-redis.
-    let name = file.to_string_lossy();
-    let unread =
-        |error| Failure::bad_input(format!("cannot read {}: {error}", proto::printable::redact_url(&name)));
-    let mut opened = File::open(file).map_err(unread)?;
-    let source = recognized(BufReader::with_capacity(BUFFER_BYTES, opened.try_clone().map_err(unread)?))?;
-    let Source::Rdb(from) = source else { return Ok(source) };
-    // A pipe can be read only once.
-    if !opened.metadata().map_err(unread)?.is_file() {
-        return Ok(Source::Rdb(from));
-    }
-    let mut count = 0;
-    rdb::read(from, arguments.db, &mut |found| {
-        count += u64::from(matches!(found, Found::Part(part) if part.number == 1));
-        progress.show(format_args!("{} checked", progress::keys(count)));
-        Ok(())
-    })
-    .map_err(|failure| Failure {
-        sentence: failure.sentence.map(|why| format!("{}: {why}; nothing was imported", file.display())),
-        ..failure
-    })?;
-    opened.rewind().map_err(unread)?;
-    Ok(Source::Rdb(Box::new(BufReader::with_capacity(BUFFER_BYTES, opened))))
+    Ok(running)
 }
 
-/// Knows an RDB file by its first bytes. Everything else is lines.
-fn recognized(mut from: impl BufRead + 'static) -> Result<Source, Failure> {
-    let mut head = Vec::new();
-    let read = from.by_ref().take(rdb::HEAD_BYTES as u64).read_to_end(&mut head);
-    read.map_err(|error| Failure::bad_input(format!("cannot read the input: {error}")))?;
-    let is_rdb = rdb::is_rdb(&head);
-    let all = Box::new(Cursor::new(head).chain(from));
-    Ok(if is_rdb { Source::Rdb(all) } else { Source::Lines(all) })
+/// Loads a function library into the cluster.
+fn load(client: &Client, source: Bytes, keeps_existing: bool, report: &mut Report) -> Result<(), Failure> {
+    let name = quoted(libraries::name(&source));
+    let mut load = words(&[b"FUNCTION", b"LOAD"]);
+    load.extend((!keeps_existing).then(|| Bytes::from_static(b"REPLACE")));
+    load.push(source);
+    // Loading the same library twice changes nothing, so it may be sent again like a read.
+    match Command::without_key(load, Access::Read).and_then(|load| client.perform(load)) {
+        Ok(_) => report.libraries += 1,
+        Err(error)
+            if error.message.starts_with("ERR Library '") && error.message.ends_with("already exists") =>
+        {
+            report.kept += 1;
+        }
+        Err(error) if writers::ends_all(&error) => return Err(error.into()),
+        Err(error) => {
+            report.add(Remark::misfit(format!("function library {name} left out: {}", error.message)))
+        }
+    }
+    Ok(())
 }
 
-/// Reads a file of either kind, for the fuzz targets. Whatever is found is the same once it was
-/// exported.
+/// Reads a file of any kind, for the fuzz targets. Whatever is found is the same once it was
+/// exported, and can be turned into commands.
 pub(crate) fn read_all(bytes: &[u8]) {
     let take: &mut Take<'_> = &mut |found| {
-        if let Found::Part(part) = found {
-            let mut line = Vec::new();
-            crate::transfer::line::write(&part, &mut line);
-            let again = crate::transfer::line::read(&line).expect("what we write we read");
-            assert_eq!(again, Part { line: None, ..part });
-        }
+        let mut text = Vec::new();
+        let written = match found {
+            Found::Part(part) => {
+                commands::of(&part.key, part.content.clone(), part.number == 1);
+                line::write(&part, &mut text);
+                Line::Part(Part { line: None, ..part })
+            }
+            Found::Library(source) => {
+                line::write_library(&source, &mut text);
+                Line::Library(source)
+            }
+            Found::Left(_) => return Ok(()),
+        };
+        assert_eq!(line::read(&text), Ok(written));
         Ok(())
     };
-    let _refused = match rdb::is_rdb(bytes) {
-        true => rdb::read(bytes, None, take),
-        false => lines::read(bytes, take),
-    };
+    let _rejected =
+        Input::of_pipe(std::io::Cursor::new(bytes.to_vec())).and_then(|input| input.read(None, take));
+    let _rejected = aof::manifest::parse(bytes);
 }

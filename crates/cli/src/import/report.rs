@@ -2,7 +2,7 @@
 
 use super::found::Remark;
 use crate::exit::{Exit, Failure};
-use crate::transfer::progress::{Progress, keys};
+use crate::transfer::progress::{Progress, and_libraries, keys};
 use proto::limits::MAX_IMPORT_REMARKS;
 
 /// The outcome of an import.
@@ -10,9 +10,11 @@ use proto::limits::MAX_IMPORT_REMARKS;
 pub(super) struct Report {
     /// Keys that were written.
     pub(super) taken: u64,
+    /// Function libraries that were loaded.
+    pub(super) libraries: u64,
     /// Keys whose expiry had passed.
     pub(super) expired: u64,
-    /// Keys that were there and were left alone.
+    /// Keys and libraries that were there and were left alone.
     pub(super) kept: u64,
     remarks: Vec<Remark>,
     /// Those that are not in the list, because it is full.
@@ -32,6 +34,7 @@ impl Report {
     /// Adds what another part of the program counted.
     pub(super) fn join(&mut self, other: Report) {
         self.taken += other.taken;
+        self.libraries += other.libraries;
         self.expired += other.expired;
         self.kept += other.kept;
         self.more += other.more;
@@ -52,8 +55,8 @@ impl Report {
     }
 
     fn counts(&self) -> String {
-        let mut counts = format!("{} imported", keys(self.taken));
-        let left = self.remarks.len() as u64 + self.more;
+        let mut counts = format!("{} imported{}", keys(self.taken), and_libraries(self.libraries));
+        let left = self.remarks.iter().filter(|remark| remark.exit != Exit::Done).count() as u64 + self.more;
         for (count, what) in [
             (self.expired, "had expired"),
             (self.kept, "there already and left alone"),

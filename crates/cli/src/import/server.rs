@@ -4,6 +4,7 @@
 
 use super::address::Address;
 use crate::exit::{Exit, Failure};
+use crate::transfer::words;
 use bytes::BytesMut;
 use client::{Bytes, Reply};
 use proto::resp::{DecodeError, ReplyDecoder, Version, encode};
@@ -63,16 +64,41 @@ impl Server {
             words.push(Bytes::from(password));
             greeting.push(words);
         }
-        greeting.push(words(&[b"SELECT", self.address.database.to_string().as_bytes()]));
+        // A user who may only read may not run SELECT.
+        if let Some(database @ 1..) = self.address.database {
+            greeting.push(words(&[b"SELECT", database.to_string().as_bytes()]));
+        }
         for reply in self.try_all(&greeting).map_err(|why| lost(&self.address, &why.told()))? {
             if let Reply::Error(text) = reply {
                 let text = client::core::without_arguments(&text);
-                let next = "name USER and PASSWORD in the URL, or the password in REDISCLI_AUTH";
-                let next = if text.starts_with("ERR DB") { "name another database" } else { next };
-                return Err(Failure::bad_input(format!("{} refuses: {text}; {next}", self.address.at)));
+                return Err(self.rejection(text));
             }
         }
         Ok(())
+    }
+
+    /// The failure for an error that ends the import, with the next step.
+    pub(super) fn rejection(&self, error: &str) -> Failure {
+        let next = match error {
+            _ if error.starts_with("NOPERM") => "grant the user this command",
+            _ if error.starts_with("ERR DB") || error.starts_with("ERR SELECT") => "name another database",
+            _ => "name USER and PASSWORD in the URL, or the password in REDISCLI_AUTH",
+        };
+        Failure::bad_input(format!("{} refuses: {error}; {next}", self.address.at))
+    }
+
+    /// The database that is selected.
+    pub(super) fn database(&self) -> u64 {
+        self.address.database.unwrap_or(0)
+    }
+
+    /// Selects a database, also for later connections. Returns the server's reply.
+    pub(super) fn select(&mut self, database: u64) -> Result<Reply, Lost> {
+        let reply = self.ask(words(&[b"SELECT", database.to_string().as_bytes()]))?;
+        if !reply.is_error() {
+            self.address.database = Some(database);
+        }
+        Ok(reply)
     }
 
     /// The answer to one question.
@@ -118,11 +144,6 @@ impl Server {
         }
         Ok(replies)
     }
-}
-
-/// Words of a question.
-pub(super) fn words(words: &[&[u8]]) -> Vec<Bytes> {
-    words.iter().map(|word| Bytes::copy_from_slice(word)).collect()
 }
 
 enum Why {

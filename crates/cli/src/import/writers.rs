@@ -5,18 +5,18 @@
 //!
 //! A string is one write. A collection is deleted and then filled, so for a moment others see it
 //! absent or in part. Its expiry is set after each part, so it never outlives it, wherever an
-//! import is broken off.
+//! import is broken off. Small commands, such as the entries of a stream, are sent in batches: a
+//! script runs them, because a script can be numbered and so is applied once.
 
-use super::found::Remark;
+use super::commands::{self, Step};
+use super::found::Subject;
 use super::report::Report;
 use crate::exit::{Exit, Failure};
-use crate::transfer::groups::{self, Group};
 use crate::transfer::{Content, Part};
 use client::blocking::Client;
 use client::core::{Access, Command};
 use client::{Answer, Bytes, Error, ErrorKind};
 use proto::limits::{MAX_IMPORT_WAITING_BYTES, MAX_KEY_BYTES, MAX_VALUE_BYTES};
-use proto::score::Score;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
@@ -26,9 +26,17 @@ use std::thread::JoinHandle;
 const LANES: u64 = 32;
 /// Parts that wait in one lane.
 const QUEUE: usize = 64;
-/// A collection is written in commands of about so many bytes, or so many words.
-const COMMAND_BYTES: usize = 1024 * 1024;
-const COMMAND_WORDS: usize = 16_384;
+/// A batch has at most so many bytes and arguments. The latter keeps each of its commands within
+/// what Lua's `unpack` returns, and a larger command is sent alone.
+const BATCH_BYTES: usize = 1024 * 1024;
+const BATCH_WORDS: usize = 7_000;
+/// Runs the commands in `ARGV`. Each is preceded by the number of its words.
+const BATCH: &str = "local at, count = 1, #ARGV
+while at <= count do
+  local last = at + ARGV[at]
+  redis.call(unpack(ARGV, at + 1, last))
+  at = last + 1
+end";
 
 /// The lanes.
 pub(super) struct Writers {
@@ -149,9 +157,10 @@ impl Lane {
         if part.number > 1 && self.passed.as_ref() == Some(&part.key) {
             return;
         }
-        let (key, line, is_first) = (part.key.clone(), part.line, part.number == 1);
+        let (key, is_first) = (part.key.clone(), part.number == 1);
+        let subject = Subject { line: part.line, database: part.database, key: &key };
         self.passed = None;
-        match self.write(part) {
+        match self.write(part, subject) {
             Ok(Written::Whole) => self.report.taken += u64::from(is_first),
             Ok(Written::Kept) => {
                 self.report.kept += 1;
@@ -171,159 +180,112 @@ impl Lane {
                 }
             }
             Err(error) => {
-                self.report.add(Remark::of_key(error.kind.into(), line, &key, &error.message));
+                self.report.add(subject.remark(error.kind.into(), &error.message));
                 self.passed = Some(key);
             }
         }
     }
 
-    fn write(&mut self, part: Part) -> Result<Written, Error> {
-        let Part { key, number, expires_at_ms, content, line } = part;
+    fn write(&mut self, part: Part, subject: Subject<'_>) -> Result<Written, Error> {
+        let Part { database, key, number, expires_at_ms, content, .. } = part;
         if key.len() > MAX_KEY_BYTES {
             let why = format!("the key has {} bytes, and {MAX_KEY_BYTES} is the most", key.len());
             return Err(Error::new(ErrorKind::Refused, why));
         }
+        let database = u8::try_from(database).expect("`Databases` has chosen the target");
         let expiry = expires_at_ms.map(|at| Bytes::from(at.to_string()));
-        let whose = Whose { key, number, expiry, line };
-        match content {
-            Content::String(value) => self.set(whose, value),
-            Content::List(all) => self.fill(&whose, "RPUSH", all.into_iter().map(|it| (it, None))),
-            Content::Set(all) => self.fill(&whose, "SADD", all.into_iter().map(|it| (it, None))),
-            Content::Hash(all) => {
-                self.fill(&whose, "HSET", all.into_iter().map(|(field, value)| (field, Some(value))))
-            }
-            Content::SortedSet(all) => {
-                let scored = |(member, score): (Bytes, Score)| (Bytes::from(score.to_string()), Some(member));
-                self.fill(&whose, "ZADD", all.into_iter().map(scored))
-            }
-            Content::Stream(entries) => self.append(&whose, entries),
-            Content::Groups(groups) => self.make_groups(&whose, groups),
-            Content::Expiries(fields) => self.expire_fields(&whose.key, fields),
+        let target = Target { client: self.shared.client.in_database(database), key, expiry };
+        if let Content::String(value) = content {
+            return target.set(value, self.shared.keeps_existing);
         }
+        if number == 1 && !target.make_room(self.shared.keeps_existing)? {
+            return Ok(Written::Kept);
+        }
+        let (steps, too_long) = commands::of(&target.key, content, number == 1);
+        if too_long > 0 {
+            self.report.add(subject.too_long(too_long));
+        }
+        let mut rest = &steps[..];
+        while !rest.is_empty() {
+            let (batch, after) = rest.split_at(batch_len(rest));
+            target.run(batch)?;
+            rest = after;
+        }
+        Ok(Written::Whole)
     }
+}
 
-    fn set(&self, whose: Whose, value: Bytes) -> Result<Written, Error> {
+/// How many of these steps make the next batch: at least one.
+fn batch_len(steps: &[Step]) -> usize {
+    let (mut bytes, mut words) = (0, 0);
+    let fits = |step: &&Step| {
+        bytes += step.iter().flatten().map(Bytes::len).sum::<usize>();
+        words += step.iter().map(Vec::len).sum::<usize>();
+        bytes <= BATCH_BYTES && words <= BATCH_WORDS
+    };
+    steps.iter().take_while(fits).count().max(1)
+}
+
+/// The key that a part is written to.
+struct Target {
+    client: Client,
+    key: Bytes,
+    expiry: Option<Bytes>,
+}
+
+impl Target {
+    fn set(&self, value: Bytes, keeps_existing: bool) -> Result<Written, Error> {
         if value.len() > MAX_VALUE_BYTES {
             let why = format!("the value has {} bytes, and {MAX_VALUE_BYTES} is the most", value.len());
             return Err(Error::new(ErrorKind::Refused, why));
         }
-        let mut words = vec![word("SET"), whose.key, value];
-        words.extend(whose.expiry.into_iter().flat_map(|at| [word("PXAT"), at]));
-        words.extend(self.shared.keeps_existing.then(|| word("NX")));
+        let mut words = vec![word("SET"), self.key.clone(), value];
+        words.extend(self.expiry.iter().flat_map(|at| [word("PXAT"), at.clone()]));
+        words.extend(keeps_existing.then(|| word("NX")));
         let was_written = self.send(words)?.took_effect()?;
         Ok(if was_written { Written::Whole } else { Written::Kept })
     }
 
-    /// Before the first part of a collection: makes room for it. `false`: the key stays as it is.
-    fn begin(&self, whose: &Whose) -> Result<bool, Error> {
-        let key = || whose.key.clone();
-        if whose.number > 1 {
-            return Ok(true);
+    /// Before the first part of a collection. `false`: the key stays as it is.
+    fn make_room(&self, keeps_existing: bool) -> Result<bool, Error> {
+        if keeps_existing {
+            let is_there = Command::new(vec![word("EXISTS"), self.key.clone()], 1, Access::Read)?;
+            return Ok(!self.client.perform(is_there)?.truth()?);
         }
-        if self.shared.keeps_existing {
-            let is_there = Command::new(vec![word("EXISTS"), key()], 1, Access::Read)?;
-            return Ok(!self.shared.client.perform(is_there)?.truth()?);
-        }
-        self.send(vec![word("DEL"), key()]).map(|_| true)
+        self.send(vec![word("DEL"), self.key.clone()]).map(|_| true)
     }
 
-    /// Gives fields their expiries, with one command for those that have the same.
-    fn expire_fields(&self, key: &Bytes, mut fields: Vec<(Bytes, u64)>) -> Result<Written, Error> {
-        fields.sort_by_key(|(_, at_ms)| *at_ms);
-        for same in fields.chunk_by(|one, next| one.1 == next.1).flat_map(|all| all.chunks(COMMAND_WORDS)) {
-            let (at_ms, count) = (same[0].1.to_string(), same.len().to_string());
-            let head = [word("HPEXPIREAT"), key.clone(), at_ms.into(), word("FIELDS"), count.into()];
-            self.send(head.into_iter().chain(same.iter().map(|(field, _)| field.clone())).collect())?;
-        }
-        Ok(Written::Whole)
-    }
-
-    /// Appends entries to a stream, each with the id that it had.
-    fn append(&mut self, whose: &Whose, entries: Vec<(Bytes, Vec<Bytes>)>) -> Result<Written, Error> {
-        if !self.begin(whose)? {
-            return Ok(Written::Kept);
-        }
-        for (id, pieces) in entries {
-            self.send([word("XADD"), whose.key.clone(), id].into_iter().chain(pieces).collect())?;
-        }
-        if let Some(at) = &whose.expiry {
-            self.send(vec![word("PEXPIREAT"), whose.key.clone(), at.clone()])?;
-        }
-        Ok(Written::Whole)
-    }
-
-    /// Makes the groups of consumers of a stream. One without entries begins with them.
-    fn make_groups(&mut self, whose: &Whose, groups: Vec<Group>) -> Result<Written, Error> {
-        if !self.begin(whose)? {
-            return Ok(Written::Kept);
-        }
-        for group in groups {
-            let commands = groups::commands(&whose.key, group)
-                .ok_or_else(|| Error::new(ErrorKind::Refused, "a group of consumers has no such form"))?;
-            for words in commands {
-                let key_at = if &words[0][..] == b"XGROUP" { 2 } else { 1 };
-                self.shared.client.perform(Command::new(words, key_at, Access::Numbered)?)?;
-            }
-        }
-        if let Some(at) = &whose.expiry {
-            self.send(vec![word("PEXPIREAT"), whose.key.clone(), at.clone()])?;
-        }
-        Ok(Written::Whole)
-    }
-
-    /// Adds elements to a collection, of one or two words each. The first part begins it anew.
-    fn fill(
-        &mut self,
-        whose: &Whose,
-        command: &'static str,
-        elements: impl Iterator<Item = (Bytes, Option<Bytes>)>,
-    ) -> Result<Written, Error> {
-        let Whose { key, expiry, line, .. } = whose;
-        if !self.begin(whose)? {
-            return Ok(Written::Kept);
-        }
-        let fits = |word: &Bytes| word.len() <= MAX_VALUE_BYTES;
-        let mut too_long = 0;
-        let mut words = Vec::new();
-        let mut bytes = 0;
-        let mut elements = elements.peekable();
-        while let Some((first, second)) = elements.next() {
-            if fits(&first) && second.as_ref().is_none_or(fits) {
-                if words.is_empty() {
-                    words.extend([word(command), key.clone()]);
+    /// Runs a batch, and sets the expiry.
+    fn run(&self, batch: &[Step]) -> Result<(), Error> {
+        let words = match batch {
+            [step] if step.len() == 1 => step[0].clone(),
+            _ => {
+                let mut words = vec![word("EVAL"), word(BATCH), word("1"), self.key.clone()];
+                for command in batch.iter().flatten() {
+                    words.push(Bytes::from(command.len().to_string()));
+                    words.extend(command.iter().cloned());
                 }
-                bytes += first.len() + second.as_ref().map_or(0, Bytes::len);
-                words.push(first);
-                words.extend(second);
-            } else {
-                too_long += 1;
+                words
             }
-            let is_full = bytes >= COMMAND_BYTES || words.len() >= COMMAND_WORDS;
-            if !words.is_empty() && (is_full || elements.peek().is_none()) {
-                bytes = 0;
-                self.send(std::mem::take(&mut words))?;
-                if let Some(at) = expiry {
-                    self.send(vec![word("PEXPIREAT"), key.clone(), at.clone()])?;
-                }
+        };
+        match (self.send(words), &self.expiry) {
+            // The node has a small `script-budget`. Nothing was applied.
+            (Err(error), _) if batch.len() > 1 && error.message.starts_with("ERR script exceeded") => {
+                batch.chunks(batch.len().div_ceil(2)).try_for_each(|half| self.run(half))
             }
+            (Ok(_), Some(at)) => self.send(vec![word("PEXPIREAT"), self.key.clone(), at.clone()]).map(drop),
+            (result, _) => result.map(drop),
         }
-        if too_long > 0 {
-            self.report.add(Remark::too_long(*line, key, too_long));
-        }
-        Ok(Written::Whole)
     }
 
     fn send(&self, words: Vec<Bytes>) -> Result<Answer, Error> {
-        self.shared.client.perform(Command::new(words, 1, Access::Numbered)?)
+        let key_at = match &words[0][..] {
+            b"EVAL" => 3,
+            b"XGROUP" => 2,
+            _ => 1,
+        };
+        self.client.perform(Command::new(words, key_at, Access::Numbered)?)
     }
-}
-
-/// The key of a part, and what holds for all of it.
-struct Whose {
-    key: Bytes,
-    number: u64,
-    expiry: Option<Bytes>,
-    line: Option<u64>,
 }
 
 fn word(text: &'static str) -> Bytes {
@@ -331,7 +293,7 @@ fn word(text: &'static str) -> Bytes {
 }
 
 /// Whether the next keys would fail as well.
-fn ends_all(error: &Error) -> bool {
+pub(super) fn ends_all(error: &Error) -> bool {
     match error.kind {
         ErrorKind::Invalid => false,
         ErrorKind::Refused => ["OOM", "DISKFULL"].iter().any(|word| error.message.starts_with(word)),

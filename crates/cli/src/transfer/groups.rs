@@ -1,120 +1,148 @@
-//! The groups of consumers of a stream, as they travel: the name of each, and a flat list.
+//! What a stream has beside its entries: consumer groups and counters.
 //!
-//! The list begins with the last id that the group was given and the number of entries that it has
-//! read, which may be empty. Then come its consumers: the name, how many entries the consumer has
-//! to acknowledge, and for each of them the id, when it was delivered (in milliseconds since 1970),
-//! and how often.
+//! A group travels as its name and a flat list. The list begins with the last ID delivered to the
+//! group and the number of entries that it has read, which may be empty. Then come its consumers:
+//! the name, how many entries are pending, and for each of them the ID, when it was delivered (in
+//! milliseconds since 1970), and how often.
 
-use super::now_ms;
+use super::{Content, Unread, field, now_ms, words};
+use crate::exit::Failure;
 use client::{Bytes, Reply};
+use proto::commands::number::parse_u64;
 use proto::stream_id::StreamId;
-use rdb::Pending;
+use rdb::{Consumer, Counters, Pending};
 use std::collections::BTreeMap;
 
 /// Pending entries that are asked for at once.
 const PAGE: usize = 1_000;
 
-/// A group, and the flat list that belongs to it.
+/// The name of a group, and its flat list.
 pub(crate) type Group = (Bytes, Vec<Bytes>);
 
-fn number(number: impl ToString) -> Bytes {
-    Bytes::from(number.to_string())
+/// Sends a command to a server.
+type Ask<'a> = dyn FnMut(Vec<Bytes>) -> Result<Reply, Failure> + 'a;
+
+fn text(value: impl ToString) -> Bytes {
+    Bytes::from(value.to_string())
 }
 
 /// Makes the flat list of a group.
-pub(crate) fn flat(last: Bytes, read: Option<u64>, consumers: Vec<(Bytes, Vec<Pending>)>) -> Vec<Bytes> {
-    let mut flat = vec![last, read.map_or_else(Bytes::new, number)];
-    for (consumer, pending) in consumers {
-        flat.extend([consumer, number(pending.len())]);
+pub(crate) fn flat(group: rdb::Group) -> Group {
+    let mut flat = vec![text(group.last), group.read.map_or_else(Bytes::new, text)];
+    for Consumer { name, pending, .. } in group.consumers {
+        flat.extend([name, text(pending.len())]);
         for Pending { id, delivered_ms, deliveries } in pending {
-            flat.extend([id, number(delivered_ms), number(deliveries)]);
+            flat.extend([text(id), text(delivered_ms), text(deliveries)]);
         }
     }
-    flat
+    (group.name, flat)
 }
 
-/// The commands that make this group for the stream of this key. `None` if the list makes no sense.
-pub(crate) fn commands(key: &Bytes, (name, flat): Group) -> Option<Vec<Vec<Bytes>>> {
-    let number = |bytes: &Bytes| std::str::from_utf8(bytes).ok()?.parse::<u64>().ok();
-    let mut flat = flat.into_iter();
-    let (last, read) = (flat.next()?, flat.next()?);
-    let read = if read.is_empty() { None } else { Some(number(&read)?) };
+/// The group of a flat list. `None` if the list is malformed.
+pub(crate) fn parse((name, flat): &Group) -> Option<rdb::Group> {
+    let mut flat = flat.iter();
+    let (last, read) = (StreamId::parse(flat.next()?, 0)?, flat.next()?);
+    let read = if read.is_empty() { None } else { Some(parse_u64(read)?) };
     let mut consumers = Vec::new();
-    while let Some(consumer) = flat.next() {
+    while let Some(name) = flat.next() {
         let mut pending = Vec::new();
-        for _ in 0..number(&flat.next()?)? {
-            let (id, delivered_ms, deliveries) = (flat.next()?, flat.next()?, flat.next()?);
-            let (delivered_ms, deliveries) = (number(&delivered_ms)?, number(&deliveries)?);
+        for _ in 0..parse_u64(flat.next()?)? {
+            let id = StreamId::parse(flat.next()?, 0)?;
+            let (delivered_ms, deliveries) = (parse_u64(flat.next()?)?, parse_u64(flat.next()?)?);
             pending.push(Pending { id, delivered_ms, deliveries });
         }
-        consumers.push((consumer, pending));
+        consumers.push(Consumer { name: name.clone(), pending, ..Consumer::default() });
     }
-    Some(rdb::Group { name, last, read, consumers }.commands(key))
+    Some(rdb::Group { name: name.clone(), last, read, consumers })
 }
 
-/// Reads the groups of a stream from a server that speaks the Redis protocol.
-pub(crate) fn read<E>(
-    key: &Bytes,
-    mut ask: impl FnMut(Vec<Bytes>) -> Result<Reply, E>,
-) -> Result<Vec<Group>, E> {
-    let words = |words: &[&[u8]]| words.iter().map(|word| Bytes::copy_from_slice(word)).collect::<Vec<_>>();
-    let Reply::Array(groups) = ask(words(&[b"XINFO", b"GROUPS", key]))? else { return Ok(Vec::new()) };
-    let mut all = Vec::new();
-    for group in groups {
-        let (Some(name), Some(last)) = (field(&group, "name"), field(&group, "last-delivered-id")) else {
-            continue;
-        };
-        let read =
-            field(&group, "entries-read").and_then(|text| std::str::from_utf8(&text).ok()?.parse().ok());
-        let mut consumers: BTreeMap<Bytes, Vec<Pending>> = BTreeMap::new();
-        if let Reply::Array(found) = ask(words(&[b"XINFO", b"CONSUMERS", key, &name]))? {
-            consumers.extend(found.iter().filter_map(|it| Some((field(it, "name")?, Vec::new()))));
-        }
-        let mut from = StreamId::ZERO;
-        loop {
-            let (start, count) = (from.to_string(), PAGE.to_string());
-            let question = [b"XPENDING", &key[..], &name, start.as_bytes(), b"+", count.as_bytes()];
-            let Reply::Array(page) = ask(words(&question))? else { break };
-            let now_ms = now_ms();
-            for entry in &page {
-                let Reply::Array(parts) = entry else { continue };
-                let [Reply::Bulk(id), Reply::Bulk(consumer), Reply::Int(idle_ms), Reply::Int(deliveries)] =
-                    &parts[..]
-                else {
-                    continue;
-                };
-                let delivered_ms = now_ms.saturating_sub(idle_ms.unsigned_abs());
-                let pending = Pending { id: id.clone(), delivered_ms, deliveries: deliveries.unsigned_abs() };
-                consumers.entry(consumer.clone()).or_default().push(pending);
-                from = StreamId::parse(id, 0).and_then(StreamId::next).unwrap_or(from);
-            }
-            if page.len() < PAGE {
-                break;
-            }
-        }
-        all.push((name, flat(last, read, consumers.into_iter().collect())));
-    }
-    Ok(all)
+/// The end of a stream, as a server reports it.
+#[derive(Debug, Default)]
+pub(crate) struct State {
+    /// The groups, if there are any, and the counters. Empty if the stream has been deleted.
+    pub(crate) contents: Vec<Content>,
+    /// Whether it has records of `XADD IDMP`, which no command returns.
+    pub(crate) has_producers: bool,
 }
 
-/// A field of an answer that is a map, or a list of names and values in turns.
-fn field(map: &Reply, name: &str) -> Option<Bytes> {
-    let is_name = |reply: &Reply| match reply {
-        Reply::Bulk(bytes) => &bytes[..] == name.as_bytes(),
-        Reply::Simple(text) => *text == name,
-        Reply::Status(text) => text == name,
-        _ => false,
-    };
-    let value = match map {
-        Reply::Map(pairs) => &pairs.iter().find(|(key, _)| is_name(key))?.1,
-        Reply::Array(flat) => &flat.chunks_exact(2).find(|pair| is_name(&pair[0]))?[1],
-        _ => return None,
-    };
-    match value {
-        Reply::Bulk(bytes) => Some(bytes.clone()),
-        Reply::Int(value) => Some(number(value)),
-        _ => None,
+/// Reads the groups and counters of a stream from a server that speaks the Redis protocol. Call it
+/// after the entries were read, so that the counters cover them.
+pub(crate) fn read(key: &Bytes, ask: &mut Ask<'_>) -> Result<State, Unread> {
+    let mut groups = Vec::new();
+    for group in list(&[b"XINFO", b"GROUPS", key], ask)? {
+        let name = field(&group, "name").ok_or_else(malformed)?;
+        let last = id(&group, "last-delivered-id").ok_or_else(malformed)?;
+        let (read, consumers) = (count(&group, "entries-read"), consumers(key, &name, ask)?);
+        groups.push(flat(rdb::Group { name, last, read, consumers }));
     }
+    let Some(info) = reply(&[b"XINFO", b"STREAM", key], ask)? else { return Ok(State::default()) };
+    let last = id(&info, "last-generated-id").ok_or_else(malformed)?;
+    let more = count(&info, "entries-added").zip(id(&info, "max-deleted-entry-id"));
+    let groups = (!groups.is_empty()).then_some(Content::Groups(groups));
+    Ok(State {
+        contents: groups.into_iter().chain([Content::Counters(Counters { last, more })]).collect(),
+        has_producers: count(&info, "iids-tracked").is_some_and(|records| records > 0),
+    })
+}
+
+fn consumers(key: &Bytes, group: &Bytes, ask: &mut Ask<'_>) -> Result<Vec<Consumer>, Unread> {
+    let mut consumers: BTreeMap<Bytes, Vec<Pending>> = BTreeMap::new();
+    for consumer in list(&[b"XINFO", b"CONSUMERS", key, group], ask)? {
+        consumers.insert(field(&consumer, "name").ok_or_else(malformed)?, Vec::new());
+    }
+    let mut next = Some(StreamId::ZERO);
+    while let Some(from) = next {
+        let page = list(&[b"XPENDING", key, group, &text(from), b"+", &text(PAGE)], ask)?;
+        let now_ms = now_ms();
+        next = None;
+        for entry in &page {
+            let Reply::Array(parts) = entry else { return Err(malformed()) };
+            let [Reply::Bulk(id), Reply::Bulk(consumer), Reply::Int(idle_ms), Reply::Int(deliveries)] =
+                &parts[..]
+            else {
+                return Err(malformed());
+            };
+            let id = StreamId::parse(id, 0).ok_or_else(malformed)?;
+            // An entry that XNACK has released is idle for -1, and can be claimed at once.
+            let delivered_ms = u64::try_from(*idle_ms).map_or(0, |idle_ms| now_ms.saturating_sub(idle_ms));
+            let pending = Pending { id, delivered_ms, deliveries: deliveries.unsigned_abs() };
+            consumers.entry(consumer.clone()).or_default().push(pending);
+            next = id.next().filter(|_| page.len() >= PAGE);
+        }
+    }
+    Ok(consumers
+        .into_iter()
+        .map(|(name, pending)| Consumer { name, pending, ..Consumer::default() })
+        .collect())
+}
+
+/// The reply to a command; `None` if the stream or group has been deleted meanwhile.
+fn reply(command: &[&[u8]], ask: &mut Ask<'_>) -> Result<Option<Reply>, Unread> {
+    match ask(words(command))? {
+        Reply::Error(text) if text.starts_with("ERR no such key") || text.starts_with("NOGROUP") => Ok(None),
+        Reply::Error(text) => Err(Unread::Rejected(text)),
+        reply => Ok(Some(reply)),
+    }
+}
+
+fn list(command: &[&[u8]], ask: &mut Ask<'_>) -> Result<Vec<Reply>, Unread> {
+    match reply(command, ask)? {
+        Some(Reply::Array(items)) => Ok(items),
+        None | Some(Reply::NilArray) => Ok(Vec::new()),
+        Some(_) => Err(malformed()),
+    }
+}
+
+fn id(map: &Reply, name: &str) -> Option<StreamId> {
+    StreamId::parse(&field(map, name)?, 0)
+}
+
+fn count(map: &Reply, name: &str) -> Option<u64> {
+    parse_u64(&field(map, name)?)
+}
+
+fn malformed() -> Unread {
+    Unread::Rejected("the reply to XINFO or XPENDING has an unknown form".to_owned())
 }
 
 #[cfg(test)]
@@ -122,25 +150,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_group_is_made_anew_with_its_consumers_and_what_they_have_to_acknowledge() {
-        let pending = Pending { id: "1-1".into(), delivered_ms: 70, deliveries: 2 };
-        let flat = flat("2-0".into(), Some(5), vec![("ann".into(), vec![pending]), ("bob".into(), vec![])]);
-        let made = commands(&"s".into(), ("g".into(), flat.clone())).expect("it makes sense");
-        let said: Vec<String> = made
-            .iter()
-            .map(|words| {
-                words.iter().map(|word| std::str::from_utf8(word).unwrap()).collect::<Vec<_>>().join(" ")
-            })
-            .collect();
-        assert_eq!(
-            said,
-            [
-                "XGROUP CREATE s g 2-0 MKSTREAM ENTRIESREAD 5",
-                "XGROUP CREATECONSUMER s g ann",
-                "XCLAIM s g ann 0 1-1 TIME 70 RETRYCOUNT 2 FORCE JUSTID",
-                "XGROUP CREATECONSUMER s g bob",
-            ]
-        );
-        assert_eq!(commands(&"s".into(), ("g".into(), flat[..4].to_vec())), None, "an entry is missing");
+    fn a_group_is_parsed_from_its_flat_list_unless_that_is_malformed() {
+        let list: Vec<Bytes> = "2-0 5 ann 1 1-1 70 2 bob 0".split(' ').map(Bytes::from).collect();
+        let group = parse(&("g".into(), list.clone())).expect("it is well formed");
+        let pending = Pending { id: StreamId { ms: 1, number: 1 }, delivered_ms: 70, deliveries: 2 };
+        assert_eq!(group.consumers[0].pending, [pending]);
+        assert_eq!(flat(group), ("g".into(), list.clone()));
+        assert_eq!(parse(&("g".into(), list[..6].to_vec())), None, "an entry is cut off");
     }
 }

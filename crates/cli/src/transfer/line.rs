@@ -7,7 +7,9 @@
 //!
 //! The value of a stream is an object too: `{"5-0":["name","ann"]}`. So are its groups of
 //! consumers, in a line of their own of the type `groups` (`super::groups` has the lists). A line
-//! of the type `expiries` says when fields of the hash before it expire.
+//! of the type `counters` ends a stream. A line of the type `expiries` says when fields of the hash
+//! before it expire. A line of the type `library` has no key: its value is a function library.
+//! `db` is left out for database 0.
 //!
 //! Text is text. If the key is no UTF-8, it stands as base64 in a field of another name, and so
 //! does the value: then all its keys and texts are base64. So no text can be taken for bytes.
@@ -19,13 +21,35 @@ use super::{Content, Kind, Part, groups};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use client::Bytes;
+use proto::commands::number::parse_u64;
 use proto::score::Score;
 use proto::stream_id::StreamId;
+use rdb::Counters;
 use serde::de::{Deserializer, MapAccess, SeqAccess, Visitor};
 use serde::ser::{SerializeMap, Serializer};
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::fmt;
+
+/// The type of a line with a function library.
+const LIBRARY: &str = "library";
+/// The fields of a stream's counters, named as in `XINFO STREAM`.
+const COUNTERS: [&str; 3] = ["last-generated-id", "entries-added", "max-deleted-entry-id"];
+
+/// What a line has.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum Line {
+    Part(Part),
+    /// The source code of a function library.
+    Library(Bytes),
+}
+
+/// Appends the source code of a function library as a line.
+pub(crate) fn write_library(source: &Bytes, out: &mut Vec<u8>) {
+    let name = if is_text(source) { "value" } else { "value_base64" };
+    let value = serde_json::Value::from(shown(source, is_text(source)));
+    out.extend(format!("{{\"type\":\"{LIBRARY}\",\"{name}\":{value}}}\n").bytes());
+}
 
 /// Appends a part as a line.
 pub(crate) fn write(part: &Part, out: &mut Vec<u8>) {
@@ -37,10 +61,13 @@ struct Written<'a>(&'a Part);
 
 impl Serialize for Written<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let Part { key, number, expires_at_ms, content, line: _ } = self.0;
+        let Part { database, key, number, expires_at_ms, content, line: _ } = self.0;
         let mut map = serializer.serialize_map(None)?;
         let key_is_text = is_text(key);
         map.serialize_entry(if key_is_text { "key" } else { "key_base64" }, &*shown(key, key_is_text))?;
+        if *database > 0 {
+            map.serialize_entry("db", database)?;
+        }
         map.serialize_entry("type", content.kind().name())?;
         map.serialize_entry("expires_at_ms", expires_at_ms)?;
         if *number > 1 {
@@ -48,6 +75,7 @@ impl Serialize for Written<'_> {
         }
         let is_text = match content {
             Content::String(value) => is_text(value),
+            Content::Counters(_) => true,
             Content::Expiries(pairs) => pairs.iter().all(|(field, _)| is_text(field)),
             Content::List(elements) | Content::Set(elements) => elements.iter().all(is_text),
             Content::Hash(pairs) => pairs.iter().all(|(field, value)| is_text(field) && is_text(value)),
@@ -87,6 +115,10 @@ impl Serialize for Shown<'_> {
             Content::Groups(groups) => serializer.collect_map(
                 groups.iter().map(|(name, flat)| (shown(name), flat.iter().map(shown).collect::<Vec<_>>())),
             ),
+            Content::Counters(Counters { last, more }) => {
+                let more = more.iter().flat_map(|(added, deleted)| [added.to_string(), deleted.to_string()]);
+                serializer.collect_map(COUNTERS.into_iter().zip([last.to_string()].into_iter().chain(more)))
+            }
             // An id is text in any case.
             Content::Stream(entries) => serializer.collect_map(entries.iter().map(|(id, pieces)| {
                 (String::from_utf8_lossy(id), pieces.iter().map(shown).collect::<Vec<_>>())
@@ -118,25 +150,32 @@ fn shown(bytes: &Bytes, is_text: bool) -> Cow<'_, str> {
 }
 
 /// Reads a line without its end. The error says what to correct.
-pub(crate) fn read(line: &[u8]) -> Result<Part, String> {
+pub(crate) fn read(line: &[u8]) -> Result<Line, String> {
     let read: Read = serde_json::from_slice(line).map_err(|error| {
         let told = error.to_string();
         // What is read is one line, so only the column has a meaning.
         let what = told.split(" at line ").next().unwrap_or_default();
         format!("this is no line of an export: {what}, at column {}", error.column())
     })?;
-    let key = match (read.key, read.key_base64) {
-        (Some(key), None) => bytes(key, true)?,
-        (None, Some(key)) => bytes(key, false)?,
-        _ => return Err("write the key as key or, in base64, as key_base64".to_owned()),
-    };
     let (value, is_text) = match (read.value, read.value_base64) {
         (Some(value), None) => (value, true),
         (None, Some(value)) => (value, false),
         _ => return Err("write the value as value or, in base64, as value_base64".to_owned()),
     };
+    let key = match (read.key, read.key_base64, &value) {
+        (None, None, Value::Text(source)) if read.kind == LIBRARY => {
+            return Ok(Line::Library(bytes(source.clone(), is_text)?));
+        }
+        _ if read.kind == LIBRARY => {
+            return Err("write a library without a key, and with its source code as the value".to_owned());
+        }
+        (Some(key), None, _) => bytes(key, true)?,
+        (None, Some(key), _) => bytes(key, false)?,
+        _ => return Err("write the key as key or, in base64, as key_base64".to_owned()),
+    };
     let kind = Kind::named(&read.kind).ok_or_else(|| {
-        format!("{:?} is no type; write string, list, set, hash, zset, stream, groups or expiries", read.kind)
+        let types = "string, list, set, hash, zset, stream, groups, counters, expiries or library";
+        format!("{:?} is no type; write {types}", read.kind)
     })?;
     let number = read.part.unwrap_or(1);
     if number == 0 || number > 1 && kind == Kind::String {
@@ -152,7 +191,8 @@ pub(crate) fn read(line: &[u8]) -> Result<Part, String> {
     if content.len() == 0 {
         return Err(format!("no key holds an empty {}; leave the line out", kind.name()));
     }
-    Ok(Part { key, number, expires_at_ms: read.expires_at_ms, content, line: None })
+    let (database, expires_at_ms) = (read.db.unwrap_or(0), read.expires_at_ms);
+    Ok(Line::Part(Part { database, key, number, expires_at_ms, content, line: None }))
 }
 
 #[derive(Deserialize)]
@@ -160,6 +200,7 @@ pub(crate) fn read(line: &[u8]) -> Result<Part, String> {
 struct Read {
     key: Option<String>,
     key_base64: Option<String>,
+    db: Option<u64>,
     #[serde(rename = "type")]
     kind: String,
     expires_at_ms: Option<u64>,
@@ -268,7 +309,7 @@ fn content(kind: Kind, value: Value, is_text: bool) -> Result<Content, String> {
             let group = |(name, flat): (String, Scalar)| match flat {
                 Scalar::Elements(flat) => {
                     let group = (bytes(name)?, all(flat)?);
-                    match groups::commands(&Bytes::new(), group.clone()) {
+                    match groups::parse(&group) {
                         Some(_) => Ok(group),
                         None => Err("the list of a group has no such form".to_owned()),
                     }
@@ -277,6 +318,10 @@ fn content(kind: Kind, value: Value, is_text: bool) -> Result<Content, String> {
             };
             Content::Groups(pairs.into_iter().map(group).collect::<Result<_, _>>()?)
         }
+        (Kind::Counters, Value::Pairs(pairs)) => Content::Counters(counters(&pairs).ok_or_else(|| {
+            let [last, added, deleted] = COUNTERS;
+            format!("write counters as texts: {last}, and either both {added} and {deleted} or neither")
+        })?),
         (Kind::Expiries, Value::Pairs(pairs)) => {
             let pair = |(field, time)| match time {
                 Scalar::Number(at_ms @ 0.0..) => Ok((bytes(field)?, at_ms as u64)),
@@ -288,10 +333,23 @@ fn content(kind: Kind, value: Value, is_text: bool) -> Result<Content, String> {
         (Kind::List | Kind::Set, _) => {
             return Err(format!("write the value of a {} as an array of texts", kind.name()));
         }
-        (Kind::Hash | Kind::SortedSet | Kind::Stream | Kind::Groups | Kind::Expiries, _) => {
+        (Kind::Hash | Kind::SortedSet | Kind::Stream | Kind::Groups | Kind::Counters | Kind::Expiries, _) => {
             return Err(format!("write the value of a {} as an object", kind.name()));
         }
     })
+}
+
+fn counters(pairs: &[(String, Scalar)]) -> Option<Counters> {
+    let [last, added, deleted] = COUNTERS.map(|wanted| match pairs.iter().find(|(name, _)| name == wanted) {
+        Some((_, Scalar::Text(text))) => Some(text.as_bytes()),
+        _ => None,
+    });
+    let more = match pairs.len() {
+        1 => None,
+        3 => Some((parse_u64(added?)?, StreamId::parse(deleted?, 0)?)),
+        _ => return None,
+    };
+    Some(Counters { last: StreamId::parse(last?, 0)?, more })
 }
 
 fn bytes(text: String, is_text: bool) -> Result<Bytes, String> {
@@ -306,7 +364,14 @@ mod tests {
     use super::*;
 
     fn part(key: &'static [u8], content: Content) -> Part {
-        Part { key: Bytes::from_static(key), number: 1, expires_at_ms: None, content, line: None }
+        Part {
+            database: 0,
+            key: Bytes::from_static(key),
+            number: 1,
+            expires_at_ms: None,
+            content,
+            line: None,
+        }
     }
 
     #[track_caller]
@@ -314,7 +379,7 @@ mod tests {
         let mut out = Vec::new();
         write(part, &mut out);
         assert_eq!(String::from_utf8(out).unwrap(), format!("{line}\n"));
-        assert_eq!(read(line.as_bytes()).as_ref(), Ok(part));
+        assert_eq!(read(line.as_bytes()), Ok(Line::Part(part.clone())));
     }
 
     fn all(words: &[&'static [u8]]) -> Vec<Bytes> {
@@ -335,6 +400,25 @@ mod tests {
             &part(b"h", Content::Hash(vec![("f".into(), "1".into())])),
             r#"{"key":"h","type":"hash","expires_at_ms":null,"value":{"f":"1"}}"#,
         );
+    }
+
+    #[test]
+    fn databases_counters_and_libraries_have_a_form() {
+        let id = |ms| StreamId { ms, number: 1 };
+        let counters = |more| Content::Counters(Counters { last: id(9), more });
+        is_written_as(
+            &Part { database: 3, ..part(b"s", counters(Some((4, id(2))))) },
+            r#"{"key":"s","db":3,"type":"counters","expires_at_ms":null,"value":{"last-generated-id":"9-1","entries-added":"4","max-deleted-entry-id":"2-1"}}"#,
+        );
+        is_written_as(
+            &part(b"s", counters(None)),
+            r#"{"key":"s","type":"counters","expires_at_ms":null,"value":{"last-generated-id":"9-1"}}"#,
+        );
+        for source in all(&[b"#!lua name=l\n\"", b"\xff"]) {
+            let mut line = Vec::new();
+            write_library(&source, &mut line);
+            assert_eq!(read(&line), Ok(Line::Library(source)));
+        }
     }
 
     #[test]
@@ -369,7 +453,7 @@ mod tests {
         let part = part(b"z", Content::SortedSet(scored.collect()));
         let mut line = Vec::new();
         write(&part, &mut line);
-        assert_eq!(read(&line), Ok(part));
+        assert_eq!(read(&line), Ok(Line::Part(part)));
     }
 
     #[test]
@@ -377,7 +461,7 @@ mod tests {
         let line = r#"{ "type": "zset", "value": {"a": 1, "b": "2.5", "c": "-inf"}, "key": "z" }"#;
         let scored = [("a", 1.0), ("b", 2.5), ("c", f64::NEG_INFINITY)];
         let scored = scored.map(|(member, score)| (Bytes::from(member), Score::new(score).unwrap()));
-        assert_eq!(read(line.as_bytes()), Ok(part(b"z", Content::SortedSet(scored.to_vec()))));
+        assert_eq!(read(line.as_bytes()), Ok(Line::Part(part(b"z", Content::SortedSet(scored.to_vec())))));
     }
 
     #[test]
@@ -396,6 +480,8 @@ mod tests {
             (r#"{"key":"k","type":"hash","value":"v"}"#, "as an object"),
             (r#"{"key":"k","type":"hash","value":{"f":5}}"#, "put quotes"),
             (r#"{"key":"k","type":"zset","value":{"m":"high"}}"#, "the score of \"m\" is no number"),
+            (r#"{"key":"k","type":"counters","value":{"entries-added":"1"}}"#, "write counters"),
+            (r#"{"key":"k","type":"library","value":"v"}"#, "without a key"),
             (r#"{"key":"k","type":"list","value":[]}"#, "empty list"),
             (r#"{"key":"k","type":"list","part":0,"value":["a"]}"#, "from 1"),
             (r#"{"key":"k","type":"string","value_base64":"?"}"#, "no base64"),

@@ -1,18 +1,20 @@
 //! Keys on their way between stores: what `export` writes and `import` takes.
 //!
 //! * `line` has the JSON form of a part. `pages` reads a key part by part from any server that
-//!   speaks the Redis protocol. `groups` has the groups of consumers of a stream. `progress` shows
-//!   a person how far it is.
+//!   speaks the Redis protocol. `groups` has the consumer groups and counters of a stream, and
+//!   `libraries` the function libraries. `progress` shows a person how far it is.
 //!
 //! A large collection travels in several parts, so nobody ever has all of it in memory. The first
 //! part replaces what its key held, and the others add to it.
 
 pub(crate) mod groups;
+pub(crate) mod libraries;
 pub(crate) mod line;
 pub(crate) mod pages;
 pub(crate) mod progress;
 
-use client::Bytes;
+use crate::exit::Failure;
+use client::{Bytes, Reply};
 use proto::score::Score;
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
@@ -24,6 +26,7 @@ const SHOWN_BYTES: usize = 100;
 /// A key, or a part of one.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Part {
+    pub(crate) database: u64,
     pub(crate) key: Bytes,
     /// Counts the parts of the key from 1.
     pub(crate) number: u64,
@@ -32,6 +35,21 @@ pub(crate) struct Part {
     pub(crate) content: Content,
     /// The line of the file that it was read from, if it has lines.
     pub(crate) line: Option<u64>,
+}
+
+/// Why something about a key could not be read from a server.
+#[derive(Debug)]
+pub(crate) enum Unread {
+    /// Nothing more can be read.
+    Failed(Failure),
+    /// The server returned this error, or a reply of an unknown form.
+    Rejected(String),
+}
+
+impl From<Failure> for Unread {
+    fn from(failure: Failure) -> Unread {
+        Unread::Failed(failure)
+    }
 }
 
 /// The types of keys.
@@ -43,14 +61,16 @@ pub(crate) enum Kind {
     Hash,
     SortedSet,
     Stream,
-    /// No type of its own: the groups of consumers of a stream, as the last part of its key.
+    /// No type of its own: the groups of consumers of a stream, after its entries.
     Groups,
+    /// No type of its own: the last ID and the counters of a stream, as the last part of its key.
+    Counters,
     /// No type of its own: when fields of a hash expire, behind the part that has them.
     Expiries,
 }
 
 impl Kind {
-    const ALL: [Kind; 8] = [
+    const ALL: [Kind; 9] = [
         Kind::String,
         Kind::List,
         Kind::Set,
@@ -58,6 +78,7 @@ impl Kind {
         Kind::SortedSet,
         Kind::Stream,
         Kind::Groups,
+        Kind::Counters,
         Kind::Expiries,
     ];
 
@@ -71,6 +92,7 @@ impl Kind {
             Kind::SortedSet => "zset",
             Kind::Stream => "stream",
             Kind::Groups => "groups",
+            Kind::Counters => "counters",
             Kind::Expiries => "expiries",
         }
     }
@@ -83,7 +105,7 @@ impl Kind {
     /// The type of the key to which it belongs.
     pub(crate) fn of_key(self) -> Kind {
         match self {
-            Kind::Groups => Kind::Stream,
+            Kind::Groups | Kind::Counters => Kind::Stream,
             Kind::Expiries => Kind::Hash,
             other => other,
         }
@@ -107,6 +129,7 @@ pub(crate) enum Content {
     Stream(Vec<(Bytes, Vec<Bytes>)>),
     /// The names of groups, each with its list.
     Groups(Vec<groups::Group>),
+    Counters(rdb::Counters),
     /// Fields with milliseconds since the Unix epoch.
     Expiries(Vec<(Bytes, u64)>),
 }
@@ -132,7 +155,7 @@ impl Content {
                 let scored = |(member, score): (Bytes, Bytes)| Some((member, Score::parse(&score)?));
                 Content::SortedSet(pairs(&mut flat).into_iter().map(scored).collect::<Option<_>>()?)
             }
-            Kind::Expiries => return None,
+            Kind::Expiries | Kind::Counters => return None,
             Kind::Stream | Kind::Groups => {
                 let mut entries = Vec::new();
                 while let Some(id) = flat.next() {
@@ -154,6 +177,7 @@ impl Content {
             Content::SortedSet(_) => Kind::SortedSet,
             Content::Stream(_) => Kind::Stream,
             Content::Groups(_) => Kind::Groups,
+            Content::Counters(_) => Kind::Counters,
             Content::Expiries(_) => Kind::Expiries,
         }
     }
@@ -161,7 +185,7 @@ impl Content {
     /// How many elements it has; a string is one.
     pub(crate) fn len(&self) -> usize {
         match self {
-            Content::String(_) => 1,
+            Content::String(_) | Content::Counters(_) => 1,
             Content::List(elements) | Content::Set(elements) => elements.len(),
             Content::Hash(pairs) => pairs.len(),
             Content::Expiries(pairs) => pairs.len(),
@@ -175,6 +199,7 @@ impl Content {
         const PER_ELEMENT: usize = 64;
         let content: usize = match self {
             Content::String(value) => value.len(),
+            Content::Counters(_) => 0,
             Content::Expiries(pairs) => pairs.iter().map(|(field, _)| field.len()).sum(),
             Content::List(elements) | Content::Set(elements) => elements.iter().map(Bytes::len).sum(),
             Content::Hash(pairs) => pairs.iter().map(|(field, value)| field.len() + value.len()).sum(),
@@ -185,6 +210,36 @@ impl Content {
         };
         content + PER_ELEMENT * self.len()
     }
+}
+
+/// A field of a reply that is a map, or a list of names and values in turns.
+pub(crate) fn field(map: &Reply, name: &str) -> Option<Bytes> {
+    let is_name = |reply: &Reply| match reply {
+        Reply::Bulk(bytes) => &bytes[..] == name.as_bytes(),
+        Reply::Simple(text) => *text == name,
+        Reply::Status(text) => text == name,
+        _ => false,
+    };
+    let value = match map {
+        Reply::Map(pairs) => &pairs.iter().find(|(key, _)| is_name(key))?.1,
+        Reply::Array(flat) => &flat.chunks_exact(2).find(|pair| is_name(&pair[0]))?[1],
+        _ => return None,
+    };
+    match value {
+        Reply::Bulk(bytes) => Some(bytes.clone()),
+        Reply::Int(value) => Some(Bytes::from(value.to_string())),
+        _ => None,
+    }
+}
+
+/// The arguments of a command.
+pub(crate) fn words(words: &[&[u8]]) -> Vec<Bytes> {
+    words.iter().map(|word| Bytes::copy_from_slice(word)).collect()
+}
+
+/// Whether a server's error says that it is too old for the command.
+pub(crate) fn is_unknown_command(error: &str) -> bool {
+    error.starts_with("ERR unknown command")
 }
 
 /// The wall clock, in milliseconds since the Unix epoch.

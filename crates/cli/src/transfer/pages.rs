@@ -4,7 +4,8 @@
 //! A collection that changes meanwhile is no snapshot. What is in a set, hash or sorted set
 //! throughout comes at least once. Of a list, elements may come twice or not at all.
 
-use super::{Content, Kind};
+use super::{Content, Kind, Unread, is_unknown_command};
+use crate::exit::Failure;
 use client::{Bytes, Reply};
 use proto::stream_id::StreamId;
 
@@ -43,7 +44,7 @@ impl Pages {
             Kind::String => Place::Whole,
             Kind::List => Place::Index(0),
             Kind::Stream | Kind::Groups => Place::Entry(StreamId::ZERO),
-            Kind::Expiries => Place::End,
+            Kind::Expiries | Kind::Counters => Place::End,
             Kind::Set | Kind::Hash | Kind::SortedSet => Place::Cursor(Bytes::from_static(b"0")),
         };
         Pages { key, kind, place, elements: FIRST_ELEMENTS }
@@ -140,15 +141,19 @@ impl Pages {
 
 /// When the fields of a part of a hash expire. `None` if none does, or if the server knows of no
 /// such thing.
-pub(crate) fn expiries<E>(
+pub(crate) fn expiries(
     key: &Bytes,
     part: &Content,
-    ask: impl FnOnce(Vec<Bytes>) -> Result<Reply, E>,
-) -> Result<Option<Content>, E> {
+    ask: impl FnOnce(Vec<Bytes>) -> Result<Reply, Failure>,
+) -> Result<Option<Content>, Unread> {
     let Content::Hash(pairs) = part else { return Ok(None) };
     let fields = || pairs.iter().map(|(field, _)| field.clone());
     let head = ["HPEXPIRETIME".into(), key.clone(), "FIELDS".into(), pairs.len().to_string().into()];
-    let Reply::Array(times) = ask(head.into_iter().chain(fields()).collect())? else { return Ok(None) };
+    let times = match ask(head.into_iter().chain(fields()).collect())? {
+        Reply::Array(times) => times,
+        Reply::Error(text) if !is_unknown_command(&text) => return Err(Unread::Rejected(text)),
+        _ => return Ok(None),
+    };
     let expiring = fields().zip(times).filter_map(|(field, time)| match time {
         Reply::Int(at_ms @ 0..) => Some((field, at_ms.unsigned_abs())),
         // It has gone since it was read, and must not stay for ever.

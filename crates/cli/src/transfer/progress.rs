@@ -58,3 +58,12 @@ impl Drop for Progress {
 pub(crate) fn keys(count: u64) -> String {
     if count == 1 { "1 key".to_owned() } else { format!("{count} keys") }
 }
+
+/// The end of a summary: nothing, `, and 1 function library`, `, and 2 function libraries`.
+pub(crate) fn and_libraries(count: u64) -> String {
+    match count {
+        0 => String::new(),
+        1 => ", and 1 function library".to_owned(),
+        _ => format!(", and {count} function libraries"),
+    }
+}

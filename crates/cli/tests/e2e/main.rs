@@ -55,4 +55,5 @@ mod stored;
 mod stored_scripts;
 mod support;
 mod transfer;
+mod transfer_formats;
 mod user_text;

@@ -3,6 +3,7 @@
 use crate::support::PATIENCE;
 use crate::support::harness::{QUARTET, TestCluster, expect_exit, run, stderr, stdout};
 use crate::support::ports::Ports;
+use crate::transfer_formats::patient_client;
 use client::Reply;
 use client::blocking::{Client, Connection};
 use std::io::{BufRead, BufReader};
@@ -26,6 +27,19 @@ const FILL: &[&str] = &[
     "XGROUP CREATE stream readers 0",
     "XREADGROUP GROUP readers ann COUNT 1 STREAMS stream >",
     "XGROUP CREATE waits idle $ MKSTREAM",
+    "XADD emptied 5-5 a b",
+    "XDEL emptied 5-5",
+    "XADD gaps 1-1 f a",
+    "XADD gaps 2-1 f b",
+    "XADD gaps 3-1 f c",
+    "XADD gaps 4-1 f d",
+    "XADD gaps 5-1 f e",
+    "XGROUP CREATE gaps readers 0",
+    "XREADGROUP GROUP readers ann COUNT 2 STREAMS gaps >",
+    "XREADGROUP GROUP readers bob STREAMS gaps >",
+    "XTRIM gaps MAXLEN 4",
+    "XDEL gaps 3-1 5-1",
+    "PEXPIREAT gaps 4102444800000",
     "ZADD zset 0.1 a -inf b +inf c 1e300 d 0.30000000000000004 e 5e-324 f",
 ];
 
@@ -50,6 +64,13 @@ const ASK: &[&str] = &[
     "XINFO GROUPS stream",
     "XPENDING stream readers",
     "XINFO GROUPS waits",
+    "XINFO STREAM emptied",
+    "XINFO STREAM gaps",
+    "XINFO STREAM waits",
+    "XRANGE gaps - +",
+    "XPENDING gaps readers",
+    "PEXPIRETIME gaps",
+    "FCALL one 0",
     "ZRANGE zset 0 -1 WITHSCORES",
     "ZRANGE ranked 0 -1 WITHSCORES",
 ];
@@ -66,6 +87,8 @@ fn fill(mut ask: impl FnMut(&Words) -> Reply) {
     all.push(vec![b"SET".to_vec(), b"\xff\n".to_vec(), b"\0\xfe\r\n".to_vec()]);
     all.push(vec![b"HSET".to_vec(), b"odd".to_vec(), b"\xff".to_vec(), b"text".to_vec()]);
     all.push(vec![b"SET".to_vec(), b"repeated".to_vec(), b"to be or not to be ".repeat(5_000)]);
+    let library = b"#!lua name=l\nredis.register_function('one', function() return 1 end)";
+    all.push(vec![b"FUNCTION".to_vec(), b"LOAD".to_vec(), library.to_vec()]);
     let numbers = || 0..6_000;
     all.push(words(&numbers().fold("RPUSH long".to_owned(), |line, n| format!("{line} element-{n}"))));
     all.push(words(&numbers().fold("SADD many".to_owned(), |line, n| format!("{line} member-{n}"))));
@@ -91,7 +114,14 @@ fn answer(question: &str, mut ask: impl FnMut(&Words) -> Reply) -> String {
             sorted(items.iter().map(|item| format!("{item:?}")).collect())
         }
         Reply::Set(items) => sorted(items.iter().map(|item| format!("{item:?}")).collect()),
-        Reply::Map(pairs) => sorted(pairs.iter().map(|pair| format!("{pair:?}")).collect()),
+        // The radix tree is a detail of how Redis stores a stream.
+        Reply::Map(pairs) => sorted(
+            pairs
+                .iter()
+                .map(|pair| format!("{pair:?}"))
+                .filter(|pair| !pair.contains("radix-tree"))
+                .collect(),
+        ),
         reply => format!("{reply:?}"),
     }
 }
@@ -111,7 +141,7 @@ fn asks(client: &Client) -> impl FnMut(&Words) -> Reply {
 #[ignore = "ci: starts processes"]
 fn an_export_of_all_types_makes_another_cluster_that_answers_alike() {
     let (from, to) = (TestCluster::start(3), TestCluster::start(1));
-    let (old, new) = (from.client(), to.client());
+    let (old, new) = (patient_client(&from), patient_client(&to));
     fill(asks(&old));
     let end = Instant::now() + PATIENCE;
     while old.exists("gone").expect("an answer") {
@@ -119,11 +149,12 @@ fn an_export_of_all_types_makes_another_cluster_that_answers_alike() {
     }
 
     let ask = |client: &Client, line| client.execute(&words(line)).expect("it answers");
+    ask(&old.in_database(3), "RPUSH text in-3");
     ask(&old, "HPEXPIREAT wide 4102444800001 FIELDS 2 field-7 field-5999");
 
     let exported = from.quartet(&["export"]);
     expect_exit(&exported, 0);
-    assert!(stderr(&exported).contains("17 keys exported"), "{}", stderr(&exported));
+    assert!(stderr(&exported).contains("20 keys exported, and 1 function library"), "{}", stderr(&exported));
     let lines = stdout(&exported);
     assert!(lines.lines().count() > 19, "a large collection has several lines");
     assert!(lines.contains(r#""key":"text","type":"string","expires_at_ms":null,"value":"grüße""#));
@@ -133,8 +164,9 @@ fn an_export_of_all_types_makes_another_cluster_that_answers_alike() {
     new.execute(&["RPUSH", "list", "before"]).expect("written");
     let imported = to.quartet_with_input(&["import"], &exported.stdout);
     expect_exit(&imported, 0);
-    assert!(stderr(&imported).contains("17 keys imported"), "{}", stderr(&imported));
+    assert!(stderr(&imported).contains("20 keys imported, and 1 function library"), "{}", stderr(&imported));
     answer_alike(asks(&old), asks(&new));
+    assert_eq!(ask(&new.in_database(3), "LPOP text"), Reply::bulk("in-3"));
     let expiries =
         |key| new.execute(&["HPEXPIRETIME", key, "FIELDS", "3", "field-7", "field-8", "field-5999"]);
     let expected = Ok(Reply::Array([4_102_444_800_001, -1, 4_102_444_800_001].map(Reply::Int).into()));
@@ -142,10 +174,16 @@ fn an_export_of_all_types_makes_another_cluster_that_answers_alike() {
     let Reply::Bulk(payload) = ask(&old, "DUMP wide") else { panic!("a payload") };
     new.execute(&[&b"RESTORE"[..], b"wide", b"0", &payload, b"REPLACE"]).expect("restored");
     assert_eq!(expiries("wide"), expected);
+    for key in ["gaps", "emptied"] {
+        let Reply::Bulk(payload) = old.execute(&["DUMP", key]).expect("dumped") else { panic!("a payload") };
+        let restore = [&b"RESTORE"[..], key.as_bytes(), b"4102444800000", &payload, b"REPLACE", b"ABSTTL"];
+        new.execute(&restore).expect("restored");
+    }
+    answer_alike(asks(&old), asks(&new));
 
     // Again, from a file and over a part of the keys.
     let file = to.folder.path().join("lines");
-    let exported = from.quartet(&["export", "l", "long", "te"]);
+    let exported = from.quartet(&["export", "--db", "0", "l", "long", "te"]);
     std::fs::write(&file, &exported.stdout).expect("a file");
     new.execute(&["SET", "text", "mine"]).expect("written");
     new.execute(&["DEL", "long"]).expect("deleted");
@@ -256,20 +294,22 @@ fn a_redis_moves_in_by_its_file_and_while_it_runs() {
         assert!(!reply.is_error(), "{line}: {reply:?}");
     }
     let cluster = TestCluster::start(1);
-    let new = cluster.client();
+    let new = patient_client(&cluster);
     let file = redis.folder.path().join("dump.rdb");
     let path = file.to_str().expect("a path that is text");
     let output = cluster.quartet(&["import", path]);
-    expect_exit(&output, 3);
-    let told = stderr(&output);
-    assert!(told.contains("database 1: its 1 keys left out") && told.contains("--db 1"), "{told}");
+    expect_exit(&output, 0);
     answer_alike(&mut old, asks(&new));
+    let other = || [0, 1, 2].map(|database| new.in_database(database).del("other").expect("an answer"));
+    assert_eq!(other(), [false, true, false]);
     let output = cluster.quartet(&["import", "--db", "1", path]);
     assert!(stderr(&output).contains("1 key imported"), "{}", stderr(&output));
     expect_exit(&output, 0);
+    assert_eq!(other(), [true, false, false]);
 
     // A damaged file changes nothing.
     new.execute(&["FLUSHALL"]).expect("empty");
+    new.execute(&["FUNCTION", "FLUSH"]).expect("empty");
     let mut bytes = std::fs::read(&file).expect("a file");
     let middle = bytes.len() / 2;
     bytes[middle] ^= 1;
@@ -282,6 +322,25 @@ fn a_redis_moves_in_by_its_file_and_while_it_runs() {
     let url = format!("redis://:{PASSWORD}@{}", redis.address);
     expect_exit(&cluster.quartet(&["import", "--from-redis", &url]), 0);
     answer_alike(&mut old, asks(&new));
+    assert_eq!(other(), [false, true, false]);
+    expect_exit(&cluster.quartet(&["import", "--from-redis", &format!("{url}/1"), "--into-db", "2"]), 0);
+    assert_eq!(other(), [false, false, true]);
+
+    // Users with few permissions. Each run has the URL's database, the exit code, and a message.
+    for (permissions, database, code, message) in [
+        ("+@read", "/0", 0, "19 there already"),
+        ("+@read", "", 3, "databases above 0 could not be checked"),
+        ("+@read +info +function|list", "", 3, "database 1: its 1 keys left out"),
+        ("+@read +select", "", 3, "function libraries, if there are any, were not imported"),
+        ("+@read -xinfo", "/0", 3, "\"gaps\": its consumer groups and last ID could not be read"),
+        ("+@read", "/1", 2, "grant the user this command"),
+    ] {
+        assert!(!old(&words(&format!("ACL SETUSER ann reset on >secret ~* {permissions}"))).is_error());
+        let url = format!("redis://ann:secret@{}{database}", redis.address);
+        let output = cluster.quartet(&["import", "--keep-existing", "--from-redis", &url]);
+        expect_exit(&output, code);
+        assert!(stderr(&output).contains(message), "{permissions}: {}", stderr(&output));
+    }
 
     let url = format!("redis://{}/1", redis.address);
     let output = cluster.quartet(&["import", "--from-redis", &url]);

@@ -183,8 +183,14 @@ impl RequestDecoder {
                     return refuse("command too long");
                 }
                 if length > MAX_ARGUMENT_BYTES {
+                    let advice = match self.arguments.first() {
+                        Some(name) if name.eq_ignore_ascii_case(b"restore") => {
+                            "RESTORE takes no larger payload, so copy the key with `quartet import`"
+                        }
+                        _ => "cut it into pieces under several keys or fields",
+                    };
                     self.begin_to_read_away(format!(
-                        "value is longer than {} MiB: cut it into pieces under several keys or fields",
+                        "value is longer than {} MiB: {advice}",
                         MAX_ARGUMENT_BYTES / MIB
                     ));
                 } else if self.total_bytes > MAX_COMMAND_BYTES {

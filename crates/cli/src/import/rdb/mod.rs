@@ -1,18 +1,17 @@
-//! Reads RDB files, as Redis up to 7.4 and Valkey up to 8 write them.
+//! Reads RDB files of Redis and Valkey.
 //!
 //! The crate `rdb` reads the values, and `gather` makes parts of their elements. Here are the keys,
-//! their databases and expiries, and the checksum.
+//! their databases and expiries, function libraries, and the checksum.
 
-mod gather;
 #[cfg(test)]
 mod tests;
 
 use super::found::{Found, Remark, Take};
-use crate::exit::{Exit, Failure};
-use crate::transfer::{Content, Kind, Part};
-use gather::{Gather, Owner};
+use super::gather::{Gather, Owner};
+use crate::exit::Failure;
+use crate::transfer::{Content, Kind};
 use proto::limits::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
-use rdb::{Input, NEWEST, Text, foreign};
+use rdb::{Dialect, Input, SUPPORTED, Text, foreign};
 use std::io::BufRead;
 
 /// The bytes that a file begins with: a name and the version.
@@ -26,22 +25,41 @@ pub(crate) fn is_rdb(head: &[u8]) -> bool {
     (name == b"REDIS" || name == b"VALKE") && !digits.is_empty() && digits.iter().all(u8::is_ascii_digit)
 }
 
-/// Reads a whole file, and passes on the keys of one of its databases: of 0 if none is named. Then
-/// it also remarks on keys of the others.
-pub(crate) fn read(from: impl BufRead, database: Option<u64>, take: &mut Take<'_>) -> Result<(), Failure> {
+/// Whether the RDB file that begins with these bytes declares itself the preamble of an AOF.
+pub(crate) fn is_preamble(start: &[u8]) -> bool {
+    let mut input = Input::new(start.get(HEAD_BYTES..).unwrap_or_default());
+    while input.byte() == Ok(AUXILIARY) {
+        if let (Ok(Text::Whole(name)), Ok(Text::Whole(value))) = (input.string(64), input.string(64))
+            && matches!(&name[..], b"aof-preamble" | b"aof-base")
+        {
+            return value != "0";
+        }
+    }
+    false
+}
+
+/// The opcode of a name and a value about the file.
+const AUXILIARY: u8 = 0xfa;
+
+/// Reads a file up to its checksum, and passes on its function libraries and the keys of one
+/// database, or of all. Returns how many bytes it has read.
+pub(crate) fn read(from: impl BufRead, database: Option<u64>, take: &mut Take<'_>) -> Result<u64, Failure> {
     let mut input = Input::new(from);
     let head: [u8; HEAD_BYTES] = input.array()?;
-    let version = std::str::from_utf8(&head[5..]).ok().and_then(|digits| digits.parse::<u32>().ok());
     if !is_rdb(&head) {
         return Err(Failure::bad_input("this is no RDB file: it does not begin with REDIS and a version"));
     }
-    let Some(version) = version.filter(|version| *version <= NEWEST) else {
+    let is_valkey = head.starts_with(b"VALKEY");
+    let digits = head.iter().filter(|byte| byte.is_ascii_digit());
+    let version = digits.fold(0, |version, digit| version * 10 + u32::from(digit - b'0'));
+    let Some(dialect) = Dialect::of(version).filter(|dialect| (*dialect == Dialect::Valkey) == is_valkey)
+    else {
         return Err(Failure::bad_input(format!(
-            "the RDB file is of a newer version ({}) than this program reads (REDIS{NEWEST:04}); import from the running server instead, with --from-redis",
+            "the version of the RDB file ({}) is not supported, only those of {SUPPORTED}; import from the running server instead, with --from-redis",
             String::from_utf8_lossy(&head)
         )));
     };
-    let mut reader = Reader { input, take, wanted: database, current: 0, passed: 0 };
+    let mut reader = Reader { input, dialect, take, wanted: database, current: 0, has_metadata: false };
     reader.entries()?;
     let computed = reader.input.checksum();
     if version >= 5 {
@@ -51,17 +69,28 @@ pub(crate) fn read(from: impl BufRead, database: Option<u64>, take: &mut Take<'_
             return Err(reader.input.damaged("its checksum does not fit; copy the file again").into());
         }
     }
-    Ok(())
+    Ok(reader.input.position())
+}
+
+/// Reads the payload of a `DUMP`, and passes it on as the value of this key.
+pub(super) fn read_payload(payload: &[u8], owner: Owner, take: &mut Take<'_>) -> Result<(), Failure> {
+    let (dialect, value) = rdb::open_payload(payload)
+        .ok_or_else(|| Failure::bad_input("the version or checksum of the payload is wrong"))?;
+    let input = Input::new(value);
+    let mut reader = Reader { input, dialect, take, wanted: None, current: 0, has_metadata: false };
+    let kind = reader.input.byte()?;
+    reader.value(kind, Some(owner))
 }
 
 struct Reader<'a, 'b, R> {
     input: Input<R>,
+    dialect: Dialect,
     take: &'a mut Take<'b>,
     wanted: Option<u64>,
     /// The database that the next keys are in.
     current: u64,
-    /// Keys of this database that were passed over.
-    passed: u64,
+    /// Whether a module has attached metadata to the next key.
+    has_metadata: bool,
 }
 
 impl<R: BufRead> Reader<'_, '_, R> {
@@ -70,11 +99,8 @@ impl<R: BufRead> Reader<'_, '_, R> {
         loop {
             match self.input.byte()? {
                 // The end.
-                0xff => return self.leave_database(),
-                0xfe => {
-                    self.leave_database()?;
-                    self.current = self.input.number()?;
-                }
+                0xff => return Ok(()),
+                0xfe => self.current = self.input.number()?,
                 0xfd => {
                     let seconds = i64::from(i32::from_le_bytes(self.input.array()?));
                     expires_at_ms = Some(u64::try_from(seconds * 1_000).unwrap_or(0));
@@ -85,8 +111,7 @@ impl<R: BufRead> Reader<'_, '_, R> {
                 }
                 // How large the tables will be.
                 0xfb => self.numbers(2)?,
-                // A name and a value about the file.
-                0xfa => {
+                AUXILIARY => {
                     self.input.pass_string()?;
                     self.input.pass_string()?;
                 }
@@ -95,16 +120,24 @@ impl<R: BufRead> Reader<'_, '_, R> {
                 0xf8 => self.numbers(1)?,
                 // What a module keeps beside its keys.
                 0xf7 => {
-                    self.numbers(3)?;
+                    let module = foreign::module_type(self.input.number()?);
+                    self.numbers(2)?;
                     foreign::pass_module(&mut self.input)?;
+                    self.misfit(format!("data of the module {module} left out: Quartet has no modules"))?;
                 }
-                0xf5 => {
-                    self.input.pass_string()?;
-                    let why = "a library of functions left out: load it with FUNCTION LOAD";
-                    (self.take)(Found::Left(Remark::misfit(why.to_owned())))?;
-                }
+                0xf5 => match self.input.string(MAX_VALUE_BYTES)? {
+                    Text::Whole(source) => (self.take)(Found::Library(source))?,
+                    Text::TooLong(length) => self.misfit(format!(
+                        "a function library of {length} bytes left out: {MAX_VALUE_BYTES} is the most"
+                    ))?,
+                },
                 // A slot and the size of its tables.
                 0xf4 => self.numbers(3)?,
+                0xf3 if self.dialect == Dialect::Redis => {
+                    foreign::pass_key_metadata(&mut self.input)?;
+                    self.has_metadata = true;
+                }
+                0xf3 => self.slot_import()?,
                 kind => self.key(kind, expires_at_ms.take())?,
             }
         }
@@ -114,76 +147,81 @@ impl<R: BufRead> Reader<'_, '_, R> {
         Ok((0..count).try_for_each(|_| self.input.number().map(drop))?)
     }
 
-    fn leave_database(&mut self) -> Result<(), Failure> {
-        let (database, passed) = (self.current, std::mem::take(&mut self.passed));
-        if passed == 0 || self.wanted.is_some() {
-            return Ok(());
+    fn misfit(&mut self, text: String) -> Result<(), Failure> {
+        (self.take)(Found::Left(Remark::misfit(text)))
+    }
+
+    /// A slot migration into this Valkey node: its name and ranges of slots.
+    fn slot_import(&mut self) -> Result<(), Failure> {
+        self.input.pass_string()?;
+        for _ in 0..self.input.number()? {
+            let (first, last) = (self.input.number()?, self.input.number()?);
+            self.misfit(format!(
+                "slots {first} to {last} were migrating when the file was saved, so their keys may be incomplete; save it again after the migration"
+            ))?;
         }
-        (self.take)(Found::Left(Remark::misfit(format!(
-            "database {database}: its {passed} keys left out, as an import takes one database; import them with --db {database}"
-        ))))
+        Ok(())
     }
 
     fn key(&mut self, kind: u8, expires_at_ms: Option<u64>) -> Result<(), Failure> {
-        let key = self.input.string(MAX_KEY_BYTES)?;
-        let owner = match key {
-            _ if self.current != self.wanted.unwrap_or(0) => {
-                self.passed += 1;
-                None
-            }
-            Text::Whole(key) => Some(Owner { key, expires_at_ms }),
+        let (database, has_metadata) = (self.current, std::mem::take(&mut self.has_metadata));
+        let owner = match self.input.string(MAX_KEY_BYTES)? {
+            _ if self.wanted.is_some_and(|wanted| wanted != database) => None,
+            Text::Whole(key) => Some(Owner { database, key, expires_at_ms }),
             Text::TooLong(length) => {
-                let why = format!("a key of {length} bytes left out: {MAX_KEY_BYTES} is the most");
-                (self.take)(Found::Left(Remark::misfit(why)))?;
+                self.misfit(format!("a key of {length} bytes left out: {MAX_KEY_BYTES} is the most"))?;
                 None
             }
         };
-        let of_collection = match rdb::kind_of(kind) {
-            Some(rdb::Kind::List) => Some(Kind::List),
-            Some(rdb::Kind::Set) => Some(Kind::Set),
-            Some(rdb::Kind::Hash) => Some(Kind::Hash),
-            Some(rdb::Kind::SortedSet) => Some(Kind::SortedSet),
-            Some(rdb::Kind::Stream) => Some(Kind::Stream),
-            Some(rdb::Kind::String | rdb::Kind::Module) | None => None,
-        };
-        if let Some(of_collection) = of_collection {
-            let mut gather = Gather::new(owner, of_collection, &mut *self.take);
-            rdb::read(&mut self.input, kind, &mut gather)?;
-            return gather.end();
+        if let Some(owner) = owner.as_ref().filter(|_| has_metadata) {
+            (self.take)(owner.subject().left("imported without the metadata that a module has attached"))?;
         }
-        match kind {
-            0 => self.string(owner),
-            7 => {
+        self.value(kind, owner)
+    }
+
+    fn value(&mut self, byte: u8, owner: Option<Owner>) -> Result<(), Failure> {
+        let kind = match self.dialect.kind_of(byte) {
+            Some(rdb::Kind::List) => Kind::List,
+            Some(rdb::Kind::Set) => Kind::Set,
+            Some(rdb::Kind::Hash) => Kind::Hash,
+            Some(rdb::Kind::SortedSet) => Kind::SortedSet,
+            Some(rdb::Kind::Stream) => Kind::Stream,
+            Some(rdb::Kind::String) => return self.string(owner),
+            Some(rdb::Kind::Module) => {
                 let id = self.input.number()?;
                 self.foreign(owner, &format!("{} (of a module)", foreign::module_type(id)))?;
-                Ok(foreign::pass_module(&mut self.input)?)
+                return Ok(foreign::pass_module(&mut self.input)?);
             }
-            _ => Err(self.input.damaged(&format!(
-                "a value has the type {kind}, which this program does not know; import from the running server instead, with --from-redis"
-            ))
-            .into()),
-        }
+            Some(rdb::Kind::Array) => {
+                self.foreign(owner, "array")?;
+                return Ok(foreign::pass_array(&mut self.input)?);
+            }
+            None => {
+                let why = format!(
+                    "a value has the type {byte}, which this program does not know; import from the running server instead, with --from-redis"
+                );
+                return Err(self.input.damaged(&why).into());
+            }
+        };
+        let mut gather = Gather::new(owner, kind, &mut *self.take);
+        rdb::read(&mut self.input, byte, &mut gather)?;
+        gather.end()
     }
 
     fn string(&mut self, owner: Option<Owner>) -> Result<(), Failure> {
         let most_bytes = if owner.is_some() { MAX_VALUE_BYTES } else { 0 };
         let value = self.input.string(most_bytes)?;
-        let Some(Owner { key, expires_at_ms }) = owner else { return Ok(()) };
+        let Some(owner) = owner else { return Ok(()) };
         (self.take)(match value {
-            Text::Whole(value) => {
-                let content = Content::String(value);
-                Found::Part(Part { key, number: 1, expires_at_ms, content, line: None })
-            }
-            Text::TooLong(length) => {
-                let why =
-                    format!("left out: its value has {length} bytes, and {MAX_VALUE_BYTES} is the most");
-                Found::Left(Remark::of_key(Exit::Refused, None, &key, &why))
-            }
+            Text::Whole(value) => owner.part(1, Content::String(value)),
+            Text::TooLong(length) => owner
+                .subject()
+                .left(&format!("left out: its value has {length} bytes, and {MAX_VALUE_BYTES} is the most")),
         })
     }
 
     fn foreign(&mut self, owner: Option<Owner>, kind: &str) -> Result<(), Failure> {
         let Some(owner) = owner else { return Ok(()) };
-        (self.take)(Found::Left(Remark::foreign(&owner.key, kind)))
+        (self.take)(owner.subject().foreign(kind))
     }
 }

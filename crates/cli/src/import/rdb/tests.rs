@@ -1,10 +1,12 @@
 //! Every encoding, from files. `redis-7.0.rdb` was written by Redis 7.0.15, with settings under
 //! which each type comes both packed and not. `older.rdb` has the encodings of earlier versions; it
 //! was put together by hand, and Redis 7.0.15 reads the same from it as these tests. So were
-//! `valkey-8.rdb` and `redis-7.4.rdb`, with what Redis 7.0 does not write yet.
+//! `valkey-8.rdb` and `redis-7.4.rdb`, with what Redis 7.0 does not write yet. `generate.py` writes
+//! the files of Redis 8.8 and Valkey 9.1.
 
 use super::*;
-use crate::transfer::{Content, line};
+use crate::transfer::{Content, Part, libraries, line};
+use client::Bytes;
 use serde_json::json;
 use std::collections::BTreeMap;
 
@@ -12,6 +14,8 @@ const REDIS_7_0: &[u8] = include_bytes!("../../../tests/stored/rdb/redis-7.0.rdb
 const OLDER: &[u8] = include_bytes!("../../../tests/stored/rdb/older.rdb");
 const VALKEY_8: &[u8] = include_bytes!("../../../tests/stored/rdb/valkey-8.rdb");
 const REDIS_7_4: &[u8] = include_bytes!("../../../tests/stored/rdb/redis-7.4.rdb");
+const REDIS_8_8: &[u8] = include_bytes!("../../../tests/stored/rdb/redis-8.8.rdb");
+const VALKEY_9_1: &[u8] = include_bytes!("../../../tests/stored/rdb/valkey-9.1.rdb");
 
 /// The first of January 2100.
 const LATE_MS: u64 = 4_102_444_800_000;
@@ -19,22 +23,25 @@ const LATE_MS: u64 = 4_102_444_800_000;
 /// What a file has: the parts of each key, and the remarks.
 struct Read {
     keys: BTreeMap<String, Vec<Part>>,
+    libraries: Vec<Bytes>,
     remarks: Vec<String>,
-    end: Result<(), Failure>,
+    end: Result<u64, Failure>,
 }
 
 fn read_all(bytes: &[u8], database: Option<u64>) -> Read {
     let (mut keys, mut remarks) = (BTreeMap::<String, Vec<Part>>::new(), Vec::new());
+    let mut libraries = Vec::new();
     let end = read(bytes, database, &mut |found| {
         match found {
             Found::Part(part) => {
                 keys.entry(String::from_utf8_lossy(&part.key).into_owned()).or_default().push(part);
             }
+            Found::Library(source) => libraries.push(source),
             Found::Left(remark) => remarks.push(remark.text),
         }
         Ok(())
     });
-    Read { keys, remarks, end }
+    Read { keys, libraries, remarks, end }
 }
 
 impl Read {
@@ -55,6 +62,12 @@ impl Read {
     }
 }
 
+fn shown(part: &Part) -> serde_json::Value {
+    let mut text = Vec::new();
+    line::write(part, &mut text);
+    serde_json::from_slice::<serde_json::Value>(&text).unwrap()["value"].clone()
+}
+
 #[test]
 fn strings_are_text_bytes_numbers_or_compressed() {
     let file = read_all(REDIS_7_0, None);
@@ -70,12 +83,7 @@ fn strings_are_text_bytes_numbers_or_compressed() {
     file.has("12345", json!("of a key that is a number"));
     file.has("key:\u{fffd}\u{fffd}", json!("of a key that is no text"));
     file.has("string:after", json!("what follows a stream"));
-    let [entries, groups] = &file.keys["stream:one"][..] else { panic!("entries and groups") };
-    let shown = |part: &Part| {
-        let mut text = Vec::new();
-        line::write(part, &mut text);
-        serde_json::from_slice::<serde_json::Value>(&text).unwrap()["value"].clone()
-    };
+    let [entries, groups, _counters] = &file.keys["stream:one"][..] else { panic!("entries and groups") };
     assert_eq!(shown(entries), json!({"1-1": ["f", "v"]}));
     assert_eq!(shown(groups), json!({"group": ["1-1", "1", "me", "1", "1-1", "1797709004951", "1"]}));
 }
@@ -123,21 +131,67 @@ fn expiries_belong_to_their_key_alone() {
 #[test]
 fn what_has_no_place_is_named_and_what_follows_is_read() {
     let file = read_all(REDIS_7_0, None);
-    let remarks = file.remarks.join("\n");
-    assert_eq!(file.remarks.len(), 2, "{remarks}");
-    assert!(remarks.contains("library of functions"), "{remarks}");
-    assert!(remarks.contains("database 3: its 2 keys left out") && remarks.contains("--db 3"), "{remarks}");
+    assert_eq!((file.remarks.len(), file.libraries.len()), (0, 1), "{:?}", file.remarks);
+    assert_eq!((file.keys["third"][0].database, file.keys["string:text"][0].database), (3, 0));
 
     let other = read_all(REDIS_7_0, Some(3));
     other.has("third", json!("of database 3"));
-    assert_eq!((other.keys.len(), other.remarks.len()), (2, 1), "{:?}", other.remarks);
+    assert_eq!((other.keys.len(), other.remarks.len()), (2, 0), "{:?}", other.remarks);
 
     let valkey = read_all(VALKEY_8, None);
     valkey.end.as_ref().expect("a sound file");
     valkey.has("set:packed", json!(["YQ==", "Yg==", "/w=="]));
     valkey.has("string:after", json!("last"));
     assert!(matches!(valkey.keys["stream:one"][0].content, Content::Groups(_)), "it has no entries");
-    assert!(valkey.remarks[0].contains("\"module:json\": left out: Quartet has no type ReJSON-RL"));
+    let remarks = valkey.remarks.join("\n");
+    assert!(remarks.contains("\"module:json\": left out: Quartet has no type ReJSON-RL"), "{remarks}");
+}
+
+#[test]
+fn the_files_of_redis_8_and_valkey_9_are_read() {
+    for bytes in [REDIS_8_8, VALKEY_9_1] {
+        let file = read_all(bytes, None);
+        assert_eq!(*file.end.as_ref().expect("a sound file"), bytes.len() as u64);
+        file.has("list", json!(["1", "b"]));
+        file.has("zset:packed", json!({"a": 1.5, "b": "-inf"}));
+        for key in ["hash:packed", "hash:table"] {
+            assert_eq!(file.keys[key][0].content.len(), 2, "{key}");
+            assert_eq!(shown(&file.keys[key][1]), json!({"code": LATE_MS}), "{key}");
+        }
+        let counters = |last, added, deleted| json!({"last-generated-id": last, "entries-added": added, "max-deleted-entry-id": deleted});
+        file.has("stream:empty", counters("5-5", "1", "5-5"));
+        assert_eq!(shown(&file.keys["stream"][2]), counters("4-1", "4", "4-1"));
+        let mut names: Vec<_> = file.libraries.iter().map(|source| libraries::name(source)).collect();
+        names.sort_unstable();
+        assert_eq!(names, [&b"first"[..], b"second"]);
+    }
+    assert_eq!(read_all(VALKEY_9_1, None).remarks, [""; 0]);
+    let mut redis = read_all(REDIS_8_8, None);
+    redis.remarks.sort();
+    let listed: Vec<_> = redis.remarks.iter().filter_map(|remark| remark.split('"').nth(1)).collect();
+    assert_eq!(listed, ["array", "array:inserted", "stream:producers", "vectors"]);
+    let released = json!({"readers": ["1-1", "1", "ann", "0", "", "1", "1-1", "0", "1"]});
+    assert_eq!(shown(&redis.keys["stream:released"][1]), released);
+}
+
+#[test]
+fn opcodes_and_types_have_the_meaning_of_their_dialect() {
+    let read =
+        |parts: &[&[u8]]| read_all(&[&parts.concat()[..], b"\0\x01k\x01v\xff", &[0; 8]].concat(), None);
+    let (metadata, slots) = (b"\xf3\x01meta\x02\x05\0", b"\xf3\x03job\x01\x05\x07");
+    let module = b"\xf7\x01\x02\x02\x05\x01x\0";
+    for (file, remark) in [
+        (read(&[b"REDIS0013", metadata]), "\"k\": imported without the metadata"),
+        (read(&[b"VALKEY080", slots]), "slots 5 to 7 were migrating"),
+        (read(&[b"REDIS0012", module]), "data of the module"),
+    ] {
+        file.has("k", json!("v"));
+        assert!(file.end.is_ok() && file.remarks[0].starts_with(remark), "{:?}", file.remarks);
+    }
+    // A hash of Valkey 9 has the type of a release candidate of Redis 7.4.
+    let hash = b"\x16\x01h\x01\x01f\x01v\xff\xff\xff\xff\xff\xff\xff\xff";
+    read(&[b"VALKEY080", hash]).has("h", json!({"f": "v"}));
+    assert!(read(&[b"REDIS0012", hash]).end.is_err());
 }
 
 #[test]
@@ -186,8 +240,8 @@ fn damage_is_found_wherever_it_is() {
     let end = changed.len() - 8;
     changed[end..].fill(0);
     assert!(read_all(&changed, None).end.is_ok(), "the checksum is switched off");
-    assert!(told(b"REDIS0013\xff").contains("--from-redis"));
-    assert!(told(b"VALKEY080\xff").contains("--from-redis"));
+    assert!(told(b"REDIS0015\xff").contains("--from-redis"));
+    assert!(told(b"VALKEY081\xff").contains("--from-redis"));
     assert!(told(b"{\"key\":\"k\"").contains("no RDB file"));
 }
 

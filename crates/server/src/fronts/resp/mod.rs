@@ -58,6 +58,7 @@ mod rates;
 mod recovery;
 mod refused;
 mod reply_buffer;
+mod restored_stream;
 mod scheduling;
 mod scripts;
 mod server_commands;

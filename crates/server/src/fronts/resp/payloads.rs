@@ -1,13 +1,15 @@
 //! Values as Redis writes them: DUMP and RESTORE.
 //!
 //! DUMP reads a whole value, and the front translates it. RESTORE becomes a transaction of ordinary
-//! commands, so a value from elsewhere is checked like any other.
+//! commands, so a value from elsewhere is checked like any other. A stream has state that no
+//! command sets, so it is built and checked in `restored_stream`, and written whole.
 
 use super::RespFront;
 use super::connection::Connection;
 use super::connection_commands::Said;
-use super::execution::Asked;
+use super::execution::{Asked, too_early};
 use super::pipeline::Instead;
+use super::restored_stream::RestoredStream;
 use bytes::Bytes;
 use node::core::Core;
 use proto::command::Command;
@@ -15,17 +17,16 @@ use proto::commands::number::{parse_i64, parse_u64};
 use proto::commands::{Row, parse_in};
 use proto::database::Database;
 use proto::hlc::Timestamp;
-use proto::limits::MAX_VALUE_BYTES;
-use proto::ops::{ItemPart, Watch};
+use proto::limits::{MAX_COPIED_BYTES, MAX_FIELD_EXPIRY_MS, MAX_VALUE_BYTES};
+use proto::ops::{ItemPart, KeyWrite, Watch, Write};
 use proto::reply::Reply;
+use proto::slots::slot_of;
 use proto::stream_id::StreamId;
 use proto::time::Now;
 use rdb::output::{Listpack, Payload};
-use rdb::{Counters, Damaged, Elements, Input, Kind, Text, crc};
+use rdb::{Counters, Damaged, Elements, Input, Kind, Text};
 use storage::state::{Element, Entry, Stream, Value, decode_item};
 
-/// Behind a value stand the version of its form and a checksum.
-const FOOTER_BYTES: usize = 2 + 8;
 /// Entries of a stream that are packed together.
 const NODE_ENTRIES: usize = 100;
 /// Words in one of the commands that make a value.
@@ -33,7 +34,16 @@ const MOST_WORDS: usize = 8_192;
 
 /// The answer to DUMP, from what the core answers.
 pub(super) fn dumped(reply: Reply) -> Reply {
-    let Reply::Array(mut items) = reply else { return reply };
+    let mut items = match reply {
+        Reply::Array(items) => items,
+        // The read is that of commands over several shards, and so is its limit.
+        Reply::Error(text) if text.starts_with("ERR these values are in several shards") => {
+            return Reply::error(format!(
+                "ERR the value takes more than {MAX_COPIED_BYTES} bytes of memory, the limit of DUMP; copy it with `quartet export`"
+            ));
+        }
+        other => return other,
+    };
     match items.pop() {
         Some(Reply::Array(mut parts)) => match parts.pop() {
             Some(Reply::Bulk(item)) => match decode_item(&item) {
@@ -183,6 +193,7 @@ struct Making<'a> {
     commands: Vec<Vec<Bytes>>,
     /// The fields that expire, with their times.
     expiries: Vec<(Bytes, u64)>,
+    stream: RestoredStream,
 }
 
 fn word(text: &'static str) -> Bytes {
@@ -224,29 +235,23 @@ impl Elements for Making<'_> {
         Ok(())
     }
 
-    fn add_entry(&mut self, id: Bytes, pieces: Vec<Bytes>) -> Result<(), Damaged> {
-        self.command("XADD", [id].into_iter().chain(pieces));
-        Ok(())
+    fn add_entry(&mut self, id: StreamId, pieces: Vec<Bytes>) -> Result<(), Damaged> {
+        self.stream.add_entry(id, &pieces)
     }
 
     fn end_entries(&mut self, counters: Counters) {
-        if self.commands.is_empty() {
-            // There is no other way to an empty stream.
-            for words in [vec!["CREATE", "", "0", "MKSTREAM"], vec!["DESTROY", ""]] {
-                let mut words: Vec<Bytes> = words.into_iter().map(word).collect();
-                words.insert(1, self.key.clone());
-                self.commands.push([vec![word("XGROUP")], words].concat());
-            }
-        }
-        let mut words = vec![counters.last];
-        if let Some((added, newest_deleted)) = counters.more {
-            words.extend([word("ENTRIESADDED"), added, word("MAXDELETEDID"), newest_deleted]);
-        }
-        self.command("XSETID", words);
+        self.stream.counters = Some(counters);
     }
 
-    fn add_group(&mut self, group: rdb::Group) {
-        self.commands.extend(group.commands(self.key));
+    fn add_group(&mut self, group: rdb::Group) -> Result<(), Damaged> {
+        self.stream.add_group(group)
+    }
+
+    fn skip_producers(&mut self) -> Result<(), Damaged> {
+        Err(Damaged(
+            "the stream has records of XADD IDMP, which Quartet does not support; `quartet import` copies it without them"
+                .to_owned(),
+        ))
     }
 
     fn leave_packed(&mut self, _: u64) -> Result<(), Damaged> {
@@ -259,36 +264,42 @@ impl Elements for Making<'_> {
 }
 
 /// The commands that make the value of a payload.
-fn commands(key: &Bytes, payload: &[u8]) -> Result<Vec<Vec<Bytes>>, Reply> {
-    let wrong = || Reply::error("ERR DUMP payload version or checksum are wrong");
-    let (value, footer) =
-        payload.split_at_checked(payload.len().wrapping_sub(FOOTER_BYTES)).ok_or_else(wrong)?;
-    let (version, checksum) = footer.split_at(2);
-    let is_known = u32::from(u16::from_le_bytes([version[0], version[1]])) <= rdb::NEWEST;
-    if !is_known || crc(0, &payload[..payload.len() - 8]).to_le_bytes() != checksum {
-        return Err(wrong());
-    }
+fn commands(database: Database, key: &Bytes, payload: &[u8]) -> Result<Vec<Command>, Reply> {
+    let (dialect, value) = rdb::open_payload(payload)
+        .ok_or_else(|| Reply::error("ERR DUMP payload version or checksum are wrong"))?;
     let bad = |Damaged(why)| Reply::error(format!("ERR Bad data format: {why}"));
     let none = || Reply::error("ERR Bad data format");
     let (&byte, rest) = value.split_first().ok_or_else(none)?;
     let mut input = Input::new(rest);
-    let kind = rdb::kind_of(byte).filter(|kind| *kind != Kind::Module).ok_or_else(none)?;
-    let mut making = Making { kind, key, commands: Vec::new(), expiries: Vec::new() };
-    if kind == Kind::String {
-        match input.string(MAX_VALUE_BYTES).map_err(bad)? {
+    let kind = dialect.kind_of(byte).ok_or_else(none)?;
+    let mut making =
+        Making { kind, key, commands: Vec::new(), expiries: Vec::new(), stream: RestoredStream::default() };
+    match kind {
+        Kind::Module | Kind::Array => {
+            return Err(bad(Damaged("Quartet does not support arrays or the types of modules".to_owned())));
+        }
+        Kind::String => match input.string(MAX_VALUE_BYTES).map_err(bad)? {
             Text::Whole(content) => making.command("SET", [content]),
             Text::TooLong(_) => return Err(none()),
-        }
-    } else {
-        rdb::read(&mut input, byte, &mut making).map_err(bad)?;
+        },
+        _ => rdb::read(&mut input, byte, &mut making).map_err(bad)?,
     }
-    if making.commands.is_empty() || input.byte().is_ok() {
+    if (making.commands.is_empty() && kind != Kind::Stream) || input.byte().is_ok() {
         return Err(none());
     }
-    for (field, at_ms) in std::mem::take(&mut making.expiries) {
-        making.command("HPEXPIREAT", [Bytes::from(at_ms.to_string()), word("FIELDS"), word("1"), field]);
+    if kind == Kind::Stream {
+        // The parser of any command checks the key.
+        parse_in(database, &[word("TYPE"), key.clone()])?;
+        let key = database.stored(key);
+        let item = making.stream.encode(&key).map_err(bad)?;
+        let slot = slot_of(&key);
+        return Ok(vec![Command::Write { slot, write: Write::Key(KeyWrite::Restore { key, item }) }]);
     }
-    Ok(making.commands)
+    for (field, at_ms) in std::mem::take(&mut making.expiries) {
+        let at_ms = Bytes::from(at_ms.min(MAX_FIELD_EXPIRY_MS).to_string());
+        making.command("HPEXPIREAT", [at_ms, word("FIELDS"), word("1"), field]);
+    }
+    making.commands.iter().map(|argv| parse_in(database, argv)).collect()
 }
 
 fn replaces(argv: &[Bytes]) -> bool {
@@ -316,15 +327,14 @@ fn restore(database: Database, argv: &[Bytes]) -> Result<Command, Reply> {
     if ttl_ms < 0 {
         return Err(Reply::error("ERR Invalid TTL value, must be >= 0"));
     }
-    let mut all = commands(key, payload)?;
+    let mut commands = commands(database, key, payload)?;
     if replaces {
-        all.insert(0, vec![word("DEL"), key.clone()]);
+        commands.insert(0, parse_in(database, &[word("DEL"), key.clone()])?);
     }
     if ttl_ms > 0 {
         let name = if is_absolute { "PEXPIREAT" } else { "PEXPIRE" };
-        all.push(vec![word(name), key.clone(), Bytes::from(ttl_ms.to_string())]);
+        commands.push(parse_in(database, &[word(name), key.clone(), Bytes::from(ttl_ms.to_string())])?);
     }
-    let commands = all.iter().map(|argv| parse_in(database, argv)).collect::<Result<Vec<_>, _>>()?;
     // Whether the key was there earlier does not matter.
     let absent = || Watch { key: database.stored(key), version: None, as_of: Timestamp(u64::MAX) };
     let watches = if replaces { Vec::new() } else { vec![absent()] };
@@ -342,6 +352,9 @@ impl RespFront {
         core: &mut Core,
         now: Now,
     ) -> Said {
+        if let Some(refusal) = too_early(core) {
+            return Said::Reply(refusal);
+        }
         let database = connection.session.database;
         let planned = if row.name == "dump" {
             let keys = vec![database.stored(&argv[1])];

@@ -74,6 +74,7 @@ pub(super) enum Instead {
 impl Instead {
     fn of(self, reply: Reply) -> Reply {
         match (self, reply) {
+            (Instead::Dumped, reply) => payloads::dumped(reply),
             (_, reply) if reply.is_error() => reply,
             (Instead::This(reply), _) => reply,
             (Instead::With(own), Reply::Array(mut replies)) => {
@@ -81,7 +82,6 @@ impl Instead {
                 Reply::Array(replies)
             }
             (Instead::Listing(listing), reply) => listing.of(reply),
-            (Instead::Dumped, reply) => payloads::dumped(reply),
             (Instead::Restored, reply) => payloads::restored(reply),
             (Instead::UnlessThere(refusal), found) => payloads::refused(refusal, &found),
             (Instead::Presence(known), Reply::Array(found)) => {

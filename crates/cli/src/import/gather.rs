@@ -1,12 +1,13 @@
 //! Gathers the elements of one collection into parts, and passes each on when it is full.
 
-use crate::exit::{Exit, Failure};
-use crate::import::found::{Found, Remark, Take};
+use super::found::{Found, Subject, Take};
+use crate::exit::Failure;
 use crate::transfer::groups::{self, Group};
 use crate::transfer::{Content, Kind, Part};
 use client::Bytes;
 use proto::limits::{MAX_FIELD_EXPIRY_MS, MAX_IMPORT_PACKED_BYTES, MAX_VALUE_BYTES};
-use rdb::{Elements, Text};
+use proto::stream_id::StreamId;
+use rdb::{Counters, Elements, Text};
 
 /// A part ends with the element that brings it to one of these.
 const PART_BYTES: usize = 1024 * 1024;
@@ -15,8 +16,20 @@ const PART_WORDS: usize = 8_192;
 /// The key of a value, if the value is wanted.
 #[derive(Clone, Debug)]
 pub(super) struct Owner {
+    pub(super) database: u64,
     pub(super) key: Bytes,
     pub(super) expires_at_ms: Option<u64>,
+}
+
+impl Owner {
+    pub(super) fn subject(&self) -> Subject<'_> {
+        Subject::new(self.database, &self.key)
+    }
+
+    pub(super) fn part(&self, number: u64, content: Content) -> Found {
+        let Owner { database, key, expires_at_ms } = self.clone();
+        Found::Part(Part { database, key, number, expires_at_ms, content, line: None })
+    }
 }
 
 /// A collection that is being read. Without an owner its elements are dropped.
@@ -31,6 +44,7 @@ pub(super) struct Gather<'a, 'b> {
     /// Of the fields in `flat`.
     expiries: Vec<(Bytes, u64)>,
     groups: Vec<Group>,
+    counters: Option<Counters>,
 }
 
 impl<'a, 'b> Gather<'a, 'b> {
@@ -45,6 +59,7 @@ impl<'a, 'b> Gather<'a, 'b> {
             too_long: 0,
             expiries: Vec::new(),
             groups: Vec::new(),
+            counters: None,
         }
     }
 
@@ -54,22 +69,15 @@ impl<'a, 'b> Gather<'a, 'b> {
             return Ok(());
         }
         self.bytes = 0;
-        let Owner { key, expires_at_ms } = owner.clone();
         let Some(content) = Content::of_flat(self.kind, std::mem::take(&mut self.flat)) else {
-            let why = "one of its scores is no number, so the rest of it was left out";
+            let left = owner.subject().left("one of its scores is no number, so the rest of it was left out");
             self.owner = None;
-            return (self.take)(Found::Left(Remark::of_key(Exit::Refused, None, &key, why)));
+            return (self.take)(left);
         };
         let expiries = Content::Expiries(std::mem::take(&mut self.expiries));
         for content in [content, expiries].into_iter().filter(|content| content.len() > 0) {
             self.number += 1;
-            (self.take)(Found::Part(Part {
-                key: key.clone(),
-                number: self.number,
-                expires_at_ms,
-                content,
-                line: None,
-            }))?;
+            (self.take)(owner.part(self.number, content))?;
         }
         Ok(())
     }
@@ -77,17 +85,15 @@ impl<'a, 'b> Gather<'a, 'b> {
     /// Passes on what is left, with remarks on what was left out.
     pub(super) fn end(mut self) -> Result<(), Failure> {
         self.pass_on()?;
-        let Some(Owner { key, expires_at_ms }) = &self.owner else { return Ok(()) };
-        if !self.groups.is_empty() {
-            let (number, expires_at_ms) = (self.number + 1, *expires_at_ms);
-            let content = Content::Groups(self.groups);
-            let part = Part { key: key.clone(), number, expires_at_ms, content, line: None };
-            (self.take)(Found::Part(part))?;
+        let Some(owner) = &self.owner else { return Ok(()) };
+        let groups = (!self.groups.is_empty()).then_some(Content::Groups(self.groups));
+        for content in groups.into_iter().chain(self.counters.map(Content::Counters)) {
+            self.number += 1;
+            (self.take)(owner.part(self.number, content))?;
         }
         if self.too_long > 0 {
-            (self.take)(Found::Left(Remark::too_long(None, key, self.too_long)))?;
+            (self.take)(Found::Left(owner.subject().too_long(self.too_long)))?;
         }
-
         Ok(())
     }
 }
@@ -117,7 +123,7 @@ impl Elements for Gather<'_, '_> {
         if self.bytes >= PART_BYTES || self.flat.len() >= PART_WORDS { self.pass_on() } else { Ok(()) }
     }
 
-    fn add_entry(&mut self, id: Bytes, pieces: Vec<Bytes>) -> Result<(), Failure> {
+    fn add_entry(&mut self, id: StreamId, pieces: Vec<Bytes>) -> Result<(), Failure> {
         if self.owner.is_none() {
             return Ok(());
         }
@@ -126,17 +132,25 @@ impl Elements for Gather<'_, '_> {
             return Ok(());
         }
         self.bytes += pieces.iter().map(Bytes::len).sum::<usize>();
-        self.flat.extend([id, Bytes::from(pieces.len().to_string())]);
+        self.flat.extend([Bytes::from(id.to_string()), Bytes::from(pieces.len().to_string())]);
         self.flat.extend(pieces);
         if self.bytes >= PART_BYTES || self.flat.len() >= PART_WORDS { self.pass_on() } else { Ok(()) }
     }
 
-    fn end_entries(&mut self, _: rdb::Counters) {}
+    fn end_entries(&mut self, counters: Counters) {
+        self.counters = Some(counters);
+    }
 
-    fn add_group(&mut self, group: rdb::Group) {
+    fn add_group(&mut self, group: rdb::Group) -> Result<(), Failure> {
         if self.owner.is_some() {
-            self.groups.push((group.name, groups::flat(group.last, group.read, group.consumers)));
+            self.groups.push(groups::flat(group));
         }
+        Ok(())
+    }
+
+    fn skip_producers(&mut self) -> Result<(), Failure> {
+        let Some(owner) = &self.owner else { return Ok(()) };
+        (self.take)(owner.subject().has_producers())
     }
 
     fn has_pairs(&self) -> bool {
@@ -144,11 +158,11 @@ impl Elements for Gather<'_, '_> {
     }
 
     fn leave_packed(&mut self, bytes: u64) -> Result<(), Failure> {
-        let Some(Owner { key, .. }) = &self.owner else { return Ok(()) };
+        let Some(owner) = &self.owner else { return Ok(()) };
         let why = format!(
             "elements left out that are packed into {bytes} bytes, and {MAX_IMPORT_PACKED_BYTES} is the most; import it from the running server, with --from-redis"
         );
-        (self.take)(Found::Left(Remark::of_key(Exit::Refused, None, key, &why)))
+        (self.take)(owner.subject().left(&why))
     }
 
     fn expiry(&mut self, field: Bytes, at_ms: u64) {

@@ -1,0 +1,72 @@
+//! The manifest of a multi-part AOF, which Redis writes since 7.0: a line for each file, such as
+//! `file appendonly.aof.1.base.rdb seq 1 type b`.
+
+use crate::exit::Failure;
+use crate::import::input::{name, unread};
+use bytes::BytesMut;
+use proto::resp::RequestDecoder;
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
+
+pub(in crate::import) fn is_manifest(path: &Path) -> bool {
+    path.extension() == Some(OsStr::new("manifest"))
+}
+
+/// The files of a manifest, or of the one manifest in a directory, in the order of their replay.
+pub(in crate::import) fn files(path: &Path) -> Result<Vec<PathBuf>, Failure> {
+    if path.is_dir() {
+        return match &manifests(path)?[..] {
+            [manifest] if !manifest.is_dir() => files(manifest),
+            _ => Err(Failure::bad_input(format!(
+                "{} is a directory without exactly one AOF manifest; name the file to import",
+                name(path)
+            ))),
+        };
+    }
+    let text = std::fs::read(path).map_err(|error| unread(path, &error))?;
+    let names = parse(&text).map_err(|why| Failure::bad_input(format!("{}: {why}", name(path))))?;
+    Ok(names.into_iter().map(|file| path.with_file_name(file)).collect())
+}
+
+fn manifests(directory: &Path) -> Result<Vec<PathBuf>, Failure> {
+    let entries = std::fs::read_dir(directory).map_err(|error| unread(directory, &error))?;
+    Ok(entries.flatten().map(|entry| entry.path()).filter(|path| is_manifest(path)).collect())
+}
+
+/// The manifest beside this file that lists it together with other files that are not empty.
+pub(in crate::import) fn with_other_parts(file: &Path) -> Option<PathBuf> {
+    let directory = file.parent().filter(|parent| *parent != Path::new("")).unwrap_or(Path::new("."));
+    let is_it = |path: &PathBuf| path.file_name() == file.file_name();
+    let has_content = |path: &PathBuf| !path.metadata().is_ok_and(|metadata| metadata.len() == 0);
+    manifests(directory).ok()?.into_iter().filter(|manifest| manifest.is_file()).find(|manifest| {
+        files(manifest).is_ok_and(|files| {
+            files.iter().any(is_it) && files.iter().any(|path| !is_it(path) && has_content(path))
+        })
+    })
+}
+
+/// The names of the base file and the incremental files.
+pub(in crate::import) fn parse(text: &[u8]) -> Result<Vec<PathBuf>, String> {
+    let mut files = Vec::new();
+    for (line, number) in text.split(|byte| *byte == b'\n').zip(1u64..) {
+        if line.trim_ascii().is_empty() || line.starts_with(b"#") {
+            continue;
+        }
+        let malformed = || format!("line {number} is not a line of an AOF manifest");
+        // Names are quoted as in an inline command.
+        let words = RequestDecoder::default().decode(&mut BytesMut::from(&[line, b"\n"].concat()[..]));
+        let words = words.ok().flatten().ok_or_else(malformed)?;
+        let value = |name: &str| words.chunks_exact(2).find(|pair| pair[0] == name).map(|pair| &pair[1][..]);
+        let file = value("file").filter(|file| !file.contains(&b'/')).ok_or_else(malformed)?;
+        let file = PathBuf::from(OsStr::from_bytes(file));
+        match value("type") {
+            Some(b"b") => files.insert(0, file),
+            Some(b"i") => files.push(file),
+            // A file from before the last rewrite.
+            Some(b"h") => {}
+            _ => return Err(malformed()),
+        }
+    }
+    if files.is_empty() { Err("the AOF manifest lists no file".to_owned()) } else { Ok(files) }
+}

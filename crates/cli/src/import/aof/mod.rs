@@ -1,0 +1,163 @@
+//! Reads the files of an append-only file (AOF): an optional RDB preamble, and then commands.
+//!
+//! `replay` applies them to a copy of the data in memory, and only the result is imported.
+//! `manifest` lists the files of a multi-part AOF.
+//!
+//! As in Redis, a last command or transaction that is cut off is not applied. It is listed.
+
+pub(super) mod manifest;
+mod replay;
+mod rewrite;
+#[cfg(test)]
+mod tests;
+mod values;
+
+pub(super) use replay::Replay;
+
+use super::found::{Found, Remark, Take};
+use super::input::read_up_to;
+use super::rdb;
+use crate::exit::Failure;
+use crate::transfer::quoted;
+use bytes::{Buf, Bytes, BytesMut};
+use proto::limits::MAX_INLINE_BYTES;
+use proto::resp::{ProtocolError, RequestDecoder};
+use std::io::{BufRead, Cursor, Read};
+
+/// Bytes that are read at once.
+const CHUNK_BYTES: usize = 64 * 1024;
+
+/// A command, after the byte of its file at which it begins.
+type Logged = (u64, Vec<Bytes>);
+
+/// Whether these bytes begin with a command, or with the annotation of a time.
+pub(super) fn is_commands(start: &[u8]) -> bool {
+    matches!(start, [b'*'] | [b'*', b'0'..=b'9', ..]) || start.starts_with(b"#TS:")
+}
+
+/// Replays one file. Only remarks are passed on.
+pub(super) fn read(
+    name: &str,
+    mut from: impl BufRead,
+    replay: &mut Replay,
+    take: &mut Take<'_>,
+) -> Result<(), Failure> {
+    let mut head = Vec::new();
+    read_up_to(&mut from, rdb::HEAD_BYTES, &mut head)?;
+    let has_preamble = rdb::is_rdb(&head);
+    let mut from = Read::chain(Cursor::new(head), from);
+    let end = if has_preamble { replay.load(take, |load| rdb::read(&mut from, None, load))? } else { 0 };
+    let mut commands = Commands { from, buffer: BytesMut::new(), end };
+    let mut database = 0;
+    // Where the open transaction begins, and its commands.
+    let mut transaction: Option<(u64, Vec<Logged>)> = None;
+    let cut_at = loop {
+        let (at, next) = commands.next()?;
+        let words = match next {
+            Next::Command(words) => words,
+            Next::TooLong(why) => {
+                let text = format!(
+                    "{name}, byte {at}: a command was not applied, so its key may be out of date: {why}"
+                );
+                take(Found::Left(Remark::misfit(text)))?;
+                continue;
+            }
+            Next::End => break transaction.map(|(at, _)| at),
+            Next::CutOff => break Some(transaction.map_or(at, |(at, _)| at)),
+        };
+        let due = match &mut transaction {
+            None if words[0].eq_ignore_ascii_case(b"multi") => {
+                transaction = Some((at, Vec::new()));
+                continue;
+            }
+            None => vec![(at, words)],
+            Some((_, queued)) if !words[0].eq_ignore_ascii_case(b"exec") => {
+                queued.push((at, words));
+                continue;
+            }
+            Some(_) => transaction.take().map(|(_, queued)| queued).unwrap_or_default(),
+        };
+        for (at, words) in due {
+            if words[0].eq_ignore_ascii_case(b"select") {
+                let number = words.get(1).and_then(|number| proto::commands::number::parse_u64(number));
+                database = number.ok_or_else(|| damaged(at, "SELECT has no valid database"))?;
+            } else if let Err(why) = replay.run(database, &words, take) {
+                let shown: Vec<String> = words.iter().take(2).map(|word| quoted(word)).collect();
+                take(Found::Left(Remark::misfit(format!(
+                    "{name}, byte {at}: {} in database {database} was not applied, so its key may be missing or out of date ({why}); import an RDB file instead",
+                    shown.join(" ")
+                ))))?;
+            }
+        }
+    };
+    let Some(at) = cut_at else { return Ok(()) };
+    take(Found::Left(Remark::mistake(format!(
+        "{name} ends inside the command or transaction at byte {at}, which was not applied"
+    ))))
+}
+
+fn damaged(at: u64, why: &str) -> Failure {
+    Failure::bad_input(format!("the AOF is damaged at byte {at}: {why}; check it with redis-check-aof"))
+}
+
+/// What comes next in a file.
+enum Next {
+    Command(Vec<Bytes>),
+    /// A command beyond the limits was skipped.
+    TooLong(String),
+    End,
+    /// The file ends inside a command.
+    CutOff,
+}
+
+struct Commands<R> {
+    from: R,
+    buffer: BytesMut,
+    /// The place in the file at which the buffer ends.
+    end: u64,
+}
+
+impl<R: Read> Commands<R> {
+    /// Reads more. `false` at the end of the file.
+    fn fill(&mut self) -> Result<bool, Failure> {
+        let mut chunk = Vec::new();
+        let count = read_up_to(&mut self.from, CHUNK_BYTES, &mut chunk)?;
+        self.buffer.extend_from_slice(&chunk);
+        self.end += count as u64;
+        Ok(count > 0)
+    }
+
+    /// What comes next, and at which byte it begins.
+    fn next(&mut self) -> Result<(u64, Next), Failure> {
+        loop {
+            let at = self.end - self.buffer.len() as u64;
+            let (annotation_end, at_the_end) = match self.buffer.first() {
+                Some(b'*') => return Ok((at, self.command(at)?)),
+                Some(b'#') => (self.buffer.iter().position(|byte| *byte == b'\n'), Next::CutOff),
+                Some(_) => return Err(damaged(at, "no command begins there")),
+                None => (None, Next::End),
+            };
+            match annotation_end {
+                Some(end) => self.buffer.advance(end + 1),
+                None if self.buffer.len() > MAX_INLINE_BYTES => {
+                    return Err(damaged(at, "an annotation is too long"));
+                }
+                None if self.fill()? => {}
+                None => return Ok((at, at_the_end)),
+            }
+        }
+    }
+
+    fn command(&mut self, at: u64) -> Result<Next, Failure> {
+        let mut decoder = RequestDecoder::default();
+        loop {
+            match decoder.decode(&mut self.buffer) {
+                Ok(Some(words)) => return Ok(Next::Command(words)),
+                Ok(None) if self.fill()? => {}
+                Ok(None) => return Ok(Next::CutOff),
+                Err(ProtocolError::TooLong(why)) => return Ok(Next::TooLong(why)),
+                Err(ProtocolError::Broken(why)) => return Err(damaged(at, &why)),
+            }
+        }
+    }
+}

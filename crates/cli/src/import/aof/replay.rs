@@ -1,0 +1,194 @@
+//! Applies the commands of an AOF to a copy of its data in memory, with a node's state machine.
+//!
+//! Sent to the cluster, the same commands would do harm: FLUSHALL would delete other data, INCR
+//! would count twice in a second import, and a key whose expiry a later command extends would be
+//! gone by then. Here time stands still, so nothing expires, as when Redis loads an AOF.
+
+use super::{rewrite, values};
+use crate::exit::{Exit, Failure};
+use crate::import::found::{Found, Subject, Take};
+use crate::import::gather::Owner;
+use crate::import::stream_order::StreamOrder;
+use crate::import::{commands, rdb};
+use crate::transfer::{Part, libraries, now_ms, words};
+use client::{Bytes, Reply};
+use node::state_machine::apply::apply;
+use proto::commands::number::parse_u64;
+use proto::hlc::Timestamp;
+use proto::ids::Slot;
+use proto::limits::{MAX_IMPORT_DATABASES, SLOT_COUNT};
+use proto::ops::{ClaimOptions, Delivered, Step, StreamWrite, Write};
+use std::collections::BTreeMap;
+use storage::state::{Collection, Group, ShardState, Stream};
+
+/// The time of every command: in the first millisecond of 1970.
+const FROZEN: Timestamp = Timestamp(1);
+
+/// The data of an AOF, as far as it has been read.
+#[derive(Default)]
+pub(in crate::import) struct Replay {
+    /// The databases, each as one shard of all slots.
+    databases: BTreeMap<u64, ShardState>,
+    /// The source code of each function library, by name.
+    libraries: BTreeMap<Vec<u8>, Bytes>,
+}
+
+fn number(word: &[u8]) -> Result<u64, String> {
+    parse_u64(word).ok_or_else(|| "an argument is not a number".to_owned())
+}
+
+impl Replay {
+    /// Stores the keys and libraries that `read` finds, and passes on its remarks.
+    pub(super) fn load<T>(
+        &mut self,
+        take: &mut Take<'_>,
+        read: impl FnOnce(&mut Take<'_>) -> Result<T, Failure>,
+    ) -> Result<T, Failure> {
+        let mut order = StreamOrder::default();
+        let result = read(&mut |found| match found {
+            Found::Part(part) => order.add(part, &mut |part| self.store(part, take)),
+            Found::Library(source) => {
+                self.libraries.insert(libraries::name(&source).to_vec(), source);
+                Ok(())
+            }
+            Found::Left(_) => take(found),
+        })?;
+        order.finish(&mut |part| self.store(part, take))?;
+        Ok(result)
+    }
+
+    fn store(&mut self, part: Part, take: &mut Take<'_>) -> Result<(), Failure> {
+        let Part { database, key, number, expires_at_ms, content, .. } = part;
+        let (steps, too_long) = commands::of(&key, content, number == 1);
+        let delete = (number == 1).then(|| words(&[b"DEL", &key]));
+        // An expiry of 0 would delete the key even now.
+        let expire = expires_at_ms.map(|at| words(&[b"PEXPIREAT", &key, at.max(1).to_string().as_bytes()]));
+        let mut all = delete.into_iter().chain(steps.into_iter().flatten()).chain(expire);
+        let subject = Subject::new(database, &key);
+        match all.try_for_each(|command| self.write(database, &command)) {
+            Err(why) => take(Found::Left(subject.remark(Exit::Refused, &why))),
+            Ok(()) if too_long > 0 => take(Found::Left(subject.too_long(too_long))),
+            Ok(()) => Ok(()),
+        }
+    }
+
+    /// Applies a command other than SELECT, MULTI and EXEC. The error says why it was not applied.
+    pub(super) fn run(
+        &mut self,
+        database: u64,
+        command: &[Bytes],
+        take: &mut Take<'_>,
+    ) -> Result<(), String> {
+        let is = |word: &Bytes, name: &str| word.eq_ignore_ascii_case(name.as_bytes());
+        match (&command[0].to_ascii_lowercase()[..], &command[1..]) {
+            (b"ping" | b"publish" | b"spublish" | b"script", _) => {}
+            (b"flushall", _) => self.databases.clear(),
+            (b"flushdb", _) => drop(self.databases.remove(&database)),
+            (b"swapdb", [one, other]) => {
+                let (one, other) = (number(one)?, number(other)?);
+                let states = [(other, self.databases.remove(&one)), (one, self.databases.remove(&other))];
+                self.databases.extend(states.into_iter().filter_map(|(to, state)| Some((to, state?))));
+            }
+            (b"move", [key, to]) if number(to)? != database => {
+                self.copy((database, key), (number(to)?, key))?;
+                self.state(database)?.remove(key, FROZEN);
+            }
+            // An AOF has only commands that took effect, so REPLACE and its like need no check.
+            (b"copy", [from, to, options @ ..]) => {
+                let target = options.windows(2).find(|pair| is(&pair[0], "db"));
+                self.copy((database, from), (target.map_or(Ok(database), |pair| number(&pair[1]))?, to))?;
+            }
+            (b"restore" | b"restore-asking", [key, ttl, payload, options @ ..]) => {
+                let from_ms = if options.iter().any(|word| is(word, "absttl")) { 0 } else { now_ms() };
+                let expires_at_ms =
+                    Some(number(ttl)?).filter(|ms| *ms > 0).map(|ms| ms.saturating_add(from_ms));
+                let owner = Owner { database, key: key.clone(), expires_at_ms };
+                let loaded = self.load(take, |load| rdb::read_payload(payload, owner, load));
+                loaded.map_err(|failure| failure.sentence.unwrap_or_default())?;
+            }
+            (b"function", [verb, .., source]) if is(verb, "load") => {
+                self.libraries.insert(libraries::name(source).to_vec(), Bytes::copy_from_slice(source));
+            }
+            (b"function", [verb, name]) if is(verb, "delete") => drop(self.libraries.remove(&name[..])),
+            (b"function", [verb, ..]) if is(verb, "flush") => self.libraries.clear(),
+            _ => match rewrite::newer_command(command, self.state(database)?) {
+                Some(commands) => commands.iter().try_for_each(|command| self.write(database, command))?,
+                None => self.write(database, command)?,
+            },
+        }
+        Ok(())
+    }
+
+    fn state(&mut self, database: u64) -> Result<&mut ShardState, String> {
+        if !self.databases.contains_key(&database) && self.databases.len() as u64 >= MAX_IMPORT_DATABASES {
+            return Err(format!("an AOF may use at most {MAX_IMPORT_DATABASES} databases"));
+        }
+        Ok(self.databases.entry(database).or_insert_with(|| ShardState::new(Slot(0), SLOT_COUNT)))
+    }
+
+    fn copy(&mut self, from: (u64, &Bytes), to: (u64, &Bytes)) -> Result<(), String> {
+        let item = self.state(from.0)?.get(from.1).cloned().ok_or("the source key is missing")?;
+        // This checks the name of the key too.
+        self.write(to.0, &words(&[b"DEL", to.1]))?;
+        self.state(to.0)?.put(to.1, item);
+        Ok(())
+    }
+
+    /// Applies a command that a node has.
+    fn write(&mut self, database: u64, command: &[Bytes]) -> Result<(), String> {
+        let text = |reply| match reply {
+            Reply::Error(text) => client::core::without_arguments(&text).to_owned(),
+            other => format!("{other:?}"),
+        };
+        let mut write = match proto::commands::parse(command).map_err(text)?.into_step() {
+            Some(Step::Write(write)) => write,
+            Some(Step::Read(_) | Step::Publish(_)) => return Ok(()),
+            None => return Err("only commands on keys are replayed, and no scripts".to_owned()),
+        };
+        rewrite::count_from(now_ms(), &mut write);
+        let state = self.state(database)?;
+        let reply = apply(state, FROZEN, &write).reply;
+        state.remains().free(usize::MAX);
+        if reply.is_error() {
+            return Err(text(reply));
+        }
+        if let Write::Stream(claim) = &write {
+            correct_delivery_time(state, claim);
+        }
+        Ok(())
+    }
+
+    /// Passes on all libraries and keys.
+    pub(in crate::import) fn finish(self, take: &mut Take<'_>) -> Result<(), Failure> {
+        self.libraries.into_values().try_for_each(|source| take(Found::Library(source)))?;
+        for (database, state) in self.databases {
+            for (_, slot) in state.freeze() {
+                slot.iter().try_for_each(|(key, item)| values::pass_on(database, key, item, take))?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// XCLAIM does not accept a delivery time in the future, and here every time is one.
+fn correct_delivery_time(state: &mut ShardState, write: &StreamWrite) {
+    let StreamWrite::Claim { key, group, consumer, ids, options: ClaimOptions { delivered, .. }, .. } = write
+    else {
+        return;
+    };
+    let at_ms = match delivered {
+        Delivered::AtMs(at_ms) => u64::try_from(*at_ms).unwrap_or(0),
+        Delivered::Now | Delivered::MsAgo(_) => now_ms(),
+    };
+    let correct = |group: &mut Group| {
+        for id in ids {
+            let claimed = group.given_at(*id).filter(|given| given.consumer.as_slice() == &consumer[..]);
+            if let Some(times) = claimed.map(|given| given.times) {
+                group.give(*id, consumer, at_ms, times);
+            }
+        }
+    };
+    state.edit(key, FROZEN, |value| {
+        (Stream::of_mut(value).map(|stream| stream.edit_group(group, correct)), true)
+    });
+}

@@ -1,0 +1,158 @@
+//! Replays the AOFs of real servers, and compares the result with the RDB file that they saved.
+
+use crate::exit::{Exit, Failure};
+use crate::import::found::Found;
+use crate::import::input::Input;
+use crate::import::report::Report;
+use crate::transfer::progress::Progress;
+use crate::transfer::{Content, groups, line, now_ms};
+use std::io::Cursor;
+use std::path::Path;
+
+macro_rules! stored {
+    ($name:literal) => {
+        &include_bytes!(concat!("../../../tests/stored/rdb/", $name))[..]
+    };
+}
+
+/// The sorted lines of an export of everything that was found, and the remarks.
+type Outcome = (Vec<String>, Vec<(Exit, String)>);
+
+fn read(input: Input) -> Result<Outcome, Failure> {
+    let (mut text, mut remarks) = (Vec::new(), Vec::new());
+    input.read(None, &mut |found| {
+        match found {
+            Found::Part(mut part) => {
+                match &mut part.content {
+                    Content::Set(members) => members.sort(),
+                    Content::Hash(pairs) => pairs.sort(),
+                    Content::Groups(all) => {
+                        for flat in all {
+                            let mut group = groups::parse(flat).unwrap();
+                            group.consumers.sort_by(|one, other| one.name.cmp(&other.name));
+                            *flat = groups::flat(group);
+                        }
+                    }
+                    _ => {}
+                }
+                line::write(&part, &mut text);
+            }
+            Found::Library(source) => line::write_library(&source, &mut text),
+            Found::Left(remark) => remarks.push((remark.exit, remark.text)),
+        }
+        Ok(())
+    })?;
+    let mut lines: Vec<String> = String::from_utf8(text).unwrap().lines().map(str::to_owned).collect();
+    lines.sort();
+    Ok((lines, remarks))
+}
+
+fn piped(bytes: &[u8]) -> Result<Outcome, Failure> {
+    read(Input::of_pipe(Cursor::new(bytes.to_vec()))?)
+}
+
+/// Commands as an AOF has them. They are separated by semicolons.
+fn aof(commands: &str) -> Vec<u8> {
+    let encoded = |command: &str| {
+        let words: Vec<_> =
+            command.split_whitespace().map(|word| format!("${}\r\n{word}\r\n", word.len())).collect();
+        format!("*{}\r\n{}", words.len(), words.concat())
+    };
+    commands.split(';').map(encoded).collect::<String>().into_bytes()
+}
+
+fn string(key: &str, expiry: &str, value: &str) -> String {
+    format!(r#"{{"key":"{key}","type":"string","expires_at_ms":{expiry},"value":"{value}"}}"#)
+}
+
+#[test]
+fn an_aof_has_the_data_that_its_server_saved() {
+    for (aof, rdb) in [
+        (stored!("redis-8.8.aof"), stored!("redis-8.8.rdb")),
+        (stored!("valkey-9.1.aof"), stored!("valkey-9.1.rdb")),
+    ] {
+        let ((replayed, remarks), (saved, expected)) = (piped(aof).unwrap(), piped(rdb).unwrap());
+        assert_eq!(replayed, saved);
+        assert_eq!(remarks.len(), expected.len(), "{remarks:?}");
+    }
+}
+
+#[test]
+fn nothing_expires_during_the_replay() {
+    let commands = "SET extended 1 PXAT 1000; PEXPIREAT extended 4102444800000; SET expired 1 PXAT 1000; \
+        INCR expired; SET persisted 1; PEXPIREAT persisted 1000; PERSIST persisted";
+    let expected = [
+        string("expired", "1000", "2"),
+        string("extended", "4102444800000", "1"),
+        string("persisted", "null", "1"),
+    ];
+    assert_eq!(piped(&aof(commands)).unwrap(), (expected.to_vec(), vec![]));
+
+    let before_ms = now_ms();
+    for line in piped(&aof("SETEX a 100 v; SET b v; EXPIRE b 100")).unwrap().0 {
+        let line: serde_json::Value = serde_json::from_str(&line).unwrap();
+        assert!(line["expires_at_ms"].as_u64().unwrap() >= before_ms + 100_000, "{line}");
+    }
+}
+
+#[test]
+fn what_is_not_applied_is_listed() {
+    let (lines, remarks) =
+        piped(&aof("SET a 1; FLUSHALL; JSON.SET doc $ 1; EVAL x 0; SET k v; INCR k")).unwrap();
+    assert_eq!(lines, [string("k", "null", "v")]);
+    let commands = [r#""JSON.SET" "doc""#, r#""EVAL""#, r#""INCR" "k""#];
+    assert_eq!(remarks.len(), commands.len(), "{remarks:?}");
+    for ((exit, text), command) in remarks.iter().zip(commands) {
+        assert!(*exit == Exit::Refused && text.contains(command), "{text}");
+    }
+}
+
+#[test]
+fn an_end_that_is_cut_off_is_listed_and_damage_imports_nothing() {
+    let first = [&b"#TS:1700000000\r\n"[..], &aof("SET k 1")].concat();
+    let all = [first.clone(), aof("MULTI; SET k 2; EXEC")].concat();
+    for end in first.len() + 1..all.len() {
+        let (lines, remarks) = piped(&all[..end]).unwrap();
+        assert_eq!(lines, [string("k", "null", "1")], "cut at {end}");
+        assert!(remarks[0].0 == Exit::BadInput && remarks[0].1.contains(&format!("byte {}", first.len())));
+    }
+    assert_eq!(piped(&all).unwrap(), (vec![string("k", "null", "2")], vec![]));
+    let why = piped(&[&first[..], b"SET k 3\r\n"].concat()).unwrap_err().sentence.unwrap();
+    assert!(why.contains("damaged") && why.contains("nothing was imported"), "{why}");
+}
+
+#[test]
+fn bytes_after_an_rdb_file_are_listed_unless_they_are_the_mark_of_a_transfer() {
+    for (trailer, remarks) in [(aof("SET k v"), 1), (vec![0; 9], 1), (vec![b'a'; 40], 0)] {
+        assert_eq!(piped(&[stored!("older.rdb"), &trailer].concat()).unwrap().1.len(), remarks);
+    }
+}
+
+#[test]
+fn the_files_of_a_manifest_are_replayed_in_order() {
+    let directory = tempfile::tempdir().unwrap();
+    let manifest =
+        "file old seq 1 type h\nfile \"i 1\" seq 1 type i\nfile base seq 2 type b\nfile i2 seq 2 type i\n";
+    for (name, bytes) in [
+        ("a.manifest", manifest.as_bytes().to_vec()),
+        ("base", [stored!("older.rdb"), &aof("FLUSHALL; SET k a")].concat()),
+        ("i 1", aof("APPEND k b; SELECT 1")),
+        ("i2", aof("APPEND k c")),
+    ] {
+        std::fs::write(directory.path().join(name), bytes).unwrap();
+    }
+    let open = |path: &Path| {
+        let (mut progress, mut report) = (Progress::new(false), Report::default());
+        let (lines, _) = read(Input::open(Some(path), &mut progress, &mut report)?)?;
+        Ok::<_, Failure>((lines, report.tell(&mut progress, Ok(()))?))
+    };
+    let whole = (vec![string("k", "null", "abc")], Exit::Done);
+    assert_eq!(open(directory.path()).unwrap(), whole);
+    assert_eq!(open(&directory.path().join("a.manifest")).unwrap(), whole);
+    assert_eq!(
+        open(&directory.path().join("base")).unwrap(),
+        (vec![string("k", "null", "a")], Exit::Refused)
+    );
+    std::fs::remove_file(directory.path().join("i2")).unwrap();
+    assert!(open(directory.path()).is_err());
+}

@@ -1,0 +1,180 @@
+//! Files and payloads of other servers and of earlier releases, the choice of databases, and the
+//! limits of `DUMP` and `RESTORE`. `stored/rdb/generate.py` writes the files of Redis and Valkey.
+
+use crate::support::PATIENCE;
+use crate::support::harness::{QUARTET, TestCluster, expect_exit, stderr, stdout};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use client::blocking::{Client, Connection};
+use client::{Options, Reply};
+use serde_json::Value;
+use std::fs::{File, Permissions};
+use std::os::unix::fs::PermissionsExt;
+use std::process::Command;
+
+fn stored(name: &str) -> String {
+    format!("{}/tests/stored/{name}", env!("CARGO_MANIFEST_DIR"))
+}
+
+/// A client that waits long for each reply, because it cannot resend RESTORE or FLUSHALL.
+pub(crate) fn patient_client(cluster: &TestCluster) -> Client {
+    let options = Options { deadline: PATIENCE, attempt: PATIENCE, ..Options::default() };
+    Client::connect(&cluster.addresses(), options).expect("a client")
+}
+
+fn ask(client: &Client, line: &str) -> Reply {
+    client.execute(&line.split(' ').collect::<Vec<_>>()).expect(line)
+}
+
+/// The sorted lines of an export.
+fn exported(cluster: &TestCluster, options: &[&str]) -> Vec<String> {
+    let output = cluster.quartet(&[&["export"], options].concat());
+    expect_exit(&output, 0);
+    comparable(&stdout(&output))
+}
+
+/// Delivery times are left out, because an export computes them from idle times.
+fn comparable(lines: &str) -> Vec<String> {
+    let without_times = |line: &str| {
+        let mut line: Value = serde_json::from_str(line).expect("JSON");
+        if line["type"] == "groups" {
+            for list in line["value"].as_object_mut().expect("groups").values_mut() {
+                let list = list.as_array_mut().expect("a list");
+                // A time follows each ID but the first. No name has a dash.
+                for at in 2..list.len() {
+                    if list[at].as_str().is_some_and(|word| word.contains('-')) {
+                        list[at + 1] = "time".into();
+                    }
+                }
+            }
+        }
+        line.to_string()
+    };
+    let mut lines: Vec<String> = lines.lines().map(without_times).collect();
+    lines.sort();
+    lines
+}
+
+#[test]
+#[ignore = "ci: starts processes"]
+fn files_and_payloads_of_redis_8_and_valkey_9_give_the_same_data() {
+    let cluster = TestCluster::start(1);
+    let client = patient_client(&cluster);
+    let unsupported = ["array", "array:inserted", "stream:producers", "vectors"];
+    for (server, code, rejected) in [("valkey-9.1", 0, &[][..]), ("redis-8.8", 3, &unsupported[..])] {
+        let import = |extension: &str| {
+            ask(&client, "FLUSHALL");
+            ask(&client, "FUNCTION FLUSH");
+            let output = cluster.quartet(&["import", &stored(&format!("rdb/{server}.{extension}"))]);
+            expect_exit(&output, code);
+            assert!(
+                rejected.iter().all(|key| stderr(&output).contains(&format!("{key:?}"))),
+                "{}",
+                stderr(&output)
+            );
+            exported(&cluster, &[])
+        };
+        assert_eq!(import("aof"), import("rdb"));
+        assert_eq!(ask(&client, "FCALL three 0"), Reply::Int(3));
+        assert_eq!(ask(&client.in_database(4), "DBSIZE"), Reply::Int(3));
+
+        let (copies, mut errors) = (client.in_database(9), Vec::new());
+        for line in std::fs::read_to_string(stored(&format!("rdb/{server}.dump"))).expect("a file").lines() {
+            let (key, payload) = line.split_once(' ').expect("a key and its payload");
+            let payload = STANDARD.decode(payload).expect("base64");
+            if let Err(error) = copies.execute(&[&b"RESTORE"[..], key.as_bytes(), b"0", &payload]) {
+                assert!(error.message.contains("does not support"), "{key}: {error}");
+                errors.push(key.to_owned());
+            }
+            // A payload has no expiry.
+            client.execute(&["PERSIST", key]).expect("an answer");
+        }
+        assert_eq!(errors, rejected);
+        ask(&client, "DEL stream:producers");
+        let restored = exported(&cluster, &["--db", "9"]).join("\n").replace("\"db\":9,", "");
+        assert_eq!(comparable(&restored), exported(&cluster, &["--db", "0"]));
+    }
+}
+
+#[test]
+#[ignore = "ci: starts processes"]
+fn earlier_exports_are_imported_and_options_choose_the_databases() {
+    let cluster = TestCluster::start(1);
+    let client = patient_client(&cluster);
+    let earlier = stored("export-da7898c.jsonl");
+    expect_exit(&cluster.quartet(&["import", &earlier]), 0);
+    let (counters, rest): (Vec<_>, Vec<_>) =
+        exported(&cluster, &[]).into_iter().partition(|line| line.contains("\"counters\""));
+    assert_eq!(rest, comparable(&std::fs::read_to_string(&earlier).expect("a file")));
+    assert!(counters.concat().contains("\"last-generated-id\":\"3-1\""), "3-1 is pending: {counters:?}");
+
+    let line = |database| {
+        format!("{{\"key\":\"k\",\"db\":{database},\"type\":\"string\",\"value\":\"{database}\"}}\n")
+    };
+    let lines = [0, 3, 20].map(line).concat();
+    // The options, the exit code, and what databases 0, 3 and 5 have then.
+    for (options, code, values) in [
+        (&[][..], 3, ["0", "3", ""]),
+        (&["--db", "3"], 0, ["3", "", ""]),
+        (&["--db", "20", "--into-db", "5"], 0, ["", "", "20"]),
+        (&["--into-db", "5"], 3, ["", "", "0"]),
+        (&["--db", "5"], 2, ["", "", ""]),
+        (&["--into-db", "16"], 2, ["", "", ""]),
+    ] {
+        expect_exit(&cluster.quartet_with_input(&[&["import"], options].concat(), lines.as_bytes()), code);
+        for (database, value) in [0, 3, 5].into_iter().zip(values) {
+            let expected = if value.is_empty() { Reply::Nil } else { Reply::bulk(value) };
+            assert_eq!(ask(&client.in_database(database), "GETDEL k"), expected, "{options:?}");
+        }
+    }
+    assert_eq!(
+        client.in_database(16).get("k").expect_err("no such database").kind,
+        client::ErrorKind::Invalid
+    );
+
+    let path = cluster.folder.path().join("export.jsonl");
+    let file = File::create(&path).expect("a file");
+    file.set_permissions(Permissions::from_mode(0o644)).expect("its owner may");
+    let mut export = Command::new(QUARTET);
+    export.args(["export", "--at", &cluster.node(1).resp]).env_remove("QUARTET_REQUIREPASS").stdout(file);
+    expect_exit(&export.output().expect("it runs"), 0);
+    assert_eq!(path.metadata().expect("a file").permissions().mode() & 0o777, 0o600);
+
+    long_stream(&cluster);
+}
+
+/// More entries and pending entries than one batch has, with the smallest budget for scripts.
+fn long_stream(cluster: &TestCluster) {
+    let client = patient_client(cluster);
+    let fill = "for ms = 1, 2500 do redis.call('XADD', KEYS[1], ms .. '-1', 'f', ms) end";
+    client.execute(&["EVAL", fill, "1", "events"]).expect("filled");
+    for line in [
+        "XGROUP CREATE events g 0",
+        "XREADGROUP GROUP g ann COUNT 1100 STREAMS events >",
+        "XTRIM events MINID 500",
+        "CONFIG SET script-budget 100000",
+    ] {
+        ask(&client, line);
+    }
+    let lines = cluster.quartet(&["export", "events"]).stdout;
+    expect_exit(&cluster.quartet_with_input(&["import", "--into-db", "7"], &lines), 0);
+    for question in ["XRANGE events - +", "XINFO STREAM events", "XINFO GROUPS events", "XPENDING events g"] {
+        assert_eq!(ask(&client.in_database(7), question), ask(&client, question), "{question}");
+    }
+}
+
+#[test]
+#[ignore = "ci: starts processes"]
+fn dump_and_restore_name_their_limits() {
+    let cluster = TestCluster::start(1);
+    let client = patient_client(&cluster);
+    let element = vec![0; 7 << 20];
+    for _ in 0..5 {
+        client.execute(&[&b"RPUSH"[..], b"large", &element]).expect("written");
+    }
+    let error = client.execute(&["DUMP", "large"]).expect_err("too large");
+    assert!(error.message.contains("the limit of DUMP"), "{error}");
+    let mut connection = Connection::open(&cluster.node(1).resp, None, PATIENCE).expect("connected");
+    let reply = connection.call(&[b"RESTORE", b"k", b"0", &vec![0; 9 << 20]], PATIENCE).expect("a reply");
+    assert!(matches!(&reply, Reply::Error(text) if text.contains("quartet import")), "{reply:?}");
+}

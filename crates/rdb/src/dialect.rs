@@ -1,0 +1,58 @@
+//! The supported versions of the RDB format, and the type bytes of each.
+//!
+//! Redis and Valkey share the format up to version 11. Redis continued with 12, and Valkey 9 with
+//! 80. Since then the same byte can mean different things, so a reader must know the dialect.
+
+use crate::{Kind, crc};
+
+/// The servers whose files and payloads are read, for messages.
+pub const SUPPORTED: &str = "Redis up to 8.8 and Valkey up to 9.1";
+
+/// The version of Redis 8.8.
+const NEWEST_OF_REDIS: u32 = 14;
+/// The version of Valkey 9.0 and 9.1.
+const OF_VALKEY: u32 = 80;
+
+/// Whose type bytes and opcodes a file or payload uses.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Dialect {
+    /// Redis, and Valkey up to 8.
+    Redis,
+    /// Valkey 9.
+    Valkey,
+}
+
+impl Dialect {
+    /// The dialect of an RDB version; `None` if the version is not supported.
+    pub fn of(version: u32) -> Option<Dialect> {
+        match version {
+            0..=NEWEST_OF_REDIS => Some(Dialect::Redis),
+            OF_VALKEY => Some(Dialect::Valkey),
+            _ => None,
+        }
+    }
+
+    /// The type of the value that follows this byte; `None` if it is unknown.
+    pub fn kind_of(self, byte: u8) -> Option<Kind> {
+        Some(match (self, byte) {
+            (_, 0) => Kind::String,
+            (_, 1 | 10 | 14 | 18) => Kind::List,
+            (_, 2 | 11 | 20) => Kind::Set,
+            (_, 3 | 5 | 12 | 17) => Kind::SortedSet,
+            (_, 4 | 9 | 13 | 16) | (Dialect::Redis, 24 | 25) | (Dialect::Valkey, 22) => Kind::Hash,
+            (_, 7) => Kind::Module,
+            (_, 15 | 19 | 21) | (Dialect::Redis, 26 | 27) => Kind::Stream,
+            (Dialect::Redis, 28) => Kind::Array,
+            _ => return None,
+        })
+    }
+}
+
+/// The dialect of a `DUMP` payload, and its bytes before the version and checksum. `None` if the
+/// version is not supported or the checksum does not match.
+pub fn open_payload(payload: &[u8]) -> Option<(Dialect, &[u8])> {
+    let (checked, checksum) = payload.split_last_chunk::<8>()?;
+    let (value, version) = checked.split_last_chunk::<2>()?;
+    let dialect = Dialect::of(u32::from(u16::from_le_bytes(*version)))?;
+    (crc(0, checked).to_le_bytes() == *checksum).then_some((dialect, value))
+}
