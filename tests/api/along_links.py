@@ -29,4 +29,6 @@ def map_body(context, body):
     """Orders about nodes that are there would be carried out, and take the cluster apart."""
     if context.operation.path == "/admin/members" and isinstance(body, dict) and isinstance(body.get("node"), int):
         return {**body, "node": body["node"] + 1_000}
+    if context.operation.path == "/admin/settings" and isinstance(body, dict) and body.get("dry_run", False) is False:
+        return {**body, "dry_run": True}
     return body

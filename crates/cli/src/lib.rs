@@ -39,6 +39,7 @@ mod manual;
 mod members;
 mod moment;
 mod operator;
+mod order;
 mod output;
 mod pinned_session;
 mod reach;
@@ -47,6 +48,7 @@ mod recover;
 mod reply;
 mod run;
 mod secret;
+mod settings;
 mod start;
 mod status;
 mod text;
@@ -88,6 +90,7 @@ pub fn run() -> ExitCode {
         Command::Drain(arguments) => members::drain(&arguments),
         Command::Leave(arguments) => members::leave(&arguments),
         Command::Plan(arguments) => members::plan(&arguments),
+        Command::Settings(arguments) => settings::run(&arguments),
         Command::Trace(arguments) => trace::run(&arguments),
         Command::Recover(arguments) => recover::run(&arguments),
         Command::Doctor(arguments) => doctor::run(&arguments),

@@ -4,85 +4,156 @@
 //! only asks, and then tells how far it is.
 
 use crate::access::Access;
-use crate::arguments::{Drain, Leave, Plan};
+use crate::arguments::{Checks, Drain, Leave, Plan};
 use crate::exit::{Exit, Failure};
+use crate::order::{self, Moves, Order, PAUSE, Step};
 use crate::output;
 use crate::reach::{self, Kind};
-use crate::reply::json_of;
 use crate::view::{NodeView, View};
-use client::Reply;
-use serde::Deserialize;
-use std::time::{Duration, Instant};
-
-const PAUSE: Duration = Duration::from_millis(200);
-/// How often the command asks again, in case that a leader died with the first wish.
-const ASK_AGAIN: Duration = Duration::from_secs(2);
-/// After so long without a change the command says what may be in the way.
-const PATIENCE: Duration = Duration::from_secs(5);
+use directory::Address;
+use proto::versions::Versions;
+use std::net::IpAddr;
 
 pub(crate) fn drain(arguments: &Drain) -> Result<Exit, Failure> {
-    let Drain { node, undo, no_wait, access } = arguments;
-    let word = if *undo { "KEEP" } else { "DRAIN" };
+    let Drain { node, undo, no_wait, checks, access } = arguments;
+    let node = find(&view(access)?.nodes, node, true)?;
     if !undo {
-        check_copies(&view(access)?, *node)?;
+        return drain_node(access, node, *checks, *no_wait);
     }
-    let words = ["QUARTET", "MEMBER", word, &node.to_string()].map(str::to_owned);
-    until(access, &words, *no_wait, |view| {
-        let Some(member) = member(view, *node) else { return Step::Over };
-        match (undo, member.leaving.as_str()) {
-            (true, "no") => Step::Over,
-            (true, _) => Step::Waits(format!("node {node} is still marked")),
-            (false, _) if member.leaving != "no" && member.replicas == 0 => Step::Over,
-            (false, _) => Step::Waits(left(member)),
-        }
+    let limit = no_wait.then_some(access.deadline);
+    Order::new(&["MEMBER", "KEEP", &node.to_string()]).repeat(access, limit, || {
+        let is_marked = member(&view(access)?, node).is_some_and(|member| member.leaving != "no");
+        Ok(if is_marked { Step::Unconfirmed } else { Step::Over })
+    })
+}
+
+fn drain_node(access: &Access, node: u64, checks: Checks, no_wait: bool) -> Result<Exit, Failure> {
+    let mut order = Order::new(&["MEMBER", "DRAIN", &node.to_string()]);
+    if !order.check(access, checks)? && !checks.allow_unsafe {
+        check_at_old_node(&view(access)?, node)?;
+    }
+    if checks.dry_run {
+        return Ok(Exit::Done);
+    }
+    order.repeat(access, no_wait.then_some(access.deadline), || {
+        Ok(match member(&view(access)?, node) {
+            Some(member) if member.leaving == "no" => Step::Unconfirmed,
+            Some(member) if member.replicas > 0 && !no_wait => Step::Waits(left(member)),
+            _ => Step::Over,
+        })
     })
 }
 
 pub(crate) fn leave(arguments: &Leave) -> Result<Exit, Failure> {
-    let Leave { node, force, access } = arguments;
-    let gone = |view: &View| match member(view, *node) {
-        None => Step::Over,
-        Some(member) => Step::Waits(left(member)),
-    };
-    let words = |more: &[&str]| -> Vec<String> {
-        ["QUARTET", "MEMBER"].iter().chain(more).map(|word| (*word).to_owned()).collect()
-    };
+    let Leave { node, force, checks, access } = arguments;
+    let before = view(access)?;
+    let node = find(&before.nodes, node, !force)?;
     let id = node.to_string();
-    if member(&view(access)?, *node).is_none() {
-        return Err(Failure::bad_input(format!(
-            "the cluster has no node {node}; `quartet status` lists them"
-        )));
+    let order = if *force {
+        let mut order = Order::new(&["MEMBER", "REMOVE", &id, "FORCE"]);
+        order.check(access, *checks)?;
+        order
+    } else {
+        if checks.dry_run {
+            check_answers(&before, node)?;
+        }
+        drain_node(access, node, *checks, false)?;
+        Order::new(&["MEMBER", "REMOVE", &id])
+    };
+    if checks.dry_run {
+        return Ok(Exit::Done);
     }
-    if *force {
-        return until(access, &words(&["REMOVE", &id, "FORCE"]), false, gone);
+    if !force {
+        check_answers(&view(access)?, node)?;
+        if before.protocol < Versions::LEAVES_ITSELF {
+            hand_over(access, node)?;
+        }
     }
-    drain(&Drain { node: *node, undo: false, no_wait: false, access: access.clone() })?;
-    hand_over(access, *node)?;
-    until(access, &words(&["REMOVE", &id]), false, gone)
+    // A node exits when it is removed, so another member must confirm that.
+    let is_asked_itself = before.node == node;
+    let mut at = reach::addresses(access)?;
+    let others =
+        before.nodes.iter().filter(|other| is_asked_itself && other.id != node && other.state == "up");
+    at.extend(others.map(|other| other.resp.clone()));
+    let access = &Access { at, ..access.clone() };
+    let removed = order.repeat(access, None, || {
+        let now = view(access)?;
+        if now.cluster != before.cluster {
+            return Err(Failure::new(Exit::Unreachable, "a node of another cluster has answered"));
+        }
+        if !force {
+            check_answers(&now, node)?;
+        }
+        Ok(member(&now, node).map_or(Step::Over, |member| Step::Waits(left(member))))
+    });
+    removed.map_err(|failure| match failure.exit {
+        Exit::Unreachable if is_asked_itself => Failure::new(
+            Exit::Unknown,
+            format!(
+                "node {node} has stopped answering and has probably left, but no other member can be reached to confirm that; run `quartet status` at another node"
+            ),
+        ),
+        _ => failure,
+    })
 }
 
-/// Waits until the node has dropped its replicas, and holds no write that the others have not
-/// decided. With a replica it could take further ones.
+/// The id of the member that an operator means: by id, advertised address, host name, or the first
+/// label of its host name. With `prefers_running`, a node wins over those that it has replaced.
+fn find(nodes: &[NodeView], name: &str, prefers_running: bool) -> Result<u64, Failure> {
+    let is_host = |host: &str| {
+        let label = host.split('.').next().filter(|_| host.parse::<IpAddr>().is_err());
+        host.eq_ignore_ascii_case(name.trim_matches(['[', ']']))
+            || label.is_some_and(|label| label.eq_ignore_ascii_case(name))
+    };
+    let is_meant = |node: &&NodeView| match name.parse::<u64>() {
+        Ok(id) => node.id == id,
+        Err(_) => [&node.resp, &node.http, &node.peer].into_iter().any(|address| {
+            address.eq_ignore_ascii_case(name)
+                || address.parse::<Address>().is_ok_and(|address| is_host(&address.host))
+        }),
+    };
+    let is_replaced = |node: &NodeView| {
+        node.state != "up" && nodes.iter().any(|other| other.state == "up" && other.peer == node.peer)
+    };
+    let mut found: Vec<&NodeView> = nodes.iter().filter(is_meant).collect();
+    if prefers_running && found.iter().any(|node| !is_replaced(node)) {
+        found.retain(|node| !is_replaced(node));
+    }
+    match found[..] {
+        [node] => Ok(node.id),
+        [] => Err(Failure::bad_input(format!("the cluster has no node {name}; `quartet status` lists them"))),
+        _ => {
+            let shown = |node: &&NodeView| format!("node {} at {} ({})", node.id, node.peer, node.state);
+            let all: Vec<String> = found.iter().map(shown).collect();
+            Err(Failure::bad_input(format!("{name} matches {}; give the node's id", all.join(" and "))))
+        }
+    }
+}
+
+/// Fails if a member that is to leave does not answer.
+fn check_answers(view: &View, node: u64) -> Result<(), Failure> {
+    if member(view, node).is_none_or(|member| matches!(member.state.as_str(), "up" | "stopping")) {
+        return Ok(());
+    }
+    Err(Failure::new(
+        Exit::Unreachable,
+        format!(
+            "node {node} does not answer, so it is not known whether it holds writes that nobody else has; start it, or give these up with --force"
+        ),
+    ))
+}
+
+/// Waits until the node has dropped its replicas, and holds no unresolved write. From
+/// `Versions::LEAVES_ITSELF` on, the node waits for that itself.
 fn hand_over(access: &Access, node: u64) -> Result<(), Failure> {
-    let mut told = String::new();
     loop {
         let all = view(access)?;
+        check_answers(&all, node)?;
         let Some(member) = member(&all, node) else { return Ok(()) };
-        if member.state != "up" {
-            return Err(Failure::new(
-                Exit::Unreachable,
-                format!(
-                    "node {node} does not answer, so it is not known whether it holds writes that nobody else has; start it, or give these up with --force"
-                ),
-            ));
-        }
-        let View { undecided: held, shards, .. } =
-            reach::Member::new(access, &all, member)?.view(access.deadline)?;
-        let copies = shards.iter().filter(|shard| shard.local.is_some()).count();
-        if held == 0 && copies == 0 {
+        let own = reach::Member::new(access, &all, member)?.view(access.deadline)?;
+        if own.undecided == 0 && own.shards.iter().all(|shard| shard.local.is_none()) {
             return Ok(());
         }
-        tell(&mut told, format!("node {node} hands over {held} writes, and drops {copies} replicas"));
         std::thread::sleep(PAUSE);
     }
 }
@@ -91,33 +162,22 @@ pub(crate) fn plan(arguments: &Plan) -> Result<Exit, Failure> {
     let access = &arguments.access;
     if arguments.pause || arguments.resume {
         let word = if arguments.pause { "PAUSE" } else { "RESUME" };
-        let words = ["QUARTET", "PLAN", word].map(str::to_owned);
-        return until(access, &words, false, |view| match view.moves_paused == arguments.pause {
-            true => Step::Over,
-            false => Step::Waits("the directory has not decided it yet".to_owned()),
+        return Order::new(&["PLAN", word]).repeat(access, None, || {
+            Ok(if view(access)?.moves_paused == arguments.pause { Step::Over } else { Step::Unconfirmed })
         });
     }
-    let view = view(access)?;
-    let reply = reach::ask(access, &[b"QUARTET", b"PLAN"], Kind::Question)?;
-    let next: Next = serde_json::from_str(json_of(&reply).map_err(Failure::bad_input)?)
-        .map_err(|error| Failure::bad_input(format!("the node's plan cannot be read: {error}")))?;
-    for line in planned(&view, &next) {
+    for line in planned(&order::moves(access)?) {
         output::print(format_args!("{line}"))?;
     }
     Ok(Exit::Done)
 }
 
-/// The answer to `QUARTET PLAN`.
-#[derive(Debug, Deserialize)]
-struct Next {
-    now: Vec<String>,
-    next: Vec<String>,
-}
-
-fn planned(view: &View, plan: &Next) -> Vec<String> {
-    let now = plan.now.iter().map(|what| format!("now: {what}"));
-    let mut lines: Vec<String> = now.chain(plan.next.iter().map(|why| format!("next: {why}"))).collect();
-    if view.moves_paused {
+fn planned(moves: &Moves) -> Vec<String> {
+    let mut lines = Vec::new();
+    for (label, sentences) in [("now", &moves.now), ("next", &moves.next), ("blocked", &moves.blocked)] {
+        lines.extend(sentences.iter().map(|sentence| format!("{label}: {sentence}")));
+    }
+    if moves.paused {
         lines.push("paused: nothing else begins until `quartet plan --resume`".to_owned());
     } else if lines.is_empty() {
         lines.push("every shard is where it should be".to_owned());
@@ -125,88 +185,33 @@ fn planned(view: &View, plan: &Next) -> Vec<String> {
     lines
 }
 
-/// How far something is.
-enum Step {
-    Over,
-    Waits(String),
-}
-
-/// Says these words, again now and then, until the cluster shows the effect.
-fn until(
-    access: &Access,
-    words: &[String],
-    no_wait: bool,
-    step: impl Fn(&View) -> Step,
-) -> Result<Exit, Failure> {
-    let words: Vec<&[u8]> = words.iter().map(String::as_bytes).collect();
-    let (mut asked, mut told, mut told_at) = (None::<Instant>, String::new(), Instant::now());
-    loop {
-        if asked.is_none_or(|asked| asked.elapsed() >= ASK_AGAIN) {
-            asked = Some(Instant::now());
-            if let Reply::Error(text) = reach::ask(access, &words, Kind::Question)? {
-                return Err(Failure::bad_input(text.strip_prefix("ERR ").unwrap_or(&text).to_owned()));
-            }
-        }
-        let view = view(access)?;
-        match step(&view) {
-            Step::Over => return Ok(Exit::Done),
-            Step::Waits(_) if no_wait => return Ok(Exit::Done),
-            Step::Waits(what) if what != told => {
-                told_at = Instant::now();
-                tell(&mut told, what);
-            }
-            Step::Waits(_) if told_at.elapsed() >= PATIENCE => {
-                told_at = Instant::now();
-                obstacle(&view).into_iter().for_each(|why| output::say(format_args!("{why}")));
-            }
-            Step::Waits(_) => {}
-        }
-        std::thread::sleep(PAUSE);
-    }
-}
-
 /// How many replicas a node has to hand over.
 fn left(member: &NodeView) -> String {
     format!("node {} has {} replicas left", member.id, member.replicas)
 }
 
-/// What may be in the way of a change that does not go on.
-fn obstacle(view: &View) -> Option<String> {
-    if view.moves_paused {
-        return Some("it waits: moves are paused (`quartet plan --resume`)".to_owned());
-    }
-    let silent = view.nodes.iter().find(|node| node.state != "up")?;
-    Some(format!(
-        "it waits: node {} does not answer, and is needed for it; if it is lost for good, see `quartet recover`",
-        silent.id
-    ))
-}
-
-/// Refuses to take a node away while others are down, if shards would then have fewer copies.
-fn check_copies(view: &View, node: u64) -> Result<(), Failure> {
+/// The check of a drain for nodes that are too old to make their own: it is rejected while another
+/// node is down, if shards would lose replicas.
+fn check_at_old_node(view: &View, node: u64) -> Result<(), Failure> {
     let others = || view.nodes.iter().filter(|other| other.id != node && other.leaving == "no");
     if member(view, node).is_some_and(|member| member.replicas == 0) {
         return Ok(()); // it is drained already
     }
-    let copies = view.shards.iter().map(|shard| shard.replicas.len()).max().unwrap_or_default();
-    let Some(silent) = others().find(|other| other.state != "up") else { return Ok(()) };
-    if others().filter(|other| other.state == "up").count() >= copies {
+    let replicas = view.shards.iter().map(|shard| shard.replicas.len()).max().unwrap_or_default();
+    if others().filter(|other| other.state == "up").count() >= replicas {
         return Ok(());
     }
+    let Some(silent) = others().find(|other| other.state != "up") else {
+        output::say(format_args!("warning: shards will have fewer than {replicas} replicas"));
+        return Ok(());
+    };
     Err(Failure::new(
         Exit::Refused,
         format!(
-            "node {id} does not answer, and without node {node} too the shards would have fewer copies; start node {id}, add a node, or remove node {id} first (`quartet remove {id} --force`)",
+            "node {id} does not answer, and without node {node} too the shards would have fewer replicas; start node {id}, add a node, or remove node {id} first (`quartet remove {id} --force`)",
             id = silent.id
         ),
     ))
-}
-
-fn tell(told: &mut String, what: String) {
-    if *told != what {
-        output::say(format_args!("{what}"));
-        *told = what;
-    }
 }
 
 fn view(access: &Access) -> Result<View, Failure> {
@@ -216,4 +221,51 @@ fn view(access: &Access) -> Result<View, Failure> {
 
 fn member(view: &View, node: u64) -> Option<&NodeView> {
     view.nodes.iter().find(|member| member.id == node)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn found(name: &str, prefers_running: bool) -> Result<u64, String> {
+        let node = |id: u64, host: &str, port: u16, state: &str| {
+            let at = |above: u16| format!("{host}:{}", port + above);
+            serde_json::from_value(serde_json::json!({ "id": id, "resp": at(0), "http": at(100),
+                "peer": at(200), "state": state, "heard_ms_ago": 1, "hears": [], "leads": 0 }))
+            .expect("a member")
+        };
+        let nodes = [
+            node(1, "10.0.0.7", 7001, "up"),
+            node(2, "10.0.0.7", 7002, "up"),
+            node(3, "quartet-2.quartet.svc", 7001, "silent"),
+            node(4, "quartet-2.quartet.svc", 7001, "up"),
+            node(5, "quartet-21.quartet.svc", 7001, "silent"),
+            node(6, "[fd00::6]", 7001, "up"),
+        ];
+        find(&nodes, name, prefers_running).map_err(|failure| failure.sentence.unwrap_or_default())
+    }
+
+    #[test]
+    fn a_node_is_found_by_id_address_or_host_name() {
+        for (name, id) in [
+            ("3", 3),
+            ("10.0.0.7:7002", 2),
+            ("10.0.0.7:7201", 1),
+            ("quartet-2", 4),
+            ("Quartet-21.quartet.svc", 5),
+            ("fd00::6", 6),
+            ("[fd00::6]:7101", 6),
+        ] {
+            assert_eq!(found(name, true), Ok(id), "{name}");
+        }
+        for unknown in ["10", "quartet", "10.0.0.7:1", ""] {
+            assert!(found(unknown, true).unwrap_err().contains("has no node"), "{unknown}");
+        }
+    }
+
+    #[test]
+    fn an_ambiguous_name_is_rejected() {
+        assert!(found("10.0.0.7", true).unwrap_err().contains("node 1 at 10.0.0.7:7201 (up) and node 2"));
+        assert!(found("quartet-2", false).unwrap_err().contains("give the node's id"));
+    }
 }

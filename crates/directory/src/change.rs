@@ -149,6 +149,8 @@ pub enum Refusal {
     LastNode(NodeId),
     /// A state of the directory that cannot be read.
     Unreadable,
+    /// The number of replicas is out of range.
+    BadReplicas,
 }
 
 impl fmt::Display for Refusal {
@@ -185,7 +187,7 @@ impl fmt::Display for Refusal {
             }
             Refusal::BadSeats(group) => write!(
                 f,
-                "group {group} can have 1 to {MAX_REPLICAS} voting replicas but not 2, each on a node of its own"
+                "group {group} can have 1 to {MAX_REPLICAS} voting replicas and cannot grow to 2, each on a node of its own"
             ),
             Refusal::HasReplicas(node) => {
                 write!(
@@ -195,6 +197,7 @@ impl fmt::Display for Refusal {
             }
             Refusal::LastNode(node) => write!(f, "node {node} is the only one that can hold the data"),
             Refusal::Unreadable => f.write_str("this state of the directory cannot be read"),
+            Refusal::BadReplicas => write!(f, "replicas must be a number from 1 to {MAX_REPLICAS}"),
         }
     }
 }

@@ -9,6 +9,7 @@
 //! in. It replicates nothing: consensus belongs to `node`, links and files to `server`.
 
 pub mod address;
+pub mod capacity;
 pub mod change;
 pub mod founding;
 pub mod map;
@@ -18,7 +19,9 @@ pub mod placement;
 pub mod planner;
 mod recovery;
 pub mod routing;
+pub mod settings;
 pub mod state;
+mod zones;
 
 pub use address::Address;
 pub use map::{ShardMap, ShardPlacement};

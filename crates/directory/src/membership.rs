@@ -79,7 +79,8 @@ impl DirectoryState {
             Seat::Kept(replica) => from.has(*replica),
             Seat::New(node) => from.on(*node).is_none(),
         };
-        let is_even_pair = voters.len() == 2 && self.map.replication_factor != 2;
+        let may_keep_two = from.voters.len() >= 2 && self.protocol() >= Versions::KEEPS_TWO_VOTERS;
+        let is_even_pair = voters.len() == 2 && self.map.replication_factor != 2 && !may_keep_two;
         if !(1..=MAX_REPLICAS).contains(&voters.len())
             || is_even_pair
             || nodes.len() != voters.len() + learners.len()
@@ -173,6 +174,25 @@ impl DirectoryState {
     pub fn takes_replicas(&self, node: NodeId) -> bool {
         let Membership { draining, removed, .. } = &self.membership;
         self.members.contains_key(&node) && !draining.contains(&node) && !removed.contains(&node)
+    }
+
+    /// The other members with this member's peer address. Only one process can listen there.
+    pub fn sharing_address(&self, node: NodeId) -> impl Iterator<Item = NodeId> {
+        let address = self.members.get(&node).map(|member| &member.peer);
+        let others = self.members.values().filter(move |other| other.node != node);
+        others.filter(move |other| Some(&other.peer) == address).map(|other| other.node)
+    }
+
+    /// Whether a member has no replicas, and another member has taken its place at its address. It
+    /// stays a member until an operator removes it.
+    pub fn is_replaced(&self, node: NodeId) -> bool {
+        let has_replicas = |node| self.membership.has_replicas(node);
+        self.sharing_address(node).any(|other| other > node || has_replicas(other)) && !has_replicas(node)
+    }
+
+    /// The number of members that are not replaced. Majorities of members are counted among them.
+    pub fn active_members(&self) -> usize {
+        self.members.keys().filter(|node| !self.is_replaced(**node)).count()
     }
 
     /// Marks a node as one that is to be drained, or no longer.

@@ -41,7 +41,12 @@ impl Seats {
     /// How many of these voters must answer before a group may change to them. One more than a
     /// majority, so that the group can then lose one; all, if there are no more than three.
     pub fn needed(&self) -> usize {
-        (self.voters.len() / 2 + 2).min(self.voters.len())
+        Seats::needed_of(self.voters.len())
+    }
+
+    /// The same for any configuration with so many voters.
+    pub(crate) fn needed_of(voters: usize) -> usize {
+        (voters / 2 + 2).min(voters)
     }
 
     /// The replica on this node.

@@ -242,6 +242,9 @@ impl DirectoryState {
     }
 
     fn set(&mut self, name: &str, value: &str) -> ChangeOutcome {
+        if name == crate::settings::REPLICAS && self.protocol() >= Versions::SETTINGS {
+            return self.set_replicas(value);
+        }
         if value.is_empty() {
             return match self.settings.remove(name) {
                 Some(_) => ChangeOutcome::Applied,

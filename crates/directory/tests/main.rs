@@ -1,5 +1,6 @@
 //! The integration tests of the directory crate. They are one program, which links faster than
 //! many.
 
+mod orders;
 mod planner;
 mod stored_forms;

@@ -2,12 +2,15 @@
 //! filled for it, next to the best of all possible placements.
 
 use directory::address::Address;
+use directory::capacity::{Capacities, Capacity};
 use directory::founding::{Founder, FoundingSet};
 use directory::moves::{Situation, plan};
 use directory::placement::Seat;
 use directory::routing::Routing;
+use directory::settings;
 use directory::state::{Change, ChangeOutcome, DirectoryState, PROTOCOL_SETTING};
 use proto::ids::{ClusterId, GroupId, LogIndex, NodeId};
+use proto::limits::MAX_MOVES;
 use proto::versions::Versions;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +20,7 @@ fn founder(number: u16) -> Founder {
 }
 
 /// A cluster that so many nodes have founded, and so many have joined.
-fn cluster(founders: u16, newcomers: u16, shards: u32) -> DirectoryState {
+pub(crate) fn cluster(founders: u16, newcomers: u16, shards: u32) -> DirectoryState {
     let set = FoundingSet {
         cluster: ClusterId([1; 16]),
         token_key: [2; 32],
@@ -34,7 +37,7 @@ fn cluster(founders: u16, newcomers: u16, shards: u32) -> DirectoryState {
 }
 
 /// Carries out the plan until there is none; returns how many replicas were filled for it.
-fn settle(state: &mut DirectoryState, situation: &Situation) -> usize {
+pub(crate) fn settle(state: &mut DirectoryState, situation: &Situation) -> usize {
     let mut filled = 0;
     for _ in 0..10_000 {
         let planned = plan(state, situation);
@@ -144,9 +147,9 @@ fn of_two_nodes_one_decides_and_the_other_follows() {
 fn a_lost_node_is_replaced_a_silent_one_gets_nothing_and_a_drained_one_keeps_nothing() {
     let mut state = cluster(4, 1, 8);
     let all = |nodes: &[u64]| nodes.iter().copied().map(NodeId).collect::<BTreeSet<NodeId>>();
-    let silent = Situation { silent: all(&[5]), lost: all(&[]) };
+    let silent = Situation { silent: all(&[5]), ..Situation::default() };
     assert_eq!(settle(&mut state, &silent), 0);
-    let lost = Situation { silent: all(&[2]), lost: all(&[2]) };
+    let lost = Situation { silent: all(&[2]), lost: all(&[2]), ..Situation::default() };
     settle(&mut state, &lost);
     assert!(votes(&state).iter().all(|votes| votes.len() == 3 && !votes.contains(&NodeId(2))));
     assert_eq!(state.apply(&Change::Drain { node: NodeId(1), drains: true }), ChangeOutcome::Applied);
@@ -169,7 +172,7 @@ fn a_move_that_a_lost_node_holds_up_gives_way_to_the_repair() {
         let change = Change::Move { group, from, voters, learners: Vec::new() };
         assert_eq!(state.apply(&change), ChangeOutcome::Applied);
         let silent = BTreeSet::from([lost.node()]);
-        let mut situation = Situation { silent: silent.clone(), lost: BTreeSet::new() };
+        let mut situation = Situation { silent: silent.clone(), ..Situation::default() };
         let gives_up = |planned: &directory::moves::Planned| matches!(planned.change, Change::GiveUp { .. });
         assert!(!plan(&state, &situation).iter().any(gives_up), "it may come back");
         if is_removed {
@@ -187,8 +190,8 @@ fn a_move_that_a_lost_node_holds_up_gives_way_to_the_repair() {
 }
 
 /// The same cluster, when all nodes speak the newest version.
-fn upgraded(mut state: DirectoryState) -> DirectoryState {
-    for version in Versions::FIRST + 1..=Versions::COMPLETED {
+pub(crate) fn upgraded(mut state: DirectoryState) -> DirectoryState {
+    for version in Versions::FIRST + 1..=Versions::OURS.newest {
         let (name, value) = (PROTOCOL_SETTING.to_owned(), version.to_string());
         assert_eq!(state.apply(&Change::Setting { name, value }), ChangeOutcome::Applied);
     }
@@ -264,8 +267,148 @@ fn a_node_can_be_drained_of_the_directory_though_nobody_can_take_its_place() {
     let drained = state.membership.groups[&GroupId::DIRECTORY].now.voters[0].node();
     state.apply(&Change::Drain { node: drained, drains: true });
     let silent = state.members.keys().copied().find(|node| !state.membership.has_replicas(*node));
-    let silent = silent.into_iter().chain([NodeId(6)]).take(1).collect();
-    settle(&mut state, &Situation { silent, lost: BTreeSet::new() });
+    let silent: BTreeSet<NodeId> = silent.into_iter().chain([NodeId(6)]).take(1).collect();
+    settle(&mut state, &Situation { lost: silent.clone(), silent, ..Situation::default() });
     assert!(!state.membership.has_replicas(drained));
     assert_eq!(state.membership.groups[&GroupId::DIRECTORY].now.voters.len(), 3);
+}
+
+pub(crate) fn silent(nodes: &[u64]) -> Situation {
+    Situation { silent: nodes.iter().copied().map(NodeId).collect(), ..Situation::default() }
+}
+
+/// Puts the nodes into zones, one letter for each.
+pub(crate) fn in_zones(mut state: DirectoryState, zones: &str) -> DirectoryState {
+    for (zone, node) in zones.chars().zip(1..) {
+        state.apply(&Change::Zone { node: NodeId(node), zone: zone.into() });
+    }
+    state
+}
+
+/// All shards have this size, and these nodes have reported a memory limit and spare disk space.
+pub(crate) fn sized(
+    state: &DirectoryState,
+    bytes: u64,
+    nodes: &[(u64, Option<u64>, Option<u64>)],
+) -> Situation {
+    let capacity = |&(node, memory_limit_bytes, spare_disk_bytes)| {
+        (NodeId(node), Capacity { memory_limit_bytes, spare_disk_bytes })
+    };
+    let capacities = Capacities {
+        nodes: nodes.iter().map(capacity).collect(),
+        shard_bytes: state.map.shards.iter().map(|shard| (shard.shard.group(), bytes)).collect(),
+        needs_reports: true,
+    };
+    Situation { capacities, ..Situation::default() }
+}
+
+#[test]
+fn a_node_at_a_silent_members_address_gets_exactly_its_replicas() {
+    let mut state = upgraded(cluster(5, 0, 10));
+    let before = votes(&state);
+    state.apply(&Change::Admit { newcomer: Founder { id: 77, ..founder(2) } });
+    assert_eq!(plan(&state, &silent(&[])), [], "the old node has only just stopped");
+    settle(&mut state, &silent(&[2]));
+    let renamed = |node: &NodeId| if node.0 == 2 { NodeId(6) } else { *node };
+    let expected: Vec<BTreeSet<NodeId>> =
+        before.iter().map(|votes| votes.iter().map(renamed).collect()).collect();
+    assert_eq!(votes(&state), expected);
+    assert!(state.is_replaced(NodeId(2)) && state.active_members() == 5);
+
+    // The volume was only unmounted, and the old node returns.
+    settle(&mut state, &silent(&[6]));
+    assert_eq!(votes(&state), before);
+    assert!(state.is_replaced(NodeId(6)) && state.active_members() == 5);
+}
+
+#[test]
+fn moves_that_wait_for_a_silent_node_do_not_block_others() {
+    let mut state = upgraded(cluster(3, 1, 16));
+    let begun = plan(&state, &silent(&[]));
+    assert_eq!(begun.len(), MAX_MOVES);
+    begun.iter().for_each(|planned| assert_eq!(state.apply(&planned.change), ChangeOutcome::Applied));
+    assert_eq!(plan(&state, &silent(&[])), [], "no more moves at once");
+    state.apply(&settings::change(settings::REPLICAS, "1").expect("a valid count"));
+    assert_eq!(plan(&state, &silent(&[4])).len(), MAX_MOVES);
+}
+
+#[test]
+fn a_silent_follower_is_replaced_when_the_group_can_grow_without_it() {
+    let mut state = upgraded(cluster(1, 1, 8));
+    settle(&mut state, &silent(&[]));
+    state.apply(&Change::Admit { newcomer: founder(3) });
+    assert_eq!(plan(&state, &silent(&[2])), [], "a third voter is missing");
+    state.apply(&Change::Admit { newcomer: founder(4) });
+    settle(&mut state, &silent(&[2]));
+    assert!(votes(&state).iter().all(|votes| *votes == [1, 3, 4].map(NodeId).into()));
+}
+
+#[test]
+fn every_group_survives_the_loss_of_a_zone_wherever_there_are_three_zones() {
+    for layout in 0..3_usize.pow(6) {
+        let zones: String = (0..6).map(|at| ['a', 'b', 'c'][layout / 3_usize.pow(at) % 3]).collect();
+        if !"abc".chars().all(|zone| zones.contains(zone)) {
+            continue;
+        }
+        let mut state = in_zones(upgraded(cluster(3, 3, 2)), &zones);
+        settle(&mut state, &silent(&[]));
+        for (group, placement) in &state.membership.groups {
+            let voters = &placement.now.voters;
+            for zone in ["a", "b", "c"] {
+                let inside = voters.iter().filter(|voter| state.membership.zones[&voter.node()] == zone);
+                assert!(2 * inside.count() < voters.len(), "{zones}: group {group} has {voters:?}");
+            }
+        }
+    }
+}
+
+#[test]
+fn the_nodes_of_each_zone_get_even_shares() {
+    let mut state = upgraded(cluster(3, 0, 32));
+    for node in 4..=6 {
+        state.apply(&Change::Admit { newcomer: founder(node) });
+        state = in_zones(state, "abcaac");
+        settle(&mut state, &silent(&[]));
+    }
+    let mut loads: Vec<usize> = loads(&state).into_values().collect();
+    loads.sort_unstable();
+    assert_eq!(loads, [10, 11, 11, 16, 16, 32]);
+}
+
+#[test]
+fn a_new_node_gets_what_fits_and_nothing_before_it_has_reported() {
+    let share = |limits: &[(u64, Option<u64>, Option<u64>)]| {
+        let mut state = upgraded(cluster(3, 1, 32));
+        let situation = sized(&state, 100, limits);
+        settle(&mut state, &situation);
+        loads(&state)[&NodeId(4)]
+    };
+    assert_eq!(share(&[(4, None, None)]), 24);
+    assert_eq!(share(&[]), 0);
+    assert_eq!(share(&[(4, Some(1_000), None)]), 7, "three quarters of its limit");
+    assert_eq!(share(&[(4, None, Some(0))]), 0);
+    assert_eq!(share(&[1, 2, 3, 4].map(|node| (node, Some(3_100), None))), 24, "it relieves full nodes");
+}
+
+#[test]
+fn three_voters_shrink_to_two_and_to_one_only_before_the_upgrade() {
+    for (mut state, voters) in [(upgraded(cluster(3, 0, 4)), 2), (cluster(3, 0, 4), 1)] {
+        state.apply(&Change::Drain { node: NodeId(3), drains: true });
+        settle(&mut state, &silent(&[]));
+        assert!(state.membership.groups.values().all(|placement| placement.now.voters.len() == voters));
+        state.apply(&Change::Drain { node: NodeId(3), drains: false });
+        settle(&mut state, &silent(&[]));
+        assert!(votes(&state).iter().all(|votes| votes.len() == 3));
+    }
+}
+
+#[test]
+fn every_number_of_replicas_can_be_reached_from_every_other() {
+    let mut state = upgraded(cluster(3, 4, 7));
+    for count in (1..=7).flat_map(|from| (1..=7).flat_map(move |to| [from, to])) {
+        state.apply(&settings::change(settings::REPLICAS, &count.to_string()).expect("a valid count"));
+        settle(&mut state, &silent(&[]));
+        assert!(votes(&state).iter().all(|votes| votes.len() == count), "{count}: {:?}", votes(&state));
+        assert_eq!(DirectoryState::decode(&state.encode()).as_ref(), Ok(&state));
+    }
 }

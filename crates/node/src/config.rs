@@ -51,7 +51,11 @@ pub struct Config {
     pub safe_time_interval: Duration,
     /// Whether this node plans changes of replicas when it leads the directory's group.
     pub moves_replicas: bool,
-    /// The replicas of a node that has been silent for so long are replaced.
+    /// Whether this node reports its limits and shard sizes, and plans moves by such reports. The
+    /// simulator's random worlds turn it off: their nodes leave even when memory is full.
+    pub reports_usage: bool,
+    /// The replicas of a node that has been silent for so long are replaced, unless the directory
+    /// has a setting for it.
     pub replace_after: Duration,
     /// How much two monotonic clocks may drift apart, in parts per thousand.
     pub drift_per_mille: u32,
@@ -96,6 +100,7 @@ impl Config {
             round_patience: Duration::from_millis(600),
             safe_time_interval: Duration::from_millis(100),
             moves_replicas: true,
+            reports_usage: true,
             replace_after: Duration::from_secs(300),
             drift_per_mille: 50,
             segment_sizes: SegmentSizes::default(),

@@ -110,5 +110,6 @@ kinds! {
         ResolvedWanted "resolved-wanted" = Message::ResolvedWanted { .. },
         Resolved "resolved" = Message::Resolved { .. },
         ChangedKeys "changed-keys" = Message::ChangedKeys { .. },
+        Usage "usage" = Message::Usage(_),
     }
 }

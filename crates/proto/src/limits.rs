@@ -311,6 +311,10 @@ pub const MAX_SETTING_NAME_BYTES: usize = 64;
 pub const MAX_SETTING_VALUE_BYTES: usize = 4 * 1024;
 /// Groups whose replicas change at the same time. Further ones wait.
 pub const MAX_MOVES: usize = 4;
+/// The shortest time after which a silent node may count as lost.
+pub const MIN_REPLACE_AFTER_MS: u64 = 1_000;
+/// The longest such time: 365 days.
+pub const MAX_REPLACE_AFTER_MS: u64 = 365 * 24 * 60 * 60 * 1_000;
 /// The longest name of a zone.
 pub const MAX_ZONE_BYTES: usize = 64;
 

@@ -389,6 +389,19 @@ pub enum Message {
     },
     /// An administrative command for the receiver, or its reply (`Versions::ADMIN_RELAY`).
     Admin(AdminMessage),
+    /// The sender's limits and the sizes of the shards that it leads. Sent with each announcement.
+    Usage(Usage),
+}
+
+/// What the planner of moves needs to know about a node.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Usage {
+    /// The sender's memory limit, if it has one.
+    pub memory_limit_bytes: Option<u64>,
+    /// Its free disk space above the reserve, if that is known.
+    pub spare_disk_bytes: Option<u64>,
+    /// The data size of each shard that it leads.
+    pub shard_bytes: Vec<(GroupId, u64)>,
 }
 
 /// The hash of a replica's state at one place of its group's log.

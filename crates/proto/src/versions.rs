@@ -40,6 +40,12 @@ impl Versions {
     pub const ADMIN_RELAY: u8 = 13;
     /// The version from which on a reply may contain big numbers and nest `MAX_NESTING` deep.
     pub const SCRIPT_REPLIES: u8 = 13;
+    /// The version from which on nodes report their limits and the sizes of their shards.
+    pub const USAGE: u8 = 13;
+    /// The version from which on the number of replicas and the replacement delay can be changed.
+    pub const SETTINGS: u8 = 13;
+    /// The version from which on a group that shrinks to two nodes keeps two voters.
+    pub const KEEPS_TWO_VOTERS: u8 = 13;
 
     /// Whether there is a version that both speak.
     pub fn meet(self, other: Versions) -> bool {

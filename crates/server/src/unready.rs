@@ -71,12 +71,17 @@ pub(crate) fn tell(status: &Status) {
     tracing::warn!("{}", waits_for(status));
 }
 
+/// Why a node that must still vote in so many groups is not ready.
+pub(crate) fn taking_over(groups: usize) -> String {
+    format!("it does not vote yet in {groups} of the groups that it takes over (see `quartet plan`)")
+}
+
 /// Why a node is not ready, as far as its status shows it.
 fn waits_for(status: &Status) -> String {
     let unheard: Vec<String> = status
         .nodes
         .iter()
-        .filter(|node| matches!(node.state, "never heard" | "silent"))
+        .filter(|node| matches!(node.state, "never heard" | "silent") && node.replaced_by.is_none())
         .map(|node| format!("node {} at {}", node.id, node.peer))
         .collect();
     let leaderless = status.shards.iter().filter(|shard| shard.leader.is_none()).count();
@@ -92,6 +97,9 @@ fn waits_for(status: &Status) -> String {
     }
     if status.rebuilding > 0 {
         reasons.push(format!("{} of its replicas are being filled from the others", status.rebuilding));
+    }
+    if status.taking_over > 0 {
+        reasons.push(taking_over(status.taking_over));
     }
     if reasons.is_empty() {
         reasons.push("its shards are being led anew".to_owned());

@@ -77,6 +77,7 @@ impl World {
         // So rounds begin again often, and answers to earlier ones still arrive.
         config.round_patience = 3 * config.tick;
         config.moves_replicas = self.params.moves.is_on;
+        config.reports_usage = false;
         config.replace_after = Duration::from_nanos(self.params.moves.replace_after_ns);
         config.segment_sizes.first_bytes = self.params.segment_bytes;
         config.segment_sizes.largest_bytes = 4 * self.params.segment_bytes;

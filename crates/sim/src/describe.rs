@@ -110,6 +110,7 @@ fn message(message: &Message) -> String {
         | Message::Admin(_)
         | Message::DirectoryWanted { .. }
         | Message::Subscribers { .. }
+        | Message::Usage(_)
         | Message::DirectoryCopy { .. } => name.to_owned(),
     }
 }

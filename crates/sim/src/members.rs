@@ -16,12 +16,13 @@ use crate::founders;
 use crate::params::Params;
 use crate::random::Random;
 use crate::schedule::{Instant, MILLISECOND};
+use crate::sim_disk::SimDisk;
 use crate::verdict::Failure;
 use crate::world::{Event, World, id_of};
-use directory::founding::StoredFounding;
+use directory::founding::{FoundingSet, StoredFounding};
 use directory::state::{Change, DirectoryState};
 use node::io::Input;
-use proto::ids::{Incarnation, LogIndex};
+use proto::ids::{Incarnation, LogIndex, NodeId};
 use std::fmt;
 use storage::identity::Identity;
 
@@ -84,6 +85,22 @@ impl Operator {
     }
 }
 
+/// Gives the empty disk of a newcomer its identity and a copy of the directory.
+pub(crate) fn store_welcome(
+    disk: &mut SimDisk,
+    set: FoundingSet,
+    node: NodeId,
+    index: LogIndex,
+    directory: &DirectoryState,
+) {
+    let cluster = set.cluster;
+    let founding = StoredFounding { set, founded: true }.encode();
+    let identity = Identity { cluster, node, incarnation: Incarnation(0), cores: 1, founding };
+    let copy = storage::directory_copy::store_ops(index, &directory.encode());
+    storage::identity::store(disk, &identity).expect("a new disk takes files");
+    storage::disk::run(disk, &copy).expect("a new disk takes files");
+}
+
 impl World {
     /// Begins the operator's work, if the world has some.
     pub(crate) fn begin_members(&mut self) {
@@ -133,13 +150,8 @@ impl World {
             return self.fail(Failure::safety("ids are given out once and in order", what));
         }
         let set = self.machines[asked].core().expect("it serves").first().founding().clone();
-        let cluster = set.cluster;
-        let founding = StoredFounding { set, founded: true }.encode();
-        let identity = Identity { cluster, node: id, incarnation: Incarnation(0), cores: 1, founding };
         let machine = &mut self.machines[node];
-        let copy = storage::directory_copy::store_ops(index, &directory.encode());
-        storage::identity::store(&mut machine.disk, &identity).expect("a new disk takes files");
-        storage::disk::run(&mut machine.disk, &copy).expect("a new disk takes files");
+        store_welcome(&mut machine.disk, set, id, index, directory);
         machine.is_outside = false;
         self.coverage.mishap(Mishap::NodeJoined);
         self.note(node, "joins", String::new);

@@ -148,6 +148,15 @@ stories! {
         what_only_a_minority_had_may_be_decided_by_the_next_leader
     }
     members {
+        a_drain_of_one_of_three_nodes_keeps_two_voters
+        a_full_node_is_replaced_by_one_of_the_same_size
+        a_joiner_that_dies_does_not_stop_the_growth
+        a_node_that_joins_after_a_removal_is_ready_when_it_votes
+        a_node_without_room_gets_no_more_than_fits
+        a_replacement_that_cannot_take_over_is_not_ready
+        all_nodes_are_replaced_in_turn
+        the_cluster_survives_the_loss_of_each_zone
+        the_number_of_replicas_changes_on_a_running_cluster
         a_late_word_does_not_end_a_new_listing
         a_late_write_of_a_removed_node_counts_once
         a_new_replica_waits_for_tentative_writes_that_its_snapshot_lacks

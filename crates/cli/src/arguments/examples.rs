@@ -163,8 +163,16 @@ pub(super) const DRAIN: &str = "Examples:
 pub(super) const LEAVE: &str = "Examples:
   quartet leave 3
       Drains node 3 and removes it; its process ends.
+  quartet leave quartet-2 --dry-run
+      Checks whether the node with this host name can leave.
   quartet leave 3 --force
       Node 3 is lost with its disk.";
+
+pub(super) const SETTINGS: &str = "Examples:
+  quartet settings
+  quartet settings --replicas 5
+      Replicas are added in the background; `quartet plan` shows them.
+  quartet settings --replace-after 30m";
 
 pub(super) const RECOVER: &str = "Without --force it says what would be lost, and changes nothing (exit 3).
 

@@ -27,7 +27,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 pub(crate) use bench::{Bench, Keys as BenchKeys, Load as BenchLoad, Store as BenchStore};
-pub(crate) use members::{Drain, Leave, Plan, Recover};
+pub(crate) use members::{Checks, Drain, Leave, Plan, Recover, Settings};
 
 /// Quartet: a distributed key-value store, replicated, with a consistency level for every request,
 /// for any Redis client.
@@ -151,6 +151,9 @@ pub(crate) enum Command {
     Recover(Recover),
     /// Show which shards change their nodes, and why; pause that, or let it go on
     Plan(Plan),
+    /// Show or change the number of replicas, and the time until a node counts as lost
+    #[command(after_help = examples::SETTINGS)]
+    Settings(Settings),
     /// Name what is wrong with the cluster, and what to do (exit 3 if something is)
     Doctor(Doctor),
     /// Record for a while what all nodes send and notice, as a log that ShiViz draws

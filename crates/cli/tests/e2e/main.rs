@@ -46,6 +46,7 @@ mod partition_table;
 mod partitioned_store;
 mod power;
 mod rebuild;
+mod replacement;
 mod script_limits;
 mod slow_commands;
 mod snapshots;

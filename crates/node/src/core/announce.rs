@@ -23,7 +23,7 @@ impl Core {
     pub(super) fn announce(&mut self) {
         let now = self.now.mono;
         if self.layout.is_first() {
-            let news = self.time.look(now, self.directory.members.len(), self.clock.newest());
+            let news = self.time.look(now, self.directory.active_members(), self.clock.newest());
             self.events.extend(news);
             let fresh = self.mesh.fresh();
             self.tell_links(&fresh);
@@ -52,10 +52,13 @@ impl Core {
         if self.config.planted.is(Planted::CoverageOutsideTheStream) {
             self.with_tentative(|tentative, ctx| tentative.tell_coverage(ctx));
         }
-        let led = self.groups.iter().filter(|(_, group)| group.view().leads);
+        let led = || self.groups.iter().filter(|(_, group)| group.view().leads);
+        let led_shards = led().filter(|(id, _)| id.shard().is_some());
         let report = Report {
             directory: self.directory_index,
-            leads: led.map(|(id, group)| (*id, group.view().term)).collect(),
+            leads: led().map(|(id, group)| (*id, group.view().term)).collect(),
+            shard_bytes: led_shards.map(|(id, group)| (*id, group.machine.bytes())).collect(),
+            taking_over: self.comings.takeover.missing_votes,
             is_ready: self.are_replicas_ready(),
             is_empty: self.groups.keys().next().is_none() && self.tentative.held() == 0,
             closed: self.with_tentative(|tentative, ctx| tentative.folds_of_closed(ctx)),
@@ -67,6 +70,7 @@ impl Core {
         self.register();
         self.look_at_cluster();
         self.send_announcement();
+        self.report_usage();
     }
 
     /// The report of each core, or `None` for one that has not acted on the newest directory.

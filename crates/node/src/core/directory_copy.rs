@@ -33,7 +33,7 @@ impl Core {
         heard.all(|(_, _, announce)| {
             count += 1;
             announce.directory >= self.directory_index
-        }) && count > members.len() / 2
+        }) && count > self.directory.active_members() / 2
     }
 
     /// Copies the state of the replica here.

@@ -16,6 +16,7 @@
 //! never ends a replica by itself, and never makes one again that is gone.
 
 use crate::core::recovery::empty_machine;
+use crate::core::takeover::Takeover;
 use crate::core::{Core, Purpose, refounding};
 use crate::event::Event;
 use crate::group::membership::Report;
@@ -23,6 +24,7 @@ use crate::io::Output;
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
 use crate::state_machine::StateMachine;
+use directory::capacity::Capacities;
 use directory::moves::{Planned, Situation, plan};
 use directory::state::{Change, DirectoryState, PROTOCOL_SETTING};
 use proto::ids::{GroupId, LogIndex, NodeId, ReplicaId};
@@ -57,6 +59,9 @@ pub(super) struct Comings {
     silent_since: BTreeMap<NodeId, Mono>,
     /// Since when the node has known of a group that it is to refound.
     refounds_since: Option<Mono>,
+    pub(super) takeover: Takeover,
+    /// The last reports of the nodes (`usage`).
+    pub(super) capacities: Capacities,
 }
 
 /// Whether it is time to say something about a group again. Notes that it is said now.
@@ -74,6 +79,7 @@ impl Core {
         self.begin_new_replicas();
         self.ask_to_go();
         self.change_members();
+        self.count_missing_votes();
     }
 
     /// The first core looks at what the whole node or the cluster has to do.
@@ -293,9 +299,13 @@ impl Core {
     /// Whether every member speaks a later version of the protocol than the cluster uses. It will
     /// use that soon.
     fn is_going_on(&self) -> bool {
-        // Earlier versions may keep a removed node as a member. It will never say what it speaks.
+        // Earlier versions may keep a removed node as a member. It will never say what it speaks,
+        // and neither will a replaced one.
         let membership = &self.directory.membership;
-        let is_gone = |node: NodeId| membership.removed.contains(&node) && !membership.has_replicas(node);
+        let is_gone = |node: NodeId| {
+            membership.removed.contains(&node) && !membership.has_replicas(node)
+                || self.directory.is_replaced(node)
+        };
         let mut members = self.directory.members.keys();
         self.may_go_on() && members.all(|node| self.spoken_by(*node).is_some() || is_gone(*node))
     }
@@ -326,13 +336,23 @@ impl Core {
 
     /// The changes of replicas that come next, as this node sees the cluster.
     pub fn plan(&self) -> Vec<Planned> {
-        let silent = &self.comings.silent_since;
-        let is_lost = |since: &Mono| self.now.mono - *since >= self.config.replace_after;
-        let situation = Situation {
+        plan(&self.directory, &self.situation())
+    }
+
+    /// The time after which a silent node counts as lost.
+    pub fn replace_after(&self) -> Duration {
+        self.directory.replace_after().unwrap_or(self.config.replace_after)
+    }
+
+    /// The state of the nodes, as the first core sees it.
+    pub fn situation(&self) -> Situation {
+        let (silent, replace_after) = (&self.comings.silent_since, self.replace_after());
+        let is_lost = |since: &Mono| self.now.mono - *since >= replace_after;
+        Situation {
             silent: silent.keys().copied().collect(),
             lost: silent.iter().filter(|(_, since)| is_lost(since)).map(|(node, _)| *node).collect(),
-        };
-        plan(&self.directory, &situation)
+            capacities: self.capacities(),
+        }
     }
 
     /// Begins the group's replica here anew, with an empty state machine.

@@ -12,6 +12,7 @@
 //! * `sealing`, `snapshot_files`, `disk_jobs`, `recovery`: log batches, snapshots, the start;
 //! * `replicas`, `membership`, `leaving`, `directory_copy`: replicas that are rebuilt, come and go,
 //!   this node's copy of the directory;
+//! * `takeover`, `usage`: the readiness of a replacement node; reports of memory and disk space;
 //! * `refounding`: groups that have lost their majority for good;
 //! * `cuts`: the state as of one time, for backups; `restoring`: a new cluster that begins with it;
 //! * `subscribers`, `changed_keys`: messages for clients;
@@ -68,6 +69,8 @@ mod sibling_reads;
 mod snapshot_files;
 pub mod status;
 mod subscribers;
+mod takeover;
+mod usage;
 pub mod whole_node;
 
 use crate::by_group::{GroupMap, GroupSet};

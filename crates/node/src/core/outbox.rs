@@ -289,6 +289,7 @@ pub(crate) fn weight_bytes(message: &Message) -> usize {
                 operations.iter().map(Operation::weight_bytes).sum()
             }
             Message::ForwardRead { read, .. } => read.weight_bytes(),
+            Message::Usage(usage) => usage.shard_bytes.len() * 12,
             Message::Announce(_)
             | Message::Links { .. }
             | Message::StateDigests { .. }

@@ -108,6 +108,7 @@ impl Core {
         let (from, now) = (sender.node(), self.now.mono);
         match message {
             Message::Announce(announce) => self.announced(from, announce),
+            Message::Usage(usage) => self.usage_reported(from, usage),
             Message::Links { .. } => {} // only from other nodes, and handled with their frame
             Message::Consensus { group, from: replica, to, message } => {
                 self.consensus_message(from, group, (replica, to), message);

@@ -132,7 +132,7 @@ impl Core {
         let hears = |node: &&NodeId| {
             **node == self.me || self.peers.get(**node, self.now.mono).is_some_and(|(_, silent, _)| !silent)
         };
-        2 * self.directory.members.keys().filter(hears).count() > self.directory.members.len()
+        2 * self.directory.members.keys().filter(hears).count() > self.directory.active_members()
     }
 
     /// Where slots are and which nodes lead them.
@@ -145,8 +145,9 @@ impl Core {
         self.me
     }
 
-    /// Whether this node is ready. No replica here is being rebuilt, and every group has a leader
-    /// that is known here and whose frames arrive. A leader here must also serve.
+    /// Whether this node is ready. No replica here is being rebuilt, the node votes in the groups
+    /// that it takes over (`takeover`), and every group has a leader that is known here and whose
+    /// frames arrive. A leader here must also serve.
     pub fn is_ready(&self) -> bool {
         let led = |group: GroupId| {
             self.routing.group_leader(group).is_some_and(|(_, leader)| {
@@ -163,7 +164,9 @@ impl Core {
 
     pub(super) fn are_replicas_ready(&self) -> bool {
         let mut views = self.groups.values().map(Group::view);
-        self.rebuilding.is_empty() && views.all(|view| view.leader.0 != 0 && (!view.leads || view.serves))
+        self.rebuilding.is_empty()
+            && self.comings.takeover.missing_votes == 0
+            && views.all(|view| view.leader.0 != 0 && (!view.leads || view.serves))
     }
 
     /// How far this node's wall clock is ahead of a majority's, in milliseconds. `None` unless it
@@ -247,6 +250,7 @@ impl Core {
             directory_placement: self.directory_placement(),
             has_password: self.config.has_password,
             rebuilding: self.rebuilding.len(),
+            taking_over: self.taking_over(),
             data_bytes: self.data_bytes(),
             memory_limit_bytes: self.config.memory_limit_bytes,
             keys: self.keys(),
@@ -275,6 +279,7 @@ impl Core {
             transfers: self.transfers.under_way(now.mono),
             moves_paused: directory::moves::is_paused(&self.directory),
             replication_factor: self.directory.map.replication_factor,
+            replace_after_ms: u64::try_from(self.replace_after().as_millis()).unwrap_or(u64::MAX),
         }
     }
 
@@ -317,6 +322,7 @@ impl Core {
                 _ if membership.draining.contains(&id) => "drains",
                 _ => "no",
             },
+            replaced_by: self.replaced_by(id),
             zone: membership.zones.get(&id).cloned(),
             clock_ahead_ms: self.time.ahead_ms(id),
         }

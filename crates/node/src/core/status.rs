@@ -19,7 +19,8 @@ pub struct Status {
     pub protocol: u8,
     /// How many cores it runs.
     pub cores: usize,
-    /// Whether it is ready: it rebuilds no replica, and has a leader for every group.
+    /// Whether it is ready: it rebuilds no replica, takes none over, and has a leader for every
+    /// group.
     pub ready: bool,
     /// Whether it is stopping.
     pub stopping: bool,
@@ -35,6 +36,9 @@ pub struct Status {
     pub has_password: bool,
     /// How many replicas this node is rebuilding from its peers.
     pub rebuilding: usize,
+    /// How many groups this node must vote in before it is ready, because it replaces another node
+    /// or has joined a cluster that lacks voters.
+    pub taking_over: usize,
     /// Bytes of data, as the node counts them.
     pub data_bytes: u64,
     /// The limit above which the node refuses writes that grow the data.
@@ -65,6 +69,8 @@ pub struct Status {
     pub moves_paused: bool,
     /// How many voting replicas each shard should have.
     pub replication_factor: u32,
+    /// The time after which a silent node counts as lost, in milliseconds.
+    pub replace_after_ms: u64,
 }
 
 fn as_text<S: serde::Serializer>(cluster: &ClusterId, serializer: S) -> Result<S::Ok, S::Error> {
@@ -100,6 +106,9 @@ pub struct NodeStatus {
     pub replicas: usize,
     /// `no`, `drains` (its replicas go to other nodes), or `removed` (for good).
     pub leaving: &'static str,
+    /// The member that answers at its peer address, if it is silent. That member takes over its
+    /// replicas.
+    pub replaced_by: Option<NodeId>,
     /// Its zone, if it has one.
     pub zone: Option<String>,
     /// How far its wall clock is ahead of a majority's, in milliseconds, if it counts as wrong.

@@ -83,6 +83,7 @@ impl<C: Borrow<Core>> WholeNode<C> {
     /// Everything that `quartet status` shows.
     pub fn status(&self, now: Now) -> Status {
         let mut all = self.first().status(now);
+        all.taking_over = self.cores().map(|core| core.comings.takeover.missing_votes).sum();
         for core in self.cores().skip(1) {
             all.ready &= core.are_replicas_ready();
             all.rebuilding += core.rebuilding.len();

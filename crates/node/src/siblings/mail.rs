@@ -150,6 +150,10 @@ pub(crate) struct Report {
     pub(crate) directory: LogIndex,
     /// The groups that it leads.
     pub(crate) leads: Vec<(GroupId, Term)>,
+    /// The sizes of the shards among them.
+    pub(crate) shard_bytes: Vec<(GroupId, u64)>,
+    /// How many of its groups wait for the node's vote (`core/takeover.rs`).
+    pub(crate) taking_over: usize,
     /// Whether its replicas are whole and have leaders.
     pub(crate) is_ready: bool,
     /// Whether it has neither a replica nor a tentative write.

@@ -81,6 +81,7 @@ impl Layout {
             | Message::TwoPhase { step: TwoPhaseStep::Answered { .. }, .. }
             | Message::Waiting { step: WaitingStep::Noted { .. } | WaitingStep::Ready { .. }, .. } => None,
             Message::Announce(_)
+            | Message::Usage(_)
             | Message::PendingWatermark(_)
             | Message::StateDigests { .. }
             | Message::Links { .. }

@@ -228,6 +228,7 @@ pub(super) static ROWS: &[Row] = &[
     row("quartet|plan", -2, &["admin", "loading", "stale"], NONE, "quartet", "quartet", Family::Server, "Which replicas move next, and why, as JSON; pauses that, or resumes it."),
     row("quartet|recover", -4, &["admin", "loading", "stale"], NONE, "quartet", "quartet", Family::Server, "Goes on without replicas that are lost for good, although they were a majority."),
     row("quartet|relay", -5, &["admin", "loading", "stale"], NONE, "quartet", "quartet", Family::Server, "Runs an administrative command on another member, and returns its reply."),
+    row("quartet|settings", -2, &["admin", "loading", "stale"], NONE, "quartet", "quartet", Family::Server, "Shows the cluster settings as JSON, or changes them."),
     row("quartet|status", 2, &["loading", "stale"], NONE, "quartet", "quartet", Family::Server, "Nodes, links, shards, leaders and lag, as JSON."),
     row("quartet|trace", 3, &["admin", "loading", "stale"], NONE, "quartet", "quartet", Family::Server, "Records what this node sends, receives and notices; answers it as JSON."),
     row("quartet|where", 3, &["loading", "stale"], NONE, "quartet", "quartet", Family::Server, "Slot, shard, leader and replicas of a key, as JSON."),

@@ -17,6 +17,7 @@ const RELAYED: &[&str] = &[
     "quartet|member",
     "quartet|plan",
     "quartet|recover",
+    "quartet|settings",
     "quartet|status",
     "quartet|trace",
 ];

@@ -3,5 +3,6 @@
 
 mod age;
 pub(crate) mod http;
+mod orders;
 pub(crate) mod password;
 pub(crate) mod resp;

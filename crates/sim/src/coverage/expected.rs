@@ -132,6 +132,7 @@ const OUT_OF_REACH: &[(Family, &str, &str)] = &[
     (Family::Messages, "subscribers", "no client subscribes; `node/tests/blocking.rs` has it"),
     (Family::Messages, "changed-keys", "no client keeps copies; `node/tests/changed_keys.rs` has it"),
     (Family::Messages, "admin", "only the server sends it; `cli/tests/e2e/one_address.rs` has it"),
+    (Family::Messages, "usage", "random worlds do not report capacity; the stories in `members` do"),
     (Family::Answers, "Invalid", "the workload asks for nothing invalid"),
     (Family::Answers, "Level", "the workload asks for no command below its levels"),
     (Family::Answers, "Closed", "a node that stops lets its clients finish, and then the connection is gone"),

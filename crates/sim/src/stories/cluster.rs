@@ -70,6 +70,9 @@ pub(super) struct Said {
     pub(super) looked_before_pause: Option<Now>,
     /// Monotonic drift of the next process, in parts per million.
     pub(super) drift_ppm: i64,
+    /// The node whose addresses it uses, if not its own.
+    pub(super) address_of: Option<usize>,
+    pub(super) memory_limit_bytes: Option<u64>,
 }
 
 /// The settings that the command `nodes` takes.
@@ -121,13 +124,14 @@ impl Cluster {
             cores: 1,
             shards: 1,
         };
-        let mut replicas = nodes.min(3) as u32;
+        let (mut replicas, mut machines) = (nodes.min(3) as u32, nodes);
         for word in settings {
             let (key, value) = words::setting(word);
             let number = || value.parse::<u64>().map_err(|_| format!("'{value}' is no number"));
             match key {
                 "shards" => told.shards = number()? as u32,
                 "replicas" => replicas = number()? as u32,
+                "spare" => machines += number()? as usize,
                 "cores" => {
                     let cores = value.parse().ok().filter(|cores| (1..=MAX_CORES).contains(cores));
                     told.cores = cores.ok_or_else(|| format!("a node has 1 to {MAX_CORES} cores"))?;
@@ -154,6 +158,8 @@ impl Cluster {
             stops_before_answer_ns: None,
             looked_before_pause: None,
             drift_ppm: 0,
+            address_of: None,
+            memory_limit_bytes: told.memory_limit_bytes,
         };
         Ok(Cluster {
             settings: told,
@@ -161,9 +167,9 @@ impl Cluster {
             planted: node::planted::Planted::default(),
             schedule: Schedule::default(),
             set,
-            machines: (0..nodes).map(|_| Machine::new(clocks(), Random::new(0))).collect(),
-            said: vec![said; nodes],
-            links: Links::new(nodes),
+            machines: (0..machines).map(|_| Machine::new(clocks(), Random::new(0))).collect(),
+            said: vec![said; machines],
+            links: Links::new(machines),
             clients: Clients::default(),
             first_terms: BTreeMap::new(),
             happened: String::new(),
@@ -172,13 +178,14 @@ impl Cluster {
         })
     }
 
-    /// Starts every node and waits until all serve.
+    /// Starts every node but the spare ones, and waits until all serve.
     pub(super) fn come_up(&mut self) -> Result<(), String> {
-        for node in 0..self.machines.len() {
+        let founders = self.set.members.len();
+        for node in 0..founders {
             self.start(node)?;
         }
         let until = self.schedule.now().after(COMING_UP_NS);
-        while !self.machines.iter().all(|machine| machine.core().is_some_and(Node::is_ready)) {
+        while !self.machines[..founders].iter().all(|machine| machine.core().is_some_and(Node::is_ready)) {
             if self.schedule.now() > until {
                 return Err("the cluster does not come up".to_owned());
             }
@@ -204,13 +211,13 @@ impl Cluster {
         machine.clocks.begin_process_with_drift(now, said.drift_ppm);
         let (identity, set) = founders::next_start(&mut machine.disk, node, Some(&self.set))?
             .ok_or("a founder is not in its own set")?;
-        let member = founders::member(node, identity.node, identity.incarnation);
+        let member = founders::member(said.address_of.unwrap_or(node), identity.node, identity.incarnation);
         let mut config = Config::new(identity, set, member, 11 ^ (node as u64) << 32);
         config.cores = self.settings.cores;
         config.lease = self.settings.lease;
         config.settle = self.settings.settle;
         config.moves_replicas = self.settings.moves;
-        config.memory_limit_bytes = self.settings.memory_limit_bytes;
+        config.memory_limit_bytes = said.memory_limit_bytes;
         config.segment_sizes.first_bytes = SEGMENT_BYTES;
         config.segment_sizes.largest_bytes = SEGMENT_BYTES;
         config.snapshot_min_log_bytes = self.settings.snapshot_log_bytes;

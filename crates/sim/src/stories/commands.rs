@@ -84,7 +84,9 @@ impl Cluster {
                 self.enqueue(at.ok_or("no node runs")?, Input::Change { change });
                 self.run(LATENCY_NS)?;
             }
+            "add" | "zone" | "drain" | "setting" | "await" | "voters" => return self.operate(name, words),
             // clients
+            "fill-up" => self.fill_up(first()?)?,
             "join" => match words {
                 [name, other] => self.clients.join(name, other)?,
                 _ => return Err("who joins whom?".to_owned()),
@@ -221,6 +223,17 @@ impl Cluster {
             }
         }
         Ok(())
+    }
+
+    /// `fill-up 1` writes through node 1 until its memory is full.
+    fn fill_up(&mut self, who: &str) -> Result<(), String> {
+        for key in 0..10_000 {
+            let line = ["SET".to_owned(), format!("filling:{key}"), "x".repeat(1_000)];
+            if self.ask(&format!("{who}.fill"), &line, &[])?.contains("OOM") {
+                return Ok(());
+            }
+        }
+        Err("the memory does not fill up".to_owned())
     }
 
     /// `count 1 n carol from=1 to=80`: Carol increments `n` under each of these numbers of hers,

@@ -8,6 +8,7 @@
 //! * `cluster`: the world: virtual time, and a driver for the cores.
 //! * `links`: which nodes reach each other, and which messages are held back, lost or doubled.
 //! * `damage`: faults of processes, disks and clocks.
+//! * `members`: the operator, who adds, replaces and drains nodes.
 //! * `clients`: which client sends what through which node, in which session.
 //! * `commands`, `words`: the language. `looks`, `show`: views from outside, and their text.
 //!
@@ -24,6 +25,7 @@ mod commands;
 mod damage;
 mod links;
 mod looks;
+mod members;
 mod show;
 mod words;
 

@@ -3,6 +3,7 @@
 
 use crate::admin;
 use crate::faults::{Asker, FaultCommand, FaultError, FaultErrorKind, FaultView, Report, StatusWithFaults};
+use crate::fronts::orders::{self, Accepted, Rejected};
 use crate::fronts::resp::{class_of, foreign_connection, members};
 use bytes::Bytes;
 use mio::Waker;
@@ -16,7 +17,6 @@ use proto::error::{ErrorKind, Failure};
 use proto::ids::{ConnectionId, RequestId};
 use proto::limits::MAX_CONNECTIONS;
 use proto::outcome::{Achieved, Outcome};
-use proto::reply::Reply;
 use proto::time::{Mono, Now};
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -36,7 +36,8 @@ enum Call {
     Ready { answer: oneshot::Sender<Result<&'static str, String>> },
     Metrics { answer: oneshot::Sender<String> },
     Members { answer: oneshot::Sender<Option<String>> },
-    Member { words: Vec<Bytes>, answer: oneshot::Sender<Result<(), String>> },
+    Settings { answer: oneshot::Sender<String> },
+    Order { words: Vec<Bytes>, answer: oneshot::Sender<Result<Accepted, Rejected>> },
     Fault { command: FaultCommand, answer: oneshot::Sender<Result<Report, FaultError>> },
     Doctor { answer: oneshot::Sender<Reply> },
 }
@@ -129,10 +130,14 @@ impl Handoff {
         self.call(|answer| Call::Members { answer }).await.flatten()
     }
 
-    /// Gives an order about a member, in the words of QUARTET MEMBER. `None` if there is nobody to
-    /// take it.
-    pub(crate) async fn member(&self, words: Vec<Bytes>) -> Option<Result<(), String>> {
-        self.call(|answer| Call::Member { words, answer }).await
+    /// The cluster settings as JSON; `None` while there is no cluster.
+    pub(crate) async fn settings(&self) -> Option<String> {
+        self.call(|answer| Call::Settings { answer }).await
+    }
+
+    /// Gives an order, in the words of the Redis command. `None` if there is nobody to take it.
+    pub(crate) async fn order(&self, words: Vec<Bytes>) -> Option<Result<Accepted, Rejected>> {
+        self.call(|answer| Call::Order { words, answer }).await
     }
 
     /// The reply to QUARTET DOCTOR. `None` while there is no cluster.
@@ -162,21 +167,23 @@ impl Calls {
                 // If the receiver is gone, the client has hung up, and nobody wants the answer.
                 Call::Ready { answer } => drop(answer.send(if core.is_ready() {
                     Ok(if core.clock_ahead_ms().is_some() { CLOCK_IS_WRONG } else { "" })
+                } else if core.taking_over() > 0 {
+                    Err(format!(
+                        "this node is not ready: {}",
+                        crate::unready::taking_over(core.taking_over())
+                    ))
                 } else {
                     Err("a shard has no leader that this node knows, or the node has not caught up"
                         .to_owned())
                 })),
                 Call::Status { .. } | Call::Metrics { .. } | Call::Members { .. } => self.reports.push(call),
-                Call::Member { words, answer } => {
-                    let change = members::change(&words, core.directory());
-                    drop(answer.send(match change {
-                        Ok(change) => {
-                            core.step(now, Input::Change { change });
-                            Ok(())
-                        }
-                        Err(Reply::Error(why)) => Err(why.trim_start_matches("ERR ").to_owned()),
-                        Err(other) => Err(format!("{other:?}")),
-                    }));
+                Call::Settings { answer } => drop(answer.send(members::settings(core).to_string())),
+                Call::Order { words, answer } => {
+                    let checked = orders::check(&words, core.directory(), &core.situation());
+                    for change in checked.iter().flat_map(|accepted| &accepted.changes) {
+                        core.step(now, Input::Change { change: change.clone() });
+                    }
+                    drop(answer.send(checked));
                 }
                 Call::Fault { command, answer } => self.fault_commands.push((Asker::Http(answer), command)),
                 Call::Doctor { answer } => {
@@ -214,7 +221,7 @@ impl Calls {
                     drop(answer.send(failed(ErrorKind::NoQuorum, why)));
                 }
                 Call::Status { answer } | Call::Members { answer } => drop(answer.send(None)),
-                Call::Member { answer, .. } => drop(answer), // the caller hears that the node is not ready
+                Call::Order { .. } | Call::Settings { .. } => {} // the caller hears that the node is not ready
                 Call::Ready { answer } => drop(answer.send(Err(why.to_owned()))),
                 Call::Metrics { answer } => drop(answer.send(self.metrics.text())),
                 Call::Doctor { answer } => drop(answer),

@@ -4,6 +4,7 @@
 use super::Front;
 use super::faults::{parse, read};
 use super::problem::Problem;
+use crate::fronts::orders::Rejected;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{StatusCode, header};
@@ -25,11 +26,17 @@ pub(super) struct NewMember {
     /// The name of its zone, for `zone`.
     #[serde(default)]
     zone: Option<String>,
+    /// For `drain`, `remove` and `give-up`: proceed even if that would lose a quorum or data.
+    #[serde(default)]
+    allow_unsafe: bool,
+    /// For the same orders: only check the order, and return its warnings.
+    #[serde(default)]
+    dry_run: bool,
 }
 
 /// All members as this node sees them, and the replicas that move now or next.
 #[utoipa::path(get, path = "/admin/members", tag = "admin", responses(
-    (status = 200, description = "`nodes` as in the status, `now` and `next` in sentences, and whether moves are `paused`", body = serde_json::Value, content_type = "application/json"),
+    (status = 200, description = "`nodes` as in the status, `now`, `next` and `blocked` in sentences, and whether moves are `paused`", body = serde_json::Value, content_type = "application/json"),
     (status = 401, description = "The password is missing; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
     (status = 503, description = "Not now; code `not_ready`", body = Problem, content_type = "application/problem+json"),
 ))]
@@ -43,29 +50,54 @@ pub(super) async fn members(State(front): State<Front>) -> Response {
 /// Gives an order about a node. The list shows when it is carried out; to say it twice does no
 /// harm.
 #[utoipa::path(post, path = "/admin/members", tag = "admin", request_body(content = NewMember, content_type = "application/json"), responses(
-    (status = 202, description = "It is possible, and on its way to the directory"),
+    (status = 200, description = "A dry run: the order would be accepted, with these `warnings`", body = serde_json::Value, content_type = "application/json"),
+    (status = 202, description = "The order is on its way to the directory; `warnings` says how it reduces fault tolerance", body = serde_json::Value, content_type = "application/json"),
     (status = 400, description = "It makes no sense, nothing was done; code `bad_order` or `bad_body`", body = Problem, content_type = "application/problem+json"),
     (status = 401, description = "The password is missing; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
     (status = 403, description = "A browser sent it for another site's page; code `cross_site`", body = Problem, content_type = "application/problem+json"),
+    (status = 409, description = "It would lose a quorum or data, or cannot finish; code `unsafe`", body = Problem, content_type = "application/problem+json"),
     (status = 415, description = "The body is said to be a form's or plain text; code `not_json`", body = Problem, content_type = "application/problem+json"),
     (status = 503, description = "Not now; code `not_ready`", body = Problem, content_type = "application/problem+json"),
 ))]
-pub(super) async fn order_member(State(front): State<Front>, body: Body) -> Result<StatusCode, Problem> {
+pub(super) async fn order_member(State(front): State<Front>, body: Body) -> Result<Response, Problem> {
     let body = read(body).await?;
-    let words = words(&parse(&body, "{\"node\":3,\"order\":\"drain\"}")?)?;
-    match front.handoff.member(words).await {
-        None => Err(not_ready()),
-        Some(Err(why)) => Err(Problem::bad_request("bad_order", why)),
-        Some(Ok(())) => Ok(StatusCode::ACCEPTED),
-    }
+    let asked: NewMember = parse(&body, "{\"node\":3,\"order\":\"drain\"}")?;
+    order(&front, words(&asked)?, asked.allow_unsafe, asked.dry_run).await
 }
 
-fn not_ready() -> Problem {
+/// Gives the order that `QUARTET` with these arguments gives.
+pub(super) async fn order(
+    front: &Front,
+    mut words: Vec<String>,
+    allow_unsafe: bool,
+    dry_run: bool,
+) -> Result<Response, Problem> {
+    words.insert(0, "QUARTET".to_owned());
+    words.extend(allow_unsafe.then(|| "UNSAFE".to_owned()));
+    words.extend(dry_run.then(|| "DRYRUN".to_owned()));
+    let checked = front.handoff.order(words.into_iter().map(Bytes::from).collect()).await;
+    let accepted = checked.ok_or_else(not_ready)?.map_err(|rejected| match rejected {
+        Rejected::Invalid(why) => Problem::bad_request("bad_order", why),
+        Rejected::Unsafe(why) => {
+            let detail = format!("{why}. Nothing was changed; `allow_unsafe` skips this check");
+            Problem::new(StatusCode::CONFLICT, "unsafe", detail)
+        }
+        Rejected::NeedsUpgrade(why) => Problem::new(StatusCode::SERVICE_UNAVAILABLE, "needs_upgrade", why),
+    })?;
+    let status = if accepted.is_dry_run { StatusCode::OK } else { StatusCode::ACCEPTED };
+    Ok((status, [(header::CONTENT_TYPE, "application/json")], accepted.as_json().to_string()).into_response())
+}
+
+pub(super) fn not_ready() -> Problem {
     Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not_ready", "the node is starting or stopping")
 }
 
-/// The same as a Redis command.
-fn words(NewMember { node, order, zone }: &NewMember) -> Result<Vec<Bytes>, Problem> {
+/// The same as the arguments of `QUARTET`.
+fn words(NewMember { node, order, zone, allow_unsafe, dry_run }: &NewMember) -> Result<Vec<String>, Problem> {
+    if (*allow_unsafe || *dry_run) && matches!(order.as_str(), "keep" | "zone") {
+        let why = "`allow_unsafe` and `dry_run` apply only to drain, remove and give-up";
+        return Err(Problem::bad_request("bad_order", why));
+    }
     let node = node.to_string();
     let words: Vec<&str> = match (order.as_str(), zone) {
         ("drain", None) => vec!["DRAIN", &node],
@@ -81,8 +113,7 @@ fn words(NewMember { node, order, zone }: &NewMember) -> Result<Vec<Bytes>, Prob
             return Err(Problem::bad_request("bad_order", "`order` is drain, keep, remove, give-up or zone"));
         }
     };
-    let all = ["QUARTET", "MEMBER"].into_iter().chain(words);
-    Ok(all.map(|word| Bytes::copy_from_slice(word.as_bytes())).collect())
+    Ok(["MEMBER"].into_iter().chain(words).map(str::to_owned).collect())
 }
 
 #[cfg(test)]
@@ -92,7 +123,7 @@ mod tests {
     fn said(body: &str) -> Result<String, String> {
         let order = parse::<NewMember>(body.as_bytes(), "an example").map_err(|problem| problem.detail)?;
         let words = words(&order).map_err(|problem| problem.detail)?;
-        Ok(words.iter().map(|word| String::from_utf8_lossy(word)).collect::<Vec<_>>().join(" "))
+        Ok(format!("QUARTET {}", words.join(" ")))
     }
 
     #[test]

@@ -28,6 +28,7 @@ mod openapi;
 mod parameters;
 mod preconditions;
 mod problem;
+mod settings;
 mod stillness;
 mod strangers;
 
@@ -83,6 +84,7 @@ fn router(handoff: Handoff, settings: Settings, is_local: bool) -> Router {
         .route("/admin/status", get(admin::status))
         .route("/admin/doctor", get(doctor::doctor))
         .route("/admin/members", get(members::members).post(members::order_member))
+        .route("/admin/settings", get(settings::settings).post(settings::change_settings))
         .route("/admin/faults", get(faults::list).post(faults::make).delete(faults::heal))
         .route_layer(from_fn_with_state(front.clone(), no_strangers));
     let guarded = Router::new()

@@ -1,7 +1,7 @@
 //! `/openapi.json`: the HTTP interface as an OpenAPI 3.1 document, made from the handlers
 //! themselves.
 
-use super::{achieved, admin, conflicts, doctor, faults, kvs, members, onward, problem};
+use super::{achieved, admin, conflicts, doctor, faults, kvs, members, onward, problem, settings};
 use axum::Json;
 use utoipa::OpenApi;
 use utoipa::openapi::RefOr;
@@ -13,7 +13,7 @@ use utoipa::openapi::security::{Http, HttpAuthScheme, SecurityScheme};
 #[derive(OpenApi)]
 #[openapi(
     info(title = "Quartet", description = "A distributed key-value store. Every request picks its consistency level: linearizable (unless it says otherwise), sequential, causal or eventual."),
-    paths(kvs::get, kvs::put, kvs::delete, conflicts::get, admin::healthz, admin::readyz, admin::status, doctor::doctor, admin::metrics, faults::list, faults::make, faults::heal, members::members, members::order_member, document),
+    paths(kvs::get, kvs::put, kvs::delete, conflicts::get, admin::healthz, admin::readyz, admin::status, doctor::doctor, admin::metrics, faults::list, faults::make, faults::heal, members::members, members::order_member, settings::settings, settings::change_settings, document),
     components(schemas(problem::Problem, conflicts::Conflict, conflicts::ByWhat)),
     security((), ("password" = [])),
     modifiers(&Password, &Told)

@@ -182,6 +182,7 @@ fn the_password_guards_data_and_status_but_not_health() {
         "/admin/status",
         "/admin/doctor",
         "/admin/members",
+        "/admin/settings",
         "/admin/faults",
         "/metrics",
     ] {

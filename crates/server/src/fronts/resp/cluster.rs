@@ -91,7 +91,9 @@ fn nodes(core: &Core, me: NodeId) -> String {
     let directory = core.directory();
     let mut runs = by_leader(core);
     let mut out = String::new();
-    for (node, member) in &directory.members {
+    for (node, member) in
+        directory.members.iter().filter(|(node, _)| **node == me || !directory.is_replaced(**node))
+    {
         let flags = if *node == me { "myself,master" } else { "master" };
         let _ = write!(
             out,
@@ -123,7 +125,7 @@ fn info(context: &Context<'_>) -> String {
         format!("cluster_slots_ok:{SLOT_COUNT}"),
         "cluster_slots_pfail:0".to_owned(),
         "cluster_slots_fail:0".to_owned(),
-        format!("cluster_known_nodes:{}", directory.members.len()),
+        format!("cluster_known_nodes:{}", directory.active_members()),
         format!("cluster_size:{leading}"),
         format!("cluster_current_epoch:{epoch}"),
         format!("cluster_my_epoch:{epoch}"),

@@ -6,7 +6,6 @@ use super::{backup, info, key_events, members, recovery};
 use crate::clock;
 use crate::faults::StatusWithFaults;
 use bytes::Bytes;
-use node::io::Input;
 use node::state_machine::types::glob;
 use proto::commands::{
     Row, command_count, command_docs, command_getkeys, command_getkeysandflags, command_info, command_list,
@@ -54,13 +53,8 @@ pub(super) fn run(row: &Row, argv: &[Bytes], context: &mut Context<'_>) -> Reply
         "quartet|plan" if argv.len() == 2 => json(&members::plan(context.node().first())),
         "quartet|backup" => backup::run(argv, context),
         "quartet|trace" => trace(argv, context),
-        "quartet|member" | "quartet|plan" => match members::change(argv, context.core.directory()) {
-            Ok(change) => {
-                context.shared.orders.push(Input::Change { change });
-                Reply::OK
-            }
-            Err(refusal) => refusal,
-        },
+        "quartet|settings" if argv.len() == 2 => json(&members::settings(context.node().first())),
+        "quartet|member" | "quartet|plan" | "quartet|settings" => members::order(argv, context),
         "quartet|recover" => match recovery::order(argv, context) {
             Ok(order) => {
                 context.shared.orders.push(order);

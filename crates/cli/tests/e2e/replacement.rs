@@ -1,0 +1,145 @@
+//! Replacing nodes, the checks of an operator's orders, and cluster settings, with real processes.
+//! The stories in `crates/sim/tests/stories/members` cover the planner.
+
+use crate::support::PATIENCE;
+use crate::support::grown::{Grown, votes};
+use crate::support::harness::{expect_exit, stderr, stdout};
+use crate::support::single::Node;
+use crate::support::web::{get, request};
+use client::Reply;
+use serde_json::{Value, json};
+use std::net::TcpStream;
+use std::time::{Duration, Instant};
+
+/// Starts nodes one after the other, so that node `n` gets the id `n + 1`.
+fn grow(cluster: &Grown, count: u16, options: &[&str]) -> Vec<Option<Node>> {
+    let first = cluster.address(0, 200);
+    let start = |node: u16| {
+        let own = if node == 0 { ["--shards", "4"] } else { ["--join", first.as_str()] };
+        let process = cluster.spawn(node, &[&own, options].concat());
+        cluster.until(0, "the new node", |status| status["nodes"][usize::from(node)]["state"] == "up");
+        Some(process)
+    };
+    let nodes = (0..count).map(start).collect();
+    settled(cluster, 3);
+    nodes
+}
+
+fn settled(cluster: &Grown, voters: usize) {
+    cluster.until(0, "a settled cluster", |status| {
+        votes(status, voters) && stdout(&cluster.quartet(0, &["plan"])).contains("where it should be")
+    });
+}
+
+fn wait_until_ready(cluster: &Grown, node: u16) {
+    let (http, end) = (cluster.address(node, 100), Instant::now() + PATIENCE);
+    while TcpStream::connect(&http).is_err() || get(&http, "/readyz").status != 200 {
+        assert!(Instant::now() < end, "the node does not become ready");
+        std::thread::sleep(Duration::from_millis(10));
+    }
+}
+
+fn post(cluster: &Grown, path: &str, body: &Value) -> (u16, Value) {
+    let response = request(&cluster.address(0, 100), "POST", path, &[], body.to_string().as_bytes());
+    (response.status, response.json())
+}
+
+#[test]
+#[ignore = "soak: replaces three nodes in turn"]
+fn every_disk_is_replaced_in_turn_without_losing_the_quorum() {
+    let cluster = Grown::new();
+    let mut nodes = grow(&cluster, 3, &[]);
+    assert_eq!(cluster.client(0..3).execute(&["SET", "key", "kept"]), Ok(Reply::OK));
+    for node in [2, 1, 0] {
+        nodes[usize::from(node)] = None;
+        std::fs::remove_dir_all(cluster.data(node)).expect("the data directory exists");
+        nodes[usize::from(node)] = Some(cluster.join(node, (node + 1) % 3));
+        wait_until_ready(&cluster, node);
+    }
+    assert_eq!(cluster.client(0..3).execute(&["GET", "key"]), Ok(Reply::Bulk("kept".into())));
+    for old in ["1", "2", "3"] {
+        expect_exit(&cluster.quartet(0, &["remove", old, "--force"]), 0);
+    }
+    settled(&cluster, 3);
+}
+
+#[test]
+#[ignore = "ci: starts processes"]
+fn unsafe_orders_are_rejected_and_a_replacement_is_not_ready_until_it_votes() {
+    let cluster = Grown::new();
+    let mut nodes = grow(&cluster, 3, &[]);
+    let checked = cluster.quartet(0, &["drain", "3", "--dry-run"]);
+    expect_exit(&checked, 0);
+    assert!(stderr(&checked).contains("fall from 3 to 2"), "{}", stderr(&checked));
+
+    nodes[2] = None;
+    cluster.until(0, "the failure", |status| {
+        status["nodes"][2]["state"] == "silent" && status["nodes"][1]["state"] == "up"
+    });
+    for order in [&["drain", "2"][..], &["leave", "2"], &["remove", "2", "--force"]] {
+        let rejected = cluster.quartet(0, order);
+        expect_exit(&rejected, 3);
+        assert!(stderr(&rejected).contains("no quorum"), "{}", stderr(&rejected));
+    }
+    for order in ["drain", "give-up"] {
+        let (status, problem) = post(&cluster, "/admin/members", &json!({ "node": 2, "order": order }));
+        assert_eq!((status, &problem["code"]), (409, &json!("unsafe")), "{problem}");
+    }
+    let forced = json!({ "node": 2, "order": "drain", "allow_unsafe": true, "dry_run": true });
+    assert_eq!(post(&cluster, "/admin/members", &forced).0, 200);
+
+    // While moves are paused, the replacement cannot get its votes.
+    expect_exit(&cluster.quartet(0, &["plan", "--pause"]), 0);
+    std::fs::remove_dir_all(cluster.data(2)).expect("the data directory exists");
+    nodes[2] = Some(cluster.join(2, 0));
+    cluster.until(2, "the replacement", |status| status["taking_over"] == 5);
+    let probe = get(&cluster.address(2, 100), "/readyz");
+    assert!(probe.status == 503 && probe.text().contains("does not vote yet"), "{}", probe.text());
+    expect_exit(&cluster.quartet(0, &["plan", "--resume"]), 0);
+    wait_until_ready(&cluster, 2);
+    cluster.until(0, "the takeover", |status| {
+        status["nodes"][2]["replicas"] == 0
+            && status["nodes"][2]["replaced_by"] == 4
+            && status["nodes"][1]["leaving"] == "no"
+    });
+}
+
+#[test]
+#[ignore = "ci: starts processes"]
+fn a_node_leaves_through_its_own_port_and_settings_change() {
+    let cluster = Grown::new();
+    let _nodes = grow(&cluster, 3, &[]);
+    let left = cluster.quartet(2, &["leave", &cluster.address(2, 200)]);
+    expect_exit(&left, 0);
+    assert!(stderr(&left).starts_with("warning: "), "{}", stderr(&left));
+    cluster.until(0, "two voters", |status| votes(status, 2) && status["nodes"][2].is_null());
+
+    let changed = cluster.quartet(0, &["settings", "--replace-after", "90s", "--deadline", "60s"]);
+    expect_exit(&changed, 0);
+    assert_eq!(stdout(&changed), "replicas       3\nreplace-after  90s\n");
+    // An order may be lost with a leader, so it is repeated.
+    cluster.until(0, "one replica", |status| {
+        assert_eq!(post(&cluster, "/admin/settings", &json!({ "replicas": 1 })).0, 202);
+        votes(status, 1)
+    });
+    let settings = get(&cluster.address(0, 100), "/admin/settings").json();
+    assert_eq!(settings, json!({ "replicas": 1, "replace_after_ms": 90_000 }));
+    assert_eq!(post(&cluster, "/admin/settings", &json!({ "replicas": 8 })).0, 400);
+}
+
+#[test]
+#[ignore = "soak: fills four nodes"]
+fn a_node_cannot_leave_if_its_data_does_not_fit_on_the_others() {
+    let cluster = Grown::new();
+    let _nodes = grow(&cluster, 4, &["--memory-limit", "4m"]);
+    let (client, value) = (cluster.client(0..4), "v".repeat(10_000));
+    for key in 0..440 {
+        assert_eq!(client.execute(&["SET", &format!("key:{key}"), &value]), Ok(Reply::OK));
+    }
+    cluster.until(0, "the sizes of the shards", |_| {
+        cluster.quartet(0, &["leave", "4", "--dry-run"]).status.code() == Some(3)
+    });
+    let rejected = cluster.quartet(0, &["leave", "4"]);
+    expect_exit(&rejected, 3);
+    assert!(stderr(&rejected).contains("no room"), "{}", stderr(&rejected));
+}

@@ -1,0 +1,101 @@
+//! Moves that no group needs: they spread voters over zones, and replicas evenly over nodes.
+//!
+//! Each move lowers the crowding of a group's zones, or keeps it and evens out two nodes. So
+//! balancing ends.
+
+use super::{Planned, Planner, name, voter_nodes};
+use crate::change::Change;
+use crate::placement::{Placement, Seat, Seats};
+use proto::ids::{GroupId, NodeId, ReplicaId};
+use std::cmp::{Ordering, Reverse};
+use std::collections::BTreeMap;
+
+/// A vote that is to move from one node to another.
+pub(super) struct Exchange {
+    group: GroupId,
+    from: NodeId,
+    to: NodeId,
+    why: String,
+}
+
+impl Planner<'_> {
+    /// Moves a voter to a zone that has fewer voters of its group.
+    pub(super) fn spread(&self) -> Option<Exchange> {
+        self.resting_groups().find_map(|(group, Placement { now, .. })| {
+            let voters = || now.voters.iter().map(|voter| voter.node());
+            let crowded = voters().filter(|from| self.state.neighbours(*from, voters()) > 0);
+            let (from, to) = crowded
+                .flat_map(|from| self.candidates(now).map(move |to| (from, to)))
+                .filter(|(from, to)| self.crowding(now, *from, *to).is_lt())
+                .filter(|(from, to)| self.can_move(*group, now, *from, *to))
+                .min_by_key(|(from, to)| (self.load(*to), Reverse(self.load(*from)), *to, *from))?;
+            let why = format!("{} moves from node {from} to {to}, which is in another zone.", name(*group));
+            Some(Exchange { group: *group, from, to, why })
+        })
+    }
+
+    /// Moves one replica from a node with many to one with few. Zones or capacity may rule out the
+    /// lightest node, so every node is tried.
+    pub(super) fn level(&self) -> Option<Exchange> {
+        let mut light: Vec<NodeId> = self.hosts.iter().copied().collect();
+        let mut heavy = light.clone();
+        light.retain(|node| self.answers(*node) && self.budget.knows(*node));
+        light.sort_by_key(|node| (self.load(*node), *node));
+        heavy.sort_by_key(|node| (Reverse(self.load(*node)), *node));
+        let mut votes: BTreeMap<NodeId, Vec<(GroupId, &Seats)>> = BTreeMap::new();
+        for (group, placement) in self.resting_groups().rev().filter(|(group, _)| group.shard().is_some()) {
+            for voter in &placement.now.voters {
+                votes.entry(voter.node()).or_default().push((*group, &placement.now));
+            }
+        }
+        let pairs = light.iter().flat_map(|to| heavy.iter().map(move |from| (*from, *to)));
+        pairs.filter(|(from, to)| self.load(*from) >= self.load(*to) + 2).find_map(|(from, to)| {
+            let &(group, _) = votes.get(&from)?.iter().find(|(group, now)| {
+                // A group with a follower is waiting to grow.
+                now.learners.is_empty()
+                    && now.on(to).is_none()
+                    && self.crowding(now, from, to).is_le()
+                    && self.can_move(*group, now, from, to)
+            })?;
+            let why = format!(
+                "{} moves from node {from}, which has {} replicas, to node {to}, which has {}.",
+                name(group),
+                self.load(from),
+                self.load(to)
+            );
+            Some(Exchange { group, from, to, why })
+        })
+    }
+
+    /// Whether a vote shares its zone with fewer or more voters of its group after a move.
+    fn crowding(&self, now: &Seats, from: NodeId, to: NodeId) -> Ordering {
+        let others = || now.voters.iter().map(|voter| voter.node()).filter(|node| *node != from);
+        self.state.neighbours(to, others()).cmp(&self.state.neighbours(from, others()))
+    }
+
+    /// Whether the replica fits, and its move would not wait for a silent node.
+    fn can_move(&self, group: GroupId, now: &Seats, from: NodeId, to: NodeId) -> bool {
+        let mut voters = voter_nodes(now);
+        voters.iter_mut().filter(|node| **node == from).for_each(|node| *node = to);
+        self.budget.fits_with_headroom(group, from, to) && !self.would_wait(now, &voters)
+    }
+
+    /// The groups whose replicas do not change now, the directory first.
+    fn resting_groups(&self) -> impl DoubleEndedIterator<Item = (&GroupId, &Placement)> {
+        self.state.membership.groups.iter().filter(|(group, _)| !self.changing.contains(group))
+    }
+
+    /// Notes that an exchange begins, and makes its change.
+    pub(super) fn begin(&mut self, exchange: Exchange) -> Planned {
+        let Exchange { group, from, to, why } = exchange;
+        let now = self.state.membership.groups[&group].now.clone();
+        let seat = |replica: ReplicaId| match replica.node() == from {
+            true => Seat::New(to),
+            false => Seat::Kept(replica),
+        };
+        let mut voters: Vec<Seat> = now.iter().map(seat).collect();
+        self.account(group, &now, &voters);
+        let learners = voters.split_off(now.voters.len());
+        Planned { change: Change::Move { group, from: now, voters, learners }, why }
+    }
+}

@@ -1,0 +1,251 @@
+//! Plans which replicas should move: full groups on nodes that live, spread evenly, and explained.
+//!
+//! The plan is a pure function of the directory and of what the nodes report. The node that leads
+//! the directory's group asks for it now and then, and proposes what comes out. It moves nothing
+//! itself: the leader of each group does (`node::group::membership`).
+//!
+//! 1. A group gets as many voters as are wanted, on nodes that take replicas (`repair`). A lost
+//!    node's replica is replaced, never just removed.
+//! 2. A silent member is lost at once if another member answers at its peer address. That
+//!    *successor* gets its replicas.
+//! 3. A group grows from one voter to three: with two nodes, one votes and the other follows. A
+//!    group that shrinks to two nodes keeps two voters, so that every write stays on two disks.
+//! 4. The voters of each group, the directory included, are spread over zones (`balance`).
+//! 5. Then replicas go from the nodes with most to those with fewest.
+//!
+//! A replica goes only where it fits (`capacity`). A move that would wait for a silent node does
+//! not begin, and one that already waits does not count towards `MAX_MOVES`.
+
+mod balance;
+pub mod impact;
+mod obstacles;
+mod repair;
+
+pub use obstacles::obstacles;
+
+use crate::capacity::{Budget, Capacities};
+use crate::change::Change;
+use crate::placement::{Placement, Seat, Seats};
+use crate::state::DirectoryState;
+use proto::ids::{GroupId, NodeId, ReplicaId};
+use proto::limits::MAX_MOVES;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The state of the nodes, as the planning node sees it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Situation {
+    /// Nodes that do not answer. They get no new replicas.
+    pub silent: BTreeSet<NodeId>,
+    /// Nodes that have not answered for so long that their replicas are replaced.
+    pub lost: BTreeSet<NodeId>,
+    /// The limits of nodes and the sizes of shards.
+    pub capacities: Capacities,
+}
+
+/// A change that the plan proposes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Planned {
+    /// The change.
+    pub change: Change,
+    /// What it is for, in a sentence.
+    pub why: String,
+}
+
+/// The setting with which people stop this plan, and the value that does.
+const SETTING: &str = "moves";
+const PAUSED: &str = "paused";
+
+/// Whether people have paused the plan.
+pub fn is_paused(state: &DirectoryState) -> bool {
+    state.settings.get(SETTING).is_some_and(|value| value == PAUSED)
+}
+
+/// The change that pauses the plan, or lets it go on.
+pub fn pause(pauses: bool) -> Change {
+    let value = if pauses { PAUSED } else { "" };
+    Change::Setting { name: SETTING.to_owned(), value: value.to_owned() }
+}
+
+/// The changes to propose now. None while as many are under way as may be, or people have paused
+/// the plan.
+pub fn plan(state: &DirectoryState, situation: &Situation) -> Vec<Planned> {
+    if is_paused(state) {
+        return Vec::new();
+    }
+    let mut planner = Planner::new(state, situation);
+    let mut planned = planner.give_up();
+    let given_up = planned.len();
+    for (group, placement) in &state.membership.groups {
+        if planner.room == 0 {
+            break;
+        }
+        planned.extend(planner.repair(*group, placement));
+    }
+    let may_balance = planned.len() == given_up && !planner.is_replacement_imminent();
+    while planner.room > 0 && may_balance {
+        let Some(exchange) = planner.spread().or_else(|| planner.level()) else { break };
+        planned.push(planner.begin(exchange));
+    }
+    planned
+}
+
+struct Planner<'a> {
+    state: &'a DirectoryState,
+    situation: &'a Situation,
+    /// For each silent member, the member that answers at its peer address.
+    successors: BTreeMap<NodeId, NodeId>,
+    /// Nodes that may have replicas. Lost ones without a successor are included: they may return.
+    hosts: BTreeSet<NodeId>,
+    /// How many shards each of them has a replica of, changes under way included.
+    loads: BTreeMap<NodeId, usize>,
+    budget: Budget<'a>,
+    /// Groups that change already.
+    changing: BTreeSet<GroupId>,
+    /// How many more changes may begin.
+    room: usize,
+}
+
+impl<'a> Planner<'a> {
+    fn new(state: &'a DirectoryState, situation: &'a Situation) -> Planner<'a> {
+        let silent = &situation.silent;
+        let successor = |node: &NodeId| {
+            state.sharing_address(*node).find(|other| !silent.contains(other)).map(|other| (*node, other))
+        };
+        let successors: BTreeMap<NodeId, NodeId> = silent.iter().filter_map(successor).collect();
+        let is_host = |node: &NodeId| {
+            let is_replaced = silent.contains(node) && state.is_replaced(*node);
+            state.takes_replicas(*node) && !successors.contains_key(node) && !is_replaced
+        };
+        let hosts: BTreeSet<NodeId> = state.members.keys().copied().filter(is_host).collect();
+        let mut loads: BTreeMap<NodeId, usize> = hosts.iter().map(|node| (*node, 0)).collect();
+        let groups = &state.membership.groups;
+        for placement in groups.iter().filter(|(group, _)| group.shard().is_some()).map(|(_, p)| p) {
+            for replica in placement.next.as_ref().unwrap_or(&placement.now).iter() {
+                if let Some(load) = loads.get_mut(&replica.node()) {
+                    *load += 1;
+                }
+            }
+        }
+        let budget = Budget::new(state, &situation.capacities);
+        let changing = BTreeSet::new();
+        let mut planner =
+            Planner { state, situation, successors, hosts, loads, budget, changing, room: MAX_MOVES };
+        for (group, placement) in groups {
+            let Some(next) = &placement.next else { continue };
+            planner.changing.insert(*group);
+            if !planner.would_wait(&placement.now, &voter_nodes(next)) {
+                planner.room = planner.room.saturating_sub(1);
+            }
+        }
+        planner
+    }
+
+    fn answers(&self, node: NodeId) -> bool {
+        self.state.members.contains_key(&node) && !self.situation.silent.contains(&node)
+    }
+
+    /// Whether a majority of these voters answers.
+    fn has_quorum(&self, voters: &[NodeId]) -> bool {
+        2 * voters.iter().filter(|node| self.answers(**node)).count() > voters.len()
+    }
+
+    /// Whether the change of a group from `now` to these voters would wait for a silent node.
+    fn would_wait(&self, now: &Seats, voters: &[NodeId]) -> bool {
+        let before = voter_nodes(now);
+        let is_same = voters.len() == before.len() && voters.iter().all(|node| before.contains(node));
+        let answering = voters.iter().filter(|node| self.answers(**node)).count();
+        !self.has_quorum(&before)
+            || !is_same && answering < Seats::needed_of(voters.len())
+            || voters.iter().any(|node| !before.contains(node) && !self.answers(*node))
+    }
+
+    /// Whether a replica on this node need not be replaced.
+    fn is_fit(&self, node: NodeId) -> bool {
+        self.hosts.contains(&node) && !self.situation.lost.contains(&node)
+    }
+
+    /// The nodes that could take a new replica of a group, if it fits there.
+    fn candidates(&self, now: &Seats) -> impl Iterator<Item = NodeId> {
+        let hosts = self.hosts.iter().copied();
+        hosts.filter(move |node| now.on(*node).is_none() && self.answers(*node) && self.budget.knows(*node))
+    }
+
+    fn load(&self, node: NodeId) -> usize {
+        self.loads.get(&node).copied().unwrap_or_default()
+    }
+
+    /// Whether two members with the same address seem to answer. One of them has just stopped, and
+    /// balancing would only delay its replacement.
+    fn is_replacement_imminent(&self) -> bool {
+        let mut answering = self.state.members.keys().filter(|node| self.answers(**node));
+        answering.any(|node| self.state.sharing_address(*node).any(|other| self.answers(other)))
+    }
+
+    /// Cancels moves that cannot finish, or that wait for a silent node although another node could
+    /// take the replica.
+    fn give_up(&self) -> Vec<Planned> {
+        let mut planned = Vec::new();
+        for (group, placement) in &self.state.membership.groups {
+            let Some(next) = &placement.next else { continue };
+            let is_hopeless =
+                |replica: &ReplicaId| !placement.now.has(*replica) && !self.is_fit(replica.node());
+            let hopeless = next.iter().find(is_hopeless);
+            let why = if let Some(replica) = hopeless.or_else(|| self.avoidable_wait(*group, placement, next))
+            {
+                format!("{} gets no replica on node {} after all.", name(*group), replica.node())
+            } else if let Some(lost) = self.lost_voter(next) {
+                format!("{} changes otherwise, because node {lost} is lost.", name(*group))
+            } else {
+                continue;
+            };
+            planned.push(Planned { change: Change::GiveUp { group: *group, next: next.clone() }, why });
+        }
+        planned
+    }
+
+    /// A future voter on a silent node, if another node could take its place.
+    fn avoidable_wait(&self, group: GroupId, placement: &Placement, next: &Seats) -> Option<ReplicaId> {
+        let now = &placement.now;
+        let silent =
+            next.voters.iter().find(|voter| !now.voters.contains(voter) && !self.answers(voter.node()))?;
+        let mut others = self.candidates(now).filter(|node| next.on(*node).is_none());
+        others.any(|node| self.budget.fits(group, node, now)).then_some(*silent)
+    }
+
+    /// A lost node with a vote in this configuration, if too many are lost to change to it.
+    fn lost_voter(&self, seats: &Seats) -> Option<NodeId> {
+        let is_lost = |node: &NodeId| {
+            self.situation.lost.contains(node)
+                || self.successors.contains_key(node)
+                || self.state.membership.removed.contains(node)
+        };
+        let lost: Vec<NodeId> = seats.voters.iter().map(|voter| voter.node()).filter(is_lost).collect();
+        lost.first().filter(|_| seats.voters.len() - lost.len() < seats.needed()).copied()
+    }
+
+    /// Counts the change of a group from `now` to `seats` in the loads and the budget.
+    fn account(&mut self, group: GroupId, now: &Seats, seats: &[Seat]) {
+        self.changing.insert(group);
+        self.room = self.room.saturating_sub(1);
+        let weight = usize::from(group.shard().is_some());
+        for seat in seats {
+            if let Seat::New(node) = seat {
+                *self.loads.entry(*node).or_default() += weight;
+                self.budget.add(group, *node);
+            }
+        }
+        for gone in now.iter().filter(|replica| !seats.contains(&Seat::Kept(*replica))) {
+            if let Some(load) = self.loads.get_mut(&gone.node()) {
+                *load -= weight;
+            }
+        }
+    }
+}
+
+fn voter_nodes(seats: &Seats) -> Vec<NodeId> {
+    seats.voters.iter().map(|voter| voter.node()).collect()
+}
+
+fn name(group: GroupId) -> String {
+    group.shard().map_or_else(|| "The directory".to_owned(), |shard| format!("Shard {shard}"))
+}

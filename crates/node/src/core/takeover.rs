@@ -1,0 +1,91 @@
+//! Readiness of a node that replaces another: it is not ready until it votes in the groups that
+//! depend on it. So a rollout that waits for readiness never stops the next node too early.
+//!
+//! A node waits for a vote in a group in two cases:
+//!
+//! * A silent member with this node's peer address still votes there (`directory::moves` hands that
+//!   vote over).
+//! * The node has just joined, and the group has too few voters to tolerate a failure. This covers
+//!   a predecessor that was removed first, and a cluster that grows to three nodes.
+//!
+//! A vote counts when the directory lists it and the local replica has left the joint
+//! configuration. In the joint configuration the group would still need the old majority.
+
+use crate::core::Core;
+use directory::moves::is_paused;
+use directory::placement::Placement;
+use proto::ids::{GroupId, Incarnation, NodeId};
+use proto::time::Mono;
+
+/// The smallest number of voters that tolerates a failure.
+const TOLERANT_VOTERS: usize = 3;
+
+/// The votes that the groups of one core wait for.
+#[derive(Debug, Default)]
+pub(super) struct Takeover {
+    /// The time of the first count.
+    started: Option<Mono>,
+    /// The result of the last count.
+    pub(super) missing_votes: usize,
+}
+
+impl Core {
+    /// The number of groups in which this node must vote before it is ready. Only the first core
+    /// knows the number for the whole node.
+    pub fn taking_over(&self) -> usize {
+        let siblings: usize = self.cores[1..].iter().map(|core| core.report.taking_over).sum();
+        self.comings.takeover.missing_votes + siblings
+    }
+
+    /// The member that answers at the peer address of this silent one.
+    pub fn replaced_by(&self, node: NodeId) -> Option<NodeId> {
+        self.directory.sharing_address(node).find(|other| !self.answers(node) && self.answers(*other))
+    }
+
+    /// Counts the groups of this core in which the node must still get a vote.
+    pub(super) fn count_missing_votes(&mut self) {
+        let takeover = &mut self.comings.takeover;
+        let is_under_way = takeover.started.is_none() || takeover.missing_votes > 0;
+        let started = *takeover.started.get_or_insert(self.now.mono);
+
+        let directory = &self.directory;
+        let predecessors: Vec<NodeId> =
+            directory.sharing_address(self.me).filter(|node| !self.answers(*node)).collect();
+        let is_joining = is_under_way
+            && self.config.identity.incarnation == Incarnation(1)
+            && directory.membership.newcomers.contains_key(&self.me)
+            && !is_paused(directory);
+        if predecessors.is_empty() && !is_joining || !directory.takes_replicas(self.me) {
+            self.comings.takeover.missing_votes = 0;
+            return;
+        }
+
+        // Right after the start, a peer may be up although nothing has arrived from it.
+        let may_be_up = |node: NodeId| self.answers(node) || self.now.mono - started < self.config.silence;
+        let is_host = |node: &&NodeId| directory.takes_replicas(**node) && may_be_up(**node);
+        let hosts = directory.members.keys().filter(is_host).count();
+        let is_missing = |(id, placement): &(&GroupId, &Placement)| {
+            let voters = || placement.now.voters.iter().map(|voter| voter.node());
+            if voters().any(|node| node == self.me) {
+                return is_under_way && !self.votes_in(**id);
+            }
+            let wanted = match id.shard() {
+                Some(_) => TOLERANT_VOTERS.min(directory.map.replication_factor as usize),
+                None => TOLERANT_VOTERS,
+            };
+            let staying = voters().filter(|node| !directory.membership.removed.contains(node)).count();
+            voters().any(|node| predecessors.contains(&node))
+                || is_joining && staying < wanted && hosts >= wanted
+        };
+        let own = directory.membership.groups.iter().filter(|(id, _)| self.layout.has(**id));
+        self.comings.takeover.missing_votes = own.filter(is_missing).count();
+    }
+
+    /// Whether the local replica is a voter of a configuration that is not joint.
+    fn votes_in(&self, id: GroupId) -> bool {
+        self.groups.get(&id).map(|group| group.replica_ref()).is_some_and(|replica| {
+            let configuration = replica.configuration();
+            configuration.voters.contains(&replica.id()) && configuration.voters_outgoing.is_empty()
+        })
+    }
+}

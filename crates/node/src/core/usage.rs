@@ -1,0 +1,52 @@
+//! Memory limits, free disk space and shard sizes, which nodes report with each announcement.
+//!
+//! Every node keeps the last reports, because any node may plan moves or check an operator's order.
+//! Not here: whether a replica fits on a node (`directory::capacity`).
+
+use crate::core::Core;
+use directory::capacity::{Capacities, Capacity};
+use proto::ids::NodeId;
+use proto::peer::{Message, Usage};
+use proto::versions::Versions;
+
+impl Core {
+    /// Sends this node's report to every peer.
+    pub(super) fn report_usage(&mut self) {
+        if !self.config.reports_usage || self.directory.protocol() < Versions::USAGE {
+            return;
+        }
+        let above_reserve = |free: u64| free.saturating_sub(self.config.disk_reserve_bytes);
+        let usage = Usage {
+            memory_limit_bytes: self.config.memory_limit_bytes,
+            spare_disk_bytes: match self.disk_health.is_low() {
+                true => Some(0),
+                false => self.disk_health.free_bytes().map(above_reserve),
+            },
+            shard_bytes: self.cores.iter().flat_map(|core| &core.report.shard_bytes).copied().collect(),
+        };
+        for node in self.outbox.reachable().collect::<Vec<_>>() {
+            self.outbox.send(node, Message::Usage(usage.clone()));
+        }
+        self.usage_reported(self.me, usage);
+    }
+
+    /// Keeps a member's report.
+    pub(super) fn usage_reported(&mut self, from: NodeId, usage: Usage) {
+        let Usage { memory_limit_bytes, spare_disk_bytes, shard_bytes } = usage;
+        let (known, directory) = (&mut self.comings.capacities, &self.directory);
+        known.nodes.insert(from, Capacity { memory_limit_bytes, spare_disk_bytes });
+        known.nodes.retain(|node, _| directory.members.contains_key(node));
+        let groups = &directory.membership.groups;
+        known.shard_bytes.extend(shard_bytes.into_iter().filter(|(id, _)| groups.contains_key(id)));
+    }
+
+    /// The last reports.
+    pub(super) fn capacities(&self) -> Capacities {
+        // A new cluster reaches the protocol version with reports within a second.
+        let will_report = self.directory.protocol() >= Versions::USAGE || self.may_go_on();
+        Capacities {
+            needs_reports: self.config.reports_usage && will_report,
+            ..self.comings.capacities.clone()
+        }
+    }
+}

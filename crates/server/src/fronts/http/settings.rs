@@ -1,0 +1,65 @@
+//! `/admin/settings`: shows and changes the cluster settings, as QUARTET SETTINGS does.
+
+use super::Front;
+use super::faults::{parse, read};
+use super::members::{not_ready, order};
+use super::problem::Problem;
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::header;
+use axum::response::{IntoResponse, Response};
+use directory::settings::{REPLACE_AFTER, REPLICAS};
+use serde::Deserialize;
+use utoipa::ToSchema;
+
+/// The settings to change. Those that are left out stay as they are.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct NewSettings {
+    /// The number of voting replicas of each shard, from 1 to 7.
+    #[serde(default)]
+    replicas: Option<u64>,
+    /// The time after which a silent node counts as lost, in milliseconds; at least 1000.
+    #[serde(default)]
+    replace_after_ms: Option<u64>,
+    /// Make the change even if it would lose a quorum.
+    #[serde(default)]
+    allow_unsafe: bool,
+    /// Only check the change, and return its warnings.
+    #[serde(default)]
+    dry_run: bool,
+}
+
+/// The cluster settings.
+#[utoipa::path(get, path = "/admin/settings", tag = "admin", responses(
+    (status = 200, description = "`replicas` and `replace_after_ms`", body = serde_json::Value, content_type = "application/json"),
+    (status = 401, description = "The password is missing; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
+    (status = 503, description = "Not now; code `not_ready`", body = Problem, content_type = "application/problem+json"),
+))]
+pub(super) async fn settings(State(front): State<Front>) -> Result<Response, Problem> {
+    let json = front.handoff.settings().await.ok_or_else(not_ready)?;
+    Ok(([(header::CONTENT_TYPE, "application/json")], json).into_response())
+}
+
+/// Changes cluster settings. `GET` shows when they have taken effect; the request can be repeated.
+#[utoipa::path(post, path = "/admin/settings", tag = "admin", request_body(content = NewSettings, content_type = "application/json"), responses(
+    (status = 200, description = "A dry run: the change would be accepted, with these `warnings`", body = serde_json::Value, content_type = "application/json"),
+    (status = 202, description = "The change is on its way to the directory; `warnings` says how it reduces fault tolerance", body = serde_json::Value, content_type = "application/json"),
+    (status = 400, description = "The request is invalid; code `bad_order` or `bad_body`", body = Problem, content_type = "application/problem+json"),
+    (status = 401, description = "The password is missing; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
+    (status = 403, description = "A browser sent it for another site's page; code `cross_site`", body = Problem, content_type = "application/problem+json"),
+    (status = 409, description = "The change would lose a quorum; code `unsafe`", body = Problem, content_type = "application/problem+json"),
+    (status = 415, description = "The body is said to be a form's or plain text; code `not_json`", body = Problem, content_type = "application/problem+json"),
+    (status = 503, description = "Not now; code `not_ready`, or `needs_upgrade` while nodes run an older version", body = Problem, content_type = "application/problem+json"),
+))]
+pub(super) async fn change_settings(State(front): State<Front>, body: Body) -> Result<Response, Problem> {
+    let body = read(body).await?;
+    let NewSettings { replicas, replace_after_ms, allow_unsafe, dry_run } = parse(&body, "{\"replicas\":5}")?;
+    let mut words = vec!["SETTINGS".to_owned()];
+    words.extend(replicas.into_iter().flat_map(|count| [REPLICAS.to_owned(), count.to_string()]));
+    words.extend(replace_after_ms.into_iter().flat_map(|ms| [REPLACE_AFTER.to_owned(), format!("{ms}ms")]));
+    if words.len() == 1 {
+        return Err(Problem::bad_request("bad_order", "set `replicas`, `replace_after_ms`, or both"));
+    }
+    order(&front, words, allow_unsafe, dry_run).await
+}

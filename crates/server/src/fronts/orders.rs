@@ -1,0 +1,193 @@
+//! Operators' orders about members, moves and cluster settings: their words, and the checks that
+//! they must pass. The Redis and HTTP fronts both use this, so they reject the same orders.
+//!
+//! `UNSAFE` forces an order that the checks reject. `DRYRUN` only checks it.
+//!
+//! Not here: what an order costs (`directory::moves::impact`).
+
+use bytes::Bytes;
+use directory::moves::{self, Situation, impact};
+use directory::settings;
+use directory::state::{Change, ChangeOutcome, DirectoryState};
+use proto::ids::NodeId;
+use proto::versions::Versions;
+
+const MEMBER: &str = "use QUARTET MEMBER DRAIN node, KEEP node, REMOVE node [FORCE] or ZONE node name; UNSAFE or DRYRUN may follow DRAIN and REMOVE";
+const PLAN: &str = "use QUARTET PLAN, QUARTET PLAN PAUSE or QUARTET PLAN RESUME";
+const SETTINGS: &str = "use QUARTET SETTINGS [REPLICAS count] [REPLACE-AFTER time] [UNSAFE] [DRYRUN]";
+
+/// An order that has passed the checks.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Accepted {
+    /// The changes to propose. None for a dry run.
+    pub changes: Vec<Change>,
+    /// What the operator should know.
+    pub warnings: Vec<String>,
+    pub is_dry_run: bool,
+}
+
+impl Accepted {
+    /// The answer to a dry run, and to every order over HTTP.
+    pub(crate) fn as_json(&self) -> serde_json::Value {
+        serde_json::json!({ "warnings": self.warnings })
+    }
+}
+
+/// Why an order was rejected. Nothing has changed.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Rejected {
+    /// It is malformed or impossible.
+    Invalid(String),
+    /// It would lose a quorum or data, or cannot finish.
+    Unsafe(String),
+    /// Not all nodes run a version that supports it.
+    NeedsUpgrade(String),
+}
+
+/// Checks QUARTET MEMBER, QUARTET PLAN or QUARTET SETTINGS with these arguments.
+pub(crate) fn check(
+    argv: &[Bytes],
+    directory: &DirectoryState,
+    situation: &Situation,
+) -> Result<Accepted, Rejected> {
+    let words: Vec<String> =
+        argv[1..].iter().map(|word| String::from_utf8_lossy(word).to_ascii_lowercase()).collect();
+    let mut words: Vec<&str> = words.iter().map(String::as_str).collect();
+    let (mut is_forced, mut is_dry_run) = (false, false);
+    while matches!(words[..], ["member", "drain" | "remove", _, _, ..] | ["settings", _, _, _, ..]) {
+        match words[words.len() - 1] {
+            "unsafe" => is_forced = true,
+            "dryrun" => is_dry_run = true,
+            _ => break,
+        }
+        words.pop();
+    }
+    let mut changes = parse(&words, argv).map_err(Rejected::Invalid)?;
+    if words[0] == "settings" && directory.protocol() < Versions::SETTINGS {
+        let why = "cluster settings can be changed only when all nodes run this version; finish the upgrade";
+        return Err(Rejected::NeedsUpgrade(why.to_owned()));
+    }
+    let mut warnings = Vec::new();
+    for change in &changes {
+        if let ChangeOutcome::Refused(why) = directory.clone().apply(change) {
+            return Err(Rejected::Invalid(why.to_string()));
+        }
+        let impact = impact::assess(directory, situation, change);
+        match impact.danger {
+            Some(danger) if !is_forced => return Err(Rejected::Unsafe(danger)),
+            danger => warnings.extend(danger.into_iter().chain(impact.warnings)),
+        }
+    }
+    if is_dry_run {
+        changes.clear();
+    } else {
+        warnings.iter().for_each(|warning| tracing::warn!("accepted an operator's order: {warning}"));
+    }
+    Ok(Accepted { changes, warnings, is_dry_run })
+}
+
+/// The changes that an order asks for. `words` are the arguments in lower case.
+fn parse(words: &[&str], argv: &[Bytes]) -> Result<Vec<Change>, String> {
+    let node = || {
+        let number = words.get(2).and_then(|word| word.parse().ok());
+        number.map(NodeId).ok_or("a node is named by its number, as in QUARTET STATUS")
+    };
+    let change = match words {
+        ["plan", "pause"] => moves::pause(true),
+        ["plan", "resume"] => moves::pause(false),
+        ["plan", ..] => return Err(PLAN.to_owned()),
+        ["settings", name, value] => settings::change(name, value)?,
+        ["settings", name, value, other, other_value] if name != other => {
+            return Ok(vec![settings::change(name, value)?, settings::change(other, other_value)?]);
+        }
+        ["settings", ..] => return Err(SETTINGS.to_owned()),
+        ["member", "drain", _] => Change::Drain { node: node()?, drains: true },
+        ["member", "keep", _] => Change::Drain { node: node()?, drains: false },
+        ["member", "remove", _] => Change::Remove { node: node()?, force: false },
+        ["member", "remove", _, "force"] => Change::Remove { node: node()?, force: true },
+        ["member", "zone", _, _] => {
+            let zone = std::str::from_utf8(&argv[4]).map_err(|_| "the name of a zone is text")?;
+            Change::Zone { node: node()?, zone: zone.to_owned() }
+        }
+        _ => return Err(MEMBER.to_owned()),
+    };
+    Ok(vec![change])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use directory::Address;
+    use directory::founding::{Founder, FoundingSet};
+    use directory::state::PROTOCOL_SETTING;
+    use proto::ids::ClusterId;
+
+    /// The answer of a cluster of three nodes, of which the third is silent.
+    fn checked(line: &str, protocol: u8) -> Result<Accepted, Rejected> {
+        let founder = |id: u16| {
+            let at = |port| Address::new("127.0.0.1", port);
+            Founder { id: u128::from(id), peer: at(id), resp: at(id + 100), http: at(id + 200) }
+        };
+        let set = FoundingSet {
+            cluster: ClusterId([1; 16]),
+            token_key: [2; 32],
+            members: (1..=3).map(founder).collect(),
+            replicas: 3,
+            shards: 2,
+        };
+        let mut directory = DirectoryState::genesis(&set);
+        directory.settings.insert(PROTOCOL_SETTING.to_owned(), protocol.to_string());
+        let argv: Vec<Bytes> = line.split(' ').map(|word| Bytes::copy_from_slice(word.as_bytes())).collect();
+        check(&argv, &directory, &Situation { silent: [NodeId(3)].into(), ..Situation::default() })
+    }
+
+    fn changes(line: &str) -> Vec<Change> {
+        checked(line, Versions::OURS.newest).expect(line).changes
+    }
+
+    fn invalid(line: &str) -> String {
+        match checked(line, Versions::OURS.newest) {
+            Err(Rejected::Invalid(why)) => why,
+            other => panic!("{line}: {other:?}"),
+        }
+    }
+
+    #[test]
+    fn words_become_changes_and_impossible_ones_are_rejected_with_a_reason() {
+        let node = NodeId(3);
+        assert_eq!(changes("QUARTET MEMBER DRAIN 3"), [Change::Drain { node, drains: true }]);
+        assert_eq!(changes("QUARTET MEMBER keep 3"), [Change::Drain { node, drains: false }]);
+        assert_eq!(changes("QUARTET MEMBER REMOVE 3 FORCE"), [Change::Remove { node, force: true }]);
+        assert_eq!(changes("QUARTET MEMBER ZONE 3 DryRun"), [Change::Zone { node, zone: "DryRun".into() }]);
+        assert_eq!(changes("QUARTET PLAN PAUSE"), [moves::pause(true)]);
+        assert_eq!(changes("QUARTET SETTINGS REPLICAS 5 replace-after 10m").len(), 2);
+        assert!(invalid("QUARTET MEMBER REMOVE 2").contains("drain it first"));
+        assert!(invalid("QUARTET MEMBER DRAIN 9").contains("no node 9"));
+        assert!(invalid("QUARTET MEMBER DRAIN two").contains("by its number"));
+        assert!(invalid("QUARTET MEMBER EXPEL 2").contains("REMOVE node [FORCE]"));
+        assert!(invalid("QUARTET PLAN STOP").contains("PLAN PAUSE"));
+        assert!(invalid("QUARTET SETTINGS REPLICAS 8").contains("from 1 to 7"));
+        assert!(invalid("QUARTET SETTINGS REPLACE-AFTER 500ms").contains("from 1s"));
+        assert!(invalid("QUARTET SETTINGS protocol 99").contains("unknown setting"));
+        assert!(invalid("QUARTET SETTINGS REPLICAS").contains("REPLICAS count"));
+    }
+
+    #[test]
+    fn an_unsafe_order_passes_only_when_forced_and_a_dry_run_changes_nothing() {
+        for order in ["QUARTET MEMBER DRAIN 2", "QUARTET MEMBER REMOVE 2 FORCE"] {
+            for line in [order.to_owned(), format!("{order} DRYRUN")] {
+                let answer = checked(&line, Versions::OURS.newest);
+                assert!(matches!(answer, Err(Rejected::Unsafe(_))), "{line}: {answer:?}");
+            }
+            let forced = checked(&format!("{order} UNSAFE"), Versions::OURS.newest).expect(order);
+            assert!(forced.changes.len() == 1 && forced.warnings[0].contains("no quorum"), "{forced:?}");
+            assert_eq!(changes(&format!("{order} UNSAFE DRYRUN")), []);
+        }
+    }
+
+    #[test]
+    fn settings_wait_for_the_end_of_an_upgrade() {
+        let answer = checked("QUARTET SETTINGS REPLICAS 5", Versions::SETTINGS - 1);
+        assert!(matches!(answer, Err(Rejected::NeedsUpgrade(_))), "{answer:?}");
+    }
+}

@@ -1,0 +1,160 @@
+//! The operator in a story: adds and replaces nodes, sets zones and cluster settings, and waits.
+//!
+//! Invariant: waiting prints no elections or transfers, because their order depends on the plan.
+
+use super::cluster::Cluster;
+use super::words;
+use crate::founders;
+use crate::members::store_welcome;
+use crate::schedule::{MILLISECOND, SECOND};
+use crate::world::id_of;
+use directory::founding::Founder;
+use directory::moves::obstacles;
+use directory::placement::Placement;
+use directory::state::Change;
+use node::core::Core;
+use node::io::Input;
+use std::collections::BTreeMap;
+
+/// How long the operator waits for anything, in nanoseconds. Far less than the default time until
+/// a node counts as lost.
+const PATIENCE_NS: u64 = 30 * SECOND;
+/// A cluster is settled when nothing is planned for so long, in nanoseconds.
+const QUIET_NS: u64 = 1_500 * MILLISECOND;
+
+impl Cluster {
+    /// Carries out a command of the operator.
+    pub(super) fn operate(&mut self, name: &str, words: &[String]) -> Result<String, String> {
+        let nodes = self.machines.len();
+        let words: Vec<&str> = words.iter().map(String::as_str).collect();
+        match (name, &words[..]) {
+            ("add", [node, settings @ ..]) => self.add(words::node(node, nodes)?, settings)?,
+            ("zone", [zone, members @ ..]) => {
+                for node in members {
+                    let node = id_of(words::node(node, nodes)?);
+                    self.change(&Change::Zone { node, zone: (*zone).to_owned() })?;
+                }
+            }
+            ("drain", [node]) => {
+                self.change(&Change::Drain { node: id_of(words::node(node, nodes)?), drains: true })?;
+            }
+            ("setting", [name, value]) => self.change(&directory::settings::change(name, value)?)?,
+            ("await", ["ready", node]) => {
+                let node = words::node(node, nodes)?;
+                if !self.wait(|cluster| cluster.machines[node].core().is_some_and(|core| core.is_ready()))? {
+                    return Ok(format!("{} is not ready\n", node + 1));
+                }
+            }
+            ("await", ["moves"]) => {
+                if !self.wait(|cluster| cluster.asked().is_ok_and(|(_, core)| is_moving(core)))? {
+                    return Ok("no replica moves\n".to_owned());
+                }
+            }
+            ("await", ["settled"]) => return self.settle(),
+            ("voters", []) => return self.voters(),
+            _ => return Err(format!("'{name}' does not take these words")),
+        }
+        Ok(String::new())
+    }
+
+    /// The first core of the first node that runs, and that node.
+    fn asked(&self) -> Result<(usize, &Core), String> {
+        let mut running = self.machines.iter().enumerate();
+        let found = running.find_map(|(node, machine)| Some((node, machine.core()?.first())));
+        found.ok_or_else(|| "no node runs".to_owned())
+    }
+
+    /// Lets time pass until a condition holds. Returns whether it did in time.
+    fn wait(&mut self, mut holds: impl FnMut(&mut Cluster) -> bool) -> Result<bool, String> {
+        let until = self.schedule.now().after(PATIENCE_NS);
+        let mut is_met = holds(self);
+        while !is_met && self.schedule.now() < until {
+            self.run(MILLISECOND)?;
+            is_met = holds(self);
+        }
+        self.take_said();
+        Ok(is_met)
+    }
+
+    /// Repeats a change until the directory shows it.
+    fn change(&mut self, change: &Change) -> Result<(), String> {
+        let mut next = self.schedule.now();
+        let is_applied = self.wait(|cluster| {
+            let Ok((node, core)) = cluster.asked() else { return false };
+            // The number of replicas is a plain setting before the cluster has the newest version.
+            let is_upgraded = !core.may_go_on();
+            let outcome = core.directory().clone().apply(change);
+            if is_upgraded && cluster.schedule.now() >= next {
+                next = cluster.schedule.now().after(200 * MILLISECOND);
+                cluster.enqueue(node, Input::Change { change: change.clone() });
+            }
+            outcome == directory::ChangeOutcome::Unchanged
+        })?;
+        is_applied.then_some(()).ok_or_else(|| format!("the directory does not apply {change:?}"))
+    }
+
+    /// `add 4 at=3 memory=1000 disk=1000`: a spare machine joins with an empty disk.
+    fn add(&mut self, node: usize, settings: &[&str]) -> Result<(), String> {
+        let mut free_bytes = None;
+        for word in settings {
+            let (key, value) = words::setting(word);
+            let number = || value.parse::<u64>().map_err(|_| format!("'{value}' is no number"));
+            match key {
+                "at" => self.said[node].address_of = Some(words::node(value, self.machines.len())?),
+                "memory" => self.said[node].memory_limit_bytes = Some(number()?),
+                "disk" => free_bytes = Some(number()?),
+                _ => return Err(format!("'{key}' is no setting of a new node")),
+            }
+        }
+        let id = founders::founder(node).id;
+        let newcomer = Founder { id, ..founders::founder(self.said[node].address_of.unwrap_or(node)) };
+        self.change(&Change::Admit { newcomer })?;
+        let (index, directory) = self.asked()?.1.directory_copy();
+        if directory.admitted(id) != Some(id_of(node)) {
+            return Err("spare nodes join in the order of their numbers".to_owned());
+        }
+        let directory = directory.clone();
+        store_welcome(&mut self.machines[node].disk, self.set.clone(), id_of(node), index, &directory);
+        self.start(node)?;
+        if let Some(free_bytes) = free_bytes {
+            self.enqueue(node, Input::DiskSpace { free_bytes });
+        }
+        Ok(())
+    }
+
+    /// Waits until nothing moves. Returns what the plan cannot repair.
+    fn settle(&mut self) -> Result<String, String> {
+        let mut busy = self.schedule.now();
+        let is_settled = self.wait(|cluster| {
+            let is_quiet = cluster.asked().is_ok_and(|(_, core)| !is_moving(core) && core.plan().is_empty());
+            if !is_quiet {
+                busy = cluster.schedule.now();
+            }
+            cluster.schedule.now() >= busy.after(QUIET_NS)
+        })?;
+        let (_, core) = self.asked()?;
+        let mut lines = obstacles(core.directory(), &core.situation());
+        lines.extend((!is_settled).then(|| "replicas are still moving".to_owned()));
+        Ok(lines.into_iter().map(|line| line + "\n").collect())
+    }
+
+    /// The voters of the directory, and in how many shards each node votes.
+    fn voters(&self) -> Result<String, String> {
+        let mut groups = self.asked()?.1.directory().membership.groups.values();
+        let nodes = |placement: &Placement| {
+            let mut nodes: Vec<u64> = placement.now.voters.iter().map(|voter| voter.node().0).collect();
+            nodes.sort_unstable();
+            nodes
+        };
+        let directory = groups.next().map(nodes).unwrap_or_default();
+        let directory: Vec<String> = directory.iter().map(u64::to_string).collect();
+        let mut votes: BTreeMap<u64, usize> = BTreeMap::new();
+        groups.flat_map(nodes).for_each(|node| *votes.entry(node).or_default() += 1);
+        let votes: Vec<String> = votes.iter().map(|(node, count)| format!("{count} at {node}")).collect();
+        Ok(format!("the directory is at {}; shards: {}\n", directory.join(" "), votes.join(", ")))
+    }
+}
+
+fn is_moving(core: &Core) -> bool {
+    core.directory().membership.groups.values().any(|placement| placement.next.is_some())
+}

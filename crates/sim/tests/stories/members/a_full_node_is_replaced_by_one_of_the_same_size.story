@@ -1,0 +1,10 @@
+# All nodes hold slightly more than their memory limit.
+# Wrong would be: a replacement with the same limit that does not get all replicas.
+nodes 3 spare=1 shards=4 moves=on memory=100000
+fill-up 1
+crash 3 power
+add 4 at=3
+await ready 4
+voters
+---
+the directory is at 1 2 4; shards: 4 at 1, 4 at 2, 4 at 4

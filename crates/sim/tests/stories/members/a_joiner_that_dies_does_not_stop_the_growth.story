@@ -1,0 +1,17 @@
+# One node grows to three. The third dies while it is filled, and a fourth joins.
+# Wrong would be: moves that wait for node 3 until it counts as lost.
+nodes 1 spare=3 replicas=3 shards=8 moves=on
+1: SET k v
+add 2
+await settled
+disk 3 slow 2s
+add 3
+await moves
+crash 3 power
+add 4
+await ready 4
+await settled
+voters
+---
+1: SET k v → OK
+the directory is at 1 2 4; shards: 8 at 1, 8 at 2, 8 at 4
