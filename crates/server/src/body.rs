@@ -90,6 +90,12 @@ impl Body {
                     "there is no cluster secret: only peers on this machine are accepted; give all nodes the same one (--cluster-secret-file or QUARTET_CLUSTER_SECRET)"
                 );
             }
+            if config.password.is_none() && !is_loopback(&resp_address) {
+                tracing::warn!(
+                    "listening on {} without a password: any client that reaches this node can read and delete all data and use /admin; set one with --requirepass-file or QUARTET_REQUIREPASS",
+                    config.listen
+                );
+            }
             if config.allow_faults {
                 tracing::warn!(
                     "--allow-faults: every client of this node can cut its links and halt it (`quartet fault`); that is for trying things out, never for data that anyone needs"

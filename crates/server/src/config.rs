@@ -9,6 +9,7 @@ use proto::limits::{
 };
 use std::net::{IpAddr, Ipv6Addr};
 use std::path::PathBuf;
+use std::time::Duration;
 
 /// One node's settings. They do not change while it runs.
 #[derive(Clone)]
@@ -59,6 +60,10 @@ pub struct Config {
     pub script_budget: u64,
     /// Whether this node obeys orders to cut links and to pause (`QUARTET FAULT`).
     pub allow_faults: bool,
+    /// How long the node goes on serving after SIGTERM, while it reports that it is not ready.
+    pub stop_delay: Duration,
+    /// Whether a node that has left its cluster waits instead of exiting when it is started again.
+    pub wait_if_left: bool,
 }
 
 impl Config {
@@ -87,6 +92,8 @@ impl Config {
             memory_limit_bytes: None,
             script_budget: DEFAULT_SCRIPT_BUDGET,
             allow_faults: false,
+            stop_delay: Duration::ZERO,
+            wait_if_left: false,
         }
     }
 

@@ -6,7 +6,8 @@
 //!
 //! It is the loop of the first core. Further cores have threads of their own (`cores`).
 //!
-//! A graceful stop goes in steps:
+//! After a signal the node reports that it is not ready, and goes on serving for `--stop-delay`.
+//! Then a graceful stop goes in steps:
 //!
 //! 1. The driver accepts no new connections.
 //! 2. The core hands its leaderships over while requests are still served.
@@ -61,6 +62,10 @@ const PAUSE_GLANCE: Duration = Duration::from_millis(20);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
     Serving,
+    /// The node still serves, while load balancers notice that it is not ready.
+    Delaying {
+        until: Mono,
+    },
     /// The core hands its leaderships over.
     Stopping {
         until: Mono,
@@ -82,6 +87,9 @@ pub(crate) struct Driver {
     me: NodeId,
     lanes: DiskThreads,
     phase: Phase,
+    stop_delay: Duration,
+    /// Whether a peer has accepted this process as a member.
+    was_member: bool,
     next_founding_tick: Mono,
     link_events: Vec<LinkEvent>,
     /// Fault commands in flight.
@@ -104,6 +112,7 @@ impl Driver {
         greeter: Greeter,
         lanes: DiskThreads,
         me: NodeId,
+        stop_delay: Duration,
     ) -> Driver {
         let now = body.clock.mono();
         body.links.follow(seat.core.directory(), now);
@@ -116,6 +125,8 @@ impl Driver {
             me,
             lanes,
             phase: Phase::Serving,
+            stop_delay,
+            was_member: false,
             next_founding_tick: now,
             link_events: Vec::new(),
             desk: PendingFaults::new(me),
@@ -139,6 +150,9 @@ impl Driver {
             let signals = self.take_events();
             if signals > 0 && !self.begin_stop(now, signals) {
                 return Ok(());
+            }
+            if matches!(self.phase, Phase::Delaying { until } if now.mono >= until) {
+                self.hand_over(now);
             }
             self.read(now)?;
             self.drain()?;
@@ -191,7 +205,7 @@ impl Driver {
         }
         let stop = match self.phase {
             Phase::Serving => now + LONGEST_SLEEP,
-            Phase::Stopping { until } => until,
+            Phase::Delaying { until } | Phase::Stopping { until } => until,
             Phase::Draining { .. } => now + DRAIN_GLANCE,
         };
         let desk = self.desk.deadline().unwrap_or(stop);
@@ -230,7 +244,10 @@ impl Driver {
         self.seat.take_posts(now);
         for event in self.link_events.drain(..) {
             match event {
-                LinkEvent::Up(node) => self.seat.core.step(now, Input::LinkUp { node }),
+                LinkEvent::Up(node) => {
+                    self.was_member = true;
+                    self.seat.core.step(now, Input::LinkUp { node });
+                }
                 LinkEvent::Down(node) => self.seat.core.step(now, Input::LinkDown { node }),
                 LinkEvent::Busy(node) => self.seat.core.step(now, Input::Busy(Busy::Peer(node))),
                 LinkEvent::Frame { from, bytes } => {
@@ -242,10 +259,21 @@ impl Driver {
                         self.greeter.greet(&message.founder, &mut self.seat.core, links, now);
                     }
                     (stage, _) if stage.is_about_joining() => {}
-                    (_, None) => {}
-                    (_, Some(founding)) => founding.step(now.mono, FoundingInput::Message(*message)),
+                    (_, Some(founding)) if self.seat.core.founding().member(message.founder.id).is_some() => {
+                        founding.step(now.mono, FoundingInput::Message(*message));
+                    }
+                    (stage, _) if stage.is_bootstrapping() => {
+                        self.greeter.announce_cluster(
+                            &message.founder.peer,
+                            &self.seat.core,
+                            links,
+                            now.mono,
+                        );
+                    }
+                    _ => {}
                 },
                 LinkEvent::Outdated(sentence) => return Err(Refusal::new(sentence)),
+                LinkEvent::Removed(sentence) => return Err(Refusal::removed(sentence, self.was_member)),
                 LinkEvent::Expected { .. } => {} // only before the founding
                 LinkEvent::FaultAnswer { from, number, answer } => {
                     self.desk.answered(from, number, answer, now.mono)
@@ -387,7 +415,7 @@ impl Driver {
                 FoundingOutput::Refused(sentence) => return Err(Refusal::new(sentence)),
                 // The founding file has this already, and so has the identity file.
                 FoundingOutput::Store(_) => founding.step(now, FoundingInput::Stored),
-                FoundingOutput::Founded(_) | FoundingOutput::Waiting(_) => {}
+                FoundingOutput::Founded(_) | FoundingOutput::Join(_) | FoundingOutput::Waiting(_) => {}
             }
         }
         Ok(())
@@ -459,12 +487,23 @@ impl Driver {
             tracing::warn!("stopping at once; what was not answered is unknown to its clients");
             return false;
         }
+        self.body.calls.report_stopping();
+        if self.stop_delay.is_zero() {
+            self.hand_over(now);
+        } else {
+            let delay_ms = self.stop_delay.as_millis();
+            tracing::info!("stopping in {delay_ms} ms (--stop-delay): still serving, but no longer ready");
+            self.phase = Phase::Delaying { until: now.mono + self.stop_delay };
+        }
+        true
+    }
+
+    fn hand_over(&mut self, now: Now) {
         tracing::info!("stopping: handing leadership over and finishing what is under way");
         self.phase = Phase::Stopping { until: now.mono + STOP_TIMEOUT };
         self.seat.resp.stop_accepting(self.body.poll.registry());
         self.body.http.stop_accepting();
         self.seat.core.step(now, Input::Stop);
-        true
     }
 
     fn begin_drain(&mut self, now: Now) {
@@ -476,7 +515,7 @@ impl Driver {
     /// Whether the stop has come to its end.
     fn is_over(&mut self, now: Now) -> bool {
         match self.phase {
-            Phase::Serving => false,
+            Phase::Serving | Phase::Delaying { .. } => false,
             Phase::Stopping { until } => {
                 if now.mono >= until {
                     tracing::warn!("leadership was not handed over in time; stopping anyway");

@@ -10,9 +10,8 @@ use crate::body::{Body, LINKS, RESP};
 use crate::config::Config;
 use crate::disk::FolderDisk;
 use crate::fronts::resp::EarlyClients;
-use crate::links::LinkEvent;
+use crate::links::{LinkEvent, Links};
 use crate::refusal::Refusal;
-use crate::settled;
 use directory::Address;
 use directory::founding::{
     Drawn, Founder, Founding, FoundingMessage, FoundingSet, Input, Joined, Joining, Output, StoredFounding,
@@ -37,7 +36,7 @@ fn unreadable(file: &str, why: impl std::fmt::Display) -> Refusal {
 }
 
 /// Replaces a small file as a whole, durably.
-fn replace(disk: &mut FolderDisk, file: &str, bytes: &[u8]) -> Result<(), DiskError> {
+pub(crate) fn replace(disk: &mut FolderDisk, file: &str, bytes: &[u8]) -> Result<(), DiskError> {
     let temporary = format!("{file}.tmp");
     disk.create(&temporary, 0)?;
     disk.write(&temporary, 0, bytes)?;
@@ -94,18 +93,23 @@ pub(crate) fn founder(config: &Config, id: u128) -> Founder {
     Founder { id, peer, resp, http }
 }
 
-/// Runs until the cluster exists. The `Founding` goes on answering latecomers.
+/// How the founding round ended.
+pub(crate) enum Bootstrap {
+    /// This node has founded the cluster. The `Founding` goes on answering the other founders.
+    Founded(FoundingSet, Box<Founding>),
+    /// The cluster exists without this node, which can join it at these addresses.
+    Exists(Vec<Address>),
+}
+
+/// Runs until the cluster exists.
 pub(crate) fn run(
     body: &mut Body,
     config: &Config,
     disk: &mut FolderDisk,
     expect: usize,
-) -> Result<(FoundingSet, Box<Founding>), Refusal> {
+) -> Result<Bootstrap, Refusal> {
     let stored = stored(disk)?;
     let expect = stored.as_ref().map_or(expect, |stored| stored.set.members.len());
-    if let Some(stored) = &stored {
-        settled::tell_ignored(config, &stored.set);
-    }
     let wanted = Wanted {
         expect,
         join: config.join.clone(),
@@ -118,7 +122,7 @@ pub(crate) fn run(
     if config.is_left_to_itself() && is_new {
         wait_for_others(body)?;
     }
-    let set = before_serving(body, "the cluster is not founded yet", false, |now, message| {
+    let end = before_serving(body, "the cluster is not founded yet", false, |_, now, message| {
         founding.step(now, message.map_or(Input::Tick, Input::Message));
         let mut deeds = Vec::new();
         while let Some(output) = founding.drain() {
@@ -130,14 +134,15 @@ pub(crate) fn run(
                     founding.step(now, Input::Stored);
                     continue;
                 }
-                Output::Founded(set) => Deed::End(set),
+                Output::Founded(set) => Deed::End(Ok(set)),
+                Output::Join(addresses) => Deed::End(Err(addresses)),
                 Output::Waiting(sentence) => Deed::Wait(sentence),
                 Output::Refused(sentence) => return Err(Refusal::new(sentence)),
             });
         }
         Ok(deeds)
     })?;
-    Ok((set, Box::new(founding)))
+    Ok(end.map_or_else(Bootstrap::Exists, |set| Bootstrap::Founded(set, Box::new(founding))))
 }
 
 /// A node that was told nothing founds a cluster alone. But first it listens for a moment: where a
@@ -145,15 +150,20 @@ pub(crate) fn run(
 /// knocks.
 fn wait_for_others(body: &mut Body) -> Result<(), Refusal> {
     let end = body.clock.mono() + ALONE_AFTER;
-    before_serving(body, "this node is about to begin a cluster", true, |now, _| {
+    before_serving(body, "this node is about to begin a cluster", true, |_, now, _| {
         Ok(if now >= end { vec![Deed::End(())] } else { Vec::new() })
     })
 }
 
 /// Runs until a cluster that exists has taken this node in.
-pub(crate) fn join(body: &mut Body, config: &Config, disk: &mut FolderDisk) -> Result<Welcome, Refusal> {
-    let mut joining = Joining::new(founder(config, founder_id(disk)?), config.join.clone());
-    before_serving(body, "this node has not joined its cluster yet", false, |now, message| {
+pub(crate) fn join(
+    body: &mut Body,
+    config: &Config,
+    disk: &mut FolderDisk,
+    at: Vec<Address>,
+) -> Result<Welcome, Refusal> {
+    let mut joining = Joining::new(founder(config, founder_id(disk)?), at);
+    before_serving(body, "this node has not joined its cluster yet", false, |_, now, message| {
         let deed = |output| match output {
             Joined::Send { to, message } => Deed::Send(to, message),
             Joined::Welcome(welcome) => Deed::End(welcome),
@@ -165,7 +175,7 @@ pub(crate) fn join(body: &mut Body, config: &Config, disk: &mut FolderDisk) -> R
 
 /// What a node does before it serves.
 #[allow(clippy::large_enum_variant)] // a few a second pass by
-enum Deed<T> {
+pub(crate) enum Deed<T> {
     /// It sends a message.
     Send(Address, FoundingMessage),
     /// It tells people why it waits.
@@ -177,11 +187,11 @@ enum Deed<T> {
 /// The loop of a node that does not serve yet. `step` takes the messages as they come, and time.
 /// The loop ends with the first [`Deed::End`]. A node that would found a cluster alone (`is_alone`)
 /// gives up if it is expected elsewhere.
-fn before_serving<T>(
+pub(crate) fn before_serving<T>(
     body: &mut Body,
     waiting: &str,
     is_alone: bool,
-    mut step: impl FnMut(Mono, Option<FoundingMessage>) -> Result<Vec<Deed<T>>, Refusal>,
+    mut step: impl FnMut(&mut Links, Mono, Option<FoundingMessage>) -> Result<Vec<Deed<T>>, Refusal>,
 ) -> Result<T, Refusal> {
     if let Some(listener) = &mut body.resp_listener {
         let registered = body.poll.registry().register(listener, Token(RESP), Interest::READABLE);
@@ -196,8 +206,10 @@ fn before_serving<T>(
         let mut deeds = Vec::new();
         for event in link_events.drain(..) {
             match event {
-                LinkEvent::Founding(message) => deeds.extend(step(now, Some(*message))?),
-                LinkEvent::Outdated(sentence) => return Err(Refusal::new(sentence)),
+                LinkEvent::Founding(message) => deeds.extend(step(&mut body.links, now, Some(*message))?),
+                LinkEvent::Outdated(sentence) | LinkEvent::Removed(sentence) => {
+                    return Err(Refusal::new(sentence));
+                }
                 LinkEvent::Expected { cluster, node } if is_alone => {
                     return Err(Refusal::new(format!(
                         "cluster {cluster} expects its node {node} at this address, and the data folder is empty: is its volume mounted? To join that cluster as a new node, name a member with --join"
@@ -211,7 +223,7 @@ fn before_serving<T>(
         }
         if now >= next_tick {
             next_tick = now + TICK;
-            deeds.extend(step(now, None)?);
+            deeds.extend(step(&mut body.links, now, None)?);
         }
         for deed in deeds {
             match deed {

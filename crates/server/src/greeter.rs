@@ -56,6 +56,12 @@ impl Greeter {
         links.send_founding(&newcomer.peer, &message, now.mono);
     }
 
+    /// Tells a node that is trying to bootstrap a cluster that this one exists.
+    pub(crate) fn announce_cluster(&self, to: &Address, core: &Core, links: &mut Links, now: Mono) {
+        let message = FoundingMessage::cluster_exists(self.me.clone(), to.clone(), core.founding());
+        links.send_founding(to, &message, now);
+    }
+
     /// Tells the directory the zone of this node, if that is news there.
     pub(crate) fn tell_zone(&self, node: NodeId, core: &mut Core, now: Now) {
         let Some(zone) = &self.zone else { return };

@@ -5,8 +5,9 @@
 //! peer links (`links`), steps the core, drains it, and writes. Two threads wait for the disk
 //! (`disk_threads`, `disk`), one runs HTTP (`fronts::http`), one resolves names, and the
 //! `watchdog` notices slow turns. `run` puts a node together. `founding` runs until the node has a
-//! cluster. `rebuild` empties a damaged folder. `admin` relays administrative commands between
-//! members, and `doctor` has the health checks.
+//! cluster. `preflight` and `left` keep a node from serving when it must not. `rebuild` empties a
+//! damaged folder.
+//! `admin` relays administrative commands between members, and `doctor` has the health checks.
 //!
 //! Invariants:
 //!
@@ -34,9 +35,11 @@ mod fronts;
 #[doc(hidden)]
 pub mod fuzz_entry;
 mod greeter;
+mod left;
 mod links;
 mod lock;
 mod memory;
+mod preflight;
 pub mod private;
 mod random;
 mod readiness;
@@ -54,3 +57,4 @@ mod watchdog;
 pub use lock::{Holder, holder};
 pub use refusal::Refusal;
 pub use run::run;
+pub use settled::{Layout, stored_layout};

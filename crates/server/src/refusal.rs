@@ -18,6 +18,10 @@ enum Next {
     Nothing,
     StartsAgain,
     StartsAgainEmptied,
+    /// It is no longer a member. `was_member` is whether it still was one during this start.
+    Removed {
+        was_member: bool,
+    },
 }
 
 impl Refusal {
@@ -36,6 +40,16 @@ impl Refusal {
         Refusal { sentence: sentence.into(), next: Next::StartsAgainEmptied }
     }
 
+    /// The node is no longer a member of its cluster.
+    pub(crate) fn removed(sentence: impl Into<String>, was_member: bool) -> Refusal {
+        Refusal { sentence: sentence.into(), next: Next::Removed { was_member } }
+    }
+
+    /// If the node was removed: whether it still was a member during this start.
+    pub(crate) fn removal(&self) -> Option<bool> {
+        if let Next::Removed { was_member } = self.next { Some(was_member) } else { None }
+    }
+
     /// Whether the data folder must be emptied before the next start.
     pub(crate) fn empties_folder(&self) -> bool {
         self.next == Next::StartsAgainEmptied
@@ -43,7 +57,7 @@ impl Refusal {
 
     /// Whether to start the node again at once, as a new process.
     pub fn starts_again(&self) -> bool {
-        self.next != Next::Nothing
+        matches!(self.next, Next::StartsAgain | Next::StartsAgainEmptied)
     }
 }
 

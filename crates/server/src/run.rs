@@ -9,19 +9,21 @@ use crate::disk::FolderDisk;
 use crate::disk_threads::DiskThreads;
 use crate::driver::Driver;
 use crate::faults::FaultView;
-use crate::founding;
+use crate::founding::{self, Bootstrap};
 use crate::fronts::resp::{
     Buffers, Copies, Door, KnownScripts, Latency, Rates, RespFront, Settings, Shared, SlowLog,
 };
 use crate::greeter::Greeter;
+use crate::left;
 use crate::links::Me;
 use crate::lock::FolderLock;
+use crate::preflight;
 use crate::rebuild;
 use crate::refusal::Refusal;
 use crate::settled;
 use crate::trace::Trace;
-use directory::Member;
 use directory::founding::{Founding, FoundingSet, StoredFounding, Wanted, Welcome};
+use directory::{Address, Member};
 use node::core::Core;
 use node::core::figures::Figures;
 use proto::commands::consistency::Consistency;
@@ -34,8 +36,8 @@ use storage::identity::{self, Identity};
 /// The logs of a data folder. All cores share one.
 const LOGS: u16 = 1;
 
-/// Runs a node until a signal stops it, which counts as success. Once the node serves, `/readyz`
-/// answers 200 and a log line names its addresses.
+/// Runs a node until a signal stops it or it leaves its cluster; both count as success. Once the
+/// node serves, `/readyz` answers 200 and a log line names its addresses.
 ///
 /// # Errors
 /// A sentence for the operator: why the node does not start, or cannot go on.
@@ -56,17 +58,22 @@ pub fn run(mut config: Config) -> Result<(), Refusal> {
     // Before anything else is written or bound: a folder that cannot be used is refused first.
     let known = identity::load(&mut disk).map_err(|error| Refusal::new(error.to_string()))?;
     let mut body = Body::new(&config)?;
+    let has_served = known.as_ref().is_some_and(|identity| identity.incarnation > Incarnation(0));
     let (identity, set, founding) = match known {
-        Some(identity) => again(&mut config, &mut disk, identity)?,
+        Some(identity) => again(&mut body, &mut config, &mut disk, identity)?,
         None => {
             advertised::settle(&mut config, None)?;
             match config.expected_nodes() {
-                None if !founding::has_confirmed(&mut disk)? => joined(&mut body, &config, &mut disk)?,
-                expect => {
-                    let (set, founding) =
-                        founding::run(&mut body, &config, &mut disk, expect.unwrap_or_default())?;
-                    first(&mut disk, set, founding)?
+                None if !founding::has_confirmed(&mut disk)? => {
+                    joined(&mut body, &config, &mut disk, config.join.clone())?
                 }
+                expect => match founding::run(&mut body, &config, &mut disk, expect.unwrap_or_default())? {
+                    Bootstrap::Founded(set, founding) => first(&mut disk, set, founding)?,
+                    Bootstrap::Exists(at) => {
+                        tracing::info!("the cluster is already bootstrapped; joining it as a new node");
+                        joined(&mut body, &config, &mut disk, at)?
+                    }
+                },
             }
         }
     };
@@ -90,11 +97,18 @@ pub fn run(mut config: Config) -> Result<(), Refusal> {
     let me = member.node;
     let served = format!("serves Redis clients at {} and HTTP at {}", member.resp, member.http);
     let cores = start_cores(&config, &mut disk, &body, identity, set, member)?;
+    settled::tell_ignored(&config, cores[0].directory(), has_served);
     let lanes = DiskThreads::start(&config.data, &body.waker, &body.metrics).map_err(cannot_start)?;
     let cores = with_fronts(cores, &config, &mut body)
         .and_then(|cores| OtherCores::start(cores, &body))
         .map_err(cannot_start)?;
-    let ended = Driver::new(body, cores, founding, greeter, lanes, me).run(|| tracing::info!("{served}"));
+    let ended = Driver::new(body, cores, founding, greeter, lanes, me, config.stop_delay)
+        .run(|| tracing::info!("{served}"));
+    if let Err(refusal) = &ended
+        && let Some(was_member) = refusal.removal()
+    {
+        return left::finish(&config, &mut disk, refusal.clone(), was_member);
+    }
     if let Some(refusal) = ended.as_ref().err().filter(|refusal| refusal.starts_again()) {
         if refusal.empties_folder() {
             rebuild::mark(&config.data)?;
@@ -112,8 +126,13 @@ fn cannot_start(error: impl std::fmt::Display) -> Refusal {
 type Known = (Identity, FoundingSet, Option<Box<Founding>>);
 
 /// The first start in a cluster that has taken this node in.
-fn joined(body: &mut Body, config: &Config, disk: &mut FolderDisk) -> Result<Known, Refusal> {
-    let Welcome { set, node, index, directory } = founding::join(body, config, disk)?;
+fn joined(
+    body: &mut Body,
+    config: &Config,
+    disk: &mut FolderDisk,
+    at: Vec<Address>,
+) -> Result<Known, Refusal> {
+    let Welcome { set, node, index, directory } = founding::join(body, config, disk, at)?;
     // The copy comes first: with an identity and without members the node would find nobody.
     storage::disk::run(disk, &directory_copy::store_ops(index, &directory)).map_err(cannot_start)?;
     let identity = store_first(disk, &set, node)?;
@@ -143,7 +162,12 @@ fn first(disk: &mut FolderDisk, set: FoundingSet, founding: Box<Founding>) -> Re
 }
 
 /// Another start of a node whose folder has an identity.
-fn again(config: &mut Config, disk: &mut FolderDisk, mut identity: Identity) -> Result<Known, Refusal> {
+fn again(
+    body: &mut Body,
+    config: &mut Config,
+    disk: &mut FolderDisk,
+    mut identity: Identity,
+) -> Result<Known, Refusal> {
     if identity.cores != LOGS {
         return Err(Refusal::new(format!(
             "the data folder has {} logs, and this Quartet keeps {LOGS}; start the version that made it",
@@ -152,6 +176,7 @@ fn again(config: &mut Config, disk: &mut FolderDisk, mut identity: Identity) -> 
     }
     let mut stored = StoredFounding::decode(&identity.founding)
         .map_err(|why| Refusal::new(format!("the file `identity` in the data folder is damaged: {why}")))?;
+    left::check(body, config, disk, identity.node)?;
     let id = founding::founder_id(disk)?;
     let known = stored.set.member(id).filter(|_| stored.set.members.len() > 1);
     advertised::settle(config, known.map(|member| member.peer.host.as_str()))?;
@@ -160,11 +185,13 @@ fn again(config: &mut Config, disk: &mut FolderDisk, mut identity: Identity) -> 
         // anybody can ask it.
         stored.set.members = vec![founding::founder(config, id)];
         identity.founding = stored.encode();
+        preflight::restored(body, config, disk, &identity, &stored.set)?;
+    } else {
+        preflight::moved(body, config, &identity, &settled::stored_directory(disk, &stored.set))?;
     }
     identity.incarnation = Incarnation(identity.incarnation.0 + 1);
     identity::store(disk, &identity).map_err(|error| Refusal::new(error.to_string()))?;
     let set = stored.set.clone();
-    settled::tell_ignored(config, &set);
     let founding = set.member(id).cloned().map(|me| {
         let (expect, replicas, shards) = (set.members.len(), set.replicas, set.shards);
         let wanted = Wanted { expect, join: Vec::new(), replicas, shards };

@@ -1,52 +1,92 @@
-//! Warnings about options that have no effect, because the data folder has settled them already.
-//! The folder counts. An example: three machines that were each started alone first, and then with
-//! `--join`, are three clusters.
+//! The settings that a data directory already has, and warnings about options that contradict them.
+//!
+//! The data directory wins. For example, three machines that were each started alone first, and
+//! then with `--join`, are three clusters.
 
 use crate::config::Config;
-use directory::founding::FoundingSet;
+use crate::disk::FolderDisk;
+use directory::founding::{FoundingSet, StoredFounding};
+use directory::{Address, DirectoryState};
+use std::path::Path;
+use storage::{directory_copy, identity};
 
-/// Logs a warning about options that have no effect.
-pub(crate) fn tell_ignored(config: &Config, set: &FoundingSet) {
-    if let Some(sentence) = ignored(config, set) {
+/// How a cluster divides and replicates its data.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Layout {
+    /// The number of shards.
+    pub shards: u32,
+    /// The wanted number of replicas of each shard.
+    pub replicas: u32,
+}
+
+impl Layout {
+    fn of(directory: &DirectoryState) -> Layout {
+        let shards = u32::try_from(directory.map.shards.len()).unwrap_or(u32::MAX);
+        Layout { shards, replicas: directory.map.replication_factor }
+    }
+}
+
+/// The layout of the cluster that a data directory belongs to. `None` if it has no readable
+/// identity.
+pub fn stored_layout(data: &Path) -> Option<Layout> {
+    let mut disk = FolderDisk::new(data);
+    let stored = StoredFounding::decode(&identity::load(&mut disk).ok()??.founding).ok()?;
+    Some(Layout::of(&stored_directory(&mut disk, &stored.set)))
+}
+
+/// The cluster metadata as this node last stored it.
+pub(crate) fn stored_directory(disk: &mut FolderDisk, set: &FoundingSet) -> DirectoryState {
+    let copy = directory_copy::load(disk).ok().flatten();
+    copy.and_then(|(_, bytes)| DirectoryState::decode(&bytes).ok())
+        .unwrap_or_else(|| DirectoryState::genesis(set))
+}
+
+/// Logs a warning about options that have no effect. `has_served` is false at a node's first start.
+pub(crate) fn tell_ignored(config: &Config, directory: &DirectoryState, has_served: bool) {
+    if let Some(sentence) = ignored(config, directory, has_served) {
         tracing::warn!("{sentence}");
     }
 }
 
-fn ignored(config: &Config, set: &FoundingSet) -> Option<String> {
-    let nodes = set.members.len();
-    let [own, ..] = config.advertised();
+fn ignored(config: &Config, directory: &DirectoryState, has_served: bool) -> Option<String> {
+    let (nodes, layout) = (directory.members.len(), Layout::of(directory));
     let mut options = Vec::new();
-    if nodes == 1 && config.join.iter().any(|address| *address != own && *address != set.members[0].peer) {
-        options.push("--join".to_owned());
+    // In a larger cluster these two are the normal command line, whatever its size is by now.
+    if nodes == 1 && has_served {
+        let [own, ..] = config.advertised();
+        let is_own =
+            |address: &Address| *address == own || directory.members.values().any(|me| me.peer == *address);
+        if !config.join.iter().all(is_own) {
+            options.push("--join".to_owned());
+        }
+        if let Some(expect) = config.bootstrap_expect.filter(|expect| *expect != 1) {
+            options.push(format!("--bootstrap-expect {expect}"));
+        }
     }
-    if let Some(expect) = config.bootstrap_expect.filter(|expect| *expect != nodes) {
-        options.push(format!("--bootstrap-expect {expect}"));
-    }
-    if let Some(replicas) = config.replicas.filter(|replicas| *replicas != set.replicas) {
+    if let Some(replicas) = config.replicas.filter(|replicas| *replicas != layout.replicas) {
         options.push(format!("--replicas {replicas}"));
     }
-    if let Some(shards) = config.shards.filter(|shards| *shards != set.shards) {
+    if let Some(shards) = config.shards.filter(|shards| *shards != layout.shards) {
         options.push(format!("--shards {shards}"));
     }
     let last = options.pop()?;
     let has = if options.is_empty() { "has" } else { "have" };
     let options = if options.is_empty() { last } else { format!("{} and {last}", options.join(", ")) };
     Some(format!(
-        "this folder belongs to a cluster of {nodes} {} with {} shards and {} replicas of each; {options} {has} no effect. To found another cluster, start its nodes with empty data folders",
+        "this data directory belongs to a cluster of {nodes} {} with {} shards and {} replicas of each; {options} {has} no effect. To bootstrap or join another cluster, start with an empty data directory",
         if nodes == 1 { "node" } else { "nodes" },
-        set.shards,
-        set.replicas,
+        layout.shards,
+        layout.replicas,
     ))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use directory::Address;
     use directory::founding::Founder;
     use proto::ids::ClusterId;
 
-    fn set(nodes: u16) -> FoundingSet {
+    fn cluster(nodes: u16) -> DirectoryState {
         let at = |port| Address::new("127.0.0.1", port);
         let members = (0..nodes).map(|i| Founder {
             id: i.into(),
@@ -54,29 +94,32 @@ mod tests {
             resp: at(7001 + i),
             http: at(7101 + i),
         });
-        FoundingSet {
+        DirectoryState::genesis(&FoundingSet {
             cluster: ClusterId([1; 16]),
             token_key: [2; 32],
             replicas: 3,
             shards: 32,
             members: members.collect(),
-        }
+        })
     }
 
     #[test]
     fn a_start_that_asks_for_another_cluster_than_its_folder_belongs_to_is_told() {
         let mut config = Config::new("data".into());
-        assert_eq!(ignored(&config, &set(1)), None);
+        assert_eq!(ignored(&config, &cluster(1), true), None);
         config.join = vec![Address::new("127.0.0.1", 7201)];
-        assert_eq!(ignored(&config, &set(1)), None, "it names this node alone");
+        assert_eq!(ignored(&config, &cluster(1), true), None, "it names this node alone");
         config.join.push(Address::new("127.0.0.1", 7202));
         (config.bootstrap_expect, config.shards, config.replicas) = (Some(3), Some(32), None);
-        let sentence = ignored(&config, &set(1)).expect("three machines, each started alone before");
+        let sentence =
+            ignored(&config, &cluster(1), true).expect("three machines, each started alone before");
         assert!(sentence.contains("a cluster of 1 node with"), "{sentence}");
         assert!(sentence.contains("--join and --bootstrap-expect 3 have no effect"), "{sentence}");
-        assert_eq!(ignored(&config, &set(3)), None, "the same words as at its founding");
+        assert_eq!(ignored(&config, &cluster(3), true), None, "the same words as at its founding");
+        assert_eq!(ignored(&config, &cluster(5), true), None, "the cluster has grown");
+        assert_eq!(ignored(&config, &cluster(1), false), None, "a restored node that others will join");
         config.shards = Some(64);
-        let sentence = ignored(&config, &set(3)).expect("the number of shards is settled");
+        let sentence = ignored(&config, &cluster(3), true).expect("the number of shards is settled");
         assert!(
             sentence.contains("of 3 nodes with 32 shards") && sentence.contains("--shards 64 has no effect")
         );

@@ -425,6 +425,10 @@ impl World {
                 FoundingOutput::Refused(why) => {
                     self.fail(Failure::safety("founders that want the same found a cluster", why));
                 }
+                FoundingOutput::Join(_) => {
+                    let why = format!("node {} was left out", id_of(node));
+                    self.fail(Failure::safety("founders that want the same found a cluster", why));
+                }
                 FoundingOutput::Waiting(_) | FoundingOutput::Store(_) => {}
             }
         }

@@ -156,6 +156,13 @@ impl FoundingMessage {
         }
     }
 
+    /// Tells a node that is still bootstrapping that the cluster of `set` exists. Any member may
+    /// send this. It does not contain the set's key.
+    pub fn cluster_exists(sender: Founder, dialed: Address, set: &FoundingSet) -> FoundingMessage {
+        let stage = Stage::Elsewhere { cluster: set.cluster, members: set.members.clone(), founded: true };
+        FoundingMessage::about_joining(sender, dialed, stage)
+    }
+
     /// Whether a buffer begins like a founding message (as far as it goes), and not like a peer
     /// frame.
     pub fn is_one(buffer: &[u8]) -> bool {
@@ -237,6 +244,11 @@ impl Stage {
     /// Whether this is said between a newcomer and a member.
     pub fn is_about_joining(&self) -> bool {
         matches!(self, Stage::Joining | Stage::Welcome { .. } | Stage::TurnedAway { .. } | Stage::Looking)
+    }
+
+    /// Whether the sender is still trying to bootstrap a cluster.
+    pub fn is_bootstrapping(&self) -> bool {
+        !self.is_about_joining() && !self.is_founded()
     }
 
     /// Whether the sender's cluster exists.

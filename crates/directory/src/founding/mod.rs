@@ -18,9 +18,8 @@
 //! all of its members have confirmed it. So two clusters share no data folder. Any two sets of N
 //! out of fewer than 2N addresses share one. So nodes at fewer than 2N addresses found one cluster
 //! (a folder that was emptied counts as new). A founder that has 2N addresses or more waits until
-//! every one of them answers, so that it chooses like the others. One case remains: 2N or more
-//! nodes are started with N, and half of them never learn of the other half. Then they found two
-//! clusters, each whole in itself.
+//! every one of them answers, so that it chooses like the others. So does a founder whose `--join`
+//! names exactly N other nodes. `docs/founding.md` lists the cases that remain.
 //!
 //! **Liveness.** If N nodes live and reach each other, they found their cluster within a few
 //! rounds, whatever crashed before. A founder that dies before all have confirmed founds nothing:
@@ -34,11 +33,13 @@
 //! In both cases none of the waiting nodes has served anyone yet, and the log line names the
 //! folders to empty.
 //!
-//! A node that comes when the cluster exists joins it (`joining`). All of this trusts its peers:
-//! the driver authenticates the links.
+//! A node that hears that the cluster exists without it leaves the round and joins (`joining`). A
+//! node restored from a backup skips the round, but checks its peers first (`restored`). All of
+//! this trusts its peers: the driver authenticates the links.
 
 mod joining;
 mod message;
+mod restored;
 mod round;
 mod sentences;
 mod set;
@@ -49,5 +50,6 @@ mod tests;
 
 pub use joining::{Joined, Joining, Welcome};
 pub use message::{FOUNDING_VERSION, FoundingMessage, HEADER_BYTES, MessageError, Stage};
+pub use restored::{Checked, Probe, RestoreCheck};
 pub use round::{Drawn, Founding, Input, Output, Wanted};
 pub use set::{Founder, FoundingSet, StoredFounding};

@@ -85,6 +85,9 @@ pub enum Output {
     /// The cluster exists, and this is durable. Comes once in each start. Go on feeding messages:
     /// latecomers ask.
     Founded(FoundingSet),
+    /// The cluster already exists without this data directory. Join it through these peer addresses
+    /// (`joining`). Nothing follows.
+    Join(Vec<Address>),
     /// The reasons why it waits, in sentences for people. At most once a second, and only when they
     /// changed.
     Waiting(String),
@@ -108,6 +111,8 @@ pub struct Founding {
     /// Further addresses of this node, or of nodes whose own address is on record. Each has the own
     /// round in which that was last seen.
     aliases: BTreeMap<Address, u64>,
+    /// Whether `--join` names this node, under any of its addresses.
+    is_listed: bool,
     /// The own round in which another founder last claimed this node's address.
     rival_at_round: Option<u64>,
     /// The content of the founding file.
@@ -119,7 +124,8 @@ pub struct Founding {
     /// The choice that was last sent to all.
     told_choice: Vec<u128>,
     said_founded: bool,
-    refused: bool,
+    /// The last output was `Join` or `Refused`.
+    is_over: bool,
     sentence: String,
     sentence_at: Option<Mono>,
     outputs: VecDeque<Output>,
@@ -145,6 +151,7 @@ impl Founding {
         let first_round = u64::from_le_bytes(seed) >> 1;
         Founding {
             confirmed_by: stored.iter().map(|_| me.id).collect(),
+            is_listed: wanted.join.contains(&me.peer),
             me,
             wanted,
             drawn,
@@ -159,7 +166,7 @@ impl Founding {
             storing: None,
             told_choice: Vec::new(),
             said_founded: false,
-            refused: false,
+            is_over: false,
             sentence: String::new(),
             sentence_at: None,
             outputs: VecDeque::new(),
@@ -168,20 +175,20 @@ impl Founding {
 
     /// Takes one input. Never blocks; drain the outputs afterwards.
     pub fn step(&mut self, now: Mono, input: Input) {
-        if self.refused {
+        if self.is_over {
             return;
         }
         if self.next_round_at.is_none() {
             self.begin(now);
         }
-        if !self.refused {
+        if !self.is_over {
             match input {
                 Input::Message(view) => self.hear(view),
                 Input::Stored => self.is_stored(),
                 Input::Tick => {}
             }
         }
-        if !self.refused && self.next_round_at.is_some_and(|at| now >= at) {
+        if !self.is_over && self.next_round_at.is_some_and(|at| now >= at) {
             self.next_round_at = Some(now + ROUND);
             self.next_round(now);
         }
@@ -248,22 +255,22 @@ impl Founding {
             | Stage::TurnedAway { .. }
             | Stage::Looking => {}
             Stage::Confirmed { set } => self.hear_confirmed(view.founder.id, set),
-            Stage::Founded { set } => self.hear_founded(set),
+            Stage::Founded { set } => self.hear_founded(view.founder.id, set),
             Stage::Elsewhere { cluster, members, founded } => match &self.stored {
                 // The sender takes this node for the one that had its address before. But its
                 // statement about the set is true.
                 Some(stored) if stored.set.cluster == *cluster => {
                     let set = stored.set.clone();
                     if *founded {
-                        self.hear_founded(&set)
+                        self.hear_founded(view.founder.id, &set)
                     } else {
                         self.hear_confirmed(view.founder.id, &set)
                     }
                 }
-                _ => self.hear_elsewhere(members, *founded),
+                _ => self.hear_elsewhere(view.founder.id, members, *founded),
             },
         }
-        if self.refused {
+        if self.is_over {
             return;
         }
         if answer_at_once && view.founder.peer != self.me.peer {
@@ -281,6 +288,7 @@ impl Founding {
             // Our own message came back, so the address that it was sent to is ours.
             if (self.first_round..=self.round).contains(&view.round) && view.dialed != self.me.peer {
                 self.aliases.insert(view.dialed.clone(), self.round);
+                self.is_listed |= self.wanted.join.contains(&view.dialed);
             }
         } else if self.founded().is_some() {
             self.tell(&view.founder.peer); // so the copy learns that the cluster exists, and stops by itself
@@ -349,28 +357,33 @@ impl Founding {
             })
     }
 
-    fn hear_founded(&mut self, set: &FoundingSet) {
+    fn hear_founded(&mut self, from: u128, set: &FoundingSet) {
         match &self.stored {
             Some(stored) if stored.set == *set => {
                 self.confirmed_by.extend(set.members.iter().map(|member| member.id));
                 self.founded_if_all_confirmed();
             }
-            _ => self.hear_elsewhere(&set.members, true),
+            _ => self.hear_elsewhere(from, &set.members, true),
         }
     }
 
-    fn hear_elsewhere(&mut self, members: &[Founder], founded: bool) {
+    fn hear_elsewhere(&mut self, from: u128, members: &[Founder], founded: bool) {
         if !founded || self.founded().is_some() {
             return;
         }
-        // A set that was confirmed here can still be founded beside that one, if the two share no
-        // member.
-        let shares = |set: &FoundingSet| {
-            set.members.iter().any(|mine| members.iter().any(|other| other.id == mine.id))
-        };
-        if self.stored.as_ref().or(self.storing.as_ref()).is_none_or(|mine| shares(&mine.set)) {
-            self.refuse(sentences::founded_without(&self.me, members));
+        // A set that was confirmed here can still be founded, unless one of its members belongs to
+        // the other cluster.
+        let is_taken = |id: u128| id == from || members.iter().any(|other| other.id == id);
+        let mine = self.stored.as_ref().or(self.storing.as_ref());
+        if mine.is_some_and(|mine| !mine.set.members.iter().any(|member| is_taken(member.id))) {
+            return;
         }
+        if members.iter().any(|member| member.id == self.me.id) {
+            return self.refuse(sentences::old_copy(members));
+        }
+        let all: BTreeSet<Address> = self.targets().into_iter().chain(self.wanted.join.clone()).collect();
+        self.is_over = true;
+        self.outputs.push_back(Output::Join(all.into_iter().take(MAX_FOUNDING_ADDRESSES).collect()));
     }
 
     // ---- deciding ----
@@ -403,7 +416,8 @@ impl Founding {
     /// while waiting is safer.
     pub(super) fn choice(&self) -> Vec<Founder> {
         let expect = self.wanted.expect;
-        if self.stored.is_some() || self.bound_elsewhere().next().is_some() || self.is_crowded_and_unsure() {
+        if self.stored.is_some() || self.bound_elsewhere().next().is_some() || self.waits_for_every_address()
+        {
             return Vec::new();
         }
         let mut candidates: Vec<Founder> = self.candidates().cloned().collect();
@@ -434,11 +448,21 @@ impl Founding {
         })
     }
 
-    /// With twice the expected number of addresses or more, sets can be disjoint: then every
-    /// address must answer first.
-    pub(super) fn is_crowded_and_unsure(&self) -> bool {
-        let known = self.targets();
-        known.len() + 1 >= 2 * self.wanted.expect && known.iter().any(|address| self.fresh(address).is_none())
+    /// Whether every known address must answer before this node chooses, and one has not.
+    pub(super) fn waits_for_every_address(&self) -> bool {
+        (self.is_crowded() || self.is_additional())
+            && self.targets().iter().any(|address| self.fresh(address).is_none())
+    }
+
+    /// With twice the expected number of addresses or more, two sets can be disjoint.
+    pub(super) fn is_crowded(&self) -> bool {
+        self.targets().len() + 1 >= 2 * self.wanted.expect
+    }
+
+    /// Whether `--join` names exactly the expected number of nodes, and this is not one of them.
+    /// Those nodes may have formed the cluster long ago.
+    fn is_additional(&self) -> bool {
+        !self.is_listed && self.wanted.join.iter().collect::<BTreeSet<_>>().len() == self.wanted.expect
     }
 
     pub(super) fn wants_the_same(&self, view: &FoundingMessage) -> bool {
@@ -516,7 +540,7 @@ impl Founding {
     }
 
     fn refuse(&mut self, why: String) {
-        self.refused = true;
+        self.is_over = true;
         self.outputs.push_back(Output::Refused(why));
     }
 

@@ -69,10 +69,14 @@ fn seeking(founding: &Founding) -> String {
             said.push(cannot_confirm(founding, view, set));
         }
     }
-    if founding.is_crowded_and_unsure() {
+    if founding.waits_for_every_address() {
+        let why = if founding.is_crowded() {
+            format!("{} addresses are known and {expect} nodes are expected", targets.len() + 1)
+        } else {
+            format!("--join names {expect} other nodes, which may already have a cluster")
+        };
         said.push(format!(
-            "{} addresses are known where {expect} nodes are expected, so every one of them must answer first, lest two clusters be founded: start them, or take them out of --join.",
-            targets.len() + 1
+            "{why}, so every address must answer first, to prevent a second cluster: start those nodes, or remove them from --join."
         ));
     }
     let choice = founding.choice();
@@ -91,7 +95,7 @@ fn seeking(founding: &Founding) -> String {
     } else if !choice.is_empty() && !ids.contains(&founding.me.id) {
         let founders: Vec<&Address> = choice.iter().map(|founder| &founder.peer).collect();
         said.push(format!(
-            "More nodes are here than expected; {} will found the cluster without this one.",
+            "More nodes are here than expected; {} will bootstrap the cluster, and then this node joins it.",
             list(&founders)
         ));
     }
@@ -231,22 +235,11 @@ pub(super) fn copied_folder(other: &Address) -> String {
     )
 }
 
-/// The cluster exists, and this node is not in it.
-pub(super) fn founded_without(me: &Founder, members: &[Founder]) -> String {
-    let cluster = format!("A cluster was already founded by {}", peers(members));
-    if members.iter().any(|member| member.id == me.id) {
-        return format!(
-            "{cluster}, with this node, but this data folder does not know of it: it is an old copy, or is used at another address. Start the node with the folder that it had."
-        );
-    }
-    if members.iter().any(|member| member.peer == me.peer) {
-        return format!(
-            "{cluster}, with another data folder at {}: start this node with that folder. If it is lost, join the cluster with this one instead (--join, without --bootstrap-expect), and remove the lost node (quartet remove).",
-            me.peer
-        );
-    }
+/// The cluster was founded with this data directory, which has no record of it.
+pub(super) fn old_copy(members: &[Founder]) -> String {
     format!(
-        "{cluster} without this node. To join it, start this node with --join and without --bootstrap-expect. To make it one of another cluster, give it other addresses in --join; to found anew with it, empty the data folders of all."
+        "A cluster was already bootstrapped by {}, including this node, but this data directory has no record of it: it is an old copy. Start the node with its current data directory, or with an empty one.",
+        peers(members)
     )
 }
 

@@ -204,5 +204,25 @@ fn while_another_set_is_unsettled_nothing_is_proposed() {
     lone.agree(Some);
     assert!(lone.stores().is_empty());
     lone.hear(&founder(4), Stage::Elsewhere { cluster: ClusterId([6; 16]), members, founded: true });
-    assert!(matches!(lone.outputs.last(), Some(Output::Refused(why)) if why.contains("already founded by")));
+    assert_eq!(lone.outputs.last(), Some(&Output::Join([2, 3, 4].map(|it| founder(it).peer).to_vec())));
+}
+
+#[test]
+fn a_confirmed_node_joins_another_cluster_only_if_its_own_set_cannot_be_founded() {
+    let joins = |from: u16, founders: &[u16]| {
+        let mut lone = Lone::new(Some(set(5, &[1, 2, 3])));
+        let members = set(6, founders).members;
+        lone.hear(&founder(from), Stage::Elsewhere { cluster: ClusterId([6; 16]), members, founded: true });
+        lone.outputs.iter().any(|output| matches!(output, Output::Join(_)))
+    };
+    assert!(joins(4, &[3, 4, 5]), "node 3 has founded the other cluster");
+    assert!(joins(3, &[4, 5, 6]), "node 3 has joined the other cluster");
+    assert!(!joins(4, &[4, 5, 6]), "nodes 2 and 3 may be serving the set that was confirmed here");
+}
+
+#[test]
+fn an_old_copy_of_a_founders_data_directory_does_not_join() {
+    let mut lone = Lone::new(None);
+    lone.hear(&founder(2), Stage::Founded { set: set(5, &[1, 2, 3]) });
+    assert!(matches!(lone.outputs.last(), Some(Output::Refused(why)) if why.contains("old copy")));
 }

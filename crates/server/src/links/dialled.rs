@@ -51,6 +51,8 @@ pub(super) struct Dialled {
     is_peer_busy: bool,
     candidates: Vec<SocketAddr>,
     failures: u32,
+    /// How many of the latest attempts found the port closed.
+    refusals: usize,
     last_complaint: String,
 }
 
@@ -95,12 +97,28 @@ impl Dialled {
             is_peer_busy: false,
             candidates: Vec::new(),
             failures: 0,
+            refusals: 0,
             last_complaint: String::new(),
         }
     }
 
     pub(super) fn is_up(&self) -> bool {
         matches!(self.state, State::Up { .. })
+    }
+
+    /// Whether every IP address of the host has been tried without success.
+    pub(super) fn has_failed(&self) -> bool {
+        self.failures as usize >= self.candidates.len().max(1)
+    }
+
+    /// Whether the port is closed at every IP address of the host.
+    pub(super) fn is_refused(&self) -> bool {
+        self.refusals >= self.candidates.len().max(1)
+    }
+
+    /// Records whether a failed attempt found the port closed.
+    pub(super) fn count_refusal(&mut self, is_refused: bool) {
+        self.refusals = if is_refused { self.refusals.saturating_add(1) } else { 0 };
     }
 
     /// When it needs its next turn, even if no event comes.

@@ -11,6 +11,7 @@
 //!   `resolver`: host names. `throttle`: limits log lines. `busy`: notices of the watchdog.
 //! * `orders`: links that are cut or slow on purpose, and the connections for orders about them.
 //!   `held`: frames that a slow link holds back.
+//! * `probe`: finds out which node listens at an address.
 //!
 //! Invariants:
 //!
@@ -31,6 +32,7 @@ mod held;
 mod inbound;
 mod orders;
 mod outbox;
+mod probe;
 pub(crate) mod proof;
 mod resolver;
 mod sightings;
@@ -115,9 +117,10 @@ pub(crate) enum LinkEvent {
         /// The member that should be here.
         node: NodeId,
     },
-    /// A peer proved that this node must stop: it runs from a copy of its data folder, or was
-    /// removed.
+    /// A peer proved that this node must stop: it runs from a copy of its data folder.
     Outdated(String),
+    /// A peer proved that this node is no longer a member.
+    Removed(String),
 }
 
 /// This node's identity on its links.
@@ -302,17 +305,23 @@ impl Links {
         if self.is_address_cut(to) {
             return;
         }
-        let target = Target::Passing(to.clone());
-        let at = self.outgoing.iter().position(|slot| slot.as_ref().is_some_and(|out| out.target == target));
-        let Some(at) = at.or_else(|| self.open(target, to.clone(), now)) else { return };
-        let outgoing = self.outgoing[at].as_mut().expect("it was found or made");
-        outgoing.last_used = now;
+        let Some(outgoing) = self.passing(to, now) else { return };
         let bytes = message.encode();
         if outgoing.link.is_up() {
             outgoing.link.send(bytes);
         } else {
             outgoing.waiting = vec![bytes];
         }
+    }
+
+    /// The passing connection to an address, opened if necessary. `None` if there are too many.
+    fn passing(&mut self, to: &Address, now: Mono) -> Option<&mut Outgoing> {
+        let target = Target::Passing(to.clone());
+        let at = self.outgoing.iter().position(|slot| slot.as_ref().is_some_and(|out| out.target == target));
+        let at = at.or_else(|| self.open(target, to.clone(), now))?;
+        let outgoing = self.outgoing[at].as_mut()?;
+        outgoing.last_used = now;
+        Some(outgoing)
     }
 
     /// Takes note of a readiness event whose token belongs to these links.
@@ -395,7 +404,8 @@ impl Links {
     fn refused(&mut self, error: &HandshakeError, now: Mono) {
         let HandshakeError::TheyRefuse { refused, proven: true } = error else { return };
         let must_stop = match refused.kind {
-            RefusalKind::OldIncarnation | RefusalKind::Removed => true,
+            RefusalKind::Removed => return self.events.push(LinkEvent::Removed(refused.sentence.clone())),
+            RefusalKind::OldIncarnation => true,
             RefusalKind::Twice => now - *self.twice_since.get_or_insert(now) >= TWICE_TIMEOUT,
             RefusalKind::Retry | RefusalKind::Early => false,
         };
@@ -545,6 +555,7 @@ impl Links {
                     Complaint::Handshake(error) => error.to_string(),
                 };
                 let is_worth_a_line = matches!(&complaint, Complaint::Handshake(error) if !error.is_early());
+                out.link.count_refusal(matches!(complaint, Complaint::NobodyThere(_)));
                 let news = out.link.fail(now, why, jitter);
                 let who = match &out.target {
                     Target::Member(node) | Target::Orders(node) => {

@@ -170,6 +170,13 @@ fn outdated(node: &Node) -> Option<&str> {
     })
 }
 
+fn removed(node: &Node) -> Option<&str> {
+    node.heard.iter().find_map(|event| match event {
+        LinkEvent::Removed(why) => Some(why.as_str()),
+        _ => None,
+    })
+}
+
 #[test]
 fn a_copy_beside_its_original_ends_itself_and_the_original_lives() {
     let (mut one, mut two) = pair([Some("s"), Some("s")]);
@@ -201,8 +208,8 @@ fn a_node_at_a_new_address_is_found_there_and_a_removed_one_is_told() {
     until(&mut [&mut one, &mut two], |nodes| is_up(nodes[0], 2) && is_up(nodes[1], 1));
     let others = [two.member(2, 1), two.member(3, 1)];
     two.links.set_members(others.iter(), one.clock.mono());
-    until(&mut [&mut one, &mut two], |nodes| outdated(nodes[0]).is_some());
-    assert!(outdated(&one).is_some_and(|why| why.contains("node 1 was removed from the cluster")));
+    until(&mut [&mut one, &mut two], |nodes| removed(nodes[0]).is_some());
+    assert!(removed(&one).is_some_and(|why| why.contains("node 1 was removed from the cluster")));
 }
 
 #[test]
@@ -211,8 +218,8 @@ fn the_node_that_joined_last_is_told_too_that_it_was_removed() {
     let left = [one.member(1, 1)];
     one.links.members.set_newest(NodeId(2));
     one.links.set_members(left.iter(), two.clock.mono());
-    until(&mut [&mut one, &mut two], |nodes| outdated(nodes[1]).is_some());
-    assert!(outdated(&two).is_some_and(|why| why.contains("node 2 was removed from the cluster")));
+    until(&mut [&mut one, &mut two], |nodes| removed(nodes[1]).is_some());
+    assert!(removed(&two).is_some_and(|why| why.contains("node 2 was removed from the cluster")));
 }
 
 #[test]

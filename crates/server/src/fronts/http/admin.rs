@@ -4,9 +4,10 @@
 //! data.
 
 use super::Front;
+use super::handoff::Scope;
 use super::problem::Problem;
 use axum::extract::State;
-use axum::http::{StatusCode, header};
+use axum::http::{StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use proto::limits::MAX_BUSY_MS;
 
@@ -27,12 +28,25 @@ pub(super) async fn healthz(State(front): State<Front>) -> Response {
 }
 
 /// The node serves: every shard that it holds has a leader that it knows.
-#[utoipa::path(get, path = "/readyz", tag = "health", security(()), responses(
+#[utoipa::path(get, path = "/readyz", tag = "health", security(()), params(
+    ("scope" = Option<String>, Query, pattern = "^(cluster|node)$", description = "`cluster` (default): every shard has a leader now. `node`: the node has been ready since its start and is not stopping"),
+), responses(
+    (status = 400, description = "An unknown scope; code `bad_parameter`", body = Problem, content_type = "application/problem+json"),
     (status = 200, description = "The node serves; a second line says so if its clock is wrong", body = String),
     (status = 503, description = "Not yet, or not now; code `not_ready`", body = Problem, content_type = "application/problem+json"),
 ))]
-pub(super) async fn readyz(State(front): State<Front>) -> Response {
-    match front.handoff.ready().await {
+pub(super) async fn readyz(State(front): State<Front>, uri: Uri) -> Response {
+    let mut scopes =
+        uri.query().unwrap_or_default().split('&').filter_map(|pair| pair.strip_prefix("scope="));
+    let scope = match (scopes.next(), scopes.next()) {
+        (None | Some("cluster"), None) => Scope::Cluster,
+        (Some("node"), None) => Scope::Node,
+        _ => {
+            return Problem::bad_request("bad_parameter", "give scope once, as `cluster` or `node`")
+                .into_response();
+        }
+    };
+    match front.handoff.ready(scope).await {
         Ok(remark) => format!("ready\n{remark}").into_response(),
         Err(why) => Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not_ready", why).into_response(),
     }

@@ -33,7 +33,7 @@ pub(crate) type Answer = (Outcome, Achieved);
 enum Call {
     Data { name: &'static str, request: Request, answer: oneshot::Sender<Answer> },
     Status { answer: oneshot::Sender<Option<String>> },
-    Ready { answer: oneshot::Sender<Result<&'static str, String>> },
+    Ready { scope: Scope, answer: oneshot::Sender<Result<&'static str, String>> },
     Metrics { answer: oneshot::Sender<String> },
     Members { answer: oneshot::Sender<Option<String>> },
     Settings { answer: oneshot::Sender<String> },
@@ -41,6 +41,17 @@ enum Call {
     Fault { command: FaultCommand, answer: oneshot::Sender<Result<Report, FaultError>> },
     Doctor { answer: oneshot::Sender<Reply> },
 }
+
+/// What a readiness probe asks about.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Scope {
+    /// Whether the node can serve every shard now.
+    Cluster,
+    /// Whether it could at some time since its start. Failures elsewhere do not change this.
+    Node,
+}
+
+const STOPPING: &str = "the node is stopping";
 
 /// A node also serves while its clock is wrong.
 const CLOCK_IS_WRONG: &str = "this machine's clock is wrong, by those of most nodes: set it (NTP); until then the node leads nothing\n";
@@ -64,6 +75,8 @@ pub(crate) struct Calls {
     fault_commands: Vec<(Asker, FaultCommand)>,
     admin_requests: Vec<(admin::Client, admin::Request)>,
     faults: Arc<FaultView>,
+    has_been_ready: bool,
+    is_stopping: bool,
 }
 
 struct UnderWay {
@@ -85,6 +98,8 @@ pub(crate) fn channel(waker: Arc<Waker>, metrics: Arc<Metrics>) -> (Handoff, Cal
         fault_commands: Vec::new(),
         admin_requests: Vec::new(),
         faults: Arc::default(),
+        has_been_ready: false,
+        is_stopping: false,
     };
     (Handoff { calls: sender, waker }, calls)
 }
@@ -114,10 +129,8 @@ impl Handoff {
 
     /// Whether the node serves, with a remark for the operator if there is one; if it does not
     /// serve, why.
-    pub(crate) async fn ready(&self) -> Result<&'static str, String> {
-        self.call(|answer| Call::Ready { answer })
-            .await
-            .unwrap_or_else(|| Err("the node is stopping".to_owned()))
+    pub(crate) async fn ready(&self, scope: Scope) -> Result<&'static str, String> {
+        self.call(|answer| Call::Ready { scope, answer }).await.unwrap_or_else(|| Err(STOPPING.to_owned()))
     }
 
     /// All metrics as text.
@@ -156,6 +169,7 @@ impl Handoff {
 impl Calls {
     /// Takes every call that waits, and steps the core with the data requests.
     pub(crate) fn turn(&mut self, core: &mut Core, now: Now) {
+        self.has_been_ready = self.has_been_ready || core.is_ready();
         while let Ok(call) = self.calls.try_recv() {
             match call {
                 Call::Data { name, request, answer } => {
@@ -164,8 +178,12 @@ impl Calls {
                     self.under_way.insert(connection, UnderWay { name, started: now.mono, answer });
                     core.step(now, Input::Request { connection, request: RequestId(1), body: request });
                 }
+                Call::Ready { answer, .. } if self.is_stopping => drop(answer.send(Err(STOPPING.to_owned()))),
+                Call::Ready { scope: Scope::Node, answer } if self.has_been_ready => {
+                    drop(answer.send(Ok("")))
+                }
                 // If the receiver is gone, the client has hung up, and nobody wants the answer.
-                Call::Ready { answer } => drop(answer.send(if core.is_ready() {
+                Call::Ready { answer, .. } => drop(answer.send(if core.is_ready() {
                     Ok(if core.clock_ahead_ms().is_some() { CLOCK_IS_WRONG } else { "" })
                 } else if core.taking_over() > 0 {
                     Err(format!(
@@ -191,6 +209,11 @@ impl Calls {
                 }
             }
         }
+    }
+
+    /// Fails every readiness probe from now on.
+    pub(crate) fn report_stopping(&mut self) {
+        self.is_stopping = true;
     }
 
     /// Whether calls wait for [`Calls::report`] or [`Calls::admin_requests`].
@@ -222,7 +245,7 @@ impl Calls {
                 }
                 Call::Status { answer } | Call::Members { answer } => drop(answer.send(None)),
                 Call::Order { .. } | Call::Settings { .. } => {} // the caller hears that the node is not ready
-                Call::Ready { answer } => drop(answer.send(Err(why.to_owned()))),
+                Call::Ready { answer, .. } => drop(answer.send(Err(why.to_owned()))),
                 Call::Metrics { answer } => drop(answer.send(self.metrics.text())),
                 Call::Doctor { answer } => drop(answer),
                 Call::Fault { answer, .. } => {

@@ -116,6 +116,8 @@ fn errors_are_problem_documents_with_codes() {
     code(&answer, "503", "no_quorum");
     assert!(answer.to_ascii_lowercase().contains("retry-after: 1"));
     code(&ask("GET /readyz", ""), "503", "not_ready");
+    code(&ask("GET /readyz?scope=node", ""), "503", "not_ready");
+    code(&ask("GET /readyz?scope=pod", ""), "400", "bad_parameter");
     assert!(ask("GET /healthz", "").starts_with("HTTP/1.1 200 "));
 }
 

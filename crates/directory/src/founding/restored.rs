@@ -1,0 +1,148 @@
+//! The check before a restored node serves for the first time.
+//!
+//! A restored data directory is a new cluster of one node. If the same backup was restored on the
+//! nodes of `--join` too, or the old cluster still runs there, each would accept writes on its own.
+//! So the node serves only when every address of `--join` has a node without data, or refuses
+//! connections.
+//!
+//! A node listens before it probes, and goes on listening. So of two restored nodes that name each
+//! other, the later one cannot find the earlier one's port closed, and at most one of them passes.
+//! Nodes without data are told that the cluster exists, so that they join it instead of
+//! bootstrapping another.
+
+use super::message::FoundingMessage;
+use super::set::{Founder, FoundingSet};
+use crate::address::Address;
+use proto::ids::{ClusterId, NodeId};
+use proto::time::Mono;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// How long no peer may have been bootstrapping before the check passes: five founding rounds.
+const QUIET: Duration = Duration::from_secs(1);
+
+/// What a connection to a peer address has shown.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Probe {
+    /// The first attempt has not ended.
+    Pending,
+    /// A timeout, an unknown name or a failed handshake. A node may be running there.
+    Unreachable,
+    /// The connection was refused: nothing listens there.
+    Closed,
+    /// The address leads to this process.
+    Itself,
+    /// A node that belongs to no cluster yet.
+    Empty,
+    /// A node that belongs to a cluster.
+    Member {
+        /// Its cluster.
+        cluster: ClusterId,
+        /// Its id in that cluster.
+        node: NodeId,
+    },
+}
+
+/// An output of the check. The driver carries them out in order.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[allow(clippy::large_enum_variant)] // there are only a few each second
+pub enum Checked {
+    /// Send this; it may be lost.
+    Send {
+        /// The address to connect to.
+        to: Address,
+        /// The message.
+        message: FoundingMessage,
+    },
+    /// Why the node waits. Only when the reason has changed.
+    Waiting(String),
+    /// The node must not start. Record this for the next start.
+    Conflict(String),
+    /// The node may serve.
+    Passed,
+}
+
+/// The check of one start.
+#[derive(Debug)]
+pub struct RestoreCheck {
+    me: Founder,
+    set: FoundingSet,
+    /// The other addresses of `--join`, with their latest results.
+    peers: BTreeMap<Address, Probe>,
+    /// Whether a closed port is not enough.
+    needs_answers: bool,
+    /// Until then an empty peer may still be bootstrapping.
+    quiet_at: Mono,
+    reason: String,
+}
+
+impl RestoreCheck {
+    /// `expect` is the value of `--bootstrap-expect`. `had_conflict` says whether an earlier start
+    /// ended in [`Checked::Conflict`].
+    pub fn new(
+        me: Founder,
+        set: FoundingSet,
+        join: &[Address],
+        expect: Option<usize>,
+        had_conflict: bool,
+    ) -> RestoreCheck {
+        let others = join.iter().filter(|address| **address != me.peer);
+        let peers: BTreeMap<Address, Probe> = others.map(|peer| (peer.clone(), Probe::Pending)).collect();
+        // After a conflict the other node may only be restarting. With a partial list, a peer that
+        // starts later may not have this node's address to probe.
+        let needs_answers = had_conflict || expect.is_some_and(|expect| peers.len() + 1 < expect);
+        RestoreCheck { me, set, peers, needs_answers, quiet_at: Mono(0), reason: String::new() }
+    }
+
+    /// Takes a message if one has arrived, and the current state of the connection to each peer.
+    pub fn step(
+        &mut self,
+        now: Mono,
+        message: Option<&FoundingMessage>,
+        mut probe: impl FnMut(&Address) -> Probe,
+    ) -> Vec<Checked> {
+        let mut to_tell = Vec::new();
+        if let Some(message) = message.filter(|message| message.stage.is_bootstrapping()) {
+            self.quiet_at = now + QUIET;
+            to_tell.push(message.founder.peer.clone());
+        }
+        let mut silent = Vec::new();
+        for (address, result) in &mut self.peers {
+            let before = std::mem::replace(result, probe(address));
+            match *result {
+                Probe::Member { cluster, .. } => return vec![Checked::Conflict(conflict(address, cluster))],
+                Probe::Empty if before != Probe::Empty => {
+                    self.quiet_at = now + QUIET;
+                    to_tell.push(address.clone());
+                }
+                Probe::Unreachable => silent.push(address.to_string()),
+                Probe::Closed if self.needs_answers => silent.push(address.to_string()),
+                Probe::Pending | Probe::Closed | Probe::Itself | Probe::Empty => {}
+            }
+        }
+        let tell = |to: Address| {
+            let message = FoundingMessage::cluster_exists(self.me.clone(), to.clone(), &self.set);
+            Checked::Send { to, message }
+        };
+        let mut out: Vec<Checked> = to_tell.into_iter().map(tell).collect();
+        if !silent.is_empty() {
+            let reason = format!(
+                "This node was restored from a backup and must check that the nodes of --join have no data. No answer from {}: start them with empty data directories, or start this node without --join and --bootstrap-expect.",
+                silent.join(", ")
+            );
+            if reason != self.reason {
+                self.reason.clone_from(&reason);
+                out.push(Checked::Waiting(reason));
+            }
+        } else if now >= self.quiet_at && self.peers.values().all(|result| *result != Probe::Pending) {
+            out.push(Checked::Passed);
+        }
+        out
+    }
+}
+
+fn conflict(address: &Address, cluster: ClusterId) -> String {
+    format!(
+        "this data directory was restored from a backup, but {address} in --join has data too (cluster {cluster}), and the two would be separate clusters. Restore on one node only, and start the others with empty data directories: they join it. To run a separate cluster, remove the other cluster's addresses from --join"
+    )
+}

@@ -1,0 +1,56 @@
+//! Damaged founding messages and files are rejected without a panic.
+
+use super::world::{Random, World};
+use crate::founding::*;
+
+#[test]
+fn hostile_bytes_are_refused_without_a_panic() {
+    let mut world = World::new(15, 3, 3);
+    world.start_all();
+    let mut messages = Vec::new();
+    for _ in 0..30 {
+        world.tick();
+        messages.extend(world.wire.iter().map(|(.., bytes)| bytes.clone()));
+    }
+    let stored = world.nodes[0].stored.clone().unwrap().encode().to_vec();
+    let mut random = Random(15);
+    for _ in 0..20_000 {
+        let mut bytes = messages[random.below(messages.len() as u64) as usize].clone();
+        let mut file = stored.clone();
+        for _ in 0..=random.below(4) {
+            let at = random.below(bytes.len() as u64) as usize;
+            bytes[at] = random.next() as u8;
+            let at = random.below(file.len() as u64) as usize;
+            file[at] = random.next() as u8;
+        }
+        if random.percent(20) {
+            bytes.truncate(random.below(bytes.len() as u64) as usize);
+            file.truncate(random.below(file.len() as u64) as usize);
+        }
+        let _ = FoundingMessage::decode(&bytes);
+        let _ = StoredFounding::decode(&file);
+        // The same with right checksums, so that the code behind them is tried too.
+        if bytes.len() >= HEADER_BYTES {
+            bytes[..8].copy_from_slice(b"QTB1\x01\0\0\0");
+            let length = (bytes.len() - HEADER_BYTES) as u32;
+            bytes[8..12].copy_from_slice(&length.to_le_bytes());
+            let sum = crc32c::crc32c_append(crc32c::crc32c(&bytes[..12]), &bytes[HEADER_BYTES..]);
+            bytes[12..16].copy_from_slice(&sum.to_le_bytes());
+            if let Ok(message) = FoundingMessage::decode(&bytes) {
+                world.step(0, Input::Message(message));
+            }
+        }
+        if file.len() > 5 {
+            let sum = crc32c::crc32c(&file[5..]);
+            file[..1].copy_from_slice(&[1]);
+            file[1..5].copy_from_slice(&sum.to_le_bytes());
+            let _ = StoredFounding::decode(&file);
+        }
+    }
+    assert_eq!(FoundingMessage::decode(b"QTF1").unwrap_err(), MessageError::Magic);
+    assert!(FoundingMessage::decode(b"GET / HTTP/1.1\r\n\r\n").is_err());
+    assert_eq!(
+        FoundingMessage::total_bytes(b"QTB1\x01\0\0\0\xff\xff\xff\xff\0\0\0\0"),
+        Err(MessageError::Length)
+    );
+}

@@ -1,0 +1,233 @@
+//! Single situations of several founders, with the messages that the operator gets.
+
+use super::world::World;
+use crate::address::Address;
+use crate::founding::*;
+use crate::state::DirectoryState;
+use proto::ids::NodeId;
+
+#[test]
+fn in_quiet_weather_a_cluster_is_founded_within_three_seconds() {
+    for count in 1..=9 {
+        for seed in 0..20 {
+            let mut world = World::new(seed, count, count);
+            world.start_all();
+            world.run(30);
+            assert!(world.nodes.iter().all(|node| node.founded.is_some()), "{count} nodes, seed {seed}");
+        }
+    }
+}
+
+#[test]
+fn a_node_alone_is_a_cluster_of_one_at_once() {
+    let mut world = World::new(1, 1, 1);
+    world.joins[0].clear();
+    world.start(0);
+    world.run(10);
+    let set = world.nodes[0].founded.clone().unwrap();
+    assert_eq!(set.node_id_of(world.nodes[0].id), Some(NodeId(1)));
+    assert_eq!(DirectoryState::genesis(&set).members.len(), 1);
+}
+
+#[test]
+fn a_founder_that_dies_founds_nothing_and_is_named() {
+    let mut world = World::new(3, 3, 3);
+    world.start(0);
+    world.start(1);
+    world.run(40);
+    assert!(world.founded.is_empty());
+    for at in [0, 1] {
+        let waiting = &world.nodes[at].waiting;
+        assert!(waiting.contains("3 nodes"), "{waiting}");
+    }
+    // The third founder starts, all agree, and it dies before it can confirm.
+    world.start(2);
+    while world.confirmations.is_empty() {
+        world.tick();
+        world.nodes[2].storing = None;
+    }
+    world.crash(2);
+    world.run(60);
+    assert!(world.founded.is_empty());
+    let dead = world.nodes[2].address.to_string();
+    assert!(world.nodes[..2].iter().all(|node| node.waiting.contains(&format!("No answer from {dead}"))));
+    world.start(2);
+    world.run(20);
+    assert!(world.nodes.iter().all(|node| node.founded.is_some()));
+}
+
+#[test]
+fn a_member_that_missed_the_founding_learns_it_after_its_restart() {
+    let mut world = World::new(5, 3, 3);
+    world.start_all();
+    // Node 0 confirms, and receives nothing more.
+    while world.nodes[0].stored.is_none() {
+        world.tick();
+    }
+    world.cut.extend([(1, 0), (2, 0)]);
+    world.run(30);
+    assert!(
+        world.nodes[0].founded.is_none()
+            && world.nodes[1].founded.is_some()
+            && world.nodes[2].founded.is_some()
+    );
+    world.crash(0);
+    world.crash(1);
+    world.cut.clear();
+    world.run(100);
+    world.start(0);
+    world.run(10);
+    assert_eq!(world.nodes[0].founded, world.nodes[2].founded);
+    // A founded node reports that at its next start, even if no other node is there.
+    world.crash(0);
+    world.crash(2);
+    world.start(0);
+    world.run(2);
+    assert!(world.nodes[0].founded.is_some());
+}
+
+#[test]
+fn a_newcomer_and_a_node_that_lost_its_disk_join_a_founded_cluster() {
+    let mut world = World::new(7, 4, 3);
+    world.joins = vec![world.nodes.iter().map(|node| node.address.clone()).collect(); 4];
+    for at in 0..3 {
+        world.start(at);
+    }
+    world.run(30);
+    let key = world.founded[0].token_key;
+    world.start(3);
+    world.run(10);
+    assert_eq!(world.nodes[3].joined.as_ref(), world.founded.first());
+    // A member that has joined answers too. It is the only one that runs.
+    (0..3).for_each(|at| world.crash(at));
+    world.wipe(1);
+    world.start(1);
+    while world.nodes[1].joining.is_none() {
+        let secret_told = world.wire.iter().any(|(.., bytes)| bytes.windows(32).any(|window| window == key));
+        assert!(!secret_told, "the cluster's key was told to a node outside of it");
+        assert!(world.now_ms < 60_000, "{}", world.nodes[1].waiting);
+        world.tick();
+    }
+    world.run(10);
+    assert_eq!(world.nodes[1].joined.as_ref(), world.founded.first());
+}
+
+#[test]
+fn two_additional_nodes_and_a_new_disk_wait_for_the_initial_nodes() {
+    let mut world = World::new(7, 5, 3);
+    world.joins = vec![world.nodes[..3].iter().map(|node| node.address.clone()).collect(); 5];
+    (2..5).for_each(|at| world.start(at));
+    world.run(60);
+    assert!(world.confirmations.is_empty());
+    assert!(world.nodes[4].waiting.contains("may already have a cluster"), "{}", world.nodes[4].waiting);
+}
+
+#[test]
+fn a_node_that_is_listed_under_another_name_does_not_wait_for_every_address() {
+    let mut world = World::new(7, 3, 3);
+    world.names_of_first = vec![Address::new("first", 1)];
+    world.joins = vec![vec![world.nodes[0].address.clone()]; 3];
+    world.joins[0] =
+        vec![Address::new("first", 1), world.nodes[1].address.clone(), Address::new("future", 1)];
+    world.start_all();
+    world.run(30);
+    assert_eq!(world.founded.len(), 1, "{}", world.nodes[0].waiting);
+}
+
+#[test]
+fn nobody_is_told_to_empty_folders_while_a_silent_member_may_serve() {
+    let mut world = World::new(21, 5, 5);
+    world.joins = vec![world.nodes.iter().map(|node| node.address.clone()).collect(); 5];
+    world.start_all();
+    while world.nodes[0].stored.is_none() {
+        world.tick();
+    }
+    // Node 0 receives nothing more; the others found. Then one of them loses its disk and is the
+    // only one that reaches node 0.
+    world.cut.extend((1..5).map(|other| (other, 0)));
+    world.run(30);
+    assert!(world.nodes[0].founded.is_none() && world.nodes[1].founded.is_some());
+    world.cut.clear();
+    for other in 1..5 {
+        world.crash(other);
+    }
+    world.wire.clear();
+    world.wipe(4);
+    world.start(4);
+    world.run(40);
+    let lost = world.nodes[4].address.to_string();
+    let said = &world.nodes[0].waiting;
+    assert!(
+        said.contains(&format!("At {lost} another data folder")) && said.contains("they may know"),
+        "{said}"
+    );
+    assert!(!said.contains("empty"), "{said}");
+    assert!(!world.nodes[4].waiting.contains("empty"), "{}", world.nodes[4].waiting);
+    world.start(1);
+    world.run(20);
+    assert!(world.nodes[0].founded.is_some());
+}
+
+#[test]
+fn different_wishes_are_named_with_both_values() {
+    for (wish, words) in [
+        (
+            Wanted { expect: 5, join: Vec::new(), replicas: 3, shards: 8 },
+            "--bootstrap-expect 5, this node with 3",
+        ),
+        (Wanted { expect: 3, join: Vec::new(), replicas: 5, shards: 8 }, "--replicas 5, this node with 3"),
+        (Wanted { expect: 3, join: Vec::new(), replicas: 3, shards: 9 }, "--shards 9, this node with 8"),
+    ] {
+        let mut world = World::new(9, 3, 3);
+        world.start(0);
+        world.start(1);
+        let join = world.joins[2].clone();
+        world.start_with(2, Wanted { join, ..wish });
+        world.run(30);
+        assert!(world.founded.is_empty());
+        assert!(world.nodes[0].waiting.contains(words), "{}", world.nodes[0].waiting);
+    }
+}
+
+#[test]
+fn a_copied_data_folder_is_refused() {
+    for seed in 0..50 {
+        let mut world = World::new(seed, 3, 3);
+        world.nodes[2].id = world.nodes[1].id;
+        world.start_all();
+        world.run(40);
+        assert!(world.founded.is_empty());
+        let mut refusals = world.nodes.iter().filter_map(|node| node.refused.as_ref()).peekable();
+        assert!(refusals.peek().is_some(), "seed {seed}");
+        assert!(refusals.all(|why| why.contains("copy of this data folder")));
+    }
+}
+
+#[test]
+fn other_names_of_a_node_are_seen_through() {
+    let mut world = World::new(11, 3, 3);
+    let names: Vec<Address> =
+        ["alpha", "localhost", "0-first", "z"].iter().map(|name| Address::new(*name, 1)).collect();
+    world.names_of_first.clone_from(&names);
+    let others: Vec<Address> = world.nodes[1..].iter().map(|node| node.address.clone()).collect();
+    world.joins = vec![names.iter().cloned().chain(others).collect(); 3];
+    world.start_all();
+    world.run(30);
+    assert!(world.nodes.iter().all(|node| node.founded.is_some()), "{}", world.nodes[1].waiting);
+}
+
+#[test]
+fn two_nodes_that_claim_one_address_are_told() {
+    let mut world = World::new(13, 2, 2);
+    world.joins = vec![vec![world.nodes[1].address.clone()], vec![world.nodes[0].address.clone()]];
+    world.start(0);
+    world.tick();
+    let mut rival =
+        world.wire.iter().map(|(.., bytes)| FoundingMessage::decode(bytes).unwrap()).next().unwrap();
+    rival.founder.id ^= 1;
+    for _ in 0..20 {
+        world.step(0, Input::Message(rival.clone()));
+        world.tick();
+    }
+    assert!(world.nodes[0].waiting.contains("address of its own"), "{}", world.nodes[0].waiting);
+}

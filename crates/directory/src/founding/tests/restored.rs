@@ -1,0 +1,119 @@
+//! Restored nodes that start, crash and restart in any order, over links that fail.
+
+use super::world::{Random, World, at, founder};
+use crate::address::Address;
+use crate::founding::*;
+use proto::ids::{ClusterId, NodeId};
+use proto::time::Mono;
+
+fn address(node: usize) -> Address {
+    at(1 + node as u16)
+}
+
+fn restored_set(me: &Address) -> FoundingSet {
+    let (cluster, members) = (ClusterId([me.port as u8; 16]), vec![founder(u128::from(me.port), me)]);
+    FoundingSet { cluster, token_key: [0; 32], members, replicas: 3, shards: 8 }
+}
+
+fn check(me: &Address, join: &[Address], had_conflict: bool) -> RestoreCheck {
+    let set = restored_set(me);
+    RestoreCheck::new(set.members[0].clone(), set, join, Some(3), had_conflict)
+}
+
+fn millis(ms: u64) -> Mono {
+    Mono(ms * 1_000_000)
+}
+
+#[derive(Default)]
+struct Restored {
+    check: Option<RestoreCheck>,
+    serves: bool,
+    had_conflict: bool,
+}
+
+#[test]
+fn at_most_one_of_three_restored_nodes_serves() {
+    let join: Vec<Address> = (0..3).map(address).collect();
+    let (mut served, mut conflicts) = (0, 0);
+    for seed in 0..500 {
+        let mut random = Random(seed);
+        let mut nodes: [Restored; 3] = Default::default();
+        for step in 0..200 {
+            let me = random.below(3) as usize;
+            let listens = nodes.each_ref().map(|node| node.serves || node.check.is_some());
+            let node = &mut nodes[me];
+            let Some(running) = &mut node.check else {
+                if !node.serves {
+                    node.check = Some(check(&address(me), &join, node.had_conflict));
+                }
+                continue;
+            };
+            let probe = |to: &Address| match random.below(4) {
+                0 => Probe::Pending,
+                1 => Probe::Unreachable,
+                _ if !listens[usize::from(to.port) - 1] => Probe::Closed,
+                _ => Probe::Member { cluster: ClusterId([to.port as u8; 16]), node: NodeId(1) },
+            };
+            match running.step(millis(100 * step), None, probe).pop() {
+                Some(Checked::Passed) => (node.check, node.serves) = (None, true),
+                Some(Checked::Conflict(_)) => (node.check, node.had_conflict) = (None, true),
+                _ if random.percent(10) => node.check = None,
+                _ => {}
+            }
+        }
+        let serving = nodes.iter().filter(|node| node.serves).count();
+        assert!(serving <= 1, "seed {seed}: {serving} clusters");
+        served += serving;
+        conflicts += nodes.iter().filter(|node| node.had_conflict).count();
+    }
+    assert!(served > 20 && conflicts > 20, "{served} served, {conflicts} conflicts");
+}
+
+#[test]
+fn a_closed_port_is_not_enough_after_a_conflict_or_with_a_partial_list() {
+    let all: Vec<Address> = (0..3).map(address).collect();
+    let result = |join: &[Address], had_conflict, probe| {
+        check(&address(0), join, had_conflict).step(millis(1), None, |_| probe).pop()
+    };
+    assert_eq!(result(&all, false, Probe::Closed), Some(Checked::Passed));
+    assert_eq!(result(&all, true, Probe::Itself), Some(Checked::Passed));
+    assert_eq!(result(&all, false, Probe::Pending), None);
+    for waiting in [
+        result(&all, true, Probe::Closed),
+        result(&all[..2], false, Probe::Closed),
+        result(&all, false, Probe::Unreachable),
+    ] {
+        assert!(matches!(&waiting, Some(Checked::Waiting(why)) if why.contains("10.0.0.1:2")), "{waiting:?}");
+    }
+}
+
+#[test]
+fn empty_nodes_leave_the_founding_round_before_the_restored_node_serves() {
+    for seed in 0..50 {
+        let mut world = World::new(seed, 3, 3);
+        let join: Vec<Address> = world.nodes.iter().map(|node| node.address.clone()).collect();
+        let mut check = check(&join[0], &join, false);
+        world.joins = vec![join.clone(); 3];
+        world.founded.push(restored_set(&join[0]));
+        (1..3).for_each(|at| world.start(at));
+        let mut outputs = Vec::new();
+        while outputs.last() != Some(&Checked::Passed) {
+            assert!(world.now_ms < 60_000, "seed {seed}");
+            let now = millis(world.now_ms);
+            outputs = check.step(now, None, |_| Probe::Empty);
+            for (.., bytes) in world.wire.iter().filter(|(_, _, to, _)| *to == join[0]) {
+                outputs
+                    .extend(check.step(now, FoundingMessage::decode(bytes).ok().as_ref(), |_| Probe::Empty));
+            }
+            for output in &outputs {
+                if let Checked::Send { to, message } = output
+                    && !world.random.percent(30)
+                {
+                    world.wire.push((world.now_ms, 0, to.clone(), message.encode().to_vec()));
+                }
+            }
+            world.tick();
+        }
+        assert!(world.nodes[1..].iter().all(|node| node.joining.is_some()), "seed {seed}");
+    }
+}

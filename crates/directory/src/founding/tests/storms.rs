@@ -1,0 +1,201 @@
+//! Seeded runs with lost messages, cut links, crashes and lost disks.
+
+use super::world::{Random, World};
+use std::ops::Range;
+
+fn storm(seed: u64, wipes: bool, extra: usize) -> World {
+    let mut random = Random(seed ^ 0xf0);
+    let expect = 1 + random.below(6) as usize;
+    let mut world = World::new(
+        seed,
+        expect + if extra > 0 { 1 + random.below(extra as u64) as usize } else { 0 },
+        expect,
+    );
+    world.loss = random.below(50);
+    world.doubling = random.below(30);
+    world.delay_ms = 1 + random.below(1_500);
+    for _ in 0..random.below(150) {
+        world.hurt(wipes);
+        world.tick();
+    }
+    world.heal();
+    world
+}
+
+#[test]
+fn through_loss_and_crashes_n_nodes_found_exactly_one_cluster() {
+    crashes(0..500);
+}
+
+fn crashes(seeds: Range<u64>) {
+    for seed in seeds {
+        let mut world = storm(seed, false, 0);
+        world.run(80);
+        assert_eq!(
+            world.founded.len(),
+            1,
+            "seed {seed}: {:?}",
+            world.nodes.iter().map(|n| &n.waiting).collect::<Vec<_>>()
+        );
+        for node in &world.nodes {
+            assert_eq!(
+                node.founded.as_ref(),
+                world.founded.first(),
+                "seed {seed}: {} {:?}",
+                node.waiting,
+                node.refused
+            );
+        }
+    }
+}
+
+#[test]
+fn lost_disks_never_make_two_clusters_and_are_named() {
+    lost_disks(0..500);
+}
+
+fn lost_disks(seeds: Range<u64>) {
+    let (mut founded, mut stuck) = (0, 0);
+    for seed in seeds {
+        let mut world = storm(seed, true, 0);
+        world.run(80);
+        // Messages of a cluster whose disks are all gone may still have been on their way, and have
+        // made a node try to join it. The operator restarts that node.
+        world.restart_outsiders();
+        world.run(80);
+        if world.is_stuck() {
+            stuck += 1;
+            for node in &world.nodes {
+                let said = node.refused.as_ref().unwrap_or(&node.waiting);
+                assert!(
+                    node.cluster().is_some()
+                        || said.contains("empty")
+                        || said.contains("data folder")
+                        || said.contains("--join"),
+                    "seed {seed}: {} is stuck and does not say what to do: {said:?}",
+                    node.address
+                );
+            }
+        } else {
+            founded += 1;
+            for node in &world.nodes {
+                let set = node.cluster();
+                assert!(
+                    set.is_some() && set == world.founded.last(),
+                    "seed {seed}: {} {} {:?} {:?} founded {}",
+                    node.address,
+                    node.waiting,
+                    node.refused,
+                    set,
+                    world.founded.len()
+                );
+            }
+        }
+    }
+    assert!(
+        founded > stuck && stuck * 100 > founded,
+        "the storm is too mild or too wild: {founded} founded, {stuck} stuck"
+    );
+}
+
+#[test]
+fn with_more_nodes_than_expected_n_found_the_cluster_and_the_others_join() {
+    more_nodes(0..500);
+}
+
+fn more_nodes(seeds: Range<u64>) {
+    let (mut founded, mut stuck) = (0, 0);
+    for seed in seeds {
+        let mut world = storm(seed, false, 3);
+        world.run(80);
+        let inside = world.nodes.iter().filter(|node| node.founded.is_some()).count();
+        if inside == 0 {
+            stuck += 1;
+            assert!(world.nodes.iter().all(|node| !node.waiting.is_empty()), "seed {seed}");
+        } else {
+            founded += 1;
+            assert_eq!(inside, world.wanted.expect * world.founded.len(), "seed {seed}");
+            let is_member =
+                |address| world.nodes.iter().any(|it| it.address == address && it.cluster().is_some());
+            let is_crowded = world.nodes.len() >= 2 * world.wanted.expect;
+            for (node, join) in world.nodes.iter().zip(&world.joins).filter(|(it, _)| it.cluster().is_none())
+            {
+                // A node may still wait if it lists no member, or has confirmed a disjoint set.
+                let may_wait = !join.iter().cloned().any(is_member) || (is_crowded && node.stored.is_some());
+                assert!(may_wait && !node.waiting.is_empty(), "seed {seed}: {}", node.waiting);
+            }
+        }
+    }
+    assert!(stuck * 50 < founded, "{founded} founded, {stuck} stuck");
+}
+
+#[test]
+fn additional_nodes_and_new_disks_join_and_never_found_a_second_cluster() {
+    one_command_line(0..300);
+}
+
+/// Every node has the same options, which name the initial nodes. After the bootstrap, more nodes
+/// start, and all disks but one may be lost.
+fn one_command_line(seeds: Range<u64>) {
+    for seed in seeds {
+        let mut random = Random(seed ^ 0xf1);
+        let expect = 2 + random.below(4) as usize;
+        let count = expect + 1 + random.below(4) as usize;
+        let mut world = World::new(seed, count, expect);
+        world.joins = vec![world.nodes[..expect].iter().map(|node| node.address.clone()).collect(); count];
+        (0..expect).for_each(|at| world.start(at));
+        world.run(30);
+        assert_eq!(world.founded.len(), 1, "seed {seed}");
+        (world.loss, world.delay_ms) = (random.below(30), 1 + random.below(500));
+        // The node that keeps its disk may be down for the whole time.
+        if random.percent(50) {
+            (0..expect).for_each(|at| world.crash(at));
+            world.cut.extend((0..count).map(|other| (0, other)));
+        }
+        for _ in 0..random.below(150) {
+            world.hurt(false);
+            if random.percent(8) {
+                let at = 1 + random.below(count as u64 - 1) as usize;
+                world.wipe(at);
+                world.start(at);
+            }
+            world.tick();
+        }
+        world.heal();
+        world.run(30);
+        assert_eq!(world.founded.len(), 1, "seed {seed}: a second cluster");
+        for node in &world.nodes {
+            assert_eq!(node.cluster(), world.founded.first(), "seed {seed}: {}", node.waiting);
+        }
+    }
+}
+
+#[test]
+fn five_nodes_that_start_at_once_and_expect_three_form_one_cluster() {
+    for seed in 0..200 {
+        let mut world = World::new(seed, 5, 3);
+        if seed % 2 == 0 {
+            world.joins = vec![world.nodes[..3].iter().map(|node| node.address.clone()).collect(); 5];
+        }
+        world.delay_ms = 1 + seed % 7 * 50;
+        for at in 0..5 {
+            world.start((at + seed as usize) % 5);
+            let pause = world.random.below(3) as usize;
+            world.run(pause);
+        }
+        world.run(60);
+        assert_eq!(world.founded.len(), 1, "seed {seed}");
+        for node in &world.nodes {
+            assert_eq!(node.cluster(), world.founded.first(), "seed {seed}: {}", node.waiting);
+        }
+    }
+}
+
+#[test]
+#[ignore = "soak: slow"]
+fn twenty_thousand_further_storms_of_each_kind() {
+    crashes(500..20_500);
+    lost_disks(500..20_500);
+    more_nodes(500..20_500);
+    one_command_line(500..20_500);
+}

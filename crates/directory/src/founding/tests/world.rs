@@ -1,0 +1,411 @@
+//! A small world of founders: links that lose, double, reorder and break; nodes that crash at any
+//! moment, come back, or lose their disks.
+//!
+//! Each seed draws everything. Safety is judged at every step. Liveness is judged after the links
+//! have healed and all nodes live.
+
+use crate::address::Address;
+use crate::founding::*;
+use proto::ids::{ClusterId, LogIndex, NodeId};
+use proto::time::Mono;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// splitmix64 (Steele, Lea, Flood 2014).
+pub(super) struct Random(pub(super) u64);
+
+impl Random {
+    pub(super) fn next(&mut self) -> u64 {
+        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        let mut z = self.0;
+        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+        z ^ (z >> 31)
+    }
+    pub(super) fn below(&mut self, bound: u64) -> u64 {
+        self.next() % bound
+    }
+    pub(super) fn percent(&mut self, chance: u64) -> bool {
+        self.below(100) < chance
+    }
+}
+
+const TICK_MS: u64 = 100;
+
+pub(super) struct Node {
+    pub(super) address: Address,
+    /// Kept on disk.
+    pub(super) id: u128,
+    pub(super) stored: Option<StoredFounding>,
+    /// The cluster that has admitted it.
+    pub(super) joined: Option<FoundingSet>,
+    pub(super) is_up: bool,
+    /// Set once it has left the founding round, until it is admitted.
+    pub(super) joining: Option<Joining>,
+    /// The founding round; `None` while it is down, is joining or has joined.
+    pub(super) running: Option<Founding>,
+    /// Asked to be stored, not yet durable.
+    pub(super) storing: Option<StoredFounding>,
+    pub(super) founded: Option<FoundingSet>,
+    pub(super) refused: Option<String>,
+    pub(super) waiting: String,
+    pub(super) waiting_said_ms: Vec<u64>,
+}
+
+pub(super) struct World {
+    pub(super) random: Random,
+    pub(super) now_ms: u64,
+    pub(super) wanted: Wanted,
+    pub(super) joins: Vec<Vec<Address>>,
+    pub(super) nodes: Vec<Node>,
+    /// The time of arrival, the sending node, the address, the bytes.
+    pub(super) wire: Vec<(u64, usize, Address, Vec<u8>)>,
+    pub(super) cut: BTreeSet<(usize, usize)>,
+    pub(super) loss: u64,
+    pub(super) doubling: u64,
+    pub(super) delay_ms: u64,
+    /// Every durable confirmation there ever was.
+    pub(super) confirmations: BTreeMap<u128, FoundingSet>,
+    pub(super) founded: Vec<FoundingSet>,
+    /// Founder ids whose disks are gone.
+    pub(super) wiped: BTreeSet<u128>,
+    /// Further names of node 0's address.
+    pub(super) names_of_first: Vec<Address>,
+}
+
+pub(super) fn at(port: u16) -> Address {
+    Address::new("10.0.0.1", port)
+}
+
+pub(super) fn founder(id: u128, peer: &Address) -> Founder {
+    Founder {
+        id,
+        peer: peer.clone(),
+        resp: Address::new(peer.host.clone(), peer.port + 100),
+        http: Address::new(peer.host.clone(), peer.port + 200),
+    }
+}
+
+impl Node {
+    /// The cluster that it has founded or joined.
+    pub(super) fn cluster(&self) -> Option<&FoundingSet> {
+        self.founded.as_ref().or(self.joined.as_ref())
+    }
+}
+
+impl World {
+    pub(super) fn new(seed: u64, count: usize, expect: usize) -> World {
+        let mut random = Random(seed);
+        let mut ports: Vec<u16> = (0..count).map(|at| 995 + 3 * u16::try_from(at).unwrap()).collect();
+        for at in (1..ports.len()).rev() {
+            ports.swap(at, random.below(at as u64 + 1) as usize);
+        }
+        let nodes: Vec<Node> = ports
+            .iter()
+            .map(|&port| Node {
+                address: at(port),
+                id: u128::from(random.next()) << 64 | u128::from(random.next()),
+                stored: None,
+                joined: None,
+                is_up: false,
+                joining: None,
+                running: None,
+                storing: None,
+                founded: None,
+                refused: None,
+                waiting: String::new(),
+                waiting_said_ms: Vec::new(),
+            })
+            .collect();
+        // Either every node has all addresses, or each has one: of its neighbour in a ring, or of
+        // node 0.
+        let shape = random.below(3);
+        let joins = (0..count)
+            .map(|me| match shape {
+                0 => nodes.iter().map(|node| node.address.clone()).collect(),
+                1 => vec![nodes[(me + 1) % count].address.clone()],
+                _ => vec![nodes[0].address.clone()],
+            })
+            .collect();
+        World {
+            random,
+            now_ms: 5_000,
+            wanted: Wanted { expect, join: Vec::new(), replicas: 3, shards: 8 },
+            joins,
+            nodes,
+            wire: Vec::new(),
+            cut: BTreeSet::new(),
+            loss: 0,
+            doubling: 0,
+            delay_ms: 20,
+            confirmations: BTreeMap::new(),
+            founded: Vec::new(),
+            wiped: BTreeSet::new(),
+            names_of_first: Vec::new(),
+        }
+    }
+
+    pub(super) fn start(&mut self, at: usize) {
+        let wanted = Wanted { join: self.joins[at].clone(), ..self.wanted.clone() };
+        self.start_with(at, wanted);
+    }
+
+    pub(super) fn start_with(&mut self, at: usize, wanted: Wanted) {
+        let mut drawn = Drawn { cluster: ClusterId::default(), token_key: [0; 32] };
+        for byte in drawn.cluster.0.iter_mut().chain(&mut drawn.token_key) {
+            *byte = self.random.next() as u8;
+        }
+        let node = &mut self.nodes[at];
+        // The stored set goes through its bytes, as on a real disk.
+        let stored = node.stored.as_ref().map(|stored| StoredFounding::decode(&stored.encode()).unwrap());
+        let me = founder(node.id, &node.address);
+        node.running = node.joined.is_none().then(|| Founding::new(me, wanted, drawn, stored));
+        node.is_up = true;
+        node.joining = None;
+        node.storing = None;
+        node.founded = None;
+        node.refused = None;
+        node.waiting.clear();
+        node.waiting_said_ms.clear();
+    }
+
+    pub(super) fn crash(&mut self, at: usize) {
+        let becomes_durable = self.random.percent(50);
+        if let Some(storing) = self.nodes[at].storing.take()
+            && becomes_durable
+        {
+            self.make_durable(at, storing);
+        }
+        let node = &mut self.nodes[at];
+        (node.running, node.joining, node.is_up) = (None, None, false);
+    }
+
+    pub(super) fn wipe(&mut self, at: usize) {
+        self.crash(at);
+        let fresh = u128::from(self.random.next());
+        let node = &mut self.nodes[at];
+        self.wiped.insert(std::mem::replace(&mut node.id, fresh));
+        (node.stored, node.founded, node.joined) = (None, None, None);
+    }
+
+    fn make_durable(&mut self, at: usize, what: StoredFounding) {
+        let node = &mut self.nodes[at];
+        let former = self.confirmations.insert(node.id, what.set.clone());
+        assert!(former.is_none_or(|former| former == what.set), "one data folder confirmed two sets");
+        assert_eq!(
+            what.set.member(node.id),
+            Some(&founder(node.id, &node.address)),
+            "confirmed a set without itself"
+        );
+        node.stored = Some(what);
+    }
+
+    pub(super) fn step(&mut self, at: usize, input: Input) {
+        let now = Mono(self.now_ms * 1_000_000);
+        if let Input::Message(message) = &input
+            && self.answer_as_member(at, message)
+        {
+            return;
+        }
+        if self.nodes[at].joining.is_some() {
+            return self.step_joining(at, now, input);
+        }
+        let Some(running) = &mut self.nodes[at].running else { return };
+        running.step(now, input);
+        while let Some(output) = self.nodes[at].running.as_mut().and_then(Founding::drain) {
+            assert!(self.nodes[at].refused.is_none(), "said something after it refused");
+            match output {
+                Output::Send { to, message } => self.post(at, to, &message),
+                Output::Store(what) => {
+                    assert!(self.nodes[at].storing.is_none(), "two things to store at once");
+                    self.nodes[at].storing = Some(what);
+                }
+                Output::Founded(set) => self.judge_founded(at, set),
+                Output::Join(addresses) => {
+                    let node = &mut self.nodes[at];
+                    assert!(node.founded.is_none() && !self.founded.is_empty(), "nothing to join");
+                    assert_eq!(node.running.take().unwrap().drain(), None);
+                    node.joining = Some(Joining::new(founder(node.id, &node.address), addresses));
+                }
+                Output::Waiting(sentence) => {
+                    assert!(sentence.ends_with('.') && sentence != self.nodes[at].waiting);
+                    self.nodes[at].waiting = sentence;
+                    let now_ms = self.now_ms;
+                    let said = &mut self.nodes[at].waiting_said_ms;
+                    assert!(
+                        said.last().is_none_or(|last| now_ms - last >= 1_000),
+                        "talks more than once a second"
+                    );
+                    said.push(now_ms);
+                }
+                Output::Refused(why) => {
+                    assert!(self.nodes[at].founded.is_none(), "refused after it had founded: {why}");
+                    self.nodes[at].refused = Some(why);
+                }
+            }
+        }
+    }
+
+    /// Answers as a serving node does. Returns false if the message is for the founding round.
+    fn answer_as_member(&mut self, at: usize, message: &FoundingMessage) -> bool {
+        let node = &self.nodes[at];
+        let Some(set) = node.cluster().filter(|_| node.is_up).cloned() else { return false };
+        let (me, to) = (founder(node.id, &node.address), message.founder.peer.clone());
+        let is_for_round = node.running.is_some() && set.member(message.founder.id).is_some();
+        let answer = if message.stage == Stage::Joining {
+            let (node, index, directory) = (NodeId(99), LogIndex(1), Default::default());
+            FoundingMessage::about_joining(me, to.clone(), Stage::Welcome { set, node, index, directory })
+        } else if message.stage.is_bootstrapping() && !is_for_round {
+            FoundingMessage::cluster_exists(me, to.clone(), &set)
+        } else {
+            return false;
+        };
+        self.post(at, to, &answer);
+        true
+    }
+
+    fn step_joining(&mut self, at: usize, now: Mono, input: Input) {
+        let message = if let Input::Message(message) = input { Some(message) } else { None };
+        for output in self.nodes[at].joining.as_mut().unwrap().step(now, message) {
+            match output {
+                Joined::Send { to, message } => self.post(at, to, &message),
+                Joined::Waiting(sentence) => self.nodes[at].waiting = sentence,
+                Joined::Welcome(welcome) => {
+                    let node = &mut self.nodes[at];
+                    let is_founder = self.founded.iter().any(|set| set.member(node.id).is_some());
+                    assert!(!is_founder, "a founder has joined as a new node");
+                    (node.joining, node.joined) = (None, Some(welcome.set));
+                }
+            }
+        }
+    }
+
+    /// Safety: every member confirmed it, durably, and no data folder is in two founded sets.
+    fn judge_founded(&mut self, at: usize, set: FoundingSet) {
+        assert_eq!(
+            self.nodes[at].stored,
+            Some(StoredFounding { set: set.clone(), founded: true }),
+            "founded, but not on disk"
+        );
+        for member in &set.members {
+            assert_eq!(
+                self.confirmations.get(&member.id),
+                Some(&set),
+                "{} is in a set that it never confirmed",
+                member.peer
+            );
+            let has_joined = self.nodes.iter().any(|node| node.id == member.id && node.joined.is_some());
+            assert!(!has_joined, "{} has joined one cluster and founds another", member.peer);
+        }
+        for other in self.founded.iter().filter(|other| **other != set) {
+            let shared = other.members.iter().find(|member| set.member(member.id).is_some());
+            assert!(shared.is_none(), "two founded sets share {shared:?}");
+            let common_address = other.members.iter().any(|a| set.members.iter().any(|b| a.peer == b.peer));
+            assert!(common_address || self.nodes.len() >= 2 * self.wanted.expect, "two clusters");
+        }
+        self.nodes[at].founded = Some(set.clone());
+        if !self.founded.contains(&set) {
+            self.founded.push(set);
+        }
+    }
+
+    fn post(&mut self, from: usize, to: Address, message: &FoundingMessage) {
+        let bytes = message.encode();
+        assert_eq!(FoundingMessage::decode(&bytes).as_ref(), Ok(message));
+        if self.random.percent(self.loss) {
+            return;
+        }
+        for _ in 0..=u64::from(self.random.percent(self.doubling)) {
+            let due = self.now_ms + 1 + self.random.below(self.delay_ms);
+            self.wire.push((due, from, to.clone(), bytes.to_vec()));
+        }
+    }
+
+    fn node_at(&self, address: &Address) -> Option<usize> {
+        if self.names_of_first.contains(address) {
+            return Some(0);
+        }
+        self.nodes.iter().position(|node| node.address == *address)
+    }
+
+    /// A tenth of a second for all nodes.
+    pub(super) fn tick(&mut self) {
+        self.now_ms += TICK_MS;
+        let now_ms = self.now_ms;
+        let (mut due, rest): (Vec<_>, Vec<_>) =
+            std::mem::take(&mut self.wire).into_iter().partition(|m| m.0 <= now_ms);
+        self.wire = rest;
+        due.sort_by_key(|message| message.0);
+        for (_, from, to, bytes) in due {
+            let Some(to) = self.node_at(&to) else { continue };
+            if !self.cut.contains(&(from, to)) {
+                self.step(to, Input::Message(FoundingMessage::decode(&bytes).unwrap()));
+            }
+        }
+        for at in 0..self.nodes.len() {
+            self.step(at, Input::Tick);
+            if self.nodes[at].running.is_some()
+                && self.random.percent(70)
+                && let Some(what) = self.nodes[at].storing.take()
+            {
+                self.make_durable(at, what);
+                self.step(at, Input::Stored);
+            }
+        }
+    }
+
+    pub(super) fn run(&mut self, ticks: usize) {
+        for _ in 0..ticks {
+            self.tick();
+        }
+    }
+
+    pub(super) fn start_all(&mut self) {
+        for at in 0..self.nodes.len() {
+            self.start(at);
+        }
+    }
+
+    pub(super) fn hurt(&mut self, wipes: bool) {
+        let count = self.nodes.len() as u64;
+        let at = self.random.below(count) as usize;
+        match self.random.below(100) {
+            0..=5 => self.crash(at),
+            6..=15 if !self.nodes[at].is_up => self.start(at),
+            16..=17 if wipes => self.wipe(at),
+            18..=22 => {
+                let other = self.random.below(count) as usize;
+                self.cut.insert((at, other));
+            }
+            23..=27 => {
+                self.cut.pop_first();
+            }
+            28 => self.cut.clear(),
+            _ => {}
+        }
+    }
+
+    pub(super) fn heal(&mut self) {
+        self.cut.clear();
+        (self.loss, self.doubling, self.delay_ms) = (0, 0, 20);
+        for at in 0..self.nodes.len() {
+            if !self.nodes[at].is_up {
+                self.start(at);
+            }
+        }
+    }
+
+    /// Restarts the nodes that have stopped, or are still trying to join.
+    pub(super) fn restart_outsiders(&mut self) {
+        for at in 0..self.nodes.len() {
+            if self.nodes[at].refused.is_some() || self.nodes[at].joining.is_some() {
+                self.start(at);
+            }
+        }
+    }
+
+    /// A node's confirmed set needs a disk that is gone.
+    pub(super) fn is_stuck(&self) -> bool {
+        let live = self.nodes.iter().filter_map(|node| node.stored.as_ref());
+        live.into_iter().any(|stored| stored.set.members.iter().any(|member| self.wiped.contains(&member.id)))
+    }
+}

@@ -1,0 +1,26 @@
+//! Finds out which node listens at a peer address, for the checks before a start (`preflight`).
+//!
+//! The handshake of a passing connection already names the other side's cluster and node. So a
+//! probe sends no message, and works with nodes of earlier versions.
+
+use super::Links;
+use directory::Address;
+use directory::founding::Probe;
+use proto::time::Mono;
+
+impl Links {
+    /// The current state of the connection to an address. The first call opens it.
+    pub(crate) fn probe(&mut self, address: &Address, now: Mono) -> Probe {
+        let own_start = self.me.start;
+        let Some(outgoing) = self.passing(address, now) else { return Probe::Unreachable };
+        match outgoing.peer.as_ref().filter(|_| outgoing.link.is_up()) {
+            Some(hello) if hello.start == own_start => Probe::Itself,
+            Some(hello) => {
+                hello.cluster.map_or(Probe::Empty, |cluster| Probe::Member { cluster, node: hello.node })
+            }
+            None if outgoing.link.is_refused() => Probe::Closed,
+            None if outgoing.link.has_failed() => Probe::Unreachable,
+            None => Probe::Pending,
+        }
+    }
+}

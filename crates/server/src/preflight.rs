@@ -1,0 +1,83 @@
+//! Checks that keep a data directory from serving as a second cluster. They run before the start is
+//! recorded in it.
+//!
+//! * A restored node checks the nodes of `--join` (`directory::founding` decides).
+//! * A member whose peer address has changed checks that its original is not running at the old
+//!   one. The other members reject a single copy, but copies of all members accept each other.
+
+use crate::body::Body;
+use crate::config::Config;
+use crate::disk::FolderDisk;
+use crate::founding::{self, Deed, before_serving};
+use crate::links::Me;
+use crate::refusal::Refusal;
+use directory::DirectoryState;
+use directory::founding::{Checked, FoundingSet, Probe, RestoreCheck};
+use storage::disk::{Disk, DiskError};
+use storage::identity::Identity;
+
+/// Exists from a failed check of a restored node until a check passes.
+const CONFLICT_FILE: &str = "restore-conflict";
+
+/// Runs until a restored node may serve. `set` has this node as its only member.
+pub(crate) fn restored(
+    body: &mut Body,
+    config: &Config,
+    disk: &mut FolderDisk,
+    identity: &Identity,
+    set: &FoundingSet,
+) -> Result<(), Refusal> {
+    let failed = |error: DiskError| Refusal::new(format!("the node cannot start: {error}"));
+    let had_conflict = disk.len_bytes(CONFLICT_FILE).map_err(failed)?.is_some();
+    // Other restored nodes must see in the handshake that this one has data.
+    let (cluster, start) = (Some(identity.cluster), crate::random::number());
+    body.links.set_me(Me { cluster, node: identity.node, start, ..Me::default() });
+    let me = set.members[0].clone();
+    let mut check = RestoreCheck::new(me, set.clone(), &config.join, config.bootstrap_expect, had_conflict);
+    before_serving(
+        body,
+        "this restored node is checking the nodes of --join",
+        false,
+        |links, now, message| {
+            let outputs = check.step(now, message.as_ref(), |address| links.probe(address, now));
+            let deed = |output| match output {
+                Checked::Send { to, message } => Ok(Deed::Send(to, message)),
+                Checked::Waiting(reason) => Ok(Deed::Wait(reason)),
+                Checked::Passed => Ok(Deed::End(())),
+                Checked::Conflict(error) => {
+                    founding::replace(disk, CONFLICT_FILE, b"").map_err(failed)?;
+                    Err(Refusal::new(error))
+                }
+            };
+            outputs.into_iter().map(deed).collect()
+        },
+    )?;
+    disk.remove(CONFLICT_FILE).map_err(failed)
+}
+
+/// Fails if this member has a new peer address and still answers at the old one.
+pub(crate) fn moved(
+    body: &mut Body,
+    config: &Config,
+    identity: &Identity,
+    directory: &DirectoryState,
+) -> Result<(), Refusal> {
+    let [own, ..] = config.advertised();
+    let Some(old) = directory.members.get(&identity.node).map(|member| &member.peer) else { return Ok(()) };
+    if *old == own || directory.members.len() == 1 {
+        return Ok(());
+    }
+    // Without a cluster in the handshake, no member takes this process for the real node.
+    body.links.set_me(Me { start: crate::random::number(), ..Me::default() });
+    before_serving(body, "this node is checking its previous address", false, |links, now, _| {
+        match links.probe(old, now) {
+            Probe::Pending => Ok(Vec::new()),
+            Probe::Member { cluster, node } if (cluster, node) == (identity.cluster, identity.node) => {
+                Err(Refusal::new(format!(
+                    "node {node} is already running at {old}, so this data directory is a copy; a copy must not run beside its original. To clone a cluster, use `quartet backup` and `quartet restore`"
+                )))
+            }
+            _ => Ok(vec![Deed::End(())]),
+        }
+    })
+}
