@@ -30,6 +30,11 @@ pub fn histories(bytes: &[u8]) {
     assert_eq!(report.to_string(), told);
 }
 
+/// Configuration files of `quartet start`.
+pub fn config_files(bytes: &[u8]) {
+    cli::fuzz_entry::config_file(bytes);
+}
+
 /// Lines of requests, entries of a cart, and the file that keeps a cart's session.
 pub fn request_files(bytes: &[u8]) {
     cli::fuzz_entry::request_file(bytes);

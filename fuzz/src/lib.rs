@@ -63,6 +63,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "snapshot_pieces", run: disk::snapshot_pieces, rounds: 480_000, longest_bytes: 8192 },
     Target { name: "identity_files", run: disk::identity_files, rounds: 480_000, longest_bytes: 4096 },
     Target { name: "histories", run: files::histories, rounds: 120_000, longest_bytes: 4096 },
+    Target { name: "config_files", run: files::config_files, rounds: 10_000, longest_bytes: 1024 },
     Target { name: "request_files", run: files::request_files, rounds: 320_000, longest_bytes: 2048 },
     Target { name: "import_files", run: files::import_files, rounds: 20_000, longest_bytes: 4096 },
     Target { name: "lua_scripts", run: lua::lua_scripts, rounds: 1_000, longest_bytes: 512 },

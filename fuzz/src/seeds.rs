@@ -44,6 +44,10 @@ pub fn of(target: &str) -> Vec<Vec<u8>> {
         "snapshot_pieces" => vec![disk::pieces()],
         "identity_files" => vec![disk::sound_identity()],
         "histories" => histories(),
+        "config_files" => lines(&[
+            "# a node\r\ndata = ~/d # fast\r\njoin = a:1, [::1]:2\r\nshards = 1_0\r\n",
+            "zone = \"a\"\njoin = [ # peers\n  \"a:1\",\n]\ndata = \"\"\"\nd\"\"\"\n",
+        ]),
         "request_files" => request_files(),
         "import_files" => import_files(),
         "lua_scripts" => crate::lua::seeds(),

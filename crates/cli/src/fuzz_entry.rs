@@ -18,3 +18,8 @@ pub fn cart(bytes: &[u8]) {
 pub fn import_file(bytes: &[u8]) {
     crate::import::read_all(bytes);
 }
+
+/// Reads a configuration file as `start --config` does.
+pub fn config_file(bytes: &[u8]) {
+    crate::arguments::config_file::read_all(bytes);
+}

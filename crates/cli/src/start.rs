@@ -3,6 +3,7 @@
 use crate::arguments::Start;
 use crate::dev;
 use crate::exit::{Exit, Failure};
+use crate::output;
 use crate::secret::{self, CLUSTER_SECRET, REQUIREPASS, from_file_or_environment};
 use directory::Address;
 use server::config::Config;
@@ -16,7 +17,11 @@ pub(crate) fn run(arguments: &Start) -> Result<Exit, Failure> {
     observe::logging::to_stderr();
     secret::warn_of_empty(arguments.requirepass_file.as_deref(), REQUIREPASS);
     secret::warn_of_empty(arguments.cluster_secret_file.as_deref(), CLUSTER_SECRET);
+    for warning in &arguments.sources.warnings {
+        output::say(format_args!("quartet: {warning}"));
+    }
     let config = config(arguments)?;
+    config.check().map_err(|error| Failure::bad_input(arguments.sources.locate(&error.to_string())))?;
     match server::run(config) {
         Ok(()) => Ok(Exit::Done),
         Err(refusal) if refusal.starts_again() => Err(again(&refusal)),
@@ -38,7 +43,7 @@ fn config(arguments: &Start) -> Result<Config, Failure> {
     let secret = |file: &Option<std::path::PathBuf>, name| {
         from_file_or_environment(file.as_deref(), name).map(|secret| secret.map(String::into_bytes))
     };
-    let join = arguments.join.iter().map(|address| address.parse::<Address>());
+    let join = arguments.join.iter().map(|address| address.trim().parse::<Address>());
     let join =
         join.collect::<Result<_, _>>().map_err(|error| Failure::bad_input(format!("--join: {error}")))?;
     let mut config = Config::new(arguments.data.clone());
@@ -63,5 +68,7 @@ fn config(arguments: &Start) -> Result<Config, Failure> {
     config.memory_limit_bytes = arguments.memory_limit;
     config.script_budget = arguments.script_budget;
     config.allow_faults = arguments.allow_faults;
+    config.stop_delay = arguments.stop_delay;
+    config.wait_if_left = arguments.wait_if_left;
     Ok(config)
 }

@@ -38,19 +38,38 @@ pub(crate) fn seconds(text: &str) -> Result<Duration, String> {
         .ok_or_else(|| "write a time such as 500ms, 10s, 5m, 2h or 7d".to_owned())
 }
 
-/// Reads a size such as `512m`.
+/// Reads a delay, which may be zero. A bare number counts seconds.
+pub(crate) fn delay(text: &str) -> Result<Duration, String> {
+    if matches!(text.trim(), "0" | "0s" | "0ms") {
+        return Ok(Duration::ZERO);
+    }
+    Spans { most_ms: MAX_DEADLINE_MS, ..SECONDS }
+        .read(text)
+        .map(Duration::from_millis)
+        .ok_or_else(|| format!("write a time such as 500ms or 5s, at most {}s", MAX_DEADLINE_MS / 1_000))
+}
+
+/// Reads a size such as `512m`, `2Gi` or `1.5 GB`. Every unit is a power of 1,024.
 pub(crate) fn bytes(text: &str) -> Result<u64, String> {
-    let lower = text.to_ascii_lowercase();
-    let lower = lower.strip_suffix('b').unwrap_or(&lower);
-    let (digits, factor) = match lower.as_bytes().last() {
-        Some(b'k') => (&lower[..lower.len() - 1], 1 << 10),
-        Some(b'm') => (&lower[..lower.len() - 1], 1 << 20),
-        Some(b'g') => (&lower[..lower.len() - 1], 1 << 30),
-        _ => (lower, 1),
+    let invalid = || "write a size such as 512m, 2Gi or 1.5GB".to_owned();
+    let lower = text.trim().to_ascii_lowercase();
+    let (number, unit) = lower.split_at(lower.find(|c: char| c.is_ascii_alphabetic()).unwrap_or(lower.len()));
+    let shift = match unit.strip_suffix('b').unwrap_or(unit) {
+        "" => 0,
+        "k" | "ki" => 10,
+        "m" | "mi" => 20,
+        "g" | "gi" => 30,
+        "t" | "ti" => 40,
+        _ => return Err(invalid()),
     };
-    let number =
-        digits.parse::<u64>().map_err(|error| format!("{error}; write a number of bytes such as 512m"))?;
-    number.checked_mul(factor).ok_or_else(|| "more bytes than there are".to_owned())
+    let (whole, fraction) = number.trim_end().split_once('.').unwrap_or((number.trim_end(), ""));
+    // Three decimals could be a thousands separator.
+    if fraction.len() > 2 || (shift == 0 && !fraction.is_empty()) {
+        return Err(invalid());
+    }
+    let digits: u64 = format!("{whole}{fraction}").parse().map_err(|_| invalid())?;
+    let size = (u128::from(digits) << shift) / 10u128.pow(fraction.len() as u32);
+    u64::try_from(size).map_err(|_| "the size is too large".to_owned())
 }
 
 #[cfg(test)]
@@ -85,8 +104,19 @@ mod tests {
         assert_eq!(bytes("17"), Ok(17));
         assert_eq!(bytes("512m"), Ok(512 << 20));
         assert_eq!(bytes("2GB"), Ok(2 << 30));
-        assert!(bytes("m").is_err());
-        assert!(bytes("99999999999g").is_err());
+        for same in ["2Gi", "2GiB", "2 GiB", "2048Mi", "2.0g"] {
+            assert_eq!(bytes(same), Ok(2 << 30), "{same}");
+        }
+        assert_eq!((bytes("1.5Gi"), bytes("1Ti")), (Ok(3 << 29), Ok(1 << 40)));
+        for bad in ["", "m", "99999999999g", "1.5", "1.500m", "1,5g", "-1g", "2ib", "2e9", "2 g b"] {
+            assert!(bytes(bad).is_err(), "{bad}");
+        }
+    }
+
+    #[test]
+    fn a_delay_may_be_zero_and_is_bounded() {
+        assert_eq!((delay("0"), delay("5")), (Ok(Duration::ZERO), Ok(Duration::from_secs(5))));
+        assert!(delay("1h").unwrap_err().contains("at most 600s"));
     }
 
     #[test]

@@ -12,7 +12,8 @@ pub(super) const START: &str = r"Examples:
       --cluster-secret-file /etc/quartet/secret --bootstrap-expect 3 \
       --join 10.0.0.1:7201,10.0.0.2:7201,10.0.0.3:7201
       The same on each of three machines, with its own --listen: a cluster
-      of three, once they have found each other.
+      of three, once they have found each other. Further nodes, and nodes
+      with a new disk, join it with the same options.
 
   quartet start --data /var/lib/quartet --listen 10.0.0.4 \
       --cluster-secret-file /etc/quartet/secret --join 10.0.0.1:7201

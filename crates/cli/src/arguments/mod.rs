@@ -4,6 +4,7 @@
 //! has the text below the options.
 
 mod bench;
+pub(crate) mod config_file;
 mod examples;
 mod given;
 mod members;
@@ -13,14 +14,14 @@ use crate::access::{Access, Promise, Safety};
 use crate::exit;
 use crate::import::Import;
 use crate::run::Run;
-use crate::values::{bytes, level_port, milliseconds, seconds};
+use crate::values::{bytes, delay, level_port, milliseconds, seconds};
 use clap::error::{ContextKind, ContextValue};
 use clap::{Args, CommandFactory, Parser, Subcommand, ValueEnum};
 use clap_complete::Shell;
 use client::Session;
 use directory::Address;
 use proto::level::Ladder;
-use proto::limits::MAX_SHARDS;
+use proto::limits::{MAX_REPLICAS, MAX_SHARDS};
 use std::ffi::OsString;
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
@@ -60,9 +61,13 @@ const OTHER_NAMES: [(&str, &str); 14] = [
 /// The process's arguments. Help and usage errors are printed here, and end the process, the latter
 /// with 2.
 pub(crate) fn parse() -> Arguments {
-    let said = given::all(std::env::args_os().collect(), |name| std::env::var_os(name));
-    let said = said.unwrap_or_else(|why| usage::invalid(Arguments::command(), &why).exit());
-    usage::parse(&said).unwrap_or_else(|error| with_tip(error).exit())
+    let given = given::all(std::env::args_os().collect(), |name| std::env::var_os(name));
+    let given = given.unwrap_or_else(|why| usage::invalid(Arguments::command(), &why).exit());
+    let mut arguments: Arguments = usage::parse(&given.words).unwrap_or_else(|error| with_tip(error).exit());
+    if let Command::Start(start) = &mut arguments.command {
+        start.sources = given.sources;
+    }
+    arguments
 }
 
 /// Names the command that was meant, if what was said is another tool's word for it.
@@ -197,8 +202,8 @@ pub(crate) struct Rebuild {
 
 #[derive(Debug, Args)]
 pub(crate) struct Start {
-    /// A file with these options, a line `name = value` each; what the command line says wins, and
-    /// variables such as QUARTET_PEER_PORT come last
+    /// A file with these options, as `name = value` lines or TOML. The command line overrides the
+    /// file, and the file overrides variables such as QUARTET_PEER_PORT
     #[arg(long, value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,
     /// The folder of this node's data; made if it is missing
@@ -241,7 +246,7 @@ pub(crate) struct Start {
     /// form one with; may name this node itself
     #[arg(long, value_name = "HOST:PORT,…", value_delimiter = ',')]
     pub(crate) join: Vec<String>,
-    /// Form a cluster when so many nodes have found each other
+    /// Bootstrap a cluster once this many nodes have found each other, or join it if it exists
     #[arg(long, value_name = "N")]
     pub(crate) bootstrap_expect: Option<usize>,
     /// Copies of each shard; chosen when the cluster forms, and kept [default: 3; fewer while there
@@ -259,7 +264,7 @@ pub(crate) struct Start {
     /// ones
     #[arg(long, value_name = "NAME")]
     pub(crate) zone: Option<String>,
-    /// Refuse writes that grow the data beyond so many bytes (suffixes k, m, g) [default: no limit]
+    /// Refuse writes that grow the data beyond this size, such as 512m or 2Gi [default: no limit]
     #[arg(long, value_name = "BYTES", value_parser = bytes)]
     pub(crate) memory_limit: Option<u64>,
     /// The work that one script may do, in units of one Lua instruction
@@ -273,6 +278,13 @@ pub(crate) struct Start {
     /// QUARTET_CLUSTER_SECRET]
     #[arg(long, value_name = "FILE")]
     pub(crate) cluster_secret_file: Option<PathBuf>,
+    /// After SIGTERM, keep serving for this long while /readyz answers 503, so that load balancers
+    /// can react
+    #[arg(long, value_name = "TIME", default_value = "0s", value_parser = delay)]
+    pub(crate) stop_delay: Duration,
+    /// If this node has already left its cluster, wait without serving instead of exiting with 2
+    #[arg(long)]
+    pub(crate) wait_if_left: bool,
     /// Let every client cut this node's links and halt it (`quartet fault`); for trying things out
     /// only
     #[arg(long)]
@@ -280,6 +292,8 @@ pub(crate) struct Start {
     /// End when the process with this id, which must be the parent, ends (`dev` says this)
     #[arg(long, value_name = "PID", hide = true)]
     pub(crate) exit_with_parent: Option<u32>,
+    #[arg(skip)]
+    pub(crate) sources: given::Sources,
 }
 
 #[derive(Debug, Args)]
@@ -293,6 +307,12 @@ pub(crate) struct Dev {
     /// The first node's RESP port [default: 7001, or the folder's]
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..=65_000))]
     pub(crate) port: Option<u16>,
+    /// The number of shards of a new cluster [default: 32]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=i64::from(MAX_SHARDS)))]
+    pub(crate) shards: Option<u32>,
+    /// The number of replicas of each shard of a new cluster [default: 3]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=MAX_REPLICAS as i64))]
+    pub(crate) replicas: Option<u32>,
     /// At which level, or ladder, an HTTP request is tried that names none, as in
     /// "linearizable;300ms, eventual" [default: linearizable]
     #[arg(long, value_name = "LADDER")]

@@ -113,6 +113,20 @@ pub(super) fn plan(arguments: &Dev) -> Result<Plan, Failure> {
     if let Some(units) = arguments.script_budget {
         plan.flags.extend(["--script-budget".into(), units.to_string().into()]);
     }
+    let stored = plan.node_plans().iter().find_map(|node| server::stored_layout(&node.data));
+    for (flag, wanted, stored) in [
+        ("--shards", arguments.shards, stored.map(|layout| layout.shards)),
+        ("--replicas", arguments.replicas, stored.map(|layout| layout.replicas)),
+    ] {
+        let Some(wanted) = wanted else { continue };
+        if let Some(stored) = stored.filter(|stored| *stored != wanted) {
+            return Err(Failure::bad_input(format!(
+                "{} holds a cluster with {flag} {stored}: omit {flag}, or choose another directory with --data",
+                arguments.data.display()
+            )));
+        }
+        plan.flags.extend([flag.into(), wanted.to_string().into()]);
+    }
     plan.verbose = arguments.verbose;
     Ok(plan)
 }

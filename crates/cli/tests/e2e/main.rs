@@ -37,6 +37,7 @@ mod http;
 mod hurt;
 mod hurt_disks;
 mod levels;
+mod lifecycle;
 mod lost_majority;
 mod members;
 mod one_address;

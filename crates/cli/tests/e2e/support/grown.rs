@@ -34,9 +34,14 @@ impl Grown {
         self.folder.path().join(node.to_string())
     }
 
+    /// The command that starts a node.
+    pub(crate) fn command(&self, node: u16, more: &[&str]) -> Command {
+        start(&self.data(node), self.ports.base + node, more)
+    }
+
     /// Starts a node.
     pub(crate) fn spawn(&self, node: u16, more: &[&str]) -> Node {
-        Node(start(&self.data(node), self.ports.base + node, more).spawn().expect("the node starts"))
+        Node(self.command(node, more).spawn().expect("the node starts"))
     }
 
     /// Starts a node that joins the cluster of node 0, or of another.

@@ -1,0 +1,247 @@
+//! Options of `quartet start` from a configuration file or the environment.
+//!
+//! The command line overrides the file of `--config`, which overrides the environment. There,
+//! `--peer-port` is `QUARTET_PEER_PORT`. Each value is checked here by its option's own parser, so
+//! that an error can name the file and line, or the variable.
+//!
+//! Not here: the syntax of the file (`config_file`), and secrets, which have files and variables of
+//! their own (`secret`).
+
+#[cfg(test)]
+mod tests;
+
+use super::Arguments;
+use super::config_file::{self, Setting, Written};
+use clap::{Arg, ArgAction, CommandFactory};
+use directory::Address;
+use proto::printable::redact_url;
+use std::error::Error;
+use std::ffi::OsString;
+use std::path::Path;
+
+const START: &str = "start";
+const CONFIG: &str = "--config";
+const DATA: &str = "data";
+const JOIN: &str = "join";
+/// Kubernetes and Docker set `NAME_PORT` to such a URL for every service called `NAME`.
+const SERVICE_LINKS: [&str; 3] = ["tcp://", "udp://", "sctp://"];
+
+/// A complete command line.
+#[derive(Debug)]
+pub(super) struct Given {
+    pub(super) words: Vec<OsString>,
+    pub(super) sources: Sources,
+}
+
+/// Where the options came from that were not on the command line.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Sources {
+    /// The name of each option, and its file and line or its variable.
+    places: Vec<(String, String)>,
+    /// About variables that were ignored.
+    pub(crate) warnings: Vec<String>,
+}
+
+impl Sources {
+    /// Prefixes an error with the source of the option that it begins with.
+    pub(crate) fn locate(&self, error: &str) -> String {
+        let option = error.strip_prefix("--").and_then(|rest| rest.split([' ', ':', ',']).next());
+        match option.and_then(|name| self.place(name)) {
+            Some(place) => format!("{place}: {error}"),
+            None => error.to_owned(),
+        }
+    }
+
+    fn place(&self, name: &str) -> Option<&str> {
+        self.places.iter().find(|(known, _)| known == name).map(|(_, place)| place.as_str())
+    }
+}
+
+/// The process's arguments, completed from the configuration file and the environment.
+pub(super) fn all(
+    mut said: Vec<OsString>,
+    variable: impl Fn(&str) -> Option<OsString>,
+) -> Result<Given, String> {
+    let mut sources = Sources::default();
+    let is_started_by_dev = said.iter().any(|word| word == "--exit-with-parent");
+    if said.get(1).is_none_or(|command| command != START) || is_started_by_dev {
+        return Ok(Given { words: said, sources });
+    }
+    let options = StartOption::all();
+    let mut added = Vec::new();
+    if let Some(file) = config_path(&said) {
+        let file = Path::new(&file);
+        let bytes = std::fs::read(file).map_err(|error| format!("{}: {error}", file.display()))?;
+        let place = |line: usize| format!("{} line {line}", file.display());
+        let settings = config_file::parse(&bytes).map_err(|(line, why)| format!("{}: {why}", place(line)))?;
+        for setting in &settings {
+            let (name, place) = (&setting.name, place(setting.line));
+            let located = |why: String| format!("{place}: {why}");
+            let option = options.iter().find(|option| option.name == *name).ok_or_else(|| {
+                located(format!("`quartet start` has no option --{name}; `quartet start --help` lists them"))
+            })?;
+            if option.is_in(&said) {
+                continue;
+            }
+            if let Some(first) = sources.place(name).filter(|_| !option.is_list()) {
+                return Err(located(format!("{name} is already set in {first}; remove one of the two")));
+            }
+            for value in option.values(setting, variable("HOME")).map_err(located)? {
+                if name == DATA {
+                    check_legacy_data(&bytes, &value).map_err(located)?;
+                }
+                added.extend(option.words(&value).map_err(located)?);
+            }
+            sources.places.push((name.clone(), place));
+        }
+    }
+    for option in options.iter().filter(|option| !option.is_in(&said)) {
+        let name = format!("QUARTET_{}", option.name.to_uppercase().replace('-', "_"));
+        let value =
+            variable(&name).filter(|value| !value.is_empty() && sources.place(&option.name).is_none());
+        let Some(value) = value else { continue };
+        let value = value.into_string().map_err(|_| format!("{name} is not valid UTF-8"))?;
+        if name.ends_with("_PORT") && SERVICE_LINKS.iter().any(|scheme| value.starts_with(scheme)) {
+            sources.warnings.push(format!(
+                "ignoring {name}: it holds the URL of a Kubernetes or Docker service, not a port number"
+            ));
+            continue;
+        }
+        added.extend(option.words(&value).map_err(|why| format!("{name}: {why}"))?);
+        sources.places.push((option.name.clone(), name));
+    }
+    said.splice(2..2, added);
+    Ok(Given { words: said, sources })
+}
+
+fn config_path(said: &[OsString]) -> Option<OsString> {
+    let at = said.iter().position(|word| word == CONFIG);
+    let joined = || said.iter().find_map(|word| word.to_str()?.strip_prefix("--config=").map(OsString::from));
+    at.and_then(|at| said.get(at + 1).cloned()).or_else(joined)
+}
+
+/// Earlier releases kept quotes, comments and `~` in the path. If a node has its data there, it
+/// must not start as a new node somewhere else.
+fn check_legacy_data(file: &[u8], data: &str) -> Result<(), String> {
+    let Some(legacy) = config_file::legacy_value(file, DATA).map(Path::new) else { return Ok(()) };
+    let has_data = ["identity", "founding"].iter().any(|name| legacy.join(name).exists());
+    if !has_data || legacy.canonicalize().ok() == Path::new(data).canonicalize().ok() {
+        return Ok(());
+    }
+    let absolute = |path: &Path| std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
+    Err(format!(
+        "this line means the data directory `{}`, but earlier releases read it as `{}`, which holds a node's data. Move that directory to the first path, or set data to its absolute path in single quotes",
+        absolute(Path::new(data)).display(),
+        absolute(legacy).display()
+    ))
+}
+
+/// An option of `start`.
+struct StartOption {
+    /// Without the leading dashes.
+    name: String,
+    arg: Arg,
+}
+
+impl StartOption {
+    fn all() -> Vec<StartOption> {
+        let command = Arguments::command();
+        let start = command.find_subcommand(START).expect("there is that command");
+        let visible = start.get_arguments().filter(|arg| !arg.is_hide_set());
+        let named = visible
+            .filter_map(|arg| Some(StartOption { name: arg.get_long()?.to_owned(), arg: arg.clone() }));
+        named.filter(|option| option.name != "config" && option.name != "help").collect()
+    }
+
+    fn is_in(&self, words: &[OsString]) -> bool {
+        let option = format!("--{}", self.name);
+        let mut rests =
+            words.iter().filter_map(|word| word.as_encoded_bytes().strip_prefix(option.as_bytes()));
+        rests.any(|rest| rest.is_empty() || rest.starts_with(b"="))
+    }
+
+    fn is_list(&self) -> bool {
+        matches!(self.arg.get_action(), ArgAction::Append)
+    }
+
+    fn takes(&self, kinds: &[&str]) -> bool {
+        self.arg.get_value_names().unwrap_or_default().iter().any(|name| kinds.contains(&name.as_str()))
+    }
+
+    /// The values of a setting, without quotes and comments, and with `~` expanded in a path.
+    fn values(&self, setting: &Setting, home: Option<OsString>) -> Result<Vec<String>, String> {
+        let is_path = self.takes(&["DIR", "FILE"]);
+        let value = match &setting.value {
+            Written::List(items) if self.is_list() => return Ok(items.clone()),
+            Written::List(_) => return Err(format!("{} takes one value, not an array", self.name)),
+            Written::Quoted(text) | Written::Literal(text) => text.clone(),
+            Written::Bare(rest) if is_path || self.takes(&["NAME"]) => config_file::bare_text(rest)?,
+            Written::Bare(rest) => config_file::bare_value(rest),
+        };
+        if value.contains(char::REPLACEMENT_CHARACTER) {
+            return Err("the value is not valid UTF-8; save the file in that encoding".to_owned());
+        }
+        if value.contains(|c: char| c.is_control() && c != '\t') {
+            return Err(
+                "the value contains a control character; to keep a backslash, use single quotes".to_owned()
+            );
+        }
+        let has_variable = value.starts_with('$') || value.contains("${");
+        if is_path && has_variable && !matches!(setting.value, Written::Literal(_)) {
+            return Err(
+                "variables are not expanded; write the full path, or use single quotes to keep the `$`"
+                    .to_owned(),
+            );
+        }
+        Ok(vec![if is_path { expand_home(value, home)? } else { value }])
+    }
+
+    /// The words of a command line that give this option a value.
+    fn words(&self, value: &str) -> Result<Vec<OsString>, String> {
+        let name = &self.name;
+        let invalid = |why: String| match redact_url(value) {
+            // The reason may quote a part of the password.
+            shown if shown != value => format!("invalid value '{shown}' for {name}"),
+            _ => format!("invalid value '{value}' for {name}: {why}"),
+        };
+        if matches!(self.arg.get_action(), ArgAction::SetTrue) {
+            return match value.to_ascii_lowercase().as_str() {
+                "true" | "yes" | "on" | "1" => Ok(vec![format!("--{name}").into()]),
+                "false" | "no" | "off" | "0" => Ok(Vec::new()),
+                _ => Err(invalid("write true or false".to_owned())),
+            };
+        }
+        if name == JOIN {
+            let items = value.split(|c: char| c == ',' || c.is_whitespace()).filter(|item| !item.is_empty());
+            let word = |item: &str| match item.parse::<Address>() {
+                Ok(_) => Ok(format!("--{name}={item}").into()),
+                Err(error) => Err(invalid(error.to_string())),
+            };
+            let words: Vec<OsString> = items.map(word).collect::<Result<_, _>>()?;
+            // An unset template variable must not turn a member into a cluster of its own.
+            return if words.is_empty() {
+                Err(invalid("name at least one address".to_owned()))
+            } else {
+                Ok(words)
+            };
+        }
+        let word = format!("--{name}={value}");
+        let alone = clap::Command::new(START).no_binary_name(true).arg(self.arg.clone().env(None));
+        match alone.try_get_matches_from([&word]) {
+            Ok(_) => Ok(vec![word.into()]),
+            Err(_) if value.is_empty() => Err(format!("{name} needs a value")),
+            Err(error) => Err(invalid(error.source().map_or(error.kind().to_string(), ToString::to_string))),
+        }
+    }
+}
+
+fn expand_home(path: String, home: Option<OsString>) -> Result<String, String> {
+    let Some(rest) = path.strip_prefix('~') else { return Ok(path) };
+    if !rest.is_empty() && !rest.starts_with('/') {
+        return Err("`~NAME` is not expanded; write the full path, or begin it with `./`".to_owned());
+    }
+    match home.as_ref().and_then(|home| home.to_str()).filter(|home| !home.is_empty()) {
+        Some(home) => Ok(format!("{home}{rest}")),
+        None => Err("cannot expand `~`, because HOME is not set; write the full path".to_owned()),
+    }
+}
