@@ -6,9 +6,9 @@
 //! Nodes of earlier versions do not know KEEP. They keep one state, and their commands name no
 //! time.
 
-use crate::reach::Member;
 use crate::access::Access;
 use crate::exit::Failure;
+use crate::reach::Member;
 use crate::reply::json_of;
 use crate::view::View;
 use client::Reply;

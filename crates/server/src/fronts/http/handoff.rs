@@ -17,6 +17,7 @@ use proto::error::{ErrorKind, Failure};
 use proto::ids::{ConnectionId, RequestId};
 use proto::limits::MAX_CONNECTIONS;
 use proto::outcome::{Achieved, Outcome};
+use proto::reply::Reply;
 use proto::time::{Mono, Now};
 use std::collections::HashMap;
 use std::sync::Arc;

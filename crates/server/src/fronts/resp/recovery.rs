@@ -159,6 +159,7 @@ mod tests {
             replicas: 3,
             leaving: "no",
             zone: None,
+            replaced_by: None,
             clock_ahead_ms: None,
         };
         states.into_iter().zip(1..).map(member).collect()
