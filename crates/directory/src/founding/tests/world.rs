@@ -403,9 +403,10 @@ impl World {
         }
     }
 
-    /// A node's confirmed set needs a disk that is gone.
+    /// A node has confirmed or joined a set that has lost a disk.
     pub(super) fn is_stuck(&self) -> bool {
-        let live = self.nodes.iter().filter_map(|node| node.stored.as_ref());
-        live.into_iter().any(|stored| stored.set.members.iter().any(|member| self.wiped.contains(&member.id)))
+        let confirmed = self.nodes.iter().filter_map(|node| Some(&node.stored.as_ref()?.set));
+        let mut sets = confirmed.chain(self.nodes.iter().filter_map(|node| node.joined.as_ref()));
+        sets.any(|set| set.members.iter().any(|member| self.wiped.contains(&member.id)))
     }
 }
