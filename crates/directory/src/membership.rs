@@ -176,11 +176,17 @@ impl DirectoryState {
         self.members.contains_key(&node) && !draining.contains(&node) && !removed.contains(&node)
     }
 
-    /// The other members with this member's peer address. Only one process can listen there.
+    /// The members that have a member's peer address, so that one replaces the other. Members with
+    /// replicas of the same group are left out: addresses were only reused after a restart.
     pub fn sharing_address(&self, node: NodeId) -> impl Iterator<Item = NodeId> {
         let address = self.members.get(&node).map(|member| &member.peer);
         let others = self.members.values().filter(move |other| other.node != node);
-        others.filter(move |other| Some(&other.peer) == address).map(|other| other.node)
+        let shares_group = move |other: NodeId| {
+            let mut groups = self.membership.groups.values();
+            groups.any(|group| group.now.on(node).is_some() && group.now.on(other).is_some())
+        };
+        let at_address = others.filter(move |other| Some(&other.peer) == address).map(|other| other.node);
+        at_address.filter(move |other| !shares_group(*other))
     }
 
     /// Whether a member has no replicas, and another member has taken its place at its address. It

@@ -322,6 +322,16 @@ fn a_node_at_a_silent_members_address_gets_exactly_its_replicas() {
 }
 
 #[test]
+fn a_member_that_restarts_at_a_silent_members_address_does_not_replace_it() {
+    let mut state = upgraded(cluster(3, 0, 4));
+    let mut member = state.members[&NodeId(3)].clone();
+    member.peer = state.members[&NodeId(2)].peer.clone();
+    member.incarnation.0 += 1;
+    assert_eq!(state.apply(&Change::MemberStarted { member }), ChangeOutcome::Applied);
+    assert_eq!(plan(&state, &silent(&[2])), []);
+}
+
+#[test]
 fn moves_that_wait_for_a_silent_node_do_not_block_others() {
     let mut state = upgraded(cluster(3, 1, 16));
     let begun = plan(&state, &silent(&[]));

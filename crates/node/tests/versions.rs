@@ -59,6 +59,27 @@ fn restart_with(cluster: &mut Cluster, version: u8) {
 /// Before `Versions::COMPLETED`, a removed node stays a member if a move to it is abandoned. It is
 /// gone, so it never reports which versions it speaks.
 #[test]
+fn a_replaced_node_of_the_old_version_does_not_block_an_upgrade() {
+    // The directory has seven replicas and the shard three, so the eighth node has none.
+    let mut cluster = Cluster::new(8, 1);
+    cluster.ready();
+    cluster.until("all use our version", |cluster| protocols(cluster) == [Versions::OURS.newest; 8]);
+    for at in 0..7 {
+        cluster.kill(at);
+        cluster.speaks[at] = NEXT;
+        cluster.start(at);
+        cluster.ready();
+    }
+    cluster.kill(7);
+    let members = &directory(&cluster).members;
+    let mut member = members[&NodeId(8)].clone();
+    member.peer = members[&NodeId(7)].peer.clone();
+    member.incarnation.0 += 1;
+    cluster.inputs.push_back((0, Input::Change { change: Change::MemberStarted { member } }));
+    cluster.until("the others use the next version", |cluster| protocols(cluster) == [NEXT; 7]);
+}
+
+#[test]
 fn a_removed_node_that_is_still_a_member_does_not_block_an_upgrade() {
     let old = Versions::COMPLETED - 1;
     // The directory has seven replicas and the shard three, so the eighth node has none.

@@ -150,6 +150,8 @@ stories! {
     members {
         a_drain_of_one_of_three_nodes_keeps_two_voters
         a_full_node_is_replaced_by_one_of_the_same_size
+        a_stalled_peer_does_not_make_a_joiner_ready
+        a_joiner_that_restarts_is_not_ready_before_it_votes
         a_joiner_that_dies_does_not_stop_the_growth
         a_node_that_joins_after_a_removal_is_ready_when_it_votes
         a_node_without_room_gets_no_more_than_fits

@@ -313,7 +313,9 @@ impl Core {
     /// Whether no member is known to speak no later version of the protocol than the cluster uses.
     pub fn may_go_on(&self) -> bool {
         let next = self.directory.protocol() + 1;
-        self.directory.members.keys().all(|node| self.spoken_by(*node).is_none_or(|newest| newest >= next))
+        let is_gone = |node: NodeId| self.directory.is_replaced(node) && !self.answers(node);
+        let mut members = self.directory.members.keys();
+        members.all(|node| self.spoken_by(*node).is_none_or(|newest| newest >= next) || is_gone(*node))
     }
 
     /// The newest version that a member speaks, if it has said so.

@@ -5,8 +5,8 @@
 //!
 //! * A silent member with this node's peer address still votes there (`directory::moves` hands that
 //!   vote over).
-//! * The node has just joined, and the group has too few voters to tolerate a failure. This covers
-//!   a predecessor that was removed first, and a cluster that grows to three nodes.
+//! * The node joined the cluster, and since its start the group has had too few voters to tolerate
+//!   a failure. This covers a predecessor that was removed first, and growth to three nodes.
 //!
 //! A vote counts when the directory lists it and the local replica has left the joint
 //! configuration. In the joint configuration the group would still need the old majority.
@@ -14,7 +14,7 @@
 use crate::core::Core;
 use directory::moves::is_paused;
 use directory::placement::Placement;
-use proto::ids::{GroupId, Incarnation, NodeId};
+use proto::ids::{GroupId, NodeId};
 use proto::time::Mono;
 
 /// The smallest number of voters that tolerates a failure.
@@ -27,6 +27,8 @@ pub(super) struct Takeover {
     started: Option<Mono>,
     /// The result of the last count.
     pub(super) missing_votes: usize,
+    /// Whether the last count found nothing to wait for, even if every silent member returned.
+    is_complete: bool,
 }
 
 impl Core {
@@ -45,29 +47,29 @@ impl Core {
     /// Counts the groups of this core in which the node must still get a vote.
     pub(super) fn count_missing_votes(&mut self) {
         let takeover = &mut self.comings.takeover;
-        let is_under_way = takeover.started.is_none() || takeover.missing_votes > 0;
+        let is_under_way = !takeover.is_complete;
         let started = *takeover.started.get_or_insert(self.now.mono);
 
         let directory = &self.directory;
         let predecessors: Vec<NodeId> =
             directory.sharing_address(self.me).filter(|node| !self.answers(*node)).collect();
-        let is_joining = is_under_way
-            && self.config.identity.incarnation == Incarnation(1)
-            && directory.membership.newcomers.contains_key(&self.me)
-            && !is_paused(directory);
+        let is_joining =
+            is_under_way && directory.membership.newcomers.contains_key(&self.me) && !is_paused(directory);
         if predecessors.is_empty() && !is_joining || !directory.takes_replicas(self.me) {
             self.comings.takeover.missing_votes = 0;
+            self.comings.takeover.is_complete = true;
             return;
         }
 
         // Right after the start, a peer may be up although nothing has arrived from it.
         let may_be_up = |node: NodeId| self.answers(node) || self.now.mono - started < self.config.silence;
-        let is_host = |node: &&NodeId| directory.takes_replicas(**node) && may_be_up(**node);
-        let hosts = directory.members.keys().filter(is_host).count();
-        let is_missing = |(id, placement): &(&GroupId, &Placement)| {
+        let hosts = || directory.members.keys().copied().filter(|node| directory.takes_replicas(*node));
+        let running = hosts().filter(|node| may_be_up(*node)).count();
+        let possible = hosts().filter(|node| may_be_up(*node) || !directory.is_replaced(*node)).count();
+        let is_missing = |id: &GroupId, placement: &Placement, hosts: usize| {
             let voters = || placement.now.voters.iter().map(|voter| voter.node());
             if voters().any(|node| node == self.me) {
-                return is_under_way && !self.votes_in(**id);
+                return is_under_way && !self.votes_in(*id);
             }
             let wanted = match id.shard() {
                 Some(_) => TOLERANT_VOTERS.min(directory.map.replication_factor as usize),
@@ -77,8 +79,14 @@ impl Core {
             voters().any(|node| predecessors.contains(&node))
                 || is_joining && staying < wanted && hosts >= wanted
         };
-        let own = directory.membership.groups.iter().filter(|(id, _)| self.layout.has(**id));
-        self.comings.takeover.missing_votes = own.filter(is_missing).count();
+        let count = |hosts: usize| {
+            let own = directory.membership.groups.iter().filter(|(id, _)| self.layout.has(**id));
+            own.filter(|(id, placement)| is_missing(id, placement, hosts)).count()
+        };
+        // A peer that is silent for a moment must not end the wait for the votes that follow.
+        let (missing_votes, is_complete) = (count(running), count(possible) == 0);
+        self.comings.takeover.missing_votes = missing_votes;
+        self.comings.takeover.is_complete = is_complete;
     }
 
     /// Whether the local replica is a voter of a configuration that is not joint.

@@ -124,7 +124,7 @@ fn progress(survey: &Survey, groups: &[Group], found: &mut Vec<Finding>) {
 
 fn voter_counts(survey: &Survey, groups: &[Group], found: &mut Vec<Finding>) {
     let first = survey.first();
-    let too_few = match first.nodes.len() {
+    let too_few = match first.active().count() {
         1 => Some(("there is one node: if it fails, nothing answers", "start two more with --join")),
         2 => Some(("there are two nodes: one failure can stop writes", "start a third with --join")),
         _ => None,

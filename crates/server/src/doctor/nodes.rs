@@ -58,10 +58,10 @@ fn presence(survey: &Survey, found: &mut Vec<Finding>) {
                     "`quartet plan` shows the moves; if there are none, add a node with --join",
                 ));
             }
-        } else if let Some(new) = members.iter().find(|other| other.is_up() && other.peer == *peer) {
+        } else if let Some(new) = member.replaced_by {
             found.push(Kind::NodeReplaced.finding(
                 [*id],
-                format!("node {id} is {state}, and node {} now has its address {peer}", new.id),
+                format!("node {id} is {state}, and node {new} now has its address {peer}"),
                 format!(
                     "unless its data directory can be brought back, it can be removed: `quartet remove {id} --force`"
                 ),

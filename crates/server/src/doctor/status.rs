@@ -37,6 +37,8 @@ pub(super) struct Member {
     pub peer: String,
     pub state: String,
     pub newest_protocol: Option<u8>,
+    /// The member that has taken its place at its address.
+    pub replaced_by: Option<u64>,
     pub via: Option<u64>,
     /// Groups with a replica on it, now or after their move. The metadata group counts too.
     #[serde(default)]
@@ -115,7 +117,12 @@ impl Status {
 
     /// The members that may get replicas.
     pub(super) fn hosts(&self) -> impl Iterator<Item = &Member> {
-        self.nodes.iter().filter(|member| !matches!(member.leaving.as_str(), "drains" | "removed"))
+        self.active().filter(|member| !matches!(member.leaving.as_str(), "drains" | "removed"))
+    }
+
+    /// The members that no other has replaced.
+    pub(super) fn active(&self) -> impl Iterator<Item = &Member> {
+        self.nodes.iter().filter(|member| member.replaced_by.is_none())
     }
 }
 

@@ -151,12 +151,16 @@ fn a_removed_node_counts_until_its_replicas_are_replaced() {
 
 #[test]
 fn a_silent_member_whose_address_another_has_can_be_removed() {
-    let text = Cluster::of(4)
-        .down(3)
-        .member(4, "peer", json!("h3:7201"))
-        .finds(&["quorum_at_risk", "node_replaced"]);
+    let text =
+        Cluster::of(4).down(3).member(3, "replaced_by", json!(4)).finds(&["quorum_at_risk", "node_replaced"]);
     says(&text, "node 4 now has its address h3:7201");
     says(&text, "it can be removed: `quartet remove 3 --force`");
+}
+
+#[test]
+fn a_replaced_member_does_not_count_as_a_node() {
+    let cluster = Cluster::placed(3, [&[1, 3], &[1, 3]], &[1, 3]).down(2).member(2, "replaced_by", json!(3));
+    cluster.finds(&["too_few_nodes", "node_replaced"]);
 }
 
 #[test]
