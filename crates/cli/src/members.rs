@@ -54,9 +54,7 @@ pub(crate) fn leave(arguments: &Leave) -> Result<Exit, Failure> {
         order.check(access, *checks)?;
         order
     } else {
-        if checks.dry_run {
-            check_answers(&before, node)?;
-        }
+        check_reachable(access, &before, node)?;
         drain_node(access, node, *checks, false)?;
         Order::new(&["MEMBER", "REMOVE", &id])
     };
@@ -64,7 +62,7 @@ pub(crate) fn leave(arguments: &Leave) -> Result<Exit, Failure> {
         return Ok(Exit::Done);
     }
     if !force {
-        check_answers(&view(access)?, node)?;
+        check_still_answers(&view(access)?, node)?;
         if before.protocol < Versions::LEAVES_ITSELF {
             hand_over(access, node)?;
         }
@@ -82,7 +80,7 @@ pub(crate) fn leave(arguments: &Leave) -> Result<Exit, Failure> {
             return Err(Failure::new(Exit::Unreachable, "a node of another cluster has answered"));
         }
         if !force {
-            check_answers(&now, node)?;
+            check_still_answers(&now, node)?;
         }
         Ok(member(&now, node).map_or(Step::Over, |member| Step::Waits(left(member))))
     });
@@ -130,17 +128,46 @@ fn find(nodes: &[NodeView], name: &str, prefers_running: bool) -> Result<u64, Fa
     }
 }
 
-/// Fails if a member that is to leave does not answer.
-fn check_answers(view: &View, node: u64) -> Result<(), Failure> {
-    if member(view, node).is_none_or(|member| matches!(member.state.as_str(), "up" | "stopping")) {
+fn is_silent(member: &NodeView) -> bool {
+    !matches!(member.state.as_str(), "up" | "stopping")
+}
+
+/// Fails if a member that is to leave does not answer. The node itself is asked too, because the
+/// others need a moment to notice that it has stopped.
+fn check_reachable(access: &Access, view: &View, node: u64) -> Result<(), Failure> {
+    let Some(member) = member(view, node) else { return Ok(()) };
+    let failed = |cause: Option<&client::Error>| no_answer(node, cause, "Nothing was changed");
+    if is_silent(member) {
+        return Err(failed(None));
+    }
+    // Without the relay, a running node may be unreachable from this machine.
+    if view.protocol < Versions::ADMIN_RELAY {
         return Ok(());
     }
-    Err(Failure::new(
+    match reach::Member::new(access, view, member)?.view(access.deadline) {
+        Ok(_) => Ok(()),
+        Err(error) => Err(failed(Some(&error))),
+    }
+}
+
+/// Fails if a member has stopped answering since its drain began.
+fn check_still_answers(view: &View, node: u64) -> Result<(), Failure> {
+    if member(view, node).is_some_and(is_silent) { Err(silent_after_drain(node, None)) } else { Ok(()) }
+}
+
+fn silent_after_drain(node: u64, cause: Option<&client::Error>) -> Failure {
+    let state = format!("The node stays drained; to keep it, run `quartet drain --undo {node}`");
+    no_answer(node, cause, &state)
+}
+
+fn no_answer(node: u64, cause: Option<&client::Error>, state: &str) -> Failure {
+    let cause = cause.map(|error| format!(" ({})", error.message)).unwrap_or_default();
+    Failure::new(
         Exit::Unreachable,
         format!(
-            "node {node} does not answer, so it is not known whether it holds writes that nobody else has; start it, or give these up with --force"
+            "node {node} does not answer{cause}, so it is not known whether it holds writes that nobody else has; start it, or give these up with --force. {state}"
         ),
-    ))
+    )
 }
 
 /// Waits until the node has dropped its replicas, and holds no unresolved write. From
@@ -148,9 +175,10 @@ fn check_answers(view: &View, node: u64) -> Result<(), Failure> {
 fn hand_over(access: &Access, node: u64) -> Result<(), Failure> {
     loop {
         let all = view(access)?;
-        check_answers(&all, node)?;
+        check_still_answers(&all, node)?;
         let Some(member) = member(&all, node) else { return Ok(()) };
-        let own = reach::Member::new(access, &all, member)?.view(access.deadline)?;
+        let own = reach::Member::new(access, &all, member)?.view(access.deadline);
+        let own = own.map_err(|error| silent_after_drain(node, Some(&error)))?;
         if own.undecided == 0 && own.shards.iter().all(|shard| shard.local.is_none()) {
             return Ok(());
         }
@@ -261,6 +289,13 @@ mod tests {
         for unknown in ["10", "quartet", "10.0.0.7:1", ""] {
             assert!(found(unknown, true).unwrap_err().contains("has no node"), "{unknown}");
         }
+    }
+
+    #[test]
+    fn a_failure_after_the_drain_says_how_to_undo_it() {
+        let failure = silent_after_drain(3, None);
+        assert_eq!(failure.exit, Exit::Unreachable);
+        assert!(failure.sentence.unwrap().contains("`quartet drain --undo 3`"));
     }
 
     #[test]

@@ -5,6 +5,7 @@ use crate::support::PATIENCE;
 use crate::support::grown::{Grown, votes};
 use crate::support::harness::{expect_exit, stderr, stdout};
 use crate::support::single::Node;
+use crate::support::socket::until;
 use crate::support::web::{get, request};
 use client::Reply;
 use serde_json::{Value, json};
@@ -73,9 +74,16 @@ fn unsafe_orders_are_rejected_and_a_replacement_is_not_ready_until_it_votes() {
     assert!(stderr(&checked).contains("fall from 3 to 2"), "{}", stderr(&checked));
 
     nodes[2] = None;
-    cluster.until(0, "the failure", |status| {
-        status["nodes"][2]["state"] == "silent" && status["nodes"][1]["state"] == "up"
-    });
+    // Both before and after the others have noticed the failure.
+    for order in ["leave", "remove"] {
+        let rejected = cluster.quartet(0, &[order, "3"]);
+        expect_exit(&rejected, 5);
+        assert!(stderr(&rejected).contains("Nothing was changed"), "{}", stderr(&rejected));
+        cluster.until(0, "the failure, and no drain", |status| {
+            let (running, stopped) = (&status["nodes"][1], &status["nodes"][2]);
+            stopped["state"] == "silent" && stopped["leaving"] == "no" && running["state"] == "up"
+        });
+    }
     for order in [&["drain", "2"][..], &["leave", "2"], &["remove", "2", "--force"]] {
         let rejected = cluster.quartet(0, order);
         expect_exit(&rejected, 3);
@@ -91,7 +99,10 @@ fn unsafe_orders_are_rejected_and_a_replacement_is_not_ready_until_it_votes() {
     // While moves are paused, the replacement cannot get its votes.
     expect_exit(&cluster.quartet(0, &["plan", "--pause"]), 0);
     std::fs::remove_dir_all(cluster.data(2)).expect("the data directory exists");
-    nodes[2] = Some(cluster.join(2, 0));
+    let log = cluster.folder.path().join("replacement.log");
+    let mut start = cluster.command(2, &["--join", &cluster.address(0, 200)]);
+    start.stderr(std::fs::File::create(&log).expect("a file"));
+    nodes[2] = Some(Node(start.spawn().expect("the node starts")));
     cluster.until(2, "the replacement", |status| status["taking_over"] == 5);
     let probe = get(&cluster.address(2, 100), "/readyz");
     assert!(probe.status == 503 && probe.text().contains("does not vote yet"), "{}", probe.text());
@@ -102,6 +113,11 @@ fn unsafe_orders_are_rejected_and_a_replacement_is_not_ready_until_it_votes() {
             && status["nodes"][2]["replaced_by"] == 4
             && status["nodes"][1]["leaving"] == "no"
     });
+    let logged = || std::fs::read_to_string(&log).expect("a log");
+    until("peers dial the old member", || logged().contains("still look for node 3"));
+    let text = logged();
+    let is_raw = |line: &str| line.contains("closed a peer connection") && line.contains("not node 3");
+    assert!(text.matches("still look for node 3").count() == 1 && !text.lines().any(is_raw), "{text}");
 }
 
 #[test]

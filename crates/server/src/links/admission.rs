@@ -18,6 +18,12 @@ pub(super) struct Admission<'a> {
     pub linked: Vec<Hello>,
 }
 
+/// The rejection of a connection that was meant for another node at this address.
+pub(super) fn wrong_node(found: NodeId, wanted: NodeId) -> Refused {
+    let sentence = format!("this is node {found}, not node {wanted}; the address has moved");
+    Refused { kind: RefusalKind::Retry, sentence }
+}
+
 impl Admission<'_> {
     /// Whether this node refuses a connection with the sender of this hello; if so, the sentence
     /// for both sides.
@@ -51,10 +57,10 @@ impl Admission<'_> {
         }
         let asked = if role == Role::Accepter { hello.wanted } else { me.node };
         if asked != me.node && (hello.purpose != Purpose::Founding || asked.0 != 0) {
-            return retry(format!("this is node {}, not node {asked}; the address has moved", me.node));
+            return Some(wrong_node(me.node, asked));
         }
         if let Some(target) = target.filter(|target| *target != hello.node) {
-            return retry(format!("this is node {}, not node {target}; the address has moved", hello.node));
+            return Some(wrong_node(hello.node, target));
         }
         if hello.node == me.node {
             return retry(format!("both nodes are node {}; one of the two data folders is a copy", me.node));

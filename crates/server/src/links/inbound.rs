@@ -4,8 +4,8 @@
 //! are obeyed right here, so that a cut holds before the next byte is read.
 
 use super::accepted::{Accepted, Closing, Incoming};
-use super::admission::Admission;
-use super::handshake::{Handshake, Hello, Purpose};
+use super::admission::{Admission, wrong_node};
+use super::handshake::{Handshake, HandshakeError, Hello, Purpose};
 use super::proof::Role;
 use super::{ACCEPTS_PER_TURN, LinkEvent, Links, MAX_ACCEPTED, MAX_STRANGERS, is_loopback, tune};
 use crate::faults::{FaultMessage, Faults};
@@ -161,6 +161,7 @@ impl Links {
 
     fn closed(&mut self, link: &Accepted, closing: &Closing, now: Mono) {
         let remote = link.remote;
+        let wanted = link.claims().map_or(self.me.node, |hello| hello.wanted);
         match (closing, &link.peer) {
             (Closing::Refused(error), _) if error.is_early() => {
                 // Only a peer that has proved itself is refused so.
@@ -171,6 +172,20 @@ impl Links {
                     self.events.push(LinkEvent::Expected { cluster: *cluster, node: *wanted });
                 }
                 tracing::debug!("closed a peer connection from {remote}: {error}");
+            }
+            // The dialler usually notices first that it has reached another node.
+            (
+                Closing::Refused(
+                    HandshakeError::WeRefuse(refused) | HandshakeError::TheyRefuse { refused, proven: true },
+                ),
+                _,
+            ) if *refused == wrong_node(self.me.node, wanted) => {
+                if self.former_members.is_due(wanted, now) {
+                    tracing::warn!(
+                        "peers still look for node {wanted} at this address, which now belongs to node {}; this is expected after a replacement, until you run `quartet remove {wanted} --force`. If node {wanted} has only moved, start it at its new address",
+                        self.me.node
+                    );
+                }
             }
             (Closing::Refused(error), _) => {
                 self.refused(error, now);

@@ -176,6 +176,8 @@ pub(crate) struct Links {
     resolver: Resolver,
     metrics: Arc<Metrics>,
     throttle: Throttle,
+    /// The members that peers still dial at this node's address.
+    former_members: throttle::Reminders,
     events: Vec<LinkEvent>,
     random: u64,
 }
@@ -208,6 +210,7 @@ impl Links {
             resolver: Resolver::start(waker.clone())?,
             metrics: metrics.clone(),
             throttle: Throttle::default(),
+            former_members: throttle::Reminders::default(),
             events: Vec::new(),
             random: crate::random::number(),
         })
