@@ -128,8 +128,8 @@ struct Exporter<'a> {
 struct Out(Vec<u8>);
 
 impl Out {
-    fn add(&mut self, part: &Part) -> Result<(), Failure> {
-        line::write(part, &mut self.0);
+    fn add(&mut self, part: &Part, more: bool) -> Result<(), Failure> {
+        line::write_marked(part, more, &mut self.0);
         if self.0.len() >= WRITE_BYTES { self.flush() } else { Ok(()) }
     }
 
@@ -138,11 +138,33 @@ impl Out {
     }
 }
 
-impl Exporter<'_> {
-    fn written(&self) -> MutexGuard<'_, Out> {
-        self.out.lock().unwrap_or_else(PoisonError::into_inner)
+/// The lines of one key. Each part is held until it is known whether another follows. Without
+/// [`KeyLines::end`], the last line written announces more, so `import` sees that the key is cut.
+struct KeyLines<'a> {
+    out: &'a Mutex<Out>,
+    locked: Option<MutexGuard<'a, Out>>,
+    held: Option<Part>,
+}
+
+impl KeyLines<'_> {
+    fn add(&mut self, part: Part) -> Result<(), Failure> {
+        self.write_held(true)?;
+        self.held = Some(part);
+        Ok(())
     }
 
+    fn end(mut self) -> Result<(), Failure> {
+        self.write_held(false)
+    }
+
+    fn write_held(&mut self, more: bool) -> Result<(), Failure> {
+        let Some(part) = self.held.take() else { return Ok(()) };
+        let lock = || self.out.lock().unwrap_or_else(PoisonError::into_inner);
+        self.locked.get_or_insert_with(lock).add(&part, more)
+    }
+}
+
+impl Exporter<'_> {
     /// Writes a key. `false`: it was deleted since it was found.
     fn export(&self, key: &[u8]) -> Result<bool, Failure> {
         let key = Bytes::copy_from_slice(key);
@@ -156,11 +178,12 @@ impl Exporter<'_> {
             };
             let (Some(kind), Reply::Int(expiry @ -1..)) = (kind, expiry) else { return Ok(false) };
             let expires_at_ms = u64::try_from(expiry).ok();
-            match self.export_value(&key, kind, expires_at_ms, version, tries_left == 0) {
-                Ok(Found::Whole) => return Ok(true),
+            let mut lines = KeyLines { out: self.out, locked: None, held: None };
+            match self.export_value(&key, kind, expires_at_ms, version, tries_left == 0, &mut lines) {
+                Ok(Found::Whole) => return lines.end().map(|()| true),
                 Ok(Found::Gone) => return Ok(false),
-                Ok(Found::Changed) => {}
-                Err(Unread::Rejected(why)) if why.starts_with(WRONG_TYPE) => {}
+                Ok(Found::Changed) => lines.end()?,
+                Err(Unread::Rejected(why)) if why.starts_with(WRONG_TYPE) => lines.end()?,
                 Err(Unread::Rejected(why)) => {
                     return Err(Failure::bad_input(format!("{}: {why}", quoted(&key))));
                 }
@@ -179,9 +202,10 @@ impl Exporter<'_> {
         expires_at_ms: Option<u64>,
         version: Timestamp,
         takes_any: bool,
+        lines: &mut KeyLines<'_>,
     ) -> Result<Found, Unread> {
         let mut pages = Pages::of(key.clone(), kind);
-        let (mut out, database) = (None, u64::from(self.database));
+        let database = u64::from(self.database);
         let mut number = 0;
         while let Some(question) = pages.question() {
             let (reply, found) = self.ask(question)?;
@@ -201,7 +225,7 @@ impl Exporter<'_> {
             for content in [content].into_iter().chain(expiries) {
                 number += 1;
                 let part = Part { database, key: key.clone(), number, expires_at_ms, content, line: None };
-                out.get_or_insert_with(|| self.written()).add(&part)?;
+                lines.add(part)?;
             }
         }
         if kind == Kind::Stream {
@@ -209,7 +233,7 @@ impl Exporter<'_> {
             for content in state.contents {
                 number += 1;
                 let part = Part { database, key: key.clone(), number, expires_at_ms, content, line: None };
-                out.get_or_insert_with(|| self.written()).add(&part)?;
+                lines.add(part)?;
             }
         }
         Ok(if number > 0 { Found::Whole } else { Found::Gone })

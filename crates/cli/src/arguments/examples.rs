@@ -124,8 +124,8 @@ pub(super) const EXPORT: &str = "Examples:
   quartet export > all.jsonl
       All databases and function libraries: a line for each key, a few for a
       large collection. `quartet import` reads them.
-  quartet export user: order: | gzip > some.jsonl.gz
-      The keys with these prefixes.
+  set -o pipefail; quartet export user: order: | gzip > some.jsonl.gz
+      The keys with these prefixes. Without pipefail, a failure is hidden.
   quartet export | jq -r 'select(.type == \"hash\") | .key'
       The names of all hashes.
 
@@ -134,7 +134,7 @@ An export is no snapshot: each key is read at its own moment.";
 pub(super) const IMPORT: &str = "Examples:
   quartet import all.jsonl
       What `quartet export` wrote.
-  zcat some.jsonl.gz | quartet import --keep-existing
+  set -o pipefail; zcat some.jsonl.gz | quartet import --keep-existing
       The same from stdin; keys that are there stay as they are.
   quartet import /var/lib/redis/dump.rdb
       All databases and function libraries of a file that SAVE or BGSAVE wrote.

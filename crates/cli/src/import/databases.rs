@@ -66,10 +66,15 @@ impl Databases {
     /// Lists what is still to be listed.
     pub(super) fn finish(mut self, report: &mut Report) {
         self.list_skipped(report);
-        if let (Some(only), Some(other), false) = (self.only, self.first, self.has_imported) {
-            report.add(Remark::mistake(format!(
+        let Some(only) = self.only.filter(|_| !self.has_imported) else { return };
+        report.add(match self.first {
+            Some(other) => Remark::mistake(format!(
                 "the input has no keys in database {only}, but has some in database {other}; --db chooses the source, and --into-db the target"
-            )));
-        }
+            )),
+            // RDB files and servers do not pass on the keys of other databases.
+            None => Remark::notice(format!(
+                "warning: no keys were found in database {only} of the source; --db (or /{only} in the URL) chooses the source, and --into-db the target"
+            )),
+        });
     }
 }

@@ -48,10 +48,16 @@ impl Input {
         };
         if path.is_dir() || manifest::is_manifest(path) {
             let files = manifest::files(path)?;
+            for omitted in files.omitted()? {
+                report.add(Remark::misfit(format!(
+                    "{} was not imported: it is newer than the files that the manifest lists; stop the server and copy the AOF directory again",
+                    name(&omitted)
+                )));
+            }
             let open = |path: &Path| {
                 Ok((name(path), buffered(File::open(path).map_err(|error| unread(path, &error))?)))
             };
-            return files.iter().map(|path| open(path)).collect::<Result<_, _>>().map(Input::Aof);
+            return files.current.iter().map(|path| open(path)).collect::<Result<_, _>>().map(Input::Aof);
         }
         if let Some(manifest) = manifest::with_other_parts(path) {
             report.add(Remark::misfit(format!(

@@ -3,13 +3,13 @@
 //!
 //! A line that is wrong is named by its number, and the rest goes on. The lines of one key stand
 //! together, in their order. Where one is missing, those behind it are refused, as they would add
-//! to something else.
+//! to something else. A key whose last line announces `more` is listed as incomplete.
 //!
 //! JSON writes a line end inside a text as `\n` or `\r`, so either byte ends a line, whatever
 //! editor saved the file.
 
-use super::found::{Found, Remark, Take};
-use crate::exit::Failure;
+use super::found::{Found, Remark, Subject, Take};
+use crate::exit::{Exit, Failure};
 use crate::text;
 use crate::transfer::line::Line;
 use crate::transfer::{Kind, Part, line, quoted};
@@ -40,22 +40,26 @@ fn read_utf8(from: impl BufRead, take: &mut Take<'_>) -> Result<(), Failure> {
     let mut bytes = Vec::new();
     // The database and key of the line before, its type, and which part it was.
     let mut before: Option<(u64, Bytes, Kind, u64)> = None;
+    // What to report if the line that the last part announced does not come.
+    let mut incomplete: Option<Remark> = None;
     while let Some(fits) = lines.next(&mut bytes)? {
         let text = if lines.number == 1 { text::utf8(&bytes) } else { (&bytes[..]).into() };
         if fits && text.trim_ascii().is_empty() {
             continue;
         }
         let part = match fits {
-            true => line::read(&text),
+            true => line::read_marked(&text),
             false => Err(format!("it has more than {MAX_IMPORT_LINE_BYTES} bytes; write the key in parts")),
         };
-        let found = part.and_then(|line| {
+        let mut cut = None;
+        let found = part.and_then(|(line, more)| {
             let part = match line {
                 Line::Part(part) => part,
                 Line::Library(source) => return Ok(Found::Library(source)),
             };
             let this = (part.database, part.key.clone(), part.content.kind().of_key(), part.number);
             let goes_on = before.take().is_some_and(|(db, key, kind, number)| (db, key, kind, number + 1) == this);
+            cut = incomplete.take().filter(|_| !goes_on);
             if part.number > 1 && !goes_on {
                 return Err(format!(
                     "part {} of {} does not stand behind part {}; keep the lines of a key together and in their order",
@@ -65,13 +69,23 @@ fn read_utf8(from: impl BufRead, take: &mut Take<'_>) -> Result<(), Failure> {
                 ));
             }
             before = Some(this);
+            incomplete = more.then(|| missing_continuation(&part, lines.number));
             Ok(Found::Part(Part { line: Some(lines.number), ..part }))
         });
+        cut.map_or(Ok(()), |remark| take(Found::Left(remark)))?;
         take(
             found.unwrap_or_else(|why| Found::Left(Remark::mistake(format!("line {}: {why}", lines.number)))),
         )?;
     }
-    Ok(())
+    incomplete.map_or(Ok(()), |remark| take(Found::Left(remark)))
+}
+
+fn missing_continuation(part: &Part, line: u64) -> Remark {
+    let why = format!(
+        "the key is incomplete, because its part {} is missing; import it again from a complete export, without --keep-existing",
+        part.number + 1
+    );
+    Subject { line: Some(line), database: part.database, key: &part.key }.remark(Exit::BadInput, &why)
 }
 
 /// Lines of any number, one of which is in memory.
@@ -167,6 +181,23 @@ mod tests {
         let read = all(b"{\"key\":\"a\",\"type\":\"set\",\"value\":[\"m\"]}\nSET k v\n\xff\n{\"key\":\"b\",\"type\":\"string\",\"value\":\"v\"}");
         assert_eq!((&*read[0], &*read[3]), ("1 b\"a\" 1", "4 b\"b\" 1"));
         assert!(read[1].starts_with("line 2: ") && read[2].starts_with("line 3: "), "{read:?}");
+    }
+
+    #[test]
+    fn a_key_whose_announced_line_is_missing_is_named() {
+        let part = |key: &str, number: u64, more: bool| {
+            format!(r#"{{"key":"{key}","type":"list","part":{number},"more":{more},"value":["v"]}}"#) + "\n"
+        };
+        let remarks = |lines: &[&str]| -> Vec<String> {
+            all(lines.concat().as_bytes()).into_iter().filter(|line| line.starts_with("line ")).collect()
+        };
+        let (first, last, other) = (part("a", 1, true), part("a", 2, false), part("b", 1, false));
+        assert!(remarks(&[&first, "\n", &last, &other]).is_empty());
+        for next in ["", &other, &last[..20], &part("a", 1, false)] {
+            let remarks = remarks(&[&first, next]);
+            let named = remarks.last().expect(next);
+            assert!(named.starts_with("line 1: \"a\": the key is incomplete"), "{remarks:?}");
+        }
     }
 
     #[test]

@@ -9,7 +9,7 @@
 //! consumers, in a line of their own of the type `groups` (`super::groups` has the lists). A line
 //! of the type `counters` ends a stream. A line of the type `expiries` says when fields of the hash
 //! before it expire. A line of the type `library` has no key: its value is a function library.
-//! `db` is left out for database 0.
+//! `db` is left out for database 0. `"more":true` marks each line of a key but its last.
 //!
 //! Text is text. If the key is no UTF-8, it stands as base64 in a field of another name, and so
 //! does the value: then all its keys and texts are base64. So no text can be taken for bytes.
@@ -53,15 +53,24 @@ pub(crate) fn write_library(source: &Bytes, out: &mut Vec<u8>) {
 
 /// Appends a part as a line.
 pub(crate) fn write(part: &Part, out: &mut Vec<u8>) {
-    serde_json::to_writer(&mut *out, &Written(part)).expect("memory takes all, and every name is text");
+    write_marked(part, false, out);
+}
+
+/// Appends a part as a line. `more`: another line of the same key follows.
+pub(crate) fn write_marked(part: &Part, more: bool, out: &mut Vec<u8>) {
+    serde_json::to_writer(&mut *out, &Written { part, more })
+        .expect("memory takes all, and every name is text");
     out.push(b'\n');
 }
 
-struct Written<'a>(&'a Part);
+struct Written<'a> {
+    part: &'a Part,
+    more: bool,
+}
 
 impl Serialize for Written<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let Part { database, key, number, expires_at_ms, content, line: _ } = self.0;
+        let Part { database, key, number, expires_at_ms, content, line: _ } = self.part;
         let mut map = serializer.serialize_map(None)?;
         let key_is_text = is_text(key);
         map.serialize_entry(if key_is_text { "key" } else { "key_base64" }, &*shown(key, key_is_text))?;
@@ -72,6 +81,9 @@ impl Serialize for Written<'_> {
         map.serialize_entry("expires_at_ms", expires_at_ms)?;
         if *number > 1 {
             map.serialize_entry("part", number)?;
+        }
+        if self.more {
+            map.serialize_entry("more", &true)?;
         }
         let is_text = match content {
             Content::String(value) => is_text(value),
@@ -151,6 +163,11 @@ fn shown(bytes: &Bytes, is_text: bool) -> Cow<'_, str> {
 
 /// Reads a line without its end. The error says what to correct.
 pub(crate) fn read(line: &[u8]) -> Result<Line, String> {
+    read_marked(line).map(|(line, _)| line)
+}
+
+/// Like [`read`], and returns whether the line announces another one of the same key.
+pub(crate) fn read_marked(line: &[u8]) -> Result<(Line, bool), String> {
     let read: Read = serde_json::from_slice(line).map_err(|error| {
         let told = error.to_string();
         // What is read is one line, so only the column has a meaning.
@@ -164,7 +181,7 @@ pub(crate) fn read(line: &[u8]) -> Result<Line, String> {
     };
     let key = match (read.key, read.key_base64, &value) {
         (None, None, Value::Text(source)) if read.kind == LIBRARY => {
-            return Ok(Line::Library(bytes(source.clone(), is_text)?));
+            return Ok((Line::Library(bytes(source.clone(), is_text)?), false));
         }
         _ if read.kind == LIBRARY => {
             return Err("write a library without a key, and with its source code as the value".to_owned());
@@ -192,7 +209,7 @@ pub(crate) fn read(line: &[u8]) -> Result<Line, String> {
         return Err(format!("no key holds an empty {}; leave the line out", kind.name()));
     }
     let (database, expires_at_ms) = (read.db.unwrap_or(0), read.expires_at_ms);
-    Ok(Line::Part(Part { database, key, number, expires_at_ms, content, line: None }))
+    Ok((Line::Part(Part { database, key, number, expires_at_ms, content, line: None }), read.more))
 }
 
 #[derive(Deserialize)]
@@ -205,6 +222,8 @@ struct Read {
     kind: String,
     expires_at_ms: Option<u64>,
     part: Option<u64>,
+    #[serde(default)]
+    more: bool,
     value: Option<Value>,
     value_base64: Option<Value>,
 }

@@ -33,10 +33,12 @@ fn exported(cluster: &TestCluster, options: &[&str]) -> Vec<String> {
     comparable(&stdout(&output))
 }
 
-/// Delivery times are left out, because an export computes them from idle times.
+/// Delivery times are left out, because an export computes them from idle times. So is `more`,
+/// which earlier exports do not have.
 fn comparable(lines: &str) -> Vec<String> {
     let without_times = |line: &str| {
         let mut line: Value = serde_json::from_str(line).expect("JSON");
+        line.as_object_mut().expect("an object").remove("more");
         if line["type"] == "groups" {
             for list in line["value"].as_object_mut().expect("groups").values_mut() {
                 let list = list.as_array_mut().expect("a list");
@@ -132,6 +134,10 @@ fn earlier_exports_are_imported_and_options_choose_the_databases() {
         client::ErrorKind::Invalid
     );
 
+    let nothing = cluster.quartet(&["import", &stored("rdb/redis-7.0.rdb"), "--db", "99"]);
+    expect_exit(&nothing, 0);
+    assert!(stderr(&nothing).contains("warning: no keys were found in database 99"), "{}", stderr(&nothing));
+
     let path = cluster.folder.path().join("export.jsonl");
     let file = File::create(&path).expect("a file");
     file.set_permissions(Permissions::from_mode(0o644)).expect("its owner may");
@@ -160,6 +166,12 @@ fn long_stream(cluster: &TestCluster) {
     expect_exit(&cluster.quartet_with_input(&["import", "--into-db", "7"], &lines), 0);
     for question in ["XRANGE events - +", "XINFO STREAM events", "XINFO GROUPS events", "XPENDING events g"] {
         assert_eq!(ask(&client.in_database(7), question), ask(&client, question), "{question}");
+    }
+    let lines: Vec<&[u8]> = lines.split_inclusive(|byte| *byte == b'\n').collect();
+    for kept in [1, lines.len() - 2, lines.len() - 1] {
+        let cut = cluster.quartet_with_input(&["import", "--into-db", "8"], &lines[..kept].concat());
+        expect_exit(&cut, 2);
+        assert!(stderr(&cut).contains("\"events\": the key is incomplete"), "{}", stderr(&cut));
     }
 }
 

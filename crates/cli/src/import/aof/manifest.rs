@@ -13,8 +13,56 @@ pub(in crate::import) fn is_manifest(path: &Path) -> bool {
     path.extension() == Some(OsStr::new("manifest"))
 }
 
-/// The files of a manifest, or of the one manifest in a directory, in the order of their replay.
-pub(in crate::import) fn files(path: &Path) -> Result<Vec<PathBuf>, Failure> {
+/// The files that a manifest names.
+#[derive(Default)]
+pub(in crate::import) struct Listed {
+    /// The base file and the incremental files, in the order of their replay.
+    pub(in crate::import) current: Vec<PathBuf>,
+    /// Files from before the last rewrite.
+    history: Vec<PathBuf>,
+}
+
+impl Listed {
+    /// The incremental files of the same AOF that are not empty, and newer than all listed ones.
+    pub(in crate::import) fn omitted(&self) -> Result<Vec<PathBuf>, Failure> {
+        let Some(first) = self.current.first() else { return Ok(Vec::new()) };
+        let listed = || self.current.iter().chain(&self.history).filter_map(|path| split_name(path));
+        let newest = listed().filter(|(_, _, kind)| *kind == "incr").map(|(_, sequence, _)| sequence).max();
+        let is_omitted = |path: &PathBuf| {
+            split_name(path).is_some_and(|(aof, sequence, kind)| {
+                kind == "incr" && Some(sequence) > newest && listed().any(|(other, _, _)| other == aof)
+            })
+        };
+        let directory = directory_of(first);
+        let entries = std::fs::read_dir(directory).map_err(|error| unread(directory, &error))?;
+        let mut omitted: Vec<PathBuf> = entries
+            .flatten()
+            .map(|entry| entry.path())
+            .filter(is_omitted)
+            .filter(|path| has_content(path))
+            .collect();
+        omitted.sort();
+        Ok(omitted)
+    }
+}
+
+/// The AOF's name, the sequence number and the kind in a name such as `appendonly.aof.2.incr.aof`.
+fn split_name(path: &Path) -> Option<(&str, u64, &str)> {
+    let (rest, kind) = path.file_stem()?.to_str()?.rsplit_once('.')?;
+    let (aof, sequence) = rest.rsplit_once('.')?;
+    Some((aof, sequence.parse().ok()?, kind))
+}
+
+fn directory_of(file: &Path) -> &Path {
+    file.parent().filter(|parent| *parent != Path::new("")).unwrap_or(Path::new("."))
+}
+
+fn has_content(path: &Path) -> bool {
+    !path.metadata().is_ok_and(|metadata| metadata.len() == 0)
+}
+
+/// The files of a manifest, or of the one manifest in a directory.
+pub(in crate::import) fn files(path: &Path) -> Result<Listed, Failure> {
     if path.is_dir() {
         return match &manifests(path)?[..] {
             [manifest] if !manifest.is_dir() => files(manifest),
@@ -26,7 +74,8 @@ pub(in crate::import) fn files(path: &Path) -> Result<Vec<PathBuf>, Failure> {
     }
     let text = std::fs::read(path).map_err(|error| unread(path, &error))?;
     let names = parse(&text).map_err(|why| Failure::bad_input(format!("{}: {why}", name(path))))?;
-    Ok(names.into_iter().map(|file| path.with_file_name(file)).collect())
+    let beside = |names: Vec<PathBuf>| names.into_iter().map(|file| path.with_file_name(file)).collect();
+    Ok(Listed { current: beside(names.current), history: beside(names.history) })
 }
 
 fn manifests(directory: &Path) -> Result<Vec<PathBuf>, Failure> {
@@ -36,19 +85,18 @@ fn manifests(directory: &Path) -> Result<Vec<PathBuf>, Failure> {
 
 /// The manifest beside this file that lists it together with other files that are not empty.
 pub(in crate::import) fn with_other_parts(file: &Path) -> Option<PathBuf> {
-    let directory = file.parent().filter(|parent| *parent != Path::new("")).unwrap_or(Path::new("."));
+    let directory = directory_of(file);
     let is_it = |path: &PathBuf| path.file_name() == file.file_name();
-    let has_content = |path: &PathBuf| !path.metadata().is_ok_and(|metadata| metadata.len() == 0);
     manifests(directory).ok()?.into_iter().filter(|manifest| manifest.is_file()).find(|manifest| {
-        files(manifest).is_ok_and(|files| {
+        files(manifest).is_ok_and(|Listed { current: files, .. }| {
             files.iter().any(is_it) && files.iter().any(|path| !is_it(path) && has_content(path))
         })
     })
 }
 
-/// The names of the base file and the incremental files.
-pub(in crate::import) fn parse(text: &[u8]) -> Result<Vec<PathBuf>, String> {
-    let mut files = Vec::new();
+/// The names in the text of a manifest.
+pub(in crate::import) fn parse(text: &[u8]) -> Result<Listed, String> {
+    let mut files = Listed::default();
     for (line, number) in text.split(|byte| *byte == b'\n').zip(1u64..) {
         if line.trim_ascii().is_empty() || line.starts_with(b"#") {
             continue;
@@ -61,12 +109,11 @@ pub(in crate::import) fn parse(text: &[u8]) -> Result<Vec<PathBuf>, String> {
         let file = value("file").filter(|file| !file.contains(&b'/')).ok_or_else(malformed)?;
         let file = PathBuf::from(OsStr::from_bytes(file));
         match value("type") {
-            Some(b"b") => files.insert(0, file),
-            Some(b"i") => files.push(file),
-            // A file from before the last rewrite.
-            Some(b"h") => {}
+            Some(b"b") => files.current.insert(0, file),
+            Some(b"i") => files.current.push(file),
+            Some(b"h") => files.history.push(file),
             _ => return Err(malformed()),
         }
     }
-    if files.is_empty() { Err("the AOF manifest lists no file".to_owned()) } else { Ok(files) }
+    if files.current.is_empty() { Err("the AOF manifest lists no file".to_owned()) } else { Ok(files) }
 }

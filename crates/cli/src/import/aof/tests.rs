@@ -156,3 +156,22 @@ fn the_files_of_a_manifest_are_replayed_in_order() {
     std::fs::remove_file(directory.path().join("i2")).unwrap();
     assert!(open(directory.path()).is_err());
 }
+
+#[test]
+fn a_newer_incremental_file_that_the_manifest_omits_is_listed() {
+    let directory = tempfile::tempdir().unwrap();
+    let write = |name: &str, bytes: &[u8]| std::fs::write(directory.path().join(name), bytes).unwrap();
+    let exit = || {
+        let (mut progress, mut report) = (Progress::new(false), Report::default());
+        Input::open(Some(directory.path()), &mut progress, &mut report).unwrap();
+        report.tell(&mut progress, Ok(())).unwrap()
+    };
+    write("a.manifest", b"file a.1.base.aof seq 1 type b\nfile a.9.incr.aof seq 9 type i\n");
+    for name in ["a.1.base.aof", "a.8.incr.aof", "a.9.incr.aof", "other.10.incr.aof"] {
+        write(name, &aof("SET k v"));
+    }
+    write("a.10.incr.aof", b"");
+    assert_eq!(exit(), Exit::Done);
+    write("a.10.incr.aof", &aof("SET k w"));
+    assert_eq!(exit(), Exit::Refused);
+}
