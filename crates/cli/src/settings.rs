@@ -52,6 +52,11 @@ fn current(access: &Access) -> Result<Current, Failure> {
         .map_err(|error| Failure::bad_input(format!("the node's settings cannot be read: {error}")))
 }
 
+/// The stored value of a setting, as an operator writes it.
+pub(crate) fn shown(name: &str, value: &str) -> String {
+    value.parse().ok().filter(|_| name == REPLACE_AFTER).map_or_else(|| value.to_owned(), span)
+}
+
 /// A time in the largest unit that shows it exactly.
 fn span(ms: u64) -> String {
     let units = [(86_400_000, "d"), (3_600_000, "h"), (60_000, "m"), (1_000, "s")];

@@ -20,6 +20,7 @@ use node::state_machine::StateMachine;
 use proto::ids::{ClusterId, GroupId, LogIndex, NodeId, ShardId, Slot};
 use proto::limits::{MAX_REPLICAS, MAX_SHARDS};
 use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Read;
@@ -33,6 +34,8 @@ use storage::snapshot::{self, SnapshotError};
 pub const MANIFEST: &str = "manifest.json";
 /// The version of that file.
 pub const FORMAT: u32 = 1;
+/// The field of that file with the checksum of all others. Earlier versions do not write it.
+const CHECKSUM_FIELD: &str = "checksum";
 /// Bytes that are read at once.
 const PIECE_BYTES: usize = 1024 * 1024;
 
@@ -165,13 +168,20 @@ impl Manifest {
     /// A sentence: it cannot be used.
     pub fn parse(bytes: &[u8], place: &str) -> Result<Manifest, Refusal> {
         let refused = |why: String| Refusal::new(format!("{place}: {why}"));
-        let manifest: Manifest =
-            serde_json::from_slice(bytes).map_err(|error| refused(format!("it is damaged: {error}")))?;
+        let damaged = |error| refused(format!("it is damaged: {error}"));
+        let manifest: Manifest = serde_json::from_slice(bytes).map_err(damaged)?;
         if manifest.format > FORMAT {
             return Err(refused(format!(
                 "it has format {}, newer than this Quartet reads; use a newer one",
                 manifest.format
             )));
+        }
+        let mut fields: Map<String, Value> = serde_json::from_slice(bytes).map_err(damaged)?;
+        if fields.remove(CHECKSUM_FIELD).is_some_and(|written| written != content_checksum(fields.into())) {
+            return Err(refused(
+                "it does not match its checksum, so it was edited or is damaged; use another backup"
+                    .to_owned(),
+            ));
         }
         if !(1..=MAX_REPLICAS).contains(&(manifest.replicas as usize)) {
             return Err(refused(format!(
@@ -193,10 +203,25 @@ impl Manifest {
         }
     }
 
-    /// The text of the file.
+    /// The text of the file, with its checksum.
     pub fn text(&self) -> String {
-        serde_json::to_string_pretty(self).expect("texts and numbers are valid JSON")
+        #[derive(Serialize)]
+        struct Checked<'a> {
+            #[serde(flatten)]
+            content: &'a Manifest,
+            checksum: String,
+        }
+        serde_json::to_value(self)
+            .map(content_checksum)
+            .and_then(|checksum| serde_json::to_string_pretty(&Checked { content: self, checksum }))
+            .expect("texts and numbers are valid JSON")
     }
+}
+
+/// The checksum of a manifest's fields. It does not depend on their order or on white space.
+fn content_checksum(mut content: Value) -> String {
+    content.sort_all_objects();
+    format!("{:032x}", xxhash_rust::xxh3::xxh3_128(content.to_string().as_bytes()))
 }
 
 /// The newest backup in a folder, or the folder itself if it is one. Those that somebody has

@@ -93,12 +93,20 @@ impl Bucket {
     }
 
     /// The backup of this name, or else the newest one below it.
-    pub(super) fn stored(mut self) -> Result<Stored, Failure> {
+    pub(super) fn stored(self) -> Result<Stored, Failure> {
         let itself = format!("{}{MANIFEST}", self.prefix);
+        let mut skipped = Vec::new();
         let (folder, manifest) = match self.store.get(&itself)? {
             Some(manifest) => (self.prefix.clone(), Some(manifest)),
             None => {
-                let newest = self.names()?.pop();
+                let mut newest = None;
+                for (name, contents) in self.folders("")?.into_iter().rev() {
+                    if contents.contains_key(MANIFEST) {
+                        newest = Some(name);
+                        break;
+                    }
+                    skipped.push(format!("s3://{}/{}{name}", self.bucket, self.prefix));
+                }
                 let folder = format!("{}{}/", self.prefix, newest.unwrap_or_default());
                 let manifest = self.store.get(&format!("{folder}{MANIFEST}"))?;
                 (folder, manifest)
@@ -111,7 +119,7 @@ impl Bucket {
             )));
         };
         let Bucket { store, bucket, staging, .. } = self;
-        Ok(Stored { store, bucket, folder, staging, manifest })
+        Ok(Stored { store, bucket, folder, staging, manifest, skipped })
     }
 }
 
@@ -223,6 +231,8 @@ pub(super) struct Stored {
     /// The file that was asked for last.
     staging: TempDir,
     manifest: Vec<u8>,
+    /// The places of newer backups that have no manifest, the newest first.
+    pub(super) skipped: Vec<String>,
 }
 
 impl Stored {

@@ -17,7 +17,7 @@ mod tests;
 use crate::arguments::{Backup, Restore};
 use crate::exit::{Exit, Failure};
 use crate::transfer::progress::{Progress, keys};
-use crate::{moment, output};
+use crate::{moment, output, settings};
 use directory::Change;
 use proto::hlc::Timestamp;
 use repository::{Repository, Reuse};
@@ -134,8 +134,11 @@ pub(crate) fn restore(arguments: &Restore) -> Result<Exit, Failure> {
         .map_err(|why| Failure::new(Exit::Refused, why.to_string()))?;
     let found: u64 = manifest.shards.iter().map(|file| file.keys).sum();
     progress.say(format_args!("{} as of {}", keys(found), moment::utc(Timestamp(manifest.at))));
-    let settings: String =
-        manifest.settings.iter().map(|(name, value)| format!(", {name}={value}")).collect();
+    let settings: String = manifest
+        .settings
+        .iter()
+        .map(|(name, value)| format!(", {name}={}", settings::shown(name, value)))
+        .collect();
     progress.say(format_args!(
         "restored from {place}, a backup of cluster {}; settings: replicas={}{settings}",
         manifest.cluster, manifest.replicas

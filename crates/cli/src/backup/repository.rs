@@ -2,13 +2,13 @@
 //! base of the next one, and which ones `--keep` removes.
 
 use super::bucket::Bucket;
-use super::folder::Folder;
+use super::folder::{self, Folder};
 use super::place::Place;
 use super::s3::Store;
 use crate::exit::Failure;
-use crate::moment;
+use crate::{moment, output};
 use proto::hlc::Timestamp;
-use server::backup::{Files, Manifest, ShardFile};
+use server::backup::{Files, MANIFEST, Manifest, ShardFile};
 use std::path::{Path, PathBuf};
 
 /// A place for backups. Each has its own directory there, named by its time. Several commands may
@@ -60,14 +60,26 @@ pub(super) fn open(place: &Path) -> Result<Box<dyn Repository>, Failure> {
 }
 
 /// A backup that is to be read, and its place: the one of this name, or the newest that is there.
+/// Warns of newer ones that are incomplete.
 pub(super) fn find(place: &Path) -> Result<(Box<dyn Files>, String), Failure> {
     if let Place::Bucket { bucket, prefix } = Place::parse(place)? {
         let stored = Bucket::new(Store::from_environment(bucket)?, bucket, prefix)?.stored()?;
         let place = stored.place();
+        warn_of_skipped(&stored.skipped, &place);
         return Ok((Box::new(stored), place));
     }
     let path = server::backup::newest(place).map_err(|why| Failure::bad_input(why.to_string()))?;
-    Ok((Box::new(path.clone()), path.display().to_string()))
+    let chosen = path.display().to_string();
+    warn_of_skipped(&folder::skipped(place, &path), &chosen);
+    Ok((Box::new(path), chosen))
+}
+
+fn warn_of_skipped(skipped: &[String], chosen: &str) {
+    for place in skipped {
+        output::say(format_args!(
+            "warning: skipped {place}, which has no readable {MANIFEST} (it is incomplete, or still being written); using {chosen} instead"
+        ));
+    }
 }
 
 /// The name of the backup as of this time, such as `2026-12-20T02-23-55.911Z`.

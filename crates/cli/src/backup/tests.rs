@@ -2,7 +2,7 @@
 //! one cluster, and concurrent backups do not disturb each other.
 
 use super::bucket::Bucket;
-use super::folder::Folder;
+use super::folder::{self, Folder};
 use super::repository::{Repository, Reuse, name_of, newest_of, prune};
 use super::s3::mock::{Fault, MODIFIED_MS, Mock};
 use crate::exit::Failure;
@@ -220,5 +220,38 @@ fn a_manifest_with_impossible_values_is_rejected() {
     let many = Manifest { shards: vec![good.shards[0].clone(); 20_000], ..good.clone() };
     for bad in [Manifest { replicas: 0, ..good.clone() }, Manifest { replicas: 99, ..good }, many] {
         assert!(Manifest::parse(bad.text().as_bytes(), "here").is_err());
+    }
+}
+
+#[test]
+fn newer_backups_without_a_manifest_are_reported_as_skipped() {
+    for place in places() {
+        (1..=4).for_each(|hour| place.make(hour, "a"));
+        let incomplete = [1, 3, 4].map(|hour| format!("{}/{MANIFEST}", name(hour)));
+        let skipped = match &place {
+            Place::Folder(root) => {
+                incomplete.iter().for_each(|file| std::fs::remove_file(root.path().join(file)).unwrap());
+                folder::skipped(root.path(), &backup::newest(root.path()).unwrap())
+            }
+            Place::Bucket(mock) => {
+                mock.state().objects.retain(|key, _| !incomplete.iter().any(|file| key.ends_with(file)));
+                bucket(mock).stored().unwrap().skipped
+            }
+        };
+        let names: Vec<&str> = skipped.iter().filter_map(|place| place.rsplit('/').next()).collect();
+        assert_eq!(names, [4, 3].map(name));
+    }
+}
+
+#[test]
+fn an_edited_manifest_is_rejected_and_a_reformatted_one_is_not() {
+    let good = Manifest { settings: [("replace-after".into(), "1800000".into())].into(), ..manifest("a") };
+    let (text, parse) = (good.text(), |text: &str| Manifest::parse(text.as_bytes(), "here"));
+    let compact = serde_json::from_str::<serde_json::Value>(&text).unwrap().to_string();
+    assert_eq!(parse(&compact).unwrap(), good);
+    for (from, to) in [("\"replicas\": 3", "\"replicas\": 1"), ("1800000", "1900000"), ("settings", "other")]
+    {
+        let why = parse(&text.replace(from, to)).unwrap_err().to_string();
+        assert!(why.contains("does not match its checksum"), "{why}");
     }
 }

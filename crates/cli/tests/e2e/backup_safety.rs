@@ -97,6 +97,7 @@ fn a_backup_of_the_first_format_restores_and_a_new_one_carries_the_settings() {
     assert_eq!(client.execute(&["LLEN", "list"]), Ok(Reply::Int(2)));
     until("the setting is taken", || call(&old, "CONFIG SET notify-keyspace-events KEA") == Reply::OK);
     let setting = call(&old, "CONFIG GET notify-keyspace-events");
+    expect_exit(&old.quartet(0, &["settings", "--replace-after", "30m", "--deadline", "60s"]), 0);
     let backup = made(&run(&mut backup(&old, &old.data(9), &[]), b""));
     assert_private(&backup);
     let manifest = std::fs::read_to_string(backup.join("manifest.json")).expect("a manifest");
@@ -104,7 +105,15 @@ fn a_backup_of_the_first_format_restores_and_a_new_one_carries_the_settings() {
 
     let new = Grown::new();
     expect_exit(&restore(&backup, &new.data(0), &["--replicas", "8"]), 2);
-    expect_exit(&restore(&backup, &new.data(0), &["--replicas", "5"]), 0);
+    let incomplete = old.data(9).join("2999-01-01T00-00-00.000Z");
+    std::fs::create_dir(&incomplete).expect("created");
+    let restored = restore(&old.data(9), &new.data(0), &["--replicas", "5"]);
+    for output in [&verify(&old.data(9)), &restored] {
+        expect_exit(output, 0);
+        let warning = format!("warning: skipped {}", incomplete.display());
+        assert!(stderr(output).contains(&warning), "{}", stderr(output));
+    }
+    assert!(stderr(&restored).contains("replace-after=30m"), "{}", stderr(&restored));
     let _node = ready(&new);
     assert_eq!(call(&new, "CONFIG GET notify-keyspace-events"), setting);
     until("the function is there", || call(&new, "FCALL answer 0") == Reply::Int(42));
