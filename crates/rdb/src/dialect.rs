@@ -6,10 +6,10 @@
 use crate::{Kind, crc};
 
 /// The servers whose files and payloads are read, for messages.
-pub const SUPPORTED: &str = "Redis up to 8.8 and Valkey up to 9.1";
+pub const SUPPORTED: &str = "Redis up to 8.10 and Valkey up to 9.1";
 
-/// The version of Redis 8.8.
-const NEWEST_OF_REDIS: u32 = 14;
+/// The version of Redis 8.10. It adds only hash templates, whose types are rejected as unknown.
+const NEWEST_OF_REDIS: u32 = 15;
 /// The version of Valkey 9.0 and 9.1.
 const OF_VALKEY: u32 = 80;
 

@@ -240,7 +240,9 @@ fn damage_is_found_wherever_it_is() {
     let end = changed.len() - 8;
     changed[end..].fill(0);
     assert!(read_all(&changed, None).end.is_ok(), "the checksum is switched off");
-    assert!(told(b"REDIS0015\xff").contains("--from-redis"));
+    assert!(told(b"REDIS0016\xff").contains("--from-redis"));
+    let hash_template = told(b"REDIS0015\x1d\x01k");
+    assert!(hash_template.contains("type 29") && hash_template.contains("--from-redis"), "{hash_template}");
     assert!(told(b"VALKEY081\xff").contains("--from-redis"));
     assert!(told(b"{\"key\":\"k\"").contains("no RDB file"));
 }
