@@ -8,6 +8,7 @@ use utoipa::ToSchema;
 
 /// The result of all checks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(as = DoctorReport)]
 pub struct Report {
     /// The node whose view of the cluster was checked.
     pub node: u64,
