@@ -1,5 +1,5 @@
 #!/bin/bash
-# Measures Quartet against etcd and Redis on this machine and prints tables of docs/benchmarks.md; benches/compare has the others.
+# Measures Quartet against etcd and Redis on this machine and prints tables of docs/reference/benchmarks.md; benches/compare has the others.
 #
 #   benches/run.sh [memory|failover|snapshot|levels|bigset|overload|recovery]...      default: memory
 #

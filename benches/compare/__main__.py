@@ -1,4 +1,4 @@
-"""Measures Quartet next to Redis and etcd, and prints tables of docs/benchmarks.md.
+"""Measures Quartet next to Redis and etcd, and prints tables of docs/reference/benchmarks.md.
 
 The contestants take turns, each time with fresh data. A figure is the median of the runs, and a ratio the median of the ratios within a run.
 """
@@ -121,7 +121,7 @@ def main():
     options.before = {"before" if len(options.before) == 1 else os.path.relpath(binary): binary for binary in options.before}
     for program in (options.quartet, "redis-server", "redis-cli", "curl"):
         if not shutil.which(program):
-            parser.error(f"{program} is missing: see docs/benchmarks.md")
+            parser.error(f"{program} is missing: see docs/reference/benchmarks.md")
     resource.setrlimit(resource.RLIMIT_NOFILE, [resource.getrlimit(resource.RLIMIT_NOFILE)[1]] * 2)
     print(f"{datetime.date.today()}, {os.cpu_count()} processors, {platform.platform()}, load average before: {os.getloadavg()[0]:.2f}\n")
     for question in options.questions:

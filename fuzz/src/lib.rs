@@ -3,7 +3,7 @@
 //! same when it is encoded and decoded again.
 //!
 //! Each target is a plain function over bytes, so that the same code runs twice. Under libFuzzer it
-//! runs from `fuzz_targets` with the feature `libfuzzer` (`docs/testing.md` has the commands). In
+//! runs from `fuzz_targets` with the feature `libfuzzer` (`docs/internals/testing.md` has the commands). In
 //! the gate it is an ordinary test that runs every file of the corpus and a fixed number of
 //! mutations (`tests/corpus.rs`).
 //!

@@ -361,7 +361,7 @@ fn log_payloads() -> Vec<Vec<u8>> {
 }
 
 fn histories() -> Vec<Vec<u8>> {
-    let page = include_str!("../../docs/history.md");
+    let page = include_str!("../../docs/reference/history-format.md");
     let examples: Vec<&str> = page.lines().filter(|line| line.starts_with('{')).collect();
     let mut all: Vec<Vec<u8>> = examples.iter().map(|line| line.as_bytes().to_vec()).collect();
     all.push(examples.join("\n").into_bytes());

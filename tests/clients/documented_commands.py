@@ -1,11 +1,11 @@
-"""docs/redis.md and the program agree: what the table lists is answered, and what it leaves out is not supported."""
+"""docs/reference/redis-protocol.md and the program agree: what the table lists is answered, and what it leaves out is not supported."""
 
 import re
 
 from expect import holds, same
 from wire import Error, Wire, encode
 
-TABLE = "../../docs/redis.md"
+TABLE = "../../docs/reference/redis-protocol.md"
 # They change the connection so that the next reply would not come.
 SILENT = {"CLIENT REPLY", "QUIT"}
 
@@ -58,4 +58,4 @@ def test_no_other_command_of_redis_is_half_there(cluster):
     with Wire(cluster.resp(0)) as wire:
         wire.raw(b"".join(encode([name, "a", "b", "c"]) for name in names))
         for name in names:
-            same(wire.reply(), Error(f"ERR not supported yet: {name} (see docs/redis.md)"))
+            same(wire.reply(), Error(f"ERR not supported yet: {name} (see docs/reference/redis-protocol.md)"))

@@ -1,4 +1,4 @@
-"""One HTTP request, as docs/http.md writes them, and its answer."""
+"""One HTTP request, as docs/reference/http.md writes them, and its answer."""
 
 import http.client
 import json

@@ -2,7 +2,7 @@
 
     QUARTET_BIN=target/debug/quartet python3 tests/differential/run.py --seed 1 --commands 20000
 
-docs/testing.md describes the test; known.py lists the accepted differences.
+docs/internals/testing.md describes the test; known.py lists the accepted differences.
 """
 
 import argparse

@@ -1,7 +1,7 @@
 //! Whose code a build compiles, and whether we may use it: licences, sources and bans over the
 //! whole dependency tree.
 //!
-//! This takes the place of `cargo deny check licenses bans sources` (see `docs/decisions`). It
+//! This takes the place of `cargo deny check licenses bans sources` (see `docs/internals/decisions`). It
 //! answers the same three questions from `cargo metadata`, in a second instead of after minutes of
 //! building a tool. It does not look at advisories, because CI cannot reach their database;
 //! `docs/dependencies.md` lists those that stand in the tree.

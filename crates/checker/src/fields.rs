@@ -117,7 +117,7 @@ impl Fields {
         match self.0.keys().find(|name| !name.starts_with("x-")) {
             None => Ok(self.0.into_iter().collect()),
             Some(name) => Err(format!(
-                "there is no field `{name}` here; docs/history.md lists the fields, and yours may begin with `x-`"
+                "there is no field `{name}` here; docs/reference/history-format.md lists the fields, and yours may begin with `x-`"
             )),
         }
     }

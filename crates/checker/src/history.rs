@@ -1,6 +1,6 @@
 //! The record of one operation, and its line in a history file.
 //!
-//! `docs/history.md` describes the format for people, with an example for each line. Only this file
+//! `docs/reference/history-format.md` describes the format for people, with an example for each line. Only this file
 //! and `fate` read and write it. Fields that begin with `x-` are kept and written back; any other
 //! unknown field is an error.
 //!
@@ -206,7 +206,7 @@ pub fn parse_history(text: &str) -> Result<History, HistoryError> {
 
 fn object(line: &str) -> Result<Map<String, Value>, String> {
     serde_json::from_str(line).map_err(|error| {
-        format!("not a JSON object ({error}); write one object a line, as docs/history.md shows")
+        format!("not a JSON object ({error}); write one object a line, as docs/reference/history-format.md shows")
     })
 }
 

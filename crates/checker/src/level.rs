@@ -1,6 +1,6 @@
 //! The four consistency levels, and the choice of those that a history is judged at.
 //!
-//! The names are promises (`docs/history.md` has the rules for each). So an unknown name is an
+//! The names are promises (`docs/reference/history-format.md` has the rules for each). So an unknown name is an
 //! error and never stands for another level.
 
 use std::fmt;

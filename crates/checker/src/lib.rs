@@ -4,7 +4,7 @@
 //! A *history* is a list of client operations with their times and outcomes. A *judge* reads one
 //! and returns a verdict. The simulator, `quartet check FILE` and the end-to-end tests use the same
 //! judges. So virtual time and real processes are held to the same rules, those of
-//! `docs/history.md`.
+//! `docs/reference/history-format.md`.
 //!
 //! Where to look:
 //! * `check`: the entry point. [`check_file`] takes a text and returns a [`Report`].

@@ -121,7 +121,7 @@ fn of_causal(seeds: std::ops::Range<u64>) -> Tally {
 
 /// Checks that most histories were judged, and that many were right and many wrong.
 #[track_caller]
-#[allow(clippy::print_stdout)] // the figures of docs/testing.md
+#[allow(clippy::print_stdout)] // the figures of docs/internals/testing.md
 fn assert_mixed(tally: &Tally, asked: u64) {
     let judged = tally.good + tally.bad;
     println!("{tally:?} of {asked}");

@@ -5,7 +5,7 @@
 //! The judges must accept all answers of the store. They must find one answer that was surely
 //! spoilt. If the store forgets one of its rules, they must find that in some histories.
 //!
-//! The store is a model of `docs/protocol.md`, *Sessions*, rules 2 to 4, for registers. It has no
+//! The store is a model of `docs/internals/protocol.md`, *Sessions*, rules 2 to 4, for registers. It has no
 //! effects, no gc floor and no lost disks.
 
 use crate::lines::{judged, text};

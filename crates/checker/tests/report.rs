@@ -81,7 +81,7 @@ fn levels_that_do_not_exist_and_empty_histories_are_refused_with_a_sentence() {
 
 #[test]
 fn the_page_about_the_format_shows_only_lines_that_parse() {
-    let page = include_str!("../../../docs/history.md");
+    let page = include_str!("../../../docs/reference/history-format.md");
     let examples: String =
         page.lines().filter(|line| line.starts_with('{')).map(|line| format!("{line}\n")).collect();
     assert!(examples.lines().count() >= 10);

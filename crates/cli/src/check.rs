@@ -1,4 +1,4 @@
-//! `check FILE`: judges a recorded history with the `checker` crate. `docs/history.md` has the
+//! `check FILE`: judges a recorded history with the `checker` crate. `docs/reference/history-format.md` has the
 //! format.
 //!
 //! For a broken level it also shows the smallest part of the history that breaks it: as a timeline

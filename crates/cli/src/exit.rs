@@ -1,4 +1,4 @@
-//! Exit codes and failures. `docs/cli.md` and `--help` promise the codes, and scripts rest on them.
+//! Exit codes and failures. `docs/reference/cli.md` and `--help` promise the codes, and scripts rest on them.
 
 use client::ErrorKind;
 use std::process::ExitCode;

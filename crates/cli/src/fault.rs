@@ -1,7 +1,7 @@
 //! `fault`: cuts or slows links between nodes, halts a node, heals, and lists the faults.
 //!
 //! The command sends `QUARTET FAULT` to one node, which passes the order on to all others
-//! (`docs/faults.md`). It never sends an order twice: a pause of five seconds must not become one
+//! (`docs/operations/fault-injection.md`). It never sends an order twice: a pause of five seconds must not become one
 //! of ten.
 
 use crate::arguments::{Fault, FaultAction};

@@ -40,7 +40,7 @@ pub struct Config {
     /// The set of live nodes must stay the same for so long before the core moves leaderships to
     /// spread them.
     pub settle: Duration,
-    /// Whether linearizable reads may rest on a lease (`docs/consensus.md`, rule 8). The simulator
+    /// Whether linearizable reads may rest on a lease (`docs/internals/consensus.md`, rule 8). The simulator
     /// and the stories turn it off to see rounds.
     pub lease: bool,
     /// A read round without an answer for so long begins again, and its answer counts no more. So

@@ -1,4 +1,4 @@
-//! Arbitration, entry by entry: the rules of `docs/protocol.md`, *Arbitration*, on a whole state
+//! Arbitration, entry by entry: the rules of `docs/internals/protocol.md`, *Arbitration*, on a whole state
 //! machine, snapshots included.
 //!
 //! Timestamps are small numbers. Every entry commits one after the one before, unless a test

@@ -1,5 +1,5 @@
 //! The promise of a replica to a leader that it has answered: for one election timeout it helps no
-//! other replica to be elected, because a lease may rest on that (`docs/consensus.md`, rule 8).
+//! other replica to be elected, because a lease may rest on that (`docs/internals/consensus.md`, rule 8).
 //!
 //! One replica runs alone. The messages that endanger the promise are late ones of an earlier
 //! election, and no cluster sends those on demand.

@@ -1,6 +1,6 @@
 //! Consistency levels, and ladders of them.
 //!
-//! Each level is a promise with a precise meaning (`docs/consistency.md`). So its name is one of
+//! Each level is a promise with a precise meaning (`docs/guide/consistency.md`). So its name is one of
 //! four words; any other word is an error, and never a silent downgrade.
 //!
 //! A ladder names the levels to try, in order, and how long each rung may take:

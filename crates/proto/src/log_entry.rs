@@ -3,7 +3,7 @@
 //!
 //! An entry's bytes are `postcard` of [`LogEntry`]; consensus carries them as they are. The commit
 //! timestamp is not in the entry. Each replica computes the same one when it applies it:
-//! `max(proposed, last + 1)` (`docs/protocol.md`, *Time*, rule 2).
+//! `max(proposed, last + 1)` (`docs/internals/protocol.md`, *Time*, rule 2).
 
 use crate::hlc::Timestamp;
 use crate::ids::{CoordinatorId, Incarnation, ReplicaId};
@@ -61,7 +61,7 @@ pub enum Deed {
     /// Nothing: the write would grow the data, and the leader's disk was nearly full.
     RefuseForDisk,
     /// It changes nothing and answers a read from the state at this place. The client sent the read
-    /// between two writes of its connection (`docs/decisions/0043`). The entry holds it as bytes
+    /// between two writes of its connection (`docs/internals/decisions/0043`). The entry holds it as bytes
     /// that only an answering node decodes. So reads may change from version to version, and old
     /// logs stay valid.
     Read(Bytes),

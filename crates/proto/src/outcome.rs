@@ -8,7 +8,7 @@ use crate::reply::Reply;
 use crate::tentative::{Dot, Dots};
 use serde::{Deserialize, Serialize};
 
-/// The moment and the value that a reply stands for (`docs/protocol.md`, *Certificates*).
+/// The moment and the value that a reply stands for (`docs/internals/protocol.md`, *Certificates*).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Certificate {
     /// The commit timestamp of the value that was read or written. For an absent key, its slot's

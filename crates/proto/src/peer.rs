@@ -1,7 +1,7 @@
-//! The messages between the nodes of a founded cluster (`docs/protocol.md`, *Messages*).
+//! The messages between the nodes of a founded cluster (`docs/internals/protocol.md`, *Messages*).
 //!
 //! The types are our own and not those of the consensus library. `node::consensus` checks and
-//! translates them (`docs/consensus.md`, rule 7), so no byte from the network reaches a generated
+//! translates them (`docs/internals/consensus.md`, rule 7), so no byte from the network reaches a generated
 //! parser.
 //!
 //! Any message may be lost, doubled or overtaken. Raft allows for that; for the others, the node
@@ -560,7 +560,7 @@ pub enum WhyNotTaken {
 }
 
 /// The kinds of Raft messages. Some never travel between nodes, and `node::consensus` refuses those
-/// (`docs/consensus.md`, rule 7).
+/// (`docs/internals/consensus.md`, rule 7).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[allow(missing_docs)] // Raft's own names
 pub enum ConsensusKind {
@@ -634,7 +634,7 @@ pub struct Configuration {
     /// Outgoing voters that become learners.
     pub learners_next: Vec<ReplicaId>,
     /// Whether the group leaves the joint configuration by itself. Always false here
-    /// (`docs/consensus.md`, rule 10).
+    /// (`docs/internals/consensus.md`, rule 10).
     pub auto_leave: bool,
 }
 

@@ -1,5 +1,5 @@
 //! Sessions and their tokens. They carry program order from one request, connection, node or front
-//! to the next (`docs/protocol.md`, *Sessions*).
+//! to the next (`docs/internals/protocol.md`, *Sessions*).
 //!
 //! A session is a time and a set of dots. No committed write that it depends on is later than the
 //! time; the dots stand for tentative writes that it depends on and that may not be resolved yet.

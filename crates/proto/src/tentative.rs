@@ -1,5 +1,5 @@
 //! Tentative writes: the form of a causal or eventual write until the shard's log has resolved it
-//! (`docs/protocol.md`, *Arbitration*).
+//! (`docs/internals/protocol.md`, *Arbitration*).
 //!
 //! The replica that takes such a write is its *origin*. It numbers its writes in one sequence for
 //! all shards. So an origin and a number, a *dot*, stand for that write and for all that the origin

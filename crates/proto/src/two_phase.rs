@@ -1,4 +1,4 @@
-//! Two-phase commit: a transaction over several shards (`docs/decisions/0056`).
+//! Two-phase commit: a transaction over several shards (`docs/internals/decisions/0056`).
 //!
 //! One of its shards *decides*: the entry that carries out its part there is the commit. Before
 //! that the others, its *participants*, have prepared. A shard that has prepared takes nothing else

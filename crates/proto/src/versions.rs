@@ -1,5 +1,5 @@
 //! The versions of the protocol between nodes: which ones a build speaks, and when two builds work
-//! together (`docs/protocol.md`, *Versions*).
+//! together (`docs/internals/protocol.md`, *Versions*).
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! `docs/redis.md` lists exactly the commands of the table, with the levels that each has.
+//! `docs/reference/redis-protocol.md` lists exactly the commands of the table, with the levels that each has.
 //! `REWRITE_DOCS=1 cargo test -p proto docs::` rewrites the list.
 
 use proto::commands::{Family, Row, table};
@@ -58,7 +58,7 @@ fn rendered() -> String {
 #[test]
 #[allow(clippy::disallowed_methods, reason = "a test that reads, and if asked writes, one document")]
 fn the_page_lists_the_commands_of_the_table() {
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/redis.md");
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/redis-protocol.md");
     let page = std::fs::read_to_string(path).expect("the page is there");
     let (before, rest) = page.split_once(BEGIN).expect("the page has a place for the table");
     let (listed, after) = rest.split_once(END).expect("the place has an end");

@@ -1,5 +1,5 @@
 //! Runs the scripts of `EVAL` and `FCALL`: Lua 5.1, with the libraries that Redis gives to scripts.
-//! `docs/scripting.md` is the manual.
+//! `docs/guide/scripting.md` is the manual.
 //!
 //! * `machine`: one Lua state. `environment.lua`: the names that a script sees. Each run has its
 //!   own copies, so no script can change what the next one finds.

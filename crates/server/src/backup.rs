@@ -1,6 +1,6 @@
 //! Backups on disk: what a folder has, whether it is whole, and how it becomes a cluster again.
 //!
-//! A backup has a snapshot file for each shard (`docs/formats/snapshot.md`), as of one time, and
+//! A backup has a snapshot file for each shard (`docs/internals/formats/snapshot.md`), as of one time, and
 //! `manifest.json`, which is written last. [`restore`] makes the data folder of one node from it.
 //! That node is a cluster of its own, with a new id, and others join it.
 //!

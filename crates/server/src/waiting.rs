@@ -4,7 +4,7 @@
 //! more on a virtual one, which has to get its processor back first. So while events come quickly,
 //! the loop keeps polling for the next one and yields the processor between two polls. It falls
 //! asleep when none has come for 100 µs. An idle node sleeps: its events are ticks apart
-//! (`docs/decisions/0025`).
+//! (`docs/internals/decisions/0025`).
 //!
 //! On Linux a wait ends to the microsecond and not to the millisecond: a log batch that is due must
 //! not be late by several times its wait.

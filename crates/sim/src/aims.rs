@@ -3,7 +3,7 @@
 //!
 //! Five seeds in ten are aimed, each in one direction. An aim changes a few parameters of a drawn
 //! world and leaves the rest to chance. It is not made for any particular bug. The planted bugs
-//! (`docs/simulator.md`) have shown what is needed:
+//! (`docs/internals/simulator.md`) have shown what is needed:
 //!
 //! * A vote that is counted twice does no harm unless two candidates stand in the same term.
 //! * A deposed leader does no harm unless a client asks it.

@@ -1,4 +1,4 @@
-//! The one case in which the liveness phase waits for clocks (`docs/consistency.md`, "Clocks").
+//! The one case in which the liveness phase waits for clocks (`docs/guide/consistency.md`, "Clocks").
 //!
 //! A shard with one replica may have been written by a clock that was ahead. Other nodes do not
 //! follow the time of a single node, so sessions that have seen it get `BEHIND` or `UNKNOWN` at

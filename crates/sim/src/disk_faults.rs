@@ -8,7 +8,7 @@
 //!
 //! Bits flip anywhere but in the small files that name the node, and in the newest batch of the
 //! log. With nothing behind it, a batch that was damaged and one that a crash tore look alike
-//! (`docs/disks.md`).
+//! (`docs/operations/disks.md`).
 
 use crate::coverage::Mishap;
 use crate::faults::Kind;
@@ -164,7 +164,7 @@ fn flip(disk: &mut SimDisk, random: &mut Random) -> Vec<String> {
 }
 
 /// The offset at which the newest frame of a segment begins. A frame begins with the letters
-/// `QLFR`, and bytes 8 to 15 are its number (`docs/formats/log.md`).
+/// `QLFR`, and bytes 8 to 15 are its number (`docs/internals/formats/log.md`).
 fn newest_frame(disk: &mut SimDisk, file: &str, pages: &[u64]) -> u64 {
     let numbered = pages.iter().filter_map(|page| {
         let bytes = disk.read(file, *page, 16).ok()?;

@@ -3,7 +3,7 @@
 //!
 //! `server` has the driver for the real world, and this crate has another one for the same core. A
 //! run goes through a safety phase with faults on. Then everything is healed, and the cluster must
-//! finish and converge within a bound of virtual time. `docs/simulator.md` explains how to use it.
+//! finish and converge within a bound of virtual time. `docs/internals/simulator.md` explains how to use it.
 //!
 //! * `random`, `schedule`, `clocks`, `sim_disk`, `network`, `silent_link_faults`: the world's
 //!   parts.

@@ -1,4 +1,4 @@
-//! Prints how many general seeds it takes until a planted bug is caught (`docs/simulator.md`,
+//! Prints how many general seeds it takes until a planted bug is caught (`docs/internals/simulator.md`,
 //! *Planted bugs*).
 //!
 //! For each bug the search begins at some starting points. From each it runs seeds that are not

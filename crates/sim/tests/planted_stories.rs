@@ -1,7 +1,7 @@
 //! Bugs that other projects have had, planted in every node, and for each a story that ends
 //! otherwise then. So the stories prove that they can find something.
 //!
-//! Built only with the feature `planted` (`docs/simulator.md`). Seeds that catch the same bugs are
+//! Built only with the feature `planted` (`docs/internals/simulator.md`). Seeds that catch the same bugs are
 //! in `planted.rs`, but no bug depends on a seed: one without a story has a scenario in
 //! `crates/node/tests`, named in `every_bug_has_its_story`.
 

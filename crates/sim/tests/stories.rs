@@ -1,7 +1,7 @@
 //! Hand-written stories over real cores, with recorded output. Each story is a test of its own, so
 //! that a failure names it.
 //!
-//! `docs/simulator.md` describes what a story can do. Run the tests with `UPDATE_GOLDENFILES=1` to
+//! `docs/internals/simulator.md` describes what a story can do. Run the tests with `UPDATE_GOLDENFILES=1` to
 //! record the output again, then read the diff.
 
 use crate::teller::Teller;

@@ -2,7 +2,7 @@
 //! members where they were last seen.
 //!
 //! The core writes it whenever the copy changes, to a temporary file that is synced and renamed. So
-//! it is always an old copy or a newer one, whole. `docs/formats/directory.md` has the bytes around
+//! it is always an old copy or a newer one, whole. `docs/internals/formats/directory.md` has the bytes around
 //! the state; `directory::state` has those of the state.
 //!
 //! It is a copy and no record: a file that is damaged or missing counts as none, and the other

@@ -6,7 +6,7 @@
 //! jobs of one lane run in order, one after the other. The two lanes do not wait for each other.
 //!
 //! Invariants: a job stops at its first failed operation. A failed or doubtful `Sync` is final: the
-//! driver stops the node and never retries it (`docs/disks.md`). File names are plain names inside
+//! driver stops the node and never retries it (`docs/operations/disks.md`). File names are plain names inside
 //! the folder, never paths.
 
 #![allow(missing_docs)] // the fields of the operations say what they are

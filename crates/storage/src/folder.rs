@@ -5,7 +5,7 @@
 //! the file records that a log was begun; if the log is gone later, that is damage and not a first
 //! start. A folder that was emptied to be rebuilt from the peers has a nonce
 //! (`node::group::rebuild`). With each folder number the node is another origin of tentative
-//! writes. `docs/formats/folder.md` has the bytes.
+//! writes. `docs/internals/formats/folder.md` has the bytes.
 //!
 //! `quartet rebuild` empties a folder in three steps. It stores [`Folder::emptied`], whose phase is
 //! *clearing*; it moves away the files that [`to_set_aside`] names; it stores the phase *empty*. A

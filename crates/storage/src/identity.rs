@@ -3,7 +3,7 @@
 //!
 //! A start writes it before anything else, so that nothing from before a restart is ever taken for
 //! new. It is written to a temporary file, synced and renamed, so it is always the old one or the
-//! new one. `docs/formats/identity.md` has the bytes.
+//! new one. `docs/internals/formats/identity.md` has the bytes.
 //!
 //! Invariant: [`load`] returns only what has passed its checksum. It does not decide whether the
 //! folder is the right one: see [`Identity::check_cluster`].

@@ -1,7 +1,7 @@
 //! A page that a comment cites exists, and so does the heading that it names.
 //!
 //! A citation is written so: the path in backticks, and then the heading between asterisks, as in
-//! *`docs/protocol.md`, \*Sessions\*, rule 2*. It may go on in the next line.
+//! *`docs/internals/protocol.md`, \*Sessions\*, rule 2*. It may go on in the next line.
 
 use super::{Finding, Tree, links};
 use crate::source;

@@ -1,4 +1,4 @@
-//! The promises of `causal` (`docs/consistency.md`), checked by trying every replica state. They
+//! The promises of `causal` (`docs/guide/consistency.md`), checked by trying every replica state. They
 //! are read your writes, monotonic reads, monotonic writes, writes follow reads, and causal order
 //! between sessions, through reads or a token. Writes that were superseded or lost are excused.
 //!
@@ -111,7 +111,7 @@ impl<'a> Past<'a> {
     }
 
     /// The operations on its key that happened before it, without those that its own answer brings.
-    /// The same answer need not show these (`docs/protocol.md`, *Sessions*, rule 3, waives it for
+    /// The same answer need not show these (`docs/internals/protocol.md`, *Sessions*, rule 3, waives it for
     /// plain registers).
     fn past_of_key(&self, at: usize) -> Vec<usize> {
         let same_key = |other: &usize| self.records[*other].key == self.records[at].key;

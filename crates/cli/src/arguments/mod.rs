@@ -669,7 +669,7 @@ pub(crate) struct Doctor {
 
 #[derive(Debug, Args)]
 pub(crate) struct Check {
-    /// The history: one JSON object a line (docs/history.md); `-` reads stdin
+    /// The history: one JSON object a line (docs/reference/history-format.md); `-` reads stdin
     pub(crate) file: PathBuf,
     /// The level that it must keep; `all` is every one that its operations call for
     #[arg(long, default_value = "all", value_parser = ["all", "linearizable", "sequential", "causal", "eventual"])]

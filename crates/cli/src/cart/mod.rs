@@ -1,5 +1,5 @@
 //! `cart`: a shopping cart at `causal`. It is the example of data that stays available on every
-//! side of a partition and merges afterwards (`docs/examples/cart.md`).
+//! side of a partition and merges afterwards (`docs/guide/examples/cart.md`).
 //!
 //! * `entry` has the parts of a cart, and why they merge. `command` reads a person's orders, and
 //!   `state_file` keeps the session from one call to the next.

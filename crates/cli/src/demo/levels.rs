@@ -1,7 +1,7 @@
 //! `demo levels`: shows what each level answers on both sides of a partition, and what becomes of
 //! the writes after the healing.
 //!
-//! The table is that of `docs/consistency.md`, *In a partition*, from live nodes. Nodes 1 and 2
+//! The table is that of `docs/guide/consistency.md`, *In a partition*, from live nodes. Nodes 1 and 2
 //! have a majority (*left*), and node 3 is cut off (*right*). Each level has a key that both sides
 //! write. Three more keys show what merges and what is superseded. An end-to-end test compares the
 //! output with the page.

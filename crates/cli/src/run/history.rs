@@ -1,5 +1,5 @@
 //! `--record FILE`: writes what the clients saw as a history for `quartet check`
-//! (`docs/history.md`).
+//! (`docs/reference/history-format.md`).
 //!
 //! A history begins with keys that are absent. So it first has the values that the run's keys held
 //! before, as sets of a client that came before all others.

@@ -53,7 +53,7 @@ pub(crate) enum End {
     Malformed(String),
 }
 
-/// The object of `--json`. `docs/cli.md` promises its fields.
+/// The object of `--json`. `docs/reference/cli.md` promises its fields.
 #[derive(Serialize)]
 struct Object<'a> {
     client: &'a str,

@@ -1,5 +1,5 @@
 //! A store that asks its primary and falls back to its own copy: plain HTTP requests to nodes with
-//! the ladder `linearizable, eventual` (`docs/examples/ap-store.md`), while the primary's side is
+//! the ladder `linearizable, eventual` (`docs/guide/examples/ap-store.md`), while the primary's side is
 //! cut off.
 
 use crate::support::PATIENCE;

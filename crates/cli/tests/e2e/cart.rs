@@ -51,7 +51,7 @@ fn settles(cluster: &TestCluster, name: &str, shape: Shape, expected: &[&str]) {
 }
 
 /// Waits until this cart is committed on each node, and a new session depends on nothing tentative.
-/// A node that is cut off sooner may answer `BEHIND` (`docs/consistency.md`, honest limits).
+/// A node that is cut off sooner may answer `BEHIND` (`docs/guide/consistency.md`, honest limits).
 fn rests(cluster: &TestCluster, name: &str, shape: Shape) {
     /// The length of a token without dots.
     const WITHOUT_DOTS: usize = 46;

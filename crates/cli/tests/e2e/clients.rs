@@ -141,7 +141,7 @@ fn less_common_commands_answer_as_redis_does() {
     let later: RedisResult<redis::Value> =
         redis::cmd("VADD").arg("s").arg("VALUES").arg(1).arg(1).arg("v").query(&mut connection);
     let error = later.expect_err("there are no vectors").to_string();
-    assert!(error.contains("docs/redis.md"), "{error}");
+    assert!(error.contains("docs/reference/redis-protocol.md"), "{error}");
 }
 
 /// `printf … | nc`: if the end of the stream arrives together with the last bytes, no second event

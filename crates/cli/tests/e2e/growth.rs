@@ -1,6 +1,6 @@
 //! A cluster grows from one node to ten and shrinks to three, under a load at all levels whose
 //! history is judged. In each step one node is killed and another one is cut off. It prints the
-//! table of `docs/benchmarks.md`.
+//! table of `docs/reference/benchmarks.md`.
 
 use crate::support::grown::{Grown, votes};
 use crate::support::harness::{expect_exit, stdout};

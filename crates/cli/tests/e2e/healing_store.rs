@@ -1,5 +1,5 @@
 //! A store whose nodes find each other and replace the one that coordinates them, drawn step by
-//! step (`docs/examples/healing-store.md`).
+//! step (`docs/guide/examples/healing-store.md`).
 
 use crate::support::grown::{Grown, votes};
 use crate::support::harness::{QUARTET, expect_exit, run, stdout};

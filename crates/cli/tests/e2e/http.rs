@@ -1,4 +1,4 @@
-//! The HTTP front, call by call, as `docs/http.md` and `/openapi.json` describe it.
+//! The HTTP front, call by call, as `docs/reference/http.md` and `/openapi.json` describe it.
 
 use crate::support::PATIENCE;
 use crate::support::harness::TestCluster;

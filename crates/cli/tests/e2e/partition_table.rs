@@ -1,4 +1,4 @@
-//! The table of `docs/consistency.md`, *In a partition*: a test for each row, with real processes
+//! The table of `docs/guide/consistency.md`, *In a partition*: a test for each row, with real processes
 //! and a real cut, through both fronts.
 //!
 //! Node 3 is cut off, and node 1 has a majority. `quartet demo levels` shows the same to a person,

@@ -1,5 +1,5 @@
 //! A store of several groups, from a file of options, of which a client knows one node
-//! (`docs/examples/partitioned-store.md`).
+//! (`docs/guide/examples/partitioned-store.md`).
 
 use crate::support::grown::{Grown, votes};
 use crate::support::harness::{expect_exit, stdout};

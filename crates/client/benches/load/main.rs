@@ -1,4 +1,4 @@
-//! The load generator behind `docs/benchmarks.md`, for Quartet and for the stores that it is
+//! The load generator behind `docs/reference/benchmarks.md`, for Quartet and for the stores that it is
 //! compared with.
 //!
 //! It has one thread and one event loop, and each connection waits for its answer before it asks

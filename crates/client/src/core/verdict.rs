@@ -1,6 +1,6 @@
 //! Judges a node's reply: the call is over, goes on here or elsewhere, or its fate is not known.
 //!
-//! `docs/redis.md` has the error words. Any other word ends the call as refused, because another
+//! `docs/reference/redis-protocol.md` has the error words. Any other word ends the call as refused, because another
 //! try is not sure to help.
 
 use crate::answer::Answer;

@@ -19,7 +19,7 @@
 //! out of fewer than 2N addresses share one. So nodes at fewer than 2N addresses found one cluster
 //! (a folder that was emptied counts as new). A founder that has 2N addresses or more waits until
 //! every one of them answers, so that it chooses like the others. So does a founder whose `--join`
-//! names exactly N other nodes. `docs/founding.md` lists the cases that remain.
+//! names exactly N other nodes. `docs/operations/bootstrap.md` lists the cases that remain.
 //!
 //! **Liveness.** If N nodes live and reach each other, they found their cluster within a few
 //! rounds, whatever crashed before. A founder that dies before all have confirmed founds nothing:

@@ -1,4 +1,4 @@
-//! The check of peers' messages before the Raft library sees them (`docs/consensus.md`, rule 7).
+//! The check of peers' messages before the Raft library sees them (`docs/internals/consensus.md`, rule 7).
 //! Each message that is refused here would make the library panic, or make it accept something
 //! false.
 //!

@@ -6,7 +6,7 @@
 //! for pre-votes, which change nobody's term or vote.
 //!
 //! Invariants: a replica stands only after an election timeout without a message of its leader,
-//! because a lease rests on that (`docs/consensus.md`, rule 8). From its second election on, only
+//! because a lease rests on that (`docs/internals/consensus.md`, rule 8). From its second election on, only
 //! its timeouts count. So a replica that reaches no majority cannot hold up one that does.
 //!
 //! Not here: which replica is preferred (`group::leadership`).

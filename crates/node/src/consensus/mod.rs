@@ -1,7 +1,7 @@
 //! One replica of one Raft group: the only way to the Raft library.
 //!
 //! Raft itself (Ongaro 2014) is `raft` 0.7.0. This folder drives it by the rules of
-//! `docs/consensus.md` and translates between its types and ours. Nothing else in Quartet names the
+//! `docs/internals/consensus.md` and translates between its types and ours. Nothing else in Quartet names the
 //! library, so another one would be one module. [`Replica`] is a small state machine. Its group
 //! steps messages and ticks in, takes [`Work`] out, and reports what is durable and what is
 //! applied.

@@ -1,5 +1,5 @@
 //! The part of a group's log that is in memory. The library reads it through `Storage`, and that
-//! cannot fail (`docs/consensus.md`, rule 12).
+//! cannot fail (`docs/internals/consensus.md`, rule 12).
 //!
 //! It has the entries above a compaction point. The library can read them at once; they become
 //! durable with the next log batch, which is written elsewhere. If the library asks for a snapshot,

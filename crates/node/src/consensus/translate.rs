@@ -1,6 +1,6 @@
 //! The translation between the library's types and ours, in both directions. It decides nothing.
 //!
-//! The library's generated types are never parsed from bytes (`docs/consensus.md`, rule 15). The
+//! The library's generated types are never parsed from bytes (`docs/internals/consensus.md`, rule 15). The
 //! one exception is a committed configuration change of at most 4 KiB.
 
 use super::Reconfiguration;
@@ -15,7 +15,7 @@ use raft::eraftpb::{
 };
 use storage::log::HardState;
 
-/// A longer configuration change is never parsed (`docs/consensus.md`, rule 7).
+/// A longer configuration change is never parsed (`docs/internals/consensus.md`, rule 7).
 pub(super) const MAX_CONFIGURATION_CHANGE_BYTES: usize = 4 * 1024;
 
 pub(super) fn proposal(data: Bytes) -> Entry {

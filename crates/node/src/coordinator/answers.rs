@@ -2,7 +2,7 @@
 //! joins.
 //!
 //! When an operation is answered, its session joins what the operation saw: committed times, and
-//! the dots of unresolved tentative writes (`docs/protocol.md`, *Sessions*, rules 2, 3 and 6). An
+//! the dots of unresolved tentative writes (`docs/internals/protocol.md`, *Sessions*, rules 2, 3 and 6). An
 //! eventual operation does not change a session. If an answer would give its session more dots than
 //! a token has room for, the coordinator keeps it back until watermarks cover some.
 //!

@@ -1,7 +1,7 @@
 //! One client connection: its session, its requests in flight, and those that wait behind them.
 //!
 //! Program order is the order of replies, and commands to one shard keep the order in which they
-//! came (`docs/protocol.md`, *Sessions*, rule 7). Most commands keep it without waiting for each
+//! came (`docs/internals/protocol.md`, *Sessions*, rule 7). Most commands keep it without waiting for each
 //! other. Strong writes are numbered, a linearizable read names the write that it must see, and
 //! weak writes reach this node's own replica in order. The others wait for earlier ones at the same
 //! shard:

@@ -8,7 +8,7 @@
 //!
 //! So if a read still waits for earlier writes when the next one comes, the coordinator takes it
 //! back. The read gets a number of its own in the stream, between the two writes. It becomes a log
-//! entry that changes nothing and is answered when it is applied (`docs/decisions/0043`).
+//! entry that changes nothing and is answered when it is applied (`docs/internals/decisions/0043`).
 //!
 //! Invariants: a read is either in the stream or in line (`connections`). Everything behind it in
 //! the stream came after it.

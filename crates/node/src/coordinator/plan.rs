@@ -1,7 +1,7 @@
 //! One command over several shards: how the coordinator splits it, and how the answers become one.
 //!
 //! The functions here are pure. An operation is one log entry of one shard. So the parts of a
-//! command are atomic together only by way of `two_phase` or `across` (`docs/redis.md`).
+//! command are atomic together only by way of `two_phase` or `across` (`docs/reference/redis-protocol.md`).
 
 use crate::coordinator::{invalid, plain, scanning, stream_reads, together};
 use bytes::Bytes;

@@ -2,7 +2,7 @@
 //! sequence. With the dedup table it makes each write take effect exactly once.
 //!
 //! There is one stream for each group, not for each connection, so the dedup table needs only one
-//! row for each node (`docs/decisions/0020`). Sending is go-back-N: after a change of leader, a gap
+//! row for each node (`docs/internals/decisions/0020`). Sending is go-back-N: after a change of leader, a gap
 //! or a silence, the coordinator sends again from there on. The dedup table answers repetitions.
 //!
 //! If a write was never sent, the coordinator takes it back at its deadline. If it was, the client

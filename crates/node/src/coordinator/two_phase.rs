@@ -1,4 +1,4 @@
-//! Transactions over several shards, as the client's node drives them (`docs/decisions/0056`).
+//! Transactions over several shards, as the client's node drives them (`docs/internals/decisions/0056`).
 //!
 //! 1. All participants prepare their parts.
 //! 2. The last shard commits: its entry decides, and carries out the part there.

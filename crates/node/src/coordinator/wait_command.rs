@@ -3,7 +3,7 @@
 //! A committed write is on the disks of a majority of its shard's replicas, so the coordinator need
 //! not ask for that many. It asks if the client wants more, or if a write is not committed. Each
 //! replica of these shards gets a causal read of nothing, in a session with just the writes of this
-//! connection there. It answers once it has all of them on its disk (`docs/protocol.md`,
+//! connection there. It answers once it has all of them on its disk (`docs/internals/protocol.md`,
 //! *Sessions*, rule 3; a replica applies nothing that is not durable).
 //!
 //! The origin of a tentative write counts as a replica like the others. So a session that moved

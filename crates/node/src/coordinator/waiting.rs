@@ -1,7 +1,7 @@
 //! Requests that have not begun: each waits for others of its connection, and for its session.
 //!
 //! A strong write begins only when every tentative write on which its session depends is resolved,
-//! because the log must put it behind all of them (`docs/protocol.md`, *Sessions*, rule 1). Until
+//! because the log must put it behind all of them (`docs/internals/protocol.md`, *Sessions*, rule 1). Until
 //! watermarks cover the session's dots it waits here, with everything behind it in its connection.
 //! If its rung ends before that, it goes on at the next one. A request also waits if its session
 //! could get more dots than a token has room for.

@@ -9,7 +9,7 @@
 //!
 //! A batch may have no waiter: it has only tentative writes of other origins, or the entries that
 //! resolve them. It waits for a short time, or for the first waiter. So a tentative write costs a
-//! sync at its origin, and few elsewhere (`docs/decisions/0033`).
+//! sync at its origin, and few elsewhere (`docs/internals/decisions/0033`).
 //!
 //! Not here: the content of a batch, and whether one is in flight (`sealing`).
 

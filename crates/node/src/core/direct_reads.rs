@@ -1,5 +1,5 @@
 //! The short way of a read that this node can answer at once, from its own replica
-//! (`docs/decisions/0060`).
+//! (`docs/internals/decisions/0060`).
 //!
 //! Requests wait from their step until the drain, in their order. Its look at the clock is later
 //! than their arrival, and nothing is applied before they are read. So if a lease holds at that

@@ -1,7 +1,7 @@
 //! Whether this node's disk is fit: whether it has room, and whether the log's sync returns.
 //!
 //! * *Low*: less space is free than the reserve. Leaders refuse writes that grow the data:
-//!   `DISKFULL`, an entry of the log as with a full memory (`docs/decisions/0035`). The node hands
+//!   `DISKFULL`, an entry of the log as with a full memory (`docs/internals/decisions/0035`). The node hands
 //!   its leaderships over where another replica can lead.
 //! * *Out*: half of the current log segment is used, and there is no room for the next one. Then
 //!   nothing goes into the log but votes: no proposals, no entries of other leaders, no tentative

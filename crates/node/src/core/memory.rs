@@ -1,7 +1,7 @@
 //! The memory limit: a leader weighs every write that grows the data before it proposes it.
 //!
 //! It proposes such a write only if the node's data is below the limit, together with all that its
-//! leaders have under way. Otherwise it proposes a refusal (`docs/decisions/0026`). An upper bound
+//! leaders have under way. Otherwise it proposes a refusal (`docs/internals/decisions/0026`). An upper bound
 //! of the growth follows from the write's arguments, or from a look at the state (`growth`). If
 //! there is no room only by these bounds, the write waits until the writes under way are applied
 //! and deleted data is freed. Then the leader weighs it again. So no write is refused because of a

@@ -407,7 +407,7 @@ impl Core {
     }
 
     /// Leaders send their followers the commit index if no append has carried it
-    /// (`docs/consensus.md`, rule 6). This happens at the end of an idle drain and at each tick.
+    /// (`docs/internals/consensus.md`, rule 6). This happens at the end of an idle drain and at each tick.
     fn tell_decided(&mut self) {
         for id in std::mem::take(&mut self.untold) {
             let Some(group) = self.groups.get_mut(&id) else { continue };
@@ -506,7 +506,7 @@ impl Core {
             self.coordinator.timers(now, &self.routing);
         }
         if now >= self.next_tick {
-            // Ticks that a stall has delayed are dropped (`docs/consensus.md`, rule 8). Each group
+            // Ticks that a stall has delayed are dropped (`docs/internals/consensus.md`, rule 8). Each group
             // gets at most one for each drain.
             self.next_tick = now + self.config.tick;
             self.tick();

@@ -3,7 +3,7 @@
 //!
 //! The core pumps a group in each drain in which it has news. The pump proposes the writes that
 //! wait, begins a read round, and carries out the library's work in the one safe order
-//! (`docs/consensus.md`, rule 5). First the messages leave that may go at once. Then entries go
+//! (`docs/internals/consensus.md`, rule 5). First the messages leave that may go at once. Then entries go
 //! into memory and the log, and committed entries are applied and answered. Messages that must wait
 //! for the disk stay in `unpersisted` until the log reports that everything before them is durable.
 //!
@@ -634,7 +634,7 @@ impl Group {
         self.unpersisted.iter().rev().find(|work| work.in_log).map(|work| work.number)
     }
 
-    /// A panic in the library costs this group its replica, not the node (`docs/consensus.md`, rule
+    /// A panic in the library costs this group its replica, not the node (`docs/internals/consensus.md`, rule
     /// 13). The replica is made anew once everything that was queued for the log is durable.
     fn notice_poison(&mut self, ctx: &mut GroupContext<'_>) {
         let Some(why) = self.replica.0.poisoned() else { return };

@@ -1,4 +1,4 @@
-//! Rebuilding a replica that has lost what it had promised, from its peers (`docs/decisions/0034`).
+//! Rebuilding a replica that has lost what it had promised, from its peers (`docs/internals/decisions/0034`).
 //!
 //! While it is being rebuilt, the replica has no Raft library: it gives no vote and acknowledges
 //! nothing. Its group is not among the core's groups. So to everything else on this node it does

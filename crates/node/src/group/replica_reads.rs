@@ -6,7 +6,7 @@
 //! the order of the log is the order of timestamps. So a read
 //! that needs every write up to some time waits until the safe time has reached it. Then the
 //! replica answers from its own state. The read stands in the cluster's one order at the later of
-//! two times: its session's, and that of what it saw (`docs/protocol.md`, *Sessions*, rule 2).
+//! two times: its session's, and that of what it saw (`docs/internals/protocol.md`, *Sessions*, rule 2).
 //!
 //! A shard at rest writes nothing, so its safe time stands still. The replica then asks the leader
 //! for an empty entry (`Message::TimeWanted`). It asks again until the entry comes, because leaders

@@ -2,7 +2,7 @@
 //!
 //! No client waits for a snapshot, so the core writes a few pieces a tick. It writes as fast as it
 //! can only when the log outgrows its limit all the same, or the disk runs short
-//! (`docs/decisions/0063`).
+//! (`docs/internals/decisions/0063`).
 //!
 //! Not here: which group is next, and its file (`snapshots`).
 

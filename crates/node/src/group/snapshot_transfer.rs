@@ -8,10 +8,10 @@
 //!
 //! The follower appends each piece to a partial file, so a `kill -9` of either side loses nothing
 //! that still matches. When all slots are here, the follower writes an ordinary snapshot file. Only
-//! when that is durable does it hand the snapshot to the Raft library (`docs/consensus.md`, rule
+//! when that is durable does it hand the snapshot to the Raft library (`docs/internals/consensus.md`, rule
 //! 1).
 //!
-//! Invariant: every offer ends in a report to the leader's library (`docs/consensus.md`, rule 11):
+//! Invariant: every offer ends in a report to the leader's library (`docs/internals/consensus.md`, rule 11):
 //! after an answer, a broken link, or silence.
 
 use crate::core::outbox::Outbox;

@@ -7,7 +7,7 @@
 //! rest, and sends the hashes to the others.
 //!
 //! Each difference is reported as an event. A replica that differs from an agreeing majority drops
-//! its state and is rebuilt, like one that has lost its disk (`rebuild`, `docs/decisions/0040`).
+//! its state and is rebuilt, like one that has lost its disk (`rebuild`, `docs/internals/decisions/0040`).
 //! Without such a majority it is open which state is right, and nothing more happens.
 //!
 //! Invariants: a replica judges only itself. Only hashes of the same entry are compared. At most

@@ -1,4 +1,4 @@
-//! The leader's part in transactions over several shards (`docs/decisions/0056`).
+//! The leader's part in transactions over several shards (`docs/internals/decisions/0056`).
 //!
 //! From the entry that prepares a part up to the one with its outcome, the leader proposes nothing
 //! else. Writes wait in their order, and linearizable reads wait too. If the outcome does not come,

@@ -1,4 +1,4 @@
-//! The cores of one node, which are each other's *siblings* (`docs/decisions/0061`).
+//! The cores of one node, which are each other's *siblings* (`docs/internals/decisions/0061`).
 //!
 //! Each core has its own shards, clients and coordinator. The *first core* also has what a node has
 //! only once: the links, the log, the directory and the time. Cores share no state. They send each

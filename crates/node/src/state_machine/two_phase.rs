@@ -1,4 +1,4 @@
-//! Transactions over several shards, as one of their shards sees them (`docs/decisions/0056`).
+//! Transactions over several shards, as one of their shards sees them (`docs/internals/decisions/0056`).
 //!
 //! A shard that has prepared its part carries out nothing else until the entry with the outcome:
 //! its leader proposes nothing else (`group::two_phase`). So nobody needs locks, and the part finds

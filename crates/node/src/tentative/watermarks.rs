@@ -2,7 +2,7 @@
 //!
 //! By a watermark, all writes of an origin up to *n* are resolved, at times up to *t*. So the time
 //! *t* replaces a dot up to *n*. In a healthy cluster sessions have no dots for longer than
-//! milliseconds (`docs/protocol.md`, *Watermarks*).
+//! milliseconds (`docs/internals/protocol.md`, *Watermarks*).
 //!
 //! Some older watermarks are kept too, because a dot becomes the time of the earliest one that
 //! covers it. With the newest alone, a reader would depend on everything that the key's origin did

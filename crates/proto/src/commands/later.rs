@@ -1,7 +1,7 @@
 //! Commands of Redis (7 and later) that this version does not have, and the errors for unknown
 //! commands.
 //!
-//! A command of Redis is refused by name, with a reference to `docs/redis.md`, so that no user
+//! A command of Redis is refused by name, with a reference to `docs/reference/redis-protocol.md`, so that no user
 //! takes the error for a typing mistake.
 
 use crate::reply::Reply;
@@ -32,7 +32,7 @@ fn is_later(name: &[u8]) -> bool {
 }
 
 fn not_yet(name: &str) -> Reply {
-    Reply::error(format!("ERR not supported yet: {} (see docs/redis.md)", name.to_ascii_uppercase()))
+    Reply::error(format!("ERR not supported yet: {} (see docs/reference/redis-protocol.md)", name.to_ascii_uppercase()))
 }
 
 /// The error for a command that the table does not list.
@@ -67,7 +67,7 @@ pub(super) fn unknown_subcommand(container: &Row, subcommand: &Bytes) -> Reply {
         if container == "cluster" {
             let upper = subcommand.to_ascii_uppercase();
             return Reply::error(format!(
-                "ERR not supported yet: CLUSTER {upper}; the cluster arranges itself, see `quartet status` (docs/redis.md)"
+                "ERR not supported yet: CLUSTER {upper}; the cluster arranges itself, see `quartet status` (docs/reference/redis-protocol.md)"
             ));
         }
         return not_yet(&format!("{container} {subcommand}"));

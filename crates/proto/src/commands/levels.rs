@@ -1,5 +1,5 @@
 //! The levels at which each command has a meaning, by its name alone. `COMMAND` lists a name with
-//! each of its levels, and the page `docs/redis.md` shows them.
+//! each of its levels, and the page `docs/reference/redis-protocol.md` shows them.
 //!
 //! For a request, [`Command::has`](crate::command::Command::has) decides, which looks at the
 //! options too; the tests below compare both. A command whose answer is a decision (a condition, a

@@ -1,5 +1,5 @@
 //! The command table, and everything that is made from it: parsers, error texts, `COMMAND`, and the
-//! list in `docs/redis.md`.
+//! list in `docs/reference/redis-protocol.md`.
 //!
 //! * `table`: one row for each command and subcommand.
 //! * `strings`, `keys`, `sets`, `hashes`, `lists`, `sorted_sets`, `sorted_set_ranges`: from

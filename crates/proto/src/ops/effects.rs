@@ -2,7 +2,7 @@
 //!
 //! An *effect* counts whenever it is resolved: an increment, an added member, a pushed element. An
 //! *assignment* sets what a key, a field or a score is from now on. So one of two assignments that
-//! have not seen each other must lose (`docs/protocol.md`, *Arbitration*). A write whose answer is
+//! have not seen each other must lose (`docs/internals/protocol.md`, *Arbitration*). A write whose answer is
 //! itself a decision (a condition, a pop, a move) is neither, and is refused below sequential.
 //!
 //! A tentative write is of one key, and in absolute terms. The moment at which it will be resolved

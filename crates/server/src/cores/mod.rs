@@ -1,4 +1,4 @@
-//! The threads of a node's cores (`docs/decisions/0061`).
+//! The threads of a node's cores (`docs/internals/decisions/0061`).
 //!
 //! Each thread owns a `seat`: one core with its Redis clients. The first core's thread is the
 //! `driver`. The others run the short loop of this file, which has no links and no disk. Threads

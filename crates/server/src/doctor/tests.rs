@@ -363,7 +363,7 @@ fn a_rolling_upgrade_shows_nothing_but_mixed_versions() {
 
 #[test]
 fn the_documentation_lists_every_kind_with_its_severity() {
-    let page = include_str!("../../../../docs/doctor.md");
+    let page = include_str!("../../../../docs/operations/doctor.md");
     for kind in Kind::ALL {
         let severity = json!(kind.severity());
         says(page, &format!("| `{}` | {} |", kind.name(), severity.as_str().expect("a name")));

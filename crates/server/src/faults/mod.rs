@@ -41,7 +41,7 @@
 //! * A pause ends by itself.
 //!
 //! It does not lose, reorder or double single frames, and touches no disk and no clock: the
-//! simulator does (`docs/simulator.md`).
+//! simulator does (`docs/internals/simulator.md`).
 
 mod command;
 mod cuts;

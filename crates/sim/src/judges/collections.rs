@@ -1,5 +1,5 @@
 //! The contents of sets, lists and hashes, worked out from the log by the words of the contract:
-//! add wins, pushes count once, strong wins, newest wins (`docs/protocol.md`, *Arbitration*).
+//! add wins, pushes count once, strong wins, newest wins (`docs/internals/protocol.md`, *Arbitration*).
 //!
 //! This is a second opinion on `node::state_machine::arbitration`, which has to forget. Here every
 //! add of a member is remembered with its dot and its time, and every field with the newest writes

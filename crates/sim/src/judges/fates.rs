@@ -50,7 +50,7 @@ pub(super) struct Fates {
     /// hours off.
     times: BTreeMap<(Option<GroupId>, Origin), BTreeMap<u64, Timestamp>>,
     /// If an origin's clock was hours ahead when it took a write, the leader gives that write its
-    /// own time (`docs/protocol.md`, *Time*, rule 5). Then times rise only shard by shard. So they
+    /// own time (`docs/internals/protocol.md`, *Time*, rule 5). Then times rise only shard by shard. So they
     /// do with several cores, which take writes at once. Times of different shards are never
     /// compared.
     pub(super) rise_by_shard: bool,

@@ -1,5 +1,5 @@
 //! The judge of pipelines. On one slot, no strong operation of a connection stands before one that
-//! the connection had sent earlier (`docs/protocol.md`, *Sessions*, rule 7). A read shows what the
+//! the connection had sent earlier (`docs/internals/protocol.md`, *Sessions*, rule 7). A read shows what the
 //! writes before it have done, and nothing of those behind it.
 //!
 //! Each of them may be linearizable and two in the wrong order all the same, because both were

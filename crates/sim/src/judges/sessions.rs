@@ -1,6 +1,6 @@
 //! A strong write stands behind everything that its session depended on when it was sent. All that
 //! the session had written or been shown at weak levels was resolved before it, at an earlier time
-//! (`docs/protocol.md`, *Sessions*, rule 1).
+//! (`docs/internals/protocol.md`, *Sessions*, rule 1).
 //!
 //! The judges of the levels find a write that stands too early only if somebody reads both keys in
 //! between, which hardly ever happens. Here the two times are compared, for the history has both:

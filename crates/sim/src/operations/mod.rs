@@ -70,7 +70,7 @@ pub struct Asked {
 pub struct Said<'a> {
     /// The reply to the command.
     pub reply: Reply,
-    /// The certificate of the answer (`docs/protocol.md`, *Certificates*).
+    /// The certificate of the answer (`docs/internals/protocol.md`, *Certificates*).
     pub certificate: Certificate,
     /// The level that was met, and the tentative writes that the answer rests on.
     pub achieved: &'a Achieved,

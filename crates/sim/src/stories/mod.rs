@@ -3,7 +3,7 @@
 //! The simulator's seeds look for what nobody thought of. A story is the opposite: its author has
 //! listed what happens to which node, in which order, and what every client must receive. It is
 //! read from top to bottom, commands above, recorded output below
-//! (`crates/sim/tests/stories/*/*.story`; `docs/simulator.md` explains how to write one).
+//! (`crates/sim/tests/stories/*/*.story`; `docs/internals/simulator.md` explains how to write one).
 //!
 //! * `cluster`: the world: virtual time, and a driver for the cores.
 //! * `links`: which nodes reach each other, and which messages are held back, lost or doubled.

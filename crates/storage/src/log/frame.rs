@@ -1,5 +1,5 @@
 //! The bytes around a batch: the headers of segments and frames, with their checksums
-//! (`docs/formats/log.md`).
+//! (`docs/internals/formats/log.md`).
 //!
 //! The checksums of a frame are seeded with the owner of the log and the number of the segment. A
 //! recycled file still holds the frames of its earlier life. Under the new number none of them is

@@ -5,7 +5,7 @@
 //! and then recycled, so that a sync changes no metadata. [`Log::push`] queues records, and
 //! [`Log::seal`] makes a batch of them: disk operations that end in a sync. Exactly one batch is in
 //! flight, so a crash can tear the last batch and no other. An invalid batch with another one
-//! behind it is damage and never a torn tail. `docs/formats/log.md` has the bytes.
+//! behind it is damage and never a torn tail. `docs/internals/formats/log.md` has the bytes.
 //!
 //! Invariants:
 //!

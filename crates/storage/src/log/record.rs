@@ -1,5 +1,5 @@
 //! The payload of a batch: records one after the other, little-endian, without gaps
-//! (`docs/formats/log.md`).
+//! (`docs/internals/formats/log.md`).
 //!
 //! The encoding is written by hand, because it limits the throughput: an entry's bytes are copied
 //! once, from consensus into the batch. Decoding follows a checksum that matched, and is bounded

@@ -1,5 +1,5 @@
 //! The bytes around a piece: the headers of files and blocks, with their checksums
-//! (`docs/formats/snapshot.md`).
+//! (`docs/internals/formats/snapshot.md`).
 //!
 //! The checksums are seeded with the file's group and index and with the block's offset. So a block
 //! of another snapshot, or one written to the wrong place, is never valid.

@@ -2,7 +2,7 @@
 //! another node.
 //!
 //! A snapshot file is a row of blocks with checksums: the slots, then the tables, then a footer
-//! with the place in the log and each slot's digest (`docs/formats/snapshot.md`). It is written
+//! with the place in the log and each slot's digest (`docs/internals/formats/snapshot.md`). It is written
 //! under a temporary name, synced and renamed, so a file with the final name is whole.
 //!
 //! * [`SnapshotWriter`] returns the work in jobs, and the caller sets the pace.

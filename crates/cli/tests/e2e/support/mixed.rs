@@ -5,7 +5,7 @@
 //! The load sends nothing twice. An operation ends with an answer and its certificate, with a
 //! refusal that certainly applied nothing, or as *unknown*. Answers have the dots of the writes
 //! that they show. The history does not have what became of tentative writes, because only the
-//! nodes' logs do. So the judges are less strict with them (`docs/history.md`); in the simulator
+//! nodes' logs do. So the judges are less strict with them (`docs/reference/history-format.md`); in the simulator
 //! they have everything.
 
 use checker::{Class, Commitment, Dot, History, OpName, Record, Scope, SearchLimits, Status, check_history};

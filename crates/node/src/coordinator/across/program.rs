@@ -1,4 +1,4 @@
-//! A script on copies, or a transaction with one (`docs/decisions/0059`).
+//! A script on copies, or a transaction with one (`docs/internals/decisions/0059`).
 //!
 //! Nobody knows its keys beforehand. So it runs on whatever this node's replicas have, however old.
 //! Keys without a replica here are fetched, and it runs again. Then the leaders are asked for the

@@ -1,4 +1,4 @@
-//! Arbitration: how the log resolves tentative writes (`docs/protocol.md`, *Arbitration*). Each
+//! Arbitration: how the log resolves tentative writes (`docs/internals/protocol.md`, *Arbitration*). Each
 //! origin's writes are resolved once and in their order. A strong write wins, and otherwise the
 //! newest.
 //!

@@ -1,5 +1,5 @@
 //! Decides which commands may begin now, which wait for their turn, and which have waited too long.
-//! So a node goes on working when clients ask more of it than it can do (`docs/decisions/0041`).
+//! So a node goes on working when clients ask more of it than it can do (`docs/internals/decisions/0041`).
 //!
 //! * A connection may always have one command in flight. So a client that waits for each answer, as
 //!   most do, is never behind those that pipeline.

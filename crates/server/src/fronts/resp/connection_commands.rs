@@ -72,7 +72,7 @@ pub(super) fn run(connection: &mut Connection, row: &Row, argv: &[Bytes], contex
         "client|no-evict" | "client|no-touch" => without_effect(&argv[2]),
         "client|reply" => return client_reply(connection, &argv[2]),
         _ => {
-            Reply::error(format!("ERR not supported yet: {} (see docs/redis.md)", row.name.replace('|', " ")))
+            Reply::error(format!("ERR not supported yet: {} (see docs/reference/redis-protocol.md)", row.name.replace('|', " ")))
         }
     })
 }

@@ -73,7 +73,7 @@ impl Refused {
     fn in_database(&self, row: &Row) -> Option<Reply> {
         (self.database && is_on_keys(row)).then(|| {
             Reply::error(
-                "ERR nothing was applied: this was sent behind a SELECT that was refused; select a database from 0 to 15 first (see docs/redis.md)",
+                "ERR nothing was applied: this was sent behind a SELECT that was refused; select a database from 0 to 15 first (see docs/reference/redis-protocol.md)",
             )
         })
     }
@@ -119,7 +119,7 @@ impl Refused {
             return None;
         };
         Some(Reply::error(format!(
-            "ERR nothing was applied: this was sent behind a {word} that was refused; send that again as it should be, or RESET (see docs/redis.md)"
+            "ERR nothing was applied: this was sent behind a {word} that was refused; send that again as it should be, or RESET (see docs/reference/redis-protocol.md)"
         )))
     }
 }

@@ -69,7 +69,7 @@ pub(super) fn run(row: &Row, argv: &[Bytes], context: &mut Context<'_>) -> Reply
         name => match name.split_once('|').map_or((name, "help"), |(container, sub)| (container, sub)) {
             (container, "help") => help(container),
             _ => {
-                Reply::error(format!("ERR not supported yet: {} (see docs/redis.md)", name.replace('|', " ")))
+                Reply::error(format!("ERR not supported yet: {} (see docs/reference/redis-protocol.md)", name.replace('|', " ")))
             }
         },
     }
