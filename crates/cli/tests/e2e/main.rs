@@ -47,6 +47,7 @@ mod partition_table;
 mod partitioned_store;
 mod power;
 mod rebuild;
+mod reference;
 mod replacement;
 mod script_limits;
 mod slow_commands;
