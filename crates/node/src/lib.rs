@@ -23,6 +23,7 @@ pub mod kinds;
 pub mod marks;
 mod mesh;
 pub mod planted;
+pub mod resources;
 pub mod shared_log;
 pub mod siblings;
 pub mod state_machine;

@@ -11,7 +11,7 @@ use directory::routing::Routing;
 use directory::state::DirectoryState;
 use node::coordinator::reads::AnsweredRead;
 use node::coordinator::{Answer, Coordinator};
-use node::core::outbox::Outbox;
+use node::resources::outbox::Outbox;
 use proto::error::ErrorKind;
 use proto::hlc::Timestamp;
 use proto::ids::{

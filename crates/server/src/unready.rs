@@ -5,7 +5,7 @@
 //! every ten seconds: often enough to stand near the end of the log, and too seldom to fill a disk.
 
 use node::core::Core;
-use node::core::status::Status;
+use node::resources::status::Status;
 use proto::time::{Mono, Now};
 use std::time::Duration;
 

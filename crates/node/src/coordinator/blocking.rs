@@ -14,7 +14,7 @@
 
 use crate::coordinator::waiting::RequestPart;
 use crate::coordinator::{Answer, Coordinator, plain, stop_waiting, stream_reads};
-use crate::core::outbox::Outbox;
+use crate::resources::outbox::Outbox;
 use crate::planted::Planted;
 use crate::state_machine::{arbitration, query};
 use bytes::Bytes;

@@ -7,7 +7,7 @@
 //! one.
 
 use crate::coordinator::streams::PartId;
-use crate::core::outbox::Outbox;
+use crate::resources::outbox::Outbox;
 use directory::routing::Routing;
 use proto::ids::{GroupId, Incarnation, NodeId};
 use proto::ops::Read;

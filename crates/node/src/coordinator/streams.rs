@@ -16,7 +16,7 @@
 //! Invariants: numbers leave in order, and each names the one before it. An entry that was sent
 //! stays until it and all before it are answered.
 
-use crate::core::outbox::Outbox;
+use crate::resources::outbox::Outbox;
 use crate::marks::{Mark, reached};
 use proto::error::{ErrorKind, Failure};
 use proto::hlc::Timestamp;

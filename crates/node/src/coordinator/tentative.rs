@@ -4,7 +4,7 @@
 //! take one. The coordinator hands it to this node's own replica if there is one, because nothing
 //! is lost on that way. Otherwise it chooses a replica that it reaches. It tries another only after
 //! a refusal. Each forward has a number of its own, and a replica accepts a number once
-//! (`core::seen_forwards`), so a refusal is final. If no answer comes, the client gets *unknown*.
+//! (`resources::seen_forwards`), so a refusal is final. If no answer comes, the client gets *unknown*.
 //!
 //! A replica has a little less time than the client. So if it is too far behind for the session,
 //! its refusal arrives before the deadline, and another rung may still be tried.
@@ -21,7 +21,7 @@
 use crate::coordinator::in_flight::behind;
 use crate::coordinator::reads::next_replica;
 use crate::coordinator::streams::PartId;
-use crate::core::outbox::Outbox;
+use crate::resources::outbox::Outbox;
 use crate::marks::{Mark, reached};
 use directory::routing::Routing;
 use proto::error::{ErrorKind, Failure};

@@ -16,8 +16,8 @@
 use crate::coordinator::Coordinator;
 use crate::coordinator::in_flight::What;
 use crate::coordinator::streams::{PartId, Stream, no_quorum};
-use crate::core::disk_health::no_room;
-use crate::core::outbox::Outbox;
+use crate::resources::disk_health::no_room;
+use crate::resources::outbox::Outbox;
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
 use crate::state_machine::two_phase::TOO_LATE;

@@ -6,7 +6,7 @@
 //!
 //! Invariant: a report only delays elections and timeouts. It grants no lease and proves no read.
 
-use super::Core;
+use crate::core::Core;
 use crate::io::{Busy, Input};
 use crate::siblings::mail::Letter;
 use proto::ids::{CoreId, GroupId, NodeId, Term};

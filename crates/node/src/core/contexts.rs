@@ -6,7 +6,7 @@
 use crate::coordinator::Coordinator;
 use crate::coordinator::across::ProgramContext;
 use crate::core::Core;
-use crate::core::disk_health::{DiskContext, DiskHealth, growth_refusal};
+use crate::resources::disk_health::{DiskContext, DiskHealth, growth_refusal};
 use crate::group::rebuild::{RebuildContext, RebuildingReplicas};
 use crate::group::state_digests::{DigestContext, Digests};
 use crate::group::{Group, GroupContext};

@@ -2,9 +2,9 @@
 //!
 //! The jobs of all cores go through the first one. The number of a job says whose it is.
 
-use super::Core;
-use super::disk_health::fatal_disk_message;
-use super::sealing::Batch;
+use crate::core::Core;
+use crate::resources::disk_health::fatal_disk_message;
+use crate::core::sealing::Batch;
 use crate::io::{Input, Output};
 use proto::ids::GroupId;
 use storage::disk::{DiskJob, DiskOp, JobId, JobResult, Lane};

@@ -1,6 +1,6 @@
 //! The mail of siblings: the core hands each letter to the part that it is for, and sends its own.
 
-use super::Core;
+use crate::core::Core;
 use crate::io::{Input, Output};
 use crate::siblings::Layout;
 use crate::siblings::mail::{Letter, Mail, NodeView, Report};

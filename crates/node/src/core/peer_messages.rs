@@ -7,7 +7,7 @@
 
 use crate::coordinator::reads::AnsweredRead;
 use crate::core::Core;
-use crate::core::disk_health::growth_refusal;
+use crate::resources::disk_health::growth_refusal;
 use crate::event::Event;
 use crate::group::Group;
 use crate::group::leader_reads::PendingRead;

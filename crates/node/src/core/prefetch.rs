@@ -3,7 +3,7 @@
 //! One group has too few of them at a time, so the keys of all groups go together. Nothing here has
 //! an effect but on speed.
 
-use super::Core;
+use crate::core::Core;
 use proto::command::Command;
 use proto::level::Level;
 use proto::log_entry::LogEntry;

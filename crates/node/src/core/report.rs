@@ -7,7 +7,7 @@
 
 use crate::consensus::View;
 use crate::core::Core;
-use crate::core::status::{
+use crate::resources::status::{
     DirectoryPlacement, GroupStatus, LocalKey, LogStatus, NodeStatus, ShardStatus, Status, Whereabouts,
 };
 use crate::group::Group;

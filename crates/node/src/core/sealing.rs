@@ -6,7 +6,7 @@
 //! Invariant: at most one batch is in flight, for which the log provides. Records that are queued
 //! meanwhile go into the next one.
 
-use super::{Core, Purpose};
+use crate::core::{Core, Purpose};
 use crate::by_group::GroupSet;
 use crate::event::Event;
 use crate::group::Group;

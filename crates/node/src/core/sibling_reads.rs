@@ -5,8 +5,8 @@
 //! only reads of other shards may begin meanwhile. After one that was sent back, the connection's
 //! later reads are read again too. Otherwise they could show an older state than that one.
 
-use super::Core;
-use super::direct_reads::{DirectRead, Found};
+use crate::core::Core;
+use crate::core::direct_reads::{DirectRead, Found};
 use crate::coordinator::stop_waiting::clear_timeout;
 use crate::marks::{Mark, reached};
 use crate::siblings::mail::Letter;

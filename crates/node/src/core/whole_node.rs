@@ -2,9 +2,9 @@
 //!
 //! Each function is that of a single core with the same name (`report`), for the replicas of all.
 
-use super::Core;
-use super::report::Probe;
-use super::status::{Status, Whereabouts};
+use crate::core::Core;
+use crate::core::report::Probe;
+use crate::resources::status::{Status, Whereabouts};
 use crate::consensus::View;
 use crate::group::cut::Cut;
 use proto::hlc::Timestamp;

@@ -9,7 +9,7 @@
 //! Invariant: accepted writes are proposed in the order in which they were accepted, or sent back.
 
 use crate::cluster_time::Step;
-use crate::core::memory::Room;
+use crate::resources::memory::Room;
 use crate::group::leader_reads::Reads;
 use crate::group::membership::Leaving;
 use crate::group::rebuild::Rebuild;

@@ -16,7 +16,7 @@
 
 use crate::config::Config;
 use crate::consensus::{Birth, Replica};
-use crate::core::outbox::Outbox;
+use crate::resources::outbox::Outbox;
 use crate::core::report::AppliedEntry;
 use crate::event::Event;
 use crate::group::snapshot_transfer::{Complete, Offer, SnapshotTransfers};

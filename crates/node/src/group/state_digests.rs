@@ -17,7 +17,7 @@
 //! each change, and not computed again from its values.
 
 use crate::by_group::GroupMap;
-use crate::core::outbox::Outbox;
+use crate::resources::outbox::Outbox;
 use crate::event::Event;
 use crate::group::Group;
 use directory::routing::Routing;

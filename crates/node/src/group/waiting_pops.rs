@@ -14,7 +14,7 @@
 //! Not here: the clients themselves, which their own nodes remember (`coordinator::blocking`). So a
 //! leader may forget all this with its leadership.
 
-use crate::core::outbox::Outbox;
+use crate::resources::outbox::Outbox;
 use bytes::Bytes;
 use proto::blocking::{Awaited, WaitingStep};
 use proto::ids::{CoordinatorId, CoreId, GroupId, Incarnation};

@@ -5,7 +5,7 @@
 //! at the state.
 //!
 //! The estimate is an upper bound, in the unit in which the state counts its bytes. It holds for
-//! the state as it is now. The caller adds what is under way before the write (`core::memory`).
+//! the state as it is now. The caller adds what is under way before the write (`resources::memory`).
 
 use crate::state_machine::types::{sort, sorted_set_unions, sorted_sets};
 use bytes::Bytes;

@@ -12,7 +12,7 @@ use crate::clock::Clock;
 use crate::cluster_time::ClusterTime;
 use crate::config::Config;
 use crate::consensus::View;
-use crate::core::outbox::Outbox;
+use crate::resources::outbox::Outbox;
 use crate::event::Event;
 use crate::group::Group;
 use crate::group::leader_state::{LeaderState, Refusal};

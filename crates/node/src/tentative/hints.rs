@@ -27,7 +27,7 @@ use super::replicate::{LAST_NUMBER, MESSAGE_BYTES, makes_sense, nonsense};
 use super::undecided::Undecided;
 use super::weak_requests::{Weak, WeakRequest};
 use super::{Pending, Tentative, TentativeContext, Unanswered, answer};
-use crate::core::outbox::Outbox;
+use crate::resources::outbox::Outbox;
 use crate::event::Event;
 use crate::marks::{Mark, reached};
 use crate::state_machine::StateMachine;

@@ -51,7 +51,7 @@ pub(crate) use replicate::Stretch;
 pub(crate) use shared_origin::OriginShare;
 
 use crate::by_group::GroupMap;
-use crate::core::seen_forwards::Once;
+use crate::resources::seen_forwards::Once;
 use crate::planted::Planted;
 use crate::siblings::Layout;
 use crate::state_machine::ShardMachine;

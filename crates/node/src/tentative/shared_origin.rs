@@ -18,7 +18,7 @@
 //! With one core, a write is released as soon as it is synced.
 
 use super::{Tentative, TentativeContext};
-use crate::core::outbox::Outbox;
+use crate::resources::outbox::Outbox;
 use crate::planted::Planted;
 use crate::siblings::mail::Letter;
 use proto::hlc::Timestamp;

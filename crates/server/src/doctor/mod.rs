@@ -48,7 +48,7 @@ impl Report {
 
 /// Sets `quartet_finding` from this node's own status. A scrape asks no other node, so the kinds
 /// that compare nodes have no series.
-pub(crate) fn update_metrics(status: &node::core::status::Status, metrics: &Metrics) {
+pub(crate) fn update_metrics(status: &node::resources::status::Status, metrics: &Metrics) {
     let json = serde_json::to_vec(status).expect("texts and numbers are valid JSON");
     let report = Survey::new(&json).expect("a node reads its own status").report();
     for kind in Kind::ALL.iter().filter(|kind| !kind.compares_nodes()) {

@@ -29,7 +29,7 @@ pub(crate) struct FaultView {
 pub(crate) struct StatusWithFaults<'a> {
     /// From the core.
     #[serde(flatten)]
-    pub status: &'a node::core::status::Status,
+    pub status: &'a node::resources::status::Status,
     /// From the driver.
     pub faults: &'a FaultView,
 }

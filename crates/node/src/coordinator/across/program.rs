@@ -10,7 +10,7 @@
 use super::Next;
 use super::copies::{Copy, Seen, transaction};
 use crate::by_group::GroupMap;
-use crate::core::outbox::Outbox;
+use crate::resources::outbox::Outbox;
 use crate::group::Group;
 use crate::group::scripts::Sandbox;
 use crate::marks::{Mark, reached};

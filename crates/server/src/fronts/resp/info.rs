@@ -11,7 +11,7 @@ use crate::clock;
 use crate::memory::{Resident, resident};
 use bytes::Bytes;
 use node::core::figures::Figures;
-use node::core::status::Status;
+use node::resources::status::Status;
 use proto::level::Level;
 use std::fmt::Write;
 

@@ -9,7 +9,7 @@
 use super::context::Context;
 use bytes::Bytes;
 use directory::state::{Change, ChangeOutcome, DirectoryState};
-use node::core::status::NodeStatus;
+use node::resources::status::NodeStatus;
 use node::io::Input;
 use proto::ids::{GroupId, NodeId, ShardId};
 use proto::reply::Reply;

@@ -84,7 +84,7 @@ impl Memory {
     }
 
     /// A sibling's groups have so much data.
-    pub(super) fn set_elsewhere(&mut self, core: CoreId, bytes: u64) {
+    pub(crate) fn set_elsewhere(&mut self, core: CoreId, bytes: u64) {
         self.elsewhere.insert(core, bytes);
         self.elsewhere_bytes = self.elsewhere.values().sum();
         self.is_news = true;
@@ -92,7 +92,7 @@ impl Memory {
 
     /// The bytes of this core's data, if its siblings need them: near the limit after any change,
     /// and otherwise after a large one.
-    pub(super) fn news_for_siblings(&mut self) -> Option<u64> {
+    pub(crate) fn news_for_siblings(&mut self) -> Option<u64> {
         let (limit, used) = (self.limit_bytes?, self.used_bytes);
         let is_news = self.told_bytes.is_none_or(|told| {
             let is_near = told.max(used) + self.elsewhere_bytes + 2 * margin(limit) >= limit;

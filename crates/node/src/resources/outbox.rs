@@ -48,7 +48,7 @@ pub struct Outbox {
     /// For direct peers, and only over their own link.
     direct: BTreeMap<NodeId, Vec<Message>>,
     loopback: VecDeque<Message>,
-    pub(super) routes: Routes,
+    pub(crate) routes: Routes,
     /// The version in which frames are written. Every member reads it.
     version: u8,
     /// Messages that were sent to other nodes since the start.
@@ -62,7 +62,7 @@ impl Outbox {
     }
 
     /// The same for one of several cores.
-    pub(super) fn of_core(me: NodeId, layout: Layout) -> Outbox {
+    pub(crate) fn of_core(me: NodeId, layout: Layout) -> Outbox {
         Outbox { layout, letters: (0..layout.count()).map(|_| Vec::new()).collect(), ..Outbox::new(me) }
     }
 
@@ -72,7 +72,7 @@ impl Outbox {
     }
 
     /// A frame of this node has named its last core.
-    pub(super) fn set_last_core(&mut self, node: NodeId, last: CoreId) {
+    pub(crate) fn set_last_core(&mut self, node: NodeId, last: CoreId) {
         match last {
             CoreId::FIRST => self.routes.last_cores.remove(&node),
             _ => self.routes.last_cores.insert(node, last),
@@ -164,7 +164,7 @@ impl Outbox {
     }
 
     /// Takes the letters for a sibling, if there are any.
-    pub(super) fn take_letters(&mut self, to: CoreId) -> Option<Vec<Letter>> {
+    pub(crate) fn take_letters(&mut self, to: CoreId) -> Option<Vec<Letter>> {
         let letters = Some(&mut self.letters[to.index()]).filter(|letters| !letters.is_empty())?;
         Some(std::mem::replace(letters, Vec::with_capacity(letters.len().min(KEPT_MESSAGES))))
     }

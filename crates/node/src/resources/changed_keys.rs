@@ -1,0 +1,155 @@
+//! Which keys change, for clients of this node that keep copies of what they read (`CLIENT
+//! TRACKING`).
+//!
+//! While such a client is there, the replicas here note every key that an entry touches. For shards
+//! without a replica here, this node asks one elsewhere about ten times a second. That replica
+//! remembers the newest changes of its shard for as long as somebody asks.
+//!
+//! A change without a key stands for any number of keys: the shard was emptied, its state came with
+//! a snapshot, or nobody remembers what has changed.
+//!
+//! Invariant: after a client's read as of some time, this node learns of every later change.
+//!
+//! Not here: who has read what (the Redis front of `server`).
+
+use crate::state_machine::Touched;
+use proto::changed_keys::{Change, ChangedKeysStep};
+use proto::hlc::Timestamp;
+use proto::ids::{CoreId, GroupId};
+use proto::limits::MAX_REMEMBERED_CHANGES;
+use proto::time::Mono;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+/// The newest changes of a shard.
+#[derive(Debug)]
+pub(crate) struct Remembered {
+    /// All later changes are here.
+    since: Timestamp,
+    changes: VecDeque<Change>,
+    pub(crate) asked: Mono,
+}
+
+/// What this node knows of a shard that it does not replicate.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Known {
+    pub(crate) up_to: Timestamp,
+    /// A reply waits for the changes up to this time.
+    pub(crate) awaited: Timestamp,
+    pub(crate) asked: Mono,
+}
+
+/// See the module's description.
+#[derive(Debug, Default)]
+pub struct ChangedKeys {
+    /// The cores with such clients. Each core tells them of its own shards.
+    pub(crate) followers: BTreeSet<CoreId>,
+    pub(crate) news: Vec<(GroupId, Change)>,
+    /// The times up to which the changes of these shards are complete, once `news` is handed out.
+    pub(crate) news_up_to: BTreeMap<GroupId, Timestamp>,
+    /// The times up to which this core has handed out all changes.
+    pub(crate) reported_up_to: BTreeMap<GroupId, Timestamp>,
+    /// The newest changes that siblings have told, with the time after which none is missing.
+    pub(crate) at_siblings: BTreeMap<GroupId, (Timestamp, VecDeque<Change>)>,
+    pub(crate) remembered: BTreeMap<GroupId, Remembered>,
+    pub(crate) elsewhere: BTreeMap<GroupId, Known>,
+}
+
+impl ChangedKeys {
+    pub(crate) fn is_followed(&self) -> bool {
+        !self.followers.is_empty()
+    }
+
+    /// Whether somebody wants to know what changes in this shard.
+    pub(crate) fn are_wanted(&self, id: GroupId) -> bool {
+        self.is_followed() || self.remembered.contains_key(&id)
+    }
+
+    /// An entry of this time has touched these keys.
+    pub(crate) fn touched(&mut self, id: GroupId, at: Timestamp, touched: &Touched) {
+        self.complete(id, at);
+        if touched.is_everything {
+            self.note(id, anything(at));
+        }
+        let expired = touched.expired.iter().map(|key| (key, true));
+        for (key, is_expiry) in expired.chain(touched.keys.iter().map(|key| (key, false))) {
+            self.note(id, Change { at, key: Some(key.clone()), is_expiry });
+        }
+    }
+
+    /// No change of this shard up to this time is missing.
+    pub(crate) fn complete(&mut self, id: GroupId, up_to: Timestamp) {
+        if self.is_followed() {
+            self.news_up_to.insert(id, up_to);
+        }
+    }
+
+    /// This core has handed out all changes of these shards up to these times.
+    pub(crate) fn reported(&mut self, times: impl IntoIterator<Item = (GroupId, Timestamp)>) {
+        self.reported_up_to.extend(times);
+    }
+
+    pub(crate) fn note(&mut self, id: GroupId, change: Change) {
+        if let Some(remembered) = self.remembered.get_mut(&id) {
+            remembered.changes.push_back(change.clone());
+            if remembered.changes.len() > MAX_REMEMBERED_CHANGES
+                && let Some(oldest) = remembered.changes.pop_front()
+            {
+                remembered.since = oldest.at;
+            }
+        }
+        if self.is_followed() {
+            self.news.push((id, change));
+        }
+    }
+
+    /// Another node asks for the changes after this time. The state here is as of `last`.
+    pub(crate) fn told(&mut self, id: GroupId, after: Timestamp, last: Timestamp, now: Mono) -> ChangedKeysStep {
+        let new = || Remembered { since: last, changes: VecDeque::new(), asked: now };
+        let remembered = self.remembered.entry(id).or_insert_with(new);
+        remembered.asked = now;
+        let is_lost = after < remembered.since;
+        let lost = is_lost.then_some(anything(remembered.since));
+        let later = remembered.changes.iter().filter(|change| change.at > after).cloned();
+        ChangedKeysStep::Told { after, up_to: last, changes: lost.into_iter().chain(later).collect() }
+    }
+}
+
+/// Any number of keys may have changed.
+pub(crate) fn anything(at: Timestamp) -> Change {
+    Change { at, key: None, is_expiry: false }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use bytes::Bytes;
+
+    const SHARD: GroupId = GroupId(1);
+
+    fn touched(key: &str) -> Touched {
+        Touched { keys: vec![Bytes::copy_from_slice(key.as_bytes())], ..Touched::default() }
+    }
+
+    fn keys(step: ChangedKeysStep) -> Vec<Option<Bytes>> {
+        let ChangedKeysStep::Told { changes, .. } = step else { panic!("an answer") };
+        changes.into_iter().map(|change| change.key).collect()
+    }
+
+    #[test]
+    fn who_asks_in_time_misses_nothing_and_who_does_not_is_told_so() {
+        let mut changed = ChangedKeys::default();
+        let named = |key: &'static str| Some(Bytes::from_static(key.as_bytes()));
+        assert_eq!(keys(changed.told(SHARD, Timestamp(0), Timestamp(10), Mono(1))), [None]);
+        changed.touched(SHARD, Timestamp(11), &touched("a"));
+        changed.touched(SHARD, Timestamp(12), &touched("b"));
+        let mut told = |after, last| keys(changed.told(SHARD, Timestamp(after), Timestamp(last), Mono(1)));
+        assert_eq!(told(10, 12), [named("a"), named("b")]);
+        assert_eq!(told(11, 12), [named("b")]);
+        assert_eq!(told(12, 12), []);
+        for at in 0..MAX_REMEMBERED_CHANGES as u64 {
+            changed.touched(SHARD, Timestamp(20 + at), &touched("c"));
+        }
+        let first = keys(changed.told(SHARD, Timestamp(11), Timestamp(99_999), Mono(1)));
+        assert_eq!((first[0].clone(), first.len()), (None, MAX_REMEMBERED_CHANGES + 1));
+    }
+}
