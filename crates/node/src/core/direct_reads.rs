@@ -13,36 +13,14 @@ use crate::group::reading::SMALL_EFFORT;
 use crate::io::Output;
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
+use crate::siblings::direct_read::{DirectRead, Found};
 use crate::state_machine::query;
 use crate::state_machine::types::effort::effort;
 use proto::command::{Command, InSession, Request};
-use proto::hlc::Timestamp;
-use proto::ids::{ConnectionId, GroupId, RequestId};
+use proto::ids::{ConnectionId, RequestId};
 use proto::level::Level;
 use proto::ops::Read;
-use proto::outcome::{Achieved, Certificate, Lookups, Outcome};
-use proto::reply::Reply;
-
-/// What a replica needs to know of a read, beside its keys.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct DirectRead {
-    pub(super) group: GroupId,
-    level: Level,
-    /// The time of its session, which has no dots.
-    session: Timestamp,
-}
-
-/// What the replica has found.
-#[derive(Debug)]
-pub(crate) struct Found {
-    reply: Reply,
-    certificate: Certificate,
-    level: Level,
-    /// The time of the session afterwards.
-    session: Timestamp,
-    age_ms: u64,
-    lookups: Lookups,
-}
+use proto::outcome::{Achieved, Certificate, Outcome};
 
 impl Core {
     /// A client's request has arrived.

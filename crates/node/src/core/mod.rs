@@ -44,7 +44,7 @@ mod busy;
 mod changed_keys;
 mod contexts;
 mod cuts;
-pub(crate) mod direct_reads;
+mod direct_reads;
 mod directory_copy;
 mod disk_jobs;
 pub mod figures;

@@ -12,7 +12,7 @@ use crate::event::Event;
 use crate::group::Group;
 use crate::group::leader_reads::PendingRead;
 use crate::group::leader_state::Acceptance;
-use crate::group::rebuild::Rebuild;
+use crate::state_machine::rebuilds::Rebuild;
 use crate::io::{Input, Output};
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;

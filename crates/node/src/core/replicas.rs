@@ -7,7 +7,8 @@
 
 use crate::core::Core;
 use crate::event::Event;
-use crate::group::rebuild::{Reborn, Rebuild, TakenIn};
+use crate::group::rebuild::{Reborn, TakenIn};
+use crate::state_machine::rebuilds::Rebuild;
 use crate::group::snapshot_transfer::WantedSnapshot;
 use crate::state_machine::StateMachine;
 use proto::ids::{GroupId, NodeId, ReplicaId};

@@ -11,19 +11,15 @@ use crate::resources::status::{
     DirectoryPlacement, GroupStatus, LocalKey, LogStatus, NodeStatus, ShardStatus, Status, Whereabouts,
 };
 use crate::group::Group;
-use crate::state_machine::Applied;
-use crate::state_machine::arbitration::Verdict;
-use bytes::Bytes;
+use crate::group::applied_entry::AppliedEntry;
 use directory::founding::FoundingSet;
 use directory::placement::Placement;
 use directory::routing::Routing;
 use directory::state::DirectoryState;
-use proto::hlc::Timestamp;
-use proto::ids::{GroupId, LogIndex, NodeId, ReplicaId, Term};
+use proto::ids::{GroupId, LogIndex, NodeId, ReplicaId};
 use proto::ops::Read;
 use proto::reply::Reply;
 use proto::slots::slot_of;
-use proto::tentative::Dot;
 use proto::time::Now;
 use storage::log::Log;
 use storage::state::Value;
@@ -39,46 +35,6 @@ pub struct Probe {
     pub applied: LogIndex,
     /// A hash of the whole replicated state.
     pub digest: u128,
-}
-
-/// An entry that a replica applied, for the simulator's judges.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct AppliedEntry {
-    /// The group.
-    pub group: GroupId,
-    /// Its index.
-    pub index: LogIndex,
-    /// The term of the leader that proposed it.
-    pub term: Term,
-    /// Its bytes. `None` if a snapshot replaced all entries up to this one.
-    pub data: Option<Bytes>,
-    /// Whether a write took effect here. A repetition does not.
-    pub fresh: bool,
-    /// The fate of the tentative write that it carried.
-    pub decision: Option<Decision>,
-}
-
-/// The decision of one entry about the tentative write that it carried.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Decision {
-    /// The dot of the write.
-    pub dot: Dot,
-    /// The commit timestamp of the entry.
-    pub at: Timestamp,
-    /// The verdict of the state machine.
-    pub verdict: Verdict,
-}
-
-impl Decision {
-    /// The decision in an applied entry. `None` if the entry carried no tentative write.
-    pub fn of(applied: &Applied) -> Option<Decision> {
-        match applied {
-            Applied::Tentative { dot, at, verdict } => {
-                Some(Decision { dot: *dot, at: *at, verdict: *verdict })
-            }
-            _ => None,
-        }
-    }
 }
 
 impl Core {

@@ -6,7 +6,7 @@
 //! later reads are read again too. Otherwise they could show an older state than that one.
 
 use crate::core::Core;
-use crate::core::direct_reads::{DirectRead, Found};
+use crate::siblings::direct_read::{DirectRead, Found};
 use crate::coordinator::stop_waiting::clear_timeout;
 use crate::marks::{Mark, reached};
 use crate::siblings::mail::Letter;

@@ -12,7 +12,7 @@ use crate::cluster_time::Step;
 use crate::resources::memory::Room;
 use crate::group::leader_reads::Reads;
 use crate::group::membership::Leaving;
-use crate::group::rebuild::Rebuild;
+use crate::state_machine::rebuilds::Rebuild;
 use crate::group::two_phase::TwoPhaseLeader;
 use crate::marks::{Mark, reached};
 use bytes::Bytes;

@@ -11,6 +11,7 @@
 //! answers reads, `scripts` runs scripts, `snapshots` takes snapshots, and `snapshot_transfer`
 //! sends and receives them.
 
+pub mod applied_entry;
 pub mod cut;
 pub mod leader_reads;
 pub mod leader_state;
@@ -38,7 +39,7 @@ use crate::consensus::{Inadmissible, Replica, View, Work};
 use crate::resources::changed_keys::ChangedKeys;
 use crate::resources::memory::{Growing, Memory, Room};
 use crate::resources::outbox::Outbox;
-use crate::core::report::{AppliedEntry, Decision};
+use crate::group::applied_entry::{AppliedEntry, Decision};
 use crate::event::Event;
 use crate::group::leader_reads::LeaseTerms;
 use crate::group::leader_state::{LeaderState, Proposal};

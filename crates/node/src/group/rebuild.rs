@@ -17,7 +17,7 @@
 use crate::config::Config;
 use crate::consensus::{Birth, Replica};
 use crate::resources::outbox::Outbox;
-use crate::core::report::AppliedEntry;
+use crate::group::applied_entry::AppliedEntry;
 use crate::event::Event;
 use crate::group::snapshot_transfer::{Complete, Offer, SnapshotTransfers};
 use crate::group::snapshots::Snapshots;
@@ -25,13 +25,13 @@ use crate::group::{Group, GroupContext};
 use crate::planted::Planted;
 use crate::shared_log::SharedLog;
 use crate::state_machine::StateMachine;
+use crate::state_machine::rebuilds::{Rebuild, Rebuilds};
 use crate::tentative::Tentative;
 use bytes::Bytes;
 use directory::routing::Routing;
 use proto::ids::{GroupId, NodeId, ReplicaId};
 use proto::peer::{Message, SnapshotPoint, SnapshotStep};
 use proto::time::Mono;
-use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use storage::folder::Folder;
@@ -39,56 +39,6 @@ use storage::log::{HardState, Record};
 
 /// A replica repeats its request after this long.
 const ASK_AGAIN: Duration = Duration::from_millis(250);
-
-/// The newest rebuild of a replica.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Rebuild {
-    /// The number that the replica drew.
-    pub nonce: u64,
-    /// The replica's data folder, counted from 1.
-    pub folder: u32,
-}
-
-/// The replicas of a group that were ever rebuilt. It is replicated state and travels with
-/// snapshots.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Rebuilds(BTreeMap<ReplicaId, Rebuild>);
-
-impl Rebuilds {
-    /// Whether the group once went on without its lost majority. The replica that it began anew
-    /// with drew no number: it is named after itself.
-    pub fn has_lost_majority(&self) -> bool {
-        self.0.iter().any(|(replica, rebuild)| rebuild.nonce == replica.0)
-    }
-
-    /// Whether the newest rebuild of this replica has this number.
-    pub fn name(&self, replica: ReplicaId, nonce: u64) -> bool {
-        self.0.get(&replica).is_some_and(|rebuild| rebuild.nonce == nonce)
-    }
-
-    /// Records a rebuild. One from an earlier data folder than the newest is ignored. Returns
-    /// whether it was recorded.
-    pub fn take_in(&mut self, replica: ReplicaId, rebuild: Rebuild) -> bool {
-        let is_news = self.folder(replica) <= rebuild.folder;
-        if is_news {
-            // Nobody asks for an earlier replica of the same node any more.
-            self.0.retain(|known, _| known.node() != replica.node() || *known >= replica);
-            self.0.insert(replica, rebuild);
-        }
-        is_news
-    }
-
-    /// The newest data folder of a replica's node that the log has recorded.
-    pub fn folder(&self, replica: ReplicaId) -> u32 {
-        let of_node = self.0.iter().filter(|(known, _)| known.node() == replica.node());
-        of_node.map(|(_, rebuild)| rebuild.folder).max().unwrap_or(1)
-    }
-
-    /// All replicas with their newest rebuilds.
-    pub fn iter(&self) -> impl Iterator<Item = (ReplicaId, Rebuild)> + '_ {
-        self.0.iter().map(|(replica, rebuild)| (*replica, *rebuild))
-    }
-}
 
 /// The parts of the node that rebuilding may touch during one call.
 pub(crate) struct RebuildContext<'a> {
@@ -352,27 +302,5 @@ impl Group {
         }
         ctx.events.push(Event::RebuildWanted { group: id, node: replica.node() });
         TakenIn::Proposed
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_wish_of_an_earlier_folder_does_not_replace_a_later_one() {
-        let (mut rebuilds, replica) = (Rebuilds::default(), ReplicaId(3));
-        assert_eq!(rebuilds.folder(replica), 1);
-        rebuilds.take_in(replica, Rebuild { nonce: 7, folder: 3 });
-        rebuilds.take_in(replica, Rebuild { nonce: 5, folder: 2 });
-        assert!(rebuilds.name(replica, 7) && !rebuilds.name(replica, 5));
-        assert!(!rebuilds.name(ReplicaId(2), 7), "another's");
-        rebuilds.take_in(replica, Rebuild { nonce: 9, folder: 3 });
-        assert!(rebuilds.name(replica, 9), "the same folder may forget once more");
-    }
-
-    #[test]
-    fn no_number_is_named_where_nobody_was_taken_in() {
-        assert!(!Rebuilds::default().name(ReplicaId(1), 0));
     }
 }

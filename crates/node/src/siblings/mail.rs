@@ -4,7 +4,7 @@ use crate::by_group::GroupSet;
 use crate::clock::Clock;
 use crate::cluster_time::ClusterTime;
 use crate::coordinator::across::ProgramLetter;
-use crate::core::direct_reads::{DirectRead, Found};
+use crate::siblings::direct_read::{DirectRead, Found};
 use crate::resources::disk_health::DiskHealth;
 use crate::resources::outbox::{Routes, weight_bytes};
 use crate::resources::peers::Peers;

@@ -8,6 +8,7 @@
 //! (`core/letters.rs`), the one log (`shared_log`), and the one origin
 //! (`tentative::shared_origin`).
 
+pub(crate) mod direct_read;
 pub mod mail;
 
 use proto::blocking::WaitingStep;

@@ -7,7 +7,7 @@ use super::arbitration::Arbitration;
 use super::dedup::DedupTable;
 use super::origins::Origins;
 use super::two_phase::TwoPhase;
-use crate::group::rebuild::Rebuilds;
+use crate::state_machine::rebuilds::Rebuilds;
 use crate::planted::Planted;
 use bytes::Bytes;
 use directory::state::DirectoryState;

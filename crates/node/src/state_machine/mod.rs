@@ -17,6 +17,7 @@ pub(crate) mod growth;
 mod key_events;
 pub mod origins;
 pub mod query;
+pub mod rebuilds;
 pub(crate) mod split;
 mod together;
 pub mod two_phase;
@@ -24,7 +25,7 @@ pub mod types;
 
 pub use frozen::Frozen;
 
-use crate::group::rebuild::{Rebuild, Rebuilds};
+use crate::state_machine::rebuilds::{Rebuild, Rebuilds};
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
 use crate::state_machine::arbitration::{Arbitration, Verdict};

@@ -12,7 +12,7 @@
 //! That is true at the replica's own safe time. It is no coverage that a replica may pass on.
 
 use super::arbitration::Arbitration;
-use crate::group::rebuild::Rebuilds;
+use crate::state_machine::rebuilds::Rebuilds;
 use proto::hlc::Timestamp;
 use proto::ids::NodeId;
 use proto::tentative::Origin;

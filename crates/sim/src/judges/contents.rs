@@ -13,7 +13,7 @@ use crate::verdict::Failure;
 use crate::world::id_of;
 use bytes::Bytes;
 use node::core::Core;
-use node::core::report::AppliedEntry;
+use node::group::applied_entry::AppliedEntry;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex};
 use proto::log_entry::{ClientNumber, Deed, LogEntry};

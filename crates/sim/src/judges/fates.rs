@@ -2,7 +2,7 @@
 //! origin are resolved in their order. An origin's clock never goes back, whatever happened to the
 //! node: a later number has a later time.
 //!
-//! The judge gets the verdict at each place of the log (`node::core::report::Decision`). From the
+//! The judge gets the verdict at each place of the log (`node::group::applied_entry::Decision`). From the
 //! first sighting of each verdict it makes the fates of the history (`checker::Fate`). So the
 //! judges of `causal` and `eventual` have the writes that took effect, and their places.
 //!
@@ -14,7 +14,7 @@ use crate::schedule::Instant;
 use crate::verdict::Failure;
 use crate::world::id_of;
 use checker::{Ending, Fate};
-use node::core::report::{AppliedEntry, Decision};
+use node::group::applied_entry::{AppliedEntry, Decision};
 use node::state_machine::arbitration::Verdict;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex};

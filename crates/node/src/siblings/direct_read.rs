@@ -1,0 +1,29 @@
+//! The request and the result of a fast-path read, which workers exchange when the shard is on a
+//! sibling.
+
+use proto::hlc::Timestamp;
+use proto::ids::GroupId;
+use proto::level::Level;
+use proto::outcome::{Certificate, Lookups};
+use proto::reply::Reply;
+
+/// What a replica needs to know of a read, beside its keys.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct DirectRead {
+    pub(crate) group: GroupId,
+    pub(crate) level: Level,
+    /// The time of its session, which has no dots.
+    pub(crate) session: Timestamp,
+}
+
+/// What the replica has found.
+#[derive(Debug)]
+pub(crate) struct Found {
+    pub(crate) reply: Reply,
+    pub(crate) certificate: Certificate,
+    pub(crate) level: Level,
+    /// The time of the session afterwards.
+    pub(crate) session: Timestamp,
+    pub(crate) age_ms: u64,
+    pub(crate) lookups: Lookups,
+}
