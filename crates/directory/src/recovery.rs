@@ -2,7 +2,7 @@
 //!
 //! A person says so (`quartet recover --force`). The group then gets one new replica, on a node
 //! that is left. That node starts again and makes the replica from what it has of the group
-//! (`node::core::refounding`). Whatever only the lost ones had is gone. Afterwards the group grows
+//! (`node::core::members::forced_recovery`). Whatever only the lost ones had is gone. Afterwards the group grows
 //! by ordinary moves.
 //!
 //! If the directory itself has lost its majority, no change of it can be agreed on. Then one node

@@ -3,8 +3,8 @@
 
 use crate::cluster::Cluster;
 use directory::state::Change;
-use node::core::figures::Figures;
-use node::core::whole_node::WholeNode;
+use node::core::inspect::info_stats::Figures;
+use node::core::inspect::whole_node::WholeNode;
 use node::io::Input;
 use proto::ids::NodeId;
 use proto::outcome::Lookups;

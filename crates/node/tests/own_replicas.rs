@@ -5,7 +5,7 @@ use crate::cluster::{Cluster, text};
 use bytes::Bytes;
 use node::config::Config;
 use node::core::Core;
-use node::core::recovery::StartError;
+use node::core::disk::recovery::StartError;
 use proto::ids::{GroupId, Incarnation, NodeId, ReplicaId, ReplicaNumber};
 use proto::ops::{Read, StringRead};
 use proto::peer::Message;

@@ -15,7 +15,7 @@ use directory::founding::{Founder, FoundingSet};
 use directory::map::{ShardMap, ShardPlacement};
 use directory::state::PROTOCOL_SETTING;
 use directory::{Address, Change, ChangeOutcome, DirectoryState};
-use node::core::restoring::{self, RestoreError};
+use node::core::disk::restore::{self, RestoreError};
 use node::state_machine::StateMachine;
 use proto::ids::{ClusterId, GroupId, LogIndex, NodeId, ShardId, Slot};
 use proto::limits::{MAX_REPLICAS, MAX_SHARDS};
@@ -339,7 +339,7 @@ pub fn restore(
         each(place.shard.0);
         old.slots(place)
     };
-    let restored = restoring::restore(&mut disk, set, &changes, SegmentSizes::default(), state_of);
+    let restored = restore::restore(&mut disk, set, &changes, SegmentSizes::default(), state_of);
     drop(disk);
     restored.map_err(|error| match error {
         RestoreError::Folder(why) => Refusal::new(format!("cannot restore into {}: {why}", data.display())),
@@ -374,7 +374,7 @@ struct OldShards<'a> {
 impl OldShards<'_> {
     /// The state with which a shard of the new cluster begins.
     fn slots(&mut self, place: &ShardPlacement) -> Result<StateMachine, Refusal> {
-        let mut new = restoring::empty_shard(place);
+        let mut new = restore::empty_shard(place);
         let overlap =
             |file: &ShardFile| file.first_slot <= place.last_slot.0 && file.last_slot >= place.first_slot.0;
         for (at, file) in self.files.iter().enumerate().filter(|(_, file)| overlap(file)) {
@@ -395,9 +395,9 @@ fn machine(from: &mut dyn Files, file: &ShardFile) -> Result<StateMachine, Refus
         shard: ShardId(file.shard),
         first_slot: Slot(file.first_slot),
         last_slot: Slot(file.last_slot),
-        replicas: vec![restoring::NODE],
+        replicas: vec![restore::NODE],
     };
-    let mut machine = restoring::empty_shard(&place);
+    let mut machine = restore::empty_shard(&place);
     let slots = found.slots.into_iter().map(|(slot, state)| (slot, Arc::new(state))).collect();
     match machine.restore(slots, &found.tables) {
         true => Ok(machine),

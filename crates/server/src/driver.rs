@@ -30,7 +30,7 @@ use crate::unready::{self, Unready};
 use directory::founding::{Founding, Input as FoundingInput, Output as FoundingOutput, Stage};
 use mio::Token;
 use node::core::Core;
-use node::core::whole_node::WholeNode;
+use node::core::inspect::whole_node::WholeNode;
 use node::io::{Busy, Input, Output};
 use proto::ids::NodeId;
 use proto::time::{Mono, Now};

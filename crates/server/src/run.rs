@@ -25,7 +25,7 @@ use crate::trace::Trace;
 use directory::founding::{Founding, FoundingSet, StoredFounding, Wanted, Welcome};
 use directory::{Address, Member};
 use node::core::Core;
-use node::core::figures::Figures;
+use node::core::inspect::info_stats::Figures;
 use proto::commands::consistency::Consistency;
 use proto::ids::{Incarnation, NodeId};
 use std::mem::ManuallyDrop;

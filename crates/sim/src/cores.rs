@@ -7,7 +7,7 @@
 
 use crate::random::Random;
 use node::core::Core;
-use node::core::whole_node::WholeNode;
+use node::core::inspect::whole_node::WholeNode;
 use node::io::{Input, Output};
 use node::siblings::mail::Mail;
 use proto::ids::ConnectionId;

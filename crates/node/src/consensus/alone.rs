@@ -1,7 +1,7 @@
 //! The configuration changes by which one replica goes on without the others.
 //!
 //! No leader proposes these. They are written into the log of a node at its start, after a majority
-//! of the group was lost for good (`core::refounding`).
+//! of the group was lost for good (`core::members::forced_recovery`).
 
 use super::Reconfiguration;
 use super::translate::{configuration_change, reconfiguration};

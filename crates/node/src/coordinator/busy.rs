@@ -1,4 +1,4 @@
-//! Lets requests wait for a node that runs a slow command (`core::busy`).
+//! Lets requests wait for a node that runs a slow command (`core::network::busy`).
 //!
 //! A request without a deadline of its own waits that much longer, up to a limit, so it gets its
 //! result and no timeout. A deadline that the client has set always holds.

@@ -6,7 +6,7 @@
 //! is let go.
 //!
 //! Not here: who reads it (`server::fronts::resp::backup`), and for how long it is kept
-//! (`core::cuts`).
+//! (`core::disk::point_in_time`).
 
 use super::{Group, GroupContext};
 use crate::planted::Planted;

@@ -20,7 +20,7 @@
 //!   answer.
 //!
 //! Not here: which configuration is wanted, and what becomes of a replica's data
-//! (`core::membership`).
+//! (`core::members::membership`).
 
 use crate::consensus::{Reconfiguration, Replica};
 use crate::group::{Group, GroupContext};

@@ -21,7 +21,7 @@
 //! * Safety does not depend on the mesh: a wrong view loses frames, or sends them in a circle of
 //!   bounded length.
 //!
-//! Not here: the frames (`core::peer_messages`) and their queue (`resources::outbox`).
+//! Not here: the frames (`core::network::peer_messages`) and their queue (`resources::outbox`).
 
 mod pulse;
 mod routes;

@@ -4,7 +4,7 @@
 //! are durable. So one sync serves all cores, a crash cuts the records of all at the same batch,
 //! and a data folder does not depend on their number.
 //!
-//! Not here: when a batch is sealed (`core/sealing.rs`), and its bytes (`storage::log`).
+//! Not here: when a batch is sealed (`core/disk/sealing.rs`), and its bytes (`storage::log`).
 
 mod journals;
 

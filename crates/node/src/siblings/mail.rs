@@ -91,7 +91,7 @@ pub(crate) enum Letter {
 
     /// To the first core: an output for its driver.
     Output(Output),
-    /// To the first core: records for the next log batch, and their waiters (`core/batching.rs`).
+    /// To the first core: records for the next log batch, and their waiters (`core/disk/batching.rs`).
     Records { records: Vec<Record>, awaited: GroupSet, answers: usize },
     /// To the first core: the sender's part of an announcement.
     Report(Report),
@@ -152,7 +152,7 @@ pub(crate) struct Report {
     pub(crate) leads: Vec<(GroupId, Term)>,
     /// The sizes of the shards among them.
     pub(crate) shard_bytes: Vec<(GroupId, u64)>,
-    /// How many of its groups wait for the node's vote (`core/takeover.rs`).
+    /// How many of its groups wait for the node's vote (`core/members/takeover.rs`).
     pub(crate) taking_over: usize,
     /// Whether its replicas are whole and have leaders.
     pub(crate) is_ready: bool,

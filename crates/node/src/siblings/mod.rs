@@ -5,7 +5,7 @@
 //! other `mail`, which arrives in its order and is never lost, because they end together.
 //!
 //! This file says which core has what. Not here: what a core does with its mail
-//! (`core/letters.rs`), the one log (`shared_log`), and the one origin
+//! (`core/network/worker_messages.rs`), the one log (`shared_log`), and the one origin
 //! (`tentative::shared_origin`).
 
 pub(crate) mod direct_read;

@@ -13,7 +13,7 @@
 //! * This origin's watermark is not earlier than the time by which the leader had resolved its
 //!   writes.
 //!
-//! Not here: when a replica goes (`core::membership`).
+//! Not here: when a replica goes (`core::members::membership`).
 
 use super::journal::Kept;
 use super::{Tentative, TentativeContext};

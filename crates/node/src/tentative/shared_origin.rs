@@ -12,7 +12,7 @@
 //!    sent.
 //!
 //! The first core holds its frames back until all have done so, for a tick at most
-//! (`core/letters.rs`). So the writes of a release leave together with their pending watermark, and
+//! (`core/network/worker_messages.rs`). So the writes of a release leave together with their pending watermark, and
 //! a node that dies leaves no gap behind.
 //!
 //! With one core, a write is released as soon as it is synced.

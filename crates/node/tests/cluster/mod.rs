@@ -12,7 +12,7 @@ use directory::founding::{Founder, FoundingSet};
 use directory::state::DirectoryState;
 use node::config::Config;
 use node::core::Core;
-use node::core::recovery::StartError;
+use node::core::disk::recovery::StartError;
 use node::event::Event;
 use node::io::{Input, Output};
 use node::planted::Planted;

@@ -15,7 +15,7 @@ use crate::world::{Event, World, id_of};
 use bytes::Bytes;
 use checker::{Level, OpName, Record, Status};
 use directory::map::ShardPlacement;
-use node::core::restoring::empty_shard;
+use node::core::disk::restore::empty_shard;
 use node::group::cut::{Cut, KeptState};
 use node::io::Input;
 use node::state_machine::{StateMachine, query};

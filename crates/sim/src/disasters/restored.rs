@@ -19,7 +19,7 @@ use crate::trace::TraceParams;
 use crate::verdict::Failure;
 use crate::world::World;
 use directory::founding::FoundingSet;
-use node::core::restoring::{self, RestoreError};
+use node::core::disk::restore::{self, RestoreError};
 use node::planted::Planted;
 use proto::ids::ClusterId;
 use std::collections::BTreeSet;
@@ -93,8 +93,8 @@ fn restore(
     planted: Planted,
 ) -> Result<(), String> {
     let sizes = SegmentSizes { first_bytes: params.segment_bytes, largest_bytes: 4 * params.segment_bytes };
-    let restored = restoring::restore::<Infallible>(disk, set, &[], sizes, |place| {
-        let mut new = restoring::empty_shard(place).with_planted(planted);
+    let restored = restore::restore::<Infallible>(disk, set, &[], sizes, |place| {
+        let mut new = restore::empty_shard(place).with_planted(planted);
         backup.machines().for_each(|(_, old)| new.take_over(&old));
         Ok(new)
     });

@@ -8,7 +8,7 @@
 use crate::cores::Node;
 use crate::verdict::Failure;
 use crate::world::{World, id_of, number_of};
-use node::core::report::Probe;
+use node::core::inspect::report::Probe;
 use proto::ids::GroupId;
 use std::collections::BTreeMap;
 

@@ -1,6 +1,6 @@
 //! The invariants, one file each, and the places where they are checked.
 //!
-//! The judges look at a core after every step (`node::core::report`), and every few entries at
+//! The judges look at a core after every step (`node::core::inspect::report`), and every few entries at
 //! digests. They look at the whole cluster in the liveness phase, and at the clients' history when
 //! the run is over. Judges that need no node are in `checker`; here they get their observations.
 //!

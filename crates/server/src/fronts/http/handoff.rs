@@ -8,7 +8,7 @@ use crate::fronts::resp::{class_of, foreign_connection, members};
 use bytes::Bytes;
 use mio::Waker;
 use node::core::Core;
-use node::core::whole_node::WholeNode;
+use node::core::inspect::whole_node::WholeNode;
 use node::io::Input;
 use observe::metrics::{Metrics, OutcomeClass};
 use observe::tally::Tally;

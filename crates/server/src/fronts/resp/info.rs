@@ -3,14 +3,14 @@
 //! Fields without a meaning here are left out, unless a widespread client waits for them or fails
 //! without them. Those have the value that Redis gives for something that is not there (no
 //! eviction, no Redis replicas, no fork, no RDB file). Everything else is measured, and about this
-//! node alone (`node::core::figures`).
+//! node alone (`node::core::inspect::info_stats`).
 
 use super::connection_commands::REDIS_VERSION;
 use super::context::Context;
 use crate::clock;
 use crate::memory::{Resident, resident};
 use bytes::Bytes;
-use node::core::figures::Figures;
+use node::core::inspect::info_stats::Figures;
 use node::resources::status::Status;
 use proto::level::Level;
 use std::fmt::Write;

@@ -13,7 +13,7 @@ use directory::moves;
 use directory::placement::Seats;
 use directory::state::DirectoryState;
 use node::core::Core;
-use node::core::whole_node::WholeNode;
+use node::core::inspect::whole_node::WholeNode;
 use node::io::Input;
 use proto::reply::Reply;
 use proto::time::Now;

@@ -26,7 +26,7 @@ const UNHURRIED_PAUSE: Duration = Duration::from_millis(1);
 
 /// How long the next batch waits, and for how much company.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Batching {
+pub(in crate::core) struct Batching {
     until: Mono,
     waiters: usize,
     /// Since when records are queued.
@@ -35,22 +35,22 @@ pub(super) struct Batching {
 
 impl Batching {
     /// No batch is sealed yet.
-    pub(super) fn new(now: Mono) -> Batching {
+    pub(in crate::core) fn new(now: Mono) -> Batching {
         Batching { until: now, waiters: 0, since: None }
     }
 
     /// Records are queued.
-    pub(super) fn queued(&mut self, now: Mono) {
+    pub(in crate::core) fn queued(&mut self, now: Mono) {
         self.since.get_or_insert(now);
     }
 
     /// Whether a batch with so many waiters may be sealed now.
-    pub(super) fn may_seal(&self, now: Mono, waiters: usize) -> bool {
+    pub(in crate::core) fn may_seal(&self, now: Mono, waiters: usize) -> bool {
         now >= self.deadline(waiters) || (waiters > 0 && waiters >= self.waiters)
     }
 
     /// How long a batch with so many waiters waits at most.
-    pub(super) fn deadline(&self, waiters: usize) -> Mono {
+    pub(in crate::core) fn deadline(&self, waiters: usize) -> Mono {
         match self.since {
             Some(since) if waiters == 0 => since + UNHURRIED_PAUSE,
             _ => self.until,
@@ -58,7 +58,7 @@ impl Batching {
     }
 
     /// A batch with so many waiters was sealed.
-    pub(super) fn sealed(&mut self, now: Mono, waiters: usize) {
+    pub(in crate::core) fn sealed(&mut self, now: Mono, waiters: usize) {
         let company = u32::try_from(waiters.saturating_sub(1)).unwrap_or(u32::MAX);
         self.until = now + LONGEST_PAUSE.min(PAUSE_PER_WAITER.saturating_mul(company));
         (self.waiters, self.since) = (waiters, None);

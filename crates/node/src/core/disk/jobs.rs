@@ -4,14 +4,14 @@
 
 use crate::core::Core;
 use crate::resources::disk_health::fatal_disk_message;
-use crate::core::sealing::Batch;
+use crate::core::disk::sealing::Batch;
 use crate::io::{Input, Output};
 use proto::ids::GroupId;
 use storage::disk::{DiskJob, DiskOp, JobId, JobResult, Lane};
 
 /// The purpose of a disk job.
 #[derive(Debug)]
-pub(super) enum Purpose {
+pub(in crate::core) enum Purpose {
     /// A log batch.
     Batch(Batch),
     /// A new log segment.
@@ -25,7 +25,7 @@ pub(super) enum Purpose {
 }
 
 impl Core {
-    pub(super) fn job(&mut self, lane: Lane, ops: Vec<DiskOp>, purpose: Purpose) {
+    pub(in crate::core) fn job(&mut self, lane: Lane, ops: Vec<DiskOp>, purpose: Purpose) {
         self.last_job = self.layout.number_after(self.last_job);
         let id = JobId(self.last_job);
         self.jobs.insert(id, purpose);
@@ -33,13 +33,13 @@ impl Core {
     }
 
     /// Begins a job that nothing waits for, if there are operations.
-    pub(super) fn housekeeping(&mut self, ops: Vec<DiskOp>) {
+    pub(in crate::core) fn housekeeping(&mut self, ops: Vec<DiskOp>) {
         if !ops.is_empty() {
             self.job(Lane::Bulk, ops, Purpose::Housekeeping);
         }
     }
 
-    pub(super) fn disk_done(&mut self, job: JobId, result: JobResult) {
+    pub(in crate::core) fn disk_done(&mut self, job: JobId, result: JobResult) {
         let is_batch = matches!(self.jobs.get(&job), Some(Purpose::Batch(_)));
         if let Err(error) = &result
             && error.full
@@ -91,7 +91,7 @@ impl Core {
     }
 
     /// Judges the disk, once a tick.
-    pub(super) fn look_at_the_disk(&mut self) {
+    pub(in crate::core) fn look_at_the_disk(&mut self) {
         if self.layout.is_first() {
             self.announce_soon |= self.with_disk_health(|disk_health, ctx| disk_health.tick(ctx));
         }

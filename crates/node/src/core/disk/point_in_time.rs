@@ -15,11 +15,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The times of the cuts that are wanted or kept, and when each expires.
-pub(super) type WantedCuts = BTreeMap<Timestamp, Mono>;
+pub(in crate::core) type WantedCuts = BTreeMap<Timestamp, Mono>;
 
 impl Core {
     /// Keeps the state of all shards as of this time, or renews it.
-    pub(super) fn cut(&mut self, at: Timestamp) {
+    pub(in crate::core) fn cut(&mut self, at: Timestamp) {
         self.wanted_cuts.insert(at, self.now.mono + Duration::from_millis(BACKUP_LEASE_MS));
         for (_, group) in self.groups.iter_mut().filter(|(id, _)| **id != GroupId::DIRECTORY) {
             group.want_cut(at);
@@ -33,14 +33,14 @@ impl Core {
     }
 
     /// Releases the state as of this time.
-    pub(super) fn end_cut(&mut self, at: Timestamp) {
+    pub(in crate::core) fn end_cut(&mut self, at: Timestamp) {
         self.wanted_cuts.remove(&at);
         self.groups.values_mut().for_each(|group| group.cuts.retain(|cut| cut.at() != at));
     }
 
     /// Releases expired cuts, and asks the leaders of quiet shards for an entry that is later than
     /// the others.
-    pub(super) fn go_past_cuts(&mut self) {
+    pub(in crate::core) fn go_past_cuts(&mut self) {
         if self.wanted_cuts.is_empty() {
             return;
         }

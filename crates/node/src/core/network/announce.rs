@@ -20,7 +20,7 @@ use proto::tentative::Watermark;
 impl Core {
     /// Looks at peers and leaderships, then sends the announcement. Only the first core sends one;
     /// the others report to it.
-    pub(super) fn announce(&mut self) {
+    pub(in crate::core) fn announce(&mut self) {
         let now = self.now.mono;
         if self.layout.is_first() {
             let news = self.time.look(now, self.directory.active_members(), self.clock.newest());
@@ -74,7 +74,7 @@ impl Core {
     }
 
     /// The report of each core, or `None` for one that has not acted on the newest directory.
-    pub(super) fn reports(&self) -> impl Iterator<Item = Option<&Report>> {
+    pub(in crate::core) fn reports(&self) -> impl Iterator<Item = Option<&Report>> {
         self.cores
             .iter()
             .map(|core| Some(&core.report).filter(|report| report.directory == self.directory_index))

@@ -13,7 +13,7 @@ use proto::versions::Versions;
 
 impl Core {
     /// Somebody at this node wants a change of the directory.
-    pub(super) fn order(&mut self, change: &Change) {
+    pub(in crate::core) fn order(&mut self, change: &Change) {
         match *change {
             Change::Remove { node, force: false }
                 if self.answers(node) && self.routing.protocol() >= Versions::LEAVES_ITSELF =>
@@ -25,7 +25,7 @@ impl Core {
     }
 
     /// A node has sent a change of the directory.
-    pub(super) fn change_arrived(&mut self, change: Bytes) {
+    pub(in crate::core) fn change_arrived(&mut self, change: Bytes) {
         if change == self.own_removal().encode() {
             self.comings.is_to_leave = true;
         } else {
@@ -33,7 +33,7 @@ impl Core {
         }
     }
 
-    pub(super) fn leave_if_empty(&mut self) {
+    pub(in crate::core) fn leave_if_empty(&mut self) {
         self.comings.is_to_leave &= self.directory.membership.draining.contains(&self.me);
         if self.comings.is_to_leave
             && self.reports().all(|report| report.is_some_and(|report| report.is_empty))

@@ -19,7 +19,7 @@ const REPORT_SPAN: Duration = Duration::from_millis(100);
 
 /// The reports that this core has received.
 #[derive(Debug, Default)]
-pub(super) struct BusyReports {
+pub(in crate::core) struct BusyReports {
     /// When each peer was last reported.
     peers: BTreeMap<NodeId, Mono>,
     last_drain: Mono,
@@ -32,14 +32,14 @@ pub(super) struct BusyReports {
 
 impl BusyReports {
     /// Whether this peer is busy now.
-    pub(super) fn has(&self, node: NodeId, now: Mono) -> bool {
+    pub(in crate::core) fn has(&self, node: NodeId, now: Mono) -> bool {
         self.peers.get(&node).is_some_and(|reported| now - *reported < REPORT_SPAN)
     }
 }
 
 impl Core {
     /// Takes a report.
-    pub(super) fn busy(&mut self, busy: Busy) {
+    pub(in crate::core) fn busy(&mut self, busy: Busy) {
         let now = self.now.mono;
         self.busy.is_any_new = true;
         match busy {
@@ -87,7 +87,7 @@ impl Core {
     }
 
     /// At the start of a drain: takes the reported time out of all timeouts.
-    pub(super) fn credit_busy_time(&mut self) {
+    pub(in crate::core) fn credit_busy_time(&mut self) {
         let now = self.now.mono;
         let gap = now - std::mem::replace(&mut self.busy.last_drain, now);
         if !std::mem::take(&mut self.busy.is_any_new) {

@@ -18,7 +18,7 @@ use proto::peer::{LinkState, Message};
 
 impl Core {
     /// The driver has a link to this peer.
-    pub(super) fn link_up(&mut self, node: NodeId) {
+    pub(in crate::core) fn link_up(&mut self, node: NodeId) {
         self.mesh.set_linked(node, true, self.now.mono);
         self.look_at_links();
         self.announce_soon = true;
@@ -26,14 +26,14 @@ impl Core {
 
     /// The driver's link to this peer broke. The frames on it are lost, even if another way leads
     /// there.
-    pub(super) fn link_down(&mut self, node: NodeId) {
+    pub(in crate::core) fn link_down(&mut self, node: NodeId) {
         self.mesh.set_linked(node, false, self.now.mono);
         self.way_changed(node, WayChange::Broken);
         self.look_at_links();
     }
 
     /// Updates from which peers frames arrive, and by which ways nodes can be reached.
-    pub(super) fn look_at_links(&mut self) {
+    pub(in crate::core) fn look_at_links(&mut self) {
         let (changes, hears_others) = self.mesh.look(self.now.mono);
         if !(changes.gained.is_empty() && changes.lost.is_empty() && changes.rerouted.is_empty()) {
             self.outbox.set_hops(self.mesh.hops());
@@ -50,7 +50,7 @@ impl Core {
     }
 
     /// The way to a node has changed. Every core acts on that.
-    pub(super) fn way_changed(&mut self, node: NodeId, change: WayChange) {
+    pub(in crate::core) fn way_changed(&mut self, node: NodeId, change: WayChange) {
         if self.layout.is_first() {
             self.outbox.post_to_all(|| Letter::Way(node, change));
         }
@@ -86,7 +86,7 @@ impl Core {
 
     /// Sends direct peers this node's link state, and those of `nodes` that they do not receive
     /// themselves.
-    pub(super) fn tell_links(&mut self, nodes: &[NodeId]) {
+    pub(in crate::core) fn tell_links(&mut self, nodes: &[NodeId]) {
         let own = self.mesh.tell(self.now.mono);
         for (peer, mut states) in self.mesh.pass_on(nodes) {
             states.push(own.clone());
@@ -95,7 +95,7 @@ impl Core {
     }
 
     /// A direct peer has sent link states.
-    pub(super) fn links_told(&mut self, states: Vec<LinkState>) {
+    pub(in crate::core) fn links_told(&mut self, states: Vec<LinkState>) {
         let members = &self.directory.members;
         let news = self.mesh.learn(states, self.now.mono, |node| members.contains_key(&node));
         if news.is_empty() {
@@ -111,7 +111,7 @@ impl Core {
 
     /// Relays a frame of one node to another. The core drops it if no hop is left or no way is
     /// known; its source sends again.
-    pub(super) fn relay(&mut self, came_from: NodeId, addresses: Addresses, frame: &Bytes) {
+    pub(in crate::core) fn relay(&mut self, came_from: NodeId, addresses: Addresses, frame: &Bytes) {
         let is_member = |node| self.directory.members.contains_key(&node);
         let makes_sense = addresses.source != self.me && is_member(addresses.source);
         let hop = self.mesh.relay(addresses.destination, came_from).filter(|_| makes_sense);

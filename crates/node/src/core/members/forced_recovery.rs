@@ -26,7 +26,7 @@ const TERMS_SKIPPED: u64 = 1_000;
 
 /// The replica that is to take the place of a group's lost majority, if it is this node's and not
 /// made yet.
-pub(super) fn wanted(
+pub(in crate::core) fn wanted(
     id: GroupId,
     me: NodeId,
     directory: &DirectoryState,
@@ -39,7 +39,7 @@ pub(super) fn wanted(
 
 /// Makes the new replica from what the log has of the old one. `directory` is this node's copy and
 /// its index. `point` is the group's state in the last snapshot.
-pub(super) fn refound(
+pub(in crate::core) fn refound(
     log: &mut Log,
     (id, replica): (GroupId, ReplicaId),
     found: &mut RecoveredGroup,

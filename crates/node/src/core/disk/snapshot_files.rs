@@ -25,7 +25,7 @@ const TURN_S: u64 = 2;
 
 impl Core {
     /// Goes on with the snapshot of a group here, or begins one that is due. Called once a tick.
-    pub(super) fn look_at_snapshots(&mut self) {
+    pub(in crate::core) fn look_at_snapshots(&mut self) {
         if self.snapshots.resume() {
             return self.own_snapshot_piece();
         }
@@ -72,7 +72,7 @@ impl Core {
     }
 
     /// The disk has a piece of the snapshot.
-    pub(super) fn own_piece_written(&mut self) {
+    pub(in crate::core) fn own_piece_written(&mut self) {
         // A snapshot that arrives for the same group waits for this one.
         let is_awaited = self.snapshots.group_being_written().is_some_and(|id| self.transfers.receives(id));
         if is_awaited || self.log_pressure() == LogPressure::High || !self.snapshots.pause() {
@@ -90,14 +90,14 @@ impl Core {
     }
 
     /// Offers a snapshot of a group to a follower.
-    pub(super) fn offer_snapshot(&mut self, id: GroupId, wanted: WantedSnapshot) {
+    pub(in crate::core) fn offer_snapshot(&mut self, id: GroupId, wanted: WantedSnapshot) {
         let (to, index) = (wanted.to.node(), wanted.point.index);
         self.events.push(Event::SnapshotOffered { group: id, to, index });
         self.transfers.offer(id, wanted, self.now.mono, &mut self.outbox);
     }
 
     /// A peer has sent the next step of a transfer.
-    pub(super) fn snapshot_step(&mut self, from: NodeId, id: GroupId, step: SnapshotStep) {
+    pub(in crate::core) fn snapshot_step(&mut self, from: NodeId, id: GroupId, step: SnapshotStep) {
         let now = self.now.mono;
         match step {
             SnapshotStep::Offer { transfer, term, point, slots, tables_bytes, rebuilds } => {
@@ -147,7 +147,7 @@ impl Core {
     }
 
     /// Reports to the Raft library how a transfer to a follower ended.
-    pub(super) fn report_transfer(&mut self, id: GroupId, to: ReplicaId, installed: bool) {
+    pub(in crate::core) fn report_transfer(&mut self, id: GroupId, to: ReplicaId, installed: bool) {
         if let Some(group) = self.groups.get_mut(&id) {
             group.replica().report_snapshot(to, installed);
             self.dirty.insert(id);
@@ -155,7 +155,7 @@ impl Core {
     }
 
     /// Begins to write snapshots that have arrived.
-    pub(super) fn begin_received_snapshots(&mut self) {
+    pub(in crate::core) fn begin_received_snapshots(&mut self) {
         if self.disk_health.is_out() {
             return;
         }
@@ -166,7 +166,7 @@ impl Core {
 
     /// Writes the next piece of a received snapshot. Once the file is complete, offers the snapshot
     /// to the Raft library.
-    pub(super) fn received_snapshot_piece(&mut self, id: GroupId) {
+    pub(in crate::core) fn received_snapshot_piece(&mut self, id: GroupId) {
         if let Some(ops) = self.transfers.next_piece(id) {
             if let Some((from, step)) = self.transfers.still_alive(id) {
                 self.outbox.send(from, Message::Snapshot { group: id, step });
@@ -205,7 +205,7 @@ impl Core {
 
     /// A received snapshot is durable, and the Raft library stands at its point. Now the state
     /// machine takes its state.
-    pub(super) fn install_restored(&mut self, id: GroupId) {
+    pub(in crate::core) fn install_restored(&mut self, id: GroupId) {
         let Some(group) = self.groups.get_mut(&id) else { return };
         let Some(point) = group.restored.take() else { return };
         let complete = group.received.take().expect("a restoration follows a received snapshot");

@@ -17,7 +17,7 @@ use proto::peer::{Message, SnapshotStep};
 impl Core {
     /// A node asks this leader to take in a replica that is being rebuilt. Once the leader has
     /// applied an entry with that, it offers the replica a snapshot that contains the entry.
-    pub(super) fn rebuild_wanted(&mut self, id: GroupId, replica: ReplicaId, rebuild: Rebuild, base: u64) {
+    pub(in crate::core) fn rebuild_wanted(&mut self, id: GroupId, replica: ReplicaId, rebuild: Rebuild, base: u64) {
         match self.with_group(id, |group, ctx| group.take_in(replica, rebuild, base, ctx)) {
             None | Some(TakenIn::No) => {}
             Some(TakenIn::Proposed) => self.dirty.insert(id),
@@ -36,7 +36,7 @@ impl Core {
     }
 
     /// The rebuild of a replica here is durable. The replica takes part again.
-    pub(super) fn finish_rebuild(&mut self, id: GroupId) {
+    pub(in crate::core) fn finish_rebuild(&mut self, id: GroupId) {
         let Some(reborn) = self.rebuilding.finish(id, &self.config) else { return };
         let Reborn { group, from, transfer, fetched_slots, kept_slots } = reborn;
         let index = group.applied();
@@ -50,7 +50,7 @@ impl Core {
 
     /// A group has the state of a snapshot. The core reports that to the leader that sent it, and
     /// removes the remains of earlier transfers.
-    pub(super) fn snapshot_installed(&mut self, from: NodeId, id: GroupId, transfer: u64) {
+    pub(in crate::core) fn snapshot_installed(&mut self, from: NodeId, id: GroupId, transfer: u64) {
         self.snapshots.installed(id, self.groups.get(&id).map_or(0, |group| group.machine.bytes()));
         let step = SnapshotStep::Finished { transfer, installed: true };
         self.outbox.send(from, Message::Snapshot { group: id, step });
@@ -60,7 +60,7 @@ impl Core {
 
     /// Removes the replicas that a majority contradicts. A replica stays as long as a part of it is
     /// on its way to the disk and needs it.
-    pub(super) fn forget_condemned(&mut self) {
+    pub(in crate::core) fn forget_condemned(&mut self) {
         for (id, index) in self.digests.condemned() {
             if self.is_busy_with(id) {
                 continue;
@@ -81,7 +81,7 @@ impl Core {
     }
 
     /// Whether a part of the group's replica here is on its way to the disk and needs it.
-    pub(super) fn is_busy_with(&self, id: GroupId) -> bool {
+    pub(in crate::core) fn is_busy_with(&self, id: GroupId) -> bool {
         let is_busy = self.groups.get(&id).is_some_and(|group| {
             group.replica_ref().frozen() || group.received.is_some() || group.restored.is_some()
         });
@@ -89,7 +89,7 @@ impl Core {
     }
 
     /// Forgets what was under way for a group whose replica is gone.
-    pub(super) fn forget_group(&mut self, id: GroupId) {
+    pub(in crate::core) fn forget_group(&mut self, id: GroupId) {
         self.transfers.leadership_lost(id);
         let sets = [&mut self.dirty, &mut self.unsealed, &mut self.awaited, &mut self.untold];
         for set in sets.into_iter().chain([&mut self.leased, &mut self.postponed]) {

@@ -11,7 +11,7 @@ use proto::versions::Versions;
 
 impl Core {
     /// Sends this node's report to every peer.
-    pub(super) fn report_usage(&mut self) {
+    pub(in crate::core) fn report_usage(&mut self) {
         if !self.config.reports_usage || self.directory.protocol() < Versions::USAGE {
             return;
         }
@@ -31,7 +31,7 @@ impl Core {
     }
 
     /// Keeps a member's report.
-    pub(super) fn usage_reported(&mut self, from: NodeId, usage: Usage) {
+    pub(in crate::core) fn usage_reported(&mut self, from: NodeId, usage: Usage) {
         let Usage { memory_limit_bytes, spare_disk_bytes, shard_bytes } = usage;
         let (known, directory) = (&mut self.comings.capacities, &self.directory);
         known.nodes.insert(from, Capacity { memory_limit_bytes, spare_disk_bytes });
@@ -41,7 +41,7 @@ impl Core {
     }
 
     /// The last reports.
-    pub(super) fn capacities(&self) -> Capacities {
+    pub(in crate::core) fn capacities(&self) -> Capacities {
         // A new cluster reaches the protocol version with reports within a second.
         let will_report = self.directory.protocol() >= Versions::USAGE || self.may_go_on();
         Capacities {

@@ -11,7 +11,7 @@ use proto::peer::Message;
 use proto::versions::Versions;
 
 impl Core {
-    pub(super) fn send_admin(&mut self, to: NodeId, message: AdminMessage) {
+    pub(in crate::core) fn send_admin(&mut self, to: NodeId, message: AdminMessage) {
         // A node of an earlier version would reject the whole frame. One that has asked is not such
         // a node, even if the copy of the directory here does not show the new version yet.
         let is_understood = self.directory.protocol() >= Versions::ADMIN_RELAY
@@ -21,7 +21,7 @@ impl Core {
         }
     }
 
-    pub(super) fn admin_arrived(&mut self, from: NodeId, message: AdminMessage) {
+    pub(in crate::core) fn admin_arrived(&mut self, from: NodeId, message: AdminMessage) {
         if self.directory.members.contains_key(&from) {
             self.out.push(Output::Admin { from, message });
         }

@@ -118,7 +118,7 @@ impl Core {
             && self.routing.map().shards.iter().all(|placement| led(placement.shard.group()))
     }
 
-    pub(super) fn are_replicas_ready(&self) -> bool {
+    pub(in crate::core) fn are_replicas_ready(&self) -> bool {
         let mut views = self.groups.values().map(Group::view);
         self.rebuilding.is_empty()
             && self.comings.takeover.missing_votes == 0
@@ -284,7 +284,7 @@ impl Core {
         }
     }
 
-    pub(super) fn shard_status(&self, placement: &directory::map::ShardPlacement) -> ShardStatus {
+    pub(in crate::core) fn shard_status(&self, placement: &directory::map::ShardPlacement) -> ShardStatus {
         let seats = self.directory.membership.groups.get(&placement.shard.group());
         let nodes = |replicas: &[ReplicaId]| replicas.iter().map(|replica| replica.node()).collect();
         ShardStatus {

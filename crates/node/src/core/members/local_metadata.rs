@@ -18,7 +18,7 @@ use storage::directory_copy;
 
 impl Core {
     /// Whether the replica here keeps the copy up to date.
-    pub(super) fn follows_directory(&self) -> bool {
+    pub(in crate::core) fn follows_directory(&self) -> bool {
         let replica = self.groups.get(&GroupId::DIRECTORY).map(|group| group.replica_ref());
         replica.is_some_and(|replica| replica.view().leader.0 != 0 && replica.is_named())
     }
@@ -37,7 +37,7 @@ impl Core {
     }
 
     /// Copies the state of the replica here.
-    pub(super) fn refresh_directory(&mut self) {
+    pub(in crate::core) fn refresh_directory(&mut self) {
         let Some(group) = self.groups.get(&GroupId::DIRECTORY) else { return };
         let applied = group.view().applied;
         if let Some(machine) = group.machine.as_directory()
@@ -49,7 +49,7 @@ impl Core {
     }
 
     /// Replaces the copy by a newer one.
-    pub(super) fn adopt_directory(&mut self, index: LogIndex, state: DirectoryState) {
+    pub(in crate::core) fn adopt_directory(&mut self, index: LogIndex, state: DirectoryState) {
         self.directory_index = index;
         let (used, spoken) = (state.protocol(), self.config.speaks);
         if used > spoken {
@@ -74,7 +74,7 @@ impl Core {
     }
 
     /// A node wants to change the directory. The leader proposes that.
-    pub(super) fn propose_directory(&mut self, change: Bytes) {
+    pub(in crate::core) fn propose_directory(&mut self, change: Bytes) {
         let group = self.groups.get_mut(&GroupId::DIRECTORY).filter(|group| group.view().serves);
         if let Some(group) = group {
             group.leader_state.propose_directory(change);
@@ -83,7 +83,7 @@ impl Core {
     }
 
     /// A node asks for a newer copy of the directory.
-    pub(super) fn directory_wanted(&mut self, from: NodeId, have: LogIndex) {
+    pub(in crate::core) fn directory_wanted(&mut self, from: NodeId, have: LogIndex) {
         if have < self.directory_index {
             let (index, state) = (self.directory_index, self.directory.encode());
             self.outbox.send(from, Message::DirectoryCopy { index, state });
@@ -91,7 +91,7 @@ impl Core {
     }
 
     /// A node has sent its copy.
-    pub(super) fn directory_copied(&mut self, from: NodeId, index: LogIndex, state: &[u8]) {
+    pub(in crate::core) fn directory_copied(&mut self, from: NodeId, index: LogIndex, state: &[u8]) {
         if self.follows_directory() || index <= self.directory_index {
             return;
         }
@@ -106,13 +106,13 @@ impl Core {
 }
 
 /// Which events about keys the cluster tells its clients.
-pub(super) fn key_events(directory: &DirectoryState) -> KeyEvents {
+pub(in crate::core) fn key_events(directory: &DirectoryState) -> KeyEvents {
     let letters = directory.settings.get(key_events::SETTING);
     letters.and_then(|letters| KeyEvents::parse(letters.as_bytes())).unwrap_or_default()
 }
 
 /// Why a node of an earlier version takes no part any more.
-pub(super) fn outdated(used: u8, spoken: u8) -> String {
+pub(in crate::core) fn outdated(used: u8, spoken: u8) -> String {
     format!(
         "the cluster uses version {used} of the protocol between nodes, and this build speaks no later one than {spoken}: start the newer version of Quartet on this folder"
     )

@@ -4,7 +4,7 @@
 //! answered, and an expired key at the leader that applied its expiry. So the figures of all nodes
 //! can be added up.
 
-use crate::core::whole_node::WholeNode;
+use crate::core::inspect::whole_node::WholeNode;
 use crate::core::Core;
 use proto::database::Database;
 use proto::outcome::Lookups;

@@ -42,7 +42,7 @@ const PROOFS_OF_LOSS: u32 = 3;
 
 impl Core {
     /// A frame has arrived on the link of `from`, which made it or relayed it.
-    pub(super) fn frame(&mut self, from: NodeId, bytes: &Bytes) {
+    pub(in crate::core) fn frame(&mut self, from: NodeId, bytes: &Bytes) {
         match Frame::addresses(bytes) {
             Ok(addresses) if addresses.destination != self.me => {
                 self.mesh.heard(from, self.now.mono);
@@ -92,19 +92,19 @@ impl Core {
     }
 
     #[inline]
-    pub(super) fn message_of_peer(&mut self, sender: CoordinatorId, message: Message) {
+    pub(in crate::core) fn message_of_peer(&mut self, sender: CoordinatorId, message: Message) {
         match self.is_of_its_shard(&message) {
             true => self.message(sender, message),
             false => self.refuse(sender.node(), "a request for keys of another shard".to_owned()),
         }
     }
 
-    pub(super) fn refuse(&mut self, node: NodeId, why: String) {
+    pub(in crate::core) fn refuse(&mut self, node: NodeId, why: String) {
         self.events.push(Event::PeerRefused { node, why });
     }
 
     /// Hands on one message, of a peer or of this node itself.
-    pub(super) fn message(&mut self, sender: CoordinatorId, message: Message) {
+    pub(in crate::core) fn message(&mut self, sender: CoordinatorId, message: Message) {
         let (from, now) = (sender.node(), self.now.mono);
         match message {
             Message::Announce(announce) => self.announced(from, announce),

@@ -3,7 +3,7 @@
 //! Each function is that of a single core with the same name (`report`), for the replicas of all.
 
 use crate::core::Core;
-use crate::core::report::Probe;
+use crate::core::inspect::report::Probe;
 use crate::resources::status::{Status, Whereabouts};
 use crate::consensus::View;
 use crate::group::cut::Cut;

@@ -19,7 +19,7 @@ use storage::log::{BatchNumber, Log, Record};
 
 /// A batch on its way to the disk.
 #[derive(Debug)]
-pub(super) struct Batch {
+pub(in crate::core) struct Batch {
     number: BatchNumber,
     bytes: u64,
     own: Part,
@@ -42,7 +42,7 @@ struct Part {
 
 /// Records that other cores hand to the first.
 #[derive(Debug, Default)]
-pub(super) struct Handovers {
+pub(in crate::core) struct Handovers {
     /// At another core: a part for each letter that is not durable yet.
     parts: VecDeque<Part>,
     /// At the first: how many letters of each sibling are queued.
@@ -54,18 +54,18 @@ pub(super) struct Handovers {
 impl Core {
     /// The waiters of the next batch: groups with entries for which a client or a peer waits, and
     /// tentative writes that this node has taken.
-    pub(super) fn waiters(&self) -> usize {
+    pub(in crate::core) fn waiters(&self) -> usize {
         self.awaited.len() + self.tentative.unsealed_answers() + self.handovers.answers
     }
 
     /// Whether records are on their way to the disk.
-    pub(super) fn is_syncing(&self) -> bool {
+    pub(in crate::core) fn is_syncing(&self) -> bool {
         self.log.kept().is_some_and(Log::in_flight) || !self.handovers.parts.is_empty()
     }
 
     /// Seals all queued records as one batch, unless one is in flight or this one waits for
     /// company.
-    pub(super) fn seal(&mut self) {
+    pub(in crate::core) fn seal(&mut self) {
         if !self.log.has_queued() {
             return;
         }
@@ -97,7 +97,7 @@ impl Core {
     }
 
     /// The first core queues the records of a sibling.
-    pub(super) fn take_records(
+    pub(in crate::core) fn take_records(
         &mut self,
         from: CoreId,
         records: Vec<Record>,
@@ -123,7 +123,7 @@ impl Core {
         }
     }
 
-    pub(super) fn batch_durable(&mut self, Batch { number, bytes, own, letters }: Batch) {
+    pub(in crate::core) fn batch_durable(&mut self, Batch { number, bytes, own, letters }: Batch) {
         self.log.keeper().completed(number);
         self.disk_health.sync_ends();
         self.events.push(Event::LogSynced { bytes });
@@ -132,7 +132,7 @@ impl Core {
     }
 
     /// The records of so many more letters of this core are durable.
-    pub(super) fn records_durable(&mut self, letters: usize) {
+    pub(in crate::core) fn records_durable(&mut self, letters: usize) {
         for _ in 0..letters {
             let part = self.handovers.parts.pop_front().expect("each letter has its part");
             self.part_durable(part);

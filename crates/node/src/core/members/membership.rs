@@ -15,9 +15,10 @@
 //! Invariant: this node's log says which replicas it has (`recovery`). An old copy of the directory
 //! never ends a replica by itself, and never makes one again that is gone.
 
-use crate::core::recovery::empty_machine;
-use crate::core::takeover::Takeover;
-use crate::core::{Core, Purpose, refounding};
+use crate::core::disk::recovery::empty_machine;
+use crate::core::members::takeover::Takeover;
+use crate::core::members::forced_recovery;
+use crate::core::{Core, Purpose};
 use crate::event::Event;
 use crate::group::membership::Report;
 use crate::io::Output;
@@ -45,23 +46,23 @@ const REFOUND_AFTER: Duration = Duration::from_secs(1);
 
 /// What the core remembers about replicas that come and go.
 #[derive(Debug, Default)]
-pub(super) struct Comings {
+pub(in crate::core) struct Comings {
     /// When a replica here last asked whether it may go.
     asked: BTreeMap<GroupId, Mono>,
     /// When a leader here last reported its configuration.
     reported: BTreeMap<GroupId, Mono>,
     planned: Mono,
     /// Whether this node was told to leave the cluster (`leaving`).
-    pub(super) is_to_leave: bool,
+    pub(in crate::core) is_to_leave: bool,
     /// When this node last proposed the next version of the protocol.
     raised: Mono,
     /// Since when each silent node has been silent.
     silent_since: BTreeMap<NodeId, Mono>,
     /// Since when the node has known of a group that it is to refound.
     refounds_since: Option<Mono>,
-    pub(super) takeover: Takeover,
+    pub(in crate::core) takeover: Takeover,
     /// The last reports of the nodes (`usage`).
-    pub(super) capacities: Capacities,
+    pub(in crate::core) capacities: Capacities,
 }
 
 /// Whether it is time to say something about a group again. Notes that it is said now.
@@ -75,7 +76,7 @@ fn is_due(said: &mut BTreeMap<GroupId, Mono>, id: GroupId, now: Mono) -> bool {
 
 impl Core {
     /// Looks at the replicas of this core that are to come or go.
-    pub(super) fn look_at_members(&mut self) {
+    pub(in crate::core) fn look_at_members(&mut self) {
         self.begin_new_replicas();
         self.ask_to_go();
         self.change_members();
@@ -83,7 +84,7 @@ impl Core {
     }
 
     /// The first core looks at what the whole node or the cluster has to do.
-    pub(super) fn look_at_cluster(&mut self) {
+    pub(in crate::core) fn look_at_cluster(&mut self) {
         self.start_again_to_refound();
         self.leave_if_empty();
         self.plan_members();
@@ -95,7 +96,7 @@ impl Core {
     fn start_again_to_refound(&mut self) {
         let (now, log) = (self.now.mono, &self.log);
         let is_wanted = |id: &GroupId| {
-            refounding::wanted(*id, self.me, &self.directory, (log.replica(*id), log.gone(*id))).is_some()
+            forced_recovery::wanted(*id, self.me, &self.directory, (log.replica(*id), log.gone(*id))).is_some()
         };
         if !self.directory.membership.groups.keys().any(is_wanted) {
             return;
@@ -111,7 +112,7 @@ impl Core {
 
     /// Begins the directory anew with this node's copy, because a majority of its replicas is lost
     /// with these nodes.
-    pub(super) fn recover_directory(&mut self, lost: &[NodeId]) {
+    pub(in crate::core) fn recover_directory(&mut self, lost: &[NodeId]) {
         let mut state = self.directory.clone();
         state.recover_directory(self.me, lost);
         let known = self.peers.newest_directory().max(self.directory_index);
@@ -199,7 +200,7 @@ impl Core {
     }
 
     /// A replica elsewhere asks whether it may go.
-    pub(super) fn may_go(&mut self, from: NodeId, id: GroupId, replica: ReplicaId) {
+    pub(in crate::core) fn may_go(&mut self, from: NodeId, id: GroupId, replica: ReplicaId) {
         let Some(group) = self.groups.get_mut(&id) else { return };
         match group.may_go(replica) {
             Some(at) => self.outbox.send(from, Message::Go { group: id, replica, at }),
@@ -208,7 +209,7 @@ impl Core {
     }
 
     /// The leader of a group says that the replica here may go.
-    pub(super) fn go(&mut self, id: GroupId, replica: ReplicaId, at: LogIndex) {
+    pub(in crate::core) fn go(&mut self, id: GroupId, replica: ReplicaId, at: LogIndex) {
         let Some(group) = self.groups.get(&id) else { return };
         let in_force = group.replica_ref().configuration();
         let is_named_later = group.applied() > at && in_force.has(replica);
@@ -263,7 +264,7 @@ impl Core {
     }
 
     /// Sends a change to the node that leads the directory's group.
-    pub(super) fn propose_to_directory(&mut self, change: &Change) {
+    pub(in crate::core) fn propose_to_directory(&mut self, change: &Change) {
         if let Some((_, leader)) = self.routing.group_leader(GroupId::DIRECTORY) {
             self.outbox.send(leader, Message::ProposeDirectory { change: change.encode() });
         }
@@ -358,7 +359,7 @@ impl Core {
     }
 
     /// Begins the group's replica here anew, with an empty state machine.
-    pub(super) fn begin_anew(&mut self, id: GroupId, replica: ReplicaId) {
+    pub(in crate::core) fn begin_anew(&mut self, id: GroupId, replica: ReplicaId) {
         let genesis = DirectoryState::genesis(&self.config.founding);
         let machine = empty_machine(id, &genesis, self.config.planted);
         self.rebuilding.forget((id, replica), machine, &self.config, &self.folder);

@@ -22,11 +22,11 @@ const TOLERANT_VOTERS: usize = 3;
 
 /// The votes that the groups of one core wait for.
 #[derive(Debug, Default)]
-pub(super) struct Takeover {
+pub(in crate::core) struct Takeover {
     /// The time of the first count.
     started: Option<Mono>,
     /// The result of the last count.
-    pub(super) missing_votes: usize,
+    pub(in crate::core) missing_votes: usize,
     /// Whether the last count found nothing to wait for, even if every silent member returned.
     is_complete: bool,
 }
@@ -45,7 +45,7 @@ impl Core {
     }
 
     /// Counts the groups of this core in which the node must still get a vote.
-    pub(super) fn count_missing_votes(&mut self) {
+    pub(in crate::core) fn count_missing_votes(&mut self) {
         let takeover = &mut self.comings.takeover;
         let is_under_way = !takeover.is_complete;
         let started = *takeover.started.get_or_insert(self.now.mono);

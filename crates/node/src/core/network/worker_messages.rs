@@ -9,13 +9,13 @@ use proto::time::{Mono, Now};
 use proto::versions::Versions;
 
 /// Frames that the first core holds back, and since when.
-pub(super) type HeldFrames = Option<(Mono, Vec<Output>)>;
+pub(in crate::core) type HeldFrames = Option<(Mono, Vec<Output>)>;
 
 /// What the first core knows of one core.
 #[derive(Debug, Default)]
-pub(super) struct CoreState {
-    pub(super) report: Report,
-    pub(super) has_stopped: bool,
+pub(in crate::core) struct CoreState {
+    pub(in crate::core) report: Report,
+    pub(in crate::core) has_stopped: bool,
 }
 
 impl Core {
@@ -30,7 +30,7 @@ impl Core {
         self.routing.protocol() >= Versions::CORES
     }
 
-    pub(super) fn take_mail(&mut self, now: Now, Mail { from, clock, letters }: Mail) {
+    pub(in crate::core) fn take_mail(&mut self, now: Now, Mail { from, clock, letters }: Mail) {
         self.clock.merge_sibling(&clock);
 
         for letter in letters {
@@ -97,13 +97,13 @@ impl Core {
     }
 
     /// Passes an input on to the core that it is for.
-    pub(super) fn pass_on(&mut self, to: CoreId, input: Input) {
+    pub(in crate::core) fn pass_on(&mut self, to: CoreId, input: Input) {
         self.outbox.post(to, Letter::Input(Box::new(input)));
     }
 
     /// A node leads a group. The news goes by way of the first core, so that it reaches no sibling
     /// before the directory that names that node.
-    pub(super) fn learn_leader(&mut self, group: GroupId, term: Term, node: NodeId) {
+    pub(in crate::core) fn learn_leader(&mut self, group: GroupId, term: Term, node: NodeId) {
         if self.routing.learn_leader(group, term, node) {
             self.coordinator.leader_changed();
             match self.layout.is_first() {
@@ -115,7 +115,7 @@ impl Core {
 
     /// The first core tells the others what it knows: once a tick, and at once if they must act on
     /// it.
-    pub(super) fn show_view(&mut self) {
+    pub(in crate::core) fn show_view(&mut self) {
         for core in self.layout.siblings() {
             let view = NodeView {
                 time: self.time.clone(),
@@ -150,7 +150,7 @@ impl Core {
 
     /// Puts out the mail of this drain. It comes before all answers: whatever a client does next
     /// finds it delivered.
-    pub(super) fn send_mail(&mut self) {
+    pub(in crate::core) fn send_mail(&mut self) {
         if let Some(bytes) = self.memory.news_for_siblings() {
             self.outbox.post_to_all(|| Letter::Memory(bytes));
         }

@@ -1,0 +1,15 @@
+//! The core's disk work.
+//!
+//! * `batching`, `sealing`: when to write the next WAL batch, and what it contains.
+//! * `jobs`: disk jobs in flight and their completion.
+//! * `snapshot_files`: writing, installing and deleting snapshots.
+//! * `recovery`: startup from the data directory.
+//! * `point_in_time`, `restore`: snapshots for backups, and a new cluster from a backup.
+
+pub(super) mod batching;
+pub(super) mod jobs;
+pub(super) mod point_in_time;
+pub mod recovery;
+pub mod restore;
+pub(super) mod sealing;
+mod snapshot_files;

@@ -1,0 +1,16 @@
+//! This node's part in cluster membership.
+//!
+//! * `local_metadata`: the local copy of the cluster metadata.
+//! * `membership`: adding and removing replicas to match the shard map.
+//! * `replicas`: rebuilding replicas that have lost or diverged state.
+//! * `forced_recovery`: restarting a group after permanent quorum loss.
+//! * `self_removal`, `takeover`: removal of a drained node, and readiness of a replacement node.
+//! * `usage`: reports of memory, disk space and shard sizes.
+
+pub(super) mod forced_recovery;
+pub(super) mod local_metadata;
+pub(super) mod membership;
+mod replicas;
+mod self_removal;
+pub(super) mod takeover;
+mod usage;
