@@ -25,6 +25,9 @@ pub mod snapshots;
 pub(crate) mod state_digests;
 pub mod waiting_pops;
 
+mod apply;
+mod persist;
+mod propose;
 pub(crate) mod reading;
 mod script_costs;
 mod script_replies;
@@ -35,37 +38,31 @@ mod work_limit;
 
 use crate::clock::Clock;
 use crate::cluster_time::Step;
-use crate::consensus::{Inadmissible, Replica, View, Work};
+use crate::consensus::{Inadmissible, Replica, View};
 use crate::resources::changed_keys::ChangedKeys;
-use crate::resources::memory::{Growing, Memory, Room};
+use crate::resources::memory::{Growing, Memory};
 use crate::resources::outbox::Outbox;
-use crate::group::applied_entry::{AppliedEntry, Decision};
+use crate::group::applied_entry::AppliedEntry;
 use crate::event::Event;
 use crate::group::leader_reads::LeaseTerms;
-use crate::group::leader_state::{LeaderState, Proposal};
+use crate::group::leader_state::LeaderState;
+use crate::group::persist::Unpersisted;
 use crate::group::replica_reads::SafeReads;
-use crate::group::scripts::Sandbox;
 use crate::group::snapshot_transfer::{Complete, WantedSnapshot};
-use crate::group::state_digests::EVERY_ENTRIES;
 use crate::group::waiting_pops::WaitingPops;
-use crate::group::work_limit::Verdict;
 use crate::planted::Planted;
 use crate::shared_log::SharedLog;
-use crate::state_machine::{Applied, ShardMachine, StateMachine, Touched};
+use crate::state_machine::StateMachine;
 use crate::tentative::Tentative;
-use bytes::Bytes;
 use proto::ids::{GroupId, Incarnation, LogIndex, NodeId, ReplicaId, Term};
 use proto::key_events::KeyEvents;
-use proto::log_entry::{Deed, LogEntry};
-use proto::peer::{
-    ConsensusEntry, ConsensusKind, ConsensusMessage, EntryKind, Message, SnapshotPoint, WhyNotTaken,
-};
+use proto::peer::{ConsensusKind, ConsensusMessage, Message, SnapshotPoint, WhyNotTaken};
 use proto::script::Interpreter;
 use proto::subscribers::Publication;
 use proto::time::{Mono, Now};
 use proto::two_phase::TwoPhaseStep;
 use std::collections::VecDeque;
-use storage::log::{HardState, Record};
+use storage::log::HardState;
 
 /// The parts of the node that a group may touch during one call.
 pub struct GroupContext<'a> {
@@ -109,17 +106,6 @@ pub struct GroupContext<'a> {
     pub planted: Planted,
     /// The monotonic clock at the last input. Only a planted bug uses it.
     pub stepped_at: Mono,
-}
-
-/// Work of the library that is not yet durable.
-#[derive(Debug)]
-struct Unpersisted {
-    number: u64,
-    in_log: bool,
-    hard_state: Option<HardState>,
-    last_entry: Option<LogIndex>,
-    messages: Vec<(ReplicaId, ConsensusMessage)>,
-    restore: Option<SnapshotPoint>,
 }
 
 /// One group on this node.
@@ -344,295 +330,9 @@ impl Group {
         }
     }
 
-    /// If the next entry would remove very many expired items at once, queues an `Expire` before
-    /// it. Further ones follow until no overdue item is left. It also comes by itself if clients
-    /// are told when a key expires, and when a field does.
-    fn spread_expiry(&mut self, ctx: &GroupContext<'_>) {
-        let Some(ShardMachine { state, .. }) = self.machine.as_shard() else { return };
-        let at_ms = ctx.clock.peek(ctx.now.wall_ms).wall_ms();
-        let comes = || state.next_expiry_ms().is_some_and(|next| next <= at_ms);
-        let most = ctx.expired_at_once;
-        let is_much = || state.due_by(at_ms, most as usize + 1) > most as usize;
-        let is_told = ctx.told.are_told() && ctx.told.have(KeyEvents::EXPIRED);
-        // What waits removes them itself.
-        let is_due = || if self.leader_state.proposals_wait() { is_much() } else { is_told };
-        let has_due_fields = state.next_field_expiry_ms().is_some_and(|next| next <= at_ms);
-        if state.overdue_len() > 0 || has_due_fields || comes() && is_due() {
-            self.leader_state.expire(state.last(), most);
-        }
-    }
-
-    fn propose(&mut self, ctx: &mut GroupContext<'_>) {
-        self.propose_outcomes(ctx);
-        if self.awaits_outcome() && !ctx.planted.is(Planted::WriteThroughLock) {
-            return;
-        }
-        self.spread_expiry(ctx);
-        while self.leader_state.proposals_wait() {
-            if self.machine.as_shard().is_some() {
-                self.leader_state.keep_step(ctx.step, self.machine.last());
-            }
-            let is_quiet = self.applied.0 == self.view().last;
-            let Group { machine, growing, leader_state, .. } = self;
-            let (now, memory) = (ctx.now, &mut *ctx.memory);
-            let at = ctx.clock.peek(now.wall_ms);
-            let (clock, scripts) = (&mut *ctx.clock, &mut *ctx.scripts);
-            let mut sandbox: Option<Sandbox> = None;
-            let (entries, taken) = leader_state.next_batch(
-                now.mono,
-                || clock.next(now.wall_ms),
-                |entries, forward| {
-                    let StateMachine::Shard(shard) = machine else { return (Room::There, None) };
-                    let mut room = |deed: &Deed| match deed {
-                        Deed::Apply(write) => growing.room_for(self.id, &shard.state, [write], memory),
-                        Deed::Together(transaction) => {
-                            growing.room_for(self.id, &shard.state, transaction.writes(), memory)
-                        }
-                        Deed::Prepare(part) => {
-                            growing.room_for(self.id, &shard.state, part.transaction.writes(), memory)
-                        }
-                        Deed::Commit(part) => {
-                            growing.room_for(self.id, &shard.state, part.transaction.writes(), memory)
-                        }
-                        _ => Room::There,
-                    };
-                    let copy = sandbox.take().filter(|sandbox| sandbox.is_after(entries));
-                    let is_first = entries == 0 && is_quiet;
-                    let fresh = || Sandbox::new(&shard.state, at, ctx.protocol);
-                    let (done, mut copy) = match &forward.deed {
-                        Deed::Run(program) => {
-                            let Some(mut copy) = copy.or_else(|| is_first.then(fresh)) else {
-                                return (Room::Unsure, None);
-                            };
-                            let done = copy.run(program, scripts, None);
-                            (Some(Deed::Together(Box::new(done))), Some(copy))
-                        }
-                        deed => match work_limit::check(&shard.state, deed, is_first, fresh) {
-                            Verdict::Propose => (None, copy),
-                            Verdict::Wait => return (Room::Unsure, None),
-                            Verdict::Replace(rejection) => (Some(Deed::Together(rejection)), None),
-                        },
-                    };
-                    let room = room(done.as_ref().unwrap_or(&forward.deed));
-                    if let (None, Some(copy)) = (&done, &mut copy) {
-                        copy.follow(&forward.deed);
-                    }
-                    // Whether a numbered write is a repeat, which changes nothing, shows when it is
-                    // applied, and so does whether something watched has changed. No script runs
-                    // after it before that.
-                    let is_certain = forward.client.is_none() && !forward.deed.may_do_nothing();
-                    sandbox = copy.filter(|_| room == Room::There && is_certain);
-                    (room, done.filter(|_| room == Room::There))
-                },
-            );
-            if entries.is_empty() {
-                break;
-            }
-            let prepares = taken.last().is_some_and(Proposal::prepares);
-            if !self.replica.0.propose(entries) {
-                self.leader_state.put_back(taken);
-                self.growing.not_proposed(ctx.memory);
-                break;
-            }
-            self.growing.proposed(self.view().last);
-            if prepares {
-                return self.prepares();
-            }
-        }
-    }
-
-    fn carry_out(&mut self, work: Work, ctx: &mut GroupContext<'_>) -> Logged {
-        let (needs_log, logged) = (work.needs_log(), self.urgency(&work));
-        self.send_all(work.now, ctx);
-        for (to, point) in work.snapshots {
-            assert_eq!(point.index, self.applied.0, "a snapshot stands for the applied state of this moment");
-            let lacks_table = ctx.planted.is(Planted::DedupNotInSnapshot);
-            let content =
-                if lacks_table { self.machine.freeze_without_sessions() } else { self.machine.freeze() };
-            self.snapshots_wanted.push(WantedSnapshot { to, term: self.view().term, point, content });
-        }
-        let last_entry = work.entries.last().map(|entry| entry.index);
-        if let Some(point) = &work.restore {
-            let SnapshotPoint { index, term, .. } = *point;
-            ctx.log.push(Record::SnapshotMark { group: self.id, index, term, reset: true });
-        }
-        if !work.entries.is_empty() {
-            ctx.log.push(Record::Entries { group: self.id, entries: work.entries });
-        }
-        if let Some(state) = work.hard_state {
-            let vote = if ctx.planted.is(Planted::VoteForgotten) { ReplicaId(0) } else { state.vote };
-            let state = HardState { vote, ..state };
-            ctx.log.push(Record::HardState { group: self.id, state });
-        }
-        let mut late = work.after_persist;
-        let mut early: Vec<_> =
-            late.extract_if(.., |(_, message)| self.may_overtake(needs_log, message)).collect();
-        if ctx.planted.is(Planted::ReplyBeforeSync) {
-            early.append(&mut late);
-        }
-        self.send_all(early, ctx);
-        if needs_log || !self.unpersisted.is_empty() {
-            self.unpersisted.push_back(Unpersisted {
-                number: work.number,
-                in_log: needs_log,
-                hard_state: work.hard_state,
-                last_entry,
-                messages: late,
-                restore: work.restore,
-            });
-        } else {
-            self.send_all(late, ctx);
-            self.replica.0.persisted(work.number);
-        }
-        self.apply(work.committed, ctx);
-        let term = self.view().term;
-        for (index, round) in work.reads {
-            self.leader_state.reads.proven(round, index, term, ctx.lease);
-        }
-        logged
-    }
-
-    /// How urgent it is to write this work to the log. Peers wait for votes, terms and snapshots,
-    /// and clients mostly for entries.
-    fn urgency(&self, work: &Work) -> Logged {
-        let known = &self.durable_hard_state;
-        let is_known = |state: &HardState| (state.term, state.vote) == (known.term, known.vote);
-        let is_unhurried = !work.entries.is_empty()
-            && work
-                .entries
-                .iter()
-                .all(|entry| entry.kind == EntryKind::Normal && LogEntry::is_unhurried(&entry.data))
-            && work.hard_state.as_ref().is_none_or(is_known)
-            && work.restore.is_none();
-        match work.needs_log() {
-            false => Logged::Nothing,
-            true if is_unhurried => Logged::Unhurried,
-            true => Logged::Awaited,
-        }
-    }
-
-    /// Whether a message need not wait for work that is not yet durable. A heartbeat response
-    /// promises nothing but its term. If that term is durable, the response may leave, and reads
-    /// need not wait for a follower's disk.
-    fn may_overtake(&self, needs_log: bool, message: &ConsensusMessage) -> bool {
-        !needs_log
-            && message.kind == ConsensusKind::HeartbeatResponse
-            && message.term == self.durable_hard_state.term
-            && self
-                .unpersisted
-                .iter()
-                .all(|work| work.hard_state.is_none_or(|state| state.term == message.term))
-    }
-
-    fn send_all(&self, messages: Vec<(ReplicaId, ConsensusMessage)>, ctx: &mut GroupContext<'_>) {
-        let from = self.replica.0.id();
-        for (to, message) in messages {
-            ctx.outbox.send(to.node(), Message::Consensus { group: self.id, from, to, message });
-        }
-    }
-
-    fn apply(&mut self, committed: Vec<ConsensusEntry>, ctx: &mut GroupContext<'_>) {
-        let Some((index, term)) = committed.last().map(|entry| (entry.index, entry.term)) else { return };
-        self.machine.tell_key_events(ctx.told);
-        for entry in committed {
-            self.applied_count += 1;
-            let data = if entry.kind == EntryKind::Normal { &entry.data[..] } else { &[] };
-            if ctx.planted.is(Planted::ExpiryByReplicaClock) {
-                self.machine.expire_by(ctx.now.wall_ms);
-            }
-            let cut_is_late = ctx.planted.is(Planted::CutTooLate);
-            if !cut_is_late {
-                self.keep_cut(entry.index, data, ctx);
-            }
-            let (is_followed, has_waiting) = (ctx.changed.are_wanted(self.id), !self.waiting_pops.is_empty());
-            self.machine.note_touched((is_followed || has_waiting).then(Touched::default));
-            let applied = self.machine.apply(data);
-            let touched = self.machine.take_touched();
-            if is_followed {
-                ctx.changed.touched(self.id, self.machine.last(), &touched);
-            }
-            self.waiting_pops.touched(touched.keys);
-            self.count_left_out(data, &applied);
-            let published = self.machine.take_published();
-            // The leader of an earlier term may have sent those of its own entries.
-            if self.led == Some(entry.term) {
-                self.published.extend(published);
-            }
-            if cut_is_late {
-                self.keep_cut(entry.index, data, ctx);
-            }
-            let expired = self.machine.take_expired();
-            self.expired_keys += if self.led.is_some() { expired } else { 0 };
-            if let Some(recorded) = &mut self.recorded {
-                recorded.push(AppliedEntry {
-                    group: self.id,
-                    index: entry.index,
-                    term: entry.term,
-                    data: Some(Bytes::copy_from_slice(data)),
-                    fresh: matches!(
-                        applied,
-                        Applied::Write { fresh: true, .. } | Applied::Finished { outcome: Some(_), .. }
-                    ),
-                    decision: Decision::of(&applied),
-                });
-            }
-            if entry.kind != EntryKind::Normal {
-                self.replica.0.apply_configuration_change(&entry);
-            }
-            self.tell(applied, ctx);
-            if entry.index.0.is_multiple_of(EVERY_ENTRIES) {
-                self.hashed.push((entry.index, self.machine.digest()));
-            }
-        }
-        self.applied = (index, term);
-        self.growing.applied(Some(index), ctx.memory);
-        self.growing.count(self.machine.bytes(), ctx.memory);
-        ctx.clock.merge_decided(self.machine.last());
-        self.replica.0.applied(index, term);
-    }
-
-    /// The log reports that everything of this group up to work `number` is durable.
-    pub fn persisted(&mut self, number: u64, ctx: &mut GroupContext<'_>) {
-        while let Some(work) = self.unpersisted.front() {
-            if work.in_log && work.number > number {
-                break;
-            }
-            let work = self.unpersisted.pop_front().expect("just seen");
-            if let Some(state) = work.hard_state {
-                self.durable_hard_state = state;
-            }
-            if let Some(last) = work.last_entry {
-                self.durable_last = last;
-            }
-            self.send_all(work.messages, ctx);
-            self.replica.0.persisted(work.number);
-            if let Some(point) = work.restore {
-                self.durable_last = self.durable_last.max(point.index);
-                self.applied = (point.index, point.term);
-                if let Some(recorded) = &mut self.recorded {
-                    let (group, index, term) = (self.id, point.index, point.term);
-                    recorded.push(AppliedEntry {
-                        group,
-                        index,
-                        term,
-                        data: None,
-                        fresh: false,
-                        decision: None,
-                    });
-                }
-                self.restored = Some(point);
-            }
-        }
-    }
-
     /// Counts the group's memory from the beginning, as the node does once a tick.
     pub fn recount(&mut self, memory: &mut Memory) {
         self.growing.recount(self.machine.bytes(), memory);
-    }
-
-    /// The number of the newest work that was queued for the log.
-    pub fn newest_in_log(&self) -> Option<u64> {
-        self.unpersisted.iter().rev().find(|work| work.in_log).map(|work| work.number)
     }
 
     /// A panic in the library costs this group its replica, not the node (`docs/internals/consensus.md`, rule

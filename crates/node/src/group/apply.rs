@@ -1,0 +1,71 @@
+//! Applies committed entries to the state machine and distributes the results.
+
+use crate::group::applied_entry::{AppliedEntry, Decision};
+use crate::group::state_digests::EVERY_ENTRIES;
+use crate::group::{Group, GroupContext};
+use crate::planted::Planted;
+use crate::state_machine::{Applied, Touched};
+use bytes::Bytes;
+use proto::peer::{ConsensusEntry, EntryKind};
+
+impl Group {
+    pub(super) fn apply(&mut self, committed: Vec<ConsensusEntry>, ctx: &mut GroupContext<'_>) {
+        let Some((index, term)) = committed.last().map(|entry| (entry.index, entry.term)) else { return };
+        self.machine.tell_key_events(ctx.told);
+        for entry in committed {
+            self.applied_count += 1;
+            let data = if entry.kind == EntryKind::Normal { &entry.data[..] } else { &[] };
+            if ctx.planted.is(Planted::ExpiryByReplicaClock) {
+                self.machine.expire_by(ctx.now.wall_ms);
+            }
+            let cut_is_late = ctx.planted.is(Planted::CutTooLate);
+            if !cut_is_late {
+                self.keep_cut(entry.index, data, ctx);
+            }
+            let (is_followed, has_waiting) = (ctx.changed.are_wanted(self.id), !self.waiting_pops.is_empty());
+            self.machine.note_touched((is_followed || has_waiting).then(Touched::default));
+            let applied = self.machine.apply(data);
+            let touched = self.machine.take_touched();
+            if is_followed {
+                ctx.changed.touched(self.id, self.machine.last(), &touched);
+            }
+            self.waiting_pops.touched(touched.keys);
+            self.count_left_out(data, &applied);
+            let published = self.machine.take_published();
+            // The leader of an earlier term may have sent those of its own entries.
+            if self.led == Some(entry.term) {
+                self.published.extend(published);
+            }
+            if cut_is_late {
+                self.keep_cut(entry.index, data, ctx);
+            }
+            let expired = self.machine.take_expired();
+            self.expired_keys += if self.led.is_some() { expired } else { 0 };
+            if let Some(recorded) = &mut self.recorded {
+                recorded.push(AppliedEntry {
+                    group: self.id,
+                    index: entry.index,
+                    term: entry.term,
+                    data: Some(Bytes::copy_from_slice(data)),
+                    fresh: matches!(
+                        applied,
+                        Applied::Write { fresh: true, .. } | Applied::Finished { outcome: Some(_), .. }
+                    ),
+                    decision: Decision::of(&applied),
+                });
+            }
+            if entry.kind != EntryKind::Normal {
+                self.replica.0.apply_configuration_change(&entry);
+            }
+            self.tell(applied, ctx);
+            if entry.index.0.is_multiple_of(EVERY_ENTRIES) {
+                self.hashed.push((entry.index, self.machine.digest()));
+            }
+        }
+        self.applied = (index, term);
+        self.growing.applied(Some(index), ctx.memory);
+        self.growing.count(self.machine.bytes(), ctx.memory);
+        ctx.clock.merge_decided(self.machine.last());
+        self.replica.0.applied(index, term);
+    }
+}
