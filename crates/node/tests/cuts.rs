@@ -3,7 +3,7 @@
 
 use crate::cluster::Cluster;
 use node::core::Core;
-use node::group::cut::{Cut, KeptState};
+use node::group::point_in_time::{Cut, KeptState};
 use node::io::Input;
 use node::planted::Planted;
 use node::state_machine::arbitration::Verdict;

@@ -5,7 +5,7 @@ use crate::cluster::lines::{transaction, words};
 use crate::cluster::{Cluster, text};
 use bytes::Bytes;
 use node::core::Core;
-use node::group::cut::Cut;
+use node::group::point_in_time::Cut;
 use node::io::Input;
 use node::state_machine::StateMachine;
 use proto::command::{Command, Request};

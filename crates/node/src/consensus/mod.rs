@@ -13,7 +13,7 @@
 //! Not here: the meaning of entries, the disk, and the other groups of the node.
 
 mod admit;
-mod alone;
+mod forced_recovery;
 mod compaction;
 mod election;
 mod tail;
@@ -33,7 +33,7 @@ use storage::log::HardState;
 use tail::Tail;
 
 pub use admit::Inadmissible;
-pub use alone::alone;
+pub use forced_recovery::alone;
 pub use view::View;
 
 /// The timeouts of a replica, in ticks of the core.

@@ -12,7 +12,7 @@
 //! sends and receives them.
 
 pub mod applied_entry;
-pub mod cut;
+pub mod point_in_time;
 pub mod leader_reads;
 pub mod leader_state;
 pub mod leadership;
@@ -32,7 +32,7 @@ pub(crate) mod reading;
 mod script_costs;
 mod script_replies;
 pub(crate) mod scripts;
-mod telling;
+mod notify;
 pub(crate) mod two_phase;
 mod work_limit;
 
@@ -133,7 +133,7 @@ pub struct Group {
     /// Entries applied since the simulator last took them; `None` outside of it.
     pub recorded: Option<Vec<AppliedEntry>>,
     /// The states that backups want, each as of its time.
-    pub cuts: Vec<cut::Cut>,
+    pub cuts: Vec<point_in_time::Cut>,
     /// The clients that wait for an element, if this replica leads.
     pub waiting_pops: WaitingPops,
     /// Messages of transactions that have taken effect, if this replica leads.

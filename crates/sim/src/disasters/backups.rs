@@ -16,7 +16,7 @@ use bytes::Bytes;
 use checker::{Level, OpName, Record, Status};
 use directory::map::ShardPlacement;
 use node::core::disk::restore::empty_shard;
-use node::group::cut::{Cut, KeptState};
+use node::group::point_in_time::{Cut, KeptState};
 use node::io::Input;
 use node::state_machine::{StateMachine, query};
 use proto::hlc::Timestamp;

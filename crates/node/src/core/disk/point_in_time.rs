@@ -1,11 +1,11 @@
-//! The state of all shards here as of one time, for a backup (`group::cut`).
+//! The state of all shards here as of one time, for a backup (`group::point_in_time`).
 //!
 //! The core asks the leaders for an entry that is later, so that a quiet shard does not keep a
 //! backup waiting. Each backup has its own cut, identified by its time. A cut is released when its
 //! backup ends or stops renewing it.
 
 use crate::core::Core;
-use crate::group::cut::Cut;
+use crate::group::point_in_time::Cut;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, ShardId};
 use proto::limits::{BACKUP_LEASE_MS, MAX_BACKUPS};

@@ -6,7 +6,7 @@ use crate::core::Core;
 use crate::core::inspect::report::Probe;
 use crate::resources::status::{Status, Whereabouts};
 use crate::consensus::View;
-use crate::group::cut::Cut;
+use crate::group::point_in_time::Cut;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex, ShardId};
 use proto::ops::Read;

@@ -12,7 +12,7 @@
 use super::context::Context;
 use bytes::{Bytes, BytesMut};
 use directory::state::PROTOCOL_SETTING;
-use node::group::cut::{Cut, KeptState};
+use node::group::point_in_time::{Cut, KeptState};
 use node::io::Input;
 use proto::hlc::Timestamp;
 use proto::ids::ShardId;
