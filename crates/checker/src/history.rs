@@ -206,7 +206,9 @@ pub fn parse_history(text: &str) -> Result<History, HistoryError> {
 
 fn object(line: &str) -> Result<Map<String, Value>, String> {
     serde_json::from_str(line).map_err(|error| {
-        format!("not a JSON object ({error}); write one object a line, as docs/reference/history-format.md shows")
+        format!(
+            "not a JSON object ({error}); write one object a line, as docs/reference/history-format.md shows"
+        )
     })
 }
 

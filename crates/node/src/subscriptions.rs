@@ -7,8 +7,8 @@
 //!
 //! An order is answered when all those nodes have answered, or after `PATIENCE` with what has come.
 
-use crate::resources::outbox::Outbox;
 use crate::io::Output;
+use crate::resources::outbox::Outbox;
 use crate::siblings::mail::Letter;
 use crate::state_machine::types::glob;
 use bytes::Bytes;

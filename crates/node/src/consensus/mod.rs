@@ -13,9 +13,9 @@
 //! Not here: the meaning of entries, the disk, and the other groups of the node.
 
 mod admit;
-mod forced_recovery;
 mod compaction;
 mod election;
+mod forced_recovery;
 mod tail;
 mod translate;
 mod view;

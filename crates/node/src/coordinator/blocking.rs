@@ -14,8 +14,8 @@
 
 use crate::coordinator::waiting::RequestPart;
 use crate::coordinator::{Answer, Coordinator, plain, stop_waiting, stream_reads};
-use crate::resources::outbox::Outbox;
 use crate::planted::Planted;
+use crate::resources::outbox::Outbox;
 use crate::state_machine::{arbitration, query};
 use bytes::Bytes;
 use directory::routing::Routing;

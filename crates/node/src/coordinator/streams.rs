@@ -16,8 +16,8 @@
 //! Invariants: numbers leave in order, and each names the one before it. An entry that was sent
 //! stays until it and all before it are answered.
 
-use crate::resources::outbox::Outbox;
 use crate::marks::{Mark, reached};
+use crate::resources::outbox::Outbox;
 use proto::error::{ErrorKind, Failure};
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, Incarnation, NodeId};

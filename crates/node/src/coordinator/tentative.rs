@@ -21,8 +21,8 @@
 use crate::coordinator::in_flight::behind;
 use crate::coordinator::reads::next_replica;
 use crate::coordinator::streams::PartId;
-use crate::resources::outbox::Outbox;
 use crate::marks::{Mark, reached};
+use crate::resources::outbox::Outbox;
 use directory::routing::Routing;
 use proto::error::{ErrorKind, Failure};
 use proto::ids::{ConnectionId, GroupId, Incarnation, NodeId};

@@ -16,10 +16,10 @@
 use crate::coordinator::Coordinator;
 use crate::coordinator::in_flight::What;
 use crate::coordinator::streams::{PartId, Stream, no_quorum};
-use crate::resources::disk_health::no_room;
-use crate::resources::outbox::Outbox;
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
+use crate::resources::disk_health::no_room;
+use crate::resources::outbox::Outbox;
 use crate::state_machine::two_phase::TOO_LATE;
 use directory::routing::Routing;
 use proto::error::{ErrorKind, Failure};

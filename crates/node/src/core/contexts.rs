@@ -6,10 +6,10 @@
 use crate::coordinator::Coordinator;
 use crate::coordinator::across::ProgramContext;
 use crate::core::Core;
-use crate::resources::disk_health::{DiskContext, DiskHealth, growth_refusal};
 use crate::group::rebuild::{RebuildContext, RebuildingReplicas};
 use crate::group::state_digests::{DigestContext, Digests};
 use crate::group::{Group, GroupContext};
+use crate::resources::disk_health::{DiskContext, DiskHealth, growth_refusal};
 use crate::tentative::{Groups, Tentative, TentativeContext};
 use proto::ids::GroupId;
 

@@ -5,10 +5,10 @@
 //! only reads of other shards may begin meanwhile. After one that was sent back, the connection's
 //! later reads are read again too. Otherwise they could show an older state than that one.
 
-use crate::core::Core;
-use crate::siblings::direct_read::{DirectRead, Found};
 use crate::coordinator::stop_waiting::clear_timeout;
+use crate::core::Core;
 use crate::marks::{Mark, reached};
+use crate::siblings::direct_read::{DirectRead, Found};
 use crate::siblings::mail::Letter;
 use proto::command::{Command, Request};
 use proto::ids::{ConnectionId, CoreId, GroupId, RequestId};

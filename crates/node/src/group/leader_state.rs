@@ -9,12 +9,12 @@
 //! Invariant: accepted writes are proposed in the order in which they were accepted, or sent back.
 
 use crate::cluster_time::Step;
-use crate::resources::memory::Room;
 use crate::group::leader_reads::Reads;
 use crate::group::membership::Leaving;
-use crate::state_machine::rebuilds::Rebuild;
 use crate::group::two_phase::TwoPhaseLeader;
 use crate::marks::{Mark, reached};
+use crate::resources::memory::Room;
+use crate::state_machine::rebuilds::Rebuild;
 use bytes::Bytes;
 use proto::encoding::appended;
 use proto::error::Failure;

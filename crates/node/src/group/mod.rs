@@ -12,11 +12,11 @@
 //! sends and receives them.
 
 pub mod applied_entry;
-pub mod point_in_time;
 pub mod leader_reads;
 pub mod leader_state;
 pub mod leadership;
 pub(crate) mod membership;
+pub mod point_in_time;
 pub mod rebuild;
 pub mod replica_reads;
 pub(crate) mod snapshot_pace;
@@ -26,24 +26,21 @@ pub(crate) mod state_digests;
 pub mod waiting_pops;
 
 mod apply;
+mod notify;
 mod persist;
 mod propose;
 pub(crate) mod reading;
 mod script_costs;
 mod script_replies;
 pub(crate) mod scripts;
-mod notify;
 pub(crate) mod two_phase;
 mod work_limit;
 
 use crate::clock::Clock;
 use crate::cluster_time::Step;
 use crate::consensus::{Inadmissible, Replica, View};
-use crate::resources::changed_keys::ChangedKeys;
-use crate::resources::memory::{Growing, Memory};
-use crate::resources::outbox::Outbox;
-use crate::group::applied_entry::AppliedEntry;
 use crate::event::Event;
+use crate::group::applied_entry::AppliedEntry;
 use crate::group::leader_reads::LeaseTerms;
 use crate::group::leader_state::LeaderState;
 use crate::group::persist::Unpersisted;
@@ -51,6 +48,9 @@ use crate::group::replica_reads::SafeReads;
 use crate::group::snapshot_transfer::{Complete, WantedSnapshot};
 use crate::group::waiting_pops::WaitingPops;
 use crate::planted::Planted;
+use crate::resources::changed_keys::ChangedKeys;
+use crate::resources::memory::{Growing, Memory};
+use crate::resources::outbox::Outbox;
 use crate::shared_log::SharedLog;
 use crate::state_machine::StateMachine;
 use crate::tentative::Tentative;

@@ -16,13 +16,13 @@
 
 use crate::config::Config;
 use crate::consensus::{Birth, Replica};
-use crate::resources::outbox::Outbox;
-use crate::group::applied_entry::AppliedEntry;
 use crate::event::Event;
+use crate::group::applied_entry::AppliedEntry;
 use crate::group::snapshot_transfer::{Complete, Offer, SnapshotTransfers};
 use crate::group::snapshots::Snapshots;
 use crate::group::{Group, GroupContext};
 use crate::planted::Planted;
+use crate::resources::outbox::Outbox;
 use crate::shared_log::SharedLog;
 use crate::state_machine::StateMachine;
 use crate::state_machine::rebuilds::{Rebuild, Rebuilds};

@@ -14,9 +14,9 @@
 //! Invariant: every offer ends in a report to the leader's library (`docs/internals/consensus.md`, rule 11):
 //! after an answer, a broken link, or silence.
 
+use crate::marks::{Mark, reached};
 use crate::resources::outbox::Outbox;
 use crate::resources::status::TransferStatus;
-use crate::marks::{Mark, reached};
 use crate::state_machine::Frozen;
 use bytes::{Bytes, BytesMut};
 use proto::ids::{GroupId, NodeId, ReplicaId, ReplicaNumber, Slot, Term};

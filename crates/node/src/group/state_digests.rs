@@ -17,9 +17,9 @@
 //! each change, and not computed again from its values.
 
 use crate::by_group::GroupMap;
-use crate::resources::outbox::Outbox;
 use crate::event::Event;
 use crate::group::Group;
+use crate::resources::outbox::Outbox;
 use directory::routing::Routing;
 use proto::ids::{GroupId, LogIndex, NodeId};
 use proto::peer::{Message, StateDigest};

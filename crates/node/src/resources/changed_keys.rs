@@ -103,7 +103,13 @@ impl ChangedKeys {
     }
 
     /// Another node asks for the changes after this time. The state here is as of `last`.
-    pub(crate) fn told(&mut self, id: GroupId, after: Timestamp, last: Timestamp, now: Mono) -> ChangedKeysStep {
+    pub(crate) fn told(
+        &mut self,
+        id: GroupId,
+        after: Timestamp,
+        last: Timestamp,
+        now: Mono,
+    ) -> ChangedKeysStep {
         let new = || Remembered { since: last, changes: VecDeque::new(), asked: now };
         let remembered = self.remembered.entry(id).or_insert_with(new);
         remembered.asked = now;

@@ -25,12 +25,12 @@ pub mod types;
 
 pub use frozen::Frozen;
 
-use crate::state_machine::rebuilds::{Rebuild, Rebuilds};
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
 use crate::state_machine::arbitration::{Arbitration, Verdict};
 use crate::state_machine::dedup::{DedupTable, Place};
 use crate::state_machine::origins::Origins;
+use crate::state_machine::rebuilds::{Rebuild, Rebuilds};
 use crate::state_machine::two_phase::TwoPhase;
 use bytes::Bytes;
 use directory::state::{Change, DirectoryState};

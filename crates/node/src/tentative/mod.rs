@@ -51,8 +51,8 @@ pub(crate) use replicate::Stretch;
 pub(crate) use shared_origin::OriginShare;
 
 use crate::by_group::GroupMap;
-use crate::resources::seen_forwards::Once;
 use crate::planted::Planted;
+use crate::resources::seen_forwards::Once;
 use crate::siblings::Layout;
 use crate::state_machine::ShardMachine;
 use crate::tentative::watermarks::Folds;

@@ -18,8 +18,8 @@
 //! With one core, a write is released as soon as it is synced.
 
 use super::{Tentative, TentativeContext};
-use crate::resources::outbox::Outbox;
 use crate::planted::Planted;
+use crate::resources::outbox::Outbox;
 use crate::siblings::mail::Letter;
 use proto::hlc::Timestamp;
 use proto::ids::{CoreId, GroupId, LogIndex};

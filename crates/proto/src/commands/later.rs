@@ -32,7 +32,10 @@ fn is_later(name: &[u8]) -> bool {
 }
 
 fn not_yet(name: &str) -> Reply {
-    Reply::error(format!("ERR not supported yet: {} (see docs/reference/redis-protocol.md)", name.to_ascii_uppercase()))
+    Reply::error(format!(
+        "ERR not supported yet: {} (see docs/reference/redis-protocol.md)",
+        name.to_ascii_uppercase()
+    ))
 }
 
 /// The error for a command that the table does not list.

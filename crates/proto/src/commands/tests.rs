@@ -47,7 +47,10 @@ fn unknown_commands_are_refused_in_the_words_of_redis() {
     assert_eq!(refusal("object|help"), "ERR unknown command 'object|help', with args beginning with: ");
     assert_eq!(refusal("object nosuch k"), "ERR unknown subcommand 'nosuch'. Try OBJECT HELP.");
     assert_eq!(refusal("VADD s 1 v"), "ERR not supported yet: VADD (see docs/reference/redis-protocol.md)");
-    assert_eq!(refusal("client pause 1"), "ERR not supported yet: CLIENT PAUSE (see docs/reference/redis-protocol.md)");
+    assert_eq!(
+        refusal("client pause 1"),
+        "ERR not supported yet: CLIENT PAUSE (see docs/reference/redis-protocol.md)"
+    );
     assert!(refusal("cluster meet a 1").starts_with("ERR not supported yet: CLUSTER MEET;"));
     assert!(refusal("get@strong k").starts_with("LEVEL unknown consistency level 'strong'"));
     assert!(refusal("ping@sequential").starts_with("ERR 'ping' is not a command on keys"));

@@ -10,11 +10,11 @@
 use super::Next;
 use super::copies::{Copy, Seen, transaction};
 use crate::by_group::GroupMap;
-use crate::resources::outbox::Outbox;
 use crate::group::Group;
 use crate::group::scripts::Sandbox;
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
+use crate::resources::outbox::Outbox;
 use crate::siblings::Layout;
 use crate::state_machine::arbitration::keys_of;
 use crate::state_machine::split::assignment;

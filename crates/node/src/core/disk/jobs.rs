@@ -3,9 +3,9 @@
 //! The jobs of all cores go through the first one. The number of a job says whose it is.
 
 use crate::core::Core;
-use crate::resources::disk_health::fatal_disk_message;
 use crate::core::disk::sealing::Batch;
 use crate::io::{Input, Output};
+use crate::resources::disk_health::fatal_disk_message;
 use proto::ids::GroupId;
 use storage::disk::{DiskJob, DiskOp, JobId, JobResult, Lane};
 

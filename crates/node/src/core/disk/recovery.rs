@@ -17,17 +17,12 @@ use crate::consensus::{Birth, Replica, founding_point};
 use crate::coordinator::Coordinator;
 use crate::core::Core;
 use crate::core::disk::batching::Batching;
-use crate::core::network::busy::BusyReports;
-use crate::resources::changed_keys::ChangedKeys;
-use crate::core::members::local_metadata::{key_events, outdated};
-use crate::resources::disk_health::DiskHealth;
-use crate::core::network::worker_messages::CoreState;
-use crate::core::members::membership::Comings;
-use crate::resources::memory::Memory;
-use crate::resources::outbox::Outbox;
-use crate::resources::peers::Peers;
-use crate::core::members::forced_recovery::{self, refound};
 use crate::core::disk::sealing::Handovers;
+use crate::core::members::forced_recovery::{self, refound};
+use crate::core::members::local_metadata::{key_events, outdated};
+use crate::core::members::membership::Comings;
+use crate::core::network::busy::BusyReports;
+use crate::core::network::worker_messages::CoreState;
 use crate::core::sibling_reads::SiblingReads;
 use crate::event::Event;
 use crate::group::Group;
@@ -40,6 +35,11 @@ use crate::group::state_digests::Digests;
 use crate::marks::{Mark, reached};
 use crate::mesh::Mesh;
 use crate::planted::Planted;
+use crate::resources::changed_keys::ChangedKeys;
+use crate::resources::disk_health::DiskHealth;
+use crate::resources::memory::Memory;
+use crate::resources::outbox::Outbox;
+use crate::resources::peers::Peers;
 use crate::shared_log::{Journals, SharedLog};
 use crate::siblings::Layout;
 use crate::state_machine::StateMachine;
@@ -279,7 +279,8 @@ impl Found {
                 None => founders.contains(&me).then_some(founder(me)),
             };
             let replicas = (found.replica, found.gone);
-            let refounds = copy.as_ref().and_then(|(_, copy)| forced_recovery::wanted(id, me, copy, replicas));
+            let refounds =
+                copy.as_ref().and_then(|(_, copy)| forced_recovery::wanted(id, me, copy, replicas));
             let replica = match refounds.or(found.replica) {
                 Some(replica) => replica,
                 None if found.gone.is_none() && wanted == Some(founder(me)) => founder(me),
@@ -399,7 +400,11 @@ fn founder(node: NodeId) -> ReplicaId {
 }
 
 /// The state machine of a group before its first entry.
-pub(in crate::core) fn empty_machine(id: GroupId, genesis: &DirectoryState, planted: Planted) -> StateMachine {
+pub(in crate::core) fn empty_machine(
+    id: GroupId,
+    genesis: &DirectoryState,
+    planted: Planted,
+) -> StateMachine {
     match id.shard().and_then(|shard| genesis.map.placement(shard)) {
         Some(placement) => {
             let count = placement.last_slot.0 - placement.first_slot.0 + 1;

@@ -6,8 +6,8 @@
 //! Invariant: at most one batch is in flight, for which the log provides. Records that are queued
 //! meanwhile go into the next one.
 
-use crate::core::{Core, Purpose};
 use crate::by_group::GroupSet;
+use crate::core::{Core, Purpose};
 use crate::event::Event;
 use crate::group::Group;
 use crate::planted::Planted;

@@ -4,8 +4,8 @@
 //! answered, and an expired key at the leader that applied its expiry. So the figures of all nodes
 //! can be added up.
 
-use crate::core::inspect::whole_node::WholeNode;
 use crate::core::Core;
+use crate::core::inspect::whole_node::WholeNode;
 use proto::database::Database;
 use proto::outcome::Lookups;
 use proto::time::Now;

@@ -7,11 +7,11 @@
 
 use crate::consensus::View;
 use crate::core::Core;
+use crate::group::Group;
+use crate::group::applied_entry::AppliedEntry;
 use crate::resources::status::{
     DirectoryPlacement, GroupStatus, LocalKey, LogStatus, NodeStatus, ShardStatus, Status, Whereabouts,
 };
-use crate::group::Group;
-use crate::group::applied_entry::AppliedEntry;
 use directory::founding::FoundingSet;
 use directory::placement::Placement;
 use directory::routing::Routing;

@@ -2,11 +2,11 @@
 //!
 //! Each function is that of a single core with the same name (`report`), for the replicas of all.
 
+use crate::consensus::View;
 use crate::core::Core;
 use crate::core::inspect::report::Probe;
-use crate::resources::status::{Status, Whereabouts};
-use crate::consensus::View;
 use crate::group::point_in_time::Cut;
+use crate::resources::status::{Status, Whereabouts};
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex, ShardId};
 use proto::ops::Read;

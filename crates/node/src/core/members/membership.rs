@@ -16,8 +16,8 @@
 //! never ends a replica by itself, and never makes one again that is gone.
 
 use crate::core::disk::recovery::empty_machine;
-use crate::core::members::takeover::Takeover;
 use crate::core::members::forced_recovery;
+use crate::core::members::takeover::Takeover;
 use crate::core::{Core, Purpose};
 use crate::event::Event;
 use crate::group::membership::Report;
@@ -96,7 +96,8 @@ impl Core {
     fn start_again_to_refound(&mut self) {
         let (now, log) = (self.now.mono, &self.log);
         let is_wanted = |id: &GroupId| {
-            forced_recovery::wanted(*id, self.me, &self.directory, (log.replica(*id), log.gone(*id))).is_some()
+            forced_recovery::wanted(*id, self.me, &self.directory, (log.replica(*id), log.gone(*id)))
+                .is_some()
         };
         if !self.directory.membership.groups.keys().any(is_wanted) {
             return;

@@ -8,16 +8,22 @@
 use crate::core::Core;
 use crate::event::Event;
 use crate::group::rebuild::{Reborn, TakenIn};
-use crate::state_machine::rebuilds::Rebuild;
 use crate::group::snapshot_transfer::WantedSnapshot;
 use crate::state_machine::StateMachine;
+use crate::state_machine::rebuilds::Rebuild;
 use proto::ids::{GroupId, NodeId, ReplicaId};
 use proto::peer::{Message, SnapshotStep};
 
 impl Core {
     /// A node asks this leader to take in a replica that is being rebuilt. Once the leader has
     /// applied an entry with that, it offers the replica a snapshot that contains the entry.
-    pub(in crate::core) fn rebuild_wanted(&mut self, id: GroupId, replica: ReplicaId, rebuild: Rebuild, base: u64) {
+    pub(in crate::core) fn rebuild_wanted(
+        &mut self,
+        id: GroupId,
+        replica: ReplicaId,
+        rebuild: Rebuild,
+        base: u64,
+    ) {
         match self.with_group(id, |group, ctx| group.take_in(replica, rebuild, base, ctx)) {
             None | Some(TakenIn::No) => {}
             Some(TakenIn::Proposed) => self.dirty.insert(id),

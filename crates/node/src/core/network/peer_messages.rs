@@ -7,19 +7,19 @@
 
 use crate::coordinator::reads::AnsweredRead;
 use crate::core::Core;
-use crate::resources::disk_health::growth_refusal;
 use crate::event::Event;
 use crate::group::Group;
 use crate::group::leader_reads::PendingRead;
 use crate::group::leader_state::Acceptance;
-use crate::state_machine::rebuilds::Rebuild;
 use crate::io::{Input, Output};
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
+use crate::resources::disk_health::growth_refusal;
 use crate::siblings::mail::Letter;
 use crate::state_machine::ShardMachine;
 use crate::state_machine::apply::grows;
 use crate::state_machine::dedup::Place;
+use crate::state_machine::rebuilds::Rebuild;
 use crate::tentative::{Stretch, Weak, WeakRequest};
 use bytes::Bytes;
 use proto::blocking::WaitingStep;

@@ -71,9 +71,10 @@ pub(super) fn run(connection: &mut Connection, row: &Row, argv: &[Bytes], contex
         "client|list" => client_list(connection, argv, context),
         "client|no-evict" | "client|no-touch" => without_effect(&argv[2]),
         "client|reply" => return client_reply(connection, &argv[2]),
-        _ => {
-            Reply::error(format!("ERR not supported yet: {} (see docs/reference/redis-protocol.md)", row.name.replace('|', " ")))
-        }
+        _ => Reply::error(format!(
+            "ERR not supported yet: {} (see docs/reference/redis-protocol.md)",
+            row.name.replace('|', " ")
+        )),
     })
 }
 

@@ -9,8 +9,8 @@
 use super::context::Context;
 use bytes::Bytes;
 use directory::state::{Change, ChangeOutcome, DirectoryState};
-use node::resources::status::NodeStatus;
 use node::io::Input;
+use node::resources::status::NodeStatus;
 use proto::ids::{GroupId, NodeId, ShardId};
 use proto::reply::Reply;
 use std::collections::BTreeMap;

@@ -68,9 +68,10 @@ pub(super) fn run(row: &Row, argv: &[Bytes], context: &mut Context<'_>) -> Reply
         },
         name => match name.split_once('|').map_or((name, "help"), |(container, sub)| (container, sub)) {
             (container, "help") => help(container),
-            _ => {
-                Reply::error(format!("ERR not supported yet: {} (see docs/reference/redis-protocol.md)", name.replace('|', " ")))
-            }
+            _ => Reply::error(format!(
+                "ERR not supported yet: {} (see docs/reference/redis-protocol.md)",
+                name.replace('|', " ")
+            )),
         },
     }
 }
