@@ -24,7 +24,7 @@
 //!
 //! Invariant: waiting requests begin in the order in which they came.
 
-use crate::coordinator::across::ScriptHash;
+use crate::coordinator::transactions::optimistic::ScriptHash;
 use crate::coordinator::in_flight::LadderPosition;
 use crate::coordinator::plan::{Gather, Operation};
 use crate::coordinator::streams::PartId;

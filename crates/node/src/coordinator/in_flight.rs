@@ -8,7 +8,7 @@
 //! For writes, linearizable and sequential are the same. Levels at which a command has no meaning
 //! are no rungs of its ladder.
 
-use crate::coordinator::across::ScriptHash;
+use crate::coordinator::transactions::optimistic::ScriptHash;
 use crate::coordinator::connections::Nature;
 use crate::coordinator::plan::Gather;
 use crate::coordinator::reads::AnsweredRead;

@@ -18,7 +18,6 @@
 //! connection; `busy` extends a default one. A session joins what an operation saw when that is
 //! answered, and not before.
 
-pub(crate) mod across;
 pub(crate) mod answers;
 mod blocking;
 mod busy;
@@ -32,14 +31,13 @@ pub(crate) mod stop_waiting;
 pub mod stream_reads;
 pub mod streams;
 pub(crate) mod tentative;
-mod together;
-mod two_phase;
+pub(crate) mod transactions;
 pub(crate) mod wait_command;
 pub(crate) mod waiting;
 
 use crate::by_group::{GroupMap, GroupSet};
 use crate::by_id::IdMap;
-use crate::coordinator::across::{Crossings, ScriptHash, needs_copies};
+use crate::coordinator::transactions::optimistic::{Crossings, ScriptHash, needs_copies};
 use crate::coordinator::blocking::BlockedClients;
 use crate::coordinator::connections::{Connection, Nature, Planned, Waiting};
 use crate::coordinator::in_flight::{
@@ -49,7 +47,7 @@ use crate::coordinator::plan::{Gather, Operation};
 use crate::coordinator::reads::FrontReads;
 use crate::coordinator::streams::{PartId, Stream, no_quorum};
 use crate::coordinator::tentative::{Asked, FrontTentative};
-use crate::coordinator::two_phase::TwoPhaseCommits;
+use crate::coordinator::transactions::two_phase::TwoPhaseCommits;
 use crate::coordinator::wait_command::Waits;
 use crate::coordinator::waiting::RequestPart;
 use crate::marks::{Mark, reached};

@@ -3,7 +3,7 @@
 //! The functions here are pure. An operation is one log entry of one shard. So the parts of a
 //! command are atomic together only by way of `two_phase` or `across` (`docs/reference/redis-protocol.md`).
 
-use crate::coordinator::{invalid, plain, scanning, stream_reads, together};
+use crate::coordinator::{invalid, plain, scanning, stream_reads, transactions};
 use bytes::Bytes;
 use directory::routing::Routing;
 use proto::command::Command;
@@ -217,7 +217,7 @@ pub fn plan(
             };
             (Gather::Single, blocking.tries.iter().map(one).collect())
         }
-        Command::Transaction { .. } | Command::Script(_) => together::plan(command, routing, seed)?,
+        Command::Transaction { .. } | Command::Script(_) => transactions::plan::plan(command, routing, seed)?,
     };
     if client.is_some() && (parts.len() > 1 || gather == Gather::OnCopies) {
         return Err(invalid(

@@ -11,7 +11,7 @@
 //!
 //! Invariant: the coordinator looks only at the first waiting request of a connection.
 
-use crate::coordinator::across::needs_copies;
+use crate::coordinator::transactions::optimistic::needs_copies;
 use crate::coordinator::connections::{Connection, Nature, Planned, Waiting};
 use crate::coordinator::in_flight::behind;
 use crate::coordinator::plan::Gather;

@@ -4,7 +4,7 @@
 //! part (`GroupContext` in `group`, for example). This file puts the contexts together.
 
 use crate::coordinator::Coordinator;
-use crate::coordinator::across::ProgramContext;
+use crate::coordinator::transactions::optimistic::ProgramContext;
 use crate::core::Core;
 use crate::group::rebuild::{RebuildContext, RebuildingReplicas};
 use crate::group::state_digests::{DigestContext, Digests};

@@ -5,7 +5,7 @@
 //! one batch. The log gets the writes and the answer, so no replica runs a script.
 //!
 //! A script that meets a key of another shard has no effect here. The client's node then runs it in
-//! a sandbox of its own, on copies of the keys (`coordinator::across`).
+//! a sandbox of its own, on copies of the keys (`coordinator::transactions::optimistic`).
 //!
 //! The scripts of one program share one budget, and its limits keep the entry within a peer frame.
 //! A program that exceeds one has no effect.

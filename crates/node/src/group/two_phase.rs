@@ -6,7 +6,7 @@
 //! has the outcome, and then lets its shard forget it.
 //!
 //! Not here: what the entries do (`state_machine::two_phase`), and who begins a transaction
-//! (`coordinator::two_phase`).
+//! (`coordinator::transactions::two_phase`).
 
 use super::{Group, GroupContext};
 use crate::marks::{Mark, reached};

@@ -3,7 +3,7 @@
 use crate::by_group::GroupSet;
 use crate::clock::Clock;
 use crate::cluster_time::ClusterTime;
-use crate::coordinator::across::ProgramLetter;
+use crate::coordinator::transactions::optimistic::ProgramLetter;
 use crate::io::{Input, Output};
 use crate::resources::disk_health::DiskHealth;
 use crate::resources::outbox::{Routes, weight_bytes};

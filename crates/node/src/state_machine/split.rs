@@ -1,7 +1,7 @@
 //! Carries out a write on copies of keys that may be in several shards, and says the same as writes
 //! of one key each. Each shard can apply its own, if the keys are still as their copies were.
 //!
-//! Not here: who makes the copies, and who checks them (`coordinator::across`).
+//! Not here: who makes the copies, and who checks them (`coordinator::transactions::optimistic`).
 
 use super::apply::{apply, single_key};
 use super::arbitration::keys_of;

@@ -26,7 +26,8 @@ pub(crate) use siblings::ProgramLetter;
 use crate::coordinator::connections::Planned;
 use crate::coordinator::plan::Gather;
 use crate::coordinator::waiting::RequestPart;
-use crate::coordinator::{Answer, Coordinator, together};
+use crate::coordinator::transactions::plan;
+use crate::coordinator::{Answer, Coordinator};
 use crate::marks::{Mark, reached};
 use bytes::Bytes;
 use command::CommandRun;
@@ -94,17 +95,17 @@ pub(crate) struct Crossings {
     answered: Vec<Answer>,
     turns: Turns,
     letters: VecDeque<(CoreId, ProgramLetter)>,
-    pub(super) homes: Homes,
+    pub(in crate::coordinator) homes: Homes,
 }
 
 impl Crossings {
     /// Whether there is one on this connection. Nothing behind it begins.
-    pub(super) fn have(&self, connection: ConnectionId) -> bool {
+    pub(in crate::coordinator) fn have(&self, connection: ConnectionId) -> bool {
         self.under_way.contains_key(&connection)
     }
 
     /// Moves the default deadlines by this much (`coordinator::busy`).
-    pub(super) fn extend_deadlines(&mut self, span: Duration) {
+    pub(in crate::coordinator) fn extend_deadlines(&mut self, span: Duration) {
         for crossing in self.under_way.values_mut() {
             let by = span.min(crossing.extension_left);
             crossing.extension_left -= by;
@@ -113,13 +114,13 @@ impl Crossings {
     }
 
     /// Whether this request is under way.
-    pub(super) fn are_at(&self, connection: ConnectionId, request: RequestId) -> bool {
+    pub(in crate::coordinator) fn are_at(&self, connection: ConnectionId, request: RequestId) -> bool {
         self.under_way.get(&connection).is_some_and(|crossing| crossing.request == request)
     }
 }
 
 /// Whether the keys that a request names have to be brought together.
-pub(super) fn needs_copies(command: &Command, planned: &Planned) -> bool {
+pub(in crate::coordinator) fn needs_copies(command: &Command, planned: &Planned) -> bool {
     matches!(planned.gather, Gather::OnCopies)
         || matches!(command, Command::Across(across) if !across.reads_streams())
             && planned.operations.len() > 1
@@ -127,7 +128,7 @@ pub(super) fn needs_copies(command: &Command, planned: &Planned) -> bool {
 
 impl Coordinator {
     /// Begins such a request: everything before it is answered.
-    pub(super) fn begin_crossing(
+    pub(in crate::coordinator) fn begin_crossing(
         &mut self,
         part: RequestPart,
         is_tried_at_home: bool,
@@ -161,7 +162,7 @@ impl Coordinator {
                 crossing.work = Work::Command(Box::new(run));
                 self.ask_for_crossing(connection, first, now, routing);
             }
-            other => match together::program(&other, self.seed) {
+            other => match plan::program(&other, self.seed) {
                 Ok(program) => {
                     reached(Mark::ScriptCrossesShards);
                     let run = ProgramRun::new(program, self.planted);
@@ -188,7 +189,7 @@ impl Coordinator {
     }
 
     /// Takes an answer if it is for a part of such a request. Returns it otherwise.
-    pub(super) fn crossing_answered(&mut self, answer: Answer) -> Option<Answer> {
+    pub(in crate::coordinator) fn crossing_answered(&mut self, answer: Answer) -> Option<Answer> {
         if !self.crossings.are_at(answer.connection, answer.request) {
             return Some(answer);
         }
@@ -264,7 +265,7 @@ impl Coordinator {
     }
 
     /// Ends the programs whose turn has not come by their deadline.
-    pub(super) fn look_at_crossings(&mut self, now: Mono) {
+    pub(in crate::coordinator) fn look_at_crossings(&mut self, now: Mono) {
         let is_late = |crossing: &Crossing| matches!(crossing.work, Work::InLine(_)) && now >= crossing.until;
         let late = self.crossings.under_way.iter().filter(|(_, crossing)| is_late(crossing));
         for connection in late.map(|(connection, _)| *connection).collect::<Vec<_>>() {
@@ -279,7 +280,7 @@ impl Coordinator {
     }
 
     /// The request of this connection is over, or its client is gone.
-    pub(super) fn close_crossing(&mut self, connection: ConnectionId) -> Option<RequestId> {
+    pub(in crate::coordinator) fn close_crossing(&mut self, connection: ConnectionId) -> Option<RequestId> {
         let crossing = self.crossings.under_way.remove(&connection)?;
         if matches!(crossing.work, Work::InLine(_) | Work::Program(_)) {
             self.tell_core(CoreId::FIRST, connection, About::Leaves);

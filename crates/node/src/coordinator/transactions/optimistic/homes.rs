@@ -5,7 +5,7 @@
 //! always stayed may run beside others. If it leaves after all, its client is told to try again,
 //! and from then on it runs alone.
 
-use crate::coordinator::together;
+use crate::coordinator::transactions::plan;
 use crate::group::scripts::ELSEWHERE;
 use directory::routing::Routing;
 use proto::command::{Command, Request};
@@ -35,7 +35,7 @@ impl ScriptHash {
             }
             _ => hash,
         };
-        together::commands(&request.command).iter().fold(None, more).map(ScriptHash)
+        plan::commands(&request.command).iter().fold(None, more).map(ScriptHash)
     }
 }
 

@@ -26,7 +26,7 @@ const KEY_SPACE: &str = "a command on all keys cannot be in one transaction with
 const SCAN: &str = "SCAN cannot be part of a transaction over several shards";
 
 /// The groups to which a transaction or a script goes, and what it does there.
-pub(super) fn plan(
+pub(in crate::coordinator) fn plan(
     command: &Command,
     routing: &Routing,
     seed: u64,
@@ -65,7 +65,7 @@ pub(super) fn plan(
 }
 
 /// The commands of a transaction, or the command itself.
-pub(super) fn commands(command: &Command) -> &[Command] {
+pub(in crate::coordinator) fn commands(command: &Command) -> &[Command] {
     match command {
         Command::Transaction { commands, .. } => commands,
         other => std::slice::from_ref(other),
@@ -73,7 +73,7 @@ pub(super) fn commands(command: &Command) -> &[Command] {
 }
 
 /// A transaction or a script, for a place that has all its keys.
-pub(super) fn program(command: &Command, seed: u64) -> Result<Program, Failure> {
+pub(in crate::coordinator) fn program(command: &Command, seed: u64) -> Result<Program, Failure> {
     let part = |(command, nth): (&Command, u64)| match (command, seed.wrapping_add(nth)) {
         (Command::Script(script), seed) => Some(Part::Script(Script { seed, ..Script::clone(script) })),
         (other, seed) => Some(Part::Step(other.clone().into_step()?.seeded(seed))),

@@ -94,7 +94,7 @@ pub(crate) struct TwoPhaseCommits {
 
 impl TwoPhaseCommits {
     /// Whether a transaction is under way on this connection.
-    pub(super) fn have(&self, connection: ConnectionId) -> bool {
+    pub(in crate::coordinator) fn have(&self, connection: ConnectionId) -> bool {
         self.connections.contains(&connection)
     }
 
@@ -107,7 +107,7 @@ impl TwoPhaseCommits {
 
 impl Coordinator {
     /// Begins a transaction: `deeds` has one for each part of the request.
-    pub(super) fn begin_two_phase(&mut self, flight_id: u64, deeds: Vec<Deed>, now: Mono) {
+    pub(in crate::coordinator) fn begin_two_phase(&mut self, flight_id: u64, deeds: Vec<Deed>, now: Mono) {
         let Some(flight) = self.in_flight.get_mut(&flight_id) else { return };
         self.deadlines.remove(&(flight.until, flight_id));
         flight.until = flight.deadline.min(now + AT_ONCE);
@@ -196,7 +196,7 @@ impl Coordinator {
     }
 
     /// A shard has answered. Returns whether this was the part of such a transaction.
-    pub(super) fn two_phase_answered(&mut self, part: PartId, outcome: &Outcome, now: Mono) -> bool {
+    pub(in crate::coordinator) fn two_phase_answered(&mut self, part: PartId, outcome: &Outcome, now: Mono) -> bool {
         let Some(transacting) = self.two_phase.under_way.get_mut(&part.flight) else { return false };
         let is_last = part.part + 1 == transacting.deeds.len();
         match (transacting.stage, outcome) {
@@ -271,7 +271,7 @@ impl Coordinator {
     }
 
     /// The time of a request is over. Returns whether it was such a transaction.
-    pub(super) fn two_phase_overdue(&mut self, flight_id: u64, now: Mono) -> bool {
+    pub(in crate::coordinator) fn two_phase_overdue(&mut self, flight_id: u64, now: Mono) -> bool {
         let Some(transacting) = self.two_phase.under_way.get_mut(&flight_id) else { return false };
         let Some(flight) = self.in_flight.get_mut(&flight_id) else { return false };
         if now < flight.deadline {
@@ -341,7 +341,7 @@ impl Coordinator {
     }
 
     /// Sends the steps. If one is lost, the participant asks.
-    pub(super) fn send_two_phase(&mut self, routing: &Routing, outbox: &mut Outbox) {
+    pub(in crate::coordinator) fn send_two_phase(&mut self, routing: &Routing, outbox: &mut Outbox) {
         for (group, step) in self.two_phase.steps.drain(..) {
             if let Some((_, leader)) = routing.group_leader(group) {
                 outbox.send(leader, Message::TwoPhase { group, step });
