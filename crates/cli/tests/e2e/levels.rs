@@ -275,7 +275,7 @@ fn a_level_that_nobody_knows_is_an_error_and_so_is_one_that_the_command_has_not(
     assert_eq!(get(http, "/kvs/k").status, 404, "nothing was applied");
     for line in ["SET@causal k v NX", "WITH k eventual DO SET k v GET", "FLUSHALL@causal", "KEYS@causal *"] {
         let refused = redis.text(line);
-        assert!(refused.starts_with("LEVEL this command has no meaning at"), "{line}: {refused}");
+        assert!(refused.starts_with("LEVEL this command does not support level"), "{line}: {refused}");
     }
     let conditional = [("Consistency", "causal"), ("If-None-Match", "*")];
     let refused = request(http, "PUT", "/kvs/k", &conditional, b"v");

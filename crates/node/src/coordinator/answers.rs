@@ -1,16 +1,15 @@
-//! The shards' answers on their way to the client: the outcome of each part, and what the session
-//! joins.
+//! Collects the outcome of each part of a request, updates the session and builds the client's
+//! reply.
 //!
-//! When an operation is answered, its session joins what the operation saw: committed times, and
-//! the dots of unresolved tentative writes (`docs/internals/protocol.md`, *Sessions*, rules 2, 3 and 6). An
-//! eventual operation does not change a session. If an answer would give its session more dots than
-//! a token has room for, the coordinator keeps it back until watermarks cover some.
+//! When an operation completes, its session joins what the operation observed: commit timestamps
+//! and the dots of unresolved tentative writes (`docs/internals/protocol.md`, *Sessions*, rules 2,
+//! 3 and 6). An eventual operation does not change the session. If a reply would give the session
+//! more dots than fit in a token, the coordinator holds it until watermarks cover some of them.
 //!
-//! The coordinator takes the answers to linearizable reads of one connection and shard in the order
-//! of the reads. They may arrive in another order, because a read was lost and sent again, or
-//! waited for more at the leader.
+//! Replies to the linearizable reads of one connection and shard are accepted in request order.
+//! They can arrive out of order when a read is lost and resent, or waits longer at the leader.
 //!
-//! Invariant: the session of a connection always fits a token.
+//! Invariant: a connection's session always fits in a token.
 
 use crate::coordinator::connections::{LineMoves, Nature, Turn};
 use crate::coordinator::in_flight::{Saw, What, behind};
@@ -35,8 +34,8 @@ use proto::tentative::{Dot, Dots};
 use proto::time::Mono;
 
 impl Coordinator {
-    /// A leader has answered a strong write, or a read that stands between two of them. `dots` are
-    /// those of the state that it looked at, if they may be unresolved.
+    /// Handles a leader's reply to a strong write, or to a read placed between two writes. `dots`
+    /// are the possibly unresolved dots of the state that it observed.
     pub fn write_answered(
         &mut self,
         group: GroupId,
@@ -76,7 +75,7 @@ impl Coordinator {
         }
     }
 
-    /// A leader or a replica has answered a read.
+    /// Handles a reply to a read, from a leader or another replica.
     pub fn read_answered(&mut self, incarnation: Incarnation, id: u64, answered: AnsweredRead) {
         if incarnation != self.incarnation {
             return;
@@ -88,8 +87,8 @@ impl Coordinator {
         self.read_arrived(part, answered);
     }
 
-    /// The core has answered a read itself, in a session without dots that has this time now.
-    /// Returns the token, if it is wanted.
+    /// Records a read that the core served directly, in a session without dots whose time is now
+    /// `time`. Returns the token if the client requested one.
     pub(crate) fn answered_directly(
         &mut self,
         id: ConnectionId,
@@ -104,7 +103,7 @@ impl Coordinator {
         wants_token.then(|| self.key.seal(&Session::at(time)))
     }
 
-    /// Takes the answer to a read, if its turn has come.
+    /// Accepts the reply to a read if it is in order. Otherwise buffers it or resends the read.
     fn read_arrived(&mut self, id: PartId, answered: AnsweredRead) {
         match self.turn(id, &answered.outcome) {
             Turn::Now => {}
@@ -134,8 +133,8 @@ impl Coordinator {
         self.part_done(id, answered.outcome);
     }
 
-    /// Whether the turn of an answer has come. Only linearizable reads stand in line. A failure
-    /// shows no state, so its turn is always now.
+    /// Checks whether a reply is in order. Only linearizable reads are ordered. A failure exposes
+    /// no state, so it is always accepted.
     fn turn(&mut self, id: PartId, outcome: &Outcome) -> Turn {
         if self.planted.is(Planted::ReadsOutOfLine) {
             return Turn::Now;
@@ -149,8 +148,8 @@ impl Coordinator {
         connection.map_or(Turn::Now, |connection| connection.turn(group, id, as_of))
     }
 
-    /// A read has its answer, or will get none. The next one in line may have its answer already,
-    /// and the answers of others may have become too old.
+    /// Removes a completed or abandoned read from its queue. This can release the buffered reply of
+    /// the next read, and make other buffered replies stale.
     pub(crate) fn line_moves(
         &mut self,
         connection: ConnectionId,
@@ -170,7 +169,7 @@ impl Coordinator {
         }
     }
 
-    /// Takes the answers whose turn has come. Returns whether there were any.
+    /// Accepts the buffered replies that are now in order. Returns whether there were any.
     pub fn take_turns(&mut self) -> bool {
         let any = !self.in_turn.is_empty();
         while let Some(id) = self.in_turn.pop() {
@@ -182,8 +181,9 @@ impl Coordinator {
         any
     }
 
-    /// A replica has answered a weak write. `session` is the writer's session after it; for an
-    /// eventual write it is empty. BEHIND means that the replica did not take the write.
+    /// Handles a replica's reply to a weak write. `session` is the writer's session after the
+    /// write, and is empty for an eventual write. BEHIND means that the replica did not accept the
+    /// write.
     pub fn tentative_answered(
         &mut self,
         from: NodeId,
@@ -197,7 +197,7 @@ impl Coordinator {
             return;
         }
         if matches!(&outcome, Outcome::Failed(failure) if failure.kind == ErrorKind::Behind) {
-            // The request may have another rung.
+            // The request may have another ladder step.
             if let Some((part, group, again)) = self.tentative.found_behind(from, id) {
                 self.asked_again(part, group, id, again);
             }
@@ -217,8 +217,8 @@ impl Coordinator {
         self.part_done(part, outcome);
     }
 
-    /// A node did not take a write or a read.
-    #[allow(clippy::too_many_arguments)] // the refusal's fields, as they travel
+    /// Handles a node's rejection of a forwarded write or read.
+    #[allow(clippy::too_many_arguments)] // the fields of `Message::NotTaken`
     pub fn not_taken(
         &mut self,
         from: NodeId,
@@ -248,8 +248,8 @@ impl Coordinator {
         }
     }
 
-    /// A weak write that was not taken has a new number now. If later writes of its connection are
-    /// on their way already, it must not follow behind them.
+    /// Records the new number of a rejected weak write. Fails the write if later writes of its
+    /// connection were already sent, because a retry would reorder them.
     fn asked_again(&mut self, part: PartId, group: GroupId, number: u64, again: u64) {
         let Some(flight) = self.in_flight.get_mut(&part.flight) else { return };
         flight.parts[part.part].what = What::Tentative(again);
@@ -278,8 +278,8 @@ impl Coordinator {
         }
     }
 
-    /// All parts of a request have their outcome. The coordinator answers it, or keeps it until its
-    /// session has room for what it saw.
+    /// Completes a request whose parts all have an outcome, or holds it until the observed dots fit
+    /// in its session.
     pub(crate) fn finish(&mut self, id: u64) {
         let Some(flight) = self.in_flight.get_mut(&id) else { return };
         self.deadlines.remove(&(flight.until, id));
@@ -300,8 +300,8 @@ impl Coordinator {
         if let Some(kept) = &mut connection_session {
             (**kept).clone_from(&session);
         }
-        // The place of a sequential read follows from what the read saw, and not from watermarks
-        // that arrived meanwhile.
+        // The position of a sequential read depends on what it observed, not on watermarks that
+        // arrived in the meantime.
         let place = flight.session_after(&flight.session).hlc;
         let Some(flight) = self.in_flight.swap_remove(&id) else { return };
         let mut outcomes = Vec::with_capacity(flight.parts.len());
@@ -337,7 +337,7 @@ impl Coordinator {
         self.lookups.join(lookups);
         self.watermarks.fold_session(&mut saw);
         if let Some(dot) = dot {
-            // Of its own origin, the write depends only on what its session had seen before.
+            // For its own origin, the write depends only on the session's earlier dot.
             saw.dots.retain(|seen| seen.origin != dot.origin);
             saw.dots.add(Dot { number: flight.session.dots.of(dot.origin), ..dot });
         }
@@ -350,9 +350,9 @@ impl Coordinator {
         });
     }
 
-    /// A request is past its deadline, and its session still has no room for what it saw. A read
-    /// can be repeated. A write was applied or taken, but the client must not learn that without
-    /// the session that goes with it.
+    /// Fails a request whose observed dots still do not fit in its session at the deadline. A read
+    /// can be retried. A write was applied or accepted, but success must not be reported without
+    /// the matching session, so its outcome is unknown.
     pub(crate) fn give_up_joining(&mut self, id: u64) {
         let Some(flight) = self.in_flight.get_mut(&id) else { return };
         self.too_wide.remove(&id);
@@ -369,9 +369,9 @@ impl Coordinator {
         self.finish(id);
     }
 
-    /// Returns the answers that are ready. Connections that waited for them go on.
+    /// Returns the completed replies and starts the requests that were queued behind them.
     pub fn take_answers(&mut self, now: Mono, routing: &Routing) -> std::vec::Drain<'_, Answer> {
-        // What goes on may be answered at once.
+        // A request that starts here can complete immediately and extend the list.
         let mut next = 0;
         while let Some(answer) = self.answers.get(next) {
             next += 1;
@@ -386,7 +386,7 @@ impl Coordinator {
     }
 }
 
-/// The time of the state that an answer shows. `None` for a failure.
+/// The timestamp of the state that a reply reflects. `None` for a failure.
 fn as_of(outcome: &Outcome) -> Option<Timestamp> {
     match outcome {
         Outcome::Done { certificate, .. } => Some(certificate.as_of),

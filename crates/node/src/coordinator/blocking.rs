@@ -1,16 +1,16 @@
-//! Commands that wait for an element: BLPOP, BLMOVE, BZPOPMIN, XREAD BLOCK and their kin.
+//! Blocking commands: BLPOP, BLMOVE, BZPOPMIN, XREAD BLOCK and related commands.
 //!
-//! The node of the client remembers that it waits. Nothing of it is in the log. Leaders only know
-//! whom to wake (`group::waiting_pops`), and a new leader is told anew. Whoever is woken pops by an
-//! ordinary strong write, or reads. If another was faster, the client goes on waiting at its old
-//! place.
+//! The client's node tracks the wait; nothing is logged. Leaders only keep a list of clients to
+//! wake (`group::waiting_pops`), and clients register again after a failover. A woken client pops
+//! with an ordinary strong write, or reads. If another client was faster, it keeps its position in
+//! the queue.
 //!
-//! A client that waits in several shards pops at one at a time, until that has answered. A second
-//! element would be nobody's. So a shard that has lost its majority at that moment holds the client
-//! up. XREAD and XREADGROUP read all their streams in every try instead (`stream_reads`).
+//! A client that blocks on several shards has one pop in flight at a time, because a second popped
+//! element would be lost. A shard that loses quorum during a pop therefore stalls the client. XREAD
+//! and XREADGROUP instead read all their streams in every attempt (`stream_reads`).
 //!
-//! Invariant: a client gets one element or none. If its connection ends while a pop is under way,
-//! the element is lost with the answer, as in Redis.
+//! Invariant: a client receives at most one element. If its connection closes while a pop is in
+//! flight, the element is lost with the reply, as in Redis.
 
 use crate::coordinator::waiting::RequestPart;
 use crate::coordinator::{Answer, Coordinator, plain, stop_waiting, stream_reads};
@@ -35,107 +35,109 @@ use proto::time::Mono;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-/// A leader that has not noted a client in so long is told again.
+/// How long to wait for a leader to confirm a registration before resending it.
 const TOLD_AGAIN: Duration = Duration::from_millis(300);
 
-/// A client that waits.
+/// A blocked client.
 #[derive(Debug)]
 struct Blocked {
     connection: ConnectionId,
     request: RequestId,
     /// The request without its command.
     body: Request,
-    /// The session in which it began.
+    /// The session at the start of the request.
     session: Session,
     tries: Vec<Try>,
-    /// The answer when there is no element in time. Its certificate is that of the last try.
+    /// The reply on timeout. It carries the certificate of the last attempt.
     nothing: Outcome,
     /// The operations to try next.
     to_try: VecDeque<usize>,
     trying: Option<Trying>,
     since_ms: u64,
     until: Option<Mono>,
-    /// Whether it may wait, and `Input::StopWaiting` has not come.
+    /// Whether the client may block: its timeout is not zero and `Input::StopWaiting` has not
+    /// arrived.
     may_wait: bool,
-    /// When that input came, until the versions of the keys were compared with it.
+    /// The time of `Input::StopWaiting`, until the key versions have been compared with it.
     stopped: Option<Timestamp>,
-    /// The leaders that have noted it, by group.
+    /// The leaders that have confirmed the registration, by group.
     told: BTreeMap<GroupId, (Term, NodeId)>,
-    /// Everybody who was ever told.
+    /// Every leader that was sent a registration.
     sent: BTreeSet<(GroupId, NodeId)>,
 }
 
-/// One operation of a client that waits.
+/// One operation of a blocked client.
 #[derive(Debug)]
 struct Try {
     step: Step,
-    /// The shards in which it waits.
+    /// The shards on which it blocks.
     groups: BTreeSet<GroupId>,
 }
 
-/// What is under way for a client that waits.
+/// The request in flight for a blocked client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Trying {
     /// One of its operations.
     Operation,
-    /// The question where the streams of this operation end, for `$`.
+    /// A read of the last IDs of this operation's streams, to resolve `$`.
     Ends(usize),
     /// The check that all streams of this operation have its consumer group.
     Groups(usize),
-    /// The versions of the keys of all operations in `to_try`, for a client that stopped waiting at
-    /// this time (`stop_waiting`).
+    /// A read of the key versions of all operations in `to_try`, for a client that stopped waiting
+    /// at this time (`stop_waiting`).
     Versions(Timestamp),
 }
 
-/// All clients of this node that wait.
+/// All blocked clients of this node.
 #[derive(Debug, Default)]
 pub(crate) struct BlockedClients {
     clients: BTreeMap<u64, Blocked>,
     by_connection: BTreeMap<ConnectionId, u64>,
     deadlines: BTreeSet<(Mono, u64)>,
-    /// What leaders have still to note, and when they are told again.
+    /// Unconfirmed registrations, with the time of the next send.
     untold: BTreeMap<(GroupId, u64), Mono>,
-    /// Pops that were tried, with their answers.
+    /// Replies to completed attempts.
     tried: Vec<Answer>,
-    /// Who need not be woken any more, and by whom.
+    /// Registrations to cancel, with the leader that holds each.
     over: Vec<(GroupId, NodeId, u64)>,
-    /// Connections whose next command has stopped waiting before it began, and when.
+    /// Connections whose next command was unblocked before it started, with the time.
     stopped: BTreeMap<ConnectionId, Timestamp>,
-    /// Leaders that still have clients of an earlier start of this node.
+    /// Leaders that still hold registrations from an earlier incarnation of this node.
     outdated: BTreeSet<(GroupId, NodeId)>,
-    /// A group may have another leader.
+    /// Whether the leader of some group may have changed.
     leaders_moved: bool,
     next: u64,
 }
 
 impl BlockedClients {
-    /// When the first of them has waited for long enough.
+    /// The earliest timeout of a blocked client.
     pub(crate) fn next_deadline(&self) -> Option<Mono> {
         self.deadlines.first().map(|(until, _)| *until)
     }
 
-    /// How many clients wait.
+    /// The number of blocked clients.
     pub(crate) fn count(&self) -> usize {
         self.clients.len()
     }
 
-    /// A group may have another leader.
+    /// Records that the leader of some group may have changed.
     pub(crate) fn leaders_moved(&mut self) {
         self.leaders_moved = !self.clients.is_empty();
     }
 
-    /// Whether a client waits on this connection. Nothing behind it begins.
+    /// Whether this connection is blocked. Its later requests do not start.
     pub(super) fn has(&self, connection: ConnectionId) -> bool {
         self.by_connection.contains_key(&connection)
     }
 
-    /// The client that waits by this request.
+    /// The ID of the client that is blocked by this request.
     pub(super) fn of(&self, connection: ConnectionId, request: RequestId) -> Option<u64> {
         let id = *self.by_connection.get(&connection)?;
         self.clients.get(&id).filter(|client| client.request == request).map(|_| id)
     }
 
-    /// The client of this connection must not wait. Returns its request if that is news.
+    /// Forbids further blocking on this connection. Returns the request if it could block until
+    /// now.
     pub(super) fn stop(&mut self, connection: ConnectionId, at: Timestamp) -> Option<RequestId> {
         let client = self.clients.get_mut(self.by_connection.get(&connection)?)?;
         std::mem::take(&mut client.may_wait).then(|| {
@@ -144,7 +146,7 @@ impl BlockedClients {
         })
     }
 
-    /// The same for a command that has not begun.
+    /// Like `stop`, for a command that has not started.
     pub(super) fn stop_next(&mut self, connection: ConnectionId, at: Timestamp) {
         self.stopped.insert(connection, at);
     }
@@ -170,7 +172,7 @@ impl BlockedClients {
 }
 
 impl Coordinator {
-    /// Begins to wait: everything before it is answered.
+    /// Starts a blocking command. All earlier requests of the connection have completed.
     pub(super) fn begin_blocking(
         &mut self,
         connection: ConnectionId,
@@ -257,7 +259,7 @@ impl Coordinator {
         self.start_part(RequestPart { connection, request, body, session, until }, now, routing);
     }
 
-    /// Takes an answer for a client, or keeps it if it is that of a pop which may be tried again.
+    /// Queues a reply for the client, unless it belongs to a blocking attempt that may be retried.
     pub(super) fn answered(&mut self, answer: Answer) {
         let Some(answer) = self.crossing_answered(answer) else { return };
         match self.blocked.of(answer.connection, answer.request) {
@@ -266,7 +268,7 @@ impl Coordinator {
         }
     }
 
-    /// Goes on with the clients whose pops were answered. Returns whether there were any.
+    /// Processes the completed attempts of blocked clients. Returns whether there were any.
     pub fn go_on_waiting(&mut self, now: Mono, routing: &Routing) -> bool {
         let tried = std::mem::take(&mut self.blocked.tried);
         let any = !tried.is_empty();
@@ -290,7 +292,7 @@ impl Coordinator {
                     });
                 }
                 (Some(Trying::Groups(at)), Outcome::Done { reply, .. }) if !reply.is_error() => {
-                    // This try also sees the entries for which the client was woken meanwhile.
+                    // This attempt also sees the entries that woke the client in the meantime.
                     client.to_try.clear();
                     let command = command_of(client.tries[at].step.clone());
                     self.start_try(id, Trying::Operation, command, now, routing);
@@ -311,7 +313,7 @@ impl Coordinator {
                 *last = *certificate;
             }
             if found_nothing && (!is_late || !client.to_try.is_empty()) {
-                // Leaders that woke the client must look for it again.
+                // Register again with the leaders that woke the client.
                 client.told.clear();
                 self.try_next(id, now, routing);
                 continue;
@@ -325,13 +327,13 @@ impl Coordinator {
         any
     }
 
-    /// Those who have waited for long enough get nothing.
+    /// Times out the blocked clients whose deadline has passed.
     pub(super) fn look_at_blocked(&mut self, now: Mono) {
         while let Some((until, id)) =
             self.blocked.deadlines.first().copied().filter(|(until, _)| now >= *until)
         {
             self.blocked.deadlines.remove(&(until, id));
-            // What is under way decides.
+            // If an attempt is in flight, its result determines the reply.
             if self.blocked.clients.get(&id).is_some_and(|client| client.trying.is_none())
                 && let Some(client) = self.blocked.end(id)
             {
@@ -340,7 +342,7 @@ impl Coordinator {
         }
     }
 
-    /// Somebody has ended the wait of a client.
+    /// Implements CLIENT UNBLOCK.
     pub fn unblock(&mut self, connection: ConnectionId, with_error: bool, now: Mono) {
         let Some(id) = self.blocked.by_connection.get(&connection).copied() else { return };
         let Some(client) = self.blocked.clients.get_mut(&id) else { return };
@@ -351,7 +353,7 @@ impl Coordinator {
         self.expire_blocked(connection, now);
     }
 
-    /// Ends the timeout of a client now. Its first attempt at each key still happens.
+    /// Expires a client's timeout now. It still gets its first attempt at each key.
     pub(super) fn expire_blocked(&mut self, connection: ConnectionId, now: Mono) {
         let Some(id) = self.blocked.by_connection.get(&connection).copied() else { return };
         let Some(client) = self.blocked.clients.get_mut(&id) else { return };
@@ -365,7 +367,7 @@ impl Coordinator {
         self.look_at_blocked(now);
     }
 
-    /// The client has closed its connection.
+    /// Removes the blocked client of a closed connection.
     pub(super) fn close_blocked(&mut self, connection: ConnectionId) {
         self.blocked.stopped.remove(&connection);
         if let Some(id) = self.blocked.by_connection.get(&connection).copied() {
@@ -373,7 +375,7 @@ impl Coordinator {
         }
     }
 
-    /// A leader has noted that a client waits, or wakes it.
+    /// Handles a leader's confirmation of a registration, or its wake-up.
     pub fn waiting_step(
         &mut self,
         from: NodeId,
@@ -407,11 +409,11 @@ impl Coordinator {
         }
     }
 
-    /// Tells leaders who waits, and who does not any more.
+    /// Sends pending registrations and cancellations to the leaders.
     pub(super) fn tell_leaders(&mut self, now: Mono, routing: &Routing, outbox: &mut Outbox) {
         let (incarnation, blocked) = (self.incarnation, &mut self.blocked);
-        // A leader drops all clients of earlier starts when one of this start registers. So a wait
-        // without keys begins and ends at once.
+        // A leader drops all clients of earlier incarnations when one of this incarnation
+        // registers, so register a wait without keys and cancel it immediately.
         while let Some((group, leader)) = blocked.outdated.pop_first() {
             let wait = blocked.next;
             blocked.next += 1;
@@ -442,7 +444,7 @@ impl Coordinator {
 }
 
 impl Blocked {
-    /// The shards in which it waits. One may come more than once.
+    /// The shards on which the client blocks. May contain duplicates.
     fn groups(&self) -> impl Iterator<Item = GroupId> {
         self.tries.iter().flat_map(|one| &one.groups).copied()
     }
@@ -459,7 +461,7 @@ fn group_of(key: &Bytes, routing: &Routing) -> GroupId {
     routing.shard_of(slot_of(key)).group()
 }
 
-/// The command that carries out an operation, in whatever slots its keys are.
+/// The command that executes an operation, whichever slots its keys are in.
 fn command_of(step: Step) -> Command {
     let keys = match &step {
         Step::Read(read) => query::keys_of(read).unwrap_or_default(),
@@ -469,7 +471,7 @@ fn command_of(step: Step) -> Command {
     Command::of_keys(keys.into_iter().cloned().collect(), step)
 }
 
-/// A read that waits from the end of its streams on must know where they end now.
+/// The read of the streams' last IDs that an XREAD with `$` needs first.
 fn ends_wanted(step: &Step) -> Option<Step> {
     match step {
         Step::Read(Read::Stream(StreamRead::Read { keys, after, .. })) if after.contains(&Place::End) => {

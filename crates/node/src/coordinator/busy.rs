@@ -1,7 +1,7 @@
-//! Lets requests wait for a node that runs a slow command (`core::network::busy`).
+//! Extends request deadlines while a node runs a slow command (`core::network::busy`).
 //!
-//! A request without a deadline of its own waits that much longer, up to a limit, so it gets its
-//! result and no timeout. A deadline that the client has set always holds.
+//! A request with the default deadline waits correspondingly longer, up to a limit, so that it gets
+//! its result instead of a timeout. A deadline set by the client is never extended.
 
 use crate::coordinator::Coordinator;
 use crate::coordinator::in_flight::What;
@@ -14,18 +14,18 @@ use std::time::Duration;
 pub(super) const MAX_EXTENSION: Duration = Duration::from_millis(MAX_BUSY_MS);
 
 impl Coordinator {
-    /// This node is busy. It would only run again whatever is sent to it again.
+    /// Delays retransmissions to a busy node, which would only execute them again.
     pub(crate) fn target_is_busy(&mut self, node: NodeId, now: Mono) {
         self.streams.values_mut().for_each(|stream| stream.target_is_busy(node, now));
         self.reads.target_is_busy(node, now);
     }
 
-    /// The link to this node broke, as it does when its process ends.
+    /// Records that the link to this node broke, for example because its process exited.
     pub(crate) fn target_is_lost(&mut self, node: NodeId) {
         self.streams.values_mut().for_each(|stream| stream.target_is_lost(node));
     }
 
-    /// Moves all default deadlines by this much.
+    /// Extends all default deadlines by `span`.
     pub(crate) fn extend_deadlines(&mut self, span: Duration) {
         for (id, flight) in &mut self.in_flight {
             let by = span.min(flight.extension_left);

@@ -1,28 +1,28 @@
-//! One client connection: its session, its requests in flight, and those that wait behind them.
+//! Per-connection state: the session, the requests in flight and the requests queued behind them.
 //!
-//! Program order is the order of replies, and commands to one shard keep the order in which they
-//! came (`docs/internals/protocol.md`, *Sessions*, rule 7). Most commands keep it without waiting for each
-//! other. Strong writes are numbered, a linearizable read names the write that it must see, and
-//! weak writes reach this node's own replica in order. The others wait for earlier ones at the same
-//! shard:
+//! Program order is the order of replies, and commands to one shard execute in arrival order
+//! (`docs/internals/protocol.md`, *Sessions*, rule 7). Most commands keep this order without
+//! waiting for each other: strong writes have sequence numbers, a linearizable read names the write
+//! that it must see, and weak writes reach the local replica in order. The other cases wait for
+//! earlier commands to the same shard:
 //!
-//! * *A strong write* waits for reads and weak writes. If linearizable reads before it wait for an
-//!   earlier write themselves, the coordinator puts them into the log between the two instead
-//!   (`placed_reads`).
+//! * *A strong write* waits for reads and weak writes. If the linearizable reads before it are
+//!   themselves waiting for an earlier write, the coordinator instead places them in the log
+//!   between the two writes (`placed_reads`).
 //! * *A linearizable read* waits for weak writes.
-//! * *A read below linearizable*, called *ordered*, waits for everything. It is only sure to follow
-//!   the others once they are answered.
-//! * *Any read* waits for an ordered one, which may be answered long after it.
-//! * *A weak write* waits for everything but weak writes of its own kind.
+//! * *A read below linearizable*, called *ordered*, waits for everything. Only completed commands
+//!   are guaranteed to precede it.
+//! * *Any read* waits for an ordered read, which could otherwise be served much later.
+//! * *A weak write* waits for everything except weak writes of the same kind.
 //!
-//! A request that may be tried both as strong and as weak waits like both, and others wait for it
-//! as for both.
+//! A request whose ladder has both strong and weak steps follows both rules, and so do the requests
+//! behind it.
 //!
-//! Linearizable reads may all be in flight at once. One that was lost and sent again is read later
-//! than those behind it. So the coordinator takes their answers in line, and sends a read again if
-//! its answer shows an older state than the one before it.
+//! Any number of linearizable reads can be in flight. A read that is lost and resent executes after
+//! later ones, so the coordinator accepts their replies in request order, and resends a read whose
+//! reply reflects an older state than its predecessor's.
 //!
-//! Invariant: waiting requests begin in the order in which they came.
+//! Invariant: queued requests start in arrival order.
 
 use crate::coordinator::transactions::optimistic::ScriptHash;
 use crate::coordinator::in_flight::LadderPosition;
@@ -39,77 +39,75 @@ use proto::time::Mono;
 use std::collections::VecDeque;
 use std::time::Duration;
 
-/// A request that waits.
+/// A request that has not started.
 #[derive(Debug)]
 pub struct Waiting {
-    /// Its id.
+    /// The request's ID.
     pub request: RequestId,
     /// The request itself.
     pub body: Request,
-    /// When it came.
+    /// The arrival time.
     pub arrived: Mono,
-    /// How long it may take.
+    /// The time allowed for it.
     pub patience: Duration,
 }
 
-/// The plan of the first waiting request.
+/// The plan of the first queued request.
 #[derive(Debug)]
 pub(crate) struct Planned {
-    /// How its answers become one.
+    /// How the replies of its parts are combined.
     pub(crate) gather: Gather,
     /// Its operations, by group.
     pub(crate) operations: Vec<(GroupId, Operation)>,
-    /// For which others it waits, and which wait for it.
+    /// Its ordering class.
     pub(crate) nature: Nature,
-    /// Its scripts, if they may use other shards than they say.
+    /// Its scripts, if they can access shards that they do not declare.
     pub(crate) scripts: Option<ScriptHash>,
-    /// Whether they run alone for that reason.
+    /// Whether the request runs alone for that reason.
     pub(crate) may_leave: bool,
-    /// Its position on its ladder. If a rung has begun, the request waits for its session only.
+    /// Its position on its ladder. Once a step has started, the request waits only for its session.
     pub(crate) climb: LadderPosition,
-    /// The end of the present rung.
+    /// The end of the current step.
     pub(crate) until: Option<Mono>,
-    /// For what its session waits: the failure that the client gets if that takes too long.
+    /// The error to return if its session does not become ready in time.
     pub(crate) hindrance: Option<Failure>,
     /// Its session before any watermark replaced a dot. Only a planted bug uses it.
     pub(crate) unfolded: Option<Session>,
 }
 
-/// The nature of a request: how it and others of its connection at the same shard wait for each
-/// other.
+/// Determines which requests of the same connection and shard wait for each other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Nature {
     /// A linearizable read.
     Read,
-    /// A read that may be answered below linearizable.
+    /// A read that may be served below linearizable.
     OrderedRead,
     /// A write that only goes through the log.
     Strong,
-    /// A write through the log that may become a weak write if no leader takes it.
+    /// A write through the log that may become a weak write if no leader accepts it.
     Either,
-    /// A weak write. A level is given if it has only that one, uses the connection's session, and
-    /// goes to this node's own replica. Then it keeps its order among others like it.
+    /// A weak write. The level is set if it is the write's only level, the write uses the
+    /// connection's session, and it goes to the local replica. Such writes stay in order.
     Weak(Option<Level>),
 }
 
 /// One client connection.
 #[derive(Debug, Default)]
 pub struct Connection {
-    /// All that the connection has written and seen, as far as it was answered.
+    /// Everything that the connection's completed requests have written and observed.
     pub session: Session,
     /// The shards of its writes, for WAIT.
     pub(crate) written: Written,
-    /// The WAIT that is under way.
+    /// The WAIT in progress.
     pub(crate) wait: Option<u64>,
-    /// Requests that have not begun.
+    /// Requests that have not started.
     pub waiting: VecDeque<Waiting>,
-    /// When a request of the connection was last answered from the state. The deadline of the first
-    /// waiting request counts from then, if that is later than its arrival.
+    /// When a request of the connection last completed without a failure. The deadline of the first
+    /// queued request counts from this time or from its arrival, whichever is later.
     pub(crate) served: Mono,
-    /// The plan of the first waiting request, if that was found to wait.
+    /// The cached plan of the first queued request, if that request could not start.
     pub(crate) planned: Option<Planned>,
-    /// When to look at the connection again, because the first waiting request waits for its
-    /// session.
+    /// When to check the connection again, because its first queued request waits for its session.
     pub(crate) wake: Option<Mono>,
     busy: Vec<Busy>,
 }
@@ -119,51 +117,50 @@ pub struct Connection {
 struct Busy {
     group: GroupId,
     reads: usize,
-    /// The reads that may be answered below linearizable. They count in `reads` too.
+    /// Reads that may be served below linearizable. They are included in `reads`.
     ordered: usize,
     /// Writes through the log.
     writes: usize,
     last_write: u64,
     /// Weak writes.
     weak: usize,
-    /// The level of all weak writes, if they are in order. With `None` nothing may begin behind
-    /// them.
+    /// The common level of the weak writes, if they stay in order. With `None`, no request may
+    /// start behind them.
     weak_order: Option<Level>,
     /// The number of the newest weak write.
     last_weak: u64,
-    /// The linearizable reads without an answer, in the order in which they came.
+    /// The pending linearizable reads, in arrival order.
     line: VecDeque<PartId>,
-    /// Those of them whose answer came before that of an earlier one, with the time of the state
-    /// that it shows.
+    /// The reads whose reply arrived out of order, with the timestamp of the state that it
+    /// reflects.
     early: Vec<(PartId, Timestamp)>,
-    /// The newest state that the answer of a read has shown.
+    /// The newest state that an accepted read reply has reflected.
     shown: Timestamp,
 }
 
-/// The consequences when a linearizable read leaves the line.
+/// The effects of removing a linearizable read from the queue.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct LineMoves {
-    /// The answer to this read came early, and is taken now.
+    /// The read whose buffered reply can now be accepted.
     pub(crate) next: Option<PartId>,
-    /// The answers to these reads came early, and are too old now.
+    /// The reads whose buffered replies are now stale.
     pub(crate) again: Vec<PartId>,
 }
 
-/// Whether the coordinator takes an answer to a linearizable read.
+/// Whether the coordinator can accept the reply to a linearizable read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Turn {
-    /// It is taken.
+    /// The reply is in order.
     Now,
-    /// An earlier read of its connection and shard has no answer yet.
+    /// An earlier read of the same connection and shard is still pending.
     Early,
-    /// An earlier read has shown a newer state.
+    /// An earlier read has returned a newer state.
     Old,
 }
 
 impl Busy {
     fn lets(&self, nature: Nature) -> bool {
-        // A read of several shards may have its answer from this one already, and no longer stands
-        // in line.
+        // A multi-shard read leaves this shard's queue as soon as this shard has replied.
         let is_strong_free = self.line.is_empty() && self.ordered == 0 && self.weak == 0;
         match nature {
             Nature::Read => self.ordered == 0 && self.weak == 0,
@@ -179,7 +176,7 @@ impl Busy {
 }
 
 impl Connection {
-    /// Whether the connection has nothing in flight, nothing that waits, and nothing to remember.
+    /// Whether the connection has no requests and no state worth keeping.
     pub fn is_forgettable(&self) -> bool {
         self.is_quiet()
             && self.waiting.is_empty()
@@ -193,12 +190,12 @@ impl Connection {
         self.busy.is_empty()
     }
 
-    /// Whether nothing waits, and nothing is in flight at this group.
+    /// Whether no request is queued and none is in flight at this group.
     pub(crate) fn is_free_at(&self, group: GroupId) -> bool {
         self.waiting.is_empty() && self.busy.iter().all(|busy| busy.group != group)
     }
 
-    /// Whether these operations may begin beside those in flight.
+    /// Whether these operations may run concurrently with those in flight.
     pub(crate) fn may_begin(&self, operations: &[(GroupId, Operation)], nature: Nature) -> bool {
         self.busy.is_empty()
             || operations.iter().all(|(group, _)| {
@@ -206,7 +203,7 @@ impl Connection {
             })
     }
 
-    /// An operation of this nature begins.
+    /// Records the start of an operation of this class.
     pub(crate) fn begin(&mut self, group: GroupId, nature: Nature) {
         let busy = self.busy_at(group);
         match nature {
@@ -228,13 +225,13 @@ impl Connection {
         }
     }
 
-    /// A linearizable read of this group begins.
+    /// Appends a linearizable read to this group's queue.
     pub(crate) fn stands_in_line(&mut self, group: GroupId, read: PartId) {
         self.busy_at(group).line.push_back(read);
     }
 
-    /// Whether to take an answer to this read, from the state of `as_of`. The line keeps an early
-    /// one, and names it when its turn comes or when it is too old.
+    /// Checks a reply that reflects the state at `as_of`. An early reply is recorded, and
+    /// `leaves_line` reports it once it is in order or stale.
     pub(crate) fn turn(&mut self, group: GroupId, read: PartId, as_of: Timestamp) -> Turn {
         let Some(busy) = self.busy.iter_mut().find(|busy| busy.group == group) else { return Turn::Now };
         if as_of < busy.shown {
@@ -247,7 +244,7 @@ impl Connection {
         Turn::Now
     }
 
-    /// A read has its answer, from the state of `as_of`, or will get none.
+    /// Removes a read that completed with the state at `as_of`, or was abandoned.
     pub(crate) fn leaves_line(
         &mut self,
         group: GroupId,
@@ -260,8 +257,7 @@ impl Connection {
         busy.shown = busy.shown.max(as_of.unwrap_or_default());
         busy.line.retain(|waiting| *waiting != read);
         busy.early.retain(|(early, _)| *early != read);
-        // All of them at once. If they were sent again one after the other, each would make the
-        // next one too old.
+        // Resend all stale reads together. One at a time, each would make the next one stale.
         let again =
             busy.early.extract_if(.., |(_, shows)| *shows < busy.shown).map(|(read, _)| read).collect();
         let first = busy.line.front();
@@ -269,21 +265,21 @@ impl Connection {
         LineMoves { next: next.map(|at| busy.early.swap_remove(at).0), again }
     }
 
-    /// Whether there are linearizable reads without an answer.
+    /// Whether any linearizable read is pending.
     pub(crate) fn has_reads_in_line(&self) -> bool {
         self.busy.iter().any(|busy| !busy.line.is_empty())
     }
 
-    /// The linearizable reads for which a strong write to this group waits. Empty unless they wait
-    /// for earlier writes themselves and nothing else is in the way.
+    /// The linearizable reads that block a strong write to this group. Empty unless they are
+    /// themselves waiting for earlier writes and nothing else blocks the write.
     pub(crate) fn reads_between_writes(&self, group: GroupId) -> Vec<PartId> {
         let busy = self.busy.iter().find(|busy| busy.group == group);
         let busy = busy.filter(|busy| busy.writes > 0 && busy.ordered == 0 && busy.weak == 0);
         busy.map_or_else(Vec::new, |busy| busy.line.iter().copied().collect())
     }
 
-    /// A read of this group stands in its stream now, under this number. Others treat it like a
-    /// strong write.
+    /// Records that a read was placed in the group's write channel under `number`. Later requests
+    /// treat it like a strong write.
     pub(crate) fn is_placed(&mut self, group: GroupId, read: PartId, number: u64) {
         let busy = self.busy_at(group);
         busy.line.retain(|waiting| *waiting != read);
@@ -291,30 +287,29 @@ impl Connection {
         (busy.reads, busy.writes, busy.last_write) = (busy.reads - 1, busy.writes + 1, number);
     }
 
-    /// The deadline of the first waiting request. The time until earlier ones were answered does
-    /// not count.
+    /// The deadline of the first queued request. Time spent behind earlier requests does not count.
     pub(crate) fn first_is_due(&self) -> Option<Mono> {
         self.waiting.front().map(|first| first.arrived.max(self.served) + first.patience)
     }
 
-    /// The reads whose answers came early.
+    /// The reads whose replies arrived out of order.
     pub(crate) fn early(&self) -> impl Iterator<Item = PartId> + '_ {
         self.busy.iter().flat_map(|busy| busy.early.iter().map(|(read, _)| *read))
     }
 
-    /// A strong write with this number has begun.
+    /// Records the start of the strong write with this number.
     pub(crate) fn wrote(&mut self, group: GroupId, number: u64) {
         self.busy_at(group).last_write = number;
     }
 
-    /// A weak write with this number has begun.
+    /// Records the start of the weak write with this number.
     pub(crate) fn wrote_weakly(&mut self, group: GroupId, number: u64) {
         self.busy_at(group).last_weak = number;
     }
 
-    /// This node's own replica did not take weak write `number`, which has the number `again` from
-    /// now on. Returns whether other writes of this connection followed it. If not, none will
-    /// follow until it is answered.
+    /// Records that the local replica rejected weak write `number`, now renumbered `again`. Returns
+    /// whether later writes of this connection were already sent. If not, none starts until this
+    /// one completes.
     pub(crate) fn is_overtaken(&mut self, group: GroupId, number: u64, again: u64) -> bool {
         let Some(busy) = self.busy.iter_mut().find(|busy| busy.group == group) else { return false };
         if busy.weak > 1 && busy.last_weak != number {
@@ -330,7 +325,7 @@ impl Connection {
         busy.map_or(0, |busy| busy.last_write)
     }
 
-    /// An operation of this nature has ended.
+    /// Records the end of an operation of this class.
     pub(crate) fn end(&mut self, group: GroupId, nature: Nature) {
         if let Some(busy) = self.busy.iter_mut().find(|busy| busy.group == group) {
             match nature {
@@ -383,8 +378,8 @@ mod tests {
     const HERE: GroupId = GroupId(1);
     const CAUSAL: Nature = Nature::Weak(Some(Level::Causal));
 
-    /// Whether each of these may begin: a linearizable read, an ordered read, a strong write, one
-    /// that may step down, a causal and an eventual write.
+    /// Whether each of these may start: a linearizable read, an ordered read, a strong write, a
+    /// write that may step down, a causal write and an eventual write.
     fn may_begin(connection: &Connection) -> [bool; 6] {
         let operation = [(HERE, Operation::Read(Read::String(StringRead::Get { key: Bytes::new() })))];
         let eventual = Nature::Weak(Some(Level::Eventual));
@@ -417,7 +412,7 @@ mod tests {
         assert_eq!(behind(Nature::Weak(None)), [false; 6]);
         let mut connection = Connection::default();
         connection.begin(GroupId(2), Nature::OrderedRead);
-        assert_eq!(may_begin(&connection), [true; 6], "another shard's read is no hindrance");
+        assert_eq!(may_begin(&connection), [true; 6], "a read of another shard does not block");
     }
 
     #[test]
@@ -434,15 +429,15 @@ mod tests {
         }
         assert_eq!(connection.turn(HERE, first, Timestamp(7)), Turn::Now);
         let given_up = connection.leaves_line(HERE, second, None);
-        assert_eq!(given_up, LineMoves::default(), "the first is still the first");
+        assert_eq!(given_up, LineMoves::default(), "the first read still heads the queue");
         let moves = connection.leaves_line(HERE, first, Some(Timestamp(7)));
-        assert_eq!(moves, LineMoves { next: None, again: vec![third, fourth] }, "both at once");
-        assert_eq!(connection.turn(HERE, fourth, Timestamp(6)), Turn::Old, "though it is not the first");
+        assert_eq!(moves, LineMoves { next: None, again: vec![third, fourth] }, "both are resent together");
+        assert_eq!(connection.turn(HERE, fourth, Timestamp(6)), Turn::Old, "stale even if not first");
         assert_eq!(connection.turn(HERE, fourth, Timestamp(8)), Turn::Early);
         assert_eq!(connection.leaves_line(HERE, third, Some(Timestamp(7))).next, Some(fourth));
         assert_eq!(connection.leaves_line(HERE, fourth, Some(Timestamp(8))).again, [fifth]);
         assert_eq!(connection.turn(HERE, fifth, Timestamp(8)), Turn::Now);
-        assert_eq!(connection.turn(HERE, first, Timestamp(8)), Turn::Now, "an answer that came twice");
+        assert_eq!(connection.turn(HERE, first, Timestamp(8)), Turn::Now, "a duplicate reply");
         assert_eq!(connection.turn(GroupId(2), first, Timestamp(1)), Turn::Now, "another shard");
         assert_eq!(connection.early().count(), 0);
     }
@@ -454,9 +449,9 @@ mod tests {
             connection.begin(HERE, CAUSAL);
             connection.wrote_weakly(HERE, number);
         }
-        assert!(connection.is_overtaken(HERE, 4, 6), "5 went behind it");
+        assert!(connection.is_overtaken(HERE, 4, 6), "5 was sent after it");
         assert!(!connection.is_overtaken(HERE, 5, 7));
-        assert!(!may_begin(&connection)[4], "nothing may go behind what is tried again");
+        assert!(!may_begin(&connection)[4], "no write may follow a retry");
     }
 
     #[test]
@@ -465,7 +460,7 @@ mod tests {
         let reads = [1, 2].map(|flight| PartId { flight, part: 0 });
         connection.begin(HERE, Nature::Read);
         connection.stands_in_line(HERE, reads[0]);
-        assert_eq!(connection.reads_between_writes(HERE), [], "it is answered without the log");
+        assert_eq!(connection.reads_between_writes(HERE), [], "served without the log");
         connection.begin(HERE, Nature::Strong);
         connection.wrote(HERE, 7);
         connection.begin(HERE, Nature::Read);

@@ -1,12 +1,11 @@
-//! A request in flight: its parts, its session, and its position on the ladder.
+//! A request in flight: its parts, its session and its position on the ladder.
 //!
-//! If a read is not answered within the time of its rung, the coordinator sends all of it again at
-//! the next rung. So an answer is of one level. A write steps down only if no node may have any
-//! part of it, because a write that was handed to a log or to a replica must not be tried in
-//! another way.
+//! If a read does not complete within its ladder step, the coordinator resends all its parts at the
+//! next step, so a reply always has a single level. A write steps down only if no node can have any
+//! part of it: a write that reached a log or a replica must not be retried by another path.
 //!
-//! For writes, linearizable and sequential are the same. Levels at which a command has no meaning
-//! are no rungs of its ladder.
+//! For writes, linearizable and sequential are equivalent. Levels that a command does not support
+//! are dropped from its ladder.
 
 use crate::coordinator::transactions::optimistic::ScriptHash;
 use crate::coordinator::connections::Nature;
@@ -30,19 +29,19 @@ pub(crate) struct Part {
     pub(crate) group: GroupId,
     pub(crate) what: What,
     pub(crate) outcome: Option<Outcome>,
-    /// An answer that came before those of earlier reads.
+    /// A reply that arrived before those of earlier reads.
     pub(crate) early: Option<Box<AnsweredRead>>,
 }
 
 /// The operation of a part.
 #[derive(Debug)]
 pub(crate) enum What {
-    /// A write through the log, by its number in the group's stream. 0 if the stream had no room
-    /// for it.
+    /// A write through the log, by its sequence number in the group's write channel. 0 if the
+    /// channel was full.
     Write(u64),
     /// A weak write, by the number of its newest forward.
     Tentative(u64),
-    /// A read in the group's stream, between its connection's writes, by its number there.
+    /// A read placed between its connection's writes, by its sequence number in the write channel.
     Placed(u64),
     /// A read, the write of its connection that it must see, and the number under which it was last
     /// sent.
@@ -50,7 +49,7 @@ pub(crate) enum What {
 }
 
 impl What {
-    /// The read, if the part is one that is not in the stream.
+    /// The read, if this part is a read outside the write channel.
     pub(crate) fn read_mut(&mut self) -> Option<&mut Read> {
         match self {
             What::Read { read, .. } => Some(read),
@@ -72,35 +71,34 @@ pub(crate) struct RequestInFlight {
     pub(crate) missing: usize,
     /// When the request ends at the latest.
     pub(crate) deadline: Mono,
-    /// When its present rung ends.
+    /// The end of its current ladder step.
     pub(crate) until: Mono,
     /// By how much its deadline may still be extended (`busy`).
     pub(crate) extension_left: Duration,
     pub(crate) climb: LadderPosition,
-    /// How others of its connection wait for it.
+    /// Its ordering class.
     pub(crate) nature: Nature,
-    /// Its session when it began.
+    /// Its session at the start.
     pub(crate) session: Session,
     /// Whether the session came with the request and is not that of its connection.
     pub(crate) has_own_session: bool,
     pub(crate) max_staleness_ms: Option<u64>,
     pub(crate) acks: u8,
-    /// The number that the client gave to the write. A lower rung sends the write with the same
-    /// number.
+    /// The client's request ID. A retry at a lower ladder step uses the same ID.
     pub(crate) client: Option<ClientNumber>,
-    /// Its scripts, if they may use other shards than they say.
+    /// Its scripts, if they can access shards that they do not declare.
     pub(crate) scripts: Option<ScriptHash>,
     pub(crate) wants_token: bool,
     /// Whether it is a write that returns an old value. That counts as a lookup.
     pub(crate) answers_old_value: bool,
-    /// All that its answers have shown.
+    /// What its parts have observed.
     pub(crate) saw: Saw,
 }
 
-/// All that the answers of the present rung have shown, over all parts.
+/// What the parts of a request have observed at the current ladder step.
 #[derive(Debug, Default)]
 pub(crate) struct Saw {
-    /// The session joins this: a committed time, and dots.
+    /// The commit timestamp and dots that the session joins.
     pub(crate) session: Session,
     pub(crate) state: State,
     pub(crate) dot: Option<Dot>,
@@ -109,7 +107,7 @@ pub(crate) struct Saw {
 }
 
 impl RequestInFlight {
-    /// The session after the request is answered. An eventual request does not change it.
+    /// The session after the request completes. An eventual request does not change it.
     pub(crate) fn session_after(&self, before: &Session) -> Session {
         let mut after = before.clone();
         if self.climb.level() != Level::Eventual {
@@ -120,8 +118,7 @@ impl RequestInFlight {
 }
 
 impl Part {
-    /// How others of its connection wait for this part, in a request of this nature. They wait for
-    /// a read in the stream as for a write.
+    /// The ordering class of this part, given that of its request. A placed read counts as a write.
     pub(crate) fn nature(&self, of_flight: Nature) -> Nature {
         if matches!(self.what, What::Placed(_)) { Nature::Strong } else { of_flight }
     }
@@ -136,23 +133,23 @@ impl Part {
 #[derive(Clone, Debug)]
 pub(crate) struct LadderPosition {
     rungs: [Rung; MAX_RUNGS],
-    /// How many rungs have begun.
+    /// The number of steps that have started.
     begun: usize,
     count: usize,
-    /// Whether the client named more rungs than are left here.
+    /// Whether steps of the client's ladder were dropped or merged.
     was_longer: bool,
     deadline: Mono,
 }
 
 impl LadderPosition {
-    /// Sets the deadline, unless the first rung has begun.
+    /// Sets the deadline, unless the first step has started.
     pub(crate) fn lasts_until(&mut self, deadline: Mono) {
         if self.begun == 0 {
             self.deadline = deadline;
         }
     }
 
-    /// Moves the deadline.
+    /// Extends the deadline.
     pub(crate) fn extend(&mut self, by: Duration) {
         self.deadline = self.deadline + by;
     }
@@ -162,9 +159,9 @@ impl LadderPosition {
         self.deadline
     }
 
-    /// The position before the first rung. It leaves out levels at which the command has no
-    /// meaning, and returns `None` if no rung is left. For writes, linearizable and sequential
-    /// become one rung.
+    /// The position before the first step. Drops the levels that the command does not support, and
+    /// returns `None` if no step remains. For writes, merges linearizable and sequential into one
+    /// step.
     pub(crate) fn new(
         ladder: &Ladder,
         command: &Command,
@@ -194,12 +191,12 @@ impl LadderPosition {
         (climb.count > 0).then_some(climb)
     }
 
-    /// Its rungs.
+    /// The steps of the ladder.
     pub(crate) fn rungs(&self) -> &[Rung] {
         &self.rungs[..self.count]
     }
 
-    /// Begins the next rung. Returns its end, or `None` if there is no rung left.
+    /// Starts the next step. Returns its end, or `None` if no step remains.
     pub(crate) fn next(&mut self, now: Mono) -> Option<Mono> {
         let left = self.count - self.begun;
         if left == 0 {
@@ -209,33 +206,33 @@ impl LadderPosition {
         self.begun += 1;
         let share = (self.deadline - now) / u32::try_from(left).unwrap_or(u32::MAX);
         let span = match rung.patience_ms {
-            // If only one of several rungs is left, it has all the time.
+            // If only one of several steps remains, it gets all the time.
             Some(ms) if self.count > 1 || !self.was_longer => Duration::from_millis(ms),
             _ => share,
         };
         Some(self.deadline.min(now + span))
     }
 
-    /// Whether a rung follows the present one.
+    /// Whether a step follows the current one.
     pub(crate) fn has_next(&self) -> bool {
         self.begun < self.count
     }
 
-    /// The present rung's level.
+    /// The level of the current step.
     pub(crate) fn level(&self) -> Level {
         self.rungs[self.begun.saturating_sub(1)].level
     }
 }
 
-/// The failure if no replica was new enough in time.
+/// The error when no replica caught up in time.
 pub(crate) fn behind() -> Failure {
     Failure::new(
         ErrorKind::Behind,
-        "no replica that could be reached was as new as this session, or the staleness bound, asks for; try again, or ask for a weaker level",
+        "no reachable replica caught up with the session or the staleness bound before the deadline; nothing was applied: retry, or use a weaker consistency level",
     )
 }
 
-/// The failure if the command has no meaning at any level of the ladder.
+/// The error when the command supports no level of the ladder.
 pub(crate) fn no_such_level(command: &Command, ladder: &Ladder) -> Failure {
     let why = match command {
         Command::Write { .. }
@@ -244,20 +241,20 @@ pub(crate) fn no_such_level(command: &Command, ladder: &Ladder) -> Failure {
         | Command::Transaction { .. }
         | Command::Blocking(_)
         | Command::Across(_)
-        | Command::Script(_) => "its answer is a decision, which only the shard's log can make",
-        _ => "it sees decided keys only, and could miss what this session has written",
+        | Command::Script(_) => "its result must be determined by the shard's Raft log",
+        _ => "it reads only committed keys and could miss this session's own writes",
     };
     let levels: Vec<&str> = command.levels().map(Level::name).collect();
-    let message = format!("this command has no meaning at '{ladder}': {why}; it has {}", listed(&levels));
+    let message = format!("this command does not support level '{ladder}': {why}; use {}", listed(&levels));
     Failure::new(ErrorKind::Level, message)
 }
 
-/// `a, b and c`
+/// Formats `a, b or c`.
 fn listed(words: &[&str]) -> String {
     match words {
         [] => String::new(),
         [one] => (*one).to_owned(),
-        [before @ .., last] => format!("{} and {last}", before.join(", ")),
+        [before @ .., last] => format!("{} and {last}", before.join("{} or {last}")),
     }
 }
 
@@ -280,7 +277,7 @@ mod tests {
 
     fn climb(text: &str, line: &str) -> LadderPosition {
         let is_read = line.starts_with("GET") || line.starts_with("KEYS");
-        LadderPosition::new(&ladder(text), &command(line), is_read, Mono(1_000 * MS)).expect("it has a rung")
+        LadderPosition::new(&ladder(text), &command(line), is_read, Mono(1_000 * MS)).expect("a step remains")
     }
 
     fn levels(text: &str, line: &str) -> Vec<Level> {
@@ -327,8 +324,8 @@ mod tests {
         }
         let refused = no_such_level(&command("SPOP k"), &ladder("causal"));
         assert_eq!(refused.kind, ErrorKind::Level);
-        assert!(refused.message.ends_with("it has linearizable and sequential"), "{}", refused.message);
+        assert!(refused.message.ends_with("use linearizable or sequential"), "{}", refused.message);
         let refused = no_such_level(&command("DBSIZE"), &ladder("causal"));
-        assert!(refused.message.ends_with("it has linearizable, sequential and eventual"));
+        assert!(refused.message.ends_with("use linearizable, sequential or eventual"));
     }
 }

@@ -1,22 +1,20 @@
-//! The coordinator: it takes the commands of this node's clients and answers them.
+//! The coordinator executes the requests of this node's clients.
 //!
-//! `plan` splits a command by shard. The coordinator sends each part to a node that may answer it:
-//! strong writes through `streams`, weak writes through `tentative`, reads through `reads`.
-//! Linearizable reads go to the leader. Others go to a replica, this node's own if it has one.
-//! `answers` gathers the answers. `wait_command` counts the nodes that hold what a connection has
-//! written.
+//! `plan` splits a command by shard, and the coordinator sends each part to a node that can serve
+//! it: strong writes through `write_channel`, weak writes through `tentative`, reads through
+//! `reads`. Linearizable reads go to the leader. Other reads go to any replica, preferably the
+//! local one. `replies` collects the results.
 //!
-//! `blocking` has the clients that wait for an element, `two_phase` the transactions over several
-//! shards, and `across` the scripts and commands whose keys are in several.
+//! `blocking` implements blocking commands, `wait_command` implements WAIT, and `transactions`
+//! handles transactions, scripts and commands that span shards.
 //!
-//! `connections` decides which requests of a connection wait for each other, and `waiting` for what
-//! else a request waits before it begins. `in_flight` keeps the ladder of a request, and its
-//! session as it was when the request began.
+//! `connections` orders the requests of a connection, and `waiting` holds requests until they can
+//! start. `in_flight` tracks a running request's ladder and its session at the start.
 //!
-//! Invariants: every request is answered exactly once, by its deadline at the latest. The deadline
-//! counts from the request's arrival, or from the newest answer to an earlier request of its
-//! connection; `busy` extends a default one. A session joins what an operation saw when that is
-//! answered, and not before.
+//! Invariants: every request gets exactly one reply, at the latest by its deadline. The deadline
+//! counts from the request's arrival or from the last reply to an earlier request of its
+//! connection; `busy` extends a default deadline. A session joins what an operation observed only
+//! when the operation completes.
 
 pub(crate) mod answers;
 mod blocking;
@@ -73,21 +71,21 @@ use proto::time::Mono;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// An answer for a client.
+/// A reply to a client's request.
 #[derive(Debug)]
 pub struct Answer {
     /// Its connection.
     pub connection: ConnectionId,
     /// Its request.
     pub request: RequestId,
-    /// How it ended.
+    /// The result.
     pub outcome: Outcome,
     /// The level and state that it achieved, and its token.
     pub achieved: Achieved,
 }
 
 impl Answer {
-    /// An answer for which no shard was asked.
+    /// A reply that needed no shard.
     pub(crate) fn at_once(connection: ConnectionId, request: RequestId, outcome: Outcome) -> Answer {
         Answer { connection, request, outcome, achieved: Achieved::default() }
     }
@@ -99,25 +97,25 @@ pub struct Coordinator {
     pub(crate) me: CoordinatorId,
     pub(crate) incarnation: Incarnation,
     pub(crate) connections: IdMap<ConnectionId, Box<Connection>>,
-    /// Boxed, because the map moves its values whenever one comes or goes.
+    /// Boxed, because the map moves its values on insertion and removal.
     pub(crate) in_flight: IdMap<u64, Box<RequestInFlight>>,
     /// The number of the next request in flight, or of the next WAIT.
     pub(crate) next_flight: u64,
     pub(crate) deadlines: BTreeSet<(Mono, u64)>,
-    /// Connections whose first waiting request waits for its session, each with the end of its
-    /// present rung.
+    /// Connections whose first queued request waits for its session, each with the end of its
+    /// current ladder step.
     pub(crate) wakes: BTreeSet<(Mono, ConnectionId)>,
     pub(crate) streams: GroupMap<Stream>,
-    /// The groups whose streams may have something to send.
+    /// The groups whose write channels may have unsent entries.
     pub(crate) unsent: GroupSet,
-    /// Whether to look also at streams without new entries. Their leader may have changed or been
-    /// silent for too long.
+    /// Whether to also check write channels without new entries, whose leader may have changed or
+    /// timed out.
     look_at_all: bool,
     pub(crate) reads: FrontReads,
     pub(crate) tentative: FrontTentative,
     pub(crate) watermarks: Folds,
     pub(crate) waits: Waits,
-    /// Clients that wait for an element.
+    /// Clients in blocking commands.
     pub(crate) blocked: BlockedClients,
     /// Transactions over several shards.
     pub(crate) two_phase: TwoPhaseCommits,
@@ -125,30 +123,31 @@ pub struct Coordinator {
     pub(crate) crossings: Crossings,
     /// Parts of requests that wait for their sessions.
     parts_waiting: Vec<RequestPart>,
-    /// What clients have sent to the subscribers of all nodes.
+    /// Pub/Sub requests from clients, for the subscribers of all nodes.
     orders: Vec<(ConnectionId, RequestId, ToSubscribers)>,
-    /// The wall clock. Clients that wait for an element stand in line by it.
+    /// The wall clock. It orders blocked clients.
     pub(crate) wall_ms: u64,
-    /// Nothing can go into the log here, and no other node could take a write: the disks are full.
+    /// Whether the disks are full: the local log accepts no entries, and no other node can accept a
+    /// write.
     pub(crate) has_no_room: bool,
-    /// Whether answers carry `Achieved::commits`.
+    /// Whether replies carry `Achieved::commits`.
     pub(crate) reports_commits: bool,
-    /// Requests with all their answers, whose session has no room yet for what they saw.
+    /// Completed requests whose observed dots do not fit in their session yet.
     pub(crate) too_wide: BTreeSet<u64>,
     pub(crate) key: TokenKey,
     pub(crate) seed: u64,
     pub(crate) answers: Vec<Answer>,
     /// The keys that this node's clients have looked up.
     pub(crate) lookups: Lookups,
-    /// Reads whose answers came too early, and are taken next.
+    /// Reads whose buffered replies are accepted next.
     pub(crate) in_turn: Vec<PartId>,
     /// A bug that is planted to test a checker.
     pub(crate) planted: Planted,
 }
 
 impl Coordinator {
-    /// The coordinator `me`, in this start of its node. `key` seals session tokens, and `seed`
-    /// draws random choices such as that of RANDOMKEY.
+    /// Creates the coordinator `me` for this incarnation of its node. `key` signs session tokens,
+    /// and `seed` drives random choices such as RANDOMKEY.
     pub fn new(me: CoordinatorId, incarnation: Incarnation, seed: u64, key: TokenKey) -> Coordinator {
         Coordinator {
             me,
@@ -183,19 +182,19 @@ impl Coordinator {
         }
     }
 
-    /// How many requests are in flight or wait.
+    /// The number of requests in flight or queued.
     pub fn under_way(&self) -> usize {
         self.in_flight.len()
             + self.connections.values().map(|connection| connection.waiting.len()).sum::<usize>()
     }
 
-    /// Whether no request is in flight. A request that waits does so behind another of its
-    /// connection, or until its session has no dots.
+    /// Whether no request is in flight. Queued requests wait behind another request of their
+    /// connection, or until their session has no dots.
     pub fn is_idle(&self) -> bool {
         self.in_flight.is_empty()
     }
 
-    /// The next moment at which a deadline or a rung ends.
+    /// The earliest deadline or end of a ladder step.
     pub fn next_deadline(&self) -> Option<Mono> {
         let deadline = self.deadlines.first().map(|(deadline, _)| *deadline);
         let wake = self.wakes.first().map(|(wake, _)| *wake);
@@ -203,7 +202,7 @@ impl Coordinator {
         deadline.into_iter().chain(wake).chain(others.into_iter().flatten()).min()
     }
 
-    /// Takes in a client's request.
+    /// Accepts a client's request.
     pub fn request(
         &mut self,
         connection: ConnectionId,
@@ -213,7 +212,7 @@ impl Coordinator {
         routing: &Routing,
     ) {
         let wanted_ms = match body.command {
-            // The time of a WAIT begins when all requests before it are answered.
+            // The timeout of a WAIT starts when all earlier requests have completed.
             Command::Wait { .. } | Command::Blocking(_) => MAX_DEADLINE_MS,
             _ => body.deadline_ms.unwrap_or(DEFAULT_DEADLINE_MS).min(MAX_DEADLINE_MS),
         };
@@ -223,7 +222,7 @@ impl Coordinator {
         self.advance(connection, now, routing);
     }
 
-    /// The client has closed its connection.
+    /// Cleans up after a closed connection.
     pub fn close(&mut self, connection: ConnectionId) {
         self.close_blocked(connection);
         self.close_crossing(connection);
@@ -234,7 +233,7 @@ impl Coordinator {
         if let Some(wait) = gone.wait {
             self.end_wait(wait);
         }
-        // No line of reads holds these answers back any more, so their requests can end.
+        // The read queue is gone, so release its buffered replies and let their requests finish.
         self.in_turn.extend(gone.early());
     }
 
@@ -242,17 +241,17 @@ impl Coordinator {
         self.answers.push(Answer::at_once(connection, request, outcome));
     }
 
-    /// What clients have sent to subscribers since the last call.
+    /// Takes the Pub/Sub requests received since the last call.
     pub(crate) fn take_orders(&mut self) -> Vec<(ConnectionId, RequestId, ToSubscribers)> {
         std::mem::take(&mut self.orders)
     }
 
-    /// The subscribers of all nodes have got it.
+    /// Completes a Pub/Sub request that has reached the subscribers of all nodes.
     pub(crate) fn told(&mut self, (connection, request): (ConnectionId, RequestId), reply: Reply) {
         self.answer_at_once(connection, request, plain(reply));
     }
 
-    /// Begins a request at its present rung. Its session is ready for that.
+    /// Starts a request at its current ladder step. Its session must be ready.
     pub(crate) fn start(
         &mut self,
         id: ConnectionId,
@@ -361,7 +360,7 @@ impl Coordinator {
         if writes.is_empty() { self.begin_reads(flight, 0) } else { self.begin_writes(flight, writes) }
     }
 
-    /// Sends every part of a write, at the request's present rung.
+    /// Sends every part of a write, at the request's current ladder step.
     fn begin_writes(&mut self, flight_id: u64, writes: Vec<Deed>) {
         let Some(flight) = self.in_flight.get_mut(&flight_id) else { return };
         let level = flight.climb.level();
@@ -410,7 +409,7 @@ impl Coordinator {
         }
     }
 
-    /// Sends the parts of a read from `first` on, at the request's present rung.
+    /// Sends the parts of a read from index `first`, at the request's current ladder step.
     pub(crate) fn begin_reads(&mut self, flight_id: u64, first: usize) {
         let Some(flight) = self.in_flight.get_mut(&flight_id) else { return };
         let level = flight.climb.level();
@@ -431,8 +430,7 @@ impl Coordinator {
         }
     }
 
-    /// Sends a part of a linearizable read again, because an earlier read has shown a newer state
-    /// than its answer did.
+    /// Resends a part of a linearizable read whose reply was older than that of an earlier read.
     pub(crate) fn ask_again(&mut self, waiter: PartId) {
         let Some(flight) = self.in_flight.get_mut(&waiter.flight) else { return };
         self.watermarks.fold_session(&mut flight.session);
@@ -442,7 +440,7 @@ impl Coordinator {
         *id = self.reads.ask(waiter, part.group, read.clone(), demand, flight.until);
     }
 
-    /// The coordinator has learnt of another leader of some group.
+    /// Records that the leader of some group has changed.
     pub fn leader_changed(&mut self) {
         self.look_at_all = true;
         if !self.planted.is(Planted::LinesDieWithLeader) {
@@ -450,7 +448,7 @@ impl Coordinator {
         }
     }
 
-    /// Sends everything that is unsent, or was without an answer for too long.
+    /// Sends everything that is unsent or due for retransmission.
     pub fn send(&mut self, now: Mono, routing: &Routing, outbox: &mut Outbox) {
         let all = std::mem::take(&mut self.look_at_all);
         if all {
@@ -470,7 +468,7 @@ impl Coordinator {
         self.tell_leaders(now, routing, outbox);
     }
 
-    /// Looks for reads without an answer, and for requests past the end of their rung.
+    /// Checks for reads to resend and for requests whose ladder step has timed out.
     pub fn timers(&mut self, now: Mono, routing: &Routing) {
         self.look_at_all = true;
         self.reads.look_again(now, routing);
@@ -480,7 +478,7 @@ impl Coordinator {
             }
             self.deadlines.pop_first();
             self.overdue(flight, now);
-            // Reads behind it may have the same deadline, and their answers already.
+            // Reads behind it may have the same deadline and a buffered reply.
             self.take_turns();
         }
         self.look_at_waits(now);
@@ -489,7 +487,7 @@ impl Coordinator {
         self.look_at_waiting(now, routing);
     }
 
-    /// The time of a request's present rung is over. The request steps down, or ends.
+    /// Handles the timeout of a request's ladder step: the request steps down or fails.
     fn overdue(&mut self, id: u64, now: Mono) {
         let Some(flight) = self.in_flight.get_mut(&id) else { return };
         if flight.missing == 0 {
@@ -529,8 +527,8 @@ impl Coordinator {
         }
     }
 
-    /// Begins the next rung of a request. It sends all parts again, because one answer is of one
-    /// level. If any node may have a part of a write, the request stays at its rung until its
+    /// Moves a request to its next ladder step and resends all parts, because a reply has a single
+    /// level. If any node may have a part of a write, the request stays at its step until the
     /// deadline.
     fn step_down(&mut self, id: u64, now: Mono) {
         let Some(flight) = self.in_flight.get_mut(&id) else { return };
@@ -542,7 +540,7 @@ impl Coordinator {
                     && streams.get(&part.group).is_some_and(|stream| stream.can_take_back(number))
             }
             What::Tentative(id) => part.outcome.is_none() && self.tentative.can_take_back(id),
-            // Writes behind it may be applied already.
+            // Later writes may already be applied.
             What::Placed(_) => false,
         });
         let Some(until) = flight.climb.clone().next(now).filter(|_| is_free) else {
@@ -573,7 +571,7 @@ impl Coordinator {
     }
 }
 
-/// Plans a request before it begins.
+/// Plans a request before it starts.
 pub(crate) fn planned(me: NodeId, seed: u64, body: &Request, routing: &Routing) -> Result<Planned, Failure> {
     let (gather, operations) = plan::plan(&body.command, body.client.as_ref(), routing, seed)?;
     let is_read = operations.iter().all(|(_, operation)| matches!(operation, Operation::Read(_)));
@@ -586,7 +584,7 @@ pub(crate) fn planned(me: NodeId, seed: u64, body: &Request, routing: &Routing) 
         let fewest = operations.iter().map(|(group, _)| replicas(group)).min().unwrap_or(1);
         if usize::from(body.acks.unwrap_or(1)) > fewest {
             return Err(invalid(format!(
-                "ACKS asks for more nodes than replicate the shard, which {fewest} do"
+                "ACKS exceeds the shard's replica count ({fewest}); nothing was applied: use ACKS {fewest} or less"
             )));
         }
     }
@@ -599,8 +597,8 @@ pub(crate) fn planned(me: NodeId, seed: u64, body: &Request, routing: &Routing) 
             let is_here = |group: &GroupId| routing.replicas(*group).contains(&me);
             let keeps_order = climb.rungs().len() == 1
                 && body.session == InSession::Connection
-                // A write that answers from the state may have to wait for its session. The replica
-                // would then take the writes behind it first.
+                // A write whose reply depends on the state may have to wait for its session. The
+                // replica would then accept later writes first.
                 && operations.iter().all(|(group, operation)| {
                     let may_wait = matches!(operation, Operation::Write(write) if write.answers_from_state());
                     is_here(group) && (strongest == Level::Eventual || !may_wait)
@@ -622,7 +620,7 @@ pub(crate) fn planned(me: NodeId, seed: u64, body: &Request, routing: &Routing) 
     })
 }
 
-/// The certificate of an answer that is not about one key.
+/// The certificate of a reply that is not about a single key.
 pub(crate) fn no_certificate() -> Certificate {
     Certificate::default()
 }
@@ -632,7 +630,7 @@ pub(crate) fn plain(reply: Reply) -> Outcome {
     Outcome::Done { reply, certificate: no_certificate() }
 }
 
-/// The failure of a request that is not valid.
+/// The error for an invalid request.
 pub(crate) fn invalid(message: impl Into<String>) -> Failure {
     Failure::new(ErrorKind::Invalid, message)
 }

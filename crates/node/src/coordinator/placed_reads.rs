@@ -1,17 +1,17 @@
-//! Linearizable reads between two writes of one connection and shard.
+//! Linearizable reads that are pipelined between two writes to the same shard.
 //!
-//! A leader answers a linearizable read without the log, once the writes before it are applied. The
-//! next write may come before that. If it waited for the answer, each change from reading to
-//! writing would cost a round of consensus. If it did not wait, the answer could come from a state
-//! that has the write already. A read that was lost with its leader could then never be answered
-//! correctly.
+//! A leader serves a linearizable read without the log, once the preceding writes are applied. The
+//! connection's next write can arrive before that. Making it wait would cost a consensus round for
+//! each switch from reading to writing. Sending it could expose it to the read, and a read that is
+//! lost in a failover could then never be served correctly.
 //!
-//! So if a read still waits for earlier writes when the next one comes, the coordinator takes it
-//! back. The read gets a number of its own in the stream, between the two writes. It becomes a log
-//! entry that changes nothing and is answered when it is applied (`docs/internals/decisions/0043`).
+//! So if a read is still waiting for earlier writes when the next write arrives, the coordinator
+//! withdraws the read and gives it a sequence number in the write channel, between the two writes.
+//! It becomes a log entry that changes nothing and is served when it is applied
+//! (`docs/internals/decisions/0043`).
 //!
-//! Invariants: a read is either in the stream or in line (`connections`). Everything behind it in
-//! the stream came after it.
+//! Invariants: a read is either in the write channel or in the read queue (`connections`).
+//! Everything behind it in the channel arrived after it.
 
 use crate::coordinator::Coordinator;
 use crate::coordinator::in_flight::What;
@@ -25,8 +25,8 @@ use proto::log_entry::Deed;
 use proto::outcome::Outcome;
 
 impl Coordinator {
-    /// A strong write comes next. The reads before it that wait for a write themselves get a place
-    /// between the two.
+    /// Before a strong write, moves the reads that wait for an earlier write into the write
+    /// channel.
     pub(crate) fn place_reads(&mut self, id: ConnectionId, next: &[(GroupId, Operation)]) {
         for (group, _) in next {
             let Some(connection) = self.connections.get(&id) else { return };
@@ -37,17 +37,17 @@ impl Coordinator {
         }
     }
 
-    /// Whether this number of a stream belongs to a read without an answer.
+    /// Whether this sequence number of a write channel belongs to a pending read.
     pub(crate) fn reads_at(&self, group: GroupId, number: u64) -> bool {
         self.streams.get(&group).is_some_and(|stream| stream.is_read(number))
     }
 
-    /// Whether a read may stand in the log. The log does not wait for the dots of a session, so a
-    /// read with dots waits at the leader, and the next write waits for its answer.
+    /// Whether a read may go through the log. The log does not wait for a session's dots, so a read
+    /// with dots waits at the leader, and the next write waits for its reply.
     fn may_be_placed(&mut self, read: PartId) -> bool {
         let Some(flight) = self.in_flight.get_mut(&read.flight) else { return false };
         self.watermarks.fold_session(&mut flight.session);
-        // A SCAN asks one shard after the other, and has not asked all of them yet.
+        // A SCAN visits shards in sequence and has not reached all of them yet.
         flight.session.dots.is_empty() && !matches!(flight.gather, Gather::Scan { .. })
     }
 
@@ -72,10 +72,10 @@ impl Coordinator {
     }
 }
 
-/// The log has passed the read's place, and no node that has the answer has sent it.
+/// The error when the log has passed the read's position and its reply was lost.
 pub(crate) fn lost() -> Failure {
     Failure::new(
         ErrorKind::Retry,
-        "the shard's leader was lost with the answer to this read, which stood between two writes of its connection, and the state there has been written over; it changed nothing: read again",
+        "the reply to this read was lost in a failover, and later pipelined writes may have changed the data; the read had no effect: retry it",
     )
 }

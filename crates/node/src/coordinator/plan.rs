@@ -1,7 +1,7 @@
-//! One command over several shards: how the coordinator splits it, and how the answers become one.
+//! Splits a command by shard and combines the replies of the parts.
 //!
-//! The functions here are pure. An operation is one log entry of one shard. So the parts of a
-//! command are atomic together only by way of `two_phase` or `across` (`docs/reference/redis-protocol.md`).
+//! These functions are pure. An operation is at most one log entry of one shard, so the parts of a
+//! command are atomic only if they go through `transactions` (`docs/reference/redis-protocol.md`).
 
 use crate::coordinator::{invalid, plain, scanning, stream_reads, transactions};
 use bytes::Bytes;
@@ -30,16 +30,16 @@ pub enum Operation {
     Read(Read),
     /// May change the state.
     Write(Write),
-    /// Several operations that take effect together, or a script.
+    /// Several operations that are applied atomically, or a script.
     Together(Deed),
 }
 
-/// How the answers of the parts become one.
+/// How the replies of the parts are combined.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Gather {
-    /// There is one part, and its answer is the answer of the command.
+    /// The reply of the only part is the reply of the command.
     Single,
-    /// Each part returns an array, whose elements go to these places.
+    /// Each part returns an array, whose elements go to these indexes.
     Places(Vec<Vec<usize>>),
     /// The sum of all integers.
     Sum,
@@ -49,15 +49,15 @@ pub enum Gather {
     Concatenate,
     /// Each part returns the entries of some streams (`stream_reads`).
     Streams(Box<stream_reads::Merge>),
-    /// Each part returns its number of keys and one of them. The seed draws one part, by these
-    /// numbers.
+    /// Each part returns its key count and one key. The seed selects a part, weighted by the
+    /// counts.
     Draw(u64),
-    /// A transaction over several shards: each of its commands has an answer of its own.
+    /// A cross-shard transaction: each command has its own reply.
     Each(Vec<AnswerFrom>),
-    /// A program over several shards. No part is sent: the coordinator runs it on copies
-    /// (`across`).
+    /// A cross-shard program. No part is sent: the coordinator executes it optimistically
+    /// (`transactions::optimistic`).
     OnCopies,
-    /// The coordinator asks the first part, and then more of them until so many keys were looked at
+    /// The coordinator sends the first part, then more parts until `count` keys have been examined
     /// (`scanning`).
     Scan {
         /// The COUNT of the command.
@@ -65,23 +65,23 @@ pub enum Gather {
     },
 }
 
-/// From where the answer of a command in a transaction comes.
+/// The source of the reply to one command of a transaction.
 #[derive(Clone, Debug, PartialEq)]
 pub struct AnswerFrom {
-    /// How its answers become one.
+    /// How its partial replies are combined.
     pub how: Gather,
-    /// The part, and the place in its answer.
+    /// The index of each part, and the index within that part's reply.
     pub places: Vec<(usize, usize)>,
 }
 
-/// Splits a command. Only a command with one part may have a number from its client.
+/// Splits a command. Only a command with a single part may have a request ID.
 pub fn plan(
     command: &Command,
     client: Option<&ClientNumber>,
     routing: &Routing,
     seed: u64,
 ) -> Result<(Gather, Vec<(GroupId, Operation)>), Failure> {
-    // The fronts know what to do about the versions up to that of transactions.
+    // The frontends handle the versions up to the one that added transactions.
     if routing.protocol() < Versions::OURS.newest
         && command.protocol() > routing.protocol().max(Versions::TOGETHER)
     {
@@ -161,7 +161,7 @@ pub fn plan(
         Command::RandomKey => {
             (Gather::Draw(seed), everywhere(Operation::Read(Read::Key(KeyRead::RandomKey { seed }))))
         }
-        // The coordinator answers these itself.
+        // The coordinator serves these itself.
         Command::SessionToken
         | Command::SessionResume { .. }
         | Command::Wait { .. }
@@ -196,7 +196,8 @@ pub fn plan(
         }
         Command::Across(across) if across.reads_streams() => stream_reads::split(across, routing),
         Command::Across(across) => {
-            // If there are several groups, `across` carries it out. Until then only they matter.
+            // With several groups, `transactions::optimistic` executes it and only the groups
+            // matter here.
             let groups: BTreeSet<GroupId> = across.keys.iter().map(|key| group_of(slot_of(key))).collect();
             let operation = match across.step.clone().seeded(seed) {
                 Step::Read(read) => Operation::Read(read),
@@ -206,7 +207,7 @@ pub fn plan(
             (Gather::Single, groups.into_iter().map(|group| (group, operation.clone())).collect())
         }
         Command::Blocking(blocking) => {
-            // They are tried one by one (`blocking`). Until then only their shards matter.
+            // `blocking` tries them one at a time; only their shards matter here.
             let one = |(slot, step): &(Slot, Step)| {
                 let operation = match step {
                     Step::Write(write) => Operation::Write(write.clone()),
@@ -221,14 +222,14 @@ pub fn plan(
     };
     if client.is_some() && (parts.len() > 1 || gather == Gather::OnCopies) {
         return Err(invalid(
-            "a numbered write must stay within one shard; give the keys one {hash tag}, or send them one by one",
+            "a write with a request ID must stay within one shard; nothing was applied: give the keys the same {hash tag}, or write them separately",
         ));
     }
     Ok((gather, parts))
 }
 
-/// FLUSHALL leaves the scripts and functions that are stored. In their shard it empties one
-/// database after the other.
+/// FLUSHALL keeps stored scripts and functions, so in their shard it flushes the other databases
+/// individually.
 fn keep_scripts(parts: &mut [(GroupId, Operation)], group_of: impl Fn(Slot) -> GroupId) {
     let home = Database::SCRIPTS.slot().map(&group_of);
     let here = |database: &Database| database.slot().map(&group_of) == home && *database != Database::SCRIPTS;
@@ -241,7 +242,7 @@ fn keep_scripts(parts: &mut [(GroupId, Operation)], group_of: impl Fn(Slot) -> G
     }
 }
 
-/// Makes one outcome of those of the parts. `writes`: whether the parts may have changed something.
+/// Combines the outcomes of the parts. `writes` is whether the parts may have changed data.
 pub fn gather(how: Gather, writes: bool, mut outcomes: Vec<Outcome>) -> Outcome {
     if let (Gather::Single, 1) = (&how, outcomes.len()) {
         return outcomes.remove(0);
@@ -297,13 +298,13 @@ pub fn gather(how: Gather, writes: bool, mut outcomes: Vec<Outcome>) -> Outcome 
     Outcome::Done { reply, certificate }
 }
 
-/// The answers of a transaction over several shards. The certificate is that of its first command.
+/// Combines the replies of a cross-shard transaction. The certificate is that of its first command.
 fn each(commands: Vec<AnswerFrom>, outcomes: Vec<Outcome>) -> Outcome {
     let (mut parts, mut failures) = (Vec::with_capacity(outcomes.len()), Vec::new());
     for outcome in outcomes {
         match outcome {
             Outcome::Done { reply: Reply::Array(replies), certificate } => parts.push((replies, certificate)),
-            // Something that was watched has changed.
+            // A watched key has changed.
             Outcome::Done { reply, .. } => return plain(reply),
             Outcome::Failed(failure) => failures.push(failure),
         }
@@ -323,15 +324,15 @@ fn each(commands: Vec<AnswerFrom>, outcomes: Vec<Outcome>) -> Outcome {
     Outcome::Done { reply: Reply::Array(commands.into_iter().map(one).collect()), certificate }
 }
 
-/// The most important failure: *unknown* before all others. A command is *unknown* as a whole if
-/// only some parts were applied.
+/// Selects the failure to report. *Unknown* takes precedence, and a partially applied command is
+/// *unknown* as a whole.
 fn worst(failures: Vec<Failure>, some_applied: bool) -> Option<Failure> {
     let unknown = failures.iter().position(|failure| failure.kind == ErrorKind::Unknown);
     let first = failures.into_iter().nth(unknown.unwrap_or(0))?;
     if some_applied && unknown.is_none() {
         return Some(Failure::new(
             ErrorKind::Unknown,
-            format!("applied on some shards only, on others not: {}", first.message),
+            format!("the command was applied on only some of its shards; read the keys before retrying; a failed shard reported: {}", first.message),
         ));
     }
     Some(first)

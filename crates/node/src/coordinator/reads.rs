@@ -1,10 +1,10 @@
-//! The reads of this node's clients: which node the coordinator asks, and when it asks again.
+//! Routes and retries the reads of this node's clients.
 //!
-//! A linearizable read goes to the leader. Any other read goes to a replica, this node's own if it
-//! has one. That replica may be cut off from the leader that would move its safe time on. If it
-//! does not answer, the coordinator asks the other replicas in turn. The first answer counts, and
-//! later ones are dropped. A read for one particular replica (`wait_command`) always goes to that
-//! one.
+//! A linearizable read goes to the leader. Any other read goes to a replica, preferably the local
+//! one. That replica may be partitioned from the leader, so that its safe time does not advance. If
+//! it does not reply, the coordinator tries the other replicas in turn. The first reply is used and
+//! later ones are dropped. A read addressed to a specific replica (`wait_command`) always goes to
+//! that replica.
 
 use crate::coordinator::streams::PartId;
 use crate::resources::outbox::Outbox;
@@ -19,24 +19,24 @@ use proto::time::Mono;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// After so long without an answer the coordinator sends a read again.
+/// How long to wait for a reply before resending a read.
 const PATIENCE: Duration = Duration::from_millis(300);
-/// If any replica can answer a read at once, from whatever state it has, the next one is asked
-/// after so long.
+/// How long to wait before trying the next replica, for a read that any replica can serve
+/// immediately.
 const IMPATIENCE: Duration = Duration::from_millis(50);
-/// After a refusal the coordinator waits for so long before it sends a read again.
+/// The delay before resending a rejected read.
 const BREATH: Duration = Duration::from_millis(10);
 
-/// The answer to a read, as it came.
+/// A replica's reply to a read.
 #[derive(Debug)]
 pub struct AnsweredRead {
-    /// How it ended.
+    /// The result.
     pub outcome: Outcome,
-    /// The session that saw this: a committed time and dots that cover everything in the answer.
+    /// The commit timestamp and dots that cover everything in the reply.
     pub saw: Session,
-    /// Whether everything that it shows is committed.
+    /// Whether the reply reflects only committed data.
     pub state: State,
-    /// The greatest possible age of the state that answered, in milliseconds.
+    /// An upper bound on the age of the state that was read, in milliseconds.
     pub age_ms: u64,
     /// The keys that it looked up.
     pub lookups: Lookups,
@@ -49,13 +49,13 @@ struct FrontRead {
     read: Read,
     demand: Demand,
     deadline: Mono,
-    /// The only replica that may be asked, if there is one.
+    /// The only replica that may serve the read, if there is one.
     only: Option<NodeId>,
     target: Option<NodeId>,
     send_at: Mono,
 }
 
-/// All reads of this node's clients without an answer.
+/// The pending reads of this node's clients.
 #[derive(Debug, Default)]
 pub struct FrontReads {
     reads: BTreeMap<u64, Box<FrontRead>>,
@@ -64,13 +64,13 @@ pub struct FrontReads {
 }
 
 impl FrontReads {
-    /// Adds a read and returns its number. It leaves with the next `send`.
+    /// Queues a read for the next `send` and returns its number.
     pub fn ask(&mut self, part: PartId, group: GroupId, read: Read, demand: Demand, deadline: Mono) -> u64 {
         let (only, target, send_at) = (None, None, Mono(0));
         self.insert(FrontRead { part, group, read, demand, deadline, only, target, send_at })
     }
 
-    /// The same for a read that only this replica may answer.
+    /// Queues a read that only `node` may serve.
     pub(crate) fn ask_of(
         &mut self,
         node: NodeId,
@@ -91,12 +91,12 @@ impl FrontReads {
         self.newest
     }
 
-    /// Removes a read that is answered, or for which nobody waits any more. Returns its part.
+    /// Removes a completed or abandoned read. Returns its part.
     pub fn forget(&mut self, id: u64) -> Option<PartId> {
         self.reads.remove(&id).map(|read| read.part)
     }
 
-    /// A new watermark covers some dots. Reads that wait for these are sent again without them.
+    /// Removes the dots that a new watermark covers from pending reads, and resends those reads.
     pub fn folded(&mut self, watermark: &Watermark) {
         for (id, read) in &mut self.reads {
             let (Demand::Everything { dots, .. } | Demand::UpTo { dots, .. }) = &mut read.demand else {
@@ -114,7 +114,7 @@ impl FrontReads {
         }
     }
 
-    /// Sends the unsent reads for which a node can be reached.
+    /// Sends the unsent reads whose target is reachable.
     pub fn send(&mut self, incarnation: Incarnation, now: Mono, routing: &Routing, outbox: &mut Outbox) {
         if self.unsent.is_empty() {
             return;
@@ -136,8 +136,7 @@ impl FrontReads {
             read.target = Some(target);
             let has_nothing_to_wait_for = matches!(read.demand, Demand::Nothing { max_staleness_ms: None });
             read.send_at = now + if has_nothing_to_wait_for { IMPATIENCE } else { PATIENCE };
-            // The replica need not keep the read for longer, because the coordinator sends it
-            // again.
+            // The replica can drop the read after this time, because the coordinator resends it.
             let until = if read.only.is_some() { read.deadline.min(read.send_at) } else { read.deadline };
             let message = Message::ForwardRead {
                 group: read.group,
@@ -152,8 +151,7 @@ impl FrontReads {
         self.unsent = still_unsent;
     }
 
-    /// Marks reads to be sent again: those without an answer for too long, and those whose leader
-    /// has changed.
+    /// Marks reads for resending if they have timed out or their leader has changed.
     pub fn look_again(&mut self, now: Mono, routing: &Routing) {
         for (id, read) in &self.reads {
             let leader = routing.group_leader(read.group).map(|(_, leader)| leader);
@@ -165,7 +163,7 @@ impl FrontReads {
         }
     }
 
-    /// This node is busy, so its reads are not sent again for now. One of them may be the cause.
+    /// Delays resending reads to a busy node. One of them may be the cause.
     pub(crate) fn target_is_busy(&mut self, node: NodeId, now: Mono) {
         for read in self.reads.values_mut().filter(|read| read.target == Some(node) && read.only.is_none()) {
             read.send_at = now + PATIENCE;
@@ -179,7 +177,7 @@ impl FrontReads {
         }
     }
 
-    /// A node did not take a read.
+    /// Handles a node's rejection of a read.
     pub fn refused(&mut self, from: NodeId, id: u64, now: Mono) {
         if let Some(read) = self.reads.get_mut(&id).filter(|read| read.target == Some(from)) {
             if matches!(read.demand, Demand::Everything { .. }) {
@@ -191,7 +189,7 @@ impl FrontReads {
     }
 }
 
-/// The next replica to ask for a state that any of them may have: this node's own first, then the
+/// The next replica to try for a request that any replica can serve: the local one first, then the
 /// others in turn.
 pub(crate) fn next_replica(replicas: &[NodeId], last: Option<NodeId>, outbox: &Outbox) -> Option<NodeId> {
     if last.is_none() && replicas.contains(&outbox.me()) {
@@ -216,7 +214,7 @@ mod tests {
         assert_eq!(next_replica(&replicas, Some(NodeId(3)), &outbox), Some(NodeId(2)), "1 is not linked");
         assert_eq!(next_replica(&[NodeId(1), NodeId(3)], None, &outbox), Some(NodeId(3)));
         outbox.set_silent(NodeId(3), true);
-        assert_eq!(next_replica(&[NodeId(1), NodeId(3)], None, &outbox), None, "nor is 3 heard");
+        assert_eq!(next_replica(&[NodeId(1), NodeId(3)], None, &outbox), None, "3 is unresponsive");
         outbox.set_silent(NodeId(3), false);
         assert_eq!(next_replica(&[], None, &outbox), None);
     }

@@ -1,13 +1,12 @@
-//! SCAN over several shards: one call goes on to further shards until it has looked at as many keys
-//! as its COUNT.
+//! SCAN across shards: one call continues into further shards until it has examined COUNT keys.
 //!
-//! From the beginning, the parts for all shards that a call may visit (`MAX_SCAN_SHARDS`) have
-//! their places in the order of the connection. So no later command overtakes the scan. The
-//! coordinator first asks only the first shard. Then it asks as many as should have the missing
-//! keys, if they are like those before. If a shard does not answer, the call ends in front of it.
+//! The parts for all shards that a call may visit (`MAX_SCAN_SHARDS`) are registered in the
+//! connection's order from the start, so no later command overtakes the scan. The coordinator
+//! queries the first shard, then as many more as should hold the missing keys, extrapolating from
+//! the shards so far. If a shard fails, the call ends before it.
 //!
-//! The call also ends at a shard that has not looked at all its keys. That shard reports at least
-//! as many keys as it was asked for, so the count is full.
+//! The call also ends at a shard that has not examined all its keys. Such a shard reports at least
+//! the requested number of keys, which completes the count.
 
 use crate::coordinator::Coordinator;
 use crate::coordinator::connections::Nature;
@@ -17,13 +16,13 @@ use proto::ops::{KeyRead, Read};
 use proto::outcome::Outcome;
 use proto::reply::Reply;
 
-/// The coordinator asks at most so many times as many shards as have answered. If they turn out to
-/// be full, most of their answers are wasted.
+/// Each round queries at most this multiple of the shards queried so far. If the new shards hold
+/// many keys, most of their replies are wasted.
 const GROWTH: usize = 4;
 
 impl Coordinator {
-    /// All parts of this request that were sent are answered. If it is a scan that has not seen
-    /// enough, the coordinator sends more of them. Returns whether it did.
+    /// Called when all sent parts of a request have completed. Sends more parts if the request is a
+    /// scan that has examined too few keys. Returns whether it did.
     pub(crate) fn scan_goes_on(&mut self, id: u64) -> bool {
         let Some(flight) = self.in_flight.get_mut(&id) else { return false };
         let Gather::Scan { count } = flight.gather else { return false };
@@ -54,20 +53,20 @@ impl Coordinator {
     }
 }
 
-/// How many shards should have the missing keys, if they are like those that have answered.
+/// Estimates how many more shards hold the missing keys.
 fn shards_to_ask(missing: usize, looked: usize, asked: usize) -> usize {
     (missing * asked).div_ceil(looked.max(1)).min(GROWTH * asked)
 }
 
-/// How many keys a shard reports. Its answer is `[next cursor, matching keys, this number]`.
+/// The number of keys that a shard examined. Its reply is `[next cursor, matching keys, examined]`.
 fn looked_at(outcome: &Outcome) -> Option<usize> {
     let Outcome::Done { reply: Reply::Array(parts), .. } = outcome else { return None };
     let [_, _, Reply::Int(looked)] = parts[..] else { return None };
     usize::try_from(looked).ok()
 }
 
-/// The answers in front of the first failure, if there are any. The next call begins with the shard
-/// that failed.
+/// The outcomes before the first failure, or the failure if it comes first. The next call starts at
+/// the failed shard.
 pub(crate) fn as_far_as_answered(mut outcomes: Vec<Outcome>) -> Vec<Outcome> {
     if let Some(failed) = outcomes.iter().position(|outcome| looked_at(outcome).is_none()) {
         outcomes.truncate(failed.max(1));
@@ -75,8 +74,8 @@ pub(crate) fn as_far_as_answered(mut outcomes: Vec<Outcome>) -> Vec<Outcome> {
     outcomes
 }
 
-/// Makes one answer of those of the shards. The next call repeats the shards behind the one that
-/// filled the count.
+/// Combines the shards' replies. Shards after the one that completed the count are scanned again by
+/// the next call.
 pub(crate) fn gather(count: u32, replies: Vec<Reply>) -> Reply {
     let (mut to, mut keys, mut looked) = (Reply::Nil, Vec::new(), 0);
     for reply in replies {

@@ -16,8 +16,8 @@ use proto::ops::{Step, Write};
 use proto::reply::Reply;
 use proto::time::Mono;
 
-/// Makes a request that has not begun return at once where it would wait. Returns whether it is a
-/// blocking command that would have waited.
+/// Clears the timeout of a queued request so that it does not block. Returns whether it is a
+/// blocking command that would have blocked.
 pub(crate) fn clear_timeout(body: &mut Request) -> bool {
     match &mut body.command {
         Command::Blocking(blocking) => blocking.timeout_ms.replace(0) != Some(0),

@@ -28,7 +28,7 @@ use proto::slots::slot_of;
 use proto::stream_id::StreamId;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// How the replies of the parts become one.
+/// How the replies of the parts are merged.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Merge {
     /// In the order of the arguments.
@@ -59,7 +59,7 @@ fn no_pending(key: &Bytes, group: &Bytes) -> Read {
     Read::Stream(StreamRead::Pending { key, group, consumer: None, min_idle_ms: 0, first, last, count: 0 })
 }
 
-/// Words an error of `group_check` as XREADGROUP does.
+/// Converts an error of `group_check` to the text that XREADGROUP returns.
 pub(super) fn as_group_read_error(reply: &mut Reply) {
     if let Reply::Error(text) = reply
         && text.starts_with("NOGROUP")
@@ -105,7 +105,7 @@ pub(super) fn split(across: &Across, routing: &Routing) -> (Gather, Vec<(GroupId
     (gather, operations)
 }
 
-/// The operation for the streams at these places among the arguments.
+/// The operation for the streams at these argument indexes.
 fn operation(across: &Across, places: &[usize]) -> Operation {
     fn pick<T: Clone>(all: &[T], places: &[usize]) -> Vec<T> {
         places.iter().map(|place| all[*place].clone()).collect()

@@ -1,20 +1,21 @@
-//! The streams: each has all strong writes from this node's clients to one group, in one numbered
-//! sequence. With the dedup table it makes each write take effect exactly once.
+//! Write channels. A channel carries all strong writes from this node's clients to one group, in
+//! one numbered sequence. Together with the dedup table it applies each write exactly once.
 //!
-//! There is one stream for each group, not for each connection, so the dedup table needs only one
-//! row for each node (`docs/internals/decisions/0020`). Sending is go-back-N: after a change of leader, a gap
-//! or a silence, the coordinator sends again from there on. The dedup table answers repetitions.
+//! There is one channel per group rather than per connection, so the dedup table needs only one row
+//! per node (`docs/internals/decisions/0020`). Retransmission is go-back-N: after a failover, a gap
+//! or a timeout, the coordinator resends everything from that point. The dedup table replies to
+//! duplicates.
 //!
-//! If a write was never sent, the coordinator takes it back at its deadline. If it was, the client
-//! gets *unknown*. The coordinator then sends its number once more, without the write, so that the
-//! numbers behind it are not held back.
+//! A write that is still unsent at its deadline is withdrawn. If it was sent, the client gets
+//! *unknown*, and the coordinator resends its sequence number without the write so that later
+//! numbers are not blocked.
 //!
-//! A script runs at the leader before it is in the log, so one that takes its leader down would do
-//! the same to the next. The stream withdraws scripts from a leader that got stuck, and those that
-//! have seen `MAX_LEADERS_LOST_PER_SCRIPT` leaders die. It then sends only their numbers.
+//! A script runs at the leader before it is logged, so a script that takes down one leader would
+//! take down the next. The channel withdraws scripts from a leader that got stuck, and scripts that
+//! were held by `MAX_LEADERS_LOST_PER_SCRIPT` failed leaders. It then sends only their numbers.
 //!
-//! Invariants: numbers leave in order, and each names the one before it. An entry that was sent
-//! stays until it and all before it are answered.
+//! Invariants: numbers are sent in order, and each names its predecessor. A sent entry is kept
+//! until it and all earlier entries have a reply.
 
 use crate::marks::{Mark, reached};
 use crate::resources::outbox::Outbox;
@@ -30,14 +31,14 @@ use smallvec::SmallVec;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-/// After so long without an answer the coordinator sends the stream again.
+/// How long to wait for a reply before resending the pending entries.
 const PATIENCE: Duration = Duration::from_millis(300);
-/// After a refusal the coordinator waits for so long before the next attempt.
+/// The delay before retrying after a rejection.
 const BREATH: Duration = Duration::from_millis(10);
-/// A leader that is replaced after it was busy for so long without an answer counts as stuck.
+/// A leader that is replaced after being busy this long without a reply counts as stuck.
 const STUCK: Duration = Duration::from_millis(MAX_BUSY_MS / 2);
 
-/// The name of one part of a client's request (`in_flight`).
+/// Identifies one part of a client's request (`in_flight`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct PartId {
     /// The number of the request in flight.
@@ -49,15 +50,15 @@ pub struct PartId {
 #[derive(Debug)]
 struct Pending {
     number: u64,
-    /// The part that waits for the answer. `None` once it is answered.
+    /// The part that waits for the reply. `None` once it has one.
     waiter: Option<PartId>,
-    /// `Nothing` once it is answered or given up.
+    /// `Nothing` once the entry is completed or abandoned.
     deed: Deed,
     client: Option<ClientNumber>,
     /// The time of the writer's session when the request began.
     session: Timestamp,
     deadline: Mono,
-    /// The nodes to which it was sent. Only a refusal by this node itself removes one.
+    /// The nodes to which it was sent. Only a rejection by the local node removes one.
     handed_to: SmallVec<[NodeId; 2]>,
 }
 
@@ -67,35 +68,35 @@ impl Pending {
     }
 }
 
-/// The stream to one group.
+/// The write channel to one group.
 #[derive(Debug)]
 pub struct Stream {
     group: GroupId,
     next_number: u64,
-    /// The newest number that is answered together with all before it.
+    /// The highest number that has a reply, along with all lower ones.
     acknowledged: u64,
-    /// The number that the first of `pending` names as the one before it. It is `acknowledged`,
-    /// unless the group has forgotten what it had answered, because it lost its majority.
+    /// The predecessor of the first entry of `pending`. It equals `acknowledged`, unless the group
+    /// has lost acknowledged entries through quorum loss.
     before_pending: u64,
     pending: VecDeque<Pending>,
     pending_bytes: usize,
-    /// How many of `pending`, from the front, were sent to the present target.
+    /// How many entries at the front of `pending` were sent to the current target.
     sent: usize,
     target: Option<NodeId>,
     quiet_until: Mono,
     last_word: Mono,
-    /// When the target was first and last reported as busy since its last answer.
+    /// When the target was first and last reported as busy since its last reply.
     busy: Option<(Mono, Mono)>,
     /// For scripts, by number: the leaders that were lost while they held them.
     lost_leaders: BTreeMap<u64, BTreeSet<NodeId>>,
-    /// The scripts that were withdrawn and have no answer yet.
+    /// Withdrawn scripts that have no reply yet.
     withdrawn: BTreeSet<u64>,
     /// Pops whose clients have disconnected, each with the only leader that may get it.
     abandoned: BTreeMap<u64, Option<NodeId>>,
 }
 
 impl Stream {
-    /// An empty stream to a group.
+    /// Creates an empty channel to a group.
     pub fn new(group: GroupId) -> Stream {
         Stream {
             group,
@@ -115,18 +116,18 @@ impl Stream {
         }
     }
 
-    /// Whether nothing waits for an answer.
+    /// Whether no entry is pending.
     pub fn is_empty(&self) -> bool {
         self.pending.is_empty()
     }
 
-    /// Whether something waits to be sent.
+    /// Whether any entry is unsent.
     pub fn has_unsent(&self) -> bool {
         self.sent < self.pending.len()
     }
 
-    /// Adds a write, or a read that stands behind the writes before it. Returns its number. It
-    /// leaves with the next `send`.
+    /// Queues a write, or a read that must follow the earlier writes, for the next `send`. Returns
+    /// its sequence number.
     pub fn add(
         &mut self,
         waiter: PartId,
@@ -139,7 +140,7 @@ impl Stream {
         if self.pending.len() >= MAX_STREAM_WINDOW || self.pending_bytes + bytes > MAX_STREAM_BYTES {
             return Err(Failure::new(
                 ErrorKind::Retry,
-                "this node has too many writes to one shard under way; slow down and try again",
+                "this node has too many writes in flight to the shard; nothing was applied: reduce the write rate or the pipeline depth, and retry",
             ));
         }
         self.pending_bytes += bytes;
@@ -157,7 +158,7 @@ impl Stream {
         Ok(number)
     }
 
-    /// Sends the leader all that it was not sent yet.
+    /// Sends the leader all entries that it has not been sent yet.
     pub fn send(&mut self, leader: Option<NodeId>, incarnation: Incarnation, now: Mono, outbox: &mut Outbox) {
         if !self.abandoned.is_empty() {
             self.withdraw_abandoned(leader);
@@ -205,7 +206,7 @@ impl Stream {
         self.sent = self.pending.len();
     }
 
-    /// The target is about to change. Withdraws the scripts that may have ended the old one.
+    /// Before the target changes, withdraws the scripts that may have taken down the old one.
     fn withdraw_scripts(&mut self) {
         let is_stuck = self.busy.take().is_some_and(|(first, last)| last - first >= STUCK);
         let Some(target) = self.target else { return };
@@ -239,12 +240,12 @@ impl Stream {
         }
     }
 
-    /// Whether this number, which has no answer yet, is that of a withdrawn script.
+    /// Whether this pending number belongs to a withdrawn script.
     pub(crate) fn is_withdrawn(&self, number: u64) -> bool {
         self.withdrawn.contains(&number)
     }
 
-    /// This node is busy. If it is the target, its silence is no reason to send again.
+    /// Postpones retransmission if the busy node is the target.
     pub(crate) fn target_is_busy(&mut self, node: NodeId, now: Mono) {
         if self.target == Some(node) && self.sent > 0 {
             self.last_word = now;
@@ -252,7 +253,7 @@ impl Stream {
         }
     }
 
-    /// The link to this node broke.
+    /// Records a broken link against the scripts that this node holds.
     pub(crate) fn target_is_lost(&mut self, node: NodeId) {
         if self.target == Some(node) {
             for pending in self.pending.iter().filter(|pending| pending.is_script_at(node)) {
@@ -261,23 +262,22 @@ impl Stream {
         }
     }
 
-    /// Sets a later deadline for a write that has no answer.
+    /// Extends the deadline of a pending write.
     pub(crate) fn extend(&mut self, number: u64, deadline: Mono) {
         if let Some(at) = self.at(number).filter(|at| self.pending[*at].waiter.is_some()) {
             self.pending[at].deadline = deadline;
         }
     }
 
-    /// The answer to a number has arrived. Returns the part that waits for it, and moves the stream
-    /// on.
+    /// Handles the reply to a sequence number and advances the window. Returns the waiting part.
     pub fn answered(&mut self, number: u64, now: Mono) -> Option<PartId> {
         (self.last_word, self.busy) = (now, None);
         let at = self.at(number)?;
         let waiter = self.empty(at);
         let pending = &mut self.pending[at];
         pending.deadline = Mono(0);
-        // An answered entry keeps its place until all before it are answered. If it is sent again,
-        // the dedup table answers it.
+        // A completed entry stays until all earlier ones complete. If it is resent, the dedup table
+        // replies to it.
         pending.handed_to.clear();
         pending.client = None;
         pending.handed_to.push(NodeId(0));
@@ -294,13 +294,13 @@ impl Stream {
         waiter
     }
 
-    /// `from` has refused a number. The stream sends it again, later or to another node.
+    /// Handles a rejection by `from`. The entry is resent later, possibly to another node.
     pub fn refused(&mut self, from: NodeId, own: bool, number: u64, why: WhyNotTaken, now: Mono) {
         self.last_word = now;
         let Some(at) = self.at(number) else { return };
         let pending = &mut self.pending[at];
-        // Only a refusal by this node itself is certain. On the way to another node the forward may
-        // have been doubled, and a later copy may be taken.
+        // Only a rejection by the local node is final. A forward to another node may have been
+        // duplicated in transit, and the duplicate may still be accepted.
         let once = pending.handed_to.iter().filter(|node| **node == from).count() == 1;
         if own && once {
             pending.handed_to.retain(|node| *node != from);
@@ -320,8 +320,8 @@ impl Stream {
         };
     }
 
-    /// The deadline of an entry has passed. Takes it back if no node has it; otherwise its number
-    /// is used up. Returns the failure for the client.
+    /// Expires an entry at its deadline. Withdraws it if no node has it; otherwise its number stays
+    /// in use. Returns the error for the client.
     pub fn expire(&mut self, number: u64) -> Option<Failure> {
         let at = self.at(number)?;
         self.pending[at].waiter?;
@@ -333,7 +333,7 @@ impl Stream {
         Some(Failure::unknown())
     }
 
-    /// Whether this number is a read without an answer.
+    /// Whether this number is a pending read.
     pub fn is_read(&self, number: u64) -> bool {
         self.at(number).is_some_and(|at| matches!(self.pending[at].deed, Deed::Read(_)))
     }
@@ -346,8 +346,8 @@ impl Stream {
         })
     }
 
-    /// Takes back a write that no node has, so that it may be tried in another way. Its number is
-    /// used up.
+    /// Withdraws a write that no node has, so that it can be retried at another level. Its number
+    /// is not reused.
     pub fn take_back(&mut self, number: u64) -> Option<Write> {
         let at = self.at(number).filter(|_| self.can_take_back(number))?;
         reached(Mark::WriteTakenBack);
@@ -356,14 +356,14 @@ impl Stream {
         if let Deed::Apply(write) = deed { Some(write) } else { None }
     }
 
-    /// Nobody waits for this entry any more. Removes it if it was never sent. Otherwise its number
-    /// stays, without a write.
+    /// Abandons an entry. Removes it if it was never sent; otherwise keeps its number without the
+    /// write.
     fn give_up(&mut self, at: usize) -> Option<PartId> {
         let waiter = self.empty(at);
         let pending = &mut self.pending[at];
         pending.client = None;
-        // The number no longer needs the session. A leader that finds the session too far ahead of
-        // its clock would refuse the number, and all behind it.
+        // Clear the session. A leader whose clock is too far behind it would reject this number and
+        // block all later ones.
         pending.session = Timestamp::ZERO;
         if at >= self.sent
             && pending.handed_to.is_empty()
@@ -374,7 +374,7 @@ impl Stream {
         waiter
     }
 
-    /// Takes the write out of this place. Returns the part that waited for it.
+    /// Removes the write from an entry. Returns the part that waited for it.
     fn empty(&mut self, at: usize) -> Option<PartId> {
         let pending = &mut self.pending[at];
         let deed = std::mem::replace(&mut pending.deed, Deed::Nothing);
@@ -392,7 +392,7 @@ impl Stream {
     }
 
     fn at(&self, number: u64) -> Option<usize> {
-        // Answers come in order, nearly always.
+        // Replies almost always arrive in order.
         if self.pending.front()?.number == number {
             return Some(0);
         }
@@ -401,19 +401,19 @@ impl Stream {
     }
 }
 
-/// The failure of a script that was withdrawn, unless the log has its result.
+/// The error for a withdrawn script whose result is not in the log.
 pub(crate) fn script_withdrawn() -> Failure {
     Failure::new(
         ErrorKind::Unknown,
-        "the shard's leader failed while it held this script, which may be the cause, so the script was not sent to the next leader; check the logs of the nodes and your data before you run it again",
+        "the shard's leader failed while it held this script, possibly because of it, so the script was not sent to the new leader; it may have been applied: check the node logs and your data before running it again",
     )
 }
 
-/// The failure if no node was sent the write.
+/// The error when a read timed out or no node received a write.
 pub fn no_quorum() -> Failure {
     Failure::new(
         ErrorKind::NoQuorum,
-        "no majority of the shard's replicas could be reached by the deadline; nothing was applied: try again, or see `quartet status`",
+        "no quorum of the shard's replicas was reachable before the deadline; nothing was applied: retry, or check the nodes with `quartet status`",
     )
 }
 
@@ -437,14 +437,14 @@ mod tests {
         let (first, second) = (add(0), add(1));
         assert_eq!(stream.take_back(first), Some(write.clone()));
         assert_eq!(stream.take_back(first), None);
-        assert_eq!(stream.expire(first), None, "nobody waits");
+        assert_eq!(stream.expire(first), None, "the write was withdrawn");
         stream.send(Some(NodeId(1)), Incarnation(1), Mono(1), &mut outbox);
         assert!(!stream.can_take_back(second));
         assert_eq!(stream.take_back(second), None);
     }
 
-    /// The failure that the writer gets at its deadline, after node `leader` was sent its write and
-    /// refused it. This node is 1.
+    /// The error that the writer gets at its deadline, after node `leader` rejected its write. The
+    /// local node is 1.
     fn told_after_a_refusal_by(leader: NodeId) -> ErrorKind {
         let mut outbox = Outbox::new(NodeId(1));
         outbox.set_hops(&[(NodeId(2), NodeId(2))].into());
@@ -456,11 +456,11 @@ mod tests {
         stream.send(Some(leader), Incarnation(1), Mono(1), &mut outbox);
         let why = WhyNotTaken::NotLeader { leader: NodeId(0) };
         stream.refused(leader, leader == NodeId(1), number, why, Mono(2));
-        stream.expire(number).expect("somebody waits").kind
+        stream.expire(number).expect("the write is pending").kind
     }
 
-    /// A leader refuses a session that is too far ahead of its clock. It must not refuse the number
-    /// for ever once nobody waits for it any more.
+    /// A leader rejects a session that is too far ahead of its clock. It must not keep rejecting
+    /// the number after the write is abandoned.
     #[test]
     fn a_number_that_is_only_used_up_comes_with_no_session() {
         let mut outbox = Outbox::new(NodeId(1));
@@ -474,8 +474,8 @@ mod tests {
         assert_eq!(stream.pending[0].session, Timestamp::ZERO);
     }
 
-    /// The simulator found this with seed 56555005408212. A doubled forward was refused, and its
-    /// copy was applied after the writer had received NOQUORUM.
+    /// A duplicated forward can be rejected once and still be applied, so the writer must not
+    /// receive NOQUORUM.
     #[test]
     fn a_refusal_by_another_node_does_not_prove_that_nothing_was_handed_over() {
         assert_eq!(told_after_a_refusal_by(NodeId(2)), ErrorKind::Unknown);

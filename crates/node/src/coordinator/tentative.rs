@@ -1,22 +1,22 @@
-//! The weak writes of this node's clients: to which replica the coordinator hands each of them.
+//! Routes the weak writes of this node's clients to a replica.
 //!
-//! A weak write becomes a tentative write at the replica that takes it, so two replicas must never
-//! take one. The coordinator hands it to this node's own replica if there is one, because nothing
-//! is lost on that way. Otherwise it chooses a replica that it reaches. It tries another only after
-//! a refusal. Each forward has a number of its own, and a replica accepts a number once
-//! (`resources::seen_forwards`), so a refusal is final. If no answer comes, the client gets *unknown*.
+//! A weak write becomes a tentative write at the replica that accepts it, so at most one replica
+//! may accept it. The coordinator prefers the local replica, because that path loses no messages.
+//! Otherwise it picks a reachable replica, and tries another only after a rejection. Each forward
+//! has its own number, and a replica accepts a number only once (`seen_forwards`), so a rejection
+//! is final. If no reply arrives, the client gets *unknown*.
 //!
-//! A replica has a little less time than the client. So if it is too far behind for the session,
-//! its refusal arrives before the deadline, and another rung may still be tried.
+//! The replica's deadline is slightly earlier than the client's. If the replica is too far behind
+//! the session, its rejection therefore arrives in time to try the next ladder step.
 //!
-//! An eventual write may become a *hint*, which this node keeps itself (`tentative::hints`). It
-//! does if this node has no replica of the shard and has reached none for a while, or if the time
-//! is almost over. The node waits first because links return, and a hint is the weakest write: its
-//! assignment loses to any strong write. A write with ACKS above 1 never becomes a hint. Nor does
-//! one that would overtake another of its connection.
+//! An eventual write can become a *hint*, which this node stores itself (`tentative::hints`). That
+//! happens if this node has no replica of the shard, and either has reached none for a while or the
+//! deadline is close. The node waits first because links recover, and a hint is the weakest write:
+//! as an assignment it loses to any strong write. A write with ACKS above 1 never becomes a hint,
+//! nor does one that would overtake another write of its connection.
 //!
-//! Invariants: at most one node has a write at a time. The writes of one group leave for a node in
-//! the order in which the clients sent them.
+//! Invariants: at most one node has a write at a time. The writes of one group are sent to a node
+//! in the order in which the clients sent them.
 
 use crate::coordinator::in_flight::behind;
 use crate::coordinator::reads::next_replica;
@@ -34,17 +34,18 @@ use proto::time::Mono;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// After a refusal the coordinator waits for so long before the next attempt.
+/// The delay before retrying after a rejection.
 const BREATH: Duration = Duration::from_millis(10);
-/// A replica has so much less time than the client, but at most a quarter less.
+/// How much earlier the replica's deadline is than the client's, capped at a quarter of the
+/// remaining time.
 const MARGIN: Duration = Duration::from_millis(60);
-/// A node that has reached no replica of a shard for so long keeps hints for it.
+/// How long all replicas of a shard must be unreachable before this node stores hints for it.
 const HINT_PATIENCE: Duration = Duration::from_millis(250);
 
 /// A weak write of a client.
 #[derive(Debug)]
 pub(crate) struct Asked {
-    /// The part that waits for the answer.
+    /// The part that waits for the reply.
     pub(crate) part: PartId,
     /// The connection of the client.
     pub(crate) connection: ConnectionId,
@@ -54,40 +55,40 @@ pub(crate) struct Asked {
     pub(crate) write: Write,
     /// The session on which it depends. `None` for an eventual write.
     pub(crate) session: Option<Session>,
-    /// The number that the client gave to the write.
+    /// The client's request ID.
     pub(crate) client: Option<ClientNumber>,
-    /// On how many nodes it must be durable before the answer.
+    /// The number of nodes on which it must be durable before the reply.
     pub(crate) acks: u8,
-    /// The end of its rung.
+    /// The end of its ladder step.
     pub(crate) until: Mono,
 }
 
 #[derive(Debug)]
 struct Entry {
     asked: Asked,
-    /// The node that was sent the write and has not refused it.
+    /// The node that was sent the write and has not rejected it.
     holder: Option<NodeId>,
-    /// The node that refused it last.
+    /// The node that rejected it last.
     refused_by: Option<NodeId>,
-    /// Whether a replica has answered that it cannot be as new as the session in time.
+    /// Whether a replica has reported that it cannot catch up with the session in time.
     is_behind: bool,
     send_at: Mono,
 }
 
-/// All weak writes of this node's clients without an answer.
+/// The pending weak writes of this node's clients.
 #[derive(Debug, Default)]
 pub(crate) struct FrontTentative {
     entries: BTreeMap<u64, Entry>,
     unsent: BTreeSet<u64>,
     newest: u64,
-    /// When the coordinator first looked for links.
+    /// The time of the first `send`.
     started: Option<Mono>,
-    /// Since when a node cannot be reached, if it ever could.
+    /// When each node that was once reachable became unreachable.
     down_since: BTreeMap<NodeId, Mono>,
 }
 
 impl FrontTentative {
-    /// Adds a write and returns its number. It leaves with the next `send`.
+    /// Queues a write for the next `send` and returns its number.
     pub(crate) fn ask(&mut self, asked: Asked) -> u64 {
         self.insert(Entry { asked, holder: None, refused_by: None, is_behind: false, send_at: Mono(0) })
     }
@@ -99,24 +100,24 @@ impl FrontTentative {
         self.newest
     }
 
-    /// A node can be reached.
+    /// Records that a node is reachable.
     pub(crate) fn link_up(&mut self, node: NodeId) {
         self.down_since.remove(&node);
     }
 
-    /// A node cannot be reached any more.
+    /// Records that a node is no longer reachable.
     pub(crate) fn link_down(&mut self, node: NodeId, now: Mono) {
         self.down_since.entry(node).or_insert(now);
     }
 
-    /// Since when none of these nodes could be reached. At present none can.
+    /// Since when all of these nodes have been unreachable. None may be reachable now.
     fn cut_off_since(&self, replicas: &[NodeId]) -> Mono {
         let started = self.started.unwrap_or_default();
         let since = |node| self.down_since.get(node).copied().unwrap_or(started);
         replicas.iter().map(since).max().unwrap_or(started)
     }
 
-    /// Hands over the writes that no node has, if one can be reached.
+    /// Sends each write that no node has, if a target is reachable.
     pub(crate) fn send(
         &mut self,
         incarnation: Incarnation,
@@ -150,7 +151,7 @@ impl FrontTentative {
                 waiting.insert(place);
                 continue;
             };
-            let entry = self.entries.get_mut(&id).expect("just seen");
+            let entry = self.entries.get_mut(&id).expect("the entry was just found");
             let asked = &entry.asked;
             entry.holder = Some(target);
             let left = asked.until - now;
@@ -169,8 +170,8 @@ impl FrontTentative {
         self.unsent = still_unsent;
     }
 
-    /// A node did not take a write. The coordinator sends it again under a new number. Returns the
-    /// part that waits, its group and that number. `None` if nobody waits for this answer.
+    /// Handles a rejection by queueing the write under a new number. Returns the waiting part, its
+    /// group and the new number, or `None` if the rejection matches no pending write.
     pub(crate) fn refused(&mut self, from: NodeId, id: u64, now: Mono) -> Option<(PartId, GroupId, u64)> {
         let mut entry = self.take_of(from, id)?;
         reached(Mark::WeakWriteAskedAgain);
@@ -179,8 +180,8 @@ impl FrontTentative {
         Some((part, group, self.insert(entry)))
     }
 
-    /// A replica cannot be as new as the session in time, so it did not take the write. The
-    /// coordinator asks no other at this rung. Returns the same as `refused`.
+    /// Handles a replica's report that it cannot catch up with the session in time. No other
+    /// replica is tried at this ladder step. Returns the same as `refused`.
     pub(crate) fn found_behind(&mut self, from: NodeId, id: u64) -> Option<(PartId, GroupId, u64)> {
         let mut entry = self.take_of(from, id)?;
         reached(Mark::WeakWriteFoundBehind);
@@ -197,7 +198,7 @@ impl FrontTentative {
         Some(entry)
     }
 
-    /// The answer to a write has arrived. Returns the part that waits for it.
+    /// Removes a write whose reply has arrived. Returns the waiting part.
     pub(crate) fn answered(&mut self, id: u64) -> Option<PartId> {
         self.unsent.remove(&id);
         self.entries.remove(&id).map(|entry| entry.asked.part)
@@ -208,7 +209,7 @@ impl FrontTentative {
         self.entries.get(&id).is_some_and(|entry| entry.holder.is_none())
     }
 
-    /// Takes back a write that no node has.
+    /// Withdraws a write that no node has.
     pub(crate) fn take_back(&mut self, id: u64) -> Option<Write> {
         if !self.can_take_back(id) {
             return None;
@@ -217,7 +218,7 @@ impl FrontTentative {
         self.entries.remove(&id).map(|entry| entry.asked.write)
     }
 
-    /// The deadline of a write has passed. Returns the failure for the client.
+    /// Expires a write at its deadline. Returns the error for the client.
     pub(crate) fn expire(&mut self, id: u64) -> Failure {
         self.unsent.remove(&id);
         match self.entries.remove(&id) {
@@ -228,28 +229,28 @@ impl FrontTentative {
     }
 }
 
-/// The failure if no replica took the write.
+/// The error when no replica accepted the write.
 fn no_replica() -> Failure {
     Failure::new(
         ErrorKind::NoQuorum,
-        "no replica of the shard could be reached, or none took the write by the deadline; nothing was applied: try again, or see `quartet status`",
+        "no replica of the shard was reachable or accepted the write before the deadline; nothing was applied: retry, or check the nodes with `quartet status`",
     )
 }
 
-/// The failure if a replica may have taken the write.
+/// The error when a replica may have accepted the write.
 fn taken_unanswered() -> Failure {
     Failure::new(
         ErrorKind::Unknown,
-        "the deadline passed after a replica was given the write; it may have been taken, on fewer nodes than ACKS asked for or on none: read before you repeat it, or number your writes (WITH … ID)",
+        "the deadline passed after the write was sent to a replica; it may have been accepted, possibly on fewer nodes than ACKS requires: read the key before retrying, or use a request ID (WITH … ID) to make retries safe",
     )
 }
 
-/// The failure of a write that others of its connection have overtaken. It cannot be tried again in
-/// its place.
+/// The error for a write that cannot be retried in order, because later writes of its connection
+/// were already sent.
 pub(crate) fn overtaken() -> Failure {
     Failure::new(
         ErrorKind::Retry,
-        "the replica has too many tentative writes under way, and later ones of this connection are behind this one; nothing of it was applied: slow down and try again",
+        "the replica has too many tentative writes in progress, and a retry would reorder this write with later ones on the connection; nothing was applied: reduce the write rate and retry",
     )
 }
 
@@ -323,13 +324,13 @@ mod tests {
         let mut own = outbox(1, &[2]);
         let id = tentative.ask(asked());
         tentative.send(INCARNATION, Mono(1), &routing, &mut own);
-        assert!(own.next_loopback().is_some(), "our own replica is asked first");
-        assert_eq!(tentative.refused(NodeId(2), id, Mono(2)), None, "who has not got it cannot refuse it");
-        let (_, _, again) = tentative.refused(NodeId(1), id, Mono(2)).expect("somebody waits");
+        assert!(own.next_loopback().is_some(), "the local replica is tried first");
+        assert_eq!(tentative.refused(NodeId(2), id, Mono(2)), None, "only the holder can reject it");
+        let (_, _, again) = tentative.refused(NodeId(1), id, Mono(2)).expect("the write is pending");
         assert!(again != id && tentative.can_take_back(again));
-        assert_eq!(tentative.refused(NodeId(1), id, Mono(2)), None, "a second copy of the refusal");
+        assert_eq!(tentative.refused(NodeId(1), id, Mono(2)), None, "a duplicate rejection");
         tentative.send(INCARNATION, Mono(3), &routing, &mut own);
-        assert!(tentative.can_take_back(again), "not at once");
+        assert!(tentative.can_take_back(again), "the retry is delayed");
         tentative.send(INCARNATION, Mono(20_000_000), &routing, &mut own);
         assert_eq!(tentative.entries[&again].holder, Some(NodeId(2)));
         assert_eq!(tentative.answered(id), None);
@@ -342,7 +343,7 @@ mod tests {
         let mut own = outbox(1, &[2]);
         let id = tentative.ask(asked());
         tentative.send(INCARNATION, Mono(1), &routing, &mut own);
-        let (_, _, id) = tentative.found_behind(NodeId(1), id).expect("somebody waits");
+        let (_, _, id) = tentative.found_behind(NodeId(1), id).expect("the write is pending");
         tentative.send(INCARNATION, Mono(999_999_999), &routing, &mut own);
         assert!(tentative.can_take_back(id));
         assert_eq!(tentative.expire(id).kind, ErrorKind::Behind);

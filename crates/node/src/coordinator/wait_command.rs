@@ -1,20 +1,22 @@
-//! WAIT: on how many nodes all writes of a connection are, besides the node that took each write.
+//! WAIT: counts the nodes that hold all writes of a connection, not counting the node that accepted
+//! each write.
 //!
-//! A committed write is on the disks of a majority of its shard's replicas, so the coordinator need
-//! not ask for that many. It asks if the client wants more, or if a write is not committed. Each
-//! replica of these shards gets a causal read of nothing, in a session with just the writes of this
-//! connection there. It answers once it has all of them on its disk (`docs/internals/protocol.md`,
-//! *Sessions*, rule 3; a replica applies nothing that is not durable).
+//! A committed write is on the disks of a quorum of its shard's replicas, so up to that count no
+//! query is needed. The coordinator queries the replicas if the client requests more, or if a write
+//! is not committed. Each replica of the affected shards gets an empty causal read, in a session
+//! that contains only this connection's writes to that shard. It replies once all of them are on
+//! its disk (`docs/internals/protocol.md`, *Sessions*, rule 3; a replica applies only durable
+//! entries).
 //!
-//! The origin of a tentative write counts as a replica like the others. So a session that moved
-//! from node to node counts like one that stayed.
+//! The origin of a tentative write counts like any other replica, so a session that moved between
+//! nodes gets the same count as one that did not.
 //!
-//! If the writes went to several shards, the shard whose writes are on the fewest nodes counts. A
-//! session from elsewhere does not show its shards, and a connection that has written to very many
-//! shards forgets them. For such writes only a majority is certain once they are resolved, and
-//! nothing before. Writes with an unknown outcome do not count, because no node can find them.
+//! With writes to several shards, the lowest count is returned. A resumed session does not name its
+//! shards, and a connection that has written to very many shards stops tracking them. For such
+//! writes only a quorum is guaranteed once they are resolved, and nothing before that. Writes with
+//! an unknown outcome are ignored, because no node can identify them.
 //!
-//! Invariant: the answer is never higher than what is certain.
+//! Invariant: the reply never exceeds the guaranteed count.
 
 use crate::coordinator::streams::PartId;
 use crate::coordinator::{Answer, Coordinator, plain};
@@ -32,11 +34,11 @@ use proto::tentative::{Dot, Dots};
 use proto::time::Mono;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The writes of a connection that were answered.
+/// The acknowledged writes of a connection.
 #[derive(Debug, Default)]
 pub(crate) struct Written {
-    /// For each shard, the newest committed time, and for each origin the newest dot that was
-    /// unresolved when it was answered.
+    /// For each shard, the newest commit timestamp and, per origin, the newest dot that was
+    /// unresolved when it was acknowledged.
     shards: BTreeMap<GroupId, Session>,
     /// The dots of writes whose shards are not known. `None` if there never were such writes.
     unplaced: Option<Dots>,
@@ -48,12 +50,12 @@ impl Written {
         self.shards.is_empty() && self.unplaced.is_none()
     }
 
-    /// A write was committed at this time.
+    /// Records a write that was committed at `at`.
     pub(crate) fn decided(&mut self, group: GroupId, at: Timestamp) {
         self.at(group).see(at);
     }
 
-    /// A write was taken as the tentative write `dot`.
+    /// Records a write that was accepted as the tentative write `dot`.
     pub(crate) fn tentative(&mut self, group: GroupId, dot: Dot) {
         self.at(group).dots.add(dot);
     }
@@ -66,13 +68,13 @@ impl Written {
         self.shards.entry(group).or_default()
     }
 
-    /// The connection continues this session.
+    /// Records that the connection resumes this session.
     pub(crate) fn resumed(&mut self, session: &Session) {
         self.unplaced.get_or_insert_default().join(&session.dots);
     }
 }
 
-/// The writes to one shard, and the replicas that are asked about them.
+/// The writes to one shard, and the replicas queried about them.
 #[derive(Debug)]
 struct Asked {
     group: GroupId,
@@ -83,13 +85,13 @@ struct Asked {
 #[derive(Debug)]
 struct Asking {
     node: NodeId,
-    /// The number of the read that asks it.
+    /// The number of the read that queries it.
     read: u64,
     holds: bool,
 }
 
 impl Asked {
-    /// On how many nodes of the shard all these writes certainly are.
+    /// The number of replicas guaranteed to hold all these writes.
     fn certain(&self, watermarks: &Folds) -> usize {
         let known = if watermarks.cover(&self.session.dots) { majority(self.replicas.len()) } else { 1 };
         self.replicas.iter().filter(|asking| asking.holds).count().max(known)
@@ -109,12 +111,12 @@ pub(crate) struct Wait {
     until: Mono,
     shards: Vec<Asked>,
     unplaced: Option<Dots>,
-    /// The majority of the shard with the fewest replicas.
+    /// The quorum size of the shard with the fewest replicas.
     majority: usize,
 }
 
 impl Wait {
-    /// On how many nodes, besides the one that took it, each write certainly is.
+    /// The number of nodes guaranteed to hold each write, besides the one that accepted it.
     fn certain(&self, watermarks: &Folds) -> usize {
         let of_shards = self.shards.iter().map(|asked| asked.certain(watermarks)).min();
         let of_others =
@@ -123,7 +125,7 @@ impl Wait {
     }
 }
 
-/// All WAITs that are under way.
+/// All WAITs in progress.
 #[derive(Debug, Default)]
 pub(crate) struct Waits {
     waits: BTreeMap<u64, Wait>,
@@ -136,19 +138,19 @@ impl Waits {
         self.waits.contains_key(&id)
     }
 
-    /// How many there are.
+    /// The number of WAITs in progress.
     pub(crate) fn count(&self) -> usize {
         self.waits.len()
     }
 
-    /// When the next WAIT ends, whatever is certain then.
+    /// The earliest timeout of a WAIT.
     pub(crate) fn next_deadline(&self) -> Option<Mono> {
         self.deadlines.first().map(|(deadline, _)| *deadline)
     }
 }
 
 impl Coordinator {
-    /// Begins a WAIT. Nothing else of its connection is in flight.
+    /// Starts a WAIT. No other request of its connection is in flight.
     pub(crate) fn begin_wait(
         &mut self,
         id: ConnectionId,
@@ -199,7 +201,7 @@ impl Coordinator {
         self.waits.waits.insert(number, wait);
     }
 
-    /// A replica has answered. If it did not fail, it has the writes about which it was asked.
+    /// Handles a replica's reply. Success means that it holds the queried writes.
     pub(crate) fn copy_told(&mut self, part: PartId, outcome: &Outcome) {
         let Some(wait) = self.waits.waits.get_mut(&part.flight) else { return };
         let mut replicas = wait.shards.iter_mut().flat_map(|asked| &mut asked.replicas);
@@ -209,7 +211,7 @@ impl Coordinator {
         }
     }
 
-    /// A new watermark has arrived. Some of the writes may be resolved.
+    /// Recounts all WAITs after a new watermark, which may have resolved some writes.
     pub(crate) fn count_copies(&mut self) {
         let all: Vec<u64> = self.waits.waits.keys().copied().collect();
         all.into_iter().for_each(|id| self.count_copies_of(id));
@@ -223,7 +225,7 @@ impl Coordinator {
         }
     }
 
-    /// Answers every WAIT whose time is over with what is certain now.
+    /// Completes every WAIT that has timed out.
     pub(crate) fn look_at_waits(&mut self, now: Mono) {
         while let Some((until, id)) = self.waits.deadlines.first().copied() {
             if now < until {
@@ -233,7 +235,7 @@ impl Coordinator {
         }
     }
 
-    /// Answers a WAIT with what is certain now.
+    /// Completes a WAIT with the currently guaranteed count.
     pub(super) fn expire_wait(&mut self, id: u64) {
         let certain = self.waits.waits.get(&id).map_or(0, |wait| wait.certain(&self.watermarks));
         self.answer_wait(id, certain);

@@ -1,15 +1,15 @@
-//! Requests that have not begun: each waits for others of its connection, and for its session.
+//! Queued requests: each waits for earlier requests of its connection and for its session.
 //!
-//! A strong write begins only when every tentative write on which its session depends is resolved,
-//! because the log must put it behind all of them (`docs/internals/protocol.md`, *Sessions*, rule 1). Until
-//! watermarks cover the session's dots it waits here, with everything behind it in its connection.
-//! If its rung ends before that, it goes on at the next one. A request also waits if its session
-//! could get more dots than a token has room for.
+//! A strong write starts only when every tentative write that its session depends on is resolved,
+//! because the log must order it after them (`docs/internals/protocol.md`, *Sessions*, rule 1). It
+//! waits here, with all later requests of its connection, until watermarks cover the session's
+//! dots. If its ladder step ends first, it moves to the next step. A request also waits if its
+//! session could get more dots than fit in a token.
 //!
-//! Some requests consist of several (`blocking`, `across`). Each of these parts waits for its
-//! session in the same way: what one part has seen binds the next.
+//! Some requests consist of several sub-requests (`blocking`, `transactions::optimistic`). Each
+//! waits for its session in the same way, so it depends on what the previous one observed.
 //!
-//! Invariant: the coordinator looks only at the first waiting request of a connection.
+//! Invariant: the coordinator examines only the first queued request of a connection.
 
 use crate::coordinator::transactions::optimistic::needs_copies;
 use crate::coordinator::connections::{Connection, Nature, Planned, Waiting};
@@ -32,29 +32,29 @@ use proto::session::{Session, TokenKey};
 use proto::tentative::{Dots, Watermark};
 use proto::time::Mono;
 
-/// Whether the session of a request lets it begin.
+/// Whether a request's session allows it to start.
 enum Readiness {
     /// The request begins in this session.
     Ready(Session),
-    /// The request waits until a watermark arrives, or at most until this moment.
+    /// The request waits for a watermark, at most until this time.
     Waits(Mono),
     /// The request ends with this failure.
     Refused(Failure),
 }
 
-/// A request that is a part of another one, which has begun.
+/// A sub-request of a request that has started.
 #[derive(Debug)]
 pub(crate) struct RequestPart {
     pub(crate) connection: ConnectionId,
     pub(crate) request: RequestId,
     pub(crate) body: Request,
-    /// The session of the other one. It counts if that is not the connection's.
+    /// The parent's session. Used unless the request runs in the connection's session.
     pub(crate) session: Session,
     pub(crate) until: Mono,
 }
 
 impl Coordinator {
-    /// Begins a part of a request, or keeps it until its session has no dots.
+    /// Starts a sub-request, or holds it until its session has no dots.
     pub(super) fn start_part(&mut self, mut part: RequestPart, now: Mono, routing: &Routing) {
         let planned = planned(self.me.node(), self.seed, &part.body, routing);
         let mut planned = match planned {
@@ -87,7 +87,7 @@ impl Coordinator {
         self.answered(Answer::at_once(part.connection, part.request, Outcome::Failed(failure)));
     }
 
-    /// Looks again at the parts that wait for their sessions.
+    /// Retries the sub-requests that wait for their sessions.
     fn look_at_parts(&mut self, now: Mono, routing: &Routing) {
         for part in std::mem::take(&mut self.parts_waiting) {
             let (connection, request) = (part.connection, part.request);
@@ -97,7 +97,7 @@ impl Coordinator {
         }
     }
 
-    /// A new watermark has arrived. Requests that waited for it go on.
+    /// Handles a new watermark and resumes the requests that waited for it.
     pub fn folded(&mut self, watermark: Watermark, now: Mono, routing: &Routing) {
         if !self.watermarks.learn(watermark) {
             return;
@@ -114,13 +114,13 @@ impl Coordinator {
         }
     }
 
-    /// Whether a request is under way behind which nothing of its connection begins.
+    /// Whether a request in progress blocks all later requests of this connection.
     fn is_held(&self, id: ConnectionId) -> bool {
         let is_transacting = self.two_phase.have(id) && !self.planted.is(Planted::PipelineOvertakes);
         self.blocked.has(id) || is_transacting || self.crossings.have(id)
     }
 
-    /// The time of a connection's session, if a read of this group has nothing to wait for there.
+    /// The session time of a connection, if a read of this group can start without waiting.
     pub(crate) fn time_if_free(&self, id: ConnectionId, group: GroupId) -> Option<Timestamp> {
         match self.connections.get(&id) {
             _ if self.is_held(id) => None,
@@ -131,7 +131,7 @@ impl Coordinator {
         }
     }
 
-    /// Begins the requests of a connection that may begin.
+    /// Starts the queued requests of a connection that are ready.
     pub(crate) fn advance(&mut self, id: ConnectionId, now: Mono, routing: &Routing) {
         loop {
             if self.is_held(id) {
@@ -210,7 +210,7 @@ impl Coordinator {
                 }
                 Readiness::Ready(session) => {
                     let session = planned.unfolded.take().unwrap_or(session);
-                    let waited = connection.waiting.pop_front().expect("just seen");
+                    let waited = connection.waiting.pop_front().expect("the queue is not empty");
                     self.stop_waking(id);
                     self.start(id, waited, planned, session, now, routing);
                 }
@@ -224,7 +224,7 @@ impl Coordinator {
         }
     }
 
-    /// The first waiting request of a connection ends before it has begun.
+    /// Fails the first queued request of a connection without starting it.
     fn refuse_first(&mut self, id: ConnectionId, failure: Failure) {
         self.stop_waking(id);
         let Some(connection) = self.connections.get_mut(&id) else { return };
@@ -234,7 +234,7 @@ impl Coordinator {
         }
     }
 
-    /// Looks at waiting requests whose rung or deadline is over.
+    /// Checks the queued requests whose ladder step or deadline has expired.
     pub(crate) fn look_at_waiting(&mut self, now: Mono, routing: &Routing) {
         self.look_at_parts(now, routing);
         let is_late = |connection: &Connection| {
@@ -252,8 +252,9 @@ impl Coordinator {
     }
 }
 
-/// Replaces dots in the session of the first waiting request, where watermarks cover them. Returns
-/// whether the request may begin at its present rung, or at the next if that one is over.
+/// Replaces the dots that watermarks cover in the session of the first queued request. Returns
+/// whether the request may start at its current ladder step, or at the next one if that has
+/// expired.
 fn readiness(
     connection: &mut Connection,
     planned: &mut Planned,
@@ -309,7 +310,7 @@ fn session_of(
     Ok(session)
 }
 
-/// The reason for which a request of this nature and level may not begin in this session.
+/// Why a request of this class and level cannot start in this session, if it cannot.
 fn hindrance(session: &Session, nature: Nature, level: Level) -> Option<Failure> {
     if session.dots.is_empty() {
         return None;
@@ -322,10 +323,10 @@ fn hindrance(session: &Session, nature: Nature, level: Level) -> Option<Failure>
     (is_write && !level.is_weak()).then(undecided)
 }
 
-/// The failure of a strong write whose session still has dots at the deadline.
+/// The error for a strong write whose session still has dots at the deadline.
 fn undecided() -> Failure {
     Failure::new(
         ErrorKind::NoQuorum,
-        "this session depends on tentative writes that were not decided by the deadline; nothing was applied: try again when the links are whole, or write in a new session",
+        "this session depends on tentative writes that were not resolved before the deadline; nothing was applied: retry when the nodes are reachable again, or write in a new session",
     )
 }

@@ -1,11 +1,11 @@
 //! Applies a committed write to a shard's state.
 //!
-//! It has no error and no clock: every replica applies the same entries at the same timestamps, and
-//! must come to the same state and the same reply. A refusal is a reply like any other and changes
-//! nothing. Relative expiries count from the entry's commit timestamp.
+//! Applying cannot fail and reads no clock: every replica applies the same entries at the same
+//! timestamps, and must reach the same state and the same reply. A command error is an ordinary
+//! reply and changes nothing. Relative expiries count from the entry's commit timestamp.
 //!
-//! Not here: the memory limit (the leader weighs writes before it proposes them, see `growth`), and
-//! the dedup table (`dedup`).
+//! The leader enforces the memory limit before it proposes a write (`growth`). `dedup` filters
+//! duplicates.
 
 use crate::state_machine::types::{
     bitmaps, hashes, keys, lists, selections, sets, sorted_sets, streams, strings,
@@ -51,8 +51,8 @@ pub fn apply(state: &mut ShardState, ts: Timestamp, write: &Write) -> Applied {
     Applied { reply, version }
 }
 
-/// Key and value of a SET without options. Most writes are one, and its result is known without a
-/// look at the key.
+/// The key and value of a SET without options. This is the most common write, and its result does
+/// not depend on the old value.
 pub(crate) fn plain_set(write: &Write) -> Option<(&Bytes, &Bytes)> {
     match write {
         Write::String(StringWrite::Set {
@@ -67,7 +67,7 @@ pub(crate) fn plain_set(write: &Write) -> Option<(&Bytes, &Bytes)> {
     }
 }
 
-/// Whether a write may need more memory than it frees. Leaders and origins refuse such writes at
+/// Whether a write may need more memory than it frees. Leaders and origins reject such writes at
 /// the memory limit and on a nearly full disk.
 pub fn grows(write: &Write) -> bool {
     match write {

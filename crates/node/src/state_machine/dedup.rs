@@ -1,16 +1,18 @@
 //! The dedup table: which writes have been applied, and their replies.
 //!
-//! It has two parts. Both are replicated state, so every replica decides alike, and they travel
-//! with snapshots:
-//! * **coordinators**: for each node that forwards writes, the number up to which its stream is
-//!   applied, and the replies that it has not acknowledged. This is the client table of Viewstamped
-//!   Replication, with the watermark of RIFL;
-//! * **clients**: for each client that numbers its own writes, its newest replies, so that it can
-//!   repeat a write through any node.
+//! It has two parts. Both are replicated state and are included in snapshots:
+//! * **coordinators**: for each node that forwards writes, the sequence number up to which its
+//!   write channel is applied, and the replies that it has not acknowledged. This is the client
+//!   table of Viewstamped Replication, with the watermark of RIFL;
+//! * **clients**: for each client that sends request IDs, its newest replies, so that it can retry
+//!   a write through any node.
 //!
-//! Invariant: a number is applied at most once. A repetition whose reply is gone is refused, and
-//! never applied again. For clients this holds until the client itself has been silent for
+//! Invariant: a number is applied at most once. A duplicate whose reply has been dropped is
+//! rejected, never applied again. For a client this holds until it has been idle for
 //! `NUMBERED_CLIENT_KEPT_MS`.
+//!
+//! State digests cover the stored replies, including their error texts. Changing such a text would
+//! make replicas of different releases diverge.
 
 use bytes::Bytes;
 use proto::error::{ErrorKind, Failure};
@@ -25,17 +27,17 @@ use proto::outcome::Outcome;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-/// The place of an entry in its stream.
+/// The position of an entry relative to its write channel.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Place {
-    /// It is the next of its stream, to be applied.
+    /// It is the next entry of its channel, and must be applied.
     Next,
     /// It was applied before. The outcome is here if the table still has it.
     Repeat(Option<Outcome>),
-    /// An entry before it is missing. The stream is applied up to this number, and the coordinator
-    /// sends again from there.
+    /// An earlier entry is missing. The channel is applied up to this number, and the coordinator
+    /// resends from there.
     Gap(u64),
-    /// It comes from an earlier start of its coordinator, and no client waits for it.
+    /// It comes from an earlier incarnation of its coordinator, and no client waits for it.
     Stale,
 }
 
@@ -74,7 +76,7 @@ fn weight(outcome: &Outcome) -> usize {
 }
 
 impl DedupTable {
-    /// Finds the place of a forwarded write.
+    /// Classifies a forwarded write by its position.
     pub fn place(&self, position: &StreamPosition) -> Place {
         let coordinator = match self.coordinators.get(&position.coordinator) {
             Some(_) if self.is_stale(position.coordinator, position.incarnation) => return Place::Stale,
@@ -89,7 +91,7 @@ impl DedupTable {
         if position.previous == coordinator.mark { Place::Next } else { Place::Gap(coordinator.mark) }
     }
 
-    /// Takes over the clients of another shard's table. What both know of a client is joined.
+    /// Merges in the clients of another shard's table.
     pub fn join_clients(&mut self, other: &DedupTable) {
         for (client, known) in &other.clients {
             let kept_from = self.clients.get(client).map_or(0, |row| row.kept_from).max(known.kept_from);
@@ -104,12 +106,13 @@ impl DedupTable {
         }
     }
 
-    /// Whether something of a newer start of the coordinator is applied.
+    /// Whether a write of a newer incarnation of the coordinator has been applied.
     pub fn is_stale(&self, coordinator: CoordinatorId, incarnation: Incarnation) -> bool {
         self.coordinators.get(&coordinator).is_some_and(|row| row.incarnation > incarnation)
     }
 
-    /// The number up to which a coordinator's stream is applied; 0 if nothing of this start is.
+    /// The number up to which a coordinator's write channel is applied; 0 if nothing of this
+    /// incarnation is.
     pub fn mark(&self, coordinator: CoordinatorId, incarnation: Incarnation) -> u64 {
         self.coordinators
             .get(&coordinator)
@@ -117,7 +120,7 @@ impl DedupTable {
             .map_or(0, |row| row.mark)
     }
 
-    /// The planted bug: nothing is known of a coordinator any more.
+    /// The planted bug: drops a coordinator's row.
     pub(super) fn forget_coordinator(&mut self, coordinator: CoordinatorId) {
         self.coordinators.remove(&coordinator);
     }
@@ -138,8 +141,8 @@ impl DedupTable {
         }
     }
 
-    /// Records that a read stood at `position`. The table does not keep the reply: it may be long,
-    /// and the reader can ask again.
+    /// Records a read at `position`. The reply is not stored: it can be large, and the client can
+    /// retry.
     pub fn read(&mut self, position: &StreamPosition) {
         self.passed(position);
     }
@@ -159,7 +162,7 @@ impl DedupTable {
         coordinator
     }
 
-    /// The outcome of a client's numbered write, or why it is refused. `None` if it is to be
+    /// The stored outcome of an idempotent write, or the reason to reject it. `None` if it must be
     /// applied now.
     pub fn repeated(&self, client: &ClientNumber) -> Option<Outcome> {
         let row = self.clients.get(&client.client);
@@ -182,7 +185,7 @@ impl DedupTable {
         })
     }
 
-    /// Records the outcome of a client's numbered write at commit timestamp `at`.
+    /// Records the outcome of an idempotent write at commit timestamp `at`.
     pub fn remember(&mut self, client: ClientNumber, outcome: Outcome, at: Timestamp) {
         let row = self.clients.entry(client.client.clone()).or_default();
         self.by_age.remove(&(row.last, client.client.clone()));
@@ -201,8 +204,7 @@ impl DedupTable {
         }
     }
 
-    /// This much of the time up to the present entry has not really passed. So every client counts
-    /// as silent for that much less.
+    /// Compensates for a forward clock step of `by_ms`, which must not count as client idle time.
     pub fn keep_longer(&mut self, by_ms: u64) {
         for row in self.clients.values_mut() {
             row.last = Timestamp::from_wall_ms(row.last.wall_ms().saturating_add(by_ms));
@@ -210,7 +212,7 @@ impl DedupTable {
         self.by_age = self.clients.iter().map(|(client, row)| (row.last, client.clone())).collect();
     }
 
-    /// Forgets the clients that have been silent for too long at commit timestamp `now`.
+    /// Drops the clients that have been idle for too long at commit timestamp `now`.
     pub fn age(&mut self, now: Timestamp) {
         while let Some((last, client)) = self.by_age.first() {
             if last.wall_ms() + NUMBERED_CLIENT_KEPT_MS > now.wall_ms() {

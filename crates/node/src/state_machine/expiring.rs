@@ -1,7 +1,6 @@
-//! What the passing of time does to a shard: before an entry is applied, the keys and fields expire
-//! that are due at its timestamp.
+//! Expires the keys and fields that are due at an entry's timestamp, before the entry is applied.
 //!
-//! Not here: the commands that set an expiry (`types::expiry`, `types::field_expiry`).
+//! The commands that set an expiry are in `types::expiry` and `types::field_expiry`.
 
 use super::{ShardMachine, arbitration, written_by};
 use crate::marks::{Mark, reached};
@@ -11,18 +10,18 @@ use proto::limits::MAX_FIELDS_EXPIRED_AT_ONCE;
 use proto::log_entry::LogEntry;
 use storage::state::Expired;
 
-/// While overdue items are left, every entry removes this many. No entry gives an expiry to more
-/// than one key, so overdue items do not pile up. The number is part of the meaning of entries:
-/// with another one the same log would make other states.
+/// The number of items that every entry removes while overdue items remain. No entry sets an expiry
+/// on more than one key, so overdue items do not accumulate. This number is part of the log's
+/// semantics: with another value, the same log would produce other states.
 const REMOVED_MEANWHILE: usize = 2;
 
 impl ShardMachine {
-    /// Moves the time on to an entry's timestamp. From now on every expired key is absent.
+    /// Advances the time to an entry's timestamp. From then on every expired key is absent.
     pub(super) fn expire(&mut self, at: Timestamp, entry: Option<&LogEntry>) {
         let before_ms = self.state.last().wall_ms();
         self.expire_keys(at, entry);
         if let Some(due_ms) = self.state.next_field_expiry_ms().filter(|due_ms| *due_ms <= at.wall_ms()) {
-            // What an earlier entry has left goes with entries of its own, between those of
+            // The backlog of earlier entries is removed by dedicated entries, between those of
             // clients.
             let is_left = due_ms <= before_ms && !matches!(entry, Some(LogEntry::Expire { .. }));
             self.expire_fields(if is_left { REMOVED_MEANWHILE } else { MAX_FIELDS_EXPIRED_AT_ONCE });
@@ -56,7 +55,7 @@ impl ShardMachine {
         expired.extend(self.state.sweep(match entry {
             Some(LogEntry::Expire { most, .. }) if are_left => REMOVED_MEANWHILE.max(*most as usize),
             Some(LogEntry::Expire { most, .. }) => *most as usize,
-            // After a step forward very many keys may expire together.
+            // After a forward clock step, very many keys can expire together.
             Some(LogEntry::Stepped { .. }) => REMOVED_MEANWHILE,
             _ if are_left => REMOVED_MEANWHILE,
             _ => usize::MAX,

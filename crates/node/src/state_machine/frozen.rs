@@ -1,6 +1,6 @@
-//! The state of a group as bytes: frozen copies for snapshots, and how one becomes the state again.
+//! Freezes a group's state for a snapshot, and restores it from one.
 //!
-//! Not here: the files (`storage::snapshot`), and how they travel (`group::snapshot_transfer`).
+//! `storage::snapshot` handles the files, and `group::snapshot_transfer` sends them.
 
 use super::StateMachine;
 use super::arbitration::Arbitration;
@@ -18,9 +18,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use storage::state::{ShardState, SlotState};
 
-/// Everything of a shard that is not in slots, as it travels in snapshots. The list of origins
-/// follows it, and then transactions over several shards, if there are any. Tables of earlier
-/// versions end without them.
+/// The snapshot encoding of a shard's state outside its slots. It is followed by the list of
+/// origins, and then by the cross-shard transactions, if any. Tables of earlier versions end before
+/// those.
 #[derive(Deserialize)]
 struct ShardTables {
     last: Timestamp,
@@ -40,14 +40,14 @@ struct ShardTablesSeen<'a> {
 }
 
 impl Frozen {
-    /// A hash of the data, with all that belongs to it. It stays the same while nothing is written.
+    /// A hash of the data and its tables. It does not change while nothing is written.
     pub fn digest(&self) -> u128 {
         let mut hash = xxhash_rust::xxh3::Xxh3::new();
         for (slot, state) in &self.slots {
             hash.update(&slot.0.to_le_bytes());
             hash.update(&state.digest().to_le_bytes());
         }
-        // The time goes on without writes.
+        // Skip the timestamp, which advances without writes.
         let tables = postcard::take_from_bytes::<Timestamp>(&self.tables);
         hash.update(tables.map_or(&self.tables[..], |(_, rest)| rest));
         hash.digest128()
@@ -62,12 +62,12 @@ impl Frozen {
 /// A frozen copy of a state machine. It is cheap to take, and later entries do not change it.
 #[derive(Clone, Debug, Default)]
 pub struct Frozen {
-    /// The slots of a shard with their content; none for the directory.
+    /// The slots of a shard with their content; none for the metadata group.
     pub slots: Vec<(Slot, Arc<SlotState>)>,
     /// Everything else, encoded.
     pub tables: Bytes,
-    /// The rebuilt replicas, encoded once more. The offer of a snapshot names them before the
-    /// tables travel.
+    /// The rebuilt replicas, encoded separately. A snapshot offer names them before the tables are
+    /// sent.
     pub rebuilds: Bytes,
 }
 
@@ -113,7 +113,7 @@ impl StateMachine {
     }
 
     /// Replaces the whole state by that of a snapshot. `slots` must be all slots of the shard, or
-    /// none for the directory. Returns `false` if the tables cannot be decoded.
+    /// none for the metadata group. Returns `false` if the tables cannot be decoded.
     pub fn restore(&mut self, slots: BTreeMap<Slot, Arc<SlotState>>, tables: &[u8]) -> bool {
         match self {
             StateMachine::Shard(shard) => {
@@ -161,9 +161,9 @@ impl StateMachine {
         }
     }
 
-    /// Takes over what a shard of another cluster has of these slots: the data with versions and
-    /// expiries, clients' numbers, and the conflict log. Streams, replicas and origins of that
-    /// cluster are left out. For a cluster that begins with a backup.
+    /// Imports this shard's slots from a shard of another cluster, to restore a backup: the data
+    /// with versions and expiries, the request IDs and the conflict log. That cluster's write
+    /// channels, replicas and origins are omitted.
     pub fn take_over(&mut self, other: &StateMachine) {
         let (StateMachine::Shard(shard), StateMachine::Shard(other)) = (self, other) else { return };
         let own = shard.first..Slot(shard.first.0 + shard.count);
@@ -176,8 +176,8 @@ impl StateMachine {
         shard.arbitration.take_over(&other.arbitration, &own);
     }
 
-    /// A hash of the whole replicated state. It costs a pass over the tables and a look at each
-    /// slot, too much for every entry.
+    /// A hash of the whole replicated state. It visits the tables and every slot, which is too
+    /// expensive to do for every entry.
     pub fn digest(&self) -> u128 {
         let mut hash = xxhash_rust::xxh3::Xxh3::new();
         hash.update(&self.tables());

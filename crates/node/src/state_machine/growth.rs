@@ -1,11 +1,10 @@
-//! How much a write may grow the data, estimated before it is applied.
+//! Estimates how much a write can grow the data, before it is applied.
 //!
-//! Most writes add about as much as they carry. Some add what is stored already (COPY,
-//! SUNIONSTORE), or what they only name (SETRANGE far behind the end). For these the leader looks
-//! at the state.
+//! Most writes add about as much as they carry. Some duplicate stored data (COPY, SUNIONSTORE) or
+//! allocate by an argument (SETRANGE far past the end). For these the leader inspects the state.
 //!
-//! The estimate is an upper bound, in the unit in which the state counts its bytes. It holds for
-//! the state as it is now. The caller adds what is under way before the write (`resources::memory`).
+//! The estimate is an upper bound for the current state, in the state's own byte accounting. The
+//! caller adds the writes that are in flight.
 
 use crate::state_machine::types::{sort, sorted_set_unions, sorted_sets};
 use bytes::Bytes;
@@ -15,16 +14,15 @@ use proto::ops::{
 };
 use storage::state::ShardState;
 
-/// The most that a key occupies beside its name and its value: its place, its expiry, the head of a
-/// collection, and rounding.
+/// The maximum overhead of a key beyond its name and value: its index entry, its expiry, a
+/// collection header, and rounding.
 const KEY_BYTES: u64 = 320;
-/// The most that an element occupies beside its name and its value, in the largest of the
-/// collections.
+/// The maximum overhead of an element beyond its name and value, over all collection types.
 const ELEMENT_BYTES: u64 = 160;
 /// The longest number that INCRBYFLOAT writes.
 const NUMBER_BYTES: u64 = 5 * 1024;
 
-/// The largest sketch of PFADD.
+/// The largest HyperLogLog that PFADD writes.
 const SKETCH_BYTES: u64 = 13 * 1024;
 
 /// Where a field of a bitmap ends, in bytes.
@@ -33,10 +31,10 @@ fn end_of(step: &BitStep) -> u64 {
     (field.offset_bits + u64::from(field.width_bits)).div_ceil(8)
 }
 
-/// A reader of a stream seldom gets more entries at once.
+/// A stream consumer rarely receives more entries at once.
 const MOST_GIVEN: u64 = 1_000;
 
-/// The most that a write adds by what it carries.
+/// An upper bound on the bytes that a write adds from its own arguments.
 fn words(write: &Write) -> u64 {
     let things = match write {
         Write::String(StringWrite::MSet { pairs } | StringWrite::MSetNx { pairs }) => pairs.len(),
@@ -71,7 +69,7 @@ pub(crate) enum Growth<'a> {
     Nothing,
 }
 
-/// Weighs a write against the state as it is now.
+/// Estimates a write's growth against the current state.
 pub(crate) fn weigh<'a>(state: &ShardState, write: &'a Write) -> Growth<'a> {
     let held = |key: &Bytes| state.bytes_of(key).unwrap_or(0);
     let one = |key: &'a Bytes| std::slice::from_ref(key);

@@ -1,8 +1,7 @@
-//! Events about keys: what a write or an expiry has done to them, as messages for those who have
-//! subscribed to them (`notify-keyspace-events`).
+//! Keyspace notifications (`notify-keyspace-events`) for writes and expiries.
 //!
-//! They are no part of the state. Each replica makes them while it applies an entry, from the key
-//! before and after it; the leader publishes its own. The names are Redis's.
+//! They are not part of the state. Each replica derives them while it applies an entry, by
+//! comparing the key before and after; the leader publishes its own. Event names match Redis.
 
 use super::ShardMachine;
 use super::arbitration::keys_of;
@@ -26,20 +25,20 @@ pub(super) struct Before {
     item: Option<Look>,
 }
 
-/// What tells whether a key has changed.
+/// The properties that show whether a key has changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Look {
     version: Timestamp,
     expires_at_ms: Option<u64>,
     /// Whether a stream has the consumer that the write names.
     has_consumer: bool,
-    /// The digest of the content, if another write of the same entry has changed the key already.
-    /// Then its version does not tell.
+    /// The digest of the content, if an earlier write of the same entry has changed the key, so
+    /// that its version is inconclusive.
     content: Option<u128>,
 }
 
 impl ShardMachine {
-    /// The keys of a write as they are before it. None if nobody hears of them.
+    /// Captures the keys of a write before it is applied. Empty if notifications are disabled.
     pub(super) fn before(&self, write: &Write, at: Timestamp) -> Vec<Before> {
         if !self.told.are_told() {
             return Vec::new();
@@ -48,7 +47,7 @@ impl ShardMachine {
         changed_by(write).into_iter().map(look).collect()
     }
 
-    /// Tells what a write has done to the keys. `reply` is its answer, if that is known.
+    /// Emits the notifications for a write. `reply` is its reply, if known.
     pub(super) fn tell_written(
         &mut self,
         before: Vec<Before>,
@@ -83,14 +82,14 @@ impl ShardMachine {
         }
     }
 
-    /// Tells that a key has expired.
+    /// Emits the notification for an expired key.
     pub(super) fn tell_expired(&mut self, key: &[u8]) {
         if self.told.are_told() {
             self.tell(KeyEvents::EXPIRED, "expired", key);
         }
     }
 
-    /// Tells that fields of a hash have expired.
+    /// Emits the notifications for expired hash fields.
     pub(super) fn tell_expired_fields(&mut self, key: &[u8]) {
         self.tell(KeyEvents::HASH, "hexpired", key);
         if self.state.get(key).is_none() {
@@ -130,7 +129,7 @@ impl ShardMachine {
     }
 }
 
-/// The keys that a write may change, each once, in the order in which Redis tells them.
+/// The distinct keys that a write may change, in Redis's notification order.
 fn changed_by(write: &Write) -> Vec<&Bytes> {
     match write {
         Write::Key(KeyWrite::Copy { to, .. })
@@ -146,7 +145,7 @@ fn changed_by(write: &Write) -> Vec<&Bytes> {
     }
 }
 
-/// EXPIRE tells its event also if the key expires when it would have.
+/// EXPIRE emits its event even if the expiry is unchanged.
 fn moves_expiry(write: &Write) -> bool {
     matches!(write, Write::Key(KeyWrite::ExpireAfter { .. } | KeyWrite::ExpireAt { .. }))
 }
@@ -176,15 +175,13 @@ fn sets_expiry(write: &Write) -> bool {
     )
 }
 
-/// Whether an event takes something out of a collection. It is told even if the key is gone with
-/// it.
+/// Whether an event removes elements from a collection. It is emitted even if that deletes the key.
 fn takes_away(event: &str) -> bool {
     matches!(event, "spop" | "srem" | "hdel" | "lpop" | "rpop" | "lrem" | "ltrim" | "zpopmin" | "zpopmax")
         || event.starts_with("zrem")
 }
 
-/// The class and the name of what a write has done to a key that it has changed.
-/// `None`: nobody is told.
+/// The class and name of the event for a key that a write has changed. `None` if there is no event.
 fn name(
     write: &Write,
     key: &Bytes,

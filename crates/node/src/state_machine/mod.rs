@@ -1,12 +1,16 @@
 //! The state machine of one group: a pure function of its log.
 //!
-//! The state machine of a shard has its keys ([`ShardState`]), its dedup table ([`DedupTable`]),
-//! what resolves tentative writes ([`Arbitration`]), and the list of those who take them
-//! ([`Origins`]). That of the directory has [`DirectoryState`]. `apply` has no error: a refusal is
-//! a reply, the same on every replica. The commit timestamp of an entry is `max(proposed, last +
-//! 1)`, so the order of the log is the order of timestamps.
+//! A shard's state machine holds its keys ([`ShardState`]), its dedup table ([`DedupTable`]), the
+//! state that resolves tentative writes ([`Arbitration`]) and the origins that may accept them
+//! ([`Origins`]). The metadata group's holds [`DirectoryState`]. `apply` cannot fail: a command
+//! error is a reply, identical on every replica. An entry's commit timestamp is `max(proposed, last
+//! + 1)`, so log order is timestamp order.
 //!
-//! Not here: who leads, who waits for the reply, and the time of any clock.
+//! Error texts that `apply` produces are replicated state: the dedup table stores replies, and
+//! replicas compare digests that cover it. Changing such a text needs a new protocol version, or
+//! replicas diverge during a rolling upgrade.
+//!
+//! The state machine has no notion of leadership, waiting clients or clocks.
 
 pub mod apply;
 pub mod arbitration;
@@ -49,52 +53,52 @@ use storage::state::ShardState;
 /// The result of applying an entry.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Applied {
-    /// Nothing that a node waits for.
+    /// No result that a node waits for.
     Quietly,
-    /// A write of a coordinator's stream has its outcome.
+    /// The outcome of a write from a coordinator's write channel.
     Write {
-        /// The write's place in its stream.
+        /// The write's position in its channel.
         position: StreamPosition,
         /// The write's outcome.
         outcome: Outcome,
-        /// The dots on which the writer depends from now on, if the write looked at what was there.
+        /// The dots that the writer now depends on, if the write read existing data.
         dots: Dots,
-        /// Whether this entry applied the write. It did not if it is a repetition.
+        /// Whether this entry applied the write. False for a duplicate.
         fresh: bool,
     },
-    /// A read of a coordinator's stream stands here. The state as it is now answers it.
+    /// A read from a coordinator's write channel, to be served from the current state.
     Read {
-        /// The read's place in its stream.
+        /// The read's position in its channel.
         position: StreamPosition,
         /// The encoded read.
         read: Bytes,
     },
-    /// A write of a coordinator's stream came before its predecessor. The entry changed nothing.
+    /// A write arrived before its predecessor in the write channel. The entry changed nothing.
     Gap {
-        /// The write's place in its stream.
+        /// The write's position in its channel.
         position: StreamPosition,
-        /// The number up to which the stream is applied.
+        /// The number up to which the channel is applied.
         mark: u64,
     },
-    /// The entry brought a tentative write.
+    /// The entry contained a tentative write.
     Tentative {
         /// The write's dot.
         dot: Dot,
         /// The entry's commit timestamp.
         at: Timestamp,
-        /// The fate of the write.
+        /// The outcome of the write.
         verdict: Verdict,
     },
     /// A transaction over several shards has its outcome here.
     Finished {
         /// The transaction.
         id: TransactionId,
-        /// The answers of its part, if this entry carried it out.
+        /// The replies of its part, if this entry applied it.
         outcome: Option<Outcome>,
         /// The dots on which the client depends from now on.
         dots: Dots,
     },
-    /// The directory may have changed.
+    /// The cluster metadata may have changed.
     Directory,
 }
 
@@ -103,18 +107,18 @@ pub enum Applied {
 pub enum StateMachine {
     /// A shard.
     Shard(Box<ShardMachine>),
-    /// The directory.
+    /// The metadata group.
     Directory(Box<DirectoryMachine>),
 }
 
-/// What entries have touched.
+/// The keys that entries have changed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Touched {
-    /// These keys.
+    /// Keys that were written.
     pub(crate) keys: Vec<Bytes>,
-    /// These keys have expired.
+    /// Keys that expired.
     pub(crate) expired: Vec<Bytes>,
-    /// Any number of others, too.
+    /// Whether any other key may have changed too.
     pub(crate) is_everything: bool,
 }
 
@@ -131,23 +135,23 @@ pub struct ShardMachine {
     pub arbitration: Arbitration,
     /// The replicas that were ever rebuilt.
     pub rebuilds: Rebuilds,
-    /// The origins that may have taken tentative writes of it.
+    /// The origins that may have accepted tentative writes of this shard.
     pub origins: Origins,
     /// Transactions over several shards.
     pub two_phase: TwoPhase,
-    /// The nodes to which the founding gave its replicas. Not replicated.
+    /// The nodes that received its replicas at bootstrap. Not replicated.
     founders: Vec<NodeId>,
     /// Keys that have expired since the last [`StateMachine::take_expired`]. Not replicated.
     expired_keys: u64,
-    /// The keys that entries have touched, if somebody wants to know. Not replicated.
+    /// The keys that entries have changed, if tracking is enabled. Not replicated.
     touched: Option<Touched>,
-    /// Messages of transactions that have taken effect, and events about keys. Not replicated.
+    /// Pub/Sub messages of applied transactions, and keyspace notifications. Not replicated.
     published: Vec<Publication>,
-    /// Which events about keys are told. Not replicated.
+    /// The enabled classes of keyspace notifications. Not replicated.
     told: KeyEvents,
 }
 
-/// The directory's replicated state.
+/// The metadata group's replicated state.
 #[derive(Clone, Debug)]
 pub struct DirectoryMachine {
     /// Members, shard map, settings.
@@ -179,7 +183,7 @@ impl StateMachine {
         }))
     }
 
-    /// The same shard, with the nodes to which the founding gave its replicas.
+    /// Sets the nodes that received the shard's replicas at bootstrap.
     pub fn with_founders(mut self, founders: Vec<NodeId>) -> StateMachine {
         if let StateMachine::Shard(shard) = &mut self {
             shard.origins = Origins::founding(&founders);
@@ -188,7 +192,7 @@ impl StateMachine {
         self
     }
 
-    /// The state machine of a founded directory.
+    /// The state machine of the metadata group after bootstrap.
     pub fn directory(state: DirectoryState) -> StateMachine {
         StateMachine::Directory(Box::new(DirectoryMachine {
             state,
@@ -231,8 +235,8 @@ impl StateMachine {
         entry.map_or(Timestamp::ZERO, LogEntry::proposed).max(self.last().next())
     }
 
-    /// Applies one committed entry. Bytes that are no entry only move the time on. The Raft
-    /// library's own empty entries are among them.
+    /// Applies one committed entry. Bytes that do not decode, including the Raft library's own
+    /// empty entries, only advance the time.
     pub fn apply(&mut self, data: &[u8]) -> Applied {
         let entry = decoded(data);
         let at = self.stamp(entry.as_ref());
@@ -319,8 +323,8 @@ impl StateMachine {
         }
     }
 
-    /// A replica is taken in. Unless an earlier version wrote the entry, `listing` has its time and
-    /// the origin's base.
+    /// Admits a replica. `listing` has the entry's time and the origin's base, unless an earlier
+    /// version wrote the entry.
     fn take_in(&mut self, replica: ReplicaId, rebuild: Rebuild, listing: Option<(Timestamp, u64)>) {
         let is_news = self.rebuilds_mut().take_in(replica, rebuild);
         let StateMachine::Shard(shard) = self else { return };
@@ -341,14 +345,14 @@ impl StateMachine {
         }
     }
 
-    /// Notes the keys that the next entries touch, or does not any more.
+    /// Enables or disables tracking of the keys that later entries change.
     pub(crate) fn note_touched(&mut self, notes: Option<Touched>) {
         if let StateMachine::Shard(shard) = self {
             shard.touched = notes;
         }
     }
 
-    /// The keys that were noted.
+    /// Takes the tracked keys.
     pub(crate) fn take_touched(&mut self) -> Touched {
         match self {
             StateMachine::Shard(shard) => shard.touched.take().unwrap_or_default(),
@@ -356,15 +360,15 @@ impl StateMachine {
         }
     }
 
-    /// From now on events of these classes are told about keys.
+    /// Sets the enabled classes of keyspace notifications.
     pub(crate) fn tell_key_events(&mut self, told: KeyEvents) {
         if let StateMachine::Shard(shard) = self {
             shard.told = told;
         }
     }
 
-    /// The messages of transactions that have taken effect since the last call, and the events
-    /// about keys.
+    /// Takes the Pub/Sub messages of transactions and the keyspace notifications since the last
+    /// call.
     pub(crate) fn take_published(&mut self) -> Vec<Publication> {
         match self {
             StateMachine::Shard(shard) => std::mem::take(&mut shard.published),
@@ -372,7 +376,7 @@ impl StateMachine {
         }
     }
 
-    /// Plants a bug, for those that live in the state machine.
+    /// Enables a planted bug of the state machine.
     pub fn with_planted(mut self, planted: Planted) -> StateMachine {
         if let StateMachine::Shard(shard) = &mut self {
             shard.arbitration.planted = planted;
@@ -422,7 +426,7 @@ impl StateMachine {
         }
     }
 
-    /// The state machine of the directory, if it is one.
+    /// The state machine of the metadata group, if it is one.
     pub fn as_directory(&self) -> Option<&DirectoryMachine> {
         match self {
             StateMachine::Shard(_) => None,
@@ -432,7 +436,8 @@ impl StateMachine {
 }
 
 impl ShardMachine {
-    /// By when this origin was listed. `None` if it is not: then it takes no writes of this shard.
+    /// The time by which this origin was listed. `None` if it is not listed and so accepts no
+    /// writes of this shard.
     pub(crate) fn listed_by(&self, origin: Origin) -> Option<Timestamp> {
         self.origins.get(origin).map(|listing| listing.since.unwrap_or_else(|| self.state.last()))
     }
@@ -450,8 +455,8 @@ impl ShardMachine {
             Place::Repeat(kept) => {
                 reached(Mark::EntryRepeated);
                 let outcome = kept.unwrap_or_else(|| Outcome::Failed(Failure::unknown()));
-                // The dots that the writer got with the first answer are not kept. All dots that it
-                // may have got stand in for them.
+                // The dots of the first reply are not stored, so return all dots that it could have
+                // had.
                 let dots = self.arbitration.all_dots();
                 return Applied::Write { position, outcome, dots, fresh: false };
             }
@@ -469,7 +474,7 @@ impl ShardMachine {
             return Applied::Read { position, read };
         }
         let repeated = client.as_ref().and_then(|client| self.sessions.repeated(client));
-        // A repeated forward hardly ever reaches the log, because leaders refuse it.
+        // A duplicate forward rarely reaches the log, because leaders reject it.
         let repeated = repeated.filter(|_| !self.arbitration.planted.is(Planted::RepeatAppliedAgain));
         let changes = matches!(deed, Deed::Apply(_) | Deed::Together(_) | Deed::Prepare(_) | Deed::Commit(_));
         let fresh = repeated.is_none() && changes;
@@ -508,7 +513,7 @@ impl ShardMachine {
                 outcome
             }
         };
-        // What could not be prepared or committed has changed nothing.
+        // A failed prepare or commit has changed nothing.
         let fresh = fresh && !matches!(outcome, Outcome::Failed(_));
         if let (true, Some(client)) = (fresh, client) {
             self.sessions.remember(client, outcome.clone(), at);

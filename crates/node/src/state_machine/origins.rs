@@ -1,15 +1,16 @@
-//! The origins that a shard lists: all that may have taken tentative writes of it, or hold some.
+//! A shard's list of origins: all that may have accepted or may hold its tentative writes.
 //!
-//! The list is replicated state. The entry that takes a replica in lists its origin, and the
-//! replica takes writes only from a state that lists it. The replicas of the founding are listed
-//! from the start. An origin stays listed after its data folder is gone, until it is closed.
+//! The list is replicated state. The entry that admits a replica lists its origin, and the replica
+//! accepts writes only with a state that lists it. The initial replicas are listed from bootstrap.
+//! An origin stays listed after its data directory is gone, until it is closed.
 //!
-//! A session that depends on a write of an origin is as late as `since`, the time at which the
-//! origin was listed (`tentative::accept`). So a replica whose safe time has reached the session's
-//! time lists every origin that the session can depend on in this shard. Of an origin that it does
-//! not list it lacks nothing.
+//! A session that depends on a write of an origin has a time of at least `since`, when the origin
+//! was listed (`tentative::accept`). A replica whose safe time has reached the session's time
+//! therefore lists every origin that the session can depend on in this shard, and is missing no
+//! write of an unlisted origin.
 //!
-//! That is true at the replica's own safe time. It is no coverage that a replica may pass on.
+//! This holds only at the replica's own safe time. It is not coverage that the replica may send to
+//! others.
 
 use super::arbitration::Arbitration;
 use crate::state_machine::rebuilds::Rebuilds;
@@ -19,11 +20,11 @@ use proto::tentative::Origin;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// What the list says of an origin.
+/// The list entry of an origin.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Listing {
-    /// When the origin was listed last. `None` if an entry of an earlier version did it, which left
-    /// no time. Then it was before the present.
+    /// When the origin was last listed. `None` if an entry of an earlier version listed it, which
+    /// recorded no time; it was then at or before the state's time.
     pub since: Option<Timestamp>,
     /// Nothing of the origin up to this number is unresolved in this shard.
     pub base: u64,
@@ -34,7 +35,7 @@ pub struct Listing {
 pub struct Origins(BTreeMap<Origin, Listing>);
 
 impl Origins {
-    /// The origins of the nodes to which the founding gave replicas.
+    /// The origins of the nodes that received replicas at bootstrap.
     pub fn founding(nodes: &[NodeId]) -> Origins {
         let listing = Listing { since: Some(Timestamp::ZERO), base: 0 };
         Origins(nodes.iter().map(|node| (Origin::first_of(*node), listing)).collect())
@@ -55,8 +56,8 @@ impl Origins {
         origins
     }
 
-    /// An entry of an earlier version has taken a replica in again, with its data folder of this
-    /// number. Each folder up to that may have taken writes.
+    /// Handles an earlier version's entry that readmits a replica with the data directory of this
+    /// number. Every data directory up to that one may have accepted writes.
     pub(super) fn list_folders(&mut self, node: NodeId, folder: u32, arbitration: &Arbitration) {
         let all = (1..=folder).map(|folder| Origin::of_folder(node, folder));
         for origin in all.filter(|origin| !arbitration.is_closed(*origin)) {
@@ -64,14 +65,14 @@ impl Origins {
         }
     }
 
-    /// An entry of this time takes in the replica of an origin. The origin has nothing unresolved
+    /// Lists the origin of a replica that was admitted at `at`. The origin has no unresolved write
     /// here up to `base`.
     pub(super) fn list(&mut self, origin: Origin, at: Timestamp, base: u64) {
         let known = self.0.get(&origin).map_or(0, |listing| listing.base);
         self.0.insert(origin, Listing { since: Some(at), base: base.max(known) });
     }
 
-    /// The origin holds nothing of this shard any more. Nothing happens if it was listed again
+    /// Unlists an origin that no longer holds writes of this shard, unless it was listed again
     /// after `since`.
     pub(super) fn leave(&mut self, origin: Origin, since: Timestamp) {
         let is_meant = |listing: &Listing| listing.since.unwrap_or_default() == since;
@@ -80,7 +81,7 @@ impl Origins {
         }
     }
 
-    /// The origin is closed.
+    /// Unlists a closed origin.
     pub(super) fn close(&mut self, origin: Origin) {
         self.0.remove(&origin);
     }

@@ -1,11 +1,11 @@
 //! Reads of a shard's state.
 //!
-//! A read judges expiry by the last applied entry, and not by a clock. So all reads of one state
-//! see the same keys, and an expired key never comes back. The clock only serves to compute times
-//! to live.
+//! A read evaluates expiry at the last applied entry, not by a clock. All reads of one state
+//! therefore see the same keys, and an expired key never reappears. The clock is used only to
+//! compute times to live.
 //!
 //! If the clock is past an expiry that the log has not reached, the replica first waits for an
-//! empty entry ([`needs_empty_entry`]). Otherwise a client could see a key after its time.
+//! empty entry ([`needs_empty_entry`]). Otherwise a client could see a key after its expiry.
 
 use crate::planted::Planted;
 use crate::state_machine::ShardMachine;
@@ -30,8 +30,8 @@ pub struct Answered {
     /// The version of the key's value. For an absent key, its slot's newest deletion. Zero for a
     /// read that is not of one key.
     pub version: Timestamp,
-    /// The read saw nothing that was committed later. This is the newest version of its keys, or
-    /// for a read of the key space the state's last entry.
+    /// The newest commit timestamp that the read observed: the newest version of its keys, or the
+    /// state's last entry for a keyspace read.
     pub seen: Timestamp,
     /// The dots on which the reader depends from now on. Some may be resolved by now.
     pub dots: Dots,
@@ -39,8 +39,8 @@ pub struct Answered {
     pub lookups: Lookups,
 }
 
-/// Answers a read of a shard's committed state, with everything on which the reader depends from
-/// then on. `now_ms` is that of [`read`].
+/// Serves a read from a shard's committed state, with the reader's resulting dependencies. `now_ms`
+/// is as in [`read`].
 pub fn answer(shard: &ShardMachine, now_ms: u64, what: &Read) -> Answered {
     let mut answered = read(&shard.state, now_ms, what);
     if shard.arbitration.planted.is(Planted::AbsentIsVersionZero)
@@ -66,7 +66,7 @@ pub fn answer(shard: &ShardMachine, now_ms: u64, what: &Read) -> Answered {
     answered
 }
 
-/// The same for a read that is not part of a log entry. It must be within the work limit.
+/// Serves a read that is not part of a log entry, enforcing the work limit.
 pub fn answer_within_limit(shard: &ShardMachine, now_ms: u64, what: &Read) -> Answered {
     let Some(reply) = work::rejection(work::of_read(&shard.state, what)) else {
         return answer(shard, now_ms, what);
@@ -75,7 +75,7 @@ pub fn answer_within_limit(shard: &ShardMachine, now_ms: u64, what: &Read) -> An
     Answered { reply, version, seen, dots: Dots::NONE, lookups: Lookups::default() }
 }
 
-/// The keys that a read looks at; `None` for a read of the key space.
+/// The keys that a read accesses; `None` for a keyspace read.
 pub fn keys_of(read: &Read) -> Option<Vec<&Bytes>> {
     match concerns(read) {
         Concerns::Keys(keys) => Some(keys.iter().collect()),
@@ -84,7 +84,7 @@ pub fn keys_of(read: &Read) -> Option<Vec<&Bytes>> {
     }
 }
 
-/// Answers a read from the values alone, without dots. `now_ms` is the replica's clock, no earlier
+/// Serves a read from the values alone, without dots. `now_ms` is the replica's clock, no earlier
 /// than the state's last entry. Times to live count from it.
 pub fn read(state: &ShardState, now_ms: u64, read: &Read) -> Answered {
     // The most common read of all looks its key up once.
@@ -121,7 +121,7 @@ pub fn read(state: &ShardState, now_ms: u64, read: &Read) -> Answered {
         Concerns::Pair(first, second) => (Timestamp::ZERO, version_of(first).max(version_of(second))),
         Concerns::KeySpace => (Timestamp::ZERO, state.last()),
     };
-    // These questions about a key are no use of it.
+    // These introspection reads do not count as hits or misses.
     let is_no_use = matches!(
         read,
         Read::Key(
@@ -153,7 +153,7 @@ pub fn needs_empty_entry(state: &ShardState, now_ms: u64, read: &Read) -> bool {
     }
 }
 
-/// The part of the state that a read looks at.
+/// The part of the state that a read accesses.
 enum Concerns<'a> {
     Keys(&'a [Bytes]),
     Pair(&'a Bytes, &'a Bytes),

@@ -1,7 +1,7 @@
-//! Carries out a write on copies of keys that may be in several shards, and says the same as writes
-//! of one key each. Each shard can apply its own, if the keys are still as their copies were.
+//! Executes a write on a read set whose keys may be in several shards, and expresses the result as
+//! single-key writes. Each shard can apply its own writes if the keys have not changed since.
 //!
-//! Not here: who makes the copies, and who checks them (`coordinator::transactions::optimistic`).
+//! `coordinator::transactions::optimistic` builds and validates the read set.
 
 use super::apply::{apply, single_key};
 use super::arbitration::keys_of;
@@ -13,7 +13,7 @@ use proto::reply::Reply;
 use std::collections::BTreeMap;
 use storage::state::{ShardState, encode_item};
 
-/// Applies the write to the copies. Returns its answer, and what has to be written.
+/// Applies the write to the read set. Returns its reply and the writes to commit.
 pub(crate) fn apply_split(copies: &mut ShardState, at: Timestamp, write: &Write) -> (Reply, Vec<Write>) {
     let digest = |copies: &ShardState, key: &Bytes| copies.get(key).map(|item| item.digest(key));
     let mut changed: BTreeMap<&Bytes, _> =
@@ -23,7 +23,7 @@ pub(crate) fn apply_split(copies: &mut ShardState, at: Timestamp, write: &Write)
     let writes = match (write, &reply) {
         _ if reply.is_error() => Vec::new(),
         _ if single_key(write).is_some() => vec![write.clone()],
-        // Only the element travels, however large the collection is.
+        // Send only the element, however large the collection is.
         (Write::List(ListWrite::Move { from, to, from_end, to_end }), Reply::Bulk(element)) if from != to => {
             let pop = ListWrite::Pop { key: from.clone(), end: *from_end, count: None };
             let (key, values, end) = (to.clone(), vec![element.clone()], *to_end);
@@ -51,7 +51,7 @@ pub(crate) fn apply_split(copies: &mut ShardState, at: Timestamp, write: &Write)
     (reply, writes)
 }
 
-/// The write that makes a key what its copy is.
+/// The write that sets a key to its value in the read set.
 pub(crate) fn assignment(copies: &ShardState, key: &Bytes) -> Write {
     Write::Key(match copies.get(key) {
         Some(item) => KeyWrite::Restore { key: key.clone(), item: encode_item(key, item) },

@@ -1,7 +1,7 @@
-//! Applies operations that take effect together: the commands between MULTI and EXEC, or what a
-//! script has written. They are one entry, so they have one commit timestamp.
+//! Applies operations atomically: the commands between MULTI and EXEC, or the writes of a script.
+//! They form one entry and share its commit timestamp.
 //!
-//! Each write goes by the rules for strong writes (`arbitration::strong`), as if it had come alone.
+//! Each write follows the rules for strong writes (`arbitration::strong`), as if it were alone.
 
 use super::apply::Applied;
 use super::{ShardMachine, arbitration, query};
@@ -53,7 +53,7 @@ impl ShardMachine {
         (Applied { reply: Reply::Array(replies), version }, dots)
     }
 
-    /// Applies one strong write, and tells what it has done to its keys.
+    /// Applies one strong write and emits its keyspace notifications.
     pub(super) fn apply_write(&mut self, at: Timestamp, write: &Write, dots: &mut Dots) -> Applied {
         let before = self.before(write, at);
         let (applied, seen) = arbitration::apply_strong(&mut self.state, &mut self.arbitration, at, write);

@@ -1,12 +1,13 @@
-//! Transactions over several shards, as one of their shards sees them (`docs/internals/decisions/0056`).
+//! A shard's side of two-phase commit for cross-shard transactions
+//! (`docs/internals/decisions/0056`).
 //!
-//! A shard that has prepared its part carries out nothing else until the entry with the outcome:
-//! its leader proposes nothing else (`group::two_phase`). So nobody needs locks, and the part finds
-//! the state that it was prepared for.
+//! A shard that has prepared its part applies nothing else until the entry with the outcome,
+//! because its leader proposes nothing else (`group::two_phase`). No locks are needed, and the part
+//! is applied to the state that it was prepared for.
 //!
-//! The shard that decides remembers a commit until all participants have it. A participant asks it
-//! if the coordinator is silent. If it does not know the transaction by then, it refuses it for
-//! good.
+//! The deciding shard keeps a commit record until all participants have the outcome. A participant
+//! queries it if the coordinator is unresponsive. If the transaction is not committed by then, the
+//! deciding shard aborts it permanently.
 
 use super::ShardMachine;
 use crate::marks::{Mark, reached};
@@ -90,7 +91,7 @@ impl TwoPhase {
         }
     }
 
-    /// Forgets refusals of what would be too late anyway.
+    /// Drops the abort records of transactions that are past their deadline anyway.
     pub(super) fn age(&mut self, at: Timestamp) {
         while self.refused.first().is_some_and(|(latest, _)| *latest < at) {
             self.refused.pop_first();
@@ -103,7 +104,8 @@ impl TwoPhase {
     }
 }
 
-/// The error for a part of a transaction that was aborted before the part arrived.
+/// The error for a part of a transaction that was aborted before the part arrived. Coordinators of
+/// all releases match this text.
 pub(crate) const TOO_LATE: &str =
     "this transaction over several shards came too late; nothing of it was applied";
 

@@ -1,17 +1,16 @@
-//! Taking a write below sequential. The replica that takes it becomes its origin: it numbers the
-//! write, records what it depends on, and writes it into the tentative journal. The answer leaves
-//! when that is durable.
+//! Accepts causal and eventual writes. The accepting replica becomes the write's origin: it numbers
+//! the write, records its dependencies and appends it to the tentative journal. The reply is sent
+//! once the record is durable.
 //!
-//! The record has everything that the rules of arbitration and of sessions need later. That is the
-//! `time` at which the write was taken, what the origin had seen and held of the shard, and the
-//! writer's session. For an assignment the session takes over the key's newest strong write too. So
-//! the next replica cannot be older than what the overlay hides. And it takes over the time at
-//! which the shard listed the origin, so the next replica knows this origin
-//! (`state_machine::origins`).
+//! The record contains everything that the arbitration and session rules need later: the `time` of
+//! acceptance, what the origin had seen and held of the shard, and the writer's session. For an
+//! assignment, the session also joins the key's newest strong write, so the next replica cannot be
+//! older than the value that the overlay hides. The session also joins the time at which the shard
+//! listed the origin, so the next replica lists it too (`state_machine::origins`).
 //!
-//! An origin does not take writes of a shard that does not list it, writes that it has promised not
-//! to take any more (`gc_floor`), writes for which there is no room, and those that their command
-//! refuses. Then it uses no number up.
+//! An origin does not accept a write if the shard does not list the origin, if that would break its
+//! promise (`gc_floor`), if there is no room, or if the command returns an error. Such a write
+//! consumes no number.
 
 use super::weak_requests::{Lack, Weak, WeakRequest, not_taken};
 use super::{Pending, Tentative, TentativeContext, Unanswered, answer};
@@ -33,13 +32,13 @@ use proto::session::Session;
 use proto::slots::slot_of;
 use proto::tentative::{Dot, Operation};
 
-/// Why the origin does not take a write.
+/// Why the origin does not accept a write.
 enum Hindrance {
-    /// Something is not here yet, and the request waits for it.
+    /// The request must wait for a missing dependency.
     Lacks(Lack),
     /// The client receives this outcome.
     Refused(Outcome),
-    /// The request has ended, and there is nothing more to send.
+    /// The request has ended, and no further reply is needed.
     Over,
 }
 
@@ -55,18 +54,18 @@ impl From<Failure> for Hindrance {
     }
 }
 
-/// The answer to a write, for when that is durable.
+/// The reply to a write, sent once the write is durable.
 struct Estimate {
     /// The writer's session, with everything that the write has seen.
     session: Option<Session>,
     reply: Reply,
-    /// The version of the committed value beneath.
+    /// The version of the underlying committed value.
     version: Timestamp,
 }
 
 impl Tentative {
-    /// Takes a write, or returns what is not here yet. Everything is checked before anything is
-    /// taken. So a write that has to wait, or is refused, leaves no trace.
+    /// Accepts a write, or returns the dependency that is missing. All checks run first, so a write
+    /// that must wait or is rejected has no effect.
     pub(super) fn take(
         &mut self,
         ctx: &mut TentativeContext<'_>,
@@ -86,8 +85,8 @@ impl Tentative {
         Ok(())
     }
 
-    /// Checks whether this origin may take a write now. Returns the tentative writes that it
-    /// becomes, one for each key.
+    /// Checks whether this origin may accept a write now. Returns the resulting tentative writes,
+    /// one per key.
     fn check(
         &self,
         ctx: &mut TentativeContext<'_>,
@@ -124,7 +123,7 @@ impl Tentative {
         let is_ours =
             |write| single_key(write).is_some_and(|key| ctx.routing.shard_of(slot_of(key)).group() == id);
         if !writes.iter().all(is_ours) {
-            let why = format!("a write for group {id} of keys that are not there");
+            let why = format!("it forwarded a write to group {id} with keys of another shard");
             ctx.events.push(Event::PeerRefused { node: request.coordinator.node(), why });
             return Err(Hindrance::Over);
         }
@@ -136,7 +135,7 @@ impl Tentative {
         Ok(writes)
     }
 
-    /// Estimates the answer from the committed state and the unresolved writes.
+    /// Estimates the reply from the committed state and the unresolved writes.
     fn estimate(
         &self,
         ctx: &TentativeContext<'_>,
@@ -156,8 +155,8 @@ impl Tentative {
             }
             let mut estimate = overlay::estimate(machine, &held, write);
             if let Some(session) = session.as_mut().filter(|_| write.answers_from_state()) {
-                // Earlier writes of this origin count although they may not be durable yet, because
-                // the answer leaves behind them.
+                // This origin's earlier writes count even if they are not durable yet, because the
+                // reply is sent only after they are.
                 let own = Dot { origin: self.origin, number: self.newest };
                 self.close_over(id, machine, own, false, &mut estimate.seen, &mut estimate.dots)?;
                 session.see(estimate.seen);
@@ -177,7 +176,7 @@ impl Tentative {
         Ok(Estimate { session, reply: together(replies), version })
     }
 
-    /// Numbers the writes and appends them to the journal. The answer waits until they are durable.
+    /// Numbers the writes and appends them to the journal. The reply waits until they are durable.
     fn write_down(
         &mut self,
         ctx: &mut TentativeContext<'_>,
@@ -190,7 +189,8 @@ impl Tentative {
         let Weak::Write { client, copies, .. } = &request.what else { return };
         let (origin, marks) = (self.origin, machine.arbitration.marks());
         let Estimate { mut session, reply, version } = estimate;
-        // Whoever reads this write, or goes on in its session, needs a state that lists its origin.
+        // Readers of this write, and later requests in its session, need a state that lists its
+        // origin.
         let is_seen = !ctx.config.planted.is(Planted::ListingUnseen);
         let listed = machine.listed_by(origin).filter(|_| is_seen).unwrap_or_default();
         if let Some(session) = &mut session {
@@ -235,11 +235,12 @@ impl Tentative {
     }
 }
 
-/// Answers a write that was not taken.
+/// Replies to a write that was not accepted.
 pub(super) fn refuse(ctx: &mut TentativeContext<'_>, request: &WeakRequest, outcome: Outcome) {
     let mut session = request.session.clone().unwrap_or_default();
     if let (Some(_), Outcome::Done { certificate, .. }) = (&request.session, &outcome) {
-        // The client has now seen the state, or the result of its numbered write's first attempt.
+        // The client has now observed the state, or the result of the first attempt with this
+        // request ID.
         session.see(certificate.version.max(certificate.as_of));
     }
     ctx.outbox.answer(request.coordinator, answer(request.incarnation, request.id, outcome, session, None));
@@ -249,8 +250,7 @@ fn certificate(ctx: &TentativeContext<'_>, machine: &ShardMachine, version: Time
     Certificate { version, as_of: machine.state.last(), served_by: ctx.outbox.me() }
 }
 
-/// The newest strong write that this write hides, and to which it can lose. The writer's session
-/// takes it over.
+/// The newest strong write that this write hides and could lose to. The writer's session joins it.
 fn hidden_strong_time(machine: &ShardMachine, write: &Write) -> Timestamp {
     match (single_key(write), write.meaning()) {
         (Some(key), Some(Meaning::Assigns | Meaning::AssignsElements(_))) => strong_time(machine, key),
@@ -259,27 +259,27 @@ fn hidden_strong_time(machine: &ShardMachine, write: &Write) -> Timestamp {
 }
 
 fn shard_is_full() -> Failure {
-    let why = "this node holds as many undecided writes of this shard as it can; try again when links to the other nodes are whole";
+    let why = "this node has reached its limit of unresolved tentative writes for the shard; nothing was applied: retry when the other nodes are reachable (see `quartet status`)";
     Failure::new(ErrorKind::Retry, why)
 }
 
-/// If several writes had one client's number, all but the first would count as repetitions.
+/// If several writes shared a request ID, all but the first would count as duplicates.
 pub(super) fn several_of_one_number() -> Failure {
-    let why = "a numbered write below sequential must be of one key; send the keys one by one";
+    let why = "a causal or eventual write with a request ID must have a single key; nothing was applied: write the keys separately";
     Failure::new(ErrorKind::Invalid, why)
 }
 
 pub(super) fn is_a_decision() -> Failure {
-    let why = "this command's answer is a decision; ask for sequential or linearizable";
+    let why = "this command's result must be determined by the shard's Raft log; nothing was applied: use linearizable or sequential";
     Failure::new(ErrorKind::Level, why)
 }
 
 pub(super) fn key_is_full() -> Failure {
-    let why = "this node holds as many undecided writes of this key as it can; try again when links to the other nodes are whole";
+    let why = "this node has reached its limit of unresolved tentative writes for the key; nothing was applied: retry when the other nodes are reachable (see `quartet status`)";
     Failure::new(ErrorKind::Retry, why)
 }
 
-/// One reply for a command that became several writes: OK, or a sum.
+/// Combines the replies of a command that was split into several writes: OK, or their sum.
 pub(super) fn together(mut replies: Vec<Reply>) -> Reply {
     if replies.len() == 1 {
         return replies.remove(0);

@@ -1,18 +1,18 @@
-//! Closing an origin whose data folder is gone, so that no session waits for its lost writes.
+//! Closes an origin whose data directory is gone, so that no session waits for its lost writes.
 //!
-//! The log records that a replica was rebuilt (`crate::group::rebuild`). From then on its earlier
-//! folders take no writes as origins. The same holds for every folder of a node that was removed
-//! from the cluster by force. Other holders still propose what they have of them. The leader asks
-//! all other replicas whether any unresolved write of the origin is left. Once each of them has
-//! none, an entry closes the origin in this shard. Its number goes to the end, so a write that
-//! comes later counts as a repetition. Writes that only the lost disk had never come.
+//! The log records that a replica was rebuilt (`crate::group::rebuild`). From then on, the origins
+//! of its earlier data directories accept no writes. The same applies to all origins of a node that
+//! was forcibly removed. Other holders still propose the writes that they have. The leader asks all
+//! other replicas whether they hold an unresolved write of the origin. Once none does, a log entry
+//! closes the origin in this shard by setting its mark to the maximum, so a later write counts as a
+//! duplicate. Writes that were only on the lost disk never arrive.
 //!
-//! When all its shards have closed an earlier folder, the node itself sends a watermark for all
+//! When all its shards have closed an earlier origin, the node itself sends a watermark for all
 //! numbers of that origin.
 //!
-//! The leader asks only after the log has recorded the loss. So each response is later than every
-//! acknowledgement that the lost folder can have counted. No write is closed out whose client was
-//! answered that several nodes have it.
+//! The leader asks only after the log has recorded the loss, so each response is later than every
+//! acknowledgement that the lost origin can have counted. Closing therefore never drops a write
+//! that was acknowledged as stored on several nodes.
 
 use super::replicate::LAST_NUMBER;
 use super::{Tentative, TentativeContext};
@@ -24,7 +24,7 @@ use proto::time::Mono;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// The time between two rounds of questions.
+/// The interval between two rounds of queries.
 const ASK_AGAIN: Duration = Duration::from_millis(500);
 
 /// The responses that a leader has about origins that are gone.
@@ -36,7 +36,8 @@ pub(super) struct Leftovers {
 }
 
 impl Tentative {
-    /// The leader of a shard closes origins that are gone, or asks about them. Called once a tick.
+    /// At the shard's leader, closes lost origins or queries the replicas about them. Called once
+    /// per tick.
     pub(super) fn close_what_is_gone(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
         let Some((machine, leader_state)) = ctx.groups.led(id) else { return };
         let marks = machine.arbitration.marks();
@@ -47,7 +48,7 @@ impl Tentative {
         let gone: BTreeSet<Origin> =
             earlier.chain(removed).filter(|origin| marks.of(*origin) < LAST_NUMBER).collect();
         let (now, me) = (ctx.now.mono, ctx.outbox.me());
-        let shard = self.shards.get_mut(&id).expect("the caller has seen it");
+        let shard = self.shards.get_mut(&id).expect("the caller checked that the shard exists");
         if gone.is_empty() {
             shard.leftovers.clear.clear();
             return;
@@ -71,8 +72,8 @@ impl Tentative {
         }
     }
 
-    /// A leader asks whether this node holds an unresolved write of an origin that is gone. Only a
-    /// node that holds none responds.
+    /// Handles a leader's query for unresolved writes of a lost origin. Responds only if this node
+    /// holds none.
     pub(crate) fn leftovers_wanted(
         &self,
         ctx: &mut TentativeContext<'_>,
@@ -86,7 +87,7 @@ impl Tentative {
         }
     }
 
-    /// Another replica holds no unresolved write of the origin.
+    /// Records that another replica holds no unresolved write of the origin.
     pub(crate) fn no_leftovers(&mut self, from: NodeId, id: GroupId, origin: Origin) {
         if let Some(shard) = self.shards.get_mut(&id)
             && let Some(clear) = shard.leftovers.clear.get_mut(&origin)
@@ -95,8 +96,8 @@ impl Tentative {
         }
     }
 
-    /// Watermarks for earlier folders of this node that all its shards have closed. No session need
-    /// wait for anything of them.
+    /// Watermarks for this node's earlier origins that all its shards have closed. Sessions no
+    /// longer need to wait for them.
     pub(crate) fn folds_of_closed(&self, ctx: &TentativeContext<'_>) -> Vec<Watermark> {
         let folder = self.origin.incarnation;
         if folder == 1 || !ctx.rebuilding.is_empty() {
@@ -112,8 +113,8 @@ impl Tentative {
             .collect()
     }
 
-    /// A replica was rebuilt. Its state has the writes that are resolved, and it asks the others
-    /// for those that they hold.
+    /// Initializes a rebuilt replica. Its state contains the resolved writes; it requests the
+    /// unresolved ones from the other replicas.
     pub(crate) fn replica_born(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
         let Some(machine) = ctx.groups.shard(id) else { return };
         let (marks, last) = (machine.arbitration.marks(), machine.state.last());

@@ -1,11 +1,10 @@
-//! The parts of the node that tentative writes may touch.
+//! The parts of the node that the tentative write path can access.
 //!
-//! The core lends them for one call (`core/contexts.rs`). The fields of [`TentativeContext`] are
-//! the whole list, as those of `GroupContext` are for a group. Of the groups, tentative writes see
-//! the states, and they pass proposals to a leader ([`Groups`]). They cannot reach a replica's Raft
-//! library.
+//! The core lends them for one call (`core/contexts.rs`). [`TentativeContext`] is the complete
+//! list, like `GroupContext` for a group. Through [`Groups`], this code can read the groups' states
+//! and pass proposals to a leader, but cannot reach the Raft library.
 //!
-//! The coordinator is not in the list. The core passes new watermarks to it when the call is over.
+//! The coordinator is not included. The core passes new watermarks to it after the call.
 
 use crate::by_group::{GroupMap, GroupSet};
 use crate::clock::Clock;
@@ -28,19 +27,19 @@ use proto::ops::Write;
 use proto::tentative::Watermark;
 use proto::time::Now;
 
-/// The parts of the node that one call may touch.
+/// The parts of the node that one call can access.
 pub(crate) struct TentativeContext<'a> {
     /// Both clocks.
     pub(crate) now: Now,
     /// The node's settings.
     pub(crate) config: &'a Config,
-    /// The time on which a majority agrees, and whether this node has it.
+    /// The cluster time, and whether this node has it.
     pub(crate) time: &'a ClusterTime,
     /// The hybrid logical clock.
     pub(crate) clock: &'a mut Clock,
     /// Whether the log has room for more than votes.
     pub(crate) takes_entries: bool,
-    /// Why nothing may grow the data, if that is so.
+    /// Why writes that grow the data are rejected, if they are.
     pub(crate) refusal: Option<Refusal>,
     /// The log that all groups of this node share. The tentative journal is part of it.
     pub(crate) log: &'a mut SharedLog,
@@ -48,13 +47,13 @@ pub(crate) struct TentativeContext<'a> {
     pub(crate) outbox: &'a mut Outbox,
     /// Events to report.
     pub(crate) events: &'a mut Vec<Event>,
-    /// Which nodes replicate a shard, and who leads it.
+    /// The replicas and leader of each shard.
     pub(crate) routing: &'a Routing,
     /// The groups of this node.
     pub(crate) groups: Groups<'a>,
     /// The replicas of this node that are being rebuilt.
     pub(crate) rebuilding: &'a RebuildingReplicas,
-    /// Groups that the core pumps in the next round of its drain.
+    /// Groups that the core processes in the next round of its flush.
     pub(crate) dirty: &'a mut GroupSet,
     /// The durable snapshots of this node. The journal may drop what they contain.
     pub(crate) snapshots: &'a Snapshots,
@@ -63,12 +62,13 @@ pub(crate) struct TentativeContext<'a> {
 }
 
 impl TentativeContext<'_> {
-    /// Why there is no room for this write, if that is so.
+    /// Why this write must be rejected for lack of space, if it must.
     pub(super) fn refusal_of(&self, write: &Write) -> Option<Refusal> {
         self.refusal.filter(|_| !self.takes_entries || grows(write))
     }
 
-    /// Readers on this node need the safe time of a shard that it leads to reach `at`.
+    /// Requests that the safe time of a shard that this node leads advance to `at`, for local
+    /// readers.
     pub(super) fn want_time(&mut self, id: GroupId, at: Timestamp) {
         let Some(group) = self.groups.0.get_mut(&id).filter(|_| self.time.is_known_for_logs()) else {
             return;
@@ -79,7 +79,7 @@ impl TentativeContext<'_> {
     }
 }
 
-/// The groups of this node, as far as tentative writes may touch them.
+/// A restricted view of this node's groups.
 pub(crate) struct Groups<'a>(pub(crate) &'a mut GroupMap<Group>);
 
 impl Groups<'_> {
@@ -93,7 +93,7 @@ impl Groups<'_> {
         self.0.values().filter_map(|group| group.machine.as_shard())
     }
 
-    /// The state of the group's replica here, as the library reports it.
+    /// The Raft status of the group's local replica.
     pub(super) fn view(&self, id: GroupId) -> Option<View> {
         self.0.get(&id).map(Group::view)
     }

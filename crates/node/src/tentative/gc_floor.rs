@@ -1,16 +1,16 @@
-//! The gc floor: the time up to which a shard may forget deletions, because no write can still come
-//! that had not seen them.
+//! Collects the gc floor: the time up to which a shard may forget deletions, because every write
+//! that can still arrive has seen them.
 //!
-//! A leader whose shard keeps deletions or winners asks every origin that the shard lists. An
-//! origin promises its own safe time, or the least `seen` of its unresolved writes if that is
-//! lower. It writes the promise into its journal before it sends it. From then on it takes no write
-//! while its safe time is below the promise, which can happen after a restart. The lowest promise
-//! goes into the log, with the newest watermark of each origin.
+//! While its shard keeps deletions or winners, a leader requests a promise from every listed
+//! origin. An origin promises its safe time, or the lowest `seen` of its unresolved writes if that
+//! is lower. It appends the promise to its journal before sending it. From then on it accepts no
+//! write while its safe time is below the promise, which can happen after a restart. The lowest
+//! promise goes into the log, with the newest watermark of each origin.
 //!
-//! An origin that cannot answer holds the gc floor where it is, until it is closed. That of a lost
-//! data folder is one: other nodes may hold unresolved writes of it. Histories are bounded all the
-//! same: beyond `MAX_MARKS` the state machine drops the oldest and raises the gc floor by itself
-//! (`state_machine::arbitration`).
+//! An origin that cannot reply holds back the gc floor until it is closed. This includes the origin
+//! of a lost data directory, because other nodes may hold its unresolved writes. Histories are
+//! still bounded: beyond `MAX_MARKS`, the state machine drops the oldest and raises the gc floor
+//! itself (`state_machine::arbitration`).
 
 use super::journal::Kept;
 use super::{Pending, Shard, Tentative, TentativeContext};
@@ -35,12 +35,12 @@ pub(super) struct Collection {
 }
 
 impl Tentative {
-    /// The leader asks the origins of its shard now and then, as long as a gc floor could drop
-    /// something.
+    /// At the leader, periodically requests promises from the shard's origins while a higher gc
+    /// floor could free something.
     pub(super) fn collect_floor(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
         let now = ctx.now.mono;
         let Some((machine, _)) = ctx.groups.led(id) else { return };
-        let shard = self.shards.get_mut(&id).expect("the caller has seen it");
+        let shard = self.shards.get_mut(&id).expect("the caller checked that the shard exists");
         if !machine.arbitration.wants_floor() || now - shard.gc_floor.asked < ctx.config.safe_time_interval {
             return;
         }
@@ -52,7 +52,7 @@ impl Tentative {
         }
     }
 
-    /// A leader asks this origin for a promise.
+    /// Handles a leader's request for a promise.
     pub(crate) fn floor_wanted(&mut self, ctx: &mut TentativeContext<'_>, from: NodeId, id: GroupId) {
         let origin = self.origin;
         let Some(last) = ctx.groups.shard(id).map(|machine| machine.state.last()) else { return };
@@ -60,8 +60,7 @@ impl Tentative {
         let promise = holdings.least_seen(origin).map_or(last, |seen| seen.min(last));
         gc_floor.asker = Some(from);
         if promise <= holdings.promised {
-            // The present promise is as good. If it is not durable yet, the leader receives it when
-            // it is.
+            // The existing promise is sufficient. If it is not durable yet, it is sent once it is.
             let is_pending = self
                 .pending
                 .iter()
@@ -78,7 +77,7 @@ impl Tentative {
         self.pending.push_back((at, Pending::Promise(id, promise)));
     }
 
-    /// A promise is durable and may leave.
+    /// Sends a promise that has become durable.
     pub(super) fn promise_durable(&self, ctx: &mut TentativeContext<'_>, id: GroupId, gc_floor: Timestamp) {
         let asker = self.shards.get(&id).and_then(|shard| shard.gc_floor.asker);
         if let Some(asker) = asker {
@@ -86,7 +85,7 @@ impl Tentative {
         }
     }
 
-    /// An origin has promised.
+    /// Handles an origin's promise.
     pub(crate) fn floor_promised(
         &mut self,
         ctx: &mut TentativeContext<'_>,
@@ -115,8 +114,8 @@ impl Tentative {
         let watermarks: Vec<Watermark> = self.watermarks.newest().collect();
         let folded = watermarks.iter().map(|watermark| watermark.number).sum();
         shard.gc_floor.promises.clear();
-        // The entry itself moves the shard's time on, and with it the next promise. Without this
-        // condition a shard with a dot that no watermark covers would never rest.
+        // The entry itself advances the shard's time, and with it the next promise. Without this
+        // condition, a shard with a dot that no watermark covers would never become idle.
         if machine.arbitration.would_forget(gc_floor) || folded != shard.gc_floor.folded {
             shard.gc_floor.folded = folded;
             reached(Mark::FloorProposed);

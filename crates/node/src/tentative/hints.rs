@@ -1,24 +1,24 @@
-//! Hints: eventual writes that this node holds for shards of which it has no replica. It takes them
-//! when it reaches no replica either.
+//! Hints: eventual writes that this node stores for a shard that it does not replicate, while no
+//! replica is reachable.
 //!
-//! A hint is an ordinary tentative write of an origin of its own (`Origin::hints_of_folder`). It
-//! depends on nothing and has seen nothing, so its holder needs none of the shard's state. Nothing
-//! depends on it either: it is in no overlay, no session and no key has its dot, and no gc floor
-//! and no watermark waits for it.
+//! A hint is an ordinary tentative write with a separate origin (`Origin::hints_of_folder`). It has
+//! no dependencies and has seen nothing, so its holder needs none of the shard's state. Nothing
+//! depends on it either: it is in no overlay, no session or key has its dot, and no gc floor or
+//! watermark waits for it.
 //!
-//! The node writes a hint into its journal before it answers. Then it sends the hint to the leader,
-//! or to another replica, which passes it on. It repeats that until a replica reports that the hint
-//! is resolved. Copies do no harm, because the shard resolves each number once, in order.
+//! The node appends a hint to its journal before replying. It then sends the hint to the leader, or
+//! to another replica that forwards it, and retries until a replica reports it as resolved.
+//! Duplicates are harmless, because the shard resolves each number once, in order.
 //!
 //! Arbitration applies a hint that is an effect. A hint that is an assignment takes effect only if
-//! nothing is lost by it that is resolved or may be forgotten.
+//! it overwrites nothing that is resolved or may have been forgotten.
 //!
 //! Invariants:
-//! * A number is used once, also after restarts: `Kept::Handed` outlives the hints below it.
-//! * A hint leaves the journal only after a replica has reported that it is resolved.
+//! * A number is used once, even across restarts: `Kept::Handed` outlives the hints below it.
+//! * A hint leaves the journal only after a replica has reported it as resolved.
 //!
-//! Not here: when a write becomes a hint (`coordinator::tentative`). A write that a replica may
-//! have is never also taken as a hint.
+//! `coordinator::tentative` determines when a write becomes a hint. A write that a replica may have
+//! never becomes one.
 
 use super::accept::{is_a_decision, key_is_full, refuse, several_of_one_number, together};
 use super::journal::{Journal, Kept};
@@ -53,7 +53,7 @@ struct Hinted {
     holdings: Undecided,
     /// All hints up to this number are resolved.
     decided: u64,
-    /// When all of them were last sent, from the first on.
+    /// When all hints were last resent.
     handed: Mono,
     /// The newest number that was sent.
     handed_up_to: u64,
@@ -69,12 +69,12 @@ pub(super) struct Hints {
 }
 
 impl Hints {
-    /// No hints yet, of this origin.
+    /// Creates an empty set of hints for this origin.
     pub(super) fn new(origin: Origin) -> Hints {
         Hints { origin, newest: 0, shards: BTreeMap::new() }
     }
 
-    /// Takes in a hint that was found in the journal at the start.
+    /// Restores a hint from the journal at startup.
     pub(super) fn recover(&mut self, group: GroupId, operation: Operation, at: LogIndex) {
         self.newest = self.newest.max(operation.dot.number);
         let hinted = self.shards.entry(group).or_default();
@@ -83,7 +83,8 @@ impl Hints {
         }
     }
 
-    /// The hints of a shard are resolved up to this number. Returns whether that is news.
+    /// Records that a shard's hints are resolved up to `number`. Returns whether that number
+    /// advanced.
     pub(super) fn decided(&mut self, group: GroupId, number: u64, journal: &mut Journal) -> bool {
         self.newest = self.newest.max(number);
         let hinted = self.shards.entry(group).or_default();
@@ -107,7 +108,7 @@ impl Hints {
         held.is_durable.then(|| held.operation.clone())
     }
 
-    /// A hint is durable.
+    /// Marks a hint as durable.
     pub(super) fn durable(&mut self, group: GroupId, dot: Dot) {
         if let Some(hinted) = self.shards.get_mut(&group) {
             hinted.holdings.durable(dot);
@@ -119,7 +120,7 @@ impl Hints {
         self.shards.values().map(|hinted| hinted.holdings.len()).sum()
     }
 
-    /// The number of hints that were taken up to this time.
+    /// The number of hints accepted up to this time.
     pub(super) fn taken_by(&self, at: Timestamp) -> usize {
         self.shards.values().map(|hinted| hinted.holdings.taken_by(at)).sum()
     }
@@ -135,8 +136,8 @@ impl Hints {
 }
 
 impl Tentative {
-    /// Takes a write of this node's own client as a hint. The node has no replica of the shard, and
-    /// reaches none.
+    /// Stores a local client's write as a hint. This node has no replica of the shard and can reach
+    /// none.
     pub(super) fn keep_hint(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId, request: &WeakRequest) {
         let Weak::Write { write, client, .. } = &request.what else { return };
         reached(Mark::WriteBecomesHint);
@@ -168,8 +169,8 @@ impl Tentative {
         Ok(writes)
     }
 
-    /// Estimates the answer from all that this node has of the keys, which is its own hints. `Err`
-    /// if the write is not taken.
+    /// Estimates the reply from this node's own hints, its only data for these keys. `Err` if the
+    /// write is rejected.
     fn estimate_hint(
         &self,
         ctx: &TentativeContext<'_>,
@@ -189,7 +190,7 @@ impl Tentative {
                 return Err(Outcome::Failed(key_is_full()));
             }
             let nothing = StateMachine::shard(slot_of(key), 1);
-            let nothing = nothing.as_shard().expect("made as one");
+            let nothing = nothing.as_shard().expect("it was created as a shard");
             let reply = overlay::estimate(nothing, &held, write).reply;
             if reply.is_error() {
                 return Err(Outcome::Done { reply, certificate });
@@ -199,7 +200,7 @@ impl Tentative {
         Ok(Outcome::Done { reply: together(replies), certificate })
     }
 
-    /// Numbers the writes and appends them to the journal. The answer waits until they are durable.
+    /// Numbers the writes and appends them to the journal. The reply waits until they are durable.
     fn write_hint_down(
         &mut self,
         ctx: &mut TentativeContext<'_>,
@@ -253,7 +254,7 @@ impl Tentative {
         }
     }
 
-    /// Sends hints again that stay unresolved for long.
+    /// Resends hints that have stayed unresolved too long.
     pub(super) fn hand_over_all(&mut self, ctx: &mut TentativeContext<'_>) {
         let now = ctx.now.mono;
         let mut due = Vec::new();
@@ -266,7 +267,7 @@ impl Tentative {
         due.into_iter().for_each(|id| self.hand_over(ctx, id, true));
     }
 
-    /// Another node sends its hints to this replica.
+    /// Handles hints that another node sent to this replica.
     pub(crate) fn hints_arrived(
         &mut self,
         ctx: &mut TentativeContext<'_>,
@@ -306,7 +307,7 @@ impl Tentative {
         }
     }
 
-    /// A replica reports up to which number this node's hints of its shard are resolved.
+    /// Handles a replica's report that this node's hints for its shard are resolved up to `number`.
     pub(crate) fn hints_taken(
         &mut self,
         ctx: &mut TentativeContext<'_>,
@@ -316,10 +317,10 @@ impl Tentative {
         number: u64,
     ) {
         if origin != self.hints.origin {
-            return; // they are hints of an earlier data folder
+            return; // they are hints of an earlier data directory
         }
         if number > self.hints.newest || !ctx.routing.replicas(id).contains(&from) {
-            let why = format!("a word about hints of group {id} that this node never gave");
+            let why = format!("it acknowledged hints for group {id} that this node never sent to it");
             return ctx.events.push(Event::PeerRefused { node: from, why });
         }
         if self.hints.decided(id, number, &mut self.journal) {
@@ -345,7 +346,7 @@ pub(super) fn tell_decided(
     }
 }
 
-/// Whether a node could take this write without any state of the shard.
+/// Whether a node could accept this write without any state of the shard.
 pub(super) fn depends_on_nothing(operation: &Operation) -> bool {
     operation.seen == Timestamp::ZERO
         && operation.dep_hlc == Timestamp::ZERO
@@ -357,6 +358,6 @@ pub(super) fn depends_on_nothing(operation: &Operation) -> bool {
 fn no_room() -> Failure {
     Failure::new(
         ErrorKind::Retry,
-        "no replica of the shard can be reached, and this node holds as many writes for such shards as it can; nothing was applied: try again when links to the other nodes are whole",
+        "no replica of the shard is reachable, and this node has reached its limit of hints (writes held for unreachable shards); nothing was applied: retry when the other nodes are reachable (see `quartet status`)",
     )
 }

@@ -1,23 +1,23 @@
-//! The tentative journal: the part of the node's log in which it keeps unresolved tentative writes
-//! and its promises.
+//! The tentative journal: the part of the node's write-ahead log that holds unresolved tentative
+//! writes and gc floor promises.
 //!
-//! To the log it is one more group, whose entries are written once and never replicated. So a
-//! tentative write costs no file and no sync of its own, and the log releases segments as for any
-//! group. A mark below the oldest *live* entry releases them.
+//! The log treats it as one more group, whose entries are written once and never replicated. A
+//! tentative write therefore needs no file or fsync of its own, and the log releases segments as
+//! for any group: through a mark below the oldest *live* entry.
 //!
-//! An entry is live for as long as a crash could make the node need it:
+//! An entry is live as long as the node could need it after a crash:
 //! * a tentative write, until a durable snapshot of its shard contains its resolution. Before that,
-//!   a crash may set the shard back to where the write was unresolved;
-//! * a promise, until the next one of its shard;
-//! * a hint, until an entry records that it is resolved. This node has no state of its shard;
-//! * such an entry, until the next one of its shard;
-//! * the newest number of this origin, until the next such entry. Replicas whose states had it are
-//!   gone.
+//!   a crash can roll the shard back to a state in which the write is unresolved;
+//! * a promise, until the next one for its shard;
+//! * a hint, until an entry records that it is resolved, since this node has no state of its shard;
+//! * such an entry, until the next one for its shard;
+//! * the newest number of this origin, until the next such entry, since the replicas whose states
+//!   contained it are gone.
 //!
-//! If a live entry keeps the log's oldest segment for long, the node appends it again at the end.
-//! If it is a resolved write, the shard gets a snapshot.
+//! If a live entry pins the log's oldest segment for long, the node appends it again. If it is a
+//! resolved write, the shard takes a snapshot instead.
 //!
-//! Invariant: after any crash the node finds every entry that was durable and live.
+//! Invariant: after any crash, the node recovers every entry that was durable and live.
 
 use super::Tentative;
 use crate::by_id::IdMap;
@@ -33,12 +33,12 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use storage::log::{Record, RecoveredGroup};
 
-/// The group under which the journal stands in the log. No shard has this id.
+/// The group ID of the journal in the log. No shard has this ID.
 pub const JOURNAL: GroupId = GroupId(u32::MAX);
 
 /// The mark is written once it releases this many entries.
 const MARK_STEP: u64 = 4_096;
-/// In one tick the node appends at most so many bytes of old entries again, but one entry at least.
+/// The maximum bytes of old entries that are rewritten per tick. At least one entry is rewritten.
 const AGAIN_BYTES: usize = 4 * 1024 * 1024;
 
 /// An entry of the journal.
@@ -47,15 +47,15 @@ const AGAIN_BYTES: usize = 4 * 1024 * 1024;
 pub enum Kept {
     /// A tentative write of a shard that this node replicates. Its origin is this node or another.
     Operation(GroupId, Operation),
-    /// This origin's promise for a shard: no unresolved write of its own has a lower `seen`, and it
-    /// takes none.
+    /// This origin's promise for a shard: none of its unresolved or future writes has a lower
+    /// `seen`.
     Promise(GroupId, Timestamp),
     /// A hint: a tentative write of a shard that this node does not replicate.
     Hint(GroupId, Operation),
     /// This node's hints of a shard are resolved up to this number. The entry also keeps the number
     /// from being used again.
     Handed(GroupId, u64),
-    /// What the states of replicas that are gone would say about this origin.
+    /// This origin's progress, which was recorded in the states of replicas that are now gone.
     Numbers {
         /// The newest number that it has used.
         newest: u64,
@@ -108,15 +108,15 @@ pub struct Journal {
 }
 
 impl Journal {
-    /// Reads the entries that were found at the start. One that this version cannot decode is an
-    /// error, because nothing may be lost.
+    /// Decodes the entries found at startup. An undecodable entry is an error, because skipping it
+    /// could lose a write.
     pub fn recover(found: RecoveredGroup) -> Result<(Journal, Vec<(LogIndex, Kept)>), String> {
         let mark = found.mark.map_or(LogIndex(0), |(index, _)| index);
         let mut journal = Journal { newest: mark, durable: mark, mark, ..Journal::default() };
         let mut all = Vec::with_capacity(found.entries.len());
         for entry in found.entries {
             let kept: Kept = postcard::from_bytes(&entry.data)
-                .map_err(|error| format!("entry {} of the outbox makes no sense: {error}", entry.index))?;
+                .map_err(|error| format!("cannot decode entry {} of the tentative journal: {error}", entry.index))?;
             journal.newest = entry.index;
             journal.book(&kept);
             all.push((entry.index, kept));
@@ -138,7 +138,7 @@ impl Journal {
         index
     }
 
-    /// Appends a write of a shard that this node replicates. Gives it back, with its index.
+    /// Appends a write of a shard that this node replicates. Returns the write and its index.
     pub fn push_operation(
         &mut self,
         log: &mut SharedLog,
@@ -147,7 +147,7 @@ impl Journal {
     ) -> (Operation, LogIndex) {
         let kept = Kept::Operation(group, operation);
         let at = self.push(log, &kept);
-        let Kept::Operation(_, operation) = kept else { unreachable!("made above") };
+        let Kept::Operation(_, operation) = kept else { unreachable!("constructed above") };
         (operation, at)
     }
 
@@ -190,28 +190,28 @@ impl Journal {
         self.durable
     }
 
-    /// The log reports that everything up to `index` is durable.
+    /// Records that everything up to `index` is durable.
     pub fn completed(&mut self, index: LogIndex) {
         self.durable = self.durable.max(index);
     }
 
-    /// A tentative write is resolved, at the latest by the entry `by` of its shard.
+    /// Records that a tentative write was resolved, at the latest by entry `by` of its shard.
     pub fn decided(&mut self, group: GroupId, dot: Dot, by: LogIndex) {
         if let Some(index) = self.places.swap_remove(&(group, dot)) {
             self.live.insert(index, Live::Decided(group, by));
         }
     }
 
-    /// A hint is resolved, and a later entry records that. So it need not wait for a snapshot.
+    /// Releases a resolved hint. A later entry records the resolution, so no snapshot is needed.
     pub fn handed(&mut self, group: GroupId, dot: Dot) {
         if let Some(index) = self.places.swap_remove(&(group, dot)) {
             self.live.remove(&index);
         }
     }
 
-    /// The replica of a shard here is gone, so no crash can set it back. Entries that waited for
-    /// its snapshot are no longer needed, and neither is its promise: a later replica begins with a
-    /// newer state.
+    /// Releases the entries of a shard whose local replica is gone, so that no crash can roll it
+    /// back. Entries that waited for its snapshot are no longer needed. Neither is its promise,
+    /// because a later replica starts from a newer state.
     pub fn release(&mut self, group: GroupId) {
         self.promises.remove(&group);
         self.live.retain(|_, live| match live {
@@ -232,8 +232,8 @@ impl Journal {
         self.live.keys().next().copied().unwrap_or(LogIndex(self.newest.0 + 1))
     }
 
-    /// Writes a new mark behind which everything live stands. It does so if the mark releases much,
-    /// or if the journal has `outgrown` its bound or keeps the log's oldest segment.
+    /// Writes a new mark just below the oldest live entry, if that releases many entries, or the
+    /// journal has `outgrown` its bound or pins the log's oldest segment.
     pub fn tidy(&mut self, log: &mut SharedLog, outgrown: bool, snapshot: &impl Fn(GroupId) -> LogIndex) {
         let first = self.first_live(snapshot);
         let mark = LogIndex((first.0 - 1).min(self.durable.0));
@@ -244,7 +244,7 @@ impl Journal {
         }
     }
 
-    /// The oldest live entry, which keeps the journal's oldest segment.
+    /// The oldest live entry, which pins the journal's oldest segment.
     pub fn oldest(&self) -> Option<Oldest> {
         Some(match *self.live.first_key_value()?.1 {
             Live::Undecided(group, dot) => Oldest::Operation(group, dot),
@@ -272,8 +272,8 @@ pub enum Oldest {
 }
 
 impl Tentative {
-    /// Appends again what keeps the log's oldest segment, if the log `takes_entries`. Releases what
-    /// the log need not keep. Called once a tick.
+    /// Rewrites the entries that pin the log's oldest segment, if the log `takes_entries`, and
+    /// releases entries that are no longer needed. Called once per tick.
     pub(super) fn tidy(
         &mut self,
         log: &mut SharedLog,
@@ -287,12 +287,12 @@ impl Tentative {
         self.journal.tidy(log, outgrown, &snapshot);
     }
 
-    /// Appends the live entries of the log's oldest segment again, the oldest first. The next tick
-    /// finds them at the end of the log, also if they are not durable by then. So none is written
+    /// Appends the live entries of the log's oldest segment again, oldest first. The next tick
+    /// finds them at the end of the log even if they are not durable yet, so none is rewritten
     /// twice.
     ///
-    /// If unresolved writes are half of the log or more, they stay where they are. To move them
-    /// would release little, and soon they would keep the oldest segment again.
+    /// If unresolved writes make up half of the log or more, they are not moved. That would release
+    /// little, and they would soon pin the oldest segment again.
     fn write_again(&mut self, log: &mut SharedLog, snapshot: &impl Fn(GroupId) -> LogIndex) {
         let Some((JOURNAL, last)) = log.pin() else { return };
         if self.held_bytes() * self.layout.serving().len() as u64 >= log.disk_bytes() / 2 {
@@ -360,7 +360,7 @@ mod tests {
     use storage::log::{LogOwner, SegmentSizes};
 
     const SHARD: GroupId = GroupId(1);
-    /// A batch of so many bytes leaves no room for another one in its segment.
+    /// A batch of this size leaves no room for another one in its segment.
     const FILLER_BYTES: usize = 40_000;
 
     fn operation(number: u64) -> Kept {
@@ -390,7 +390,7 @@ mod tests {
         let dot = |number| Dot { origin: Origin::first_of(NodeId(1)), number };
         assert_eq!(journal.oldest(), Some(Oldest::Operation(SHARD, dot(1))));
         journal.decided(SHARD, dot(1), LogIndex(40));
-        assert_eq!(journal.oldest(), Some(Oldest::Shard(SHARD)), "a crash may set the shard back");
+        assert_eq!(journal.oldest(), Some(Oldest::Shard(SHARD)), "a crash can roll the shard back");
     }
 
     #[test]
@@ -418,7 +418,7 @@ mod tests {
         };
         let written: String = all.iter().map(|kept| hex(kept) + "\n").collect();
         let recorded = include_str!("../../tests/fixtures/outbox-entries-1.txt");
-        assert!(written == recorded, "the outbox is written otherwise than version 1 does:\n{written}");
+        assert!(written == recorded, "the journal encoding differs from version 1:\n{written}");
         assert!(all.iter().all(|kept| {
             postcard::from_bytes::<Kept>(&postcard::to_stdvec(kept).expect("as above")).as_ref() == Ok(kept)
         }));
@@ -428,10 +428,10 @@ mod tests {
     fn bytes_that_are_no_entry_are_not_passed_over() {
         let mut broken = found(&[operation(1)]);
         broken.entries[0].data = Bytes::from_static(b"\xff\xff");
-        assert!(Journal::recover(broken).unwrap_err().contains("makes no sense"));
+        assert!(Journal::recover(broken).unwrap_err().contains("cannot decode entry"));
     }
 
-    /// A disk that keeps nothing. The logs here are never read.
+    /// A disk that discards all writes. These tests never read the log.
     struct Nowhere;
 
     impl Disk for Nowhere {
@@ -488,7 +488,7 @@ mod tests {
             Node { tentative, log, filled: LogIndex(0), takes_entries: true }
         }
 
-        /// Takes writes with values of these sizes, which stay unresolved. They are durable.
+        /// Accepts durable, unresolved writes with values of these sizes.
         fn take(&mut self, values_bytes: &[usize]) {
             for &len_bytes in values_bytes {
                 let Kept::Operation(_, mut taken) = operation(self.tentative.newest + 1) else { panic!() };
@@ -502,7 +502,7 @@ mod tests {
             self.sync();
         }
 
-        /// The log's batch is durable, and all maintenance that follows is done.
+        /// Makes the log's batch durable and completes the resulting maintenance.
         fn sync(&mut self) {
             let newest = self.tentative.journal.newest();
             if let Some((batch, _)) = self.log.keeper().seal() {
@@ -540,13 +540,13 @@ mod tests {
     fn only_what_keeps_the_oldest_segment_is_written_again_and_only_once() {
         let mut node = Node::new();
         node.take(&[100, 100, 100]);
-        assert_eq!(node.tick(0), 0, "one segment is not much");
+        assert_eq!(node.tick(0), 0, "a single segment is not worth releasing");
         node.fill(FILLER_BYTES);
         node.take(&[100]);
         assert_eq!(node.log.pin(), Some((JOURNAL, LogIndex(3))));
-        assert_eq!(node.tick(0), 3, "the fourth stands in a later segment");
-        assert_eq!(node.log.pin(), None, "the mark behind them is on its way");
-        assert_eq!(node.tick(0), 0, "they are on their way to the disk");
+        assert_eq!(node.tick(0), 3, "the fourth is in a later segment");
+        assert_eq!(node.log.pin(), None, "the new mark is being written");
+        assert_eq!(node.tick(0), 0, "they are being written to disk");
         node.sync();
         assert_eq!(node.log.pin(), None);
         assert!(node.log.keeper().statistics().segments <= 2, "all others are released");

@@ -1,19 +1,19 @@
-//! What this node holds of shards whose replica here is gone.
+//! Tentative writes of shards whose local replica is gone.
 //!
-//! A replica that moves away takes only committed state with it. The unresolved tentative writes
-//! stay in this node's journal, those of other origins too, until the shard's leader says that they
-//! are resolved. Meanwhile this node proposes them again and again (`repeat`), as any holder does.
+//! A replica that moves away takes only committed state with it. Unresolved tentative writes,
+//! including those of other origins, stay in this node's journal until the shard's leader reports
+//! them as resolved. Until then this node keeps proposing them (`retransmit`), like any holder.
 //!
-//! The shard goes on listing this node's origin (`state_machine::origins`), so its gc floor waits
-//! for it. When nothing is left here, the origin leaves the list by its own word.
+//! The shard still lists this node's origin (`state_machine::origins`), so its gc floor waits for
+//! it. When no write is left here, the origin asks to be removed from the list.
 //!
 //! Invariants:
-//! * A number of this origin is never used again: the newest one is in the journal before a replica
-//!   whose state had it is gone.
+//! * A number of this origin is never reused: the newest one is in the journal before a replica
+//!   whose state contained it is removed.
 //! * This origin's watermark is not earlier than the time by which the leader had resolved its
 //!   writes.
 //!
-//! Not here: when a replica goes (`core::members::membership`).
+//! `core::members::membership` determines when a replica is removed.
 
 use super::journal::Kept;
 use super::{Tentative, TentativeContext};
@@ -25,11 +25,11 @@ use proto::peer::Message;
 use proto::tentative::{Dots, Origin};
 use std::time::Duration;
 
-/// How often this node asks what has become of the writes that it holds.
+/// How often this node queries the outcome of the writes that it holds.
 const ASK_AGAIN: Duration = Duration::from_millis(200);
 
 impl Tentative {
-    /// The replica of a shard here is gone.
+    /// Handles the removal of a shard's local replica.
     pub(crate) fn replica_gone(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
         let Some(shard) = self.shards.get_mut(&id) else { return };
         shard.hinters.clear();
@@ -41,7 +41,8 @@ impl Tentative {
         self.keep_numbers(ctx);
     }
 
-    /// Writes down what this node could otherwise only learn from the states of its shards.
+    /// Journals this origin's progress, which is otherwise recorded only in the states of its
+    /// shards.
     pub(super) fn keep_numbers(&mut self, ctx: &mut TentativeContext<'_>) {
         if ctx.config.planted.is(Planted::NumbersForgotten) {
             return;
@@ -50,7 +51,7 @@ impl Tentative {
         self.journal.push(ctx.log, &kept);
     }
 
-    /// Asks the leaders of the shards that have left something behind here. Called once a tick.
+    /// Queries the leaders of the shards that have left writes behind here. Called once per tick.
     pub(super) fn ask_about_left_behind(&mut self, ctx: &mut TentativeContext<'_>) {
         let (now, origin) = (ctx.now.mono, self.origin);
         for (id, shard) in self.shards.iter_mut() {
@@ -67,8 +68,8 @@ impl Tentative {
         }
     }
 
-    /// A node without a replica of this shard asks its leader which writes are resolved, or its
-    /// origin leaves the list.
+    /// At the leader, handles a query from a node without a replica: reports which writes are
+    /// resolved, and unlists the origin if it requests that.
     pub(crate) fn origin_leaving(
         &mut self,
         ctx: &mut TentativeContext<'_>,
@@ -92,7 +93,8 @@ impl Tentative {
         ctx.outbox.send(from, Message::OriginState { group: id, origin, resolved, at, since: listed });
     }
 
-    /// The leader of a shard says which writes are resolved, and since when it lists this origin.
+    /// Handles the leader's report of which writes are resolved and since when it lists this
+    /// origin.
     pub(crate) fn left_behind(
         &mut self,
         ctx: &mut TentativeContext<'_>,
@@ -101,7 +103,7 @@ impl Tentative {
         resolved: &Dots,
         at: Timestamp,
     ) {
-        // A replica that was born here meanwhile knows more.
+        // A replica that was created here in the meantime has newer information.
         if origin != self.origin || ctx.groups.shard(id).is_some() || ctx.rebuilding.contains(id) {
             return;
         }

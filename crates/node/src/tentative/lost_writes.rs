@@ -1,45 +1,46 @@
-//! A shard that was recovered by force goes on without the tentative writes that nobody has.
+//! Lets a shard continue after forced recovery without the tentative writes that were lost.
 //!
-//! The lost majority may have resolved writes that the recovered state does not contain. Their
-//! holders have dropped them. Later writes of the same origins are still held, and follow them. So
-//! they would wait for ever, and sessions with them.
+//! The lost quorum may have resolved writes that the recovered state does not contain, and their
+//! holders have dropped them. Later writes of the same origins are still held and depend on them,
+//! so they would wait forever, and so would their sessions.
 //!
-//! A holder sends all that it holds of an origin again and again, the earliest write first. If that
-//! one goes on lacking what it follows while all members are there, nobody has what it lacks. The
-//! leader then proposes the write as if the lost ones had never been.
+//! A holder keeps resending all its writes of an origin, earliest first. If the earliest one keeps
+//! missing its predecessors while all members are reachable, no node has them. The leader then
+//! proposes the write as if the lost ones had never existed.
 //!
-//! Not here: a shard that was never recovered. There a missing write always comes, or its origin is
-//! closed (`closed_origins`).
+//! This does not apply to a shard that was never recovered. There a missing write always arrives,
+//! or its origin is closed (`closed_origins`).
 
 use crate::group::leader_state::LeaderState;
 use crate::marks::{Mark, reached};
 use proto::tentative::{Dot, Dots, Operation, Origin};
 use std::collections::BTreeMap;
 
-/// A write has to come so often in vain. Holders send it every 100 to 300 ms.
+/// How often a write must arrive without progress before its predecessors count as lost. Holders
+/// resend it every 100 to 300 ms.
 const TRIES: u32 = 20;
 
-/// What a leader knows of writes that came too early.
+/// A leader's record of writes that arrived before their predecessors.
 #[derive(Debug, Default)]
 pub(super) struct TooEarly {
-    /// The earliest write that is held of each origin, if it came too early.
+    /// The earliest held write of each origin, if its predecessors are missing.
     earliest: BTreeMap<Origin, Early>,
-    /// The newest write that anybody has sent of each origin.
+    /// The newest write of each origin that any node has sent.
     sent: Dots,
-    /// Nobody has writes of these origins up to these numbers, and no other write waits for them.
+    /// Writes of these origins up to these numbers are lost, and other writes do not wait for them.
     lost: Dots,
 }
 
 #[derive(Debug)]
 struct Early {
     dot: Dot,
-    /// How often it has come since anything that it follows has moved.
+    /// How often it has arrived since its predecessors last made progress.
     tries: u32,
-    /// The sum of the newest numbers of what it follows.
+    /// The sum of the newest numbers of the origins that it depends on.
     progress: u64,
 }
 
-/// What the leader has of the origins, and of the cluster.
+/// The leader's current view of the origins and the cluster.
 pub(super) struct Present<'a> {
     pub(super) leader_state: &'a LeaderState,
     pub(super) marks: &'a Dots,
@@ -58,8 +59,9 @@ impl Present<'_> {
 }
 
 impl TooEarly {
-    /// A write has come. `is_first`: the sender holds no earlier one of this origin. If it goes on
-    /// lacking what it follows, that is lost, and the write then follows what is there.
+    /// Handles an arriving write. `is_first` means that the sender holds no earlier write of this
+    /// origin. If its predecessors stay missing, they count as lost, and the write is changed to
+    /// follow the writes that exist.
     pub(super) fn came(&mut self, operation: &mut Operation, is_first: bool, present: &Present<'_>) {
         self.sent.add(operation.dot);
         if is_first {
@@ -95,7 +97,7 @@ impl TooEarly {
         }
         early.tries = 0;
         if lacking.iter().any(|held| self.is_coming(*held, present)) {
-            // Whoever has them sends them again until the next look.
+            // Any holder resends them before the next check.
             lacking.iter().for_each(|held| self.sent.retain(|sent| sent.origin != held.origin));
             return;
         }
@@ -105,7 +107,7 @@ impl TooEarly {
         operation.predecessor = operation.predecessor.min(here);
     }
 
-    /// Whether somebody still holds this write, or one before it.
+    /// Whether some node still holds this write or an earlier one.
     fn is_coming(&self, held: Dot, present: &Present<'_>) -> bool {
         match self.earliest.get(&held.origin) {
             Some(early) => early.dot <= held,
@@ -134,7 +136,8 @@ mod tests {
         Operation { dot: dot(1, number), predecessor, time, seen, held, dep_hlc, dots, client, write }
     }
 
-    /// Sends a write again and again, until it follows what is there. Returns how often.
+    /// Resends a write until the leader drops its missing predecessors. Returns the number of
+    /// sends.
     fn tries(too_early: &mut TooEarly, sent: &Operation, marks: &Dots, is_all_there: bool) -> Option<u32> {
         let leader_state = &LeaderState::default();
         (1..=3 * TRIES).find(|_| {
@@ -165,7 +168,7 @@ mod tests {
             assert_eq!(tries_once(&mut too_early, &earlier, &marks), earlier);
             assert_eq!(tries_once(&mut too_early, &later, &marks), later);
         }
-        assert_eq!(tries_once(&mut too_early, &later, &marks), later, "the earlier one is still there");
+        assert_eq!(tries_once(&mut too_early, &later, &marks), later, "the earlier write is still held");
         assert_eq!(tries_once(&mut too_early, &earlier, &marks).predecessor, 0);
     }
 

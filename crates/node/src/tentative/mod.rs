@@ -1,27 +1,28 @@
-//! Tentative writes on this node, from their arrival until the log has resolved them.
+//! Tentative writes on this node, from their arrival until the log resolves them.
 //!
-//! A replica that takes a write below sequential is its origin. It numbers the write, appends it to
-//! the tentative journal (`journal`), and answers when that is durable (`accept`). Then it sends
-//! the write to the other replicas of the shard and to the leader (`replicate`, `propose`). Any
-//! holder sends it again while it stays unresolved (`repeat`).
+//! A replica that accepts a causal or eventual write is its origin. It numbers the write, appends
+//! it to the tentative journal (`journal`) and replies once it is durable (`accept`). It then sends
+//! the write to the shard's other replicas and to the leader (`replicate`, `propose`). Every holder
+//! resends the write while it stays unresolved (`retransmit`).
 //!
-//! Reads below sequential see the unresolved writes (`undecided`) on top of the committed state
-//! (`weak_requests`). The rules for that are those of `state_machine::arbitration`. A node that
-//! reaches no replica of a shard holds eventual writes of it as hints (`hints`).
+//! Causal and eventual reads see the unresolved writes (`unresolved`) on top of the committed state
+//! (`weak_requests`), by the rules of `state_machine::arbitration`. A node that can reach no
+//! replica of a shard stores eventual writes as hints (`hints`).
 //!
-//! `own_watermark` and `watermarks` spread which writes of an origin are resolved on all shards,
-//! and `pending_watermarks` does so for origins that are away. `left_behind` looks after writes of
-//! shards whose replica here is gone. `gc_floor` has the promises by which a shard may forget
-//! deletions. `closed_origins` ends origins whose data folder is gone, and `lost_writes` lets a
-//! recovered shard go on without what nobody has. `context` lists everything that these files may
-//! touch of the node.
+//! * `own_watermark` and `watermarks` publish which writes of an origin are resolved on all shards;
+//!   `pending_watermarks` does so for unreachable origins.
+//! * `left_behind` handles writes of shards whose local replica is gone.
+//! * `gc_floor` collects the promises that let a shard forget deletions.
+//! * `closed_origins` closes origins whose data directory is gone.
+//! * `lost_writes` lets a shard continue without writes that were lost in a forced recovery.
+//! * `context` lists the parts of the node that these modules can access.
 //!
-//! Nothing here is replicated state. It is one node's view of its own disk.
+//! None of this is replicated state. It is one node's view of its own disk.
 //!
 //! Invariants:
-//! * A write is durable here before a reader or another node sees it, and before its client has the
-//!   answer.
-//! * The numbers of this origin rise, are never used twice, and leave in their order.
+//! * A write is durable here before a reader or another node sees it, and before its client gets
+//!   the reply.
+//! * This origin's numbers increase, are never reused and are sent in order.
 
 mod accept;
 mod closed_origins;
@@ -76,13 +77,13 @@ enum Pending {
     Operation(GroupId, Dot),
     /// Nothing of this origin up to this dot is missing here.
     Covered(GroupId, Dot),
-    /// A promise may leave.
+    /// A promise can be sent.
     Promise(GroupId, Timestamp),
     /// This node holds a hint.
     Hint(GroupId, Dot),
 }
 
-/// The answer to a write that was taken. It waits for the journal, and for copies on other nodes.
+/// The reply to an accepted write. It waits for the journal and for the required replicas.
 #[derive(Debug)]
 struct Unanswered {
     at: LogIndex,
@@ -120,12 +121,12 @@ pub struct Tentative {
     unanswered: VecDeque<Unanswered>,
 }
 
-/// Everything that belongs to one shard.
+/// The tentative write state of one shard.
 #[derive(Debug, Default)]
 pub struct Shard {
     /// The unresolved writes.
     pub holdings: Undecided,
-    /// Reads and writes below sequential that wait.
+    /// Waiting causal and eventual requests.
     pub waiting: Waiting,
     /// For each other replica the number up to which this origin's writes were sent to it.
     sent: BTreeMap<NodeId, u64>,
@@ -134,9 +135,10 @@ pub struct Shard {
     /// The number up to which this origin's writes were sent to the leader.
     handed_in_up_to: u64,
     asked: Mono,
-    /// Since when the shard lists this origin, as its leader said after the replica here was gone.
+    /// Since when the shard lists this origin, as reported by its leader after the local replica
+    /// was removed.
     listed: Option<Timestamp>,
-    /// When each replica was last asked for earlier writes, because what it sent did not fit.
+    /// When each replica was last asked for earlier writes, because its message left a gap.
     asked_of: BTreeMap<NodeId, Mono>,
     gc_floor: gc_floor::Collection,
     leftovers: closed_origins::Leftovers,
@@ -147,9 +149,9 @@ pub struct Shard {
 }
 
 impl Tentative {
-    /// Begins with what was found on the disk, in the data folder of this number. For each shard,
-    /// `decided` returns which writes its recovered state has resolved, and its time. It returns
-    /// `None` for a shard that this node does not replicate.
+    /// Recovers from the journal of the data directory with this number. For each shard, the
+    /// callback returns the writes that its recovered state has resolved and the state's time, or
+    /// `None` if this node does not replicate the shard.
     pub fn recover(
         node: NodeId,
         folder: u32,
@@ -220,7 +222,8 @@ impl Tentative {
                     tentative.hints.decided(group, number, &mut tentative.journal);
                 }
                 Kept::Numbers { newest, resolved_by } => {
-                    // Only the last such entry stays. If another core wrote it, it may say less.
+                    // Only the last such entry stays live. If another worker wrote it, its values
+                    // can be lower.
                     let before = std::mem::replace(&mut numbers, (newest, resolved_by));
                     tentative.owes_numbers |= before.0 > newest || before.1 > resolved_by;
                     tentative.newest = tentative.newest.max(newest);
@@ -233,8 +236,8 @@ impl Tentative {
         Ok((tentative, clock))
     }
 
-    /// Makes one origin of what the cores of a node have recovered: all go on from the newest
-    /// number that any of them has found.
+    /// Merges the recovered state of a node's workers into one origin: all continue from the
+    /// highest number that any of them found.
     pub(crate) fn join(cores: &mut [Tentative], layout: Layout) {
         let newest = cores.iter().map(|core| core.newest).max().unwrap_or(0);
         let newest_hint = cores.iter().map(|core| core.hints.newest).max().unwrap_or(0);
@@ -250,7 +253,7 @@ impl Tentative {
         Dot { origin: self.origin, number: self.durable }
     }
 
-    /// Everything that belongs to a shard; `None` if this node does not replicate it.
+    /// The state of a shard; `None` if this node does not replicate it.
     pub fn shard(&self, group: GroupId) -> Option<&Shard> {
         self.shards.get(&group)
     }
@@ -262,13 +265,13 @@ impl Tentative {
         })
     }
 
-    /// The log closes a batch. Returns the journal's newest entry in it.
+    /// Called when the log closes a batch. Returns the journal's newest entry in it.
     pub fn seal(&mut self) -> LogIndex {
         self.sealed = self.journal.newest();
         self.sealed
     }
 
-    /// The number of answers that wait for the batch that is closed next.
+    /// The number of replies that wait for the next batch to be closed.
     pub fn unsealed_answers(&self) -> usize {
         self.unanswered.iter().rev().take_while(|waiting| waiting.at > self.sealed).count()
     }
@@ -283,7 +286,7 @@ impl Tentative {
         self.hints.len()
     }
 
-    /// The number of hints that were taken up to this time.
+    /// The number of hints accepted up to this time.
     pub fn hints_taken_by(&self, at: Timestamp) -> usize {
         self.hints.taken_by(at)
     }
@@ -299,8 +302,8 @@ impl Tentative {
     /// Nothing of this origin up to this number is unresolved in a shard whose replica here is
     /// being rebuilt.
     pub(crate) fn base(&self, group: GroupId, planted: Planted) -> u64 {
-        // A replica without a state in this folder has taken no write. One that was quarantined may
-        // have, and what its state said of them counts for nothing.
+        // A replica without a state in this data directory has accepted no write. A quarantined
+        // replica may have, and its state cannot be trusted.
         let may_have_taken = self.shards.contains_key(&group) && !planted.is(Planted::BaseIsNewest);
         if may_have_taken { 0 } else { self.durable }
     }
@@ -320,7 +323,7 @@ impl Tentative {
     }
 }
 
-/// The message that answers a write below sequential.
+/// The reply message for a causal or eventual write.
 fn answer(
     incarnation: Incarnation,
     id: u64,

@@ -1,13 +1,13 @@
-//! This node's own watermark, and what it does with those of others.
+//! Computes this node's watermark and handles those of other nodes.
 //!
-//! A dot stands for everything that its origin took up to a number, on all shards. Only the origin
-//! has the whole of that. From what it has applied itself, it makes a watermark: all its writes up
-//! to *n* are resolved, at times up to *t*. Every node that receives the watermark may pass it on
-//! (`watermarks`). Then the time *t* replaces a dot up to *n*.
+//! A dot represents all writes that its origin accepted up to a number, on all shards. Only the
+//! origin has that complete list. From the entries that it has applied, it computes a watermark:
+//! all its writes up to *n* are resolved, at times up to *t*. Any node that receives the watermark
+//! may forward it (`watermarks`). The time *t* then replaces any dot up to *n*.
 //!
-//! The first core makes it for all cores (`shared_origin`).
+//! The first worker computes it for all workers (`shared_origin`).
 //!
-//! Invariant: a watermark leaves nothing out. No write up to its number is unresolved.
+//! Invariant: a watermark has no gaps. No write up to its number is unresolved.
 
 use super::replicate::LAST_NUMBER;
 use super::{Tentative, TentativeContext};
@@ -26,29 +26,29 @@ pub(super) struct OwnFold {
     /// The shards with durable writes that are unresolved, each with the number of the newest one.
     shards: BTreeMap<GroupId, u64>,
     at: Timestamp,
-    /// The numbers that were told last: durable, and resolved.
+    /// The durable and resolved numbers that were last announced.
     told: (u64, u64),
 }
 
 impl OwnFold {
-    /// The origin has taken a write.
+    /// Records an accepted write.
     pub(super) fn took(&mut self, number: u64) {
         self.undecided.insert(number);
     }
 
-    /// A write of this origin may have been resolved at this time.
+    /// Records that a write of this origin may have been resolved at this time.
     pub(super) fn saw(&mut self, at: Timestamp) {
         self.at = self.at.max(at);
     }
 
-    /// A write is durable here, so that others receive it.
+    /// Records that a write is durable here and can be sent to other nodes.
     pub(super) fn durable(&mut self, group: GroupId, number: u64) {
         if self.undecided.contains(&number) {
             self.shards.insert(group, number);
         }
     }
 
-    /// A write is resolved, at this time or before it.
+    /// Records that a write was resolved at or before this time.
     pub(super) fn decided(&mut self, group: GroupId, number: u64, at: Timestamp) {
         self.undecided.remove(&number);
         // A shard resolves the writes of an origin in their order.
@@ -73,14 +73,16 @@ impl OwnFold {
         self.undecided.clear();
     }
 
-    /// Up to where all writes of this core are resolved, if those up to this number are durable.
+    /// The number up to which all writes of this worker are resolved, given those that are
+    /// `durable`.
     fn resolved(&self, durable: u64) -> u64 {
         self.undecided.first().map_or(durable, |first| durable.min(first - 1))
     }
 }
 
 impl Tentative {
-    /// The numbers up to which all writes are durable, and resolved. The first core speaks for all.
+    /// The numbers up to which all writes are durable, and resolved. At the first worker they cover
+    /// all workers.
     pub(super) fn progress(&self) -> (u64, u64) {
         let own = (self.durable, self.own.resolved(self.durable));
         self.shared.shares.values().fold(own, |all, one| (all.0.min(one.durable), all.1.min(one.resolved)))
@@ -96,7 +98,7 @@ impl Tentative {
         self.layout.is_first() && self.progress() != self.own.told
     }
 
-    /// Tells every node how far this origin's writes are. After a start that is always news, even
+    /// Announces this origin's progress to every node. After a start it is always announced, even
     /// if nothing was resolved since.
     pub(crate) fn tell_origin_news(&mut self, ctx: &mut TentativeContext<'_>) {
         let (durable, resolved) = self.progress();
@@ -119,7 +121,7 @@ impl Tentative {
         }
     }
 
-    /// A node sends watermarks, its own or those of others.
+    /// Handles watermarks from another node, its own or forwarded ones.
     pub(crate) fn folded(
         &mut self,
         ctx: &mut TentativeContext<'_>,
@@ -128,24 +130,24 @@ impl Tentative {
     ) {
         for watermark in watermarks {
             if watermark.number > LAST_NUMBER {
-                let why = "a fold that no origin can have told".to_owned();
+                let why = "it sent a watermark whose number is out of range".to_owned();
                 return ctx.events.push(Event::PeerRefused { node: from, why });
             }
             if !ctx.clock.merge_session(watermark.at, ctx.now.wall_ms) {
-                return; // it comes again
+                return; // it is sent again later
             }
             self.learn_fold(ctx, watermark);
         }
     }
 
-    /// Takes in a watermark that was checked.
+    /// Records a validated watermark.
     pub(crate) fn learn_fold(&mut self, ctx: &mut TentativeContext<'_>, watermark: Watermark) {
         if self.watermarks.learn(watermark) {
             ctx.learnt.push(watermark);
             if self.layout.is_first() {
                 ctx.outbox.post_to_all(|| Letter::Watermark(watermark));
             }
-            // Requests that wait for a dot of this origin may go on.
+            // Requests that wait for a dot of this origin can continue.
             let waits = self.shards.iter().filter(|(_, shard)| !shard.waiting.is_empty());
             ctx.dirty.extend(waits.map(|(id, _)| *id));
         }
@@ -172,7 +174,7 @@ mod tests {
         own.decided(SHARD, 2, Timestamp(20));
         assert_eq!(own.shards, BTreeMap::from([(GroupId(2), 3)]));
         own.decided(GroupId(2), 3, Timestamp(30));
-        assert_eq!(own.resolved(3), 0, "the first is undecided");
+        assert_eq!(own.resolved(3), 0, "the first is unresolved");
         own.decided(SHARD, 1, Timestamp(25));
         assert_eq!((own.resolved(3), own.latest()), (3, Timestamp(30)));
         own.took(7);

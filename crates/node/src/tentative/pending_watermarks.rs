@@ -1,18 +1,18 @@
-//! Completing the watermarks of origins that are away.
+//! Completes the watermarks of unreachable origins.
 //!
-//! A reader of a tentative write depends on all that its origin took before it, on all shards. Only
-//! the origin knows what that is. So with new writes it also sends which of its writes are still
-//! unresolved. If the origin then goes away, any node that has this list can ask the shards in it.
-//! Once they have resolved those writes, the watermark is whole, and the node sends it to
-//! everybody. So the sessions of readers need not wait until the origin is back.
+//! A reader of a tentative write depends on all earlier writes of its origin, on all shards. Only
+//! the origin has that list, so with new writes it also sends which of its writes are still
+//! unresolved. If the origin becomes unreachable, any node with this list can query the shards in
+//! it. Once they have resolved those writes, the watermark is complete and the node broadcasts it.
+//! Readers' sessions therefore need not wait for the origin to return.
 //!
-//! The last watermark of a node that was removed is completed in the same way: it is whole once all
-//! shards have closed the node's origins.
+//! The last watermark of a removed node is completed in the same way, once all shards have closed
+//! the node's origins.
 //!
-//! A write that reached no other node stays unresolved, and so do all watermarks that list it. That
-//! is why some earlier lists are kept, too.
+//! A write that reached no other node stays unresolved, and blocks all watermarks that list it.
+//! Some earlier lists are therefore kept too.
 //!
-//! Invariant: a completed watermark is as true as one of the origin's own. It leaves out no shard.
+//! Invariant: a completed watermark is as reliable as one from the origin. It omits no shard.
 
 use super::replicate::LAST_NUMBER;
 use super::watermarks::{Folds, thin_out};
@@ -35,12 +35,13 @@ use std::time::Duration;
 /// How often a node asks the leaders of shards of which it has no replica.
 const ASK_AGAIN: Duration = Duration::from_millis(500);
 
-/// What this node has heard of the watermarks to come.
+/// The incomplete watermarks that this node has received.
 #[derive(Debug, Default)]
 pub(super) struct PendingWatermarks {
-    /// Those of each origin, with rising numbers.
+    /// Per origin, in ascending order.
     pending: BTreeMap<Origin, Vec<PendingWatermark>>,
-    /// What the leaders of other shards said: the number up to which all is resolved, and by when.
+    /// Reports from the leaders of other shards: the number up to which all writes are resolved,
+    /// and by when.
     resolved: BTreeMap<(GroupId, Origin), (u64, Timestamp)>,
     asked: Mono,
 }
@@ -54,7 +55,7 @@ impl PendingWatermarks {
         }
     }
 
-    /// The watermark, if nothing is left that it lacks. Otherwise notes what is `unknown` here.
+    /// Returns the watermark if it is complete. Otherwise adds the missing shards to `unknown`.
     fn complete(
         &self,
         ctx: &TentativeContext<'_>,
@@ -64,8 +65,8 @@ impl PendingWatermarks {
         let (mut watermark, mut is_whole) = (pending.watermark, true);
         let origin = watermark.origin;
         for (id, number) in &pending.unresolved {
-            // Only the marks of a replica here count, and not its list: it may be behind, and not
-            // know yet that the origin was listed.
+            // Use only the marks of a local replica, not its list of origins: the replica may be
+            // behind and not list the origin yet.
             let here = ctx.groups.shard(*id);
             let here = here.map(|machine| (machine.arbitration.mark(origin), machine.state.last()));
             let told = self.resolved.get(&(*id, origin)).copied();
@@ -82,8 +83,7 @@ impl PendingWatermarks {
 }
 
 impl Tentative {
-    /// Tells the replicas of the shards with unresolved writes of this origin what its watermark
-    /// still lacks.
+    /// Sends this origin's pending watermark to the replicas of the shards with unresolved writes.
     pub(super) fn tell_pending_watermark(ctx: &mut TentativeContext<'_>, pending: &PendingWatermark) {
         if ctx.routing.protocol() < Versions::COMPLETED || pending.unresolved.len() > MAX_UNRESOLVED_SHARDS {
             return;
@@ -97,7 +97,7 @@ impl Tentative {
         }
     }
 
-    /// An origin tells what its watermark lacks.
+    /// Handles an origin's pending watermark.
     pub(crate) fn pending_watermark(
         &mut self,
         ctx: &mut TentativeContext<'_>,
@@ -108,7 +108,7 @@ impl Tentative {
         let are_shards = || pending.unresolved.iter().all(|(id, _)| !ctx.routing.replicas(*id).is_empty());
         let is_its_own = origin.node == from && number <= LAST_NUMBER;
         if !is_its_own || pending.unresolved.len() > MAX_UNRESOLVED_SHARDS || !are_shards() {
-            let why = "a watermark that is not its own, or of shards that do not exist".to_owned();
+            let why = "it sent a pending watermark that is invalid, belongs to another node or names unknown shards".to_owned();
             return ctx.events.push(Event::PeerRefused { node: from, why });
         }
         if number > self.watermarks.newest_of(origin) {
@@ -116,8 +116,7 @@ impl Tentative {
         }
     }
 
-    /// Completes the watermarks of origins that are away, as far as that is possible. Called once a
-    /// tick.
+    /// Completes the watermarks of unreachable origins where possible. Called once per tick.
     pub(super) fn complete_watermarks(&mut self, ctx: &mut TentativeContext<'_>) {
         let Tentative { to_complete, watermarks, .. } = self;
         to_complete.pending.retain(|origin, all| {
@@ -130,7 +129,7 @@ impl Tentative {
         }
         let last = if is_due { last_watermarks(ctx, watermarks) } else { Vec::new() };
         let away = to_complete.pending.iter().filter(|(origin, _)| !ctx.outbox.reaches(origin.node));
-        // Of each origin the newest that is whole is enough.
+        // The newest complete watermark of each origin is sufficient.
         let groups: Vec<Vec<&PendingWatermark>> = away.map(|(_, all)| all.iter().rev().collect()).collect();
         let (mut whole, mut unknown) = (Vec::new(), BTreeSet::new());
         for all in last.iter().map(|pending| vec![pending]).chain(groups) {
@@ -156,8 +155,7 @@ impl Tentative {
         }
     }
 
-    /// Another node asks up to where the writes of an origin are resolved in a shard that this node
-    /// leads.
+    /// At a shard's leader, reports up to which number an origin's writes are resolved.
     pub(crate) fn resolved_wanted(
         &self,
         ctx: &mut TentativeContext<'_>,
@@ -171,7 +169,7 @@ impl Tentative {
         }
     }
 
-    /// The leader of a shard has answered.
+    /// Records such a report from a shard's leader.
     pub(crate) fn resolved_elsewhere(&mut self, id: GroupId, origin: Origin, number: u64, at: Timestamp) {
         // A pending watermark may list a write that an earlier, complete one covers.
         if self.watermarks.newest_of(origin) < number || self.to_complete.pending.contains_key(&origin) {
@@ -187,7 +185,8 @@ fn resolved(machine: &ShardMachine, routing: &Routing, origin: Origin) -> u64 {
     if is_over { LAST_NUMBER } else { machine.arbitration.mark(origin) }
 }
 
-/// The last watermarks of removed nodes, for all numbers. Each lacks what any shard has not closed.
+/// The final watermarks of removed nodes, for all numbers. Each is complete once every shard has
+/// closed the origin.
 fn last_watermarks(ctx: &TentativeContext<'_>, known: &Folds) -> Vec<PendingWatermark> {
     let marks = ctx.groups.shards().flat_map(|machine| machine.arbitration.marks().iter());
     let is_open = |origin: &Origin| {

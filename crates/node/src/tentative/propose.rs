@@ -1,10 +1,11 @@
-//! How a leader brings tentative writes into the log.
+//! Proposes tentative writes at the leader.
 //!
-//! A write follows those that its origin held, and these come on other links, sometimes later. So
-//! the leader proposes from what it holds itself, and goes from origin to origin until none has a
-//! write that may be next. A write that came too early is not sent twice.
+//! A write must follow the writes that its origin held, which arrive on other links and sometimes
+//! later. The leader therefore proposes from the writes that it holds itself, cycling through the
+//! origins until none has a write that can be next. A write that arrived early need not be sent
+//! again.
 //!
-//! Not here: how writes get to the leader (`replicate`, `repeat`).
+//! `replicate` and `retransmit` deliver the writes to the leader.
 
 use super::lost_writes::Present;
 use super::replicate::{makes_sense, nonsense};
@@ -14,7 +15,7 @@ use proto::ids::{GroupId, NodeId};
 use proto::tentative::Operation;
 
 impl Tentative {
-    /// If this node leads the shard, it proposes every write that it holds and whose turn has come.
+    /// If this node leads the shard, proposes every held write whose predecessors are proposed.
     pub(super) fn propose_held(&self, ctx: &mut TentativeContext<'_>, id: GroupId) {
         let Some(shard) = self.shards.get(&id).filter(|shard| !shard.holdings.is_empty()) else { return };
         let Some((machine, leader_state)) = ctx.groups.led(id) else { return };
@@ -23,7 +24,7 @@ impl Tentative {
         while std::mem::take(&mut moved) {
             for origin in shard.holdings.origins() {
                 while let Some(held) = shard.holdings.next(origin, leader_state.newest_tentative(origin, marks))
-                    // That of another origin was durable there before it left.
+                    // A write of another origin was durable there before it was sent.
                     && (held.is_durable || origin != self.origin)
                     && leader_state.takes_tentative(&held.operation, marks)
                     && ctx.clock.merge_told(held.operation.dep_hlc, wall_ms)
@@ -37,7 +38,8 @@ impl Tentative {
         }
     }
 
-    /// Another node sends writes for proposal. This node proposes them if it leads the shard.
+    /// Handles writes that another node sent for proposal. Proposes them if this node leads the
+    /// shard.
     pub(crate) fn submitted(
         &mut self,
         ctx: &mut TentativeContext<'_>,

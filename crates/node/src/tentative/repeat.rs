@@ -1,14 +1,14 @@
-//! Finding out that a message about tentative writes was lost, and sending it again.
+//! Detects lost messages about tentative writes and resends them.
 //!
-//! * A replica that lacks earlier writes asks for them (`TentativeWanted`).
-//! * An origin sends its writes again to a peer that has not acknowledged them.
-//! * If those are resolved meanwhile, the origin asks once more for the acknowledgements for which
-//!   an answer waits.
-//! * Another holder sends writes that stay unresolved for long to the other replicas and to the
-//!   leader, because their origin may be cut off.
+//! * A replica that lacks earlier writes requests them (`TentativeWanted`).
+//! * An origin resends its writes to a peer that has not acknowledged them.
+//! * If they were resolved in the meantime, the origin requests again the acknowledgements that a
+//!   reply waits for.
+//! * Any other holder sends long-unresolved writes to the other replicas and the leader, because
+//!   their origin may be partitioned.
 //!
-//! Every message here may come twice. Receivers compare numbers, the leader keeps the order of
-//! predecessors, and the state machine resolves each number once.
+//! Every message here can be duplicated. Receivers compare numbers, the leader enforces predecessor
+//! order, and the state machine resolves each number once.
 
 use super::replicate::{MESSAGE_BYTES, held};
 use super::weak_requests::ASK_AGAIN;
@@ -20,14 +20,14 @@ use proto::tentative::{Dot, Dots, Origin, Watermark};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// After this long an origin sends its unresolved writes to the leader again, and to peers that
-/// have not acknowledged them.
+/// How long an origin waits before resending unresolved writes to the leader and to peers that have
+/// not acknowledged them.
 pub(super) const OWN_PATIENCE: Duration = Duration::from_millis(100);
-/// After this long another holder does so.
+/// The same delay for any other holder.
 const OTHERS_PATIENCE: Duration = Duration::from_millis(300);
 
 impl Tentative {
-    /// A link is new. Each side finds out what the other one lacks.
+    /// Handles a new link: both sides exchange which writes they are missing.
     pub(crate) fn link_up(&mut self, ctx: &mut TentativeContext<'_>, node: NodeId) {
         for (id, shard) in self.shards.iter_mut() {
             if ctx.routing.replicas(*id).contains(&node) {
@@ -43,7 +43,7 @@ impl Tentative {
         self.hand_over_all(ctx);
     }
 
-    /// Looks for everything that may have been lost. Called once a tick.
+    /// Runs retransmissions and periodic maintenance. Called once per tick.
     pub(crate) fn tick(&mut self, ctx: &mut TentativeContext<'_>) {
         let now = ctx.now.mono;
         let ids: Vec<GroupId> = self.shards.keys().copied().collect();
@@ -75,7 +75,7 @@ impl Tentative {
     /// Sends writes that have long been unresolved to the leader and to the other replicas again.
     fn repeat_what_is_old(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
         let (now, own) = (ctx.now.mono, self.origin);
-        let shard = self.shards.get_mut(&id).expect("the caller has seen it");
+        let shard = self.shards.get_mut(&id).expect("the caller checked that the shard exists");
         if now - shard.handed_in < OWN_PATIENCE || shard.holdings.is_empty() {
             return;
         }
@@ -96,7 +96,7 @@ impl Tentative {
     fn repeat(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId, origin: Origin) {
         let (own, me) = (self.own(), ctx.outbox.me());
         if origin == own.origin {
-            let shard = self.shards.get_mut(&id).expect("the caller has seen it");
+            let shard = self.shards.get_mut(&id).expect("the caller checked that the shard exists");
             for (peer, sent) in &mut shard.sent {
                 *sent = shard.holdings.acknowledged(*peer);
             }
@@ -115,9 +115,9 @@ impl Tentative {
         }
     }
 
-    /// Asks for acknowledgements that were lost and for which an answer waits.
+    /// Requests lost acknowledgements that a reply waits for.
     ///
-    /// No node sends a resolved write again. But a replica that has applied it, or holds it,
+    /// No node resends a resolved write. But a replica that has applied or holds the write
     /// acknowledges it when it receives this origin's newest number again.
     fn ask_for_acknowledgements(&mut self, ctx: &mut TentativeContext<'_>) {
         let (own, me) = (self.own(), ctx.outbox.me());
@@ -143,8 +143,8 @@ impl Tentative {
         }
     }
 
-    /// Asks for everything for which requests here wait: the leader for time, and the other
-    /// replicas for writes.
+    /// Requests the missing dependencies of waiting requests: a later safe time from the leader,
+    /// and writes from the other replicas.
     pub(super) fn ask_for_what_lacks(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
         let (now, me) = (ctx.now.mono, ctx.outbox.me());
         let lacks_for_strong_reads = ctx.groups.has_reads_with_dots(id);

@@ -1,12 +1,12 @@
-//! Sending tentative writes to the other replicas and to the leader.
+//! Sends tentative writes to the other replicas and to the leader.
 //!
-//! A write leaves as soon as it is durable here. Its origin sends it to each replica of the shard,
+//! A write is sent as soon as it is durable here. Its origin sends it to each replica of the shard,
 //! with the number up to which nothing is missing. The leader among them proposes it. A receiver
-//! that lacks earlier writes asks for them. Any node then sends those that it holds, of every
-//! origin, in the same order. `repeat` sends again what was lost.
+//! that lacks earlier writes requests them, and any node then sends those that it holds, of every
+//! origin, in the same order. `retransmit` handles lost messages.
 //!
-//! Every message here may come twice. Receivers compare numbers, the leader keeps the order of
-//! predecessors, and the state machine resolves each number once.
+//! Every message here can be duplicated. Receivers compare numbers, the leader enforces predecessor
+//! order, and the state machine resolves each number once.
 
 use super::weak_requests::ASK_AGAIN;
 use super::{Pending, Tentative, TentativeContext, Undecided, hints};
@@ -26,7 +26,7 @@ pub const LAST_NUMBER: u64 = (1 << 48) - 1;
 /// About how many bytes of writes one message carries.
 pub(super) const MESSAGE_BYTES: usize = 1024 * 1024;
 
-/// Writes of one origin in their order, as a message brings them.
+/// Consecutive writes of one origin, as carried by a message.
 pub(crate) struct Stretch {
     /// The origin.
     pub(crate) origin: Origin,
@@ -39,15 +39,14 @@ pub(crate) struct Stretch {
 }
 
 impl Tentative {
-    /// The log reports that the journal is durable up to `index`. Everything that waited for that
-    /// goes on.
+    /// Runs the effects that waited for the journal to be durable up to `index`.
     pub(crate) fn journal_durable(&mut self, ctx: &mut TentativeContext<'_>, index: LogIndex) {
         self.journal.completed(index);
         let mut touched = BTreeSet::new();
         let mut heard: BTreeSet<(GroupId, Origin)> = BTreeSet::new();
         let mut hinted: BTreeSet<GroupId> = BTreeSet::new();
         while self.pending.front().is_some_and(|(at, _)| *at <= index) {
-            let (_, pending) = self.pending.pop_front().expect("just seen");
+            let (_, pending) = self.pending.pop_front().expect("the queue is not empty");
             match pending {
                 Pending::Operation(group, dot) => {
                     touched.insert((group, dot.origin));
@@ -95,7 +94,7 @@ impl Tentative {
         self.answer_taken(ctx);
     }
 
-    /// Answers the writes that have enough copies. A resolved write has those of a majority.
+    /// Replies to the writes that are on enough replicas. A resolved write is on a quorum.
     fn answer_taken(&mut self, ctx: &mut TentativeContext<'_>) {
         let Tentative { unanswered, shards, journal, origin, .. } = self;
         unanswered.retain_mut(|waiting| {
@@ -159,7 +158,7 @@ impl Tentative {
         }
     }
 
-    /// Another node sends writes to hold. If this node leads, it also proposes them.
+    /// Stores writes received from another node. If this node leads, also proposes them.
     pub(crate) fn replicated(
         &mut self,
         ctx: &mut TentativeContext<'_>,
@@ -202,8 +201,8 @@ impl Tentative {
         }
     }
 
-    /// Asks the sender for the writes before those that it sent. It does not ask after every
-    /// message, because the answer may not fit either until this replica has applied more.
+    /// Requests the preceding writes from the sender. Rate-limited, because the response may still
+    /// leave a gap until this replica has applied more entries.
     fn ask_for_what_is_before(&mut self, ctx: &mut TentativeContext<'_>, from: NodeId, id: GroupId) {
         let Some(shard) = self.shards.get_mut(&id) else { return };
         let asked = shard.asked_of.entry(from).or_default();
@@ -214,8 +213,7 @@ impl Tentative {
         }
     }
 
-    /// Takes writes in, in their order, behind those that are `here` of this origin. Returns
-    /// whether it took all of them.
+    /// Stores writes in order, after number `here` of this origin. Returns whether all were stored.
     fn hold(
         &mut self,
         ctx: &mut TentativeContext<'_>,
@@ -246,7 +244,7 @@ impl Tentative {
         true
     }
 
-    /// Another replica asks for the writes after these numbers.
+    /// Sends another replica the writes after the numbers that it has.
     pub(crate) fn wanted(&mut self, ctx: &mut TentativeContext<'_>, from: NodeId, id: GroupId, has: &Dots) {
         let own = self.own();
         let Some(shard) = self.shards.get(&id) else { return };
@@ -264,7 +262,7 @@ impl Tentative {
         }
     }
 
-    /// Another replica acknowledges that writes of this origin are durable there.
+    /// Handles a replica's acknowledgement that writes of this origin are durable there.
     pub(crate) fn stored(
         &mut self,
         ctx: &mut TentativeContext<'_>,
@@ -280,7 +278,7 @@ impl Tentative {
         }
     }
 
-    /// A shard has applied entries. Resolved writes leave the overlay.
+    /// Removes resolved writes from the overlay after a shard has applied entries.
     pub(crate) fn tentative_applied(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
         let (Some(view), Some(machine)) = (ctx.groups.view(id), ctx.groups.shard(id)) else { return };
         let marks = machine.arbitration.marks();
@@ -309,7 +307,7 @@ impl Tentative {
     }
 }
 
-/// Whether an origin of this shard can have taken such a write.
+/// Whether this is a valid write for an origin of this shard.
 pub(super) fn makes_sense(operation: &Operation, id: GroupId, routing: &Routing) -> bool {
     let is_ours = |key: &Bytes| routing.shard_of(slot_of(key)).group() == id;
     let dots = [&operation.held, &operation.dots];
@@ -323,12 +321,12 @@ pub(super) fn makes_sense(operation: &Operation, id: GroupId, routing: &Routing)
 }
 
 pub(super) fn nonsense(id: GroupId) -> String {
-    format!("a tentative operation of group {id} that nobody there can have taken")
+    format!("it sent an invalid tentative write for group {id}")
 }
 
-/// The message that brings writes of one origin, with the number that the receiver must have and
-/// the one up to which it is then covered. If there are no writes, `marks` contain those that were
-/// resolved and never held here.
+/// Builds the message that carries writes of one origin, with the number that the receiver must
+/// have and the number up to which it is then covered. If there are no writes, `marks` account for
+/// those that were resolved and never held here.
 pub(super) fn held(
     group: GroupId,
     covered: Dot,
@@ -340,7 +338,7 @@ pub(super) fn held(
         Some(first) => first.predecessor,
         None => holdings.last_number(covered.origin).max(marks.of(covered.origin)),
     };
-    // If more writes follow, these ones cover no further than the last of them.
+    // If more writes follow, coverage ends at the last write in this message.
     let is_all =
         operations.last().is_none_or(|last| holdings.after(covered.origin, last.dot.number, 1).is_empty());
     let covered_up_to = match operations.last() {

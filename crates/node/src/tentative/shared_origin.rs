@@ -1,21 +1,21 @@
-//! The cores of a node are one origin, so sessions do not grow with them.
+//! The workers of a node share one origin, so that sessions do not grow with the number of workers.
 //!
-//! A dot stands for all earlier writes of its origin. So nobody may see a write before all with
-//! lower numbers are durable, at whichever core:
+//! A dot represents all earlier writes of its origin, so a write must stay invisible until all
+//! writes with lower numbers are durable, on every worker:
 //!
-//! 1. Each core uses numbers of its own (`Layout::number_after`).
-//! 2. When a write is synced, the first core passes its number on. Every core then leaves out its
-//!    own numbers up to there. That needs no sync: after a crash all go on from the newest one in
-//!    the log.
-//! 3. Each core says up to which number it has nothing unsynced. The first core *releases* the
-//!    writes up to the lowest. Only now do they count as durable: they are shown, answered and
-//!    sent.
+//! 1. Each worker uses its own subset of the numbers (`Layout::number_after`).
+//! 2. When a write is fsynced, the first worker broadcasts its number, and every worker skips its
+//!    own numbers up to there. That needs no fsync: after a crash, all continue from the highest
+//!    number in the log.
+//! 3. Each worker reports up to which number it has no unsynced write. The first worker *releases*
+//!    the writes up to the minimum. Only then do they count as durable and become visible,
+//!    acknowledged and replicated.
 //!
-//! The first core holds its frames back until all have done so, for a tick at most
-//! (`core/network/worker_messages.rs`). So the writes of a release leave together with their pending watermark, and
-//! a node that dies leaves no gap behind.
+//! The first worker holds back its frames until all workers have done so, for at most one tick. The
+//! writes of a release are therefore sent together with their pending watermark, and a node that
+//! crashes leaves no gap.
 //!
-//! With one core, a write is released as soon as it is synced.
+//! With one worker, a write is released as soon as it is fsynced.
 
 use super::{Tentative, TentativeContext};
 use crate::planted::Planted;
@@ -25,34 +25,34 @@ use proto::hlc::Timestamp;
 use proto::ids::{CoreId, GroupId, LogIndex};
 use std::collections::{BTreeMap, VecDeque};
 
-/// What one of several cores knows of their origin.
+/// One worker's state of the shared origin.
 #[derive(Debug, Default)]
 pub(super) struct SharedOrigin {
-    /// This core's writes that are not released: their places in its journal, and their numbers.
+    /// This worker's unreleased writes: their journal indexes and numbers.
     pub(super) unreleased: VecDeque<(LogIndex, u64)>,
     /// Its journal is synced up to here.
     journal: LogIndex,
-    /// The newest number that any core has synced, as far as is known here.
+    /// The highest number known to be fsynced by any worker.
     numbered: u64,
     released: u64,
-    /// At another core: the numbers of its last share.
+    /// At other workers: the numbers of the last share sent.
     told: (u64, u64, u64),
-    /// At the first core: the newest number that it has passed on.
+    /// At the first worker: the highest number broadcast.
     passed_on: u64,
-    /// At the first core: the last share of each sibling.
+    /// At the first worker: the last share of each sibling.
     pub(super) shares: BTreeMap<CoreId, OriginShare>,
 }
 
-/// How far the writes of one core are.
+/// The progress of one worker's writes.
 #[derive(Debug, Default)]
 pub(crate) struct OriginShare {
-    /// All up to this number are synced, and the core takes no more of them.
+    /// All writes up to this number are fsynced, and the worker uses no more numbers up to it.
     synced: u64,
     /// All up to this number are released.
     pub(super) durable: u64,
     /// All up to this number are resolved.
     pub(super) resolved: u64,
-    /// Those that are resolved were so by this time.
+    /// The resolved writes were resolved by this time.
     pub(super) at: Timestamp,
     /// The shards that have the other released ones, each with its newest number.
     pub(super) unresolved: Vec<(GroupId, u64)>,
@@ -72,7 +72,7 @@ impl SharedOrigin {
 }
 
 impl Tentative {
-    /// The log has synced this core's journal up to here.
+    /// Records that this worker's journal is fsynced up to `index`.
     pub(crate) fn journal_synced(&mut self, ctx: &mut TentativeContext<'_>, index: LogIndex) {
         self.shared.journal = index;
         if let Some(last) = self.shared.synced_writes().checked_sub(1) {
@@ -81,7 +81,7 @@ impl Tentative {
         self.release(ctx, self.shared.released);
     }
 
-    /// A write with this number is synced. This core takes none up to there any more.
+    /// Records that a write with this number is fsynced. This worker skips all numbers up to it.
     pub(crate) fn numbered(&mut self, planted: Planted, number: u64) {
         self.shared.numbered = self.shared.numbered.max(number);
         if !planted.is(Planted::NumbersNotLeftOut) {
@@ -89,7 +89,7 @@ impl Tentative {
         }
     }
 
-    /// No core has an unsynced write up to this number.
+    /// Releases the writes up to `number`. No worker has an unsynced write up to there.
     pub(crate) fn release(&mut self, ctx: &mut TentativeContext<'_>, number: u64) {
         let SharedOrigin { unreleased, journal, released, .. } = &mut self.shared;
         *released = number;
@@ -107,7 +107,7 @@ impl Tentative {
         self.journal_durable(ctx, index);
     }
 
-    /// The first core hears how far the writes of a sibling are.
+    /// At the first worker, handles a sibling's progress report.
     pub(crate) fn take_share(
         &mut self,
         ctx: &mut TentativeContext<'_>,
@@ -124,12 +124,12 @@ impl Tentative {
         }
     }
 
-    /// Whether some core has still to act on the first core's last release.
+    /// Whether some worker has not yet processed the last release.
     pub(crate) fn is_releasing(&self) -> bool {
         self.progress().0 < self.shared.released
     }
 
-    /// Tells the siblings what is new, at the end of a drain.
+    /// Sends progress updates to the siblings, at the end of a flush.
     pub(crate) fn tell_siblings(&mut self, outbox: &mut Outbox) {
         let (synced, (durable, resolved)) = (self.shared.synced(), self.progress());
         let shared = &mut self.shared;

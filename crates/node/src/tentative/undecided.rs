@@ -1,16 +1,15 @@
-//! The unresolved tentative writes of one shard that this node holds: its own, and those of other
-//! origins.
+//! The unresolved tentative writes of one shard that this node holds, from all origins.
 //!
-//! An origin's writes come in their order and without gaps. Each message names the number up to
-//! which the receiver must have everything, and the number up to which it then lacks nothing
-//! (*covered*). So a replica can prove that it lacks nothing, which is what a session demands.
-//! Coverage counts only once everything before it is durable here.
+//! An origin's writes arrive in order and without gaps. Each message names the number up to which
+//! the receiver must have everything, and the number up to which it is then complete (*covered*). A
+//! replica can therefore prove that no write is missing, as sessions require. Coverage counts only
+//! once everything before it is durable here.
 //!
 //! Invariants:
-//! * The writes of an origin are here without gaps from some number on.
+//! * An origin's writes are held without gaps from some number on.
 //! * `acknowledged` never names a write that the other node does not hold.
-//! * `prune` drops resolved writes. Until then, readers pass the marks of the state that they look
-//!   at.
+//! * `prune` drops resolved writes. Until then, readers pass in the marks of the state that they
+//!   read.
 
 use crate::marks::{Mark, reached};
 use crate::state_machine::origins::Origins;
@@ -27,11 +26,11 @@ use xxhash_rust::xxh3::xxh3_64;
 /// One tentative write.
 #[derive(Debug)]
 pub struct Held {
-    /// The write as its origin took it.
+    /// The write as its origin accepted it.
     pub operation: Operation,
-    /// Its place in the journal.
+    /// Its index in the journal.
     pub at: LogIndex,
-    /// Since when it is here.
+    /// When it arrived.
     pub since: Mono,
     /// Whether it is durable here.
     pub is_durable: bool,
@@ -40,7 +39,7 @@ pub struct Held {
 /// The writes of one origin.
 #[derive(Debug, Default)]
 struct Stock {
-    /// Boxed, because a B-tree moves its values whenever one comes or goes.
+    /// Boxed, because a B-tree moves its values on insertion and removal.
     operations: BTreeMap<u64, Box<Held>>,
     /// Nothing up to this number is missing, but part of it may not be durable yet.
     reached: u64,
@@ -64,7 +63,7 @@ pub struct Undecided {
     bytes: usize,
     /// For each other replica the number up to which it holds this origin's writes durably.
     acknowledged: BTreeMap<NodeId, u64>,
-    /// This origin's newest promise: it takes no write with a lower `seen`.
+    /// This origin's newest promise: it accepts no write with a lower `seen`.
     pub promised: Timestamp,
 }
 
@@ -79,7 +78,7 @@ impl Undecided {
         self.count
     }
 
-    /// The number of writes that were taken up to this time.
+    /// The number of writes accepted up to this time.
     pub fn taken_by(&self, at: Timestamp) -> usize {
         let all = self.stocks.values().flat_map(|stock| stock.operations.values());
         all.filter(|held| held.operation.time <= at).count()
@@ -95,7 +94,7 @@ impl Undecided {
         self.count < MAX_HELD_OPERATIONS && self.bytes < MAX_HELD_BYTES
     }
 
-    /// Takes a write in.
+    /// Adds a write.
     pub fn insert(&mut self, operation: Operation, at: LogIndex, now: Mono, is_durable: bool) {
         let dot = operation.dot;
         self.count += 1;
@@ -109,7 +108,7 @@ impl Undecided {
         stock.operations.insert(dot.number, Box::new(Held { operation, at, since: now, is_durable }));
     }
 
-    /// Takes in a write that was found in the journal at the start, for a state with these `marks`.
+    /// Restores a write from the journal at startup, for a state with these `marks`.
     pub fn recover(&mut self, operation: Operation, at: LogIndex, marks: &Dots) {
         let dot = operation.dot;
         let stock = self.stocks.entry(dot.origin).or_default();
@@ -123,7 +122,7 @@ impl Undecided {
         }
     }
 
-    /// The recovered state has resolved everything up to this dot.
+    /// Records that the recovered state has resolved everything up to this dot.
     pub fn recover_mark(&mut self, mark: Dot) {
         self.cover(mark.origin, mark.number);
         let stock = self.stocks.entry(mark.origin).or_default();
@@ -140,14 +139,14 @@ impl Undecided {
         self.stocks.get(&origin).map_or(0, |stock| stock.reached)
     }
 
-    /// Nothing of this origin up to this number is missing, as soon as the present writes are
+    /// Records that no write of this origin up to `number` is missing, once the held writes are
     /// durable.
     pub fn reach(&mut self, origin: Origin, number: u64) {
         let stock = self.stocks.entry(origin).or_default();
         stock.reached = stock.reached.max(number);
     }
 
-    /// Nothing of this origin up to this number is missing, and all of it is durable.
+    /// Records that no write of this origin up to `number` is missing, and all are durable.
     pub fn cover(&mut self, origin: Origin, number: u64) {
         let stock = self.stocks.entry(origin).or_default();
         stock.covered = stock.covered.max(number);
@@ -164,7 +163,7 @@ impl Undecided {
         self.stocks.iter().map(|(origin, stock)| Dot { origin: *origin, number: stock.covered }).collect()
     }
 
-    /// The write of this dot is durable here.
+    /// Marks the write with this dot as durable.
     pub fn durable(&mut self, dot: Dot) {
         if let Some(held) =
             self.stocks.get_mut(&dot.origin).and_then(|stock| stock.operations.get_mut(&dot.number))
@@ -188,7 +187,7 @@ impl Undecided {
         self.stocks.get(&origin)?.operations.range(number + 1..).next().map(|(_, held)| &**held)
     }
 
-    /// Records a write's new place in the journal.
+    /// Records a write's new index in the journal.
     pub fn moved(&mut self, dot: Dot, to: LogIndex) {
         if let Some(held) =
             self.stocks.get_mut(&dot.origin).and_then(|stock| stock.operations.get_mut(&dot.number))
@@ -224,7 +223,7 @@ impl Undecided {
         alike.filter(move |dot| self.get(*dot).is_some_and(|held| held.operation.write.keys().eq([key])))
     }
 
-    /// For each origin but one the newest write that is durable here or resolved.
+    /// The newest durable or resolved write of each origin except `but`.
     pub fn newest(&self, but: Origin, marks: &Dots) -> Dots {
         let held = self.stocks.iter().filter(|(origin, _)| **origin != but).map(|(origin, stock)| {
             let newest = stock.operations.iter().rev().find(|(_, held)| held.is_durable);
@@ -266,8 +265,8 @@ impl Undecided {
         if dot.number <= covered.max(mark) {
             return true;
         }
-        // What the list says is true at the safe time of this state. So it never becomes coverage,
-        // which other replicas may be told.
+        // The list of origins is valid only at this state's safe time, so it never becomes
+        // coverage, which can be sent to other replicas.
         match origins.get(dot.origin) {
             Some(listing) => dot.number <= listing.base,
             None if dot.origin == own.origin => false,
@@ -286,8 +285,7 @@ impl Undecided {
         let Some(stock) = self.stocks.get(&origin) else { return found };
         let mut before = None;
         for (_, held) in stock.operations.range(number + 1..) {
-            // This node never held the write in between. A receiver must not be led across that
-            // gap.
+            // This node never held the write in between. The receiver must not skip that gap.
             let follows = before.is_none_or(|before| held.operation.predecessor == before);
             if !held.is_durable || left == 0 || !follows {
                 break;
@@ -304,8 +302,8 @@ impl Undecided {
         self.stocks.get(&origin).map_or(0, |stock| stock.last)
     }
 
-    /// The origins of which a write is held, each with the moment at which its oldest one came.
-    /// Those whose oldest one is not durable yet are left out.
+    /// The origins with held writes, each with the arrival time of its oldest write. Omits origins
+    /// whose oldest write is not durable yet.
     pub fn waiting(&self) -> impl Iterator<Item = (Origin, Mono)> + '_ {
         self.stocks.iter().filter_map(|(origin, stock)| {
             let (_, held) = stock.operations.first_key_value()?;
@@ -351,8 +349,8 @@ impl Undecided {
         dropped
     }
 
-    /// Another replica holds this origin's writes durably up to this number. Returns whether that
-    /// is news.
+    /// Records that another replica holds this origin's writes durably up to `number`. Returns
+    /// whether that number advanced.
     pub fn acknowledge(&mut self, node: NodeId, number: u64) -> bool {
         let known = self.acknowledged.entry(node).or_default();
         let news = number > *known;
@@ -446,11 +444,11 @@ mod tests {
         let mut holdings = Undecided::default();
         let own = dot(1, 9);
         let wanted = dots(&[dot(2, 5)]);
-        assert!(!holdings.has_all(&wanted, &Dots::NONE, &origins(), own), "nothing was heard of it");
+        assert!(!holdings.has_all(&wanted, &Dots::NONE, &origins(), own), "nothing was received from this origin");
         holdings.insert(operation(2, 3, 0), LogIndex(1), Mono(0), true);
         holdings.cover(origin(2), 6);
         assert!(holdings.has_all(&wanted, &Dots::NONE, &origins(), own));
-        assert!(!holdings.is_settled(&wanted, &Dots::NONE, &origins(), own), "3 is undecided");
+        assert!(!holdings.is_settled(&wanted, &Dots::NONE, &origins(), own), "3 is unresolved");
         assert!(holdings.is_settled(&wanted, &dots(&[dot(2, 3)]), &origins(), own));
         assert!(
             holdings.is_settled(&dots(&[own]), &Dots::NONE, &origins(), own),
@@ -487,7 +485,7 @@ mod tests {
         holdings.insert(operation(2, 2, 0), LogIndex(7), Mono(0), true);
         holdings.insert(operation(2, 4, 3), LogIndex(8), Mono(0), true);
         let found = holdings.after(origin(2), 0, 1 << 20);
-        assert_eq!(found.len(), 1, "nobody is led across a hole");
+        assert_eq!(found.len(), 1, "the writes stop at the gap");
     }
 
     #[test]

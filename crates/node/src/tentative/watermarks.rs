@@ -1,18 +1,18 @@
-//! The watermarks of all origins, by which dots leave sessions.
+//! The watermarks of all origins, which remove dots from sessions.
 //!
-//! By a watermark, all writes of an origin up to *n* are resolved, at times up to *t*. So the time
-//! *t* replaces a dot up to *n*. In a healthy cluster sessions have no dots for longer than
+//! A watermark states that all writes of an origin up to *n* are resolved, at times up to *t*, so
+//! the time *t* replaces any dot up to *n*. In a healthy cluster, sessions keep dots only for
 //! milliseconds (`docs/internals/protocol.md`, *Watermarks*).
 //!
-//! Some older watermarks are kept too, because a dot becomes the time of the earliest one that
-//! covers it. With the newest alone, a reader would depend on everything that the key's origin did
-//! since, on any shard. A replica that is cut off, and lacks nothing of what was read, would then
-//! answer `BEHIND`.
+//! Some older watermarks are kept too, because a dot is replaced by the time of the earliest one
+//! that covers it. With only the newest, a reader would depend on all later writes of the key's
+//! origin, on any shard. A partitioned replica that has everything that was read would then return
+//! `BEHIND`.
 //!
-//! Invariants: no watermark leaves anything out, as its origin made it. Of two watermarks the one
-//! with the larger number counts, whichever came last.
+//! Invariants: a watermark has no gaps. Of two watermarks, the one with the higher number wins,
+//! regardless of arrival order.
 //!
-//! Not here: how an origin makes its own (`tentative::own_watermark`).
+//! `tentative::own_watermark` computes this node's watermark.
 
 use proto::hlc::Timestamp;
 use proto::limits::MAX_FOLDS_OF_ORIGIN;
@@ -20,12 +20,12 @@ use proto::session::Session;
 use proto::tentative::{Dot, Dots, Origin, Watermark};
 use std::collections::BTreeMap;
 
-/// The watermarks of each origin, with rising numbers.
+/// The watermarks of each origin, in ascending order.
 #[derive(Clone, Debug, Default)]
 pub struct Folds(BTreeMap<Origin, Vec<Watermark>>);
 
 impl Folds {
-    /// Takes a watermark in. Returns whether it is news.
+    /// Adds a watermark. Returns whether it is newer than the known ones.
     pub fn learn(&mut self, watermark: Watermark) -> bool {
         let words = self.0.entry(watermark.origin).or_default();
         if watermark.number <= words.last().map_or(0, |newest| newest.number) {
@@ -80,8 +80,8 @@ impl Folds {
     }
 }
 
-/// If there are more than `most`, every other one goes, but never the newest. So the older they
-/// are, the further they are apart.
+/// If there are more than `most`, drops every second item but keeps the newest, so that older items
+/// are spaced further apart.
 pub(super) fn thin_out<T>(words: &mut Vec<T>, most: usize) {
     if words.len() > most {
         let newest = words.len() - 1;
@@ -114,12 +114,12 @@ mod tests {
     fn a_decided_dot_becomes_the_time_of_its_decision() {
         let mut watermarks = Folds::default();
         assert!(watermarks.learn(fold(5, 50)));
-        assert!(!watermarks.learn(fold(4, 99)), "an old word, come late");
+        assert!(!watermarks.learn(fold(4, 99)), "an older watermark that arrived late");
         let mut session = Session::at(Timestamp(10));
         session.dots.add(dot(1, 6));
         session.dots.add(dot(2, 1));
         watermarks.fold_session(&mut session);
-        assert_eq!((session.hlc, session.dots.len()), (Timestamp(10), 2), "not decided yet");
+        assert_eq!((session.hlc, session.dots.len()), (Timestamp(10), 2), "not resolved yet");
         assert!(watermarks.learn(fold(6, 60)));
         watermarks.fold_session(&mut session);
         let left: Dots = [dot(2, 1)].into_iter().collect();

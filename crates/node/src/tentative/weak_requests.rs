@@ -1,20 +1,20 @@
-//! Reads and writes below sequential at this replica. Each waits until everything is here on which
-//! its session depends. Then the replica answers a read from the committed state with the overlay
-//! on top, and takes a write.
+//! Causal and eventual requests at this replica. Each waits until its session's dependencies are
+//! present. The replica then serves a read from the committed state plus the overlay, or accepts a
+//! write.
 //!
-//! *Eventual* requests depend on nothing. *Causal* ones wait until the safe time has reached the
-//! session's time, and until the replica has all writes of this shard that the session's dots
-//! cover. At both levels a request may wait for a staleness bound, and a write for the promises of
-//! its origin (`accept`) or, with a time to live, for the clocks.
+//! *Eventual* requests have no dependencies. *Causal* requests wait until the safe time has reached
+//! the session's time and the replica has all writes of this shard that the session's dots cover.
+//! At both levels, a request can wait for a staleness bound. A write can also wait for its origin's
+//! promise (`accept`) or, if it has a time to live, for the cluster time.
 //!
-//! An answer may bring more dependencies on this shard. The request waits for these too. It does
-//! not if the overlay shows nothing but assignments of whole keys, because such an answer depends
-//! on nothing else.
+//! A result can add dependencies on this shard, and the request waits for those too. It does not
+//! wait if the overlay contains only assignments of whole keys, because such a result depends on
+//! nothing else.
 //!
-//! While requests wait, the replica asks again and again: the leader for time (an empty entry), and
-//! the other replicas for writes.
+//! While requests wait, the replica keeps requesting a later safe time (an empty entry) from the
+//! leader, and missing writes from the other replicas.
 //!
-//! Invariant: no answer comes from a state that lacks something on which its session depends.
+//! Invariant: no reply comes from a state that lacks a dependency of its session.
 
 use super::{Shard, Tentative, TentativeContext};
 use crate::marks::{Mark, reached};
@@ -33,21 +33,21 @@ use proto::tentative::{Dot, Dots, Operation};
 use proto::time::Mono;
 use std::time::Duration;
 
-/// After this long a causal read no longer waits for an entry that decides an expiry.
+/// How long a causal read waits for a log entry that expires a key.
 const EXPIRY_PATIENCE: Duration = Duration::from_millis(100);
-/// After this long a replica asks again for everything that it lacks.
+/// How long a replica waits before requesting missing dependencies again.
 pub(super) const ASK_AGAIN: Duration = Duration::from_millis(50);
 
-/// A request below sequential.
+/// A causal or eventual request.
 #[derive(Debug)]
 pub struct WeakRequest {
-    /// The node and core that ask for their client.
+    /// The node and worker that coordinate the request.
     pub coordinator: CoordinatorId,
-    /// The start of that node.
+    /// That node's incarnation.
     pub incarnation: Incarnation,
     /// The number of the request there.
     pub id: u64,
-    /// The request is not answered after this moment.
+    /// No reply is useful after this time.
     pub deadline: Mono,
     /// The session on which the request depends; `None` for an eventual one.
     pub session: Option<Session>,
@@ -62,13 +62,13 @@ pub struct WeakRequest {
 pub enum Weak {
     /// A read.
     Read(Read),
-    /// A write, to be taken.
+    /// A write to accept.
     Write {
         /// The write.
         write: Write,
-        /// The client's own number.
+        /// The client's request ID.
         client: Option<ClientNumber>,
-        /// The number of nodes on which the write must be durable before the answer.
+        /// The number of nodes on which the write must be durable before the reply.
         copies: usize,
     },
 }
@@ -76,7 +76,7 @@ pub enum Weak {
 #[derive(Debug)]
 struct WaitingRequest {
     request: WeakRequest,
-    /// The end of its patience for an expiry, once it has met one.
+    /// When it stops waiting for an expiry, once it has encountered one.
     expiry_until: Option<Mono>,
 }
 
@@ -97,9 +97,9 @@ pub(super) enum Lack {
     Time(Timestamp),
     /// Writes that other replicas hold are not here.
     Operations,
-    /// An entry of this time would decide an expiry. The request does not wait for long.
+    /// An entry at this time would expire a key. The request waits only briefly.
     Expiry(Timestamp),
-    /// This node has just started and does not have the time on which a majority agrees.
+    /// This node has just started and does not have the cluster time yet.
     Clocks,
 }
 
@@ -115,21 +115,22 @@ impl Waiting {
         overdue.map(|waiting| waiting.request).collect()
     }
 
-    /// The safe time that is needed, and whether writes are.
+    /// The required safe time, and whether writes are missing.
     pub(super) fn wants(&self) -> (Timestamp, bool) {
         if self.is_empty() { (Timestamp::ZERO, false) } else { (self.wanted, self.lacks) }
     }
 }
 
 impl Tentative {
-    /// A request below sequential arrives.
+    /// Handles a causal or eventual request.
     pub(crate) fn weak_request(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId, request: WeakRequest) {
         // While a quarantined replica is rebuilt, `shards` has its tentative writes, but its group
         // is gone.
         let is_here = ctx.groups.shard(id).is_some();
         let why = match self.shards.get_mut(&id).filter(|_| is_here) {
-            // This node's own coordinator asks a node without a replica only if it reaches no
-            // replica. If the map still has one here that has just gone, it asks elsewhere.
+            // The local coordinator sends a write here without a local replica only if it can reach
+            // no replica. If the shard map still lists a replica that was just removed here, it
+            // retries elsewhere.
             None if request.coordinator.node() == ctx.outbox.me()
                 && !ctx.routing.replicas(id).contains(&ctx.outbox.me())
                 && matches!(request.what, Weak::Write { .. })
@@ -191,8 +192,9 @@ impl Tentative {
         }
     }
 
-    /// Drops requests whose deadline has passed. The coordinator of a read has answered the client
-    /// already. That of a write receives a refusal, and may go down the ladder.
+    /// Drops requests whose deadline has passed. The coordinator of a read has already replied to
+    /// the client. The coordinator of a write receives a rejection and may try the next ladder
+    /// step.
     pub(super) fn drop_overdue(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
         let now = ctx.now.mono;
         let Some(shard) = self.shards.get_mut(&id) else { return };
@@ -285,7 +287,7 @@ impl Tentative {
     }
 }
 
-/// Sends a request back to its coordinator, which asks another replica. Nothing of it was taken.
+/// Returns a request, unprocessed, to its coordinator, which tries another replica.
 pub(super) fn not_taken(
     ctx: &mut TentativeContext<'_>,
     id: GroupId,
@@ -300,23 +302,23 @@ pub(super) fn not_taken(
     ctx.outbox.answer(request.coordinator, Message::NotTaken { group: id, incarnation, what, why });
 }
 
-/// Whether WAIT asks with this read on which nodes writes are (`coordinator::wait_command`).
+/// Whether this read is WAIT's check for replicated writes (`coordinator::wait_command`).
 fn asks_for_copies(what: &Weak) -> bool {
     matches!(what, Weak::Read(Read::Key(KeyRead::Exists { keys })) if keys.is_empty())
 }
 
-/// Whether the shard lists the origins of these dots, as far as the writes are not resolved here.
+/// Whether the shard lists the origins of those dots that are not resolved here.
 ///
-/// A session lacks nothing of an origin that is not listed. But WAIT asks for writes of this very
-/// shard. One may be of an origin whose listing is not applied here yet, or a hint, whose origin is
-/// never listed.
+/// A session has no missing dependency on an unlisted origin. But WAIT checks for writes of this
+/// very shard, which can come from an origin whose listing is not applied here yet, or be a hint,
+/// whose origin is never listed.
 fn lists_origins_of(machine: &ShardMachine, dots: &Dots) -> bool {
     let marks = machine.arbitration.marks();
     dots.iter().all(|dot| dot.number <= marks.of(dot.origin) || machine.origins.get(dot.origin).is_some())
 }
 
-/// Whether the write would mean something else a moment later. Its origin turns a time to live into
-/// a moment.
+/// Whether the write depends on the current time. Its origin converts a time to live into an
+/// absolute time.
 fn tells_spans(write: &Write) -> bool {
     write.clone().into_tentative(0) != write.clone().into_tentative(1)
 }
@@ -345,8 +347,8 @@ impl Tentative {
         shard.holdings.of_keys(keys, machine.arbitration.marks(), None)
     }
 
-    /// Replaces the dots of an answer by times where watermarks cover them. Then checks that this
-    /// replica has everything of the shard on which the answer depends.
+    /// Replaces the dots of a result by times where watermarks cover them, then checks that this
+    /// replica has all the result's dependencies in this shard.
     pub(super) fn close_over(
         &self,
         id: GroupId,

@@ -1,9 +1,9 @@
-//! Transactions and scripts: the shards to which they go.
+//! Maps transactions and scripts to shards.
 //!
-//! If all keys are in one shard, they are one entry of its log. Numbered databases are in one shard
-//! each, and so are keys with one hash tag. A transaction over several shards is committed in two
-//! phases (`two_phase`). If it has a script, or a command that needs keys of several shards, the
-//! coordinator runs it on copies first (`across`).
+//! If all keys are in one shard, the request is one entry of its log. Each numbered database is in
+//! one shard, as are keys with the same hash tag. A cross-shard transaction uses two-phase commit
+//! (`two_phase`). If it contains a script, or a command that needs keys of several shards, the
+//! coordinator first executes it on a read set (`optimistic`).
 
 use crate::coordinator::invalid;
 use crate::coordinator::plan::{self, AnswerFrom, Gather, Operation};
@@ -22,8 +22,8 @@ use proto::versions::Versions;
 use std::collections::BTreeMap;
 
 const TOO_EARLY: &str = "these keys are in several shards, and some node still runs an earlier version, which has no transactions over several; upgrade all nodes first";
-const KEY_SPACE: &str = "a command on all keys cannot be in one transaction with a script, or with a command whose keys are in several shards; send it on its own, or use a numbered database (SELECT 1)";
-const SCAN: &str = "SCAN cannot be part of a transaction over several shards";
+const KEY_SPACE: &str = "a command on all keys cannot be in one transaction with a script or a cross-shard command; nothing was applied: send it separately, or use a numbered database (SELECT 1)";
+const SCAN: &str = "SCAN cannot be part of a transaction that spans shards; nothing was applied: send it outside MULTI";
 
 /// The groups to which a transaction or a script goes, and what it does there.
 pub(in crate::coordinator) fn plan(
@@ -79,7 +79,7 @@ pub(in crate::coordinator) fn program(command: &Command, seed: u64) -> Result<Pr
         (other, seed) => Some(Part::Step(other.clone().into_step()?.seeded(seed))),
     };
     let parts: Option<Vec<Part>> = commands(command).iter().zip(0..).map(part).collect();
-    let parts = parts.ok_or_else(|| invalid("this is no command on keys"))?;
+    let parts = parts.ok_or_else(|| invalid("a transaction can contain only commands that operate on keys"))?;
     Ok(match command {
         Command::Transaction { watches, .. } => {
             Program { watches: watches.clone(), parts, is_transaction: true }
@@ -131,7 +131,7 @@ fn several(
                         Operation::Together(Deed::Together(several)) => {
                             steps.extend(several.steps.into_iter().map(|step| (group, step)));
                         }
-                        Operation::Together(_) => return Err(invalid("this is no command on keys")),
+                        Operation::Together(_) => return Err(invalid("a transaction can contain only commands that operate on keys")),
                     }
                 }
                 (how, steps)

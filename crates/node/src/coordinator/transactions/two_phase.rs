@@ -1,17 +1,18 @@
-//! Transactions over several shards, as the client's node drives them (`docs/internals/decisions/0056`).
+//! The coordinator's side of two-phase commit for cross-shard transactions
+//! (`docs/internals/decisions/0056`).
 //!
 //! 1. All participants prepare their parts.
-//! 2. The last shard commits: its entry decides, and carries out the part there.
-//! 3. The participants learn of it, carry out their parts, and answer.
+//! 2. The last shard commits: its log entry decides the transaction and applies its own part.
+//! 3. The participants receive the outcome, apply their parts and reply.
 //!
-//! Two transactions may each have one shard and wait for that of the other. So if not all have
-//! prepared after a moment, the coordinator gives that attempt up, and asks one shard after the
-//! other, in the order of their numbers. Nobody waits in a circle then. Its next transactions ask
-//! in that order from their beginning, for a while. An attempt that a participant has aborted
-//! because it took too long is repeated, within the deadline.
+//! Two transactions can deadlock, each holding a shard that the other needs. If not all
+//! participants have prepared after a short time, the coordinator aborts the attempt and prepares
+//! the shards one at a time, in shard order, which cannot deadlock. For a while, its later
+//! transactions use that order from the start. An attempt that a participant aborted for taking too
+//! long is retried within the deadline.
 //!
-//! Nothing behind a transaction begins on its connection until it is answered. If this node dies,
-//! the participants ask the shard that decides (`group::two_phase`).
+//! Later requests of the connection wait until the transaction completes. If this node fails, the
+//! participants query the deciding shard (`group::two_phase`).
 
 use crate::coordinator::Coordinator;
 use crate::coordinator::in_flight::What;
@@ -93,7 +94,7 @@ pub(crate) struct TwoPhaseCommits {
 }
 
 impl TwoPhaseCommits {
-    /// Whether a transaction is under way on this connection.
+    /// Whether a transaction is in progress on this connection.
     pub(in crate::coordinator) fn have(&self, connection: ConnectionId) -> bool {
         self.connections.contains(&connection)
     }
@@ -220,7 +221,7 @@ impl Coordinator {
                 transacting.outcomes[part.part] = Some(outcome.clone());
                 self.tell_participants(part.flight, committed);
             }
-            // Nobody knows whether it was committed. The participants will learn it.
+            // The outcome is unknown here. The participants get it from the deciding shard.
             (Stage::Commits, Outcome::Failed(failure)) if failure.kind == ErrorKind::Unknown => {
                 self.end_two_phase(part.flight, outcome);
             }
@@ -302,8 +303,8 @@ impl Coordinator {
         true
     }
 
-    /// Nobody waits any more for what the shards were asked. Returns what that means for the part
-    /// that was asked last.
+    /// Abandons the requests to the shards. Returns the resulting failure of the part that was sent
+    /// last.
     fn forget_parts(&mut self, flight_id: u64) -> Option<Failure> {
         let flight = self.in_flight.get(&flight_id)?;
         let asked = self.two_phase.under_way.get(&flight_id)?.asked;

@@ -1,7 +1,7 @@
-//! The conflict log: the newest tentative writes that were superseded, so that a person can see
-//! what a late writer wanted, and repeat it.
+//! The conflict log: the most recently superseded tentative writes, so that an operator can inspect
+//! and repeat them.
 //!
-//! It is replicated state. So it is bounded in number and in bytes, and long values are cut short.
+//! It is replicated state, so it is bounded in entries and bytes, and long values are truncated.
 
 use bytes::Bytes;
 use proto::hlc::Timestamp;
@@ -16,19 +16,19 @@ use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-/// The most bytes that are shown of one key, and of one write.
+/// The maximum bytes recorded of one key, and of one write.
 const SHOWN_BYTES: usize = 256;
 
 /// A tentative write that was superseded, in whole or in part.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Conflict {
-    /// The key, as far as it is shown.
+    /// The key, possibly truncated.
     pub key: Bytes,
     /// The part of the write that was superseded, as a command without its key.
     pub write: String,
     /// The write's dot.
     pub dot: Dot,
-    /// The origin's clock when it took the write.
+    /// The origin's clock when it accepted the write.
     pub time: Timestamp,
     /// The origin's safe time of the shard at that moment.
     pub seen: Timestamp,
@@ -57,7 +57,7 @@ impl Conflict {
         }
     }
 
-    /// Whether the conflict is of this key. Of a long key only the shown part is compared.
+    /// Whether the conflict is about this key. Only the recorded prefix of a long key is compared.
     pub(crate) fn is_of(&self, key: &[u8]) -> bool {
         *self.key == key[..key.len().min(SHOWN_BYTES)]
     }
@@ -66,7 +66,7 @@ impl Conflict {
         128 + self.key.len() + self.write.len()
     }
 
-    /// The conflict as CONFLICTS answers it.
+    /// The conflict as CONFLICTS returns it.
     pub(crate) fn shown(&self) -> Reply {
         let by = match self.why {
             WhySuperseded::Strong(at) => By::StrongWrite { at },
@@ -128,7 +128,8 @@ impl From<Conflicts> for Vec<Conflict> {
     }
 }
 
-/// A tentative write, as a command without its key, cut short.
+/// Formats a tentative write as a truncated command without its key. The text is replicated state
+/// and must not change.
 fn words(write: &Write) -> String {
     let quoted = |bytes: &[u8]| format!(" \"{}\"", bytes[..bytes.len().min(SHOWN_BYTES)].escape_ascii());
     let all = |name: &str, parts: &mut dyn Iterator<Item = String>| {

@@ -1,17 +1,17 @@
-//! The rules of arbitration: they resolve a tentative write when its place in the log is known.
+//! The arbitration rules, which resolve a tentative write once its position in the log is known.
 //!
-//! The order comes first. The writes of each origin are resolved once, in their order, and after
-//! everything of the shard that their origin held. Then the meaning counts:
+//! Order is checked first: each origin's writes are resolved once, in order, and after all writes
+//! of the shard that the origin held. The rest depends on the kind of write:
 //!
 //! * An effect is always applied.
 //! * An assignment is superseded by a strong write that its origin had not seen, by a newer
-//!   tentative write, and by the gc floor. No gc floor waits for hints, so a hint loses to whatever
-//!   may be forgotten.
+//!   tentative write, or by the gc floor. The gc floor does not wait for hints, so a hint loses to
+//!   anything that may have been forgotten.
 //! * A write of several fields is resolved field by field.
-//! * A removal takes what its origin had observed.
+//! * A removal removes only what its origin had observed.
 //!
-//! The overlay applies the same [`rule`]s to a copy. So a replica shows before the log has resolved
-//! a write what the log would make of it.
+//! The overlay applies the same [`rule`]s to a copy, so a replica shows the result that the log
+//! would produce.
 
 use super::conflicts::Conflict;
 use super::elements::{is_there, part};
@@ -33,7 +33,7 @@ use proto::tentative::{Dot, Dots, Operation, WhySuperseded};
 use std::collections::BTreeSet;
 use storage::state::ShardState;
 
-/// The place where a tentative write is resolved.
+/// Where a tentative write is resolved.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Place {
     /// In the log, at this commit timestamp.
@@ -76,7 +76,7 @@ impl Ruled {
         Ruled { verdict, reply, version, lost: None, replaces: false }
     }
 
-    /// The command is refused on the value that the key holds.
+    /// The result when the command returns an error for the key's current value.
     fn refused(self, write: &Write) -> Ruled {
         let why = WhySuperseded::Refused;
         Ruled { verdict: Verdict::Superseded(why), lost: Some((write.clone(), why)), ..self }
@@ -87,7 +87,7 @@ impl Ruled {
     }
 }
 
-/// Resolves a tentative write that the log brought at this commit timestamp.
+/// Resolves a tentative write that was committed at this timestamp.
 pub(crate) fn decide(shard: &mut ShardMachine, at: Timestamp, operation: &Operation) -> Verdict {
     let (origin, number) = (operation.dot.origin, operation.dot.number);
     let arbitration = &mut shard.arbitration;
@@ -111,7 +111,7 @@ pub(crate) fn decide(shard: &mut ShardMachine, at: Timestamp, operation: &Operat
     };
     let ruled = rule(&mut shard.state, &mut shard.arbitration, Place::Log(at), operation);
     if let Some((lost, why)) = &ruled.lost {
-        let key = apply::single_key(&operation.write).expect("what loses is of one key");
+        let key = apply::single_key(&operation.write).expect("a superseded write has a single key");
         shard.arbitration.superseded += 1;
         shard.arbitration.conflicts.note(Conflict::new(key, lost, operation, *why, at));
     }
@@ -125,18 +125,17 @@ pub(crate) fn decide(shard: &mut ShardMachine, at: Timestamp, operation: &Operat
     ruled.verdict
 }
 
-/// The state of a client's own number in the dedup table.
+/// The state of a request ID in the dedup table.
 pub(super) enum Client<'a> {
     /// The write took effect before.
     Before,
-    /// The write takes effect now. The table is to keep its reply if it has a number and there is
+    /// The write takes effect now. The table stores its reply if it has a request ID and there is
     /// room.
     Now(Option<&'a ClientNumber>),
 }
 
-/// Whether a client's numbered write took effect before. The origin answered the client long ago,
-/// so a write can no longer be refused for want of room. It is applied then, and its reply is not
-/// kept.
+/// Whether an idempotent write has already taken effect. The origin has already acknowledged the
+/// write, so a full dedup table cannot reject it. It is then applied without storing its reply.
 pub(super) fn was_applied<'a>(shard: &ShardMachine, client: Option<&'a ClientNumber>) -> Client<'a> {
     match client.and_then(|client| shard.sessions.repeated(client)) {
         None => Client::Now(client),
@@ -152,7 +151,7 @@ fn keeps_value(write: &Write) -> bool {
     matches!(write, Write::Key(KeyWrite::ExpireAt { .. } | KeyWrite::Persist { .. }))
 }
 
-/// Applies a tentative write by the rules, whatever its place in its origin's order.
+/// Applies a tentative write by the rules, without checking its order.
 pub(super) fn rule(
     state: &mut ShardState,
     arbitration: &mut Arbitration,
@@ -190,7 +189,7 @@ struct Decision<'a> {
 }
 
 impl Decision<'_> {
-    /// Counts a branch, but only in the log: what the overlay tries has not happened.
+    /// Records a coverage mark, but only in the log: the overlay is speculative.
     fn marked(&self, mark: Mark) {
         if matches!(self.place, Place::Log(_)) {
             reached(mark);
@@ -211,7 +210,7 @@ impl Decision<'_> {
         (gc_floor > Timestamp::ZERO).then_some(WhySuperseded::Floor(gc_floor))
     }
 
-    /// Why an assignment is superseded whose origin had seen less than the shard still keeps.
+    /// Why an assignment is superseded if its origin's `seen` is below the gc floor.
     fn below_floor(&self) -> Option<WhySuperseded> {
         let gc_floor = self.arbitration.gc_floor;
         if self.is_hint() {
@@ -228,7 +227,7 @@ impl Decision<'_> {
         below.then_some(WhySuperseded::Floor(gc_floor))
     }
 
-    /// Why a write is superseded whose origin had not seen a strong write of this time.
+    /// Why a write is superseded if its origin had not seen the strong write at this time.
     fn unseen(&self, strong: Timestamp) -> Option<WhySuperseded> {
         let unseen = strong > self.operation.seen;
         let is_overlay = matches!(self.place, Place::Overlay(_));
@@ -303,7 +302,7 @@ impl Decision<'_> {
             return ruled;
         }
         if !keeps_value && self.state.get(self.key).is_none() {
-            // This is a write of the key all the same: by it the key is absent from now on.
+            // This still counts as a write of the key: it makes the key absent from now on.
             self.state.note_absence(self.key, self.place.at());
             ruled.version = self.state.version_of(self.key);
         }
@@ -339,8 +338,8 @@ impl Decision<'_> {
         names.iter().map(|name| is_there(self.state, self.key, name)).collect()
     }
 
-    /// Applies the write and records it in the mark of each element. With `puts_in` it counts as a
-    /// write that put the element in, and with `wins` as the newest assignment.
+    /// Applies the write and records it in each element's mark. With `puts_in` it counts as an add
+    /// of the element, and with `wins` as the newest assignment.
     fn write_elements(mut self, write: &Write, names: &[&Bytes], puts_in: bool, wins: bool) -> Ruled {
         let present = self.present(names);
         let ruled = self.apply(write);
@@ -348,13 +347,13 @@ impl Decision<'_> {
             return ruled.refused(&self.operation.write);
         }
         let (operation, gc_floor) = (self.operation, self.arbitration.gc_floor);
-        // The write that put the element in may be forgotten. If only the hint were on record, a
-        // later removal by its holder would count as having observed everything.
+        // The write that added the element may have been forgotten. If only the hint were recorded,
+        // a later removal by its holder would count as having observed everything.
         let unknown = if self.is_hint() { gc_floor } else { Timestamp::ZERO };
         self.note(|mark, at| {
             for (&name, present) in names.iter().zip(present) {
                 let mut element = mark.elements.take(name).unwrap_or_default();
-                // An element without a mark counts as put in by a strong write.
+                // An element without a mark counts as added by a strong write.
                 if present && element.adds.is_empty() {
                     element.strong = element.strong.max(mark.whole).max(unknown);
                 }
@@ -424,7 +423,7 @@ impl Decision<'_> {
         Ruled { lost: ruled.lost.or(Some((lost, why))), ..ruled }
     }
 
-    /// Whether the origin had observed the write that put an element in.
+    /// Whether the origin had observed the write that added an element.
     fn observed(&self, dot: Dot, at: Timestamp) -> bool {
         let operation = self.operation;
         dot.origin == operation.dot.origin
@@ -432,7 +431,7 @@ impl Decision<'_> {
             || at <= operation.seen
     }
 
-    /// Why a removal leaves a member: the origin had not observed a write that put it in.
+    /// Why a removal keeps a member: the origin had not observed a write that added it.
     fn add_wins(&self, name: &[u8]) -> Option<WhySuperseded> {
         if !is_there(self.state, self.key, name) {
             return None;
@@ -441,7 +440,7 @@ impl Decision<'_> {
             return None;
         }
         let Some(element) = self.mark().and_then(|mark| mark.elements.get(name)) else {
-            // At or below the gc floor no record is left of the write that put the member in.
+            // At or below the gc floor, no record remains of the write that added the member.
             return self
                 .unseen(self.mark().map_or(self.base, |mark| mark.whole))
                 .or_else(|| if self.is_hint() { self.forgotten() } else { self.below_floor() });
@@ -470,11 +469,11 @@ impl Decision<'_> {
         self.arbitration.keys.put(self.key, mark);
     }
 
-    /// A removal is an effect. It takes what its origin had observed, and it is no loss if an
-    /// unobserved add stays.
+    /// A removal is an effect. It removes what its origin had observed, and an unobserved add that
+    /// survives is not a conflict.
     ///
     /// It counts as superseded only where a strong write or the gc floor stopped it. For keys
-    /// without a history not every strong add is on record, and below the gc floor none is.
+    /// without a history not every strong add is recorded, and below the gc floor none is.
     fn remove_elements(mut self, names: &[&Bytes]) -> Ruled {
         let write = &self.operation.write;
         let (mut stays, mut loses) = (BTreeSet::new(), BTreeSet::new());

@@ -1,15 +1,15 @@
-//! The marks of one key's elements: what arbitration keeps about each field or member.
+//! The marks of one key's elements: arbitration's record of each field or member.
 //!
-//! The mark of an element may go once the gc floor has passed everything in it. The gc floor then
-//! supersedes an assignment that had seen less, and a removal where an element has no mark.
+//! An element's mark can be dropped once the gc floor has passed all its timestamps. The gc floor
+//! then supersedes an assignment that had seen less, and a removal of an element without a mark.
 //!
-//! A look at all marks at each gc floor entry could take long. So each write of an element looks at
-//! a few: those behind its name, and those at both ends, because names often rise or fall with
-//! time. A key that is written has few marks more than it needs, however large it is. A key that is
-//! not written loses all marks with its history.
+//! Scanning all marks at each gc floor entry could take long. Instead, each write of an element
+//! checks a few: those after its name, and those at both ends, because names often rise or fall
+//! with time. A key that is being written therefore has few surplus marks, however large it is. An
+//! idle key loses all marks together with its history.
 //!
-//! Invariant: `name_bytes` is the sum of the names' lengths. It is not encoded: the bytes are a
-//! sequence of pairs in the order of the names.
+//! Invariant: `name_bytes` is the sum of the names' lengths. It is not encoded: the encoding is a
+//! sequence of pairs, sorted by name.
 
 use super::marks::ElementMark;
 use super::pairs;
@@ -19,8 +19,8 @@ use proto::hlc::Timestamp;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::ops::Bound;
 
-/// A write looks at this many marks behind its name, and at each end. With two, marks go twice as
-/// fast as they come.
+/// The number of marks that a write checks after its name and at each end. With two, marks are
+/// dropped twice as fast as they are added.
 const LOOKED_AT: usize = 2;
 /// This many bytes of names weigh as much as one mark.
 const NAME_BYTES_PER_MARK: usize = 256;
@@ -37,14 +37,14 @@ impl ElementMarks {
         self.marks.get(name)
     }
 
-    /// Takes a mark out, to be changed and put back.
+    /// Removes a mark so that it can be changed and reinserted.
     pub(super) fn take(&mut self, name: &[u8]) -> Option<ElementMark> {
         let mark = self.marks.remove(name)?;
         self.name_bytes -= name.len();
         Some(mark)
     }
 
-    /// Puts a mark in, and replaces the one that is there.
+    /// Inserts or replaces a mark.
     pub(super) fn put(&mut self, name: &Bytes, mark: ElementMark) {
         if self.marks.insert(name.clone(), mark).is_none() {
             self.name_bytes += name.len();
@@ -60,7 +60,7 @@ impl ElementMarks {
         self.marks.len() + self.name_bytes / NAME_BYTES_PER_MARK
     }
 
-    /// Looks at a few marks, some of them behind this name, and drops those that the gc floor has
+    /// Checks a few marks, some of them after this name, and drops those that the gc floor has
     /// passed.
     pub(super) fn forget_some(&mut self, name: &Bytes, gc_floor: Timestamp) {
         let behind = self.marks.range((Bound::Excluded(name.clone()), Bound::Unbounded)).take(LOOKED_AT);

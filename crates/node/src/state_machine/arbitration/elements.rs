@@ -1,5 +1,5 @@
-//! Elements, which are fields and members: whether one is there, and the part of a write that
-//! concerns some of them.
+//! Helpers for elements (fields and members): membership tests, and restricting a write to some of
+//! its elements.
 
 use bytes::Bytes;
 use proto::ops::{HashWrite, SetWrite, SortedSetWrite, Write};
@@ -15,7 +15,7 @@ pub(super) fn is_there(state: &ShardState, key: &[u8], name: &[u8]) -> bool {
     })
 }
 
-/// The elements that a write names; `None` if it is no write of elements.
+/// The elements that a write names; `None` if it does not write elements.
 pub(super) fn named(write: &Write) -> Option<Vec<&Bytes>> {
     Some(match write {
         Write::Set(SetWrite::Add { members, .. } | SetWrite::Remove { members, .. })

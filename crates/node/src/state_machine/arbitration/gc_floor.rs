@@ -1,11 +1,11 @@
-//! Dropping histories: at an entry that raises the gc floor, and when there are too many.
+//! Drops key histories when an entry raises the gc floor, and when there are too many.
 //!
-//! A history may go once no assignment can take effect that had not seen it. The gc floor
-//! guarantees that: from then on the rules supersede such an assignment. Dots leave the histories
-//! once a watermark covers them, which means that they are resolved on every shard. The latest of
-//! their times stays, first in the history and then in the key's slot.
+//! A history can be dropped once no assignment that had not seen it can take effect. The gc floor
+//! guarantees this, because the rules supersede such an assignment. A dot is removed from a history
+//! once a watermark covers it, which means that it is resolved on every shard. The latest of those
+//! times is kept, first in the history and then in the key's slot.
 //!
-//! One entry looks at a bounded number of histories, so that none takes long. The next one goes on
+//! To bound its cost, one entry processes a limited number of histories. The next entry continues
 //! from there.
 
 use super::Arbitration;
@@ -14,7 +14,7 @@ use proto::hlc::Timestamp;
 use proto::limits::MAX_MARKS;
 use proto::tentative::Watermark;
 
-/// The most histories that one gc floor entry drops, and from which it takes dots.
+/// The maximum number of histories that one gc floor entry drops, or removes dots from.
 const MARKS_PER_ENTRY: usize = 4_096;
 
 impl Arbitration {
@@ -51,7 +51,8 @@ impl Arbitration {
         if looked_at.len() == MARKS_PER_ENTRY {
             self.fold_from = looked_at.last().map(|(at, key)| (*at, key.as_slice().to_vec().into()));
         }
-        // Then `drop_marks` reaches every history, so those that it would drop need not go back.
+        // In this case `drop_marks` reaches every history, so those that it would drop need not be
+        // reinserted.
         let are_few = self.keys.len() <= MARKS_PER_ENTRY;
         for (_, key) in looked_at {
             let dots = &self.keys.get(&key).expect("it was just listed").dots;

@@ -45,13 +45,13 @@ pub(super) struct ElementMark {
     pub(super) strong: Timestamp,
     /// Its newest tentative write, removals left out.
     pub(super) winner: Option<Winner>,
-    /// For each origin the newest write that put the member in, and its commit timestamp. A removal
+    /// For each origin, the newest write that added the member, and its commit timestamp. A removal
     /// must have observed them.
     pub(super) adds: Vec<(Dot, Timestamp)>,
 }
 
 impl ElementMark {
-    /// Records a write that puts the member in.
+    /// Records a write that adds the member.
     pub(super) fn added(&mut self, dot: Dot, at: Timestamp) {
         self.adds.retain(|(known, _)| known.origin != dot.origin);
         self.adds.push((dot, at));
@@ -107,7 +107,7 @@ impl KeyHistory {
     }
 }
 
-/// A key. Most fit in place, so a search follows no pointers.
+/// A key. Most are stored inline, so a search follows no pointers.
 type Name = SmallVec<[u8; 24]>;
 
 /// All histories of a shard.
@@ -138,7 +138,7 @@ impl Marks {
         self.keys.get(key).map(|mark| &**mark)
     }
 
-    /// Takes a key's history out, to be changed and put back, or dropped.
+    /// Removes a key's history so that it can be changed and reinserted, or dropped.
     pub(super) fn take(&mut self, key: &[u8]) -> Option<KeyHistory> {
         if self.keys.is_empty() {
             return None;
@@ -172,12 +172,12 @@ impl Marks {
         (!dotted).then(|| (*at, key.clone()))
     }
 
-    /// The key whose history goes first.
+    /// The key whose history is dropped first.
     pub(super) fn oldest(&self) -> Option<Name> {
         self.order.first().map(|(.., key)| key.clone())
     }
 
-    /// At most this many keys with dots, behind this place in the order.
+    /// Up to `most` keys with dots, after position `from` in the order.
     pub(super) fn dotted(&self, from: Option<(Timestamp, Bytes)>, most: usize) -> Vec<(Timestamp, Name)> {
         let (at, key) = from.map(|(at, key)| (at, Name::from_slice(&key))).unwrap_or_default();
         let behind = |place: &&(bool, Timestamp, Name)| (place.1, &place.2) != (at, &key);

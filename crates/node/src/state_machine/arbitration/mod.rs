@@ -1,35 +1,34 @@
-//! Arbitration: how the log resolves tentative writes (`docs/internals/protocol.md`, *Arbitration*). Each
-//! origin's writes are resolved once and in their order. A strong write wins, and otherwise the
-//! newest.
+//! Arbitration: how the log resolves tentative writes (`docs/internals/protocol.md`,
+//! *Arbitration*). Each origin's writes are resolved once and in order. A strong write wins;
+//! otherwise the newest write does.
 //!
-//! [`Arbitration`] is replicated state beside the keys and the dedup table. Only entries of the log
-//! change it, it is the same on every replica, and it travels with snapshots. It keeps what a shard
-//! needs of its past to resolve late writes:
-//! * for each origin the number up to which its writes are resolved (`decided`), so that each takes
-//!   effect once;
-//! * for keys that tentative writes have touched, and for deleted ones, a history (`marks`): the
-//!   newest strong write, the newest tentative one, and the dots on which readers of the key
-//!   depend. A key without a history counts as written strongly at its version;
-//! * the gc floor (`gc_floor`): histories below it may go, and an assignment whose origin had seen
-//!   less is superseded;
-//! * the newest superseded writes (`conflicts`), for people.
+//! [`Arbitration`] is replicated state, like the keys and the dedup table: only log entries change
+//! it, it is identical on every replica, and it is included in snapshots. It keeps the history that
+//! a shard needs to resolve late writes:
+//! * for each origin, the number up to which its writes are resolved, so that each takes effect
+//!   once;
+//! * for deleted keys and keys with tentative writes, a history (`marks`): the newest strong write,
+//!   the newest tentative write, and the dots that readers of the key depend on. A key without a
+//!   history counts as strongly written at its version;
+//! * the gc floor (`gc_floor`): histories below it can be dropped, and an assignment whose origin
+//!   had seen less is superseded;
+//! * the most recently superseded writes (`conflicts`), for operators.
 //!
-//! `decide` has the rules. `strong` records what strong writes and expiries leave behind. `overlay`
-//! applies the same rules to unresolved writes on a copy. `elements` takes writes of several fields
-//! apart.
+//! `rules` implements the rules. `strong` records strong writes and expiries. `overlay` applies the
+//! same rules to unresolved writes on a copy. `elements` splits writes of several fields.
 //!
-//! A hint may set a field although a newer deletion of it was resolved, if that deletion found no
-//! key and its history is forgotten.
+//! A hint can set a field despite a newer resolved deletion of it, if that deletion found no key
+//! and its history has been dropped.
 //!
-//! Caveats, each on the safe side:
-//! * A strong write to an element of a key without a history leaves none. So there a strong write
-//!   to one field counts as one to all of them, for origins that had not seen it.
+//! Conservative approximations:
+//! * A strong write to an element of a key without a history creates none. For origins that had not
+//!   seen it, it then counts as a write to all fields.
 //! * EXPIRE and PERSIST are assignments of the whole key.
-//! * A strong write that changed nothing counts if its answer stated what is there or is not
+//! * A strong write that changed nothing counts if its reply asserted presence or absence
 //!   (`strong`). It does not count if its condition was not met.
 //!
-//! Not here: where nodes hold unresolved writes (`node::tentative`), and how a leader collects the
-//! gc floor (`node::tentative::gc_floor`).
+//! `node::tentative` holds the unresolved writes, and `node::tentative::gc_floor` collects the gc
+//! floor.
 
 mod conflicts;
 mod decide;
@@ -61,7 +60,7 @@ use slot_marks::SlotMarks;
 use std::ops::Range;
 use storage::state::ShardState;
 
-/// The fate of a tentative write that the log brought.
+/// The outcome of a tentative write in the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
     /// It took effect. Its reply may still be an error of the command itself.
@@ -85,23 +84,23 @@ pub struct Arbitration {
     flushed: Timestamp,
     keys: Marks,
     slots: SlotMarks,
-    /// The newest watermark of each origin, sorted by origin. Dots up to there no longer count,
-    /// wherever they still stand.
+    /// The newest watermark of each origin, sorted by origin. Dots that it covers are ignored,
+    /// wherever they are still stored.
     watermarks: Vec<Watermark>,
-    /// At least every dot that a history or a slot keeps.
+    /// A superset of the dots that the histories and slots keep.
     kept: Dots,
-    /// The place where the next gc floor entry goes on taking dots out of histories.
+    /// The position at which the next gc floor entry continues removing dots from histories.
     fold_from: Option<(Timestamp, Bytes)>,
     conflicts: Conflicts,
     superseded: u64,
-    /// A planted bug, to prove that a judge finds it.
+    /// A planted bug, to prove that a checker finds it.
     #[serde(skip)]
     pub(crate) planted: Planted,
 }
 
 impl Arbitration {
-    /// Takes over what another cluster's shard keeps for people: the conflict log of these slots.
-    /// The origins of this cluster have written nothing yet, so no history is needed.
+    /// Imports the conflict log of these slots from another cluster's shard. This cluster's origins
+    /// have written nothing yet, so no history is needed.
     pub(crate) fn take_over(&mut self, other: &Arbitration, slots: &Range<Slot>) {
         self.gc_floor = self.gc_floor.max(other.gc_floor);
         self.flushed = self.flushed.max(other.flushed);
@@ -144,7 +143,7 @@ impl Arbitration {
         !self.keys.is_empty() || self.slots.have_dots()
     }
 
-    /// Whether something would go if the gc floor were here.
+    /// Whether this gc floor would drop any history.
     pub fn would_forget(&self, gc_floor: Timestamp) -> bool {
         self.keys.oldest_plain().is_some_and(|(decided_at, _)| decided_at <= gc_floor)
     }
@@ -184,7 +183,7 @@ impl Arbitration {
         self.keys.is_empty() && self.slots.is_empty()
     }
 
-    /// Removes the dots that a watermark covers, and returns the latest time that stands for them.
+    /// Removes the dots that a watermark covers, and returns the latest time that replaces them.
     fn strip(&self, dots: &mut Dots) -> Timestamp {
         let mut at = Timestamp::ZERO;
         if !self.watermarks.is_empty() {
@@ -204,8 +203,8 @@ impl Arbitration {
         Some(&self.watermarks[at]).filter(|watermark| watermark.number >= dot.number)
     }
 
-    /// Joins everything on which readers of a key depend: unresolved dots, and the time that stands
-    /// for resolved ones.
+    /// Joins the dependencies of a key's readers: unresolved dots, and the time that replaces
+    /// resolved ones.
     pub(crate) fn join_dependencies(&self, key: &[u8], dots: &mut Dots, seen: &mut Timestamp) {
         if self.is_bare() {
             return;
@@ -234,7 +233,7 @@ impl Arbitration {
         (!dots.is_empty() || folded > Timestamp::ZERO).then_some((dots, folded))
     }
 
-    /// The entry at this time has written these keys, and made them of others, which had these
+    /// Records that the entry at this time derived these keys from others, which had these
     /// `sources`.
     pub(crate) fn made_from(
         &mut self,
@@ -272,7 +271,7 @@ impl Arbitration {
         self.keys.get(key).map_or_else(without_mark, |mark| mark.strong)
     }
 
-    /// The part that concerns these keys, to try writes out on it.
+    /// A copy of the part that concerns these keys, for speculative writes.
     fn excerpt(&self, keys: &[&[u8]]) -> Arbitration {
         let mut excerpt = Arbitration {
             gc_floor: self.gc_floor,
@@ -293,8 +292,7 @@ impl Arbitration {
     }
 }
 
-/// The newest strong write of a key, as far as it is on record. The session of an assignment takes
-/// it over.
+/// The newest recorded strong write of a key. The session of an assignment joins it.
 pub fn strong_time(shard: &ShardMachine, key: &[u8]) -> Timestamp {
     shard.arbitration.strong(&shard.state, key)
 }

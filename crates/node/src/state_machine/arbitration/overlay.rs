@@ -1,19 +1,19 @@
 //! The overlay: unresolved tentative writes on top of the committed state, as the log would resolve
-//! them now. A replica shows it to reads below sequential.
+//! them now. Causal and eventual reads see it.
 //!
-//! The replica resolves the writes on a copy of the keys that a read concerns. The copy costs
-//! little, because large values are shared. The writes come in the order of their `time`, and the
-//! rules are those of the log. So no reader sees a write that is sure to lose, no losing assignment
-//! hides an effect, and only something newer can change what a reader has seen.
+//! The replica resolves the writes on a copy of the keys that a read accesses. The copy is cheap,
+//! because large values are shared. The writes are applied in the order of their `time`, by the
+//! same rules as in the log. So no reader sees a write that is certain to lose, no losing
+//! assignment hides an effect, and only a newer write can change what a reader has seen.
 //!
-//! The version of an answer is that of the committed state beneath. From then on the reader depends
+//! A reply carries the version of the underlying committed state. From then on the reader depends
 //! on:
-//! * the dots in the histories of the copy. For a key that a shown write assigned these are the
-//!   dots of that write and of later ones;
-//! * the committed version beneath;
-//! * the time of the sessions that the shown writes carry.
+//! * the dots in the copy's histories. For a key that a visible write assigned, these are the dots
+//!   of that write and of later ones;
+//! * the underlying committed version;
+//! * the session times of the visible writes.
 //!
-//! Expiry is judged at the replica's safe time, as everywhere. Nothing here changes the shard.
+//! Expiry is evaluated at the replica's safe time, as everywhere. Nothing here changes the shard.
 
 use super::decide::{Client, Place, rule, was_applied};
 use super::{Arbitration, Verdict};
@@ -31,14 +31,14 @@ use proto::tentative::{Dots, Operation};
 use std::collections::{BTreeMap, BTreeSet};
 use storage::state::ShardState;
 
-/// The result of a read below sequential.
+/// The result of a causal or eventual read.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Shown {
     /// The reply for the client.
     pub reply: Reply,
-    /// The version of the committed value beneath; zero for a read that is not of one key.
+    /// The version of the underlying committed value; zero unless the read has a single key.
     pub version: Timestamp,
-    /// The read saw nothing later of the committed state, also through the shown writes.
+    /// The newest commit timestamp that the read observed, including through the visible writes.
     pub seen: Timestamp,
     /// The unresolved writes on which the reader depends.
     pub dots: Dots,
@@ -48,22 +48,22 @@ pub struct Shown {
     pub lookups: Lookups,
 }
 
-/// The estimated answer to a tentative write.
+/// The estimated reply to a tentative write.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Estimate {
     /// The reply for the client.
     pub reply: Reply,
-    /// The version of the committed value beneath.
+    /// The version of the underlying committed value.
     pub version: Timestamp,
-    /// The write saw nothing later of the committed state.
+    /// The newest commit timestamp that the write observed.
     pub seen: Timestamp,
     /// The unresolved writes that the write saw.
     pub dots: Dots,
 }
 
-/// Answers a read from the committed state and these tentative writes, which may be in any order.
-/// Resolved ones and those of other keys do not count. `now_ms` is the replica's clock, no earlier
-/// than the state's last entry.
+/// Serves a read from the committed state and these tentative writes, which may be in any order.
+/// Resolved writes and writes of other keys are ignored. `now_ms` is the replica's clock, no
+/// earlier than the state's last entry.
 pub fn read(shard: &ShardMachine, operations: &[&Operation], now_ms: u64, read: &Read) -> Shown {
     let beneath = query::answer_within_limit(shard, now_ms, read);
     let keys = query::keys_of(read);
@@ -92,8 +92,8 @@ pub fn read(shard: &ShardMachine, operations: &[&Operation], now_ms: u64, read: 
     Shown { reply, version: beneath.version, seen, dots, state: State::Tentative, lookups: above.lookups }
 }
 
-/// Estimates the answer to a write that is taken now, from its effect on what the overlay shows.
-/// Expiry is judged as for reads, and the write counts as the newest of all.
+/// Estimates the reply to a write that is accepted now, by applying it to the overlay. Expiry is
+/// evaluated as for reads, and the write counts as the newest.
 pub fn estimate(shard: &ShardMachine, operations: &[&Operation], write: &Write) -> Estimate {
     let Some(key) = apply::single_key(write) else {
         let (version, seen) = (Timestamp::ZERO, Timestamp::ZERO);
@@ -141,12 +141,13 @@ fn expiry_of(write: &Write) -> Option<u64> {
 struct View<'a> {
     state: ShardState,
     arbitration: Arbitration,
-    /// For each key the writes that made what it shows.
+    /// For each key, the writes that produced its visible value.
     shown: BTreeMap<&'a Bytes, Vec<&'a Operation>>,
 }
 
 impl<'a> View<'a> {
-    /// A copy of these keys, or with `None` of all; `None` if no unresolved write is of them.
+    /// A copy of these keys, or of all keys with `None`. Returns `None` if they have no unresolved
+    /// write.
     fn of(shard: &ShardMachine, operations: &[&'a Operation], keys: Option<&[&Bytes]>) -> Option<View<'a>> {
         let wanted: Option<BTreeSet<&Bytes>> = keys.map(|keys| keys.iter().copied().collect());
         let mut undecided: Vec<(&'a Bytes, &'a Operation)> = operations
@@ -205,7 +206,7 @@ impl<'a> View<'a> {
         }
     }
 
-    /// The same of all keys.
+    /// Like `join`, for all keys.
     fn join_all(&self, dots: &mut Dots, seen: &mut Timestamp) {
         for operation in self.shown.values().flatten() {
             let mut own = operation.dots.clone();

@@ -1,7 +1,7 @@
-//! What each slot keeps of the histories that were dropped in it.
+//! Per-slot summaries of dropped key histories.
 //!
-//! Soon every slot has a time, and hardly any has dots. They are kept apart, so that looking for
-//! dots does not take a pass over all slots. In snapshots a slot has both together.
+//! Soon every slot has a time, but hardly any has dots. They are stored separately, so that finding
+//! dots needs no pass over all slots. Snapshots store both together.
 
 use proto::hlc::Timestamp;
 use proto::slots::slot_of;
@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 pub(super) struct SlotMarks {
     /// Dots that left the histories were resolved by then.
     folded: BTreeMap<u16, Timestamp>,
-    /// Dots of histories that had to go while they still had some.
+    /// Dots of histories that were dropped while they still had some.
     dots: BTreeMap<u16, Dots>,
 }
 
@@ -29,7 +29,7 @@ impl SlotMarks {
         !self.dots.is_empty()
     }
 
-    /// What the slot of this key keeps.
+    /// The summary of this key's slot.
     pub(super) fn of(&self, key: &[u8]) -> Option<(&Dots, Timestamp)> {
         let slot = slot_of(key).0;
         Some((self.dots_of(slot), *self.folded.get(&slot)?))
@@ -39,7 +39,7 @@ impl SlotMarks {
         self.dots.get(&slot).unwrap_or(&NO_DOTS)
     }
 
-    /// The slot of this key keeps these too.
+    /// Adds dots and a time to the summary of this key's slot.
     pub(super) fn keep(&mut self, key: &[u8], dots: &Dots, folded: Timestamp) {
         if folded > Timestamp::ZERO || !dots.is_empty() {
             self.join(slot_of(key).0, dots, folded);

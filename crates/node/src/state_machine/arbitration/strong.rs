@@ -1,20 +1,19 @@
-//! The records that strong writes and expiries leave for arbitration.
+//! Records strong writes and expiries for arbitration.
 //!
-//! A key without a history counts as written strongly at its version. So a strong write of such a
-//! key records nothing and costs nothing here. Only a deletion leaves a history, which is called a
+//! A key without a history counts as strongly written at its version, so a strong write of such a
+//! key records nothing and costs nothing here. Only a deletion creates a history, called a
 //! tombstone.
 //!
-//! Where a key has a history, a blind write (SET, MSET, DEL) ends it, because nothing is left of
-//! what was there; DEL leaves a new tombstone. A write that looks at the key keeps its dots, and
-//! the writer joins them.
+//! A blind write (SET, MSET, DEL) ends a key's history, because nothing remains of the old value;
+//! DEL leaves a new tombstone. A write that reads the key keeps its dots, and the writer joins
+//! them.
 //!
-//! A write that changes nothing counts all the same if its answer states what is there or is not:
-//! DEL of an absent key, SADD of a member that is there. Its client relies on that answer, so a
-//! write that had not seen it must not undo it. It leaves a history until the gc floor has passed
-//! it. An absent key's slot also gets a newer deletion, to which hints always lose.
+//! A write that changes nothing still counts if its reply asserts presence or absence: DEL of an
+//! absent key, SADD of an existing member. Its client relies on that reply, so a write that had not
+//! seen it must not undo it. It leaves a history until the gc floor has passed it. An absent key's
+//! slot also gets a newer deletion, to which hints always lose.
 //!
-//! A write whose condition was not met (SET NX, ZADD GT, EXPIRE of an absent key) was refused, and
-//! records nothing.
+//! A write whose condition was not met (SET NX, ZADD GT, EXPIRE of an absent key) records nothing.
 
 use super::Arbitration;
 use super::elements::named;
@@ -35,11 +34,11 @@ use storage::state::{Expired, ShardState};
 enum Touch<'a> {
     /// Every key.
     Shard,
-    /// One key, which the write does not look at.
+    /// One key, which the write does not read.
     Blindly(&'a Bytes),
-    /// One key, which the write looks at.
+    /// One key, which the write reads.
     Key(&'a Bytes),
-    /// Several keys, which the write does not look at.
+    /// Several keys, which the write does not read.
     SeveralBlindly(Vec<&'a Bytes>),
     /// Several keys. The new content of one may come from another.
     Several(Vec<&'a Bytes>),
@@ -89,7 +88,7 @@ fn touch(write: &Write) -> Touch<'_> {
         Write::Stream(StreamWrite::ReadGroup { keys, .. }) if keys.len() != 1 => {
             Touch::Several(keys.iter().collect())
         }
-        other => Touch::Key(apply::single_key(other).expect("all others are of one key")),
+        other => Touch::Key(apply::single_key(other).expect("all other writes have a single key")),
     }
 }
 
@@ -113,8 +112,8 @@ fn keeps_elements(write: &Write) -> bool {
     )
 }
 
-/// Applies a strong write and records it. Returns the dots on which the writer depends from now on:
-/// those of the keys, if the write looked at them.
+/// Applies a strong write and records it. Returns the dots that the writer now depends on: those of
+/// the keys, if the write read them.
 pub(crate) fn apply(
     state: &mut ShardState,
     arbitration: &mut Arbitration,
@@ -176,7 +175,7 @@ fn flush_database(
     (Applied { reply: Reply::OK, ..applied }, dots)
 }
 
-/// Applies a write of one key that looks at it.
+/// Applies a write that reads its single key.
 fn one(
     state: &mut ShardState,
     arbitration: &mut Arbitration,
@@ -203,8 +202,8 @@ fn one(
     (applied, dots)
 }
 
-/// Whether a write that changed nothing counts as one. It does if it was not refused and its answer
-/// states what is there or is not.
+/// Whether a write that changed nothing counts as a write. It does if it succeeded and its reply
+/// asserts presence or absence.
 fn stands(state: &ShardState, key: &[u8], write: &Write, applied: &Applied) -> bool {
     !applied.reply.is_error()
         && match write {
@@ -232,8 +231,7 @@ fn note_write(arbitration: &mut Arbitration, state: &ShardState, key: &Bytes, at
     mark.decided_at = mark.decided_at.max(at);
     if let Some(names) = named(write) {
         for name in names {
-            // An origin that has seen this write has seen everything that put the element in
-            // before.
+            // An origin that has seen this write has seen all earlier adds of the element.
             mark.elements.put(name, ElementMark { strong: at, ..ElementMark::default() });
             mark.elements.forget_some(name, gc_floor);
         }
@@ -246,8 +244,8 @@ fn note_write(arbitration: &mut Arbitration, state: &ShardState, key: &Bytes, at
     arbitration.keys.put(key, mark);
 }
 
-/// Whether a blind write answers if something was there. Its writer has then seen the key, and
-/// depends on it.
+/// Whether a blind write's reply reveals whether the key existed. Its writer then depends on the
+/// key.
 fn tells_presence(write: &Write) -> bool {
     matches!(write, Write::Key(KeyWrite::Del { .. }))
 }
@@ -256,8 +254,8 @@ fn was_changed(state: &ShardState, key: &[u8], at: Timestamp) -> bool {
     state.get(key).is_some_and(|item| item.version == at)
 }
 
-/// Applies a write of several keys, or a blind one. The new content of one key may come from any of
-/// the others. So each key gets the dots of all, if the write looked at them.
+/// Applies a multi-key or blind write. A key's new content can come from any of the other keys, so
+/// each key gets the dots of all, if the write read them.
 fn several(
     state: &mut ShardState,
     arbitration: &mut Arbitration,

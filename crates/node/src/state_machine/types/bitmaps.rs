@@ -1,4 +1,4 @@
-//! Commands on the bits of strings. The first bit of a byte is its highest one, as in Redis.
+//! Bitmap commands. The first bit of a byte is its most significant one, as in Redis.
 
 use super::collection::either;
 use super::hyperloglog;
@@ -31,7 +31,7 @@ pub(crate) fn read(state: &ShardState, read: &BitmapRead) -> Reply {
         BitmapRead::Position { key, bit, range } => {
             let is_absent = state.get(key).is_none();
             string(state, key).map(|bytes| match position(bytes, *bit, *range) {
-                // An absent key is a row of zeros without end.
+                // An absent key is an infinite sequence of zeros.
                 _ if is_absent => Reply::Int(if *bit { -1 } else { 0 }),
                 Some(at) => Reply::Int(at as i64),
                 None => Reply::Int(-1),
@@ -90,7 +90,7 @@ fn set(state: &mut ShardState, ts: Timestamp, key: &[u8], offset: u64, bit: bool
     Ok(Reply::Int(before.into()))
 }
 
-/// The bits of a range, as places of bits.
+/// The bit offsets that a range selects.
 fn selected(bytes: &[u8], range: BitRange) -> std::ops::Range<u64> {
     let unit = if range.in_bits { 1 } else { 8 };
     let len = bytes.len() as i64 * if range.in_bits { 8 } else { 1 };
@@ -131,7 +131,7 @@ fn position(bytes: &[u8], bit: bool, range: BitRange) -> Option<u64> {
             at += 1;
         }
     }
-    // Behind the last byte there are zeros, unless the client said where to end.
+    // Bits after the last byte are zero, unless the client gave an end.
     let is_open = !bit && range.end.is_none() && !within.is_empty();
     is_open.then_some(bytes.len() as u64 * 8)
 }
@@ -168,7 +168,7 @@ fn combine(
     Ok(Reply::Int(len as i64))
 }
 
-/// The number in a field. One without a sign has at most 63 bits.
+/// The value of a field. An unsigned field has at most 63 bits.
 fn number_at(bytes: &[u8], field: BitField) -> i128 {
     let width = u64::from(field.width_bits);
     let bits = (field.offset_bits..field.offset_bits + width)
@@ -183,7 +183,7 @@ fn put_number(bytes: &mut [u8], field: BitField, number: i128) {
     }
 }
 
-/// The number as it fits into the field; `None` if it must not change then.
+/// Applies the overflow mode to a number; `None` if the field must stay unchanged.
 fn fitted(field: BitField, number: i128, overflow: Overflow) -> Option<i128> {
     let width = u32::from(field.width_bits);
     let (least, most) = match field.is_signed {
@@ -214,7 +214,7 @@ fn fields(state: &mut ShardState, ts: Timestamp, key: &[u8], steps: &[BitStep]) 
                 replies.push(Reply::Int(number_at(&bytes, field) as i64));
                 continue;
             }
-            // A negative number for a field without a sign is far too large.
+            // A negative value overflows an unsigned field upwards.
             BitStep::Set(field, value, overflow) if !field.is_signed => {
                 (field, i128::from(value as u64), true, overflow)
             }
@@ -235,7 +235,7 @@ fn fields(state: &mut ShardState, ts: Timestamp, key: &[u8], steps: &[BitStep]) 
     Ok(Reply::Array(replies))
 }
 
-/// Replaces the value of a sketch and keeps its expiry.
+/// Replaces the value of a HyperLogLog and keeps its expiry.
 pub(super) fn put_sketch(state: &mut ShardState, ts: Timestamp, key: &[u8], bytes: Vec<u8>) {
     replace(state, ts, key, Blob::from(bytes));
 }

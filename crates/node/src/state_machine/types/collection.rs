@@ -1,12 +1,12 @@
-//! Shared by the commands on collections: finding one, changing one in place, storing a result, and
-//! keeping answers within the limits.
+//! Helpers for collection commands: lookup, in-place edits, storing a result, and reply size
+//! limits.
 //!
 //! Invariants:
 //! * A change is made in place ([`ShardState::edit`]), so its cost does not grow with the
 //!   collection.
 //! * No key holds an empty collection.
-//! * An answer larger than `MAX_COLLECTION_REPLY_BYTES` is an error. For a pop the bound is
-//!   `MAX_POPPED_BYTES`, and it is checked before anything is taken away.
+//! * A reply larger than `MAX_COLLECTION_REPLY_BYTES` is an error. For a pop the limit is
+//!   `MAX_POPPED_BYTES`, and it is checked before anything is removed.
 
 use super::glob::Pattern;
 use proto::hlc::Timestamp;
@@ -54,8 +54,8 @@ pub(super) fn edit<C: Collection, R>(
         return result;
     }
     state
-        .edit(key, ts, |value| change(C::of_mut(value).expect("the type was looked at")))
-        .expect("the key is there")
+        .edit(key, ts, |value| change(C::of_mut(value).expect("the caller checked the type")))
+        .expect("the key exists")
 }
 
 /// Stores a collection in place of whatever the key holds, expiry included. An empty one deletes
@@ -76,7 +76,7 @@ pub(super) fn store<C: Collection>(
 }
 
 pub(super) fn count(count: usize) -> Reply {
-    Reply::Int(i64::try_from(count).expect("memory is smaller"))
+    Reply::Int(i64::try_from(count).expect("a count fits in i64"))
 }
 
 pub(super) fn bulk(blob: &Blob) -> Reply {
@@ -121,8 +121,8 @@ pub(super) fn bounded_pairs(
     within(pairs, weight_of_pair, MAX_COLLECTION_REPLY_BYTES)
 }
 
-/// The same for elements that are taken out. The replies of writes are replicated state, and travel
-/// whole with snapshots.
+/// The same for popped elements. Replies to writes are replicated state and are included in
+/// snapshots.
 pub(super) fn bounded_pops(replies: impl Iterator<Item = Reply>) -> Result<Vec<Reply>, Reply> {
     within(replies, Reply::weight_bytes, MAX_POPPED_BYTES)
 }
@@ -134,15 +134,14 @@ pub(super) fn bounded_popped_pairs(
     within(pairs, weight_of_pair, MAX_POPPED_BYTES)
 }
 
-/// Refuses to take out so many elements that the answer must pass the bound. This costs no look at
-/// them.
+/// Rejects a pop of so many elements that the reply must exceed the limit, without reading them.
 pub(super) fn may_pop(elements: usize) -> Result<(), Reply> {
     let least_bytes = elements.saturating_mul(Reply::Nil.weight_bytes());
     if least_bytes > MAX_POPPED_BYTES { Err(too_large(MAX_POPPED_BYTES)) } else { Ok(()) }
 }
 
-/// Refuses to combine collections of these sizes if that would take too long. It depends on the
-/// state alone, so every replica refuses alike.
+/// Rejects a combination of collections of these sizes if it would take too long. The result
+/// depends only on the state, so it is the same on every replica.
 pub(super) fn may_combine(sizes: &[usize], operation: SetOperation) -> Result<(), Reply> {
     let smallest = sizes.iter().copied().min().unwrap_or(0);
     let first = sizes.first().copied().unwrap_or(0);
@@ -178,7 +177,7 @@ pub(super) fn scan<E: Element>(
     Ok(Reply::Array(vec![Reply::bulk(next.unwrap_or(0).to_string()), Reply::Array(shown)]))
 }
 
-/// The reply in either case: a refusal is a reply too.
+/// The reply in either case: an error is a reply too.
 pub(super) fn either(result: Result<Reply, Reply>) -> Reply {
     result.unwrap_or_else(|refusal| refusal)
 }

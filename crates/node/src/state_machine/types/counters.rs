@@ -1,4 +1,4 @@
-//! Numbers in strings: INCR and its family. They keep the expiry.
+//! Counters: INCR and related commands. They keep the key's expiry.
 
 use super::long_double::LongDouble;
 use super::strings::{content, replace};

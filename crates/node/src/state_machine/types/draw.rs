@@ -1,8 +1,8 @@
-//! Random choices by a seed that comes with the command: SPOP, SRANDMEMBER, HRANDFIELD,
+//! Random choices from a seed that is part of the command: SPOP, SRANDMEMBER, HRANDFIELD,
 //! ZRANDMEMBER.
 //!
-//! Every replica draws the same. The generator is SplitMix64. A number below a bound is the high
-//! half of a product, whose bias is below 2⁻⁴⁰ for any collection that fits in memory.
+//! Every replica makes the same choices. The generator is SplitMix64. A number below a bound is the
+//! high half of a product, whose bias is below 2⁻⁴⁰ for any collection that fits in memory.
 
 use std::collections::BTreeSet;
 
@@ -44,8 +44,8 @@ impl Draw {
         chosen.into_iter().collect()
     }
 
-    /// The indexes that SRANDMEMBER and its kin answer for a count. They are different ones, or for
-    /// a negative count as many as asked, with repeats.
+    /// The indexes that SRANDMEMBER and related commands return for a count: distinct ones, or for
+    /// a negative count exactly that many, with repeats.
     pub(super) fn indices(mut self, count: i64, bound: usize) -> Box<dyn Iterator<Item = usize>> {
         match (u64::try_from(count), bound) {
             (_, 0) => Box::new(std::iter::empty()),

@@ -1,5 +1,4 @@
-//! The effort of a read, estimated before it is done: about how many elements it looks at. The
-//! estimate itself costs next to nothing.
+//! Cheaply estimates how many elements a read will visit.
 
 use super::collection::look;
 use super::lists::between;
@@ -12,7 +11,7 @@ use proto::ops::{
 };
 use storage::state::{Hash, List, ShardState, Stream};
 
-/// See the module's description.
+/// The approximate number of elements that `read` visits.
 pub(crate) fn effort(state: &ShardState, read: &Read) -> usize {
     let combined = |keys: &[Bytes]| keys.iter().map(|key| members(state, key)).sum();
     let fields = |key: &Bytes| look::<Hash>(state, key).ok().flatten().map_or(0, |hash| hash.len());

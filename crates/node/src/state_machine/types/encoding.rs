@@ -1,14 +1,14 @@
-//! OBJECT ENCODING with Redis's names.
+//! OBJECT ENCODING, with Redis's names.
 //!
-//! Values have no such encodings here, but tools look at the names. So they are computed from the
-//! content, with Redis's default thresholds. There is one difference: Redis does not go back to a
-//! compact form when a collection shrinks. This function does, because it keeps nothing.
+//! Quartet has no such encodings, but tools depend on the names, so they are computed from the
+//! content with Redis's default thresholds. Unlike in Redis, a collection that shrinks returns to
+//! the compact encoding, because no history is kept.
 
 use super::strings::content;
 use proto::commands::number::parse_i64;
 use storage::state::{Blob, Element, Item, Value};
 
-/// The longest string that Redis keeps in one allocation with its head.
+/// The longest string that Redis stores in one allocation with its header.
 const EMBEDDED_BYTES: usize = 44;
 /// The most members of an intset.
 const INTSET_ENTRIES: usize = 512;

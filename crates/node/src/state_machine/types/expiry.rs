@@ -1,21 +1,21 @@
-//! Setting and reading the expiry of keys. An expiry that has come by the entry's own timestamp
-//! deletes the key at once.
+//! Sets and reads the expiry of keys. An expiry at or before the entry's timestamp deletes the key
+//! immediately.
 
 use proto::hlc::Timestamp;
 use proto::ops::{ExpireCondition, SetExpiry, TtlUnit};
 use proto::reply::Reply;
 use storage::state::{Item, ShardState};
 
-/// An expiry, judged at the entry that sets it.
+/// An expiry, evaluated at the entry that sets it.
 pub(super) enum Due {
     Never,
     /// Milliseconds since the Unix epoch, later than the entry.
     At(u64),
-    /// It has come.
+    /// Already due.
     Past,
 }
 
-/// Judges an expiry at an entry's timestamp.
+/// Evaluates an expiry at an entry's timestamp.
 pub(super) fn due(ts: Timestamp, at_ms: u64) -> Due {
     if at_ms <= ts.wall_ms() { Due::Past } else { Due::At(at_ms) }
 }
@@ -75,7 +75,7 @@ pub(super) fn expire_at(
     Reply::Int(1)
 }
 
-/// Whether a new expiry may take the place of the present one.
+/// Whether a new expiry may replace the current one.
 pub(super) fn is_met(condition: ExpireCondition, present_ms: Option<u64>, at_ms: u64) -> bool {
     match present_ms {
         None => !condition.xx && !condition.gt,

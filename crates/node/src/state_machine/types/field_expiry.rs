@@ -1,8 +1,7 @@
-//! Setting and reading the expiry of a hash's fields. Each command answers one number for each
-//! field that it names. An expiry that has come by the entry's own timestamp deletes the field at
-//! once.
+//! Sets and reads the expiry of hash fields. Each command returns one number per field. An expiry
+//! at or before the entry's timestamp deletes the field immediately.
 //!
-//! Not here: the removal of fields whose time has come (`state_machine::expiring`).
+//! `state_machine::expiring` removes fields when they are due.
 
 use super::collection::{edit, look};
 use super::expiry::is_met;
@@ -65,7 +64,7 @@ pub(super) fn persist(
     each(state, ts, key, fields, |hash, field| if hash.persist(field) { DONE } else { NO_EXPIRY })
 }
 
-/// HTTL and its kin. Unlike TTL they round seconds up.
+/// HTTL and related commands. Unlike TTL, they round seconds up.
 pub(super) fn time_to_live(hash: Option<&Hash>, now_ms: u64, fields: &[Bytes], unit: TtlUnit) -> Reply {
     let one = |field: &Bytes| {
         let Some(hash) = hash.filter(|hash| hash.contains(field)) else { return NO_FIELD };

@@ -1,8 +1,8 @@
-//! Searches around a place, in sorted sets whose scores are places (`proto::geo`).
+//! Geospatial commands, on sorted sets whose scores are geohashes (`proto::geo`).
 //!
-//! A search first finds the cells of the map that its box touches. Each is a range of scores, so
-//! only their members are looked at. The trigonometry comes from a library of its own, and not from
-//! the system's: replicas on different machines must store the same.
+//! A search first finds the grid cells that its bounding box touches. Each cell is a range of
+//! scores, so only those members are visited. Trigonometry uses a bundled library instead of the
+//! system's, because replicas on different machines must store identical results.
 
 use super::collection::{bounded, bulk, look, store};
 use bytes::Bytes;
@@ -17,12 +17,12 @@ use storage::state::{Blob, Ranked, ShardState, SortedSet};
 
 /// The radius of the earth in metres, as Redis has it.
 const EARTH_M: f64 = 6_372_797.560_856;
-/// A search looks into about so many cells.
+/// The approximate number of cells that a search visits.
 const CELLS: usize = 64;
 
 fn place_of(score: Score) -> Option<u64> {
     let number = score.get();
-    // A place at the edge of the map has one step more.
+    // A position at the edge of the map needs one more step.
     (number >= 0.0 && number < (1_u64 << (2 * geo::STEPS + 2)) as f64).then_some(number as u64)
 }
 
@@ -30,7 +30,7 @@ fn position(sorted: Option<&SortedSet>, member: &[u8]) -> Option<(f64, f64)> {
     sorted?.score(member).and_then(place_of).map(geo::decode)
 }
 
-/// The distance in metres by the formula of haversines.
+/// The haversine distance in metres.
 fn distance((lon1, lat1): (f64, f64), (lon2, lat2): (f64, f64)) -> f64 {
     let half = |one: f64, other: f64| sin((other - one).to_radians() / 2.0);
     let (up, across) = (half(lat1, lat2), half(lon1, lon2));
@@ -95,7 +95,7 @@ struct Area {
 }
 
 impl Area {
-    /// What a search may find is in these. Over the line of dates there are two.
+    /// The bounding boxes of a search. There are two if it crosses the antimeridian.
     fn around((longitude, latitude): (f64, f64), shape: Shape) -> Vec<Area> {
         let (width, height) = match shape {
             Shape::Radius(radius) => (radius, radius),
@@ -181,7 +181,7 @@ fn center_of(sorted: &SortedSet, query: &GeoQuery) -> Option<(f64, f64)> {
     }
 }
 
-/// The ranks of the members in the cells that a search looks into.
+/// The ranks of the members in the cells that a search visits.
 fn ranks(sorted: &SortedSet, center: (f64, f64), shape: Shape) -> impl Iterator<Item = Range<usize>> {
     let rank = |number: u64| {
         let score = Score::new(number as f64).expect("a number");
@@ -190,7 +190,7 @@ fn ranks(sorted: &SortedSet, center: (f64, f64), shape: Shape) -> impl Iterator<
     cells(&Area::around(center, shape)).into_iter().map(move |range| rank(range.start)..rank(range.end))
 }
 
-/// How many members a search looks at, at most.
+/// The maximum number of members that a search visits.
 pub(super) fn candidates(state: &ShardState, key: &[u8], query: &GeoQuery) -> usize {
     /// Finding the cells costs as much as a small search.
     const FEW: usize = 1_000;
@@ -272,7 +272,7 @@ mod tests {
         for (name, longitude, latitude) in [("east", 180.0, 0.0), ("north", 0.0, geo::LATITUDES.1)] {
             let place = geo::encode(longitude, latitude).expect("on the map");
             sorted.insert(name.as_bytes(), Score::new(place as f64).expect("a number"));
-            let at = position(Some(&sorted), name.as_bytes()).expect("a place");
+            let at = position(Some(&sorted), name.as_bytes()).expect("a valid position");
             assert!((at.0 - longitude).abs() < 1e-5 && (at.1 - latitude).abs() < 1e-5, "{name}: {at:?}");
         }
     }
@@ -309,7 +309,7 @@ mod tests {
                 with_hash: false,
             };
             let is_in = |ranked: &&Ranked| {
-                let at = geo::decode(place_of(ranked.score).expect("a place"));
+                let at = geo::decode(place_of(ranked.score).expect("a valid position"));
                 match shape {
                     Shape::Radius(radius) => distance(center, at) <= radius,
                     Shape::Box { width, height } => {

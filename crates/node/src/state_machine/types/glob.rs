@@ -1,13 +1,12 @@
-//! Redis's glob patterns: `*`, `?`, `[a-z]`, `[^…]`, and `\` before a character that stands for
-//! itself.
+//! Redis's glob patterns: `*`, `?`, `[a-z]`, `[^…]`, and `\` to escape a character.
 //!
-//! A pattern is read once and then matched against many names. Between its stars lie runs, which
-//! must be found one after the other. Each is taken as early as possible, because a later star can
-//! take whatever an earlier one leaves.
+//! A pattern is parsed once and then matched against many names. Its stars separate runs, which
+//! must be found in order. Each run is matched as early as possible, because a later star can
+//! consume whatever an earlier one leaves.
 //!
-//! An automaton finds a run. Its states are bits, and one step handles 64 of them. So the time is
-//! the length of the name times that of the pattern in words, whatever the two contain
-//! ([`Pattern::steps`]). An unclosed `[` goes to the end of the pattern, as in Redis.
+//! A bit-parallel automaton finds each run, handling 64 states per step. The time is therefore the
+//! length of the name times the length of the pattern in words, regardless of their content
+//! ([`Pattern::steps`]). An unclosed `[` extends to the end of the pattern, as in Redis.
 
 use proto::limits::MAX_PATTERN_BYTES;
 
@@ -28,14 +27,14 @@ fn put(set: &mut ByteSet, byte: u8) {
     set[usize::from(byte / 64)] |= 1 << (byte % 64);
 }
 
-/// A pattern that has been read.
+/// A parsed pattern.
 #[derive(Clone, Debug)]
 pub struct Pattern {
     /// The elements before the first star: the whole pattern if there is none.
     first: Vec<ByteSet>,
     /// The runs that must follow somewhere, in this order.
     between: Vec<Run>,
-    /// The elements behind the last star; `None` without a star.
+    /// The elements after the last star; `None` without a star.
     last: Option<Vec<ByteSet>>,
 }
 
@@ -60,7 +59,7 @@ impl Run {
         Run { len: elements.len(), masks, words }
     }
 
-    /// The index behind the first place at which the run is found.
+    /// The index after the first occurrence of the run.
     fn find(&self, text: &[u8], reached: &mut Vec<u64>) -> Option<usize> {
         reached.clear();
         reached.resize(self.words, 0);
@@ -81,7 +80,7 @@ impl Run {
 }
 
 impl Pattern {
-    /// Reads a pattern. Every text is a valid one.
+    /// Parses a pattern. Every byte string is valid.
     pub fn new(pattern: &[u8]) -> Pattern {
         let mut runs = vec![Vec::new()];
         let mut at = 0;
@@ -129,7 +128,7 @@ impl Pattern {
     }
 }
 
-/// The element at this index of a pattern (not a `*`), and the index behind it.
+/// The element at this index of a pattern (not a `*`), and the index after it.
 fn element(pattern: &[u8], at: usize) -> (usize, ByteSet) {
     let mut set = ByteSet::default();
     match pattern[at] {
@@ -210,7 +209,7 @@ mod tests {
         }
     }
 
-    /// The plain definition of a pattern, without regard to time.
+    /// A naive reference implementation.
     fn means(pattern: &[u8], text: &[u8]) -> bool {
         match (pattern, text) {
             ([], text) => text.is_empty(),

@@ -1,7 +1,7 @@
-//! Sketches that count different elements with an error of 0.81 %: PFADD, PFCOUNT, PFMERGE.
+//! HyperLogLog: PFADD, PFCOUNT and PFMERGE, with a standard error of 0.81 %.
 //!
-//! A sketch is a string in the format of Redis, so one that was written there counts on here, and
-//! GET and SET copy it:
+//! A sketch is a string in Redis's format, so one that Redis wrote remains usable here, and GET and
+//! SET can copy it:
 //!
 //! ```text
 //! "HYLL" | 0 dense, 1 sparse | 3 bytes 0 | cached count u64 le, highest bit: it is stale | registers
@@ -43,7 +43,7 @@ fn set_register(body: &mut [u8], at: usize, value: u8) {
     }
 }
 
-/// The register of an element, and the value that it must have at least.
+/// The register of an element, and the minimum value that it must have.
 fn place_of(element: &[u8]) -> (usize, u8) {
     let hash = hash_of(element);
     (hash as usize % REGISTERS, (hash >> 14 | 1 << COUNTED_BITS).trailing_zeros() as u8 + 1)

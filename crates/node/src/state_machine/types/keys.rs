@@ -1,4 +1,4 @@
-//! Commands on keys of any type: deletion, expiry, RENAME, COPY, and questions about keys.
+//! Commands on keys of any type: deletion, expiry, RENAME, COPY and introspection.
 
 use super::strings::{content, holds};
 use super::{encoding, expiry, scan};
@@ -39,7 +39,7 @@ pub(crate) fn apply(state: &mut ShardState, ts: Timestamp, write: &KeyWrite) -> 
                 return Reply::Int(0);
             }
             if from != to {
-                let item = state.remove(from, ts).expect("it was just there");
+                let item = state.remove(from, ts).expect("the key exists");
                 state.put(to, again(&item, ts));
             }
             if *only_if_absent { Reply::Int(1) } else { Reply::OK }
@@ -102,12 +102,12 @@ pub(crate) fn read(state: &ShardState, now_ms: u64, read: &KeyRead) -> Reply {
         KeyRead::Database { database, read } => scan::database(state, *database, read),
         KeyRead::CountInSlot { slot } => Reply::Int(state.len_of_main(*slot) as i64),
         KeyRead::KeysInSlot { slot, count } => scan::keys_in_slot(state, *slot, *count),
-        // `query::answer` replies to this one: the conflict log is not among the values.
+        // `query::answer` serves this one: the conflict log is not among the values.
         KeyRead::Conflicts { .. } => Reply::Array(Vec::new()),
     }
 }
 
-/// The answer to a command over several shards whose values are too large to travel.
+/// The error for a cross-shard command whose values are too large to transfer.
 pub(crate) fn too_large() -> Reply {
     Reply::error(format!(
         "ERR these values are in several shards and have more than {MAX_COPIED_BYTES} bytes together; give the keys one {{hash tag}}"
@@ -141,7 +141,7 @@ fn items(state: &ShardState, keys: &[Bytes], part: &ItemPart) -> Reply {
 }
 
 /// The item with as much of its value as a command needs. If it needs a list or a set, an empty
-/// text stands for every other type: the command refuses them all alike.
+/// string represents every other type, since the command rejects them all alike.
 fn part_of<'a>(item: &'a Item, part: &ItemPart) -> Cow<'a, Item> {
     let with = |value| Cow::Owned(Item::new(value, item.version, item.expires_at_ms()));
     match (part, &item.value) {

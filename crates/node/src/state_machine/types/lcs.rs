@@ -1,5 +1,5 @@
-//! LCS: the longest common subsequence of two strings, by the textbook table. The way back through
-//! the table is Redis's, because it shows in the answer to IDX.
+//! LCS: the longest common subsequence of two strings, by dynamic programming. The traceback
+//! matches Redis's, because it is visible in the reply to IDX.
 
 use proto::limits::MAX_LCS_CELLS;
 use proto::reply::Reply;

@@ -70,7 +70,7 @@ const FREED_AT_ONCE: usize = 1_024;
 
 /// The indexes between two, both included. Negative ones count from the end.
 pub(super) fn between(start: i64, stop: i64, len: usize) -> Range<usize> {
-    let len = i64::try_from(len).expect("memory is smaller");
+    let len = i64::try_from(len).expect("a length fits in i64");
     let from_front = |index: i64| if index < 0 { index.saturating_add(len).max(0) } else { index };
     let start = from_front(start);
     // A stop before the front selects nothing, and not the first element.
@@ -80,7 +80,7 @@ pub(super) fn between(start: i64, stop: i64, len: usize) -> Range<usize> {
 
 /// The index of a present element. A negative one counts from the end.
 fn at(index: i64, len: usize) -> Option<usize> {
-    let len = i64::try_from(len).expect("memory is smaller");
+    let len = i64::try_from(len).expect("a length fits in i64");
     let index = if index < 0 { index.checked_add(len)? } else { index };
     (0..len).contains(&index).then_some(index as usize)
 }

@@ -1,16 +1,17 @@
-//! Commands on values, one file for each family.
+//! Commands on values, one file per family.
 //!
 //! * `strings`, with `counters` (integers), `long_double` (INCRBYFLOAT) and `lcs`.
-//! * `sets`, `hashes`, `lists` and `sorted_sets` (with `sorted_set_unions`), over their shared
-//!   parts (`collection`), with random choices (`draw`).
-//! * `streams`, with `stream_groups` (consumers) and `stream_info` (XINFO, XPENDING).
-//! * `bitmaps`, with `hyperloglog`: the bits of strings.
-//! * `selections`, with `geo` (places) and `sort`.
-//! * `keys`: keys of any type, with `expiry`, `encoding` and the key space (`scan`, `glob`).
-//! * `effort`: how many elements a read looks at. `work`: the limit on one command.
+//! * `sets`, `hashes`, `lists` and `sorted_sets` (with `sorted_set_unions`), which share
+//!   `collection` and `random`.
+//! * `streams`, with `stream_groups` (consumer groups) and `stream_info` (XINFO, XPENDING).
+//! * `bitmaps` and `hyperloglog`.
+//! * `selections`, with `geo` (geospatial) and `sort`.
+//! * `keys`: keys of any type, with `expiry`, `encoding` and the keyspace (`scan`, `glob`).
+//! * `effort` estimates how many elements a read visits. `work` enforces the work limit.
 //!
-//! Each family has an `apply` and a `read` over a [`ShardState`](storage::state::ShardState). The
-//! texts of errors are Redis's, word for word.
+//! Each family has an `apply` and a `read` over a [`ShardState`](storage::state::ShardState).
+//! Errors that Redis also has use its exact text. Error texts are replicated state (see
+//! `state_machine`).
 
 pub(crate) mod bitmaps;
 mod collection;

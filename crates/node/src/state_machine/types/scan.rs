@@ -1,4 +1,4 @@
-//! The key space: KEYS, SCAN, RANDOMKEY and the keys of a slot.
+//! Keyspace commands: KEYS, SCAN, RANDOMKEY and the keys of a slot.
 
 use super::glob::Pattern;
 use bytes::Bytes;
@@ -10,7 +10,7 @@ use proto::reply::Reply;
 use storage::state::{Cursor, Item, ShardState};
 use xxhash_rust::xxh3::xxh3_64;
 
-/// A key as its clients know it.
+/// A key without its database prefix.
 fn bulk(key: &[u8]) -> Reply {
     Reply::Bulk(Bytes::copy_from_slice(plain(key)))
 }
@@ -21,7 +21,7 @@ pub(super) fn keys(state: &ShardState, database: Database, pattern: &[u8]) -> Re
     Reply::Array(keys.map(|(key, _)| bulk(key)).collect())
 }
 
-/// The answer to a question about a whole database, which is all here.
+/// Serves a read of a whole database that is stored in this shard.
 pub(super) fn database(state: &ShardState, database: Database, read: &KeySpaceRead) -> Reply {
     match read {
         KeySpaceRead::Count => Reply::Int(state.len_in(database) as i64),

@@ -1,4 +1,4 @@
-//! Searches by place (`geo`) and SORT (`sort`).
+//! Dispatches the geospatial commands (`geo`) and SORT (`sort`).
 
 use super::collection::either;
 use super::{geo, sort};

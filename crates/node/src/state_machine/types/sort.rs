@@ -1,7 +1,7 @@
-//! SORT: the elements of a list, a set or a sorted set in an order of the client's choice.
+//! SORT, for lists, sets and sorted sets.
 //!
-//! The order and the answer may come from other keys, which the elements name. In this shard they
-//! are found; the parser refuses patterns that could name others.
+//! BY and GET patterns can refer to other keys, which are looked up in this shard. The parser
+//! rejects patterns that could refer to other shards.
 
 use super::collection::{bounded, may_combine, store};
 use super::strings::content;
@@ -14,7 +14,7 @@ use proto::slots::slot_of;
 use std::cmp::Ordering;
 use storage::state::{Blob, Element, List, ListEnd, ShardState, Value};
 
-/// What an element is sorted by.
+/// The sort key of an element.
 enum Weight<'a> {
     Number(f64),
     Text(Option<&'a [u8]>),
@@ -99,7 +99,7 @@ fn sorted<'a>(
     let is_set = state.get(key).is_some_and(|item| matches!(item.value, Value::Set(_)));
     let by = query.by.as_deref();
     let keeps_order = by.is_some_and(|pattern| !pattern.contains(&b'*'));
-    // What is stored must not hang on the order in which a set happens to be held.
+    // The stored result must not depend on a set's internal order.
     let (by, as_text) = if keeps_order && is_set && stores { (None, true) } else { (by, query.as_text) };
     if keeps_order && !(is_set && stores) {
         if query.descending && !is_set {
@@ -133,7 +133,7 @@ fn sorted<'a>(
     Ok(all.into_iter().skip(skipped).take(most).collect())
 }
 
-/// What the client gets for the elements: themselves, or what the patterns name.
+/// The values to return: the elements themselves, or those that the GET patterns name.
 fn shown<'a>(
     state: &'a ShardState,
     key: &'a [u8],

@@ -1,9 +1,8 @@
-//! Combinations of several sorted sets, or sets: ZUNION, ZINTER, ZDIFF, their STORE forms, and
-//! ZINTERCARD.
+//! Combinations of sorted sets and sets: ZUNION, ZINTER, ZDIFF, their STORE forms, and ZINTERCARD.
 //!
-//! A member of a plain set counts with the score 1. Scores are added in the order of the keys, so
-//! every replica comes to the same sums. A result that is no number (infinity minus infinity, zero
-//! times infinity) counts as 0, as in Redis.
+//! A member of a plain set has the score 1. Scores are added in key order, so every replica
+//! computes the same sums. A NaN result (infinity minus infinity, zero times infinity) counts as 0,
+//! as in Redis.
 
 use super::collection::may_combine;
 use bytes::Bytes;

@@ -187,7 +187,7 @@ pub(crate) fn selected_names(
     sorted.into_iter().flat_map(|sorted| selected(sorted, query)).map(|ranked| ranked.name.as_slice().len())
 }
 
-/// The new score that ZADD gives to a member, if it gives one. `Err` if that would be no number.
+/// The new score that ZADD gives a member, if any. `Err` if it would be NaN.
 fn outcome(old: Option<Score>, given: Score, options: AddOptions) -> Result<Option<Score>, Reply> {
     let Some(old) = old else { return Ok((!options.xx).then_some(given)) };
     if options.nx {
@@ -363,8 +363,8 @@ fn store_range(
 mod tests {
     use super::*;
 
-    /// Replicas that came to the same members in different ways have trees of different shapes. No
-    /// answer may depend on the shape.
+    /// Replicas that received the same members in different orders have trees of different shapes.
+    /// No reply may depend on the shape.
     #[test]
     fn a_range_of_names_over_different_scores_is_the_same_however_the_members_came() {
         let scored =

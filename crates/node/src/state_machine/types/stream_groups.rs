@@ -1,4 +1,4 @@
-//! Commands on groups of consumers: which consumer is given which entries, and is done with them.
+//! Consumer group commands: delivering, acknowledging and claiming entries.
 
 use super::collection::{count, edit, look};
 use super::streams::{as_many_as_fit, at_most, shown, shown_id};
@@ -67,7 +67,7 @@ pub(super) fn apply(state: &mut ShardState, ts: Timestamp, write: &StreamWrite) 
         StreamWrite::AutoClaim { key, group, consumer, min_idle_ms, from, count, only_ids } => {
             auto_claim(state, ts, (key, group, consumer), *min_idle_ms, (*from, *count), *only_ids)
         }
-        _ => unreachable!("`streams` has the writes of entries"),
+        _ => unreachable!("`streams` handles the other writes"),
     }
 }
 
@@ -118,7 +118,7 @@ fn edit_group<R>(
     change: impl FnOnce(&mut Group) -> R,
 ) -> R {
     edit(state, ts, key, |stream: &mut Stream| {
-        (stream.edit_group(group, change).expect("the group was looked at"), true)
+        (stream.edit_group(group, change).expect("the caller checked that the group exists"), true)
     })
 }
 
@@ -151,15 +151,15 @@ fn create(
     Ok(Reply::OK)
 }
 
-/// Whether an entry behind this one was deleted by itself. Then entries cannot be counted by the
-/// stream's counters.
+/// Whether XDEL removed an entry at or after this ID. If so, the stream's counters cannot count the
+/// entries.
 fn has_gap_from(stream: &Stream, id: StreamId) -> bool {
     let deleted = stream.counters().newest_deleted;
     let first = stream.first().map(|entry| entry.id);
     deleted != StreamId::ZERO && first.is_some_and(|first| first <= deleted) && id <= deleted
 }
 
-/// How many entries there were up to this id, as far as the counters tell.
+/// The number of entries up to this ID, if the counters determine it.
 fn entries_up_to(stream: &Stream, id: StreamId) -> Option<u64> {
     let (counters, len) = (stream.counters(), stream.len() as u64);
     if counters.added == 0 {
@@ -177,7 +177,7 @@ fn entries_up_to(stream: &Stream, id: StreamId) -> Option<u64> {
     }
 }
 
-/// How many entries a group has not been given, if that is known.
+/// The number of entries not yet delivered to a group, if known.
 pub(super) fn lag(stream: &Stream, group: &Group) -> Option<u64> {
     let added = stream.counters().added;
     let read = match group.read {
@@ -188,7 +188,7 @@ pub(super) fn lag(stream: &Stream, group: &Group) -> Option<u64> {
     read.map(|read| added.saturating_sub(read))
 }
 
-/// Who reads, and how.
+/// The consumer and options of an XREADGROUP.
 struct Reader<'a> {
     group: &'a Bytes,
     consumer: &'a Bytes,
@@ -221,7 +221,7 @@ fn read(
     Ok(if found.is_empty() { Reply::NilArray } else { Reply::ByKey(found) })
 }
 
-/// Gives entries that the group has not been given yet.
+/// Delivers entries that are new to the group.
 fn read_new(
     state: &mut ShardState,
     ts: Timestamp,
@@ -254,7 +254,7 @@ fn read_new(
     Ok(Some(shown))
 }
 
-/// Gives a consumer once more what it has and is not done with.
+/// Redelivers a consumer's pending entries.
 fn read_held(
     state: &mut ShardState,
     ts: Timestamp,
@@ -308,7 +308,7 @@ fn claim(
         Delivered::MsAgo(ms) => i64::try_from(now_ms).ok().and_then(|now| now.checked_sub(ms)),
         Delivered::AtMs(ms) => Some(ms),
     };
-    // A time that cannot be is taken for now: clients reckon with clocks of their own.
+    // An impossible time is replaced by the current time, because clients use their own clocks.
     let at_ms = at_ms.and_then(|at| u64::try_from(at).ok()).filter(|at| *at <= now_ms).unwrap_or(now_ms);
     let (mut replies, mut gone, mut taken, mut bytes) = (Vec::new(), Vec::new(), Vec::new(), 0);
     for id in ids {
@@ -351,7 +351,7 @@ fn auto_claim(
     (from, most): (StreamId, u64),
     only_ids: bool,
 ) -> Result<Reply, Reply> {
-    /// For each entry that is wanted, so many are looked at.
+    /// The number of pending entries examined per requested entry.
     const LOOKED_AT: u64 = 10;
     let now_ms = ts.wall_ms();
     let (stream, group) = of_both(state, key, name, "")?;

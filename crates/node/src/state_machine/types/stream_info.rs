@@ -1,4 +1,4 @@
-//! XINFO and XPENDING: what a stream, its groups and their consumers have.
+//! XINFO and XPENDING: introspection of streams, consumer groups and consumers.
 
 use super::collection::{bounded, count, look};
 use super::stream_groups::{lag, of_both, of_group};
@@ -78,7 +78,7 @@ pub(super) fn read(state: &ShardState, now_ms: u64, read: &StreamRead) -> Result
             let given = ids.take_while(|id| *id <= last).filter_map(|id| group.given_at(*id));
             bounded(given.filter(is_wanted).take(most).map(row)).map(Reply::Array)
         }
-        _ => unreachable!("`streams` has the reads of entries"),
+        _ => unreachable!("`streams` handles the other reads"),
     }
 }
 
@@ -98,8 +98,8 @@ fn number_or_nil(known: Option<u64>) -> Reply {
     known.map_or(Reply::Nil, number)
 }
 
-/// What both forms of XINFO STREAM begin with. There is no radix tree here: the numbers are those
-/// that Redis has for as many entries.
+/// The fields common to both forms of XINFO STREAM. There is no radix tree here; the numbers are
+/// those that Redis would report for this many entries.
 fn head(stream: &Stream) -> Vec<(Reply, Reply)> {
     let (counters, nodes) = (stream.counters(), stream.len().div_ceil(NODE_ENTRIES));
     let first = stream.first().map_or(StreamId::ZERO, |entry| entry.id);
@@ -114,7 +114,7 @@ fn head(stream: &Stream) -> Vec<(Reply, Reply)> {
     ]
 }
 
-/// A group with its consumers, and the first `most` entries that each was given.
+/// A group with its consumers, and the first `most` pending entries of each.
 fn whole(stream: &Stream, group: &Group, most: usize) -> Reply {
     let given = group.given().iter().take(most).map(|given| {
         let Given { id, consumer, at_ms, times } = given;

@@ -1,6 +1,6 @@
-//! Commands on the entries of streams.
+//! Commands on stream entries.
 //!
-//! Not here: groups and their consumers (`stream_groups`), and XINFO and XPENDING (`stream_info`).
+//! Consumer groups are in `stream_groups`; XINFO and XPENDING are in `stream_info`.
 
 use super::collection::{bounded, count, edit, either, look};
 use super::{stream_groups, stream_info};
@@ -13,7 +13,7 @@ use proto::reply::Reply;
 use proto::stream_id::StreamId;
 use storage::state::{Entry, ShardState, Stream};
 
-/// Redis holds so many entries in a node, and cuts off whole nodes if it trims roughly.
+/// The number of entries in a Redis stream node. Approximate trimming removes whole nodes.
 pub(super) const NODE_ENTRIES: usize = 100;
 /// If more entries than this are cut off, their memory is freed later.
 const FREED_AT_ONCE: usize = 1_024;
@@ -61,8 +61,7 @@ pub(super) fn shown(entry: &Entry) -> Reply {
     Reply::Array(vec![shown_id(entry.id), Reply::Array(pieces)])
 }
 
-/// As many of the entries as an answer may have, and at least one. Their reader goes on behind the
-/// last one.
+/// As many entries as fit in a reply, and at least one. The reader continues after the last one.
 pub(super) fn as_many_as_fit<'a>(
     entries: impl Iterator<Item = &'a Entry>,
     most_bytes: usize,

@@ -1,4 +1,4 @@
-//! Commands on strings: SET and its family, parts of values, and several keys at once.
+//! String commands: SET and its variants, substrings, and multi-key commands.
 
 use super::{counters, expiry, lcs};
 use bytes::Bytes;
@@ -84,8 +84,8 @@ pub(crate) fn apply(state: &mut ShardState, ts: Timestamp, write: &StringWrite) 
     }
 }
 
-/// The key whose value a write looks into. That value must be a string. A write that does not look
-/// replaces a value of any type.
+/// The key whose value a write reads. That value must be a string. A write that does not read the
+/// value replaces one of any type.
 fn reads_a_string(write: &StringWrite) -> Option<&Bytes> {
     match write {
         StringWrite::Set { key, get: true, .. }
@@ -163,7 +163,7 @@ fn content_of<'a>(state: &'a ShardState, key: &[u8]) -> &'a [u8] {
     state.get(key).map_or(&[], content)
 }
 
-/// The bytes of a string; nil for another type, as MGET answers it.
+/// The bytes of a string; nil for another type, as in MGET.
 fn bulk(item: &Item) -> Reply {
     if let Value::String(content) = &item.value { Reply::Bulk(content.to_bytes()) } else { Reply::Nil }
 }

@@ -1,5 +1,5 @@
-//! One command on copies: RENAME, LMOVE, SUNIONSTORE, ZINTER, MSETNX and their kin. Its keys are
-//! known beforehand, and so is how much it needs of them.
+//! Optimistic execution of one cross-shard command, such as RENAME, LMOVE, SUNIONSTORE, ZINTER or
+//! MSETNX. Its keys, and how much of each value it needs, are known in advance.
 
 use super::Next;
 use super::copies::{Copy, Seen, transaction};
@@ -21,11 +21,11 @@ enum Stage {
     Reads,
     /// The command changes nothing. Its answer counts if the versions are still these.
     LooksAgain(Reply, Vec<Seen>),
-    /// The transaction is under way.
+    /// The transaction is in flight.
     Writes(Reply),
 }
 
-/// A command that is under way.
+/// A command in progress.
 #[derive(Debug)]
 pub(super) struct CommandRun {
     across: Across,

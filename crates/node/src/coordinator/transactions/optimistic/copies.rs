@@ -1,4 +1,5 @@
-//! Copies of keys at the client's node, and the transaction that counts only while they are true.
+//! The read set: copies of keys at the client's node, and the transaction that commits only if they
+//! are still current.
 
 use crate::state_machine::arbitration::keys_of;
 use crate::state_machine::types::keys::too_large;
@@ -58,7 +59,7 @@ impl Copy {
             Some(Copy { seen, as_of: time(as_of)?, item })
         };
         let all = if let Reply::Array(all) = reply { all.iter().map(one).collect() } else { None };
-        all.ok_or_else(|| Reply::error("ERR a shard has sent no values"))
+        all.ok_or_else(|| Reply::error("ERR internal error: a shard returned malformed values for a cross-shard command; nothing was applied: retry, and report this as a bug"))
     }
 
     /// The condition that the key is still like this.

@@ -1,9 +1,9 @@
-//! Which scripts stay at home: in the shard of the keys that they declare.
+//! Tracks which scripts stay at home, that is, in the shard of their declared keys.
 //!
-//! A script that leaves has to begin anew, so nothing behind it on its connection may have begun.
-//! If every script ran alone for that reason, pipelines of scripts would be slow. So one that has
-//! always stayed may run beside others. If it leaves after all, its client is told to try again,
-//! and from then on it runs alone.
+//! A script that accesses another shard must restart, so no later request of its connection may
+//! have started. Running every script alone for that reason would make script pipelines slow. A
+//! script that has always stayed at home may therefore run concurrently with other requests. If it
+//! does access another shard, its client gets TRYAGAIN, and from then on the script runs alone.
 
 use crate::coordinator::transactions::plan;
 use crate::group::scripts::ELSEWHERE;
@@ -17,7 +17,7 @@ use proto::reply::Reply;
 use std::collections::BTreeMap;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-const SURPRISED: &str = "for the first time this script has used a key of another shard that it does not declare, and it was in a pipeline; nothing of it was applied: send it again";
+const SURPRISED: &str = "this pipelined script accessed an undeclared key in another shard for the first time; nothing was applied: retry it";
 
 /// Stands for the texts of a request's scripts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

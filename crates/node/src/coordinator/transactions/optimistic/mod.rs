@@ -1,16 +1,17 @@
-//! What needs all its keys in one place, though these are in several shards.
+//! Optimistic execution of commands and scripts that need keys of several shards in one place.
 //!
-//! 1. The client's node gets copies of the keys, with their versions (`copies`).
-//! 2. It carries out the `command` on them, or the `program`: a script, or a transaction with one.
-//! 3. It writes what has changed in a transaction over these shards, which watches all the keys. If
-//!    nothing has changed, it only compares the versions once more.
+//! 1. The client's node reads the keys with their versions: the read set (`copies`).
+//! 2. It executes the `command` on the read set, or the `program`: a script, or a transaction that
+//!    contains one.
+//! 3. It commits the changes in a cross-shard transaction that watches all keys of the read set. If
+//!    nothing changed, it only validates the versions.
 //!
-//! If a key has changed meanwhile, it begins anew. So all takes effect at one moment, or not at
-//! all. Nothing behind it begins on its connection until it is answered. Programs of this node that
-//! name the same key take `turns`, because only one of them could succeed.
+//! If a key has changed in the meantime, execution restarts. The request therefore takes effect
+//! atomically or not at all. Later requests of its connection wait until it completes. Programs on
+//! this node that name the same key take `turns`, because only one of them could succeed.
 //!
-//! A script need not declare its keys. So one that seems to be of one shard comes here too, and is
-//! first tried there, unless it is known to stay (`homes`).
+//! A script need not declare its keys. A script that appears to use one shard therefore also passes
+//! through here and is first tried on that shard, unless it is known to stay there (`homes`).
 
 mod command;
 mod copies;
@@ -50,7 +51,7 @@ use std::time::Duration;
 use turns::Turns;
 
 const TOO_EARLY: &str = "these keys are in several shards, and some node still runs an earlier version, in which they must be in one; upgrade all nodes first, or give the keys one {hash tag}";
-const TOO_BUSY: &str = "other clients changed these keys all the time; nothing was applied: try again, or give the keys one {hash tag}";
+const TOO_BUSY: &str = "other clients kept modifying these keys until the deadline; nothing was applied: retry, or give the keys the same {hash tag}";
 
 /// What a request is at.
 #[derive(Debug)]
@@ -67,14 +68,14 @@ enum Work {
 #[derive(Debug)]
 enum Next {
     Ask(Command),
-    /// A key has changed. With this it begins anew.
+    /// A key has changed. Execution restarts with this command.
     Again(Command),
     /// Other cores of this node have replicas of these keys.
     Borrow(Vec<Bytes>),
     Answer(Reply),
 }
 
-/// A request that is under way.
+/// A request in progress.
 #[derive(Debug)]
 struct Crossing {
     request: RequestId,
@@ -113,7 +114,7 @@ impl Crossings {
         }
     }
 
-    /// Whether this request is under way.
+    /// Whether this request is in progress.
     pub(in crate::coordinator) fn are_at(&self, connection: ConnectionId, request: RequestId) -> bool {
         self.under_way.get(&connection).is_some_and(|crossing| crossing.request == request)
     }
@@ -234,7 +235,7 @@ impl Coordinator {
                 self.ask_for_crossing(connection, command, ctx.now.mono, ctx.routing);
             }
             Next::Borrow(keys) => self.borrow(connection, keys, ctx),
-            Next::Answer(_) => unreachable!("only an answer of the shards ends a request"),
+            Next::Answer(_) => unreachable!("only a reply from the shards ends a request"),
         }
     }
 

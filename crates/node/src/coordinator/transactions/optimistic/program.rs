@@ -1,11 +1,12 @@
-//! A script on copies, or a transaction with one (`docs/internals/decisions/0059`).
+//! Optimistic execution of a script, or of a transaction that contains one
+//! (`docs/internals/decisions/0059`).
 //!
-//! Nobody knows its keys beforehand. So it runs on whatever this node's replicas have, however old.
-//! Keys without a replica here are fetched, and it runs again. Then the leaders are asked for the
-//! versions of all keys that it has used.
+//! The keys are not known in advance, so the script runs on the local replicas, however stale they
+//! are. Keys without a local replica are fetched, and the script runs again. The leaders then
+//! return the current versions of all keys that it used.
 //!
-//! Invariant: nothing of a run counts, not even an error, unless all its copies were still true
-//! after it had ended. Then they were all true at that moment.
+//! Invariant: the result of a run, even an error, is used only if its whole read set was still
+//! current after the run ended. All its values were then current at that moment.
 
 use super::Next;
 use super::copies::{Copy, Seen, transaction};
@@ -83,7 +84,7 @@ enum Stage {
     ChecksWatches,
 }
 
-/// A program that is under way.
+/// A program in progress.
 #[derive(Debug)]
 pub(super) struct ProgramRun {
     program: Program,
@@ -300,6 +301,6 @@ impl ProgramRun {
 
 fn too_much() -> Reply {
     Reply::error(format!(
-        "ERR a script over several shards uses at most {MAX_COPIED_KEYS} keys and moves at most {MAX_COPIED_BYTES} bytes; nothing was applied: do less at once, or use a numbered database (SELECT 1)"
+        "ERR a cross-shard script can access at most {MAX_COPIED_KEYS} keys and transfer at most {MAX_COPIED_BYTES} bytes; nothing was applied: split the work, or use a numbered database (SELECT 1)"
     ))
 }

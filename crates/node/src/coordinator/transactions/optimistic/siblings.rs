@@ -1,7 +1,7 @@
-//! What programs need of the node's other cores: their turns, and copies from the replicas there.
+//! Messages between workers for programs: turns, and values from the other workers' replicas.
 //!
-//! The first core keeps the lines of the whole node. A copy that a sibling lends shares its value,
-//! so a long queue costs no more than at a node with one core.
+//! The first worker keeps the turn queues of the whole node. A value that another worker lends is
+//! shared, not cloned, so a long list costs no more than on a node with one worker.
 
 use super::copies::Copy;
 use super::program::copy_here;

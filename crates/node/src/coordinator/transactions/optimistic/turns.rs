@@ -1,7 +1,8 @@
-//! Programs that name the same key take turns, in the order in which they came.
+//! Serializes the programs that name the same key, in arrival order.
 //!
-//! Each key has a line, and a program has its turn when it is first in all of its own. It enters
-//! them all at once, so nobody waits in a circle. This only saves work: the shards decide.
+//! Each key has a queue, and a program runs when it is first in all of its queues. It enters them
+//! all at once, which prevents deadlock. This only avoids wasted work: correctness comes from
+//! validation at the shards.
 
 use bytes::Bytes;
 use proto::ids::{ConnectionId, CoreId};
@@ -31,7 +32,7 @@ impl Turns {
         self.places.insert(connection, (keys, behind));
     }
 
-    /// Somebody whose turn has come. Each is named once.
+    /// The next client whose turn has come. Each is returned once.
     pub(super) fn next(&mut self) -> Option<Client> {
         self.ready.pop_first()
     }
