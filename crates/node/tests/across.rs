@@ -1,4 +1,4 @@
-//! Commands that need all their keys in one place, though these are in several shards.
+//! Cross-shard commands that need all their keys in one place.
 
 use crate::cluster::{Cluster, text};
 use bytes::Bytes;
@@ -114,18 +114,18 @@ fn elements_move_and_several_values_are_combined() {
     );
 }
 
-/// A copy is seen after everything that its original had been written after.
+/// The result of COPY becomes visible only after all dependencies of its source.
 #[test]
-fn a_copy_waits_for_what_its_original_depends_on() {
+fn copy_waits_for_the_dependencies_of_its_source() {
     let mut cluster = started();
-    // In one session, a write that no majority can resolve yet, and then one that it can.
+    // In one session, a write that no quorum can resolve yet, then one that can be resolved.
     let hold = |message: &Message, group: GroupId| match message {
         Message::Consensus { group: of, .. } => *of == group,
         _ => false,
     };
     let of = |cluster: &Cluster, key: &str| {
         let slot = proto::slots::slot_of(key.as_bytes());
-        cluster.cores[0].as_ref().expect("it runs").routing().shard_of(slot).group()
+        cluster.cores[0].as_ref().expect("the node is running").routing().shard_of(slot).group()
     };
     let held = of(&cluster, "a");
     let is_held = Rc::new(Cell::new(true));
@@ -134,7 +134,7 @@ fn a_copy_waits_for_what_its_original_depends_on() {
     assert_eq!(cluster.call(0, "SET@causal a cause"), Reply::OK);
     assert_eq!(cluster.call(0, "SET@causal b effect"), Reply::OK);
     cluster.until("the effect is resolved", |cluster| {
-        cluster.cores[1].as_ref().expect("it runs").where_key(b"b").local.is_some_and(|local| local.present)
+        cluster.cores[1].as_ref().expect("the node is running").where_key(b"b").local.is_some_and(|local| local.present)
     });
     let copy = cluster.send(1, "COPY b c");
     cluster.pass(600);
@@ -147,13 +147,13 @@ fn a_copy_waits_for_what_its_original_depends_on() {
     };
     assert!(!is_there(&cluster), "its cause is not resolved");
     is_held.set(false);
-    let Outcome::Done { reply, .. } = cluster.outcome_of(1, copy, "COPY") else { panic!("it goes on") };
+    let Outcome::Done { reply, .. } = cluster.outcome_of(1, copy, "COPY") else { panic!("COPY completes") };
     assert_eq!(reply, Reply::Int(1));
     assert!(is_there(&cluster));
 }
 
 #[test]
-fn a_large_value_travels_whole_and_one_that_is_too_large_is_refused() {
+fn a_large_value_is_transferred_whole_and_an_oversized_one_is_rejected() {
     let mut cluster = started();
     let members: Vec<String> = (0..4_000).map(|number| format!("{number:060}")).collect();
     assert_eq!(cluster.call(0, &format!("SADD a {}", members.join(" "))), Reply::Int(4_000));
@@ -220,7 +220,7 @@ fn no_element_is_lost_or_doubled_when_clients_move_them_at_once_and_leaders_die(
 }
 
 #[test]
-fn whoever_waits_for_an_element_gets_it_into_another_shard() {
+fn blmove_moves_an_element_into_another_shard() {
     let mut cluster = started();
     let waiting = cluster.send(0, "BLMOVE a b LEFT RIGHT 0");
     cluster.pass(300);
@@ -232,7 +232,7 @@ fn whoever_waits_for_an_element_gets_it_into_another_shard() {
 }
 
 #[test]
-fn a_cluster_with_an_older_node_refuses_them_in_words() {
+fn a_cluster_with_an_older_node_returns_an_error() {
     let mut cluster = Cluster::new(3, 16);
     cluster.speaks[2] = Versions::ACROSS - 1;
     cluster.kill(2);

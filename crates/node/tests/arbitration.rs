@@ -45,10 +45,10 @@ fn dots<const N: usize>(all: [Dot; N]) -> Dots {
     all.into_iter().collect()
 }
 
-/// A tentative write that a node took at this time. It is the node's first in its shard and has
+/// A tentative write that a node accepted at this time. It is the node's first in its shard and has
 /// seen nothing.
 fn operation(node: u64, number: u64, time: u64, text: &str) -> Operation {
-    let tentative = write(text).into_tentative(0).expect("it means something below sequential");
+    let tentative = write(text).into_tentative(0).expect("the command supports weak levels");
     Operation {
         dot: dot(node, number),
         predecessor: 0,
@@ -188,7 +188,7 @@ fn a_strong_write_wins_over_an_unseen_weak_set_and_not_over_one_that_saw_it() {
 }
 
 #[test]
-fn the_newest_assignment_wins_whatever_the_order_of_decision() {
+fn the_newest_assignment_wins_in_any_resolution_order() {
     let (old, new) = (operation(2, 1, 10, "SET k old"), operation(1, 1, 11, "SET k new"));
     for order in [[&old, &new], [&new, &old]] {
         let mut shard = Shard::new();
@@ -212,7 +212,7 @@ fn of_equal_times_the_greater_node_wins_whatever_the_order() {
 }
 
 #[test]
-fn a_deletion_during_a_split_is_right_after_both_orders_of_decision() {
+fn a_deletion_during_a_partition_is_correct_in_both_resolution_orders() {
     let (set, del) = (operation(1, 1, 10, "SET k v"), operation(2, 1, 11, "DEL k"));
     for order in [[&set, &del], [&del, &set]] {
         let mut shard = Shard::new();
@@ -228,7 +228,7 @@ fn a_deletion_during_a_split_is_right_after_both_orders_of_decision() {
 }
 
 #[test]
-fn effects_are_applied_whatever_was_decided_and_only_once() {
+fn effects_are_always_applied_and_only_once() {
     let mut shard = Shard::new();
     shard.strong("SET n 5");
     let more = operation(1, 1, 1, "INCRBY n 2");
@@ -238,7 +238,7 @@ fn effects_are_applied_whatever_was_decided_and_only_once() {
 }
 
 #[test]
-fn an_operation_whose_predecessor_is_undecided_waits() {
+fn an_operation_whose_predecessor_is_unresolved_waits() {
     let mut shard = Shard::new();
     let first = operation(1, 3, 1, "INCR n");
     let second = Operation { predecessor: 3, ..operation(1, 7, 2, "INCR n") };
@@ -252,7 +252,7 @@ fn an_operation_whose_predecessor_is_undecided_waits() {
 }
 
 #[test]
-fn what_its_origin_held_is_decided_before_an_operation() {
+fn writes_that_the_origin_held_are_resolved_first() {
     let mut shard = Shard::new();
     let later = Operation { held: dots([dot(1, 1), dot(2, 0)]), ..operation(2, 1, 2, "SREM s a") };
     assert_eq!(shard.decide(&later), Verdict::TooEarly);
@@ -278,7 +278,7 @@ fn a_removal_takes_what_it_observed_and_an_add_that_it_did_not_see_wins() {
 }
 
 #[test]
-fn what_a_removal_took_need_not_have_been_seen_by_the_next_one() {
+fn a_removal_need_not_have_seen_adds_that_were_already_removed() {
     let (one, two) = (operation(1, 1, 1, "SADD s a"), operation(2, 1, 2, "SADD s a"));
     let took_one = Operation { held: dots([dot(1, 1)]), ..operation(3, 1, 3, "SREM s a") };
     let took_two = Operation { held: dots([dot(2, 1)]), ..operation(4, 1, 4, "SREM s a") };
@@ -304,7 +304,7 @@ fn a_removal_leaves_what_was_strongly_added_after_it_looked() {
 }
 
 #[test]
-fn fields_are_decided_one_by_one() {
+fn fields_are_resolved_individually() {
     let mut shard = Shard::new();
     shard.decide(&operation(1, 1, 10, "HSET h f new g new"));
     let late = operation(2, 1, 9, "HSET h f old other old");
@@ -359,7 +359,7 @@ fn an_assignment_must_beat_the_newest_effect_and_an_effect_adds_to_whatever_is_t
 }
 
 #[test]
-fn a_strong_deletion_is_remembered_until_the_floor_and_after_it_the_floor_speaks() {
+fn a_strong_deletion_is_kept_until_the_gc_floor_replaces_it() {
     let mut shard = Shard::new();
     shard.strong("SET k v");
     let seen = shard.now();
@@ -376,9 +376,9 @@ fn a_strong_deletion_is_remembered_until_the_floor_and_after_it_the_floor_speaks
     assert_eq!(shard.decide(&effect), Verdict::Applied);
 }
 
-/// A client that was answered that a member is there, or that a key is absent, relies on it.
+/// A client that was told that a member exists, or that a key is absent, relies on that reply.
 #[test]
-fn a_strong_write_that_changes_nothing_wins_all_the_same_unless_it_was_refused() {
+fn a_strong_write_that_changes_nothing_still_wins_unless_its_condition_failed() {
     let cases = [
         ("", "DEL k", "SET k late"),
         ("SADD k a", "SADD k a", "DEL k"),
@@ -431,7 +431,7 @@ fn a_strong_write_that_changes_nothing_wins_all_the_same_unless_it_was_refused()
 }
 
 #[test]
-fn what_cannot_be_carried_out_on_what_is_there_is_superseded_and_said_to_be() {
+fn a_write_that_fails_on_the_current_value_is_superseded_and_logged() {
     let mut shard = Shard::new();
     shard.strong("SET k text");
     shard.strong("SET n 9223372036854775807");
@@ -467,7 +467,7 @@ fn what_cannot_be_carried_out_on_what_is_there_is_superseded_and_said_to_be() {
 }
 
 #[test]
-fn the_marks_of_a_collection_that_is_written_go_with_the_floor_and_a_removal_from_below_it_takes_nothing() {
+fn the_gc_floor_drops_element_marks_and_blocks_older_removals() {
     let mut shard = Shard::new();
     for number in 1..=2_000_u64 {
         let seen = shard.now();
@@ -479,7 +479,7 @@ fn the_marks_of_a_collection_that_is_written_go_with_the_floor_and_a_removal_fro
     }
     assert!(shard.shard().arbitration.bytes() < 400 * 256, "{}", shard.shard().arbitration.bytes());
     let below = operation(2, 1, 5_000, "SREM s member1 member2000");
-    // For one member no record is left of the write that put it in. For the other it is on record
+    // For one member, no record remains of the write that added it. For the other, the record shows
     // that the removal had not seen it.
     assert_eq!(shard.decide(&below), Verdict::Applied);
     let lost: Vec<&str> = shard.shard().arbitration.conflicts().map(|conflict| &conflict.write[..]).collect();
@@ -542,14 +542,14 @@ fn a_strong_write_of_a_key_without_marks_leaves_none_and_a_blind_one_takes_them_
     assert_eq!(shard.answer(&get("k")).dots, dots([dot(1, 1), dot(5, 9)]));
     let (_, joined) = shard.strong_write(write("APPEND k y"));
     assert_eq!(joined, dots([dot(1, 1), dot(5, 9)]));
-    assert_eq!(shard.answer(&get("k")).dots, joined, "who reads keeps");
+    assert_eq!(shard.answer(&get("k")).dots, joined, "a write that reads the key keeps its dots");
     assert_eq!(shard.strong_write(write("SET k v")).1, Dots::NONE);
     assert_eq!(shard.answer(&get("k")).dots, Dots::NONE);
     assert!(shard.shard().arbitration.is_empty());
 }
 
 #[test]
-fn dots_go_with_what_is_renamed_and_stay_with_what_is_deleted() {
+fn dots_follow_a_renamed_key_and_stay_with_a_deleted_one() {
     let mut shard = Shard::new();
     shard.decide(&operation(1, 1, 1, "SET {t}a v"));
     shard.strong("RENAME {t}a {t}b");
@@ -572,7 +572,7 @@ fn folded_dots_leave_the_keys_and_their_time_is_seen() {
 }
 
 #[test]
-fn a_client_s_numbered_write_takes_effect_once_at_any_level() {
+fn an_idempotent_write_takes_effect_once_at_any_level() {
     let mut shard = Shard::new();
     let client = Some(ClientNumber { client: key("c"), number: 1 });
     shard.decide(&Operation { client: client.clone(), ..operation(1, 1, 1, "INCR n") });
@@ -589,7 +589,7 @@ fn a_client_s_numbered_write_takes_effect_once_at_any_level() {
 }
 
 #[test]
-fn the_overlay_never_shows_what_has_lost() {
+fn the_overlay_never_shows_a_superseded_write() {
     let mut shard = Shard::new();
     let strong = shard.strong("SET k strong");
     let loser = Operation { seen: Timestamp(strong.0 - 1), ..operation(1, 1, 99, "SET k loser") };
@@ -850,7 +850,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 100, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn a_machine_made_of_a_snapshot_goes_on_as_the_one_that_it_was_taken_of(
+    fn a_machine_restored_from_a_snapshot_behaves_like_the_original(
         steps in proptest::collection::vec(step(), 1..80),
         cut in 0..80usize,
     ) {
@@ -869,7 +869,7 @@ proptest! {
     }
 
     #[test]
-    fn the_overlay_shows_what_deciding_everything_in_the_order_of_time_would_give(
+    fn the_overlay_equals_resolving_all_writes_in_time_order(
         decided in proptest::collection::vec(step(), 0..40),
         undecided in proptest::collection::vec(step(), 1..12),
     ) {
@@ -898,7 +898,7 @@ proptest! {
     }
 
     #[test]
-    fn assignments_and_members_come_to_the_same_in_any_order_that_the_log_allows(
+    fn assignments_and_members_converge_in_any_order_that_the_log_allows(
         steps in proptest::collection::vec((1..4u64, 0..7u8, 0..3u8, 0..6u64, any::<bool>()), 1..24),
         order in proptest::collection::vec(0..3usize, 0..200),
     ) {
@@ -940,7 +940,7 @@ proptest! {
 /// Very many keys expire together. One shard removes them at once. The other one removes a few with
 /// each entry, as after an `Expire`.
 #[test]
-fn nobody_sees_which_of_the_keys_that_fell_due_are_removed_yet() {
+fn incremental_removal_of_expired_keys_is_not_observable() {
     const KEYS: u64 = 2_000;
     let begun = || {
         let mut shard = Shard::new();
@@ -977,7 +977,7 @@ fn nobody_sees_which_of_the_keys_that_fell_due_are_removed_yet() {
             spread = spread.restored();
         }
     }
-    assert!(spread.shard().state.overdue_len() > 100, "so few are left that nothing was tried");
+    assert!(spread.shard().state.overdue_len() > 100, "too few overdue keys remain to test anything");
     while spread.shard().state.overdue_len() > 0 {
         let last = eager.now();
         eager.enter(&LogEntry::Empty { proposed: last });

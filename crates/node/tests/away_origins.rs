@@ -1,6 +1,6 @@
-//! Sessions that have read the last tentative writes of a node that is away since.
+//! Sessions that have read the last tentative writes of a node that then became unreachable.
 //!
-//! One of the stories is told with a planted bug too, and then it must end otherwise.
+//! One scenario also runs with a planted bug, and must then end differently.
 
 use crate::cluster::{Cluster, text};
 use directory::state::Change;
@@ -15,12 +15,12 @@ use proto::slots::slot_of;
 
 /// The first key of this kind whose shard has replicas on these nodes, and none on the other.
 fn key_at(cluster: &Cluster, kind: &str, on: &[u64], but: u64) -> String {
-    let routing = cluster.cores[0].as_ref().expect("it runs").routing();
+    let routing = cluster.cores[0].as_ref().expect("the node is running").routing();
     let is_there = |key: &String| {
         let replicas = routing.replicas(routing.shard_of(slot_of(key.as_bytes())).group());
         on.iter().all(|node| replicas.contains(&NodeId(*node))) && !replicas.contains(&NodeId(but))
     };
-    (0..10_000).map(|number| format!("{kind}{number}")).find(is_there).expect("a shard that lies so")
+    (0..10_000).map(|number| format!("{kind}{number}")).find(is_there).expect("a shard with this placement")
 }
 
 fn reply(outcome: Outcome) -> Result<Reply, ErrorKind> {
@@ -30,7 +30,7 @@ fn reply(outcome: Outcome) -> Result<Reply, ErrorKind> {
     }
 }
 
-/// The fifth node takes many writes on all shards, the last of them just before it dies.
+/// The fifth node accepts many writes on all shards, the last one just before it dies.
 fn dies_while_it_writes(cluster: &mut Cluster, last: &str) {
     for number in 0..40 {
         assert_eq!(cluster.call(4, &format!("SET@causal other{number} value")), Reply::OK);
@@ -41,7 +41,7 @@ fn dies_while_it_writes(cluster: &mut Cluster, last: &str) {
 }
 
 #[test]
-fn who_read_the_last_writes_of_a_dead_node_writes_on_at_strong_levels() {
+fn a_reader_of_a_dead_nodes_last_writes_can_write_at_strong_levels() {
     let mut cluster = Cluster::new(5, 16);
     cluster.ready();
     cluster.pass(2_000);
@@ -56,7 +56,7 @@ fn a_watermark_is_completed_after_an_earlier_one_that_lacked_the_same_shards() {
     let mut cluster = Cluster::new(5, 16);
     cluster.ready();
     cluster.pass(2_000);
-    let routing = cluster.cores[0].as_ref().expect("it runs").routing();
+    let routing = cluster.cores[0].as_ref().expect("the node is running").routing();
     let group_of = |key: &String| routing.shard_of(slot_of(key.as_bytes())).group();
     let last = key_at(&cluster, "last", &[1, 5], 2);
     let late = group_of(&last);
@@ -78,15 +78,15 @@ fn a_watermark_is_completed_after_an_earlier_one_that_lacked_the_same_shards() {
     assert_eq!(reply(cluster.outcome(0, "SET@linearizable next value")), Ok(Reply::OK));
 }
 
-/// A write of the fifth node reaches nobody. The first node has no replica of its shard. A reader
-/// there sees a later write of the fifth node, and then writes at a strong level.
+/// A write of the fifth node reaches no other node. The first node has no replica of its shard. A
+/// reader there sees a later write of the fifth node, and then writes at a strong level.
 fn after_a_write_that_nobody_has(planted: Planted) -> (Cluster, Result<Reply, ErrorKind>) {
     let mut cluster = Cluster::with_bug(5, 16, planted);
     cluster.ready();
     cluster.pass(2_000);
     let (lost, seen) = (key_at(&cluster, "lost", &[5], 1), key_at(&cluster, "seen", &[1, 5], 2));
     let group = {
-        let routing = cluster.cores[0].as_ref().expect("it runs").routing();
+        let routing = cluster.cores[0].as_ref().expect("the node is running").routing();
         routing.shard_of(slot_of(lost.as_bytes())).group()
     };
     cluster.lost = Some(Box::new(move |message| {
@@ -106,7 +106,7 @@ fn after_a_write_that_nobody_has(planted: Planted) -> (Cluster, Result<Reply, Er
 fn a_write_that_only_the_dead_node_has_counts_until_the_node_is_removed() {
     let (mut cluster, written) = after_a_write_that_nobody_has(Planted::Nothing);
     assert_eq!(written, Err(ErrorKind::NoQuorum));
-    // It does not come back.
+    // The node does not return.
     let change = Change::Remove { node: NodeId(5), force: true };
     cluster.inputs.push_back((0, Input::Change { change }));
     cluster.pass(20_000);
@@ -115,6 +115,6 @@ fn a_write_that_only_the_dead_node_has_counts_until_the_node_is_removed() {
 
 #[cfg(feature = "planted")]
 #[test]
-fn a_fold_that_asks_its_own_shards_alone_is_caught() {
+fn a_watermark_completed_from_local_shards_only_is_caught() {
     assert_eq!(after_a_write_that_nobody_has(Planted::FoldOfOwnShards).1, Ok(Reply::OK));
 }

@@ -1,4 +1,4 @@
-//! Clients that wait for an element, and messages between clients, in a small cluster.
+//! Blocking commands and Pub/Sub in a small cluster.
 
 use crate::cluster::{Cluster, text};
 use bytes::Bytes;
@@ -40,7 +40,7 @@ fn leader_of(cluster: &Cluster, shard: usize) -> usize {
 }
 
 #[test]
-fn who_came_first_gets_the_first_element_at_whatever_node() {
+fn the_first_blocked_client_gets_the_first_element_at_any_node() {
     let mut cluster = Cluster::new(3, 4);
     cluster.ready();
     let mut waiting = Vec::new();
@@ -56,7 +56,7 @@ fn who_came_first_gets_the_first_element_at_whatever_node() {
     }
     cluster.call(0, "RPUSH other x");
     cluster.call(0, "RPUSH q d e f g");
-    // Those that come at once may reach clients of different nodes in any order.
+    // Elements pushed together may reach clients of different nodes in any order.
     let got: Vec<Reply> = at_once.into_iter().map(|asked| answer(&mut cluster, asked)).collect();
     assert!(["d", "e", "f"].iter().all(|value| got.contains(&element("q", value))), "{got:?}");
     assert_eq!(cluster.call(0, "LRANGE q 0 -1"), Reply::Array(vec![text("g")]));
@@ -154,7 +154,7 @@ fn a_lost_wake_up_is_repeated_and_an_unresponsive_waiter_is_passed_over() {
 }
 
 #[test]
-fn every_way_in_which_an_element_comes_wakes() {
+fn every_command_that_adds_an_element_wakes_a_client() {
     let mut cluster = Cluster::new(3, 4);
     cluster.ready();
     for (wait, come, expected) in [
@@ -217,7 +217,7 @@ fn an_entry_wakes_all_readers_of_its_stream_and_one_consumer_of_a_group() {
     assert_eq!(answer(&mut cluster, consumers[1]), entries("s", &[("7-0", "next")]));
     assert_eq!(cluster.call(0, "XACK s g 6 7 8"), Reply::Int(2));
 
-    // Who waits for a group that goes is told.
+    // A client blocked on a consumer group gets an error when the group is destroyed.
     let waiting = ask(&mut cluster, 0, "XREADGROUP GROUP g ann BLOCK 0 STREAMS s >");
     cluster.pass(20);
     cluster.call(1, "XGROUP DESTROY s g");
@@ -229,7 +229,7 @@ fn an_entry_wakes_all_readers_of_its_stream_and_one_consumer_of_a_group() {
 }
 
 #[test]
-fn who_waits_is_woken_by_the_next_leader_and_no_element_goes_twice() {
+fn a_blocked_client_is_woken_by_the_next_leader_and_no_element_is_duplicated() {
     let mut cluster = Cluster::new(3, 1);
     cluster.ready();
     for round in 0..5 {
@@ -249,7 +249,7 @@ fn who_waits_is_woken_by_the_next_leader_and_no_element_goes_twice() {
 }
 
 #[test]
-fn who_waits_in_vain_gets_nothing_and_who_is_gone_takes_nothing() {
+fn a_timeout_returns_nil_and_a_closed_connection_pops_nothing() {
     let mut cluster = Cluster::new(3, 4);
     cluster.ready();
     let asked = ask(&mut cluster, 0, "BLPOP q 0.05");
@@ -267,7 +267,7 @@ fn who_waits_in_vain_gets_nothing_and_who_is_gone_takes_nothing() {
 }
 
 #[test]
-fn a_message_reaches_the_subscribers_of_all_nodes_and_leaves_a_transaction_when_that_has_taken_effect() {
+fn a_published_message_reaches_the_subscribers_of_all_connected_nodes() {
     let mut cluster = Cluster::new(3, 4);
     cluster.ready();
     for at in 0..3 {
@@ -291,7 +291,7 @@ fn a_message_reaches_the_subscribers_of_all_nodes_and_leaves_a_transaction_when_
     cluster.cut = Some(2);
     cluster.part(&[2]);
     cluster.pass(1_500);
-    assert_eq!(cluster.call(0, "PUBLISH news cut"), Reply::Int(2), "what is sent during a cut is missed");
+    assert_eq!(cluster.call(0, "PUBLISH news cut"), Reply::Int(2), "a partitioned node misses the message");
 }
 
 /// Sends these commands on one connection, whose client disconnects a moment later. Returns the

@@ -35,8 +35,8 @@ fn leader(cluster: &Cluster) -> usize {
     (0..cluster.cores.len()).find(leads).expect("a leader")
 }
 
-/// These nodes take no step for so long, and their inputs wait. For the first `reported_ms` the
-/// watchdog reports them.
+/// Stalls these nodes for `ms` and queues their inputs. The watchdog reports them for the first
+/// `reported_ms`.
 fn stall(cluster: &mut Cluster, nodes: &[usize], ms: u64, reported_ms: u64) {
     let cores: Vec<_> = nodes.iter().map(|at| cluster.cores[*at].take()).collect();
     let mut waiting: Vec<_> = nodes.iter().map(|at| (*at, Input::Busy(Busy::Core(CoreId::FIRST)))).collect();
@@ -134,8 +134,8 @@ fn assert_withdrawn(cluster: &mut Cluster, at: usize, request: u64) {
         panic!("it ran again")
     };
     assert_eq!(failure.kind, ErrorKind::Unknown);
-    assert!(failure.message.contains("not sent to the next leader"), "{failure:?}");
-    assert_eq!(cluster.call(at, "INCR k"), Reply::Int(1), "the stream goes on without the script");
+    assert!(failure.message.contains("not sent to the new leader"), "{failure:?}");
+    assert_eq!(cluster.call(at, "INCR k"), Reply::Int(1), "the write channel continues without the script");
 }
 
 #[test]

@@ -1,5 +1,5 @@
-//! A node whose clients keep copies learns which keys change: of the shards here, and of all
-//! others.
+//! Invalidation for client-side caching: a node receives the changed keys of its own shards and of
+//! all others.
 
 use crate::cluster::Cluster;
 use bytes::Bytes;
@@ -19,7 +19,7 @@ fn cluster_of_five() -> Cluster {
 
 /// A key of which the first node has a replica, or has none.
 fn key(cluster: &Cluster, is_here: bool) -> String {
-    let core = cluster.cores[0].as_ref().expect("it runs");
+    let core = cluster.cores[0].as_ref().expect("the node is running");
     let is_meant = |key: &String| {
         let group = core.routing().shard_of(slot_of(key.as_bytes())).group();
         core.views().any(|(id, _, _)| id == group) == is_here
@@ -27,7 +27,8 @@ fn key(cluster: &Cluster, is_here: bool) -> String {
     (0..100).map(|number| format!("key{number}")).find(is_meant).expect("such a key")
 }
 
-/// The keys that the first node was told of since the last call; `*` for any number of them.
+/// The keys reported to the first node since the last call; `*` means that any key may have
+/// changed.
 fn told(cluster: &mut Cluster) -> Vec<String> {
     let text = |key: Option<Bytes>| {
         key.map_or_else(|| "*".to_owned(), |key| String::from_utf8(key.to_vec()).expect("text"))
@@ -36,7 +37,7 @@ fn told(cluster: &mut Cluster) -> Vec<String> {
 }
 
 #[test]
-fn changes_are_told_wherever_their_shards_lie() {
+fn changes_are_reported_for_local_and_remote_shards() {
     let mut cluster = cluster_of_five();
     told(&mut cluster);
     for is_here in [true, false] {
@@ -46,7 +47,7 @@ fn changes_are_told_wherever_their_shards_lie() {
         assert_eq!(told(&mut cluster), std::slice::from_ref(&key), "{is_here}");
         assert_eq!(cluster.call(3, &format!("SET@causal {key} later")), Reply::OK);
         cluster.pass(500);
-        assert_eq!(told(&mut cluster), [key], "when the log has decided it");
+        assert_eq!(told(&mut cluster), [key], "once the log has resolved it");
     }
     assert_eq!(cluster.call(3, "FLUSHALL"), Reply::OK);
     cluster.pass(500);
@@ -68,7 +69,7 @@ fn a_write_names_its_commits_and_the_node_fetches_their_changes_on_demand() {
             cluster.inputs.push_back((0, Input::AwaitChanges { group, up_to }));
         }
         cluster.until("the changes are known", |cluster| {
-            let core = cluster.cores[0].as_ref().expect("it runs");
+            let core = cluster.cores[0].as_ref().expect("the node is running");
             commits.iter().all(|(group, at)| core.knows_changes(*group, *at))
         });
         let told = told(&mut cluster);
@@ -78,7 +79,7 @@ fn a_write_names_its_commits_and_the_node_fetches_their_changes_on_demand() {
 }
 
 #[test]
-fn a_change_of_leader_hides_no_change() {
+fn a_failover_hides_no_change() {
     let mut cluster = cluster_of_five();
     let keys = [key(&cluster, true), key(&cluster, false)];
     for victim in 1..5 {
@@ -97,7 +98,7 @@ fn a_change_of_leader_hides_no_change() {
 }
 
 #[test]
-fn what_expires_is_told_although_nobody_writes() {
+fn expiry_is_reported_without_any_write() {
     let mut cluster = cluster_of_five();
     for is_here in [true, false] {
         let key = key(&cluster, is_here);
@@ -110,14 +111,14 @@ fn what_expires_is_told_although_nobody_writes() {
 }
 
 #[test]
-fn after_a_node_was_cut_off_any_key_may_have_changed_or_it_knows_which() {
+fn after_a_partition_changes_are_reported_or_everything_is_invalidated() {
     let mut cluster = cluster_of_five();
     let (here, there) = (key(&cluster, true), key(&cluster, false));
     told(&mut cluster);
     cluster.part(&[0]);
     assert_eq!(cluster.call(3, &format!("SET {here} value")), Reply::OK);
     assert_eq!(cluster.call(3, &format!("SET {there} value")), Reply::OK);
-    // Longer than anybody remembers changes for a node that does not ask.
+    // Longer than changes are retained for a node that does not poll.
     cluster.pass(7_000);
     assert_eq!(told(&mut cluster), Vec::<String>::new());
     cluster.part(&[]);

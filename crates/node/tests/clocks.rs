@@ -1,8 +1,8 @@
-//! Wrong wall clocks: no key expires before its time, expiry goes on, every node stays ready, and
-//! the wrong clock is reported.
+//! Wrong wall clocks: no key expires early, expiry continues, every node stays ready, and the wrong
+//! clock is reported.
 //!
-//! Some cores run in one thread, each with a clock of its own. `node::cluster_time` has tests of
-//! how the time is chosen, and the simulator (`crates/sim`) has the hostile version.
+//! Several cores run in one thread, each with its own clock. `node::cluster_time` tests how the
+//! time is chosen, and the simulator (`crates/sim`) adds faults.
 
 use crate::cluster::{Cluster, text};
 use node::core::Core;
@@ -17,12 +17,12 @@ const YEARS_MS: i64 = 20 * 365 * 24 * HOUR_MS;
 fn three() -> Cluster {
     let mut cluster = Cluster::new(3, 6);
     cluster.ready();
-    cluster.until("everybody leads something", |cluster| (0..3).all(|at| leads(cluster, at) == 2));
+    cluster.until("every node leads two shards", |cluster| (0..3).all(|at| leads(cluster, at) == 2));
     cluster
 }
 
 fn leads(cluster: &Cluster, at: usize) -> usize {
-    let core = cluster.cores[at].as_ref().expect("it runs");
+    let core = cluster.cores[at].as_ref().expect("the node is running");
     core.views().filter(|(group, view, _)| group.shard().is_some() && view.leads).count()
 }
 
@@ -38,7 +38,7 @@ fn is_right(cluster: &mut Cluster, when: &str) {
         assert_eq!(cluster.call(at, "GET lock"), Reply::Nil, "the lock is free {when}");
         assert_eq!(cluster.call(at, &format!("INCR@causal weak{at}")), Reply::Int(1), "{when}");
     }
-    cluster.until("weak writes are decided", |cluster| {
+    cluster.until("weak writes are resolved", |cluster| {
         cluster.cores.iter().flatten().all(|core| core.held_operations() == 0)
     });
     assert_eq!(cluster.call(0, "DEL weak0 weak1 weak2"), Reply::Int(3));
@@ -58,7 +58,7 @@ fn one_wrong_clock_deletes_nothing_and_stops_nothing_while_it_is_off_and_afterwa
         cluster.pass(6_000);
         is_right(&mut cluster, "after some seconds");
         assert_eq!(leads(&cluster, wrong), 0);
-        let status = cluster.cores[wrong].as_ref().expect("it runs").status(cluster.now);
+        let status = cluster.cores[wrong].as_ref().expect("the node is running").status(cluster.now);
         assert_eq!((status.clock, status.ready), ("wrong", true));
         assert!(status.nodes[wrong].clock_ahead_ms.is_some_and(|ms| ms.abs_diff(off_ms) < 100));
         // The node starts again, still with the wrong clock.
@@ -81,14 +81,14 @@ fn one_wrong_clock_deletes_nothing_and_stops_nothing_while_it_is_off_and_afterwa
 }
 
 #[test]
-fn all_clocks_that_are_set_forward_together_are_followed_and_numbered_writes_are_remembered() {
+fn a_common_forward_clock_step_is_followed_and_keeps_request_ids() {
     let mut cluster = three();
     assert_eq!(cluster.call(0, "SET session here EX 1800"), Reply::OK);
     let numbered = "WITH n linearizable ID client:1 DO INCR n";
     assert_eq!(cluster.call(0, numbered), Reply::Int(1));
     cluster.ahead_ms = vec![HOUR_MS; 3];
     cluster.pass(6_000);
-    assert_eq!(cluster.call(1, "GET session"), Reply::Nil, "an hour has passed for everybody");
+    assert_eq!(cluster.call(1, "GET session"), Reply::Nil, "an hour has passed on all nodes");
     assert_eq!(cluster.call(1, numbered), Reply::Int(1), "ten minutes have not");
     assert_eq!(cluster.call(2, "GET n"), text("1"));
 }
@@ -124,7 +124,7 @@ fn one_node_alone_and_two_that_disagree_serve_and_expire() {
         assert_eq!(cluster.call(0, "SET lock me NX PX 300"), Reply::OK);
         cluster.pass(400);
         assert_eq!(cluster.call(0, "SET lock me NX PX 300"), Reply::OK);
-        assert_eq!(cluster.call(0, "GET session"), text("here"), "for three seconds it is nobody's time");
+        assert_eq!(cluster.call(0, "GET session"), text("here"), "after three seconds the step is not accepted yet");
         cluster.pass(5_000);
         let expected = if nodes == 1 { Reply::Nil } else { text("here") };
         assert_eq!(cluster.call(0, "GET session"), expected, "{nodes} nodes");

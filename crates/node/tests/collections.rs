@@ -46,7 +46,7 @@ fn ranked(members: &BTreeMap<Bytes, i32>) -> Vec<(i32, Bytes)> {
     ranked
 }
 
-/// The model's value of this type under a key, made if need be; or the refusal.
+/// The model's value of this type under a key, created if absent. Returns WRONGTYPE otherwise.
 macro_rules! value {
     ($model:expr, $key:expr, $kind:ident, $empty:expr) => {
         match $model.entry($key.clone()).or_insert(Value::$kind($empty)) {

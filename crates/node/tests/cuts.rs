@@ -1,5 +1,5 @@
-//! The state of all shards as of one time, as backups take it. Some tests run with a planted bug
-//! too, and then they must notice it.
+//! Point-in-time snapshots of all shards, as used by backups. Some tests also run with a planted
+//! bug, and must then detect it.
 
 use crate::cluster::Cluster;
 use node::core::Core;
@@ -48,11 +48,11 @@ fn shard_of(key: &str) -> u32 {
     u32::from(slot_of(key.as_bytes()).0) / (16_384 / SHARDS)
 }
 
-/// Why a cut that was made while clients wrote is not one moment of the cluster; `None` if it is.
+/// Why a snapshot taken during writes is not a single point in time; `None` if it is.
 fn trouble(planted: Planted) -> Option<String> {
     let mut cluster = Cluster::with_bug(3, SHARDS, planted);
     cluster.ready();
-    // Within what clocks may differ.
+    // Within the tolerated clock skew.
     cluster.ahead_ms[1] = 200;
     cluster.pass(500);
     let (first, second) = ("a", "c");
@@ -60,7 +60,7 @@ fn trouble(planted: Planted) -> Option<String> {
     let mut at = Timestamp::ZERO;
     for round in 0..60 {
         if round == 20 {
-            at = cluster.cores[0].as_ref().expect("it runs").time_for_cut(Duration::from_millis(50));
+            at = cluster.cores[0].as_ref().expect("the node is running").time_for_cut(Duration::from_millis(50));
             (0..3).for_each(|node| cluster.inputs.push_back((node, Input::Cut { at })));
         }
         cluster.call(round % 3, &format!("INCR {first}"));
@@ -81,13 +81,13 @@ fn trouble(planted: Planted) -> Option<String> {
     }
     let value = |key| number(&machine(cores[0], shard_of(key), at, planted).0, key);
     let (first, second) = (value(first), value(second));
-    assert!(first >= 20, "the cut is later than the order for it");
+    assert!(first >= 20, "the snapshot is later than its request");
     (first != second && first != second + 1)
         .then(|| format!("{first} and {second} were never there together"))
 }
 
-/// The fate of the first tentative write of a new cluster that begins with a shard of an old one,
-/// in which the same origin had written more.
+/// The outcome of the first tentative write in a cluster restored from an old one, in which the
+/// same origin had written more.
 fn first_write_after_a_restore(planted: Planted) -> Verdict {
     let node = NodeId(1);
     let machine = || StateMachine::shard(Slot(0), 16_384).with_founders(vec![node]).with_planted(planted);
@@ -105,7 +105,7 @@ fn first_write_after_a_restore(planted: Planted) -> Verdict {
             write: Write::String(StringWrite::IncrBy { key, delta: 1 }),
         };
         postcard::to_stdvec(&LogEntry::Tentative { proposed: Timestamp(number), operation })
-            .expect("it is memory")
+            .expect("in-memory operations cannot fail")
     };
     let (mut old, mut new) = (machine(), machine());
     (1..=3).for_each(|number| drop(old.apply(&write(number))));
@@ -117,7 +117,7 @@ fn first_write_after_a_restore(planted: Planted) -> Verdict {
 }
 
 #[test]
-fn a_cut_while_clients_write_is_one_moment_of_all_shards_and_the_same_on_every_replica() {
+fn a_snapshot_during_writes_is_one_point_in_time_on_all_shards_and_replicas() {
     assert_eq!(trouble(Planted::Nothing), None);
 }
 
@@ -127,7 +127,7 @@ fn the_writes_of_a_restored_cluster_are_not_taken_for_those_of_the_old_one() {
 }
 
 #[test]
-fn tentative_writes_that_a_cut_lacks_are_counted_before_and_after_they_are_resolved() {
+fn tentative_writes_missing_from_a_snapshot_are_counted_before_and_after_resolution() {
     let mut cluster = Cluster::new(3, 1);
     cluster.ready();
     assert_eq!(cluster.call(2, "INCR@causal n"), Reply::Int(1));
@@ -136,10 +136,10 @@ fn tentative_writes_that_a_cut_lacks_are_counted_before_and_after_they_are_resol
     for number in 2..=6 {
         assert_eq!(cluster.call(2, "INCR@causal n"), Reply::Int(number));
     }
-    let at = cluster.cores[2].as_ref().expect("it runs").time_for_cut(Duration::from_millis(50));
+    let at = cluster.cores[2].as_ref().expect("the node is running").time_for_cut(Duration::from_millis(50));
     (0..3).for_each(|node| cluster.inputs.push_back((node, Input::Cut { at })));
     cluster.pass(200);
-    assert_eq!(cluster.call(2, "INCR@causal n"), Reply::Int(7), "it is later than the cut");
+    assert_eq!(cluster.call(2, "INCR@causal n"), Reply::Int(7), "this write is after the snapshot");
     let left_out = |cluster: &Cluster| {
         cluster.cores.iter().flatten().map(|core| core.left_out_of_cut(ShardId(0), at)).max()
     };
@@ -155,16 +155,16 @@ fn tentative_writes_that_a_cut_lacks_are_counted_before_and_after_they_are_resol
     });
     assert_eq!(left_out(&cluster), Some(5));
     assert_eq!(
-        number(&machine(cluster.cores[0].as_ref().expect("it runs"), 0, at, Planted::Nothing).0, "n"),
+        number(&machine(cluster.cores[0].as_ref().expect("the node is running"), 0, at, Planted::Nothing).0, "n"),
         1
     );
 }
 
 #[test]
-fn a_cut_that_nobody_reads_is_let_go() {
+fn an_unread_snapshot_is_released() {
     let mut cluster = Cluster::new(1, 1);
     cluster.ready();
-    let at = cluster.cores[0].as_ref().expect("it runs").time_for_cut(Duration::from_millis(50));
+    let at = cluster.cores[0].as_ref().expect("the node is running").time_for_cut(Duration::from_millis(50));
     cluster.inputs.push_back((0, Input::Cut { at }));
     let has = |cluster: &Cluster| {
         cluster.cores[0].as_ref().is_some_and(|core| core.cut_of(ShardId(0), at).is_some())
@@ -174,23 +174,23 @@ fn a_cut_that_nobody_reads_is_let_go() {
     assert!(!has(&cluster));
 }
 
-/// Starts a cut at the only node, and waits until the node keeps it.
+/// Requests a point-in-time snapshot at the only node, and waits until the node has it.
 fn kept_cut(cluster: &mut Cluster) -> Timestamp {
-    let at = cluster.cores[0].as_ref().expect("it runs").time_for_cut(Duration::from_millis(50));
+    let at = cluster.cores[0].as_ref().expect("the node is running").time_for_cut(Duration::from_millis(50));
     cluster.inputs.push_back((0, Input::Cut { at }));
     cluster.until("it is kept", |cluster| counter_at(cluster, at).is_some());
     at
 }
 
-/// The key `n` in the cut as of this time, if the only node keeps it.
+/// The key `n` in the snapshot at this time, if the only node has it.
 fn counter_at(cluster: &Cluster, at: Timestamp) -> Option<i64> {
-    let core = cluster.cores[0].as_ref().expect("it runs");
+    let core = cluster.cores[0].as_ref().expect("the node is running");
     let is_kept = matches!(core.cut_of(ShardId(0), at), Some(Cut::Kept(_)));
     is_kept.then(|| number(&machine(core, 0, at, Planted::Nothing).0, "n"))
 }
 
 #[test]
-fn concurrent_cuts_are_kept_renewed_and_released_independently() {
+fn concurrent_snapshots_are_kept_renewed_and_released_independently() {
     let mut cluster = Cluster::new(1, 1);
     cluster.ready();
     let cuts = [(); 3].map(|()| {
@@ -208,7 +208,7 @@ fn concurrent_cuts_are_kept_renewed_and_released_independently() {
 }
 
 #[test]
-fn the_number_of_cuts_is_limited() {
+fn the_number_of_snapshots_is_limited() {
     let mut cluster = Cluster::new(1, 1);
     cluster.ready();
     let cuts: Vec<Timestamp> = (0..=MAX_BACKUPS).map(|_| kept_cut(&mut cluster)).collect();

@@ -1,5 +1,4 @@
-//! Full and hanging disks, and how a node responds. The simulator (`crates/sim`) has the hostile
-//! version.
+//! How a node handles full and hung disks. The simulator (`crates/sim`) adds random faults.
 
 use crate::cluster::{Cluster, text};
 use node::io::Input;
@@ -18,12 +17,12 @@ fn free(cluster: &mut Cluster, at: usize, bytes: u64) {
 }
 
 fn leads(cluster: &Cluster, at: usize) -> usize {
-    let core = cluster.cores[at].as_ref().expect("it runs");
+    let core = cluster.cores[at].as_ref().expect("the node is running");
     core.views().filter(|(group, view, _)| *group != GroupId::DIRECTORY && view.leads).count()
 }
 
 #[test]
-fn a_full_disk_refuses_growth_and_nothing_else_until_there_is_space() {
+fn a_full_disk_rejects_only_growth_until_there_is_space() {
     let mut cluster = Cluster::new(1, 1);
     cluster.ready();
     assert_eq!(cluster.call(0, "SET key value"), Reply::OK);
@@ -32,7 +31,7 @@ fn a_full_disk_refuses_growth_and_nothing_else_until_there_is_space() {
     assert_eq!(cluster.fails(0, "WITH key causal DO SET key other"), ErrorKind::DiskFull);
     assert_eq!(cluster.call(0, "GET key"), text("value"));
     assert_eq!(cluster.call(0, "DEL key"), Reply::Int(1));
-    assert_eq!(cluster.cores[0].as_ref().expect("it runs").status(cluster.now).disk, "low");
+    assert_eq!(cluster.cores[0].as_ref().expect("the node is running").status(cluster.now).disk, "low");
     free(&mut cluster, 0, 300 * MIB);
     assert_eq!(cluster.fails(0, "SET key other"), ErrorKind::DiskFull, "a little more is not enough");
     free(&mut cluster, 0, 400 * MIB);
@@ -40,34 +39,34 @@ fn a_full_disk_refuses_growth_and_nothing_else_until_there_is_space() {
 }
 
 fn written(cluster: &Cluster) -> u64 {
-    cluster.cores[0].as_ref().expect("it runs").status(cluster.now).log.written_bytes
+    cluster.cores[0].as_ref().expect("the node is running").status(cluster.now).log.written_bytes
 }
 
 fn disk(cluster: &Cluster) -> &'static str {
-    cluster.cores[0].as_ref().expect("it runs").status(cluster.now).disk
+    cluster.cores[0].as_ref().expect("the node is running").status(cluster.now).disk
 }
 
-/// Writes until a write is refused, because half of the log's segment is used and the next one
-/// cannot be made.
+/// Writes until a write is rejected, because half of the log's segment is used and the next one
+/// cannot be created.
 fn fill(cluster: &mut Cluster) {
     let value = "x".repeat(100_000);
     let mut written = 0;
     while let Outcome::Done { .. } = cluster.outcome(0, &format!("SET filler{written} {value}")) {
         written += 1;
-        assert!(written < 40, "nothing refuses a write");
+        assert!(written < 40, "no write is rejected");
     }
     assert!(written > 15, "half a segment was there");
     cluster.until("the disk counts as full", |cluster| disk(cluster) == "out");
 }
 
 #[test]
-fn without_room_for_another_segment_nothing_is_written_and_reads_go_on() {
+fn without_room_for_another_segment_writes_stop_and_reads_continue() {
     let mut cluster = Cluster::new(1, 1);
     cluster.ready();
     assert_eq!(cluster.call(0, "SET key value"), Reply::OK);
     free(&mut cluster, 0, 0);
     assert_eq!(cluster.fails(0, "SET key other"), ErrorKind::DiskFull);
-    assert_eq!(cluster.call(0, "DEL nothing"), Reply::Int(0), "this segment has room for what frees some");
+    assert_eq!(cluster.call(0, "DEL nothing"), Reply::Int(0), "this segment has room for deletions");
     free(&mut cluster, 0, 400 * MIB);
     cluster.folders[0].1 = Some(0);
     fill(&mut cluster);
@@ -82,10 +81,9 @@ fn without_room_for_another_segment_nothing_is_written_and_reads_go_on() {
     assert_eq!(cluster.call(0, "SET key other"), Reply::OK);
 }
 
-/// With a quota, or `ulimit -f`, the file system shows free space and a file cannot be made all the
-/// same.
+/// With a quota or `ulimit -f`, the file system reports free space but file creation still fails.
 #[test]
-fn a_limit_that_the_file_system_does_not_show_refuses_growth_and_is_not_tried_without_pause() {
+fn a_hidden_file_size_limit_rejects_growth_and_is_retried_with_backoff() {
     let mut cluster = Cluster::new(1, 1);
     cluster.ready();
     free(&mut cluster, 0, 400 * MIB);
@@ -116,7 +114,7 @@ fn a_node_with_a_full_disk_gives_leadership_away_and_does_not_stop_the_others() 
     free(&mut cluster, 1, 400 * MIB);
     cluster.until("it has caught up", |cluster| {
         let applied = |at: usize| {
-            let core = cluster.cores[at].as_ref().expect("it runs");
+            let core = cluster.cores[at].as_ref().expect("the node is running");
             core.views().map(|(group, _, applied)| (group, applied)).collect::<Vec<_>>()
         };
         applied(0) == applied(1)
@@ -130,8 +128,8 @@ fn a_node_whose_disk_hangs_gives_leadership_away_without_it() {
     cluster.ready();
     cluster.until("leaders are spread", |cluster| leads(cluster, 2) == 2);
     cluster.hanging = Some(2);
-    // A job for the disk is under way.
-    let shard = cluster.cores[2].as_ref().expect("it runs").views().find(|(_, view, _)| view.leads);
+    // A disk job is in flight.
+    let shard = cluster.cores[2].as_ref().expect("the node is running").views().find(|(_, view, _)| view.leads);
     assert!(shard.is_some_and(|(group, ..)| group.shard() >= Some(ShardId(0))));
     for key in 0..20 {
         cluster.send(0, &format!("SET key{key} value"));

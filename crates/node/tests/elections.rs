@@ -1,6 +1,6 @@
-//! After the death of a leader, the first election succeeds. All times are virtual.
+//! After a leader fails, the first election succeeds. All times are virtual.
 //!
-//! Not here: what a replica has promised its leader (`promises`).
+//! `promises` tests a replica's promise to its leader.
 
 use crate::cluster::Cluster;
 use crate::promises::{CANDIDATE, LEADER, TIMEOUT, follower, hears, message, says};
@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 /// The groups that these nodes lead, with their terms.
 fn led(cluster: &Cluster, nodes: &[usize]) -> BTreeMap<GroupId, Term> {
-    let views = nodes.iter().flat_map(|at| cluster.cores[*at].as_ref().expect("runs").views());
+    let views = nodes.iter().flat_map(|at| cluster.cores[*at].as_ref().expect("the node is running").views());
     views.filter(|(_, view, _)| view.leads).map(|(group, view, _)| (group, view.term)).collect()
 }
 
@@ -71,7 +71,7 @@ fn a_candidate_asks_twice_more_because_voters_tick_a_little_later() {
 }
 
 #[test]
-fn of_two_equal_candidates_the_first_goes_on_but_only_in_its_first_election() {
+fn of_two_equal_candidates_the_first_has_priority_only_in_its_first_election() {
     let (mut replica, request) = (candidate(), message(ConsensusKind::RequestPreVote, 3));
     let to_later = hears(&mut replica, CANDIDATE, request.clone());
     assert!(stands(&to_later) && !grants(&to_later));
@@ -85,7 +85,7 @@ fn of_two_equal_candidates_the_first_goes_on_but_only_in_its_first_election() {
 }
 
 #[test]
-fn a_replica_with_a_newer_log_than_the_candidate_stands_as_soon_as_its_promise_is_over() {
+fn a_replica_with_a_newer_log_than_the_candidate_campaigns_when_its_promise_ends() {
     let mut replica = follower();
     let older = ConsensusMessage { index: LogIndex(0), ..message(ConsensusKind::RequestPreVote, 3) };
     for _ in 0..TIMEOUT {

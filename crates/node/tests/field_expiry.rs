@@ -1,4 +1,4 @@
-//! Fields of hashes that expire, in a small cluster.
+//! Expiry of hash fields in a small cluster.
 
 use crate::cluster::lines::{script, transaction};
 use crate::cluster::{Cluster, text};
@@ -14,7 +14,7 @@ fn numbers(numbers: &[i64]) -> Reply {
 }
 
 #[test]
-fn a_field_goes_at_its_time_and_its_hash_with_the_last_one() {
+fn a_field_expires_on_time_and_the_last_one_deletes_its_hash() {
     let mut cluster = Cluster::new(3, 4).upgraded();
     cluster.call(0, "HSET a set 1 added 1 kept 1 late 1");
     assert_eq!(cluster.call(0, "HPEXPIRE a 500 FIELDS 4 set added kept none"), numbers(&[1, 1, 1, -2]));
@@ -28,7 +28,7 @@ fn a_field_goes_at_its_time_and_its_hash_with_the_last_one() {
     cluster.until("its time", |cluster| at == [Reply::Int(cluster.now.wall_ms as i64)]);
     assert_eq!(cluster.call(2, "HLEN b"), Reply::Int(3));
     assert_eq!(cluster.call(2, "HEXPIRE b 0 FIELDS 2 set kept"), numbers(&[2, 2]));
-    // A replica that is filled from a snapshot finds the expiry in it.
+    // A replica that is rebuilt from a snapshot keeps the expiry.
     cluster.kill(2);
     cluster.empty_folder(2);
     cluster.start(2);
@@ -37,12 +37,12 @@ fn a_field_goes_at_its_time_and_its_hash_with_the_last_one() {
         cluster.cores[2].iter().any(|core| core.where_key(b"b").local.is_some_and(|local| local.present))
     };
     cluster.until("it is filled", has_it);
-    cluster.until("it goes though nobody asks", |cluster| !has_it(cluster));
+    cluster.until("it expires without being read", |cluster| !has_it(cluster));
     assert_eq!(cluster.call(0, "DBSIZE"), Reply::Int(0));
 }
 
 #[test]
-fn very_many_fields_go_a_part_at_a_time() {
+fn very_many_fields_expire_incrementally() {
     let mut cluster = Cluster::new(3, 1).upgraded();
     let fields: Vec<String> = (0..10 * MAX_FIELDS_EXPIRED_AT_ONCE).map(|number| number.to_string()).collect();
     cluster.call(0, &format!("HSET h {} v", fields.join(" v ")));
@@ -67,7 +67,7 @@ fn no_tentative_write_loses_to_the_expiry_of_a_field() {
 }
 
 #[test]
-fn nothing_of_it_reaches_a_log_while_an_older_node_is_a_member() {
+fn field_expiry_is_rejected_while_an_older_node_is_a_member() {
     let mut cluster = Cluster::new(3, 1);
     cluster.speaks[2] = Versions::FIELD_EXPIRY - 1;
     cluster.kill(2);

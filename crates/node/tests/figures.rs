@@ -1,5 +1,5 @@
-//! The figures that nodes count for INFO. Each thing counts once in the cluster: at the node that
-//! the client asked, or at the shard's leader.
+//! The statistics for INFO. Each event counts once in the cluster: at the client's node or at the
+//! shard's leader.
 
 use crate::cluster::Cluster;
 use directory::state::Change;
@@ -11,11 +11,11 @@ use proto::outcome::Lookups;
 use proto::reply::Reply;
 
 fn figures(cluster: &Cluster, at: usize) -> Figures {
-    WholeNode(vec![cluster.cores[at].as_ref().expect("it runs")]).figures(cluster.now)
+    WholeNode(vec![cluster.cores[at].as_ref().expect("the node is running")]).figures(cluster.now)
 }
 
 #[test]
-fn a_lookup_counts_at_the_node_that_was_asked_whoever_answers() {
+fn a_lookup_counts_at_the_clients_node() {
     let mut cluster = Cluster::new(3, 8);
     cluster.ready();
     for key in 0..8 {

@@ -1,7 +1,7 @@
-//! All four levels over some cores in one thread: the writes that a cut-off side takes, what they
-//! depend on, and their fate.
+//! All four levels in a small cluster: the writes that a partitioned side accepts, their
+//! dependencies and their outcome.
 //!
-//! The simulator (`crates/sim`) has the hostile version. Here a failure is easy to read.
+//! The simulator (`crates/sim`) adds random faults. Here a failure is easy to read.
 
 use crate::cluster::{Cluster, text};
 use node::core::Core;
@@ -47,11 +47,11 @@ fn heal(cluster: &mut Cluster) {
     }
     rounds(cluster, SETTLING_ROUNDS);
     let held: usize = cluster.cores.iter().flatten().map(Core::held_operations).sum();
-    assert_eq!(held, 0, "everything is decided");
+    assert_eq!(held, 0, "all writes are resolved");
 }
 
 #[test]
-fn a_weak_write_is_answered_at_once_and_decided_everywhere() {
+fn a_weak_write_is_acknowledged_immediately_and_resolved_everywhere() {
     let mut cluster = Cluster::new(3, 4);
     cluster.ready();
     for key in 0..20 {
@@ -69,7 +69,7 @@ fn a_weak_write_is_answered_at_once_and_decided_everywhere() {
 }
 
 #[test]
-fn both_sides_of_a_split_go_on_below_sequential_and_nothing_that_was_added_is_lost() {
+fn both_sides_of_a_partition_accept_weak_writes_and_lose_no_effect() {
     let mut cluster = split();
     for at in [0, 2] {
         assert_eq!(cluster.call(at, "INCRBY@causal n 5"), Reply::Int(5));
@@ -90,7 +90,7 @@ fn a_strong_write_wins_over_a_weak_one_that_had_not_seen_it() {
     let mut cluster = split();
     assert_eq!(cluster.call(2, "SET@causal lock mine"), Reply::OK);
     assert_eq!(cluster.call(0, "SET lock theirs"), Reply::OK);
-    assert_eq!(cluster.call(2, "GET@causal lock"), text("mine"), "nobody here can know");
+    assert_eq!(cluster.call(2, "GET@causal lock"), text("mine"), "the strong write has not reached this side");
     heal(&mut cluster);
     for at in 0..3 {
         assert_eq!(cluster.call(at, "GET@eventual lock"), text("theirs"));
@@ -112,7 +112,7 @@ fn of_two_weak_writes_the_later_wins_on_both_sides_alike() {
 }
 
 #[test]
-fn a_deletion_during_the_split_is_right_on_its_side_and_after_the_heal() {
+fn a_deletion_during_a_partition_is_correct_on_its_side_and_after_healing() {
     let mut cluster = Cluster::new(3, 4);
     cluster.ready();
     assert_eq!(cluster.call(0, "SET k v"), Reply::OK);
@@ -130,7 +130,7 @@ fn a_deletion_during_the_split_is_right_on_its_side_and_after_the_heal() {
 }
 
 #[test]
-fn a_session_that_depends_on_the_other_side_waits_or_says_so() {
+fn a_session_that_depends_on_the_other_side_waits_or_fails() {
     let mut cluster = split();
     assert_eq!(cluster.call(2, "SET@causal k v"), Reply::OK);
     let token = cluster.token(2);
@@ -150,7 +150,7 @@ fn a_session_that_depends_on_the_other_side_waits_or_says_so() {
 }
 
 #[test]
-fn what_was_answered_survives_the_crash_of_its_origin() {
+fn an_acknowledged_write_survives_the_crash_of_its_origin() {
     let mut cluster = split();
     for number in 1..=5 {
         assert_eq!(cluster.call(2, "INCR@causal n"), Reply::Int(number));
@@ -167,7 +167,7 @@ fn what_was_answered_survives_the_crash_of_its_origin() {
 }
 
 #[test]
-fn a_ladder_steps_down_where_nothing_was_handed_over() {
+fn a_ladder_steps_down_if_the_write_was_never_sent() {
     let mut cluster = split();
     notice(&mut cluster);
     let line = "WITH k linearizable;50ms,causal DEADLINE 5000 DO SET k v";
@@ -180,7 +180,7 @@ fn a_ladder_steps_down_where_nothing_was_handed_over() {
 }
 
 #[test]
-fn a_command_whose_answer_is_a_decision_is_refused_below_sequential() {
+fn a_command_that_needs_the_log_is_rejected_at_weak_levels() {
     let mut cluster = Cluster::new(3, 4);
     cluster.ready();
     for line in
@@ -191,7 +191,7 @@ fn a_command_whose_answer_is_a_decision_is_refused_below_sequential() {
 }
 
 #[test]
-fn a_node_without_a_replica_asks_one_that_has_it() {
+fn a_node_without_a_replica_forwards_to_one() {
     let mut cluster = Cluster::new(5, 6);
     cluster.ready();
     for key in 0..30 {
@@ -205,7 +205,7 @@ fn a_node_without_a_replica_asks_one_that_has_it() {
 }
 
 #[test]
-fn two_copies_are_not_promised_where_there_is_one() {
+fn acks_2_fails_with_one_reachable_replica() {
     let mut cluster = split();
     assert_eq!(cluster.fails(2, "WITH k causal ACKS 2 DEADLINE 300 DO SET k v"), ErrorKind::Unknown);
     assert_eq!(cluster.call(0, "WITH k causal ACKS 2 DEADLINE 3000 DO SET k w"), Reply::OK);
@@ -228,10 +228,10 @@ fn a_cluster_at_rest_after_weak_writes_writes_nothing() {
     assert_eq!(batches(&cluster), before);
 }
 
-/// A strong DEL answers whether the key was there. So its session depends on the write that made it
-/// absent.
+/// A strong DEL returns whether the key existed, so its session depends on the write that deleted
+/// it.
 #[test]
-fn a_strong_deletion_that_finds_nothing_has_seen_what_deleted_it() {
+fn a_strong_deletion_of_an_absent_key_depends_on_the_earlier_deletion() {
     let mut cluster = Cluster::new(3, 4);
     cluster.ready();
     // Only the simulator can cut the origin off from one shard's quorum. Here the origin's first
@@ -258,19 +258,19 @@ fn a_weak_assignment_depends_on_the_strong_write_that_it_replaces_whatever_it_as
             cluster.round();
             cluster.inputs.iter().find_map(|(_, input)| {
                 let Input::Frame { bytes, .. } = input else { return None };
-                let frame = Frame::decode(bytes).expect("a node made it");
+                let frame = Frame::decode(bytes).expect("a node encoded it");
                 frame.messages.into_iter().find_map(|message| match message {
                     Message::ReplicateTentative { operations, .. } => operations.into_iter().next(),
                     _ => None,
                 })
             })
         });
-        let taken = taken.expect("it is told to the others");
+        let taken = taken.expect("it is replicated");
         assert!(taken.dep_hlc >= certificate.as_of, "{weak}: {:?}", taken.dep_hlc);
     }
 }
 
-/// The syncs of all nodes for some writes of one client, at a node that does not lead their shard,
+/// The fsyncs of all nodes for some writes of one client, at a node that does not lead their shard,
 /// until everything is resolved.
 fn syncs_of(cluster: &mut Cluster, at: usize, level: &str) -> u64 {
     let syncs = |cluster: &Cluster| -> u64 {
@@ -281,7 +281,7 @@ fn syncs_of(cluster: &mut Cluster, at: usize, level: &str) -> u64 {
         assert_eq!(cluster.call(at, &format!("SET@{level} key{key} value")), Reply::OK);
     }
     rounds(cluster, 20);
-    assert_eq!(cluster.cores.iter().flatten().map(Core::held_operations).sum::<usize>(), 0, "all is decided");
+    assert_eq!(cluster.cores.iter().flatten().map(Core::held_operations).sum::<usize>(), 0, "all writes are resolved");
     syncs(cluster) - before
 }
 
@@ -308,7 +308,7 @@ fn a_tentative_write_costs_no_more_syncs_than_a_strong_one_and_reaches_the_leade
 /// A new session that has read a key on a cut-off side must be able to write there too. It does not
 /// depend on what the key's origin did later on other shards.
 #[test]
-fn a_dot_becomes_the_time_of_its_own_decision_and_not_of_what_its_origin_did_later_elsewhere() {
+fn a_dot_becomes_its_own_resolution_time_not_that_of_later_writes_elsewhere() {
     let mut cluster = Cluster::new(3, 4);
     cluster.ready();
     rounds(&mut cluster, SETTLING_ROUNDS);
@@ -329,12 +329,12 @@ fn a_dot_becomes_the_time_of_its_own_decision_and_not_of_what_its_origin_did_lat
     }
 }
 
-/// A write that was handed to a node cannot be tried in another way.
+/// A write that was sent to a node cannot be retried at another level.
 ///
-/// This passes here even if requests may go to silent peers, so it does not guard
+/// This test passes even if requests may go to unresponsive peers, so it does not guard
 /// `Outbox::may_hand_to`. The test in `coordinator/reads.rs` does.
 #[test]
-fn a_ladder_steps_down_as_soon_as_the_others_are_silent_though_no_link_is_given_up() {
+fn a_ladder_steps_down_when_peers_are_unresponsive_although_links_are_up() {
     let mut cluster = split();
     for key in 0..8 {
         let write = format!("WITH k{key} linearizable;50ms,causal DO SET k{key} v");
@@ -349,11 +349,11 @@ fn a_ladder_steps_down_as_soon_as_the_others_are_silent_though_no_link_is_given_
 }
 
 #[test]
-fn a_node_that_is_cut_off_names_no_leader_and_least_of_all_itself() {
+fn a_partitioned_node_reports_no_leader() {
     let cluster = split();
     let now = cluster.now;
     let leaders = |at: usize| {
-        let status = cluster.cores[at].as_ref().expect("it runs").status(now);
+        let status = cluster.cores[at].as_ref().expect("the node is running").status(now);
         status.shards.into_iter().map(|shard| shard.leader).collect::<Vec<_>>()
     };
     assert!(leaders(0).iter().all(|leader| leader.is_some_and(|leader| leader != NodeId(3))));

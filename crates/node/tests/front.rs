@@ -1,8 +1,8 @@
-//! The coordinator alone, with no shard behind it: the messages that it sends, and the answers that
-//! its clients receive.
+//! The coordinator in isolation: the messages that it sends, and the replies that its clients
+//! receive.
 //!
-//! It runs on node 1 of three, and every shard has replicas on all of them. Its messages to its own
-//! node are taken from the loopback, and the test answers in place of the shards.
+//! It runs on node 1 of three, and every shard has replicas on all nodes. The tests take its
+//! messages from the loopback and reply in place of the shards.
 
 use bytes::Bytes;
 use directory::address::Address;
@@ -35,7 +35,7 @@ struct Alone {
     coordinator: Coordinator,
     outbox: Outbox,
     routing: Routing,
-    /// The messages to this node that were not answered.
+    /// The messages to this node that have no reply yet.
     said: Vec<Message>,
     answers: BTreeMap<u64, Answer>,
     next: u64,
@@ -121,8 +121,8 @@ impl Alone {
         }
     }
 
-    /// The weak writes that were handed to this node's own replica and not answered, with their
-    /// numbers and sessions.
+    /// The pending weak writes that were sent to the local replica, with their numbers and
+    /// sessions.
     fn weak(&self) -> Vec<(u64, Option<Session>)> {
         let of = |message: &Message| match message {
             Message::ForwardTentative { id, session, .. } => Some((*id, session.clone())),
@@ -165,7 +165,7 @@ impl Alone {
         self.said.iter().filter_map(of).collect()
     }
 
-    /// The leader answers a read from the state at `as_of`.
+    /// Replies to a read as the leader, from the state at `as_of`.
     fn show(&mut self, read: u64, as_of: u64) {
         let certificate = Certificate { as_of: Timestamp(as_of), ..Certificate::default() };
         let outcome = Outcome::Done { reply: Reply::OK, certificate };
@@ -197,7 +197,7 @@ impl Alone {
 }
 
 #[test]
-fn a_weak_write_is_taken_here_and_its_session_knows_it() {
+fn a_weak_write_is_accepted_locally_and_joins_its_session() {
     let mut alone = Alone::new(None);
     let request = alone.ask("SET@causal k v");
     assert_eq!(alone.weak()[0].1, Some(Session::default()));
@@ -216,7 +216,7 @@ fn a_weak_write_is_taken_here_and_its_session_knows_it() {
 }
 
 #[test]
-fn a_strong_write_waits_until_its_session_is_decided() {
+fn a_strong_write_waits_until_its_session_is_resolved() {
     let mut alone = Alone::new(Some(ME));
     alone.ask("SET@causal k v");
     alone.take(&session(5, &[dot(1, 1), dot(2, 7)]), dot(1, 1));
@@ -241,7 +241,7 @@ fn a_strong_write_waits_until_its_session_is_decided() {
 }
 
 #[test]
-fn a_strong_write_whose_session_stays_undecided_is_no_quorum_at_its_deadline() {
+fn a_strong_write_whose_session_stays_unresolved_gets_noquorum_at_its_deadline() {
     let mut alone = Alone::new(Some(ME));
     alone.ask("SET@causal k v");
     alone.take(&session(5, &[dot(2, 7)]), dot(1, 1));
@@ -253,7 +253,7 @@ fn a_strong_write_whose_session_stays_undecided_is_no_quorum_at_its_deadline() {
 }
 
 #[test]
-fn a_write_whose_session_is_undecided_steps_down_in_time() {
+fn a_write_whose_session_is_unresolved_steps_down_in_time() {
     let mut alone = Alone::new(Some(ME));
     alone.ask("SET@causal k v");
     alone.take(&session(5, &[dot(1, 1)]), dot(1, 1));
@@ -269,7 +269,7 @@ fn a_write_whose_session_is_undecided_steps_down_in_time() {
 }
 
 #[test]
-fn a_write_steps_down_only_if_nobody_has_it() {
+fn a_write_steps_down_only_if_it_was_never_sent() {
     let mut alone = Alone::new(None);
     let nobody = alone.ask("WITH k linearizable;30ms,causal DO INCR k");
     alone.pass(31);
@@ -286,7 +286,7 @@ fn a_write_steps_down_only_if_nobody_has_it() {
 }
 
 #[test]
-fn what_means_nothing_below_sequential_is_refused_before_anything_is_sent() {
+fn an_unsupported_level_is_rejected_before_anything_is_sent() {
     let mut alone = Alone::new(None);
     for line in
         ["SET@causal k v NX", "SPOP@eventual k", "FLUSHALL@eventual", "KEYS@causal *", "DBSIZE@causal"]
@@ -310,7 +310,7 @@ fn weak_writes_are_pipelined_and_everything_else_waits_for_them() {
     alone.take(&session(1, &[dot(1, 1)]), dot(1, 1));
     assert_eq!(alone.weak().len(), 1);
     alone.take(&session(1, &[dot(1, 2)]), dot(1, 2));
-    assert_eq!(alone.weak()[0].1, None, "the eventual one goes on");
+    assert_eq!(alone.weak()[0].1, None, "the eventual write starts");
     assert_eq!(alone.said.len(), 1);
     alone.take(&Session::default(), dot(1, 3));
     let dots = match &alone.said[..] {
@@ -321,7 +321,7 @@ fn weak_writes_are_pipelined_and_everything_else_waits_for_them() {
 }
 
 #[test]
-fn a_refused_weak_write_is_tried_again_unless_another_went_behind_it() {
+fn a_rejected_weak_write_is_retried_unless_a_later_one_was_sent() {
     let mut alone = Alone::new(None);
     let only = alone.ask("SET@causal k a");
     let (id, _) = alone.weak()[0].clone();
@@ -341,7 +341,7 @@ fn a_refused_weak_write_is_tried_again_unless_another_went_behind_it() {
 }
 
 #[test]
-fn a_causal_write_that_was_not_taken_goes_on_at_eventual() {
+fn a_causal_write_that_was_not_accepted_steps_down_to_eventual() {
     let mut alone = Alone::new(None);
     let request = alone.ask("WITH k causal;40ms,eventual DO SET k v");
     let (id, _) = alone.weak()[0].clone();
@@ -379,7 +379,7 @@ fn a_session_never_becomes_wider_than_a_token() {
 }
 
 #[test]
-fn nothing_is_answered_unknown_that_was_never_handed_over() {
+fn a_write_that_no_replica_has_is_never_unknown() {
     let mut alone = Alone::new(None);
     let handed = alone.ask("WITH k causal DEADLINE 50 DO SET k v");
     alone.pass(51);
@@ -400,17 +400,17 @@ fn nothing_is_answered_unknown_that_was_never_handed_over() {
 }
 
 #[test]
-fn pipelined_reads_show_states_in_the_order_in_which_they_were_asked() {
+fn pipelined_reads_return_states_in_request_order() {
     let mut alone = Alone::new(Some(ME));
     let [first, second, third] = ["GET k", "GET k", "GET k"].map(|line| alone.ask(line));
     let asked = alone.reads();
-    assert_eq!(asked.len(), 3, "all are under way at once");
+    assert_eq!(asked.len(), 3, "all are in flight together");
     alone.show(asked[1], 20);
-    assert!(alone.answers.is_empty(), "the one before it has no answer yet");
+    assert!(alone.answers.is_empty(), "the earlier read has no reply yet");
     alone.show(asked[0], 30);
     assert!(alone.answers.contains_key(&first) && !alone.answers.contains_key(&second));
     let again = alone.reads();
-    assert_eq!(again.len(), 4, "what shows less than the one before it is asked for again");
+    assert_eq!(again.len(), 4, "a read older than its predecessor is resent");
     alone.show(asked[2], 40);
     assert!(!alone.answers.contains_key(&third));
     alone.show(again[3], 35);
@@ -420,11 +420,11 @@ fn pipelined_reads_show_states_in_the_order_in_which_they_were_asked() {
     alone.show(asked[5], 50);
     alone.pass(51);
     assert_eq!(alone.kind(lost), Some(ErrorKind::NoQuorum));
-    assert!(alone.answers.contains_key(&last), "nobody waits for an answer that will not come");
+    assert!(alone.answers.contains_key(&last), "a failed read does not block later ones");
 }
 
 #[test]
-fn answers_that_became_too_old_are_asked_for_again_together() {
+fn stale_reads_are_resent_together() {
     let mut alone = Alone::new(Some(ME));
     let requests = ["GET k"; 4].map(|line| alone.ask(line));
     let asked = alone.reads();
@@ -439,7 +439,7 @@ fn answers_that_became_too_old_are_asked_for_again_together() {
 }
 
 #[test]
-fn a_read_without_answer_takes_none_of_those_behind_it_along() {
+fn a_read_that_times_out_does_not_fail_later_reads() {
     let mut alone = Alone::new(Some(ME));
     let requests = ["WITH k linearizable DEADLINE 50 DO GET k"; 3].map(|line| alone.ask(line));
     let asked = alone.reads();
@@ -448,11 +448,11 @@ fn a_read_without_answer_takes_none_of_those_behind_it_along() {
     alone.pass(51);
     assert_eq!(requests.map(|request| alone.kind(request)), [Some(ErrorKind::NoQuorum), None, None]);
     let done = |request: &u64| matches!(alone.answers[request].outcome, Outcome::Done { .. });
-    assert!(requests[1..].iter().all(done), "they had the same deadline, and their answers");
+    assert!(requests[1..].iter().all(done), "they had the same deadline and a buffered reply");
 }
 
 #[test]
-fn what_a_closed_connection_read_early_is_forgotten() {
+fn buffered_replies_of_a_closed_connection_are_released() {
     let mut alone = Alone::new(Some(ME));
     for line in ["GET k"; 2] {
         alone.ask(line);
@@ -461,5 +461,5 @@ fn what_a_closed_connection_read_early_is_forgotten() {
     alone.show(asked[1], 20);
     alone.coordinator.close(CLIENT);
     alone.settle();
-    assert_eq!(alone.coordinator.under_way(), 1, "only what has no answer");
+    assert_eq!(alone.coordinator.under_way(), 1, "only the read without a reply remains");
 }

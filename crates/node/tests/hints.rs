@@ -1,9 +1,9 @@
-//! Hints: eventual writes at a node that has no replica of the key's shard and reaches none. The
-//! tests show which writes such a node takes, their fate, and which it refuses.
+//! Hints: eventual writes at a node that has no replica of the key's shard and can reach none. The
+//! tests cover which writes such a node accepts or rejects, and their outcome.
 //!
 //! The first tests run five cores in one thread, with three replicas of each shard. The others
-//! apply the rules for hints entry by entry to a state machine. The simulator (`crates/sim`) has
-//! the hostile version of both.
+//! apply the rules for hints entry by entry to a state machine. The simulator (`crates/sim`) covers
+//! both with random faults.
 
 use crate::cluster::{Cluster, text};
 use bytes::Bytes;
@@ -57,7 +57,7 @@ fn heal(cluster: &mut Cluster) {
 
 fn settled(cluster: &Cluster) {
     let held: usize = cluster.cores.iter().flatten().map(Core::held_operations).sum();
-    assert_eq!(held, 0, "everything is decided");
+    assert_eq!(held, 0, "all writes are resolved");
 }
 
 /// Five nodes of which the last is cut off, and whose links are reported as down.
@@ -70,7 +70,7 @@ fn split() -> Cluster {
 
 /// The first key of this name whose shard the holder replicates (`is_here`), or does not.
 fn key(cluster: &Cluster, name: &str, is_here: bool) -> String {
-    let routing = cluster.cores[0].as_ref().expect("runs").routing();
+    let routing = cluster.cores[0].as_ref().expect("the node is running").routing();
     let replicates = |key: &String| {
         let group = routing.shard_of(slot_of(key.as_bytes())).group();
         routing.replicas(group).contains(&NodeId(HOLDER as u64 + 1))
@@ -86,7 +86,7 @@ fn elsewhere(cluster: &Cluster, name: &str) -> String {
 }
 
 fn hints(cluster: &Cluster) -> usize {
-    cluster.cores[HOLDER].as_ref().expect("runs").held_hints()
+    cluster.cores[HOLDER].as_ref().expect("the node is running").held_hints()
 }
 
 /// Sends a write to the holder, and checks that it became a hint.
@@ -112,7 +112,7 @@ fn conflicts(cluster: &mut Cluster, key: &str) -> String {
 }
 
 #[test]
-fn a_node_that_reaches_no_replica_holds_eventual_writes_and_they_are_decided_after_the_heal() {
+fn a_node_that_reaches_no_replica_stores_hints_that_resolve_after_healing() {
     let mut cluster = split();
     let (name, count, set) = (elsewhere(&cluster, "k"), elsewhere(&cluster, "n"), elsewhere(&cluster, "s"));
     assert_eq!(hint(&mut cluster, &format!("SET@eventual {name} v")), Reply::OK);
@@ -120,7 +120,7 @@ fn a_node_that_reaches_no_replica_holds_eventual_writes_and_they_are_decided_aft
     assert_eq!(hint(&mut cluster, &format!("INCRBY@eventual {count} 4")), Reply::Int(5), "of what it holds");
     assert_eq!(hint(&mut cluster, &format!("SADD@eventual {set} a b")), Reply::Int(2));
     assert_eq!(hints(&cluster), 4);
-    assert_eq!(cluster.call(0, &format!("INCRBY {count} 10")), Reply::Int(10), "the others go on");
+    assert_eq!(cluster.call(0, &format!("INCRBY {count} 10")), Reply::Int(10), "the other nodes continue");
     heal(&mut cluster);
     all_read(&mut cluster, &name, &text("v"));
     all_read(&mut cluster, &count, &text("15"));
@@ -157,7 +157,7 @@ fn a_hint_survives_the_crash_of_its_holder_and_its_number_is_not_used_again() {
 }
 
 #[test]
-fn a_hint_that_is_handed_over_again_and_again_counts_once() {
+fn a_hint_that_is_resent_counts_once() {
     let mut cluster = split();
     let count = elsewhere(&cluster, "n");
     for _ in 0..3 {
@@ -173,7 +173,7 @@ fn a_hint_that_is_handed_over_again_and_again_counts_once() {
         let frames = std::mem::take(&mut cluster.inputs);
         for (at, input) in frames {
             if let Input::Frame { bytes, .. } = &input {
-                let messages = Frame::decode(bytes).expect("a node made it").messages;
+                let messages = Frame::decode(bytes).expect("a node encoded it").messages;
                 let is = |what: fn(&Message) -> bool| messages.iter().any(what);
                 if is(|message| matches!(message, Message::HintsTaken { .. })) && round < 400 {
                     continue;
@@ -203,7 +203,7 @@ fn a_hint_reaches_the_leader_through_another_replica() {
     let mut cluster = split();
     let name = elsewhere(&cluster, "k");
     hint(&mut cluster, &format!("SET@eventual {name} v"));
-    let routing = cluster.cores[0].as_ref().expect("runs").routing();
+    let routing = cluster.cores[0].as_ref().expect("the node is running").routing();
     let group = routing.shard_of(slot_of(name.as_bytes())).group();
     let (_, leader) = routing.group_leader(group).expect("it has one");
     let follower = *routing.replicas(group).iter().find(|node| **node != leader).expect("one of three");
@@ -217,7 +217,7 @@ fn a_hint_reaches_the_leader_through_another_replica() {
 }
 
 #[test]
-fn a_hint_loses_to_a_strong_write_and_the_conflict_log_says_so() {
+fn a_hint_loses_to_a_strong_write_and_appears_in_the_conflict_log() {
     let mut cluster = split();
     let name = elsewhere(&cluster, "lock");
     assert_eq!(cluster.call(0, &format!("SET {name} theirs")), Reply::OK);
@@ -253,7 +253,7 @@ fn a_hint_does_not_bring_a_deleted_key_back_also_after_its_tombstone_was_dropped
 }
 
 #[test]
-fn only_what_depends_on_nothing_and_wants_one_copy_is_held() {
+fn only_eventual_writes_with_acks_1_become_hints() {
     let mut cluster = split();
     let name = elsewhere(&cluster, "k");
     assert_eq!(cluster.fails(HOLDER, &format!("SET@causal {name} v")), ErrorKind::NoQuorum);
@@ -262,7 +262,7 @@ fn only_what_depends_on_nothing_and_wants_one_copy_is_held() {
     assert_eq!(cluster.fails(HOLDER, &format!("GET@eventual {name}")), ErrorKind::Behind);
     assert_eq!(cluster.fails(HOLDER, &format!("SET@eventual {name} v NX")), ErrorKind::Level);
     assert_eq!(hints(&cluster), 0);
-    // The holder's own replica takes writes for its shard.
+    // The holder's own replica accepts writes for its shard.
     let own = key(&cluster, "k", true);
     assert_eq!(cluster.call(HOLDER, &format!("SET@eventual {own} v")), Reply::OK);
     assert!(!cluster.achieved.dot.expect("it has a dot").origin.is_hints());
@@ -288,7 +288,7 @@ fn links_that_come_back_at_once_leave_the_write_to_a_replica() {
 }
 
 #[test]
-fn a_write_that_a_replica_may_have_taken_is_not_held_as_well() {
+fn a_write_that_a_replica_may_have_accepted_does_not_become_a_hint() {
     let mut cluster = Cluster::new(5, 8);
     cluster.ready();
     let count = elsewhere(&cluster, "n");
@@ -298,7 +298,7 @@ fn a_write_that_a_replica_may_have_taken_is_not_held_as_well() {
     rounds(&mut cluster, 20);
     link(&mut cluster, false);
     cluster.until("it is answered", |cluster| cluster.answers.contains_key(&(HOLDER, request)));
-    let outcome = cluster.answers.remove(&(HOLDER, request)).expect("just seen");
+    let outcome = cluster.answers.remove(&(HOLDER, request)).expect("checked above");
     assert!(
         matches!(outcome, proto::outcome::Outcome::Failed(failure) if failure.kind == ErrorKind::Unknown)
     );
@@ -306,7 +306,7 @@ fn a_write_that_a_replica_may_have_taken_is_not_held_as_well() {
 }
 
 #[test]
-fn a_node_that_holds_as_much_as_it_can_refuses_more() {
+fn a_node_at_its_hint_limit_rejects_more() {
     let mut cluster = split();
     let name = elsewhere(&cluster, "k");
     let value = "v".repeat(7 << 20);
@@ -317,7 +317,7 @@ fn a_node_that_holds_as_much_as_it_can_refuses_more() {
             break failure;
         }
         taken += 1;
-        assert!(taken < 20, "it takes everything");
+        assert!(taken < 20, "no hint is rejected");
     };
     assert_eq!((refused.kind, hints(&cluster)), (ErrorKind::Retry, taken));
     heal(&mut cluster);
@@ -365,7 +365,7 @@ impl Shard {
     }
 
     fn decide(&mut self, origin: Origin, number: u64, time: u64, seen: Timestamp, line: &str) -> Verdict {
-        let tentative = write(line).into_tentative(0).expect("it means something below sequential");
+        let tentative = write(line).into_tentative(0).expect("the command supports weak levels");
         let operation = Operation {
             dot: Dot { origin, number },
             predecessor: number - 1,
@@ -407,11 +407,11 @@ impl Shard {
                 watermarks: vec![watermark],
             });
         }
-        assert!(self.machine.as_shard().expect("it is one").arbitration.is_empty(), "all is forgotten");
+        assert!(self.machine.as_shard().expect("it has the expected type").arbitration.is_empty(), "all is forgotten");
     }
 
     fn get(&self, key: &str) -> Option<String> {
-        let shard = self.machine.as_shard().expect("it is one");
+        let shard = self.machine.as_shard().expect("it has the expected type");
         let read = proto::ops::Read::String(StringRead::Get { key: Bytes::copy_from_slice(key.as_bytes()) });
         match node::state_machine::query::answer(shard, 0, &read).reply {
             Reply::Bulk(bytes) => Some(String::from_utf8(bytes.to_vec()).expect("text")),
@@ -420,7 +420,7 @@ impl Shard {
     }
 
     fn dots_of(&self, key: &str) -> Dots {
-        let shard = self.machine.as_shard().expect("it is one");
+        let shard = self.machine.as_shard().expect("it has the expected type");
         let read = proto::ops::Read::String(StringRead::Get { key: Bytes::copy_from_slice(key.as_bytes()) });
         node::state_machine::query::answer(shard, 0, &read).dots
     }
@@ -437,7 +437,7 @@ fn a_hint_takes_effect_where_nothing_was_written_whatever_the_floor() {
     shard.floor();
     assert_eq!(shard.hint(20, "SET k v"), Verdict::Applied);
     assert_eq!(shard.get("k").as_deref(), Some("v"));
-    assert!(shard.dots_of("k").is_empty(), "nobody depends on a hint");
+    assert!(shard.dots_of("k").is_empty(), "nothing depends on a hint");
 }
 
 #[test]
@@ -493,7 +493,7 @@ fn a_hint_does_not_undo_a_deletion_that_is_forgotten() {
         shard.floor();
         assert!(is_unsure(shard.hint(90, "SET k back")));
         assert_eq!(shard.get("k"), None);
-        // A replica's own write makes the key anew, with a history that lacks the deletion itself.
+        // A replica's own write recreates the key, with a history that lacks the deletion.
         write(&mut shard, "SADD k2 a");
         assert_eq!(shard.weak(number + 1, 20, "SET k new"), Verdict::Applied);
         let late = shard.hint(91, "SET k back");
@@ -503,7 +503,7 @@ fn a_hint_does_not_undo_a_deletion_that_is_forgotten() {
 }
 
 #[test]
-fn fields_are_decided_by_the_same_rule() {
+fn fields_are_resolved_by_the_same_rule() {
     let mut shard = Shard::new();
     assert_eq!(shard.hint(10, "HSET h a 1"), Verdict::Applied);
     let at = shard.strong("HSET h b 2");
@@ -534,14 +534,14 @@ fn a_hint_does_not_undo_what_is_forgotten_of_one_field() {
     assert_eq!(shard.weak(4, 61, "SADD s other"), Verdict::Applied);
     let lost = shard.hint(40, "HSET h a older");
     assert!(matches!(lost, Verdict::Superseded(WhySuperseded::Newer { .. })), "{lost:?}");
-    assert!(is_unsure(shard.hint(70, "SREM s theirs")), "nobody knows any more who put it in");
+    assert!(is_unsure(shard.hint(70, "SREM s theirs")), "the write that added it is forgotten");
     assert_eq!(shard.hint(71, "SADD s theirs"), Verdict::Applied);
     assert!(is_unsure(shard.hint(72, "SREM s theirs")), "also if it was put in twice");
     assert_eq!(shard.hint(73, "HSET h a newest"), Verdict::Applied);
 }
 
-/// A strong DEL that found nothing is a write. Its client relies on the answer that the key is
-/// absent, also when the key's history is gone.
+/// A strong DEL of an absent key is a write. Its client relies on the reply that the key is absent,
+/// even after the key's history is dropped.
 #[test]
 fn a_hint_does_not_undo_a_strong_deletion_that_found_nothing() {
     for keep_marks in [true, false] {
@@ -556,13 +556,13 @@ fn a_hint_does_not_undo_a_strong_deletion_that_found_nothing() {
 }
 
 #[test]
-fn a_hint_removes_what_its_holder_had_put_in_and_leaves_the_rest() {
+fn a_hint_removes_only_the_members_that_its_holder_added() {
     let mut shard = Shard::new();
     shard.weak(1, 10, "SADD s theirs");
     shard.hint(20, "SADD s mine");
     assert_eq!(shard.hint(21, "SREM s mine theirs"), Verdict::Applied);
     let read = proto::ops::Read::Set(proto::ops::SetRead::Members { key: Bytes::from_static(b"s") });
-    let machine = shard.machine.as_shard().expect("it is one");
+    let machine = shard.machine.as_shard().expect("it has the expected type");
     let left = format!("{:?}", node::state_machine::query::answer(machine, 0, &read).reply);
     assert!(left.contains("theirs") && !left.contains("mine"), "{left}");
 }

@@ -1,4 +1,4 @@
-//! Events about keys: which write tells what, once, to clients of every node.
+//! Keyspace notifications: which events each write emits, once, to clients of every node.
 
 use crate::cluster::Cluster;
 use bytes::Bytes;
@@ -9,7 +9,8 @@ use proto::key_events::SETTING;
 use proto::reply::Reply;
 use proto::subscribers::Subscription;
 
-/// A cluster that tells these classes, with a client at node 1 that hears all.
+/// A cluster with these event classes enabled, and a client at node 1 that subscribes to all
+/// events.
 fn told(letters: &str) -> Cluster {
     let mut cluster = Cluster::new(3, 4);
     cluster.ready();
@@ -26,7 +27,7 @@ fn told(letters: &str) -> Cluster {
     cluster
 }
 
-/// What the client has heard since the last call: `CHANNEL MESSAGE`.
+/// The messages that the client has received since the last call: `CHANNEL MESSAGE`.
 fn heard(cluster: &mut Cluster) -> Vec<String> {
     cluster.pass(50);
     let message = |push: Reply| match push {
@@ -42,7 +43,7 @@ fn heard(cluster: &mut Cluster) -> Vec<String> {
 }
 
 #[test]
-fn each_write_tells_what_it_has_changed_by_the_names_of_redis() {
+fn each_write_emits_the_same_events_as_redis() {
     let mut cluster = told("EAn");
     for (line, events) in [
         ("SET {k}s 1", "new {k}s, set {k}s"),
@@ -86,7 +87,7 @@ fn each_write_tells_what_it_has_changed_by_the_names_of_redis() {
 }
 
 #[test]
-fn keys_that_expire_and_writes_that_are_decided_later_are_told_once_too() {
+fn expiries_and_tentative_writes_emit_their_events_once() {
     let mut cluster = told("Kx$");
     assert_eq!(cluster.call(1, "SET soon v PX 100"), Reply::OK);
     assert_eq!(heard(&mut cluster), ["__keyspace@0__:soon set"]);
@@ -98,7 +99,7 @@ fn keys_that_expire_and_writes_that_are_decided_later_are_told_once_too() {
 }
 
 #[test]
-fn nothing_is_told_unless_it_was_asked_for() {
+fn no_event_is_emitted_unless_enabled() {
     let mut cluster = told("AK");
     let change = Change::Setting { name: SETTING.to_owned(), value: String::new() };
     cluster.inputs.push_back((0, Input::Change { change }));

@@ -1,4 +1,5 @@
-//! Large values and tables are cut into pieces to be sent, written and answered.
+//! Large values and tables are split into chunks for transfer and writing, and large reads are
+//! paced.
 
 use crate::cluster::Cluster;
 use proto::limits::SNAPSHOT_CHUNK_BYTES;
@@ -22,7 +23,7 @@ fn a_large_slot_and_large_tables_reach_a_follower_in_pieces() {
     fill(&mut cluster, "large", 100_000);
     let value = "x".repeat(100_000);
     for client in 0..40 {
-        // The answer is the old value, and the dedup table keeps it for the client's number.
+        // The reply is the old value, and the dedup table stores it for the request ID.
         cluster.call(0, &format!("SET k {value}{client}"));
         cluster.call(0, &format!("WITH k linearizable ID client{client}:1 DO SET k {value} GET"));
     }
@@ -73,7 +74,7 @@ fn a_snapshot_that_nothing_waits_for_is_written_four_pieces_a_tick() {
 }
 
 #[test]
-fn large_reads_are_answered_one_a_drain_and_small_ones_between_them() {
+fn large_reads_are_served_one_per_flush() {
     let mut cluster = Cluster::new(1, 1);
     cluster.ready();
     fill(&mut cluster, "large", 20_000);
@@ -86,7 +87,7 @@ fn large_reads_are_answered_one_a_drain_and_small_ones_between_them() {
     while before < large.len() {
         cluster.round();
         let now = answered(&cluster);
-        assert!(now <= before + 1, "{} in one drain", now - before);
+        assert!(now <= before + 1, "{} in one flush", now - before);
         (before, rounds) = (now, rounds + 1);
         assert!(rounds < 1_000, "they are not answered");
     }

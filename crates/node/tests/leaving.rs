@@ -1,4 +1,4 @@
-//! A node that is removed in good order loses nothing that only it holds.
+//! A node that is removed gracefully loses no data that only it holds.
 
 use crate::cluster::{Cluster, text};
 use directory::state::{Change, ChangeOutcome};
@@ -12,7 +12,7 @@ use std::rc::Rc;
 #[test]
 fn a_drained_node_stays_a_member_until_it_has_handed_over_its_writes() {
     let mut cluster = Cluster::new(4, 1).upgraded();
-    let directory = |cluster: &Cluster| cluster.cores[0].as_ref().expect("it runs").directory().clone();
+    let directory = |cluster: &Cluster| cluster.cores[0].as_ref().expect("the node is running").directory().clone();
     let node = NodeId(3);
     cluster.lost = Some(Box::new(|message| {
         matches!(message, Message::ReplicateTentative { .. } | Message::ProposeTentative { .. })
@@ -39,7 +39,7 @@ fn newest_number_without_a_replica(planted: Planted) -> u64 {
     (0..3).for_each(|_| drop(cluster.call(2, &write)));
     cluster.inputs.push_back((0, Input::Change { change: Change::Drain { node: NodeId(3), drains: true } }));
     cluster.until("it has no replica", |cluster| {
-        cluster.cores[2].as_ref().expect("it runs").views().next().is_none()
+        cluster.cores[2].as_ref().expect("the node is running").views().next().is_none()
     });
     cluster.pass(5_000);
     cluster.kill(2);

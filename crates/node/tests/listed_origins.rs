@@ -1,6 +1,6 @@
-//! The origins that a shard lists, and what follows for sessions and for the gc floor.
+//! A shard's list of origins, and its consequences for sessions and the gc floor.
 //!
-//! Some of the stories are told with a planted bug too, and then they must end otherwise.
+//! Some scenarios also run with a planted bug, and must then end differently.
 
 use crate::cluster::{Cluster, text};
 use bytes::Bytes;
@@ -27,15 +27,15 @@ fn led_by_first(planted: Planted) -> Cluster {
 }
 
 fn core(cluster: &Cluster, at: usize) -> &Core {
-    cluster.cores[at].as_ref().expect("it runs")
+    cluster.cores[at].as_ref().expect("the node is running")
 }
 
-/// The third node loses its data folder, and is filled from the others.
+/// The third node loses its data directory and is rebuilt from the others.
 fn rebuild_third(cluster: &mut Cluster) {
     cluster.kill(2);
     cluster.empty_folder(2);
     cluster.start(2);
-    cluster.until("the third is whole", |cluster| core(cluster, 2).rebuilding().next().is_none());
+    cluster.until("the third is rebuilt", |cluster| core(cluster, 2).rebuilding().next().is_none());
 }
 
 /// Messages that bring tentative writes.
@@ -57,13 +57,13 @@ fn key_at(cluster: &Cluster, kind: &str, on: u64, but: u64) -> String {
         let replicas = routing.replicas(routing.shard_of(slot_of(key.as_bytes())).group());
         replicas.contains(&NodeId(on)) && !replicas.contains(&NodeId(but))
     };
-    (0..10_000).map(|number| format!("{kind}{number}")).find(is_there).expect("a shard that lies so")
+    (0..10_000).map(|number| format!("{kind}{number}")).find(is_there).expect("a shard with this placement")
 }
 
 /// Two nodes of five are cut off together. Each has replicas that the other lacks, and no shard has
 /// a majority there.
 #[test]
-fn a_session_with_an_undecided_write_reads_a_shard_that_its_origin_does_not_replicate() {
+fn a_session_with_an_unresolved_write_reads_a_shard_that_its_origin_does_not_replicate() {
     let mut cluster = Cluster::new(5, 16);
     cluster.ready();
     let (here, there) = (key_at(&cluster, "a", 5, 4), key_at(&cluster, "b", 4, 5));
@@ -77,8 +77,8 @@ fn a_session_with_an_undecided_write_reads_a_shard_that_its_origin_does_not_repl
     assert_eq!(cluster.call(4, &read), text("old"), "nothing that the session depends on is missing");
 }
 
-/// The third node gets a new data folder. The second one stores what comes, and hears of no
-/// decision. So it does not list the new origin.
+/// The third node gets a new data directory. The second node stores entries but receives no commit
+/// index, so it does not list the new origin.
 fn rebuild_third_unheard_by_second(cluster: &mut Cluster) {
     let (_, view, _) = core(cluster, 1).views().find(|(group, _, _)| *group == SHARD).expect("it is here");
     cluster.tampers = Some(Box::new(move |to, message| {
@@ -91,8 +91,8 @@ fn rebuild_third_unheard_by_second(cluster: &mut Cluster) {
     rebuild_third(cluster);
 }
 
-/// A replica does not know yet that another one has a new data folder. A session that has written
-/// there reads here.
+/// A session writes at a replica with a new data directory, then reads at a replica that does not
+/// list the new origin yet.
 fn a_reader_before_the_listing(planted: Planted) -> Result<Reply, ErrorKind> {
     let mut cluster = led_by_first(planted);
     assert_eq!(cluster.call(0, "SET key old"), Reply::OK);
@@ -107,7 +107,7 @@ fn a_reader_before_the_listing(planted: Planted) -> Result<Reply, ErrorKind> {
 }
 
 #[test]
-fn a_replica_that_does_not_list_an_origin_yet_does_not_think_that_it_has_all() {
+fn a_replica_that_does_not_list_an_origin_yet_is_behind() {
     assert_eq!(a_reader_before_the_listing(Planted::Nothing), Err(ErrorKind::Behind));
 }
 
@@ -121,11 +121,11 @@ fn wait_does_not_count_a_replica_that_does_not_list_the_origin_yet() {
     assert_eq!(cluster.call(2, "WAIT 1 500"), Reply::Int(0), "no other node has the write");
 }
 
-/// A write that only another node holds is proposed after its origin's folder was lost, and after
-/// the shard has forgotten deletions.
+/// A write that only another node holds is proposed after its origin's data directory was lost, and
+/// after the shard has forgotten deletions.
 fn a_late_write_of_a_lost_folder(planted: Planted) -> Result<Reply, ErrorKind> {
     let mut cluster = led_by_first(planted);
-    // The leader hears nothing of the write.
+    // The leader does not receive the write.
     cluster.tampers = Some(Box::new(|to, message| match message {
         Message::ReplicateTentative { operations, after, covered, .. } if to == 0 => {
             operations.clear();
@@ -143,16 +143,16 @@ fn a_late_write_of_a_lost_folder(planted: Planted) -> Result<Reply, ErrorKind> {
         cluster.pass(300);
     }
     cluster.tampers = None;
-    cluster.until("it is decided", |cluster| core(cluster, 1).held_operations() == 0);
+    cluster.until("it is resolved", |cluster| core(cluster, 1).held_operations() == 0);
     reply(cluster.outcome(0, "GET key"))
 }
 
 #[test]
-fn no_floor_rises_above_the_writes_of_a_lost_folder_that_others_hold() {
+fn the_gc_floor_stays_below_held_writes_of_a_lost_data_dir() {
     assert_eq!(a_late_write_of_a_lost_folder(Planted::Nothing), Ok(text("late")));
 }
 
-/// A node starts on a copy of a data folder that was lost since. Its origin is closed.
+/// A node starts on a clone of a data directory that has since been lost. Its origin is closed.
 fn a_write_on_an_old_copy(planted: Planted) -> Result<Reply, ErrorKind> {
     let mut cluster = led_by_first(planted);
     cluster.pass(500);
@@ -175,14 +175,14 @@ fn a_write_on_an_old_copy(planted: Planted) -> Result<Reply, ErrorKind> {
 }
 
 #[test]
-fn an_origin_that_is_closed_takes_no_write_that_would_vanish() {
+fn a_closed_origin_accepts_no_write_that_would_vanish() {
     assert_eq!(a_write_on_an_old_copy(Planted::Nothing), Ok(text("value")));
 }
 
-/// The replicas of a lost folder come back one by one. What its origin takes in one shard before
-/// the other one lists it cannot be missing there.
+/// The replicas of a lost data directory are rebuilt one by one. A write that its origin accepts in
+/// one shard, before the other shard lists the origin, cannot be missing in that other shard.
 #[test]
-fn what_an_origin_took_before_a_shard_listed_it_keeps_nobody_waiting_there() {
+fn writes_accepted_before_a_shard_listed_their_origin_do_not_block_it() {
     let mut cluster = Cluster::new(3, 2);
     cluster.ready();
     let routing = core(&cluster, 0).routing();
@@ -203,7 +203,7 @@ fn what_an_origin_took_before_a_shard_listed_it_keeps_nobody_waiting_there() {
     assert_eq!(cluster.call(2, &format!("SET@causal {first} value")), Reply::OK);
     let token = cluster.token(2);
     cluster.lost = Some(Box::new(is_tentative));
-    cluster.until("the third is whole", |cluster| core(cluster, 2).rebuilding().next().is_none());
+    cluster.until("the third is rebuilt", |cluster| core(cluster, 2).rebuilding().next().is_none());
     cluster.part(&[2]);
     cluster.pass(1_500);
     let read = format!("WITH {second} causal AFTER {token} DEADLINE 1000 DO GET {second}");

@@ -1,4 +1,4 @@
-//! Groups that have lost a majority of their replicas for good, and go on from what one node has.
+//! Forced recovery: groups that have permanently lost their quorum continue from one node's data.
 
 use crate::cluster::{Cluster, text};
 use directory::state::Change;
@@ -10,14 +10,14 @@ use proto::reply::Reply;
 
 impl Cluster {
     fn core(&self, at: usize) -> &Core {
-        self.cores[at].as_ref().expect("it runs")
+        self.cores[at].as_ref().expect("the node is running")
     }
 
     fn order(&mut self, at: usize, input: Input) {
         self.inputs.push_back((at, input));
     }
 
-    /// Orders that a lost shard goes on from a node. The order goes to another.
+    /// Requests, at node `asked`, that a lost shard is recovered from `node`.
     fn recover(&mut self, asked: usize, group: GroupId, node: usize) {
         assert_eq!(self.core(asked).why_not_recover(group), None);
         let from = self.core(asked).directory().membership.groups[&group].now.clone();
@@ -27,7 +27,7 @@ impl Cluster {
 }
 
 #[test]
-fn the_last_of_three_nodes_goes_on_alone_with_all_that_it_has() {
+fn the_last_of_three_nodes_continues_alone_with_all_its_data() {
     let mut cluster = Cluster::new(3, 4);
     cluster.ready();
     for key in 0..40 {
@@ -37,11 +37,11 @@ fn the_last_of_three_nodes_goes_on_alone_with_all_that_it_has() {
     cluster.pass(200);
     cluster.kill(1);
     cluster.kill(2);
-    cluster.until("node 1 hears nobody", |cluster| cluster.core(0).why_not_recover(GroupId(0)).is_none());
+    cluster.until("node 1 reaches no other node", |cluster| cluster.core(0).why_not_recover(GroupId(0)).is_none());
     cluster.order(0, Input::RecoverDirectory { lost: vec![NodeId(2), NodeId(3)] });
     let leads =
         |cluster: &Cluster, group| cluster.core(0).views().any(|(id, view, _)| id == group && view.serves);
-    cluster.until("it leads the directory", |cluster| leads(cluster, GroupId::DIRECTORY));
+    cluster.until("it leads the metadata group", |cluster| leads(cluster, GroupId::DIRECTORY));
     for group in 1..=4 {
         cluster.recover(0, GroupId(group), 0);
     }
@@ -52,7 +52,7 @@ fn the_last_of_three_nodes_goes_on_alone_with_all_that_it_has() {
     }
     assert_eq!(cluster.call(0, "INCR@causal n"), Reply::Int(1));
     assert_eq!(cluster.call(0, "INCR n"), Reply::Int(2));
-    // It stays so: another start finds the new replicas.
+    // The recovery is durable: a restart finds the new replicas.
     cluster.kill(0);
     cluster.start(0);
     cluster.until("it leads all shards", |cluster| (1..=4).all(|group| leads(cluster, GroupId(group))));
@@ -62,23 +62,23 @@ fn the_last_of_three_nodes_goes_on_alone_with_all_that_it_has() {
     cluster.until("the new replicas are on record", |cluster| {
         placements(cluster).values().all(|placement| placement.refounded().is_none())
     });
-    // The disk of the only copy is lost. That is no reason to begin empty.
+    // The disk of the only replica is lost. The node must not start empty.
     cluster.pass(300);
     cluster.kill(0);
     cluster.empty_folder(0);
     cluster.start(0);
     cluster.pass(3_000);
-    assert_eq!(cluster.core(0).rebuilding().count(), 5, "it waits for copies, though there are none");
+    assert_eq!(cluster.core(0).rebuilding().count(), 5, "it waits for other replicas, although there are none");
 }
 
-/// Another node's stream is ahead of the shard, which has forgotten the last write of it.
+/// Another node's write channel is ahead of the shard, which has lost its last write.
 #[test]
-fn writes_go_on_from_nodes_whose_last_write_was_lost() {
+fn writes_continue_from_nodes_whose_last_write_was_lost() {
     let mut cluster = Cluster::new(5, 1);
     cluster.ready();
     let group = GroupId(1);
     let homes = cluster.core(0).directory().directory_replicas();
-    assert_eq!(homes.len(), 5, "two lost nodes leave the directory its majority");
+    assert_eq!(homes.len(), 5, "two lost nodes leave the metadata group its quorum");
     let of_shard: Vec<usize> = {
         let placement = &cluster.core(0).directory().membership.groups[&group];
         placement.now.voters.iter().map(|voter| voter.node().0 as usize - 1).collect()
@@ -98,7 +98,7 @@ fn writes_go_on_from_nodes_whose_last_write_was_lost() {
     lost.iter().for_each(|at| cluster.kill(*at));
     cluster.part(&[]);
     cluster.until("the shard is lost", |cluster| cluster.core(writer).why_not_recover(group).is_none());
-    cluster.until("the directory is led", |cluster| {
+    cluster.until("the metadata group is led", |cluster| {
         cluster
             .cores
             .iter()
@@ -120,15 +120,15 @@ fn a_shard_of_which_nothing_is_left_begins_empty() {
     let placement = cluster.core(0).directory().membership.groups[&group].clone();
     let homes: Vec<usize> = placement.now.voters.iter().map(|voter| voter.node().0 as usize - 1).collect();
     let others: Vec<usize> = (0..5).filter(|at| !homes.contains(at)).collect();
-    // One of three comes back for the directory's majority, with an empty disk.
+    // One of three returns for the metadata group's quorum, with an empty disk.
     homes.iter().for_each(|at| cluster.kill(*at));
     cluster.empty_folder(homes[0]);
-    cluster.until("the directory is lost", |cluster| {
+    cluster.until("the metadata group is lost", |cluster| {
         cluster.core(others[0]).why_not_recover(GroupId::DIRECTORY).is_none()
     });
     let lost = homes.iter().map(|at| NodeId(*at as u64 + 1)).collect();
     cluster.order(others[0], Input::RecoverDirectory { lost });
-    cluster.until("the directory is led", |cluster| {
+    cluster.until("the metadata group is led", |cluster| {
         cluster.core(others[0]).views().any(|(id, view, _)| id == GroupId::DIRECTORY && view.serves)
     });
     cluster.recover(others[0], group, others[1]);
@@ -145,13 +145,13 @@ fn read_after_forced_recovery(planted: Planted) -> Reply {
     cluster.pass(200);
     cluster.kill(1);
     cluster.kill(2);
-    cluster.until("the directory is lost", |cluster| {
+    cluster.until("the metadata group is lost", |cluster| {
         cluster.core(0).why_not_recover(GroupId::DIRECTORY).is_none()
     });
     cluster.order(0, Input::RecoverDirectory { lost: vec![NodeId(2), NodeId(3)] });
     let leads =
         |cluster: &Cluster, group| cluster.core(0).views().any(|(id, view, _)| id == group && view.serves);
-    cluster.until("node 1 leads the directory", |cluster| leads(cluster, GroupId::DIRECTORY));
+    cluster.until("node 1 leads the metadata group", |cluster| leads(cluster, GroupId::DIRECTORY));
     cluster.recover(0, GroupId(1), 0);
     cluster.until("node 1 leads the shard", |cluster| leads(cluster, GroupId(1)));
     cluster.call(0, "GET k")

@@ -1,4 +1,4 @@
-//! The tests of this folder, as one program: it is built in a fraction of the time of many.
+//! All integration tests of this crate in one binary, which builds much faster than one per file.
 
 mod cluster;
 

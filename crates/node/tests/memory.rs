@@ -1,4 +1,4 @@
-//! The memory limit holds for all commands, because the leader weighs what they add before it
+//! The memory limit holds for all commands, because the leader estimates their growth before it
 //! proposes them.
 
 use crate::cluster::Cluster;
@@ -11,8 +11,8 @@ const LIMIT: u64 = 8 * 1024 * KIB;
 /// The limit, the margin of a sixteenth, and as much for each of the two other leaders.
 const MOST: u64 = LIMIT + 3 * LIMIT / 16;
 
-/// Sends all lines at once, and checks in every round how much each node holds. Returns how many
-/// were carried out, and how many were refused for want of memory.
+/// Sends all lines at once, and checks each node's memory use in every round. Returns how many were
+/// applied and how many were rejected as out of memory.
 fn pipeline(cluster: &mut Cluster, lines: impl Iterator<Item = String>) -> (usize, usize) {
     let requests: Vec<u64> = lines.map(|line| cluster.send(0, &line)).collect();
     cluster.until("every command is answered", |cluster| {
@@ -23,7 +23,7 @@ fn pipeline(cluster: &mut Cluster, lines: impl Iterator<Item = String>) -> (usiz
     });
     let (mut done, mut refused) = (0, 0);
     for request in requests {
-        match cluster.answers.remove(&(0, request)).expect("just seen") {
+        match cluster.answers.remove(&(0, request)).expect("checked above") {
             Outcome::Done { .. } => done += 1,
             Outcome::Failed(failure) if failure.kind == ErrorKind::OutOfMemory => refused += 1,
             Outcome::Failed(failure) => panic!("{failure:?}"),
@@ -80,6 +80,6 @@ fn replicas_keep_entries_only_while_another_lacks_them() {
     cluster.pass(1_000);
     assert!(kept(&cluster).iter().all(|bytes| *bytes > 50_000), "either may have to send it");
     cluster.start(2);
-    cluster.until("nobody keeps it", |cluster| kept(cluster) == [0, 0, 0]);
-    assert_eq!(cluster.cores[2].as_ref().expect("it runs").snapshot_bytes_received(), 0);
+    cluster.until("no replica keeps it", |cluster| kept(cluster) == [0, 0, 0]);
+    assert_eq!(cluster.cores[2].as_ref().expect("the node is running").snapshot_bytes_received(), 0);
 }

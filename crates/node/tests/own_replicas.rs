@@ -1,5 +1,5 @@
-//! Which replicas a node has is what its own log says, whatever the founding set says. The number
-//! of a replica distinguishes it from those that the node had before.
+//! A node's own log determines which replicas it has, regardless of the bootstrap set. A replica's
+//! number distinguishes it from the node's earlier replicas.
 
 use crate::cluster::{Cluster, text};
 use bytes::Bytes;
@@ -33,21 +33,21 @@ fn third_log(cluster: &mut Cluster) -> (Log, Recovered) {
 fn write(cluster: &mut Cluster, log: &mut Log, records: Vec<Record>) {
     records.into_iter().for_each(|record| log.push(record));
     let (batch, ops) = log.seal().expect("records");
-    storage::disk::run(&mut cluster.folders[2], &ops).expect("a folder in memory");
+    storage::disk::run(&mut cluster.folders[2], &ops).expect("in-memory operations cannot fail");
     log.completed(batch);
 }
 
 fn third_has(cluster: &Cluster) -> Vec<GroupId> {
-    cluster.cores[2].as_ref().expect("it runs").views().map(|(group, _, _)| group).collect()
+    cluster.cores[2].as_ref().expect("the node is running").views().map(|(group, _, _)| group).collect()
 }
 
 fn held_by_third(cluster: &Cluster) -> Option<Reply> {
     let read = Read::String(StringRead::Get { key: Bytes::from_static(b"key") });
-    cluster.cores[2].as_ref().expect("it runs").look(&read)
+    cluster.cores[2].as_ref().expect("the node is running").look(&read)
 }
 
 #[test]
-fn the_folder_of_an_earlier_version_opens_whole_and_gets_its_records() {
+fn the_data_dir_of_an_earlier_version_opens_and_gets_replica_records() {
     let mut cluster = Cluster::new(3, 1);
     cluster.ready();
     assert_eq!(cluster.call(0, "SET key value"), Reply::OK);
@@ -83,7 +83,7 @@ fn the_folder_of_an_earlier_version_opens_whole_and_gets_its_records() {
 }
 
 #[test]
-fn a_replica_that_is_gone_does_not_come_back_although_the_founding_set_names_it() {
+fn a_removed_replica_does_not_return_although_the_bootstrap_set_names_it() {
     let mut cluster = Cluster::new(3, 1);
     cluster.ready();
     assert_eq!(cluster.call(0, "SET key value"), Reply::OK);
@@ -100,11 +100,11 @@ fn a_replica_that_is_gone_does_not_come_back_although_the_founding_set_names_it(
     }
 }
 
-/// The same with a bug: an old copy of the directory names the replica. The log refuses it.
+/// The same with a bug: stale cluster metadata names the replica. The log rejects it.
 #[cfg(feature = "planted")]
 #[test]
 #[should_panic(expected = "replica 3 is born after")]
-fn a_replica_that_an_old_copy_makes_again_is_caught() {
+fn a_replica_recreated_from_stale_metadata_is_caught() {
     let mut cluster = Cluster::with_bug(3, 1, node::planted::Planted::LateCopyMakesReplica);
     cluster.ready();
     cluster.kill(2);
@@ -115,7 +115,7 @@ fn a_replica_that_an_old_copy_makes_again_is_caught() {
 }
 
 #[test]
-fn a_later_replica_without_a_state_does_not_begin_with_that_of_the_founding() {
+fn a_later_replica_without_a_state_does_not_start_from_the_bootstrap_state() {
     let mut cluster = Cluster::new(3, 1);
     cluster.ready();
     cluster.kill(2);
@@ -130,18 +130,18 @@ fn a_later_replica_without_a_state_does_not_begin_with_that_of_the_founding() {
         cores: 1,
         founding: Bytes::new(),
     };
-    let member = cluster.cores[0].as_ref().expect("it runs").directory().members[&THIRD].clone();
+    let member = cluster.cores[0].as_ref().expect("the node is running").directory().members[&THIRD].clone();
     let config = Config::new(identity, cluster.set.clone(), member, 42);
     let started = Core::start(config, &mut cluster.folders[2], cluster.now);
     assert!(matches!(started, Err(StartError::Inconsistent(_))), "it would vote without a memory");
 }
 
 #[test]
-fn a_message_for_an_earlier_replica_is_not_taken_in_by_the_present_one() {
+fn a_message_for_an_earlier_replica_is_ignored_by_the_current_one() {
     let mut cluster = Cluster::new(3, 1);
     cluster.ready();
     cluster.until("the first leads", |cluster| {
-        let first = cluster.cores[0].as_ref().expect("it runs");
+        let first = cluster.cores[0].as_ref().expect("the node is running");
         first.views().any(|(group, view, _)| group == SHARD && view.leads)
     });
     cluster.tampers = Some(Box::new(|to, message| {

@@ -1,16 +1,15 @@
-//! Many commands of one connection under way at once: their order, their cost, and how long they
-//! may take.
+//! Pipelined commands: their order, their cost and their deadlines.
 
 use crate::cluster::{Cluster, text};
 use node::core::Core;
 use proto::outcome::Outcome;
 use proto::reply::Reply;
 
-/// Sends all lines at once. Returns the number of rounds until all are answered, and the answers.
+/// Sends all lines at once. Returns the number of rounds until all complete, and the replies.
 fn pipeline(cluster: &mut Cluster, at: usize, lines: &[String]) -> (usize, Vec<Reply>) {
     let requests: Vec<u64> = lines.iter().map(|line| cluster.send(at, line)).collect();
     let mut rounds = 0;
-    cluster.until("all are answered", |cluster| {
+    cluster.until("all requests complete", |cluster| {
         rounds += 1;
         requests.iter().all(|request| cluster.answers.contains_key(&(at, *request)))
     });
@@ -31,7 +30,7 @@ fn leader(cluster: &Cluster) -> Option<usize> {
 }
 
 #[test]
-fn a_read_between_two_writes_stands_there_and_costs_no_decision_of_its_own() {
+fn a_read_between_two_writes_keeps_its_order_without_an_extra_consensus_round() {
     let mut cluster = Cluster::new(3, 1);
     cluster.ready();
     for at in 0..3 {
@@ -74,7 +73,7 @@ fn reads_and_writes_keep_their_places_when_their_leader_dies() {
     cluster.ready();
     let mut counted = 0;
     for time in 0..6 {
-        let dies = leader(&cluster).expect("somebody leads");
+        let dies = leader(&cluster).expect("there is a leader");
         let at = (dies + 1 + time % 2) % 3;
         let mut requests = Vec::new();
         for n in 0..60 {
@@ -87,7 +86,7 @@ fn reads_and_writes_keep_their_places_when_their_leader_dies() {
             cluster.round();
         }
         cluster.kill(dies);
-        cluster.until("all are answered", |cluster| {
+        cluster.until("all requests complete", |cluster| {
             requests.iter().all(|(_, last)| cluster.answers.contains_key(&(at, *last)))
         });
         for (write, read) in requests {

@@ -1,8 +1,8 @@
-//! The promise of a replica to a leader that it has answered: for one election timeout it helps no
-//! other replica to be elected, because a lease may rest on that (`docs/internals/consensus.md`, rule 8).
+//! A replica's promise to a leader that it has acknowledged: for one election timeout it votes for
+//! no other candidate, because a lease may depend on that (`docs/internals/consensus.md`, rule 8).
 //!
-//! One replica runs alone. The messages that endanger the promise are late ones of an earlier
-//! election, and no cluster sends those on demand.
+//! One replica runs alone. Only delayed messages of an earlier election endanger the promise, and a
+//! cluster cannot produce those on demand.
 
 use bytes::Bytes;
 use node::consensus::{Birth, Pace, Replica, founding_point};
@@ -76,7 +76,7 @@ fn votes_for(replica: &mut Replica, kind: ConsensusKind, term: u64) -> bool {
 }
 
 #[test]
-fn who_has_heard_a_leader_helps_nobody_else_for_one_election_timeout() {
+fn a_follower_votes_for_no_other_candidate_for_one_election_timeout() {
     let mut replica = follower();
     for _ in 1..TIMEOUT {
         replica.tick();
@@ -88,7 +88,7 @@ fn who_has_heard_a_leader_helps_nobody_else_for_one_election_timeout() {
 }
 
 #[test]
-fn a_late_answer_of_a_higher_term_does_not_free_a_replica_from_its_promise() {
+fn a_late_response_of_a_higher_term_does_not_end_the_promise() {
     for kind in [
         ConsensusKind::AppendResponse,
         ConsensusKind::HeartbeatResponse,
@@ -111,7 +111,7 @@ fn a_late_answer_of_a_higher_term_does_not_free_a_replica_from_its_promise() {
 }
 
 #[test]
-fn who_is_told_to_stand_for_election_has_no_promise_left() {
+fn a_leadership_transfer_ends_the_promise() {
     let mut replica = follower();
     replica.tick();
     hears(&mut replica, LEADER, message(ConsensusKind::TimeoutNow, 2));

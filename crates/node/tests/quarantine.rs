@@ -79,10 +79,10 @@ fn asks_for_rebuild(message: &Message) -> bool {
 }
 
 #[test]
-fn a_replica_that_differs_from_the_majority_is_named_forgotten_and_filled_from_it() {
+fn a_replica_that_differs_from_the_majority_is_quarantined_and_rebuilt() {
     let mut cluster = led_by_first();
     break_third(&mut cluster);
-    cluster.until("it is whole again", |cluster| {
+    cluster.until("it is rebuilt", |cluster| {
         held(cluster).iter().all(|held| *held == Some(text("honest-value")))
     });
     cluster.until("all are equal", |cluster| {
@@ -139,7 +139,7 @@ fn a_weak_write_that_waits_at_a_replica_goes_to_another_when_that_one_is_quarant
 }
 
 #[test]
-fn a_leader_that_differs_from_the_majority_is_forgotten_too() {
+fn a_leader_that_differs_from_the_majority_is_rebuilt_too() {
     let mut cluster = led_by_first();
     cluster.tampers = Some(break_at(&[1, 2]));
     assert_eq!(cluster.call(0, "SET key honest-value"), Reply::OK);
@@ -156,7 +156,7 @@ fn a_leader_that_differs_from_the_majority_is_forgotten_too() {
 }
 
 #[test]
-fn replicas_are_compared_at_the_same_places_under_load_and_nothing_is_named_while_they_are_equal() {
+fn equal_replicas_are_not_quarantined_under_load() {
     let mut cluster = led_by_first();
     for n in 0..2_500 {
         cluster.send((n % 3) as usize, &format!("SET key{} v{n}", n % 50));
@@ -174,8 +174,8 @@ fn replicas_are_compared_at_the_same_places_under_load_and_nothing_is_named_whil
     assert!(!rebuilding);
 }
 
-/// A node has taken a write that reaches nobody, and then its replica is quarantined. A session
-/// that depends on the write reads elsewhere.
+/// A node accepts a write that reaches no other node, and then its replica is quarantined. A
+/// session that depends on the write reads elsewhere.
 fn a_reader_of_a_quarantined_origin(planted: Planted) -> Outcome {
     let mut cluster = led_by_first_with(planted);
     cluster.lost = Some(Box::new(|message| {
@@ -185,21 +185,21 @@ fn a_reader_of_a_quarantined_origin(planted: Planted) -> Outcome {
     let token = cluster.token(2);
     break_third(&mut cluster);
     cluster.until("the replica is quarantined", third_is_rebuilding);
-    cluster.until("it is whole again", |cluster| !third_is_rebuilding(cluster));
+    cluster.until("it is rebuilt", |cluster| !third_is_rebuilding(cluster));
     cluster.part(&[2]);
     cluster.pass(1_500);
     cluster.outcome(1, &format!("WITH other causal AFTER {token} DEADLINE 500 DO GET other"))
 }
 
 #[test]
-fn a_quarantined_replica_does_not_say_that_what_it_took_is_decided() {
+fn a_quarantined_replica_does_not_report_its_writes_as_resolved() {
     let outcome = a_reader_of_a_quarantined_origin(Planted::Nothing);
     assert!(matches!(&outcome, Outcome::Failed(why) if why.kind == ErrorKind::Behind), "{outcome:?}");
 }
 
 #[cfg(feature = "planted")]
 #[test]
-fn a_quarantined_replica_that_says_so_is_noticed() {
+fn a_quarantined_replica_that_reports_its_writes_as_resolved_is_caught() {
     let outcome = a_reader_of_a_quarantined_origin(Planted::BaseIsNewest);
     assert!(matches!(outcome, Outcome::Done { reply: Reply::Nil, .. }), "{outcome:?}");
 }

@@ -13,7 +13,7 @@ fn write_in_turns(cluster: &mut Cluster) {
 }
 
 #[test]
-fn a_new_leader_resolves_at_once_what_origins_have_written_in_turns() {
+fn a_new_leader_promptly_resolves_interleaved_writes_of_several_origins() {
     let mut cluster = Cluster::new(3, 1).upgraded();
     cluster.lost = Some(Box::new(|message| matches!(message, Message::Consensus { .. })));
     cluster.pass(1_000);

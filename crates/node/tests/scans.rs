@@ -29,7 +29,7 @@ fn with_keys(count: usize) -> Cluster {
 }
 
 #[test]
-fn one_call_looks_at_as_many_keys_as_it_is_asked_for_wherever_they_are() {
+fn one_call_examines_count_keys_across_shards() {
     let mut cluster = with_keys(30);
     for node in 0..3 {
         let (next, keys) = page(&cluster.call(node, "SCAN 0 COUNT 1000"));
@@ -58,16 +58,16 @@ fn one_call_looks_at_as_many_keys_as_it_is_asked_for_wherever_they_are() {
 }
 
 #[test]
-fn a_scan_sees_what_its_connection_asked_for_before_it_and_nothing_behind_it() {
+fn a_scan_sees_earlier_pipelined_writes_and_no_later_ones() {
     let mut cluster = with_keys(3);
-    // The writes before it are not answered when it begins.
+    // The earlier writes are still in flight when it starts.
     for number in 0..40 {
         cluster.send(0, &format!("SET earlier:{number} v"));
     }
     let scan = cluster.send(0, "SCAN 0 COUNT 1000");
     let last = (0..40).map(|number| cluster.send(0, &format!("SET later:{number} v"))).last();
     let last = last.expect("some writes");
-    cluster.until("all are answered", |cluster| cluster.answers.contains_key(&(0, last)));
+    cluster.until("all requests complete", |cluster| cluster.answers.contains_key(&(0, last)));
     let Some(Outcome::Done { reply, .. }) = cluster.answers.get(&(0, scan)) else { panic!("no answer") };
     let (next, keys) = page(reply);
     assert_eq!((next.as_str(), keys.len()), ("0", 43), "{keys:?}");

@@ -50,7 +50,7 @@ fn many_clients_at_all_nodes_lose_no_update() {
 }
 
 #[test]
-fn what_breaks_a_limit_or_looks_at_all_keys_is_refused_and_writes_nothing() {
+fn a_script_that_exceeds_a_limit_or_reads_all_keys_is_rejected_and_writes_nothing() {
     let mut cluster = Cluster::new(3, 4).upgraded();
     let many: Vec<String> = (0..MAX_COPIED_KEYS).map(|number| format!("SET k{number} v")).collect();
     for (source, why) in [
@@ -91,7 +91,7 @@ fn a_transaction_may_have_such_scripts_and_commands_and_watch_keys() {
     let mut cluster = Cluster::new(3, 4).upgraded();
     let watch = Watch { key: "d".into(), version: None, as_of: Timestamp::ZERO };
     let mut body = transaction(vec![watch], &["SET a 1", "RENAME a b"]);
-    let Command::Transaction { commands, .. } = &mut body.command else { panic!("it is one") };
+    let Command::Transaction { commands, .. } = &mut body.command else { panic!("it has the expected type") };
     commands.push(script("c", "GET b;INCRBY c ?"));
     for expected in [Reply::Array(vec![Reply::OK, Reply::OK, Reply::Int(2)]), Reply::NilArray] {
         let request = cluster.send_request(0, body.clone());

@@ -1,10 +1,10 @@
-//! Scenarios of a shard's state machine: Redis commands at commit timestamps that a script chooses,
-//! with their replies and versions recorded.
+//! Scenarios for a shard's state machine: Redis commands at scripted commit timestamps, with their
+//! replies and versions recorded.
 //!
 //! A script is a `goldenscript` file. `at 5000` sets the clock to this many milliseconds. Each
-//! command then passes the real parser, and is applied or read one tick later. `empty` applies an
-//! empty entry. `due` answers whether a read of the key would need one.
-//! `UPDATE_GOLDENFILES=1 cargo test -p node` writes the expected output again: read the difference.
+//! command then passes through the real parser, and is applied or read one tick later. `empty`
+//! applies an empty entry. `due` shows whether a read of the key would need one.
+//! `UPDATE_GOLDENFILES=1 cargo test -p node` rewrites the expected output; review the diff.
 
 use bytes::Bytes;
 use goldenscript::{Command, Context};
@@ -158,26 +158,26 @@ macro_rules! scenarios {
 }
 
 scenarios! {
-    a_command_on_another_type_is_refused_and_changes_nothing
+    a_command_on_another_type_is_rejected_and_changes_nothing
     a_conditional_set_that_does_not_hold_changes_nothing
     a_key_is_gone_at_its_expiry_and_counts_as_deleted_then
     a_renamed_key_takes_its_expiry_along
     an_emptied_collection_deletes_its_key
     an_expiry_in_the_past_deletes_the_key
     appending_and_overwriting_parts_is_bounded
-    counters_keep_the_expiry_and_refuse_what_is_no_number
+    counters_keep_the_expiry_and_reject_non_numbers
     delifeq_deletes_only_the_value_that_it_names
     expire_obeys_its_conditions
-    getex_and_getdel_answer_the_old_value
+    getex_and_getdel_return_the_old_value
     hash_fields_hold_values_and_numbers
-    keys_of_every_type_are_copied_renamed_and_told_apart
-    lists_are_pushed_cut_and_searched_from_both_ends
-    object_tells_encodings_as_redis_would
+    keys_of_every_type_are_copied_renamed_and_distinguished
+    lists_are_pushed_trimmed_and_searched_from_both_ends
+    object_reports_encodings_as_redis_would
     scan_keys_and_randomkey_see_the_whole_key_space
-    sets_change_only_by_what_is_new_or_gone
+    sets_change_only_when_members_are_added_or_removed
     sorted_sets_are_read_by_rank_score_and_name
     versions_move_with_values_and_expiries
-    what_several_sets_make_is_answered_or_stored
-    what_several_sorted_sets_make_is_answered_or_stored
+    set_combinations_are_returned_or_stored
+    sorted_set_combinations_are_returned_or_stored
     zadd_obeys_its_conditions
 }

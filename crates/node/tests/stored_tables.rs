@@ -1,10 +1,10 @@
-//! A shard's tables as snapshots hold them: the dedup table, what late writes are resolved by, the
-//! rebuilt replicas, and the listed origins. The recorded bytes never change, because stored data
-//! must keep its meaning for ever.
+//! The snapshot encoding of a shard's tables: the dedup table, the arbitration state, the rebuilt
+//! replicas and the listed origins. The recorded bytes never change, because stored data must stay
+//! readable.
 //!
-//! The first form ends before the list of origins.
+//! The first format ends before the list of origins.
 //!
-//! The shard's life is short, and leaves something in every table. Timestamps are small numbers.
+//! The shard's history is short and leaves something in every table. Timestamps are small numbers.
 
 use bytes::Bytes;
 use node::state_machine::arbitration::Verdict;
@@ -73,7 +73,7 @@ impl Life {
             dep_hlc: Timestamp::ZERO,
             dots: [Dot { number: 3, ..self::dot(8, 3) }].into_iter().collect(),
             client: None,
-            write: write(text).into_tentative(0).expect("it means something below sequential").remove(0),
+            write: write(text).into_tentative(0).expect("the command supports weak levels").remove(0),
         };
         match self.enter(&LogEntry::Tentative { proposed: Timestamp::ZERO, operation }) {
             Applied::Tentative { verdict, .. } => verdict,
@@ -86,7 +86,7 @@ fn new_shard() -> StateMachine {
     StateMachine::shard(Slot(0), SLOT_COUNT).with_founders([1, 2, 3].map(NodeId).to_vec())
 }
 
-/// The life whose tables were recorded first.
+/// The history whose tables were recorded in the first format.
 fn earlier_life() -> Life {
     let mut life = Life(new_shard(), 0);
     for text in [
@@ -142,7 +142,7 @@ fn life() -> Life {
 
 fn hex(bytes: &[u8]) -> String {
     bytes.chunks(64).fold(String::new(), |mut text, row| {
-        row.iter().for_each(|byte| write!(text, "{byte:02x}").expect("it is memory"));
+        row.iter().for_each(|byte| write!(text, "{byte:02x}").expect("in-memory operations cannot fail"));
         text.push('\n');
         text
     })
@@ -161,30 +161,30 @@ fn tables_without_a_list_of_origins_get_the_one_that_their_log_makes() {
     let before = earlier_life();
     let frozen = before.0.freeze();
     let earlier = unhex(RECORDED_1);
-    assert!(frozen.tables.starts_with(&earlier), "what was there is written as ever");
+    assert!(frozen.tables.starts_with(&earlier), "the first format is an unchanged prefix");
     let mut after = new_shard();
-    assert!(after.restore(frozen.slots.into_iter().collect(), &earlier), "it makes sense");
+    assert!(after.restore(frozen.slots.into_iter().collect(), &earlier), "the tables decode");
     assert_eq!(after.digest(), before.0.digest());
     assert_eq!(after.freeze().tables, frozen.tables);
-    let listed = after.as_shard().expect("it is one").origins.iter().collect::<Vec<_>>();
+    let listed = after.as_shard().expect("it has the expected type").origins.iter().collect::<Vec<_>>();
     let second = |folder| Origin::of_folder(NodeId(2), folder);
     assert_eq!(listed, [Origin::first_of(NodeId(1)), second(1), second(2)], "that of node 3 is closed");
 }
 
 #[test]
-fn the_tables_of_a_snapshot_are_read_and_written_as_ever() {
+fn the_encoding_of_snapshot_tables_is_unchanged() {
     let before = life();
     let frozen = before.0.freeze();
     let written = hex(&frozen.tables);
-    assert!(written == RECORDED_2, "a shard's tables are written otherwise than recorded:\n{written}");
+    assert!(written == RECORDED_2, "a shard's tables differ from the recorded encoding:\n{written}");
 
     let mut after = Life(new_shard(), before.1);
-    assert!(after.0.restore(frozen.slots.into_iter().collect(), &unhex(RECORDED_2)), "it makes sense");
+    assert!(after.0.restore(frozen.slots.into_iter().collect(), &unhex(RECORDED_2)), "the tables decode");
     assert_eq!(after.0.digest(), before.0.digest());
     assert_eq!(after.0.freeze().tables, frozen.tables);
 
-    // The tables do their work: a repeated number has its first answer, and a late write that was
-    // resolved is not resolved again.
+    // The restored tables work: a repeated request ID returns its first reply, and a resolved late
+    // write is not resolved again.
     let repeated = after.strong(client(3), Deed::Apply(write("INCRBY n 40")));
     assert!(matches!(repeated, Outcome::Done { reply: Reply::Int(40), .. }), "{repeated:?}");
     assert_eq!(after.weak(dot(2, 4), 93, "SREM u p"), Verdict::Repeated);

@@ -1,7 +1,6 @@
-//! Three cores in one thread, with a perfect network and disks that lose nothing: the shortest test
-//! that the parts fit together.
+//! Smoke tests on three cores in one thread, with a reliable network and disks.
 //!
-//! The simulator (`crates/sim`) has the hostile version. Here a failure is easy to read.
+//! The simulator (`crates/sim`) adds random faults. Here a failure is easy to read.
 
 use crate::cluster::{Cluster, text};
 use proto::error::ErrorKind;
@@ -11,7 +10,7 @@ use proto::outcome::Outcome;
 use proto::reply::Reply;
 
 #[test]
-fn what_is_written_through_one_node_is_read_through_another() {
+fn a_write_through_one_node_is_read_through_another() {
     let mut cluster = Cluster::new(3, 8);
     cluster.ready();
     for key in 0..50 {
@@ -30,7 +29,7 @@ fn what_is_written_through_one_node_is_read_through_another() {
     assert_eq!(cluster.call(1, "DBSIZE"), Reply::Int(0));
 }
 
-/// A leader sends its new commit index at the end of its next idle drain. With the next tick that
+/// A leader sends its new commit index at the end of its next idle flush. With the next tick that
 /// would be up to 25 rounds later, and with the next heartbeat up to 50.
 #[test]
 fn followers_apply_a_write_before_the_next_tick() {
@@ -112,7 +111,7 @@ fn pipelined_commands_of_one_connection_keep_their_order() {
         requests
             .push((cluster.send(1, &format!("APPEND k {n}")), Reply::Int(2 * n.to_string().len() as i64)));
     }
-    cluster.until("all are answered", |cluster| {
+    cluster.until("all requests complete", |cluster| {
         requests.iter().all(|(id, _)| cluster.answers.contains_key(&(1, *id)))
     });
     for (id, expected) in requests {
@@ -182,7 +181,7 @@ fn a_resumed_session_is_as_new_as_the_one_that_it_came_from() {
 }
 
 #[test]
-fn a_node_that_is_cut_off_answers_old_sessions_and_says_behind_to_newer_ones() {
+fn a_partitioned_node_serves_old_sessions_and_returns_behind_to_newer_ones() {
     let mut cluster = Cluster::new(3, 1);
     cluster.ready();
     cluster.call(0, "SET k old");

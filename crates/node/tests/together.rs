@@ -1,4 +1,4 @@
-//! What takes effect together: transactions, watched keys, and scripts, in a small cluster.
+//! Single-shard transactions, watched keys and scripts in a small cluster.
 
 use crate::cluster::lines::words;
 use crate::cluster::{Cluster, text};
@@ -62,7 +62,7 @@ fn eval(source: &str, database: Database) -> Command {
 }
 
 #[test]
-fn a_transaction_has_all_answers_and_an_error_stops_nothing() {
+fn a_transaction_returns_all_replies_and_continues_after_an_error() {
     let mut cluster = started(3, 4);
     let lines = ["SET {a}s v", "INCR {a}s", "INCR {a}n", "MGET {a}s {a}n", "EXISTS {a}n {a}x"];
     let Reply::Array(replies) = reply(exec(&mut cluster, 1, vec![], &lines)) else { panic!("an array") };
@@ -72,7 +72,7 @@ fn a_transaction_has_all_answers_and_an_error_stops_nothing() {
 }
 
 #[test]
-fn a_watched_key_that_was_changed_lets_nothing_happen() {
+fn a_changed_watched_key_aborts_the_transaction() {
     let mut cluster = started(3, 4);
     cluster.call(0, "SET {a}k 1");
     for (before, is_done) in [

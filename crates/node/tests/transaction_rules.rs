@@ -1,8 +1,8 @@
-//! One story for each rule of transactions, scripts and waiting clients. Each ends well, and with
-//! the feature `planted` it must end badly with the bug that breaks the rule.
+//! One story for each rule of transactions, scripts and blocking commands. Each must pass, and with
+//! the feature `planted` it must fail with the bug that breaks the rule.
 //!
 //! Three nodes lead the shards of `b`, `c` and `a`. The client is at the leader of `c`. So `b`
-//! prepares, `a` decides, and every step is a message that can get lost.
+//! prepares, `a` decides, and every step is a message that can be lost.
 
 use crate::cluster::lines::{script, transaction, words};
 use crate::cluster::{Cluster, text};
@@ -46,7 +46,7 @@ fn story(bug: Planted, ends_well: impl Fn(&mut Cluster) -> bool) {
 fn each_leads_its_shard(planted: Planted) -> Cluster {
     let mut cluster = Cluster::with_bug(3, 3, planted).upgraded();
     cluster.until("each leads its shard", |cluster| {
-        let routing = cluster.cores[CLIENT].as_ref().expect("it runs").routing();
+        let routing = cluster.cores[CLIENT].as_ref().expect("the node is running").routing();
         (0..3).all(|node| routing.group_leader(group(node)).is_some_and(|(_, id)| id.0 == node as u64 + 1))
     });
     cluster
@@ -60,7 +60,7 @@ fn is_commit(message: &Message) -> bool {
     matches!(message, Message::ForwardWrite { forward, .. } if matches!(forward.deed, Deed::Commit(_)))
 }
 
-/// What keeps a node from learning the entries, and the clock, of another one.
+/// Whether a message tells node `at` the entries or the clock of node `of`.
 fn is_news(message: &Message, of: usize, at: usize) -> bool {
     match message {
         Message::Consensus { group: id, to, .. } => *id == group(of) && to.node().0 == at as u64 + 1,
@@ -99,7 +99,7 @@ fn nothing_is_committed_unless_all_have_prepared() {
 }
 
 #[test]
-fn a_commit_is_refused_after_a_participant_was_told_that_there_is_none() {
+fn a_commit_is_rejected_after_a_participant_received_an_abort() {
     story(Planted::RefusalNotWritten, |cluster| {
         send_losing(cluster, transaction(vec![], &BOTH), is_commit, 500);
         is_whole(cluster)
@@ -115,7 +115,7 @@ fn a_commit_is_remembered_until_all_have_it() {
 }
 
 #[test]
-fn a_commit_without_an_answer_is_unknown() {
+fn a_commit_without_a_reply_is_unknown() {
     story(Planted::AbsenceToldAsRefusal, |cluster| {
         let has_left = Rc::new(Cell::new(false));
         let seen = has_left.clone();
@@ -176,7 +176,7 @@ fn linearizable_reads_wait_for_it_too() {
 }
 
 #[test]
-fn two_transactions_that_hold_each_others_shards_soon_go_on() {
+fn two_deadlocked_transactions_soon_proceed() {
     story(Planted::WaitsInAnyOrder, |cluster| {
         let body = transaction(vec![], &["INCR b", "INCR c", "INCR a"]);
         let sent = [B, CLIENT].map(|at| (at, cluster.send_request(at, body.clone())));
@@ -224,7 +224,7 @@ fn a_counter_that_expires_between_the_phases_does_not_stay_for_ever() {
 }
 
 #[test]
-fn what_a_script_makes_of_a_key_waits_for_the_causes_of_that_key() {
+fn a_value_derived_by_a_script_waits_for_the_dependencies_of_its_source() {
     story(Planted::DotsStayInTheirShard, |cluster| {
         cluster.lost = Some(Box::new(
             |message| matches!(message, Message::Consensus { group: id, .. } if *id == group(A)),
@@ -241,7 +241,7 @@ fn what_a_script_makes_of_a_key_waits_for_the_causes_of_that_key() {
 }
 
 #[test]
-fn the_shards_compare_what_a_script_has_read() {
+fn the_shards_validate_the_read_set_of_a_script() {
     story(Planted::WatchedByTheFront, |cluster| {
         let body = Request::new(script("a b", "GET a;SET a ?;INCR b"));
         (0..3).for_each(|at| _ = cluster.send_request(at, body.clone()));
@@ -268,7 +268,7 @@ fn left_after(cluster: &mut Cluster, happens: impl Fn(&mut Cluster)) -> Reply {
 }
 
 #[test]
-fn a_new_leader_learns_who_waits() {
+fn blocked_clients_register_with_a_new_leader() {
     story(Planted::LinesDieWithLeader, |cluster| {
         Reply::Int(0)
             == left_after(cluster, |cluster| {
@@ -306,7 +306,7 @@ fn id() -> TransactionId {
 }
 
 fn part() -> Transaction {
-    let steps = parse(&words("INCR a")).expect("it is one").into_step().into_iter().collect();
+    let steps = parse(&words("INCR a")).expect("it has the expected type").into_step().into_iter().collect();
     Transaction { steps, ..Transaction::default() }
 }
 
@@ -335,13 +335,13 @@ fn after(planted: Planted, entries: &[LogEntry]) -> StateMachine {
     for entry in entries {
         let frozen = machine.freeze();
         assert!(machine.restore(frozen.slots.into_iter().collect(), &frozen.tables));
-        machine.apply(&postcard::to_stdvec(entry).expect("it is memory"));
+        machine.apply(&postcard::to_stdvec(entry).expect("in-memory operations cannot fail"));
     }
     machine
 }
 
 #[test]
-fn a_commit_is_too_late_when_its_refusal_is_forgotten() {
+fn a_commit_is_too_late_once_its_abort_record_is_dropped() {
     let commit = Deed::Commit(Box::new(Commit { id: id(), participants: Vec::new(), transaction: part() }));
     let entries = [decided(None), entry(200, commit)];
     only_without(Planted::PreparesTooLate, |planted| after(planted, &entries).freeze().keys() == 0);

@@ -1,5 +1,4 @@
-//! Transactions over several shards, in a small cluster whose nodes die and whose messages get
-//! lost.
+//! Cross-shard transactions in a small cluster with node failures and message loss.
 
 use crate::cluster::lines::{transaction, words};
 use crate::cluster::{Cluster, text};
@@ -93,7 +92,7 @@ fn watched(cluster: &mut Cluster) -> Reply {
 const ADD: [&str; 4] = ["INCR a", "INCR b", "INCR c", "INCR d"];
 
 #[test]
-fn all_answers_come_in_their_order_whatever_the_shards() {
+fn replies_are_in_command_order_across_shards() {
     let mut cluster = started(3, 16);
     let lines =
         ["SET a 1", "MSET b 2 c 3 d x", "INCR d", "MGET d c b a", "DEL a b none", "DBSIZE", "EXISTS a c"];
@@ -113,7 +112,7 @@ fn flushall_leaves_the_scripts_alone_or_in_a_transaction() {
     for lines in [&["FLUSHALL"][..], &["SET a 1", "FLUSHALL", "DBSIZE"]] {
         let mut cluster = started(3, 4);
         let on_scripts = |line| parse_in(Database::SCRIPTS, &words(line)).expect(line);
-        for command in [on_scripts("SET script text"), parse(&words("SET b 2")).expect("it is one")] {
+        for command in [on_scripts("SET script text"), parse(&words("SET b 2")).expect("it has the expected type")] {
             let request = cluster.send_request(0, Request::new(command));
             cluster.outcome_of(0, request, "a write");
         }
@@ -129,7 +128,7 @@ fn flushall_leaves_the_scripts_alone_or_in_a_transaction() {
 }
 
 #[test]
-fn a_cluster_with_an_older_node_refuses_them_in_words() {
+fn a_cluster_with_an_older_node_returns_an_error() {
     let mut cluster = Cluster::new(3, 16);
     cluster.speaks[2] = Versions::TWO_PHASE - 1;
     cluster.kill(2);
@@ -142,7 +141,7 @@ fn a_cluster_with_an_older_node_refuses_them_in_words() {
 }
 
 #[test]
-fn what_was_watched_in_any_of_the_shards_lets_nothing_happen() {
+fn a_changed_watched_key_in_any_shard_aborts_the_transaction() {
     let mut cluster = started(3, 16);
     for changed in KEYS {
         let Reply::Array(seen) = watched(&mut cluster) else { panic!("an array") };
@@ -170,18 +169,18 @@ fn what_was_watched_in_any_of_the_shards_lets_nothing_happen() {
 fn wherever_the_clients_node_dies_all_or_nothing_happens() {
     for moment in 0..24 {
         let mut cluster = started(4, 4);
-        // It leads nothing that the others could not go on with.
+        // The other nodes can take over everything that it leads.
         cluster.send_request(3, transaction(vec![], &ADD));
         cluster.pass(moment);
         cluster.kill(3);
         let values = at_one_moment(&mut cluster, 0);
         assert!(are_equal(&values), "after {moment} ms: {values:?}");
-        assert_eq!(replies(exec(&mut cluster, 1, &ADD)).len(), 4, "no shard waits for ever");
+        assert_eq!(replies(exec(&mut cluster, 1, &ADD)).len(), 4, "no shard stays blocked");
     }
 }
 
 #[test]
-fn wherever_a_leader_dies_all_or_nothing_happens_and_the_answer_is_true() {
+fn a_leader_failure_at_any_moment_keeps_atomicity_and_a_truthful_reply() {
     for moment in 0..24 {
         for victim in 1..3 {
             let mut cluster = started(3, 4);
@@ -194,7 +193,7 @@ fn wherever_a_leader_dies_all_or_nothing_happens_and_the_answer_is_true() {
             match outcome {
                 Outcome::Done { .. } => assert_eq!(values[0], 1),
                 Outcome::Failed(failure) if failure.kind == ErrorKind::Unknown => {}
-                Outcome::Failed(_) => assert_eq!(values[0], 0, "it was told that nothing happened"),
+                Outcome::Failed(_) => assert_eq!(values[0], 0, "the error means that nothing was applied"),
             }
         }
     }
@@ -243,7 +242,7 @@ fn a_transaction_outlasts_a_slow_network_within_its_deadline() {
 
 /// Clients move amounts between accounts, each in another order, and others look at all of them.
 #[test]
-fn transfers_that_cross_each_other_lose_nothing_and_nobody_sees_half_of_one() {
+fn concurrent_transfers_lose_nothing_and_are_never_seen_partially() {
     let mut cluster = started(3, 4);
     let mut requests = Vec::new();
     for round in 0..40_usize {
@@ -309,7 +308,7 @@ fn a_backup_holds_whole_transactions() {
     let mut halves = 0;
     for delay in 0..12 {
         let mut cluster = started(3, 4);
-        let at = cluster.cores[0].as_ref().expect("it runs").time_for_cut(Duration::from_millis(20 + delay));
+        let at = cluster.cores[0].as_ref().expect("the node is running").time_for_cut(Duration::from_millis(20 + delay));
         (0..3).for_each(|node| cluster.inputs.push_back((node, Input::Cut { at })));
         for client in 0..30 {
             cluster.send_by(client % 3, ConnectionId(client as u64 + 1), transaction(vec![], &ADD));
@@ -330,7 +329,7 @@ fn a_backup_holds_whole_transactions() {
 /// Nodes die and come back, links are cut, and messages of all kinds get lost, while clients move
 /// amounts and raise all counters together.
 #[test]
-fn in_a_storm_every_transaction_is_whole_or_never_was() {
+fn transactions_are_atomic_under_random_faults() {
     (0..40).for_each(storm);
 }
 

@@ -1,5 +1,4 @@
-//! A cluster whose nodes are upgraded one after the other. The next version is one that the nodes
-//! only say they speak: it has nothing new.
+//! Rolling upgrades. The next version is simulated: nodes announce it, but it adds nothing.
 
 use crate::cluster::{Cluster, text};
 use directory::placement::Seat;
@@ -17,7 +16,7 @@ fn protocols(cluster: &Cluster) -> Vec<u8> {
 }
 
 #[test]
-fn a_cluster_goes_on_to_a_version_when_every_node_speaks_it_and_never_goes_back() {
+fn a_cluster_upgrades_when_every_node_supports_the_version_and_never_downgrades() {
     let mut cluster = Cluster::new(3, 2);
     cluster.ready();
     let newest = [Versions::OURS.newest; 3];
@@ -27,7 +26,7 @@ fn a_cluster_goes_on_to_a_version_when_every_node_speaks_it_and_never_goes_back(
         cluster.kill(at);
         cluster.speaks[at] = NEXT;
         cluster.start(at);
-        assert_eq!(cluster.call((at + 1) % 3, "SET k v"), Reply::OK, "the others go on");
+        assert_eq!(cluster.call((at + 1) % 3, "SET k v"), Reply::OK, "the other nodes continue");
         cluster.ready();
         if at < 2 {
             cluster.pass(2_000);
@@ -43,7 +42,7 @@ fn a_cluster_goes_on_to_a_version_when_every_node_speaks_it_and_never_goes_back(
 }
 
 fn directory(cluster: &Cluster) -> &DirectoryState {
-    cluster.cores[0].as_ref().expect("it runs").directory()
+    cluster.cores[0].as_ref().expect("the node is running").directory()
 }
 
 /// Restarts the running nodes together, with a build whose newest protocol version is `version`.
@@ -60,7 +59,7 @@ fn restart_with(cluster: &mut Cluster, version: u8) {
 /// gone, so it never reports which versions it speaks.
 #[test]
 fn a_replaced_node_of_the_old_version_does_not_block_an_upgrade() {
-    // The directory has seven replicas and the shard three, so the eighth node has none.
+    // The metadata group has seven replicas and the shard three, so the eighth node has none.
     let mut cluster = Cluster::new(8, 1);
     cluster.ready();
     cluster.until("all use our version", |cluster| protocols(cluster) == [Versions::OURS.newest; 8]);
@@ -82,7 +81,7 @@ fn a_replaced_node_of_the_old_version_does_not_block_an_upgrade() {
 #[test]
 fn a_removed_node_that_is_still_a_member_does_not_block_an_upgrade() {
     let old = Versions::COMPLETED - 1;
-    // The directory has seven replicas and the shard three, so the eighth node has none.
+    // The metadata group has seven replicas and the shard three, so the eighth node has none.
     let (mut cluster, node, group) = (Cluster::new(8, 1), NodeId(8), GroupId(1));
     restart_with(&mut cluster, old);
     cluster.until("all use the old version", |cluster| protocols(cluster) == [old; 8]);

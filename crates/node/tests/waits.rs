@@ -1,5 +1,5 @@
-//! WAIT and ACKS: the number of nodes that have a write. Every answered number is certain, also
-//! with a cut and with lost messages.
+//! WAIT and ACKS: the number of nodes that hold a write. Every returned count is guaranteed, even
+//! with partitions and lost messages.
 
 use crate::cluster::Cluster;
 use node::io::Input;
@@ -28,7 +28,7 @@ fn split() -> Cluster {
     cluster
 }
 
-/// The answer to a line, and the time that it took.
+/// The reply to a command, and the time that it took.
 fn timed(cluster: &mut Cluster, at: usize, line: &str) -> (i64, Duration) {
     let begin = cluster.now.mono;
     match cluster.call(at, line) {
@@ -40,7 +40,7 @@ fn timed(cluster: &mut Cluster, at: usize, line: &str) -> (i64, Duration) {
 const SOON: Duration = Duration::from_millis(60);
 
 #[test]
-fn a_decided_write_is_on_one_other_node_at_once_and_on_both_as_soon_as_they_say_so() {
+fn a_committed_write_counts_one_replica_immediately_and_both_once_they_confirm() {
     let mut cluster = ready(3, 4);
     for round in 0..20 {
         let at = round % 3;
@@ -75,7 +75,7 @@ fn a_tentative_write_is_counted_wherever_it_is_held() {
 }
 
 #[test]
-fn a_front_without_a_replica_counts_those_that_have_one() {
+fn a_coordinator_without_a_replica_counts_the_replicas() {
     let mut cluster = ready(5, 6);
     for round in 0..30 {
         let at = round % 5;
@@ -87,7 +87,7 @@ fn a_front_without_a_replica_counts_those_that_have_one() {
 }
 
 #[test]
-fn a_node_that_is_cut_off_promises_no_copies() {
+fn a_partitioned_node_counts_no_replicas() {
     let mut cluster = split();
     for line in ["INCR@causal n", "INCR@eventual n"] {
         assert!(matches!(cluster.call(2, line), Reply::Int(_)));
@@ -104,7 +104,7 @@ fn a_node_that_is_cut_off_promises_no_copies() {
 }
 
 #[test]
-fn a_wait_ends_when_the_links_are_whole_again() {
+fn a_wait_ends_when_the_partition_heals() {
     let mut cluster = split();
     assert_eq!(cluster.call(2, "INCR@causal n"), Reply::Int(1));
     let (cut_off, majority) = (cluster.send(2, "WAIT 2 0"), cluster.send(0, "WAIT 2 0"));
@@ -137,7 +137,7 @@ fn a_wait_sees_what_is_pipelined_before_it() {
 }
 
 #[test]
-fn of_a_session_that_came_from_elsewhere_nothing_is_certain_before_it_is_decided() {
+fn a_resumed_session_counts_no_replicas_until_it_is_resolved() {
     let mut cluster = split();
     assert_eq!(cluster.call(2, "INCR@causal n"), Reply::Int(1));
     let token = cluster.token(2);
@@ -150,7 +150,7 @@ fn of_a_session_that_came_from_elsewhere_nothing_is_certain_before_it_is_decided
 /// A node that has no replica of a shard, and reaches none, holds writes for it as hints. They
 /// count where they have been resolved.
 #[test]
-fn a_hint_is_on_no_other_node_before_it_is_decided() {
+fn a_hint_is_on_no_other_node_before_it_is_resolved() {
     const HOLDER: usize = 4;
     let mut cluster = ready(5, 6);
     let link = |cluster: &mut Cluster, is_up: bool| {
@@ -198,7 +198,7 @@ fn a_connection_that_closes_waits_no_more() {
 }
 
 #[test]
-fn copies_beyond_a_majority_are_acknowledged_whatever_was_lost() {
+fn acks_beyond_a_quorum_succeed_despite_lost_messages() {
     let mut cluster = ready(3, 4);
     // Every acknowledgement is lost until the write is resolved and no node holds it any more.
     let request = cluster.send(0, "WITH k causal ACKS 3 DEADLINE 9000 DO SET k v");
@@ -225,7 +225,7 @@ fn copies_beyond_a_majority_are_acknowledged_whatever_was_lost() {
 }
 
 #[test]
-fn copies_are_not_acknowledged_by_who_is_cut_off() {
+fn a_partitioned_replica_does_not_count_for_acks() {
     let mut cluster = split();
     let request = cluster.send(0, "WITH k causal ACKS 3 DEADLINE 2000 DO SET k v");
     cluster.until("its deadline", |cluster| cluster.answers.contains_key(&(0, request)));

@@ -402,7 +402,7 @@ mod tests {
     }
 
     #[test]
-    fn what_could_overtake_waits_and_nothing_else() {
+    fn only_requests_that_could_overtake_wait() {
         assert_eq!(may_begin(&Connection::default()), [true; 6]);
         assert_eq!(behind(Nature::Strong), [true, false, true, false, false, false]);
         assert_eq!(behind(Nature::Read), [true, false, false, false, false, false]);
@@ -416,7 +416,7 @@ mod tests {
     }
 
     #[test]
-    fn answers_to_linearizable_reads_are_taken_in_line_and_never_older_than_the_one_before() {
+    fn linearizable_read_replies_are_accepted_in_order_and_never_go_back_in_time() {
         let mut connection = Connection::default();
         let reads = [1, 2, 3, 4, 5].map(|flight| PartId { flight, part: 0 });
         let [first, second, third, fourth, fifth] = reads;
@@ -443,7 +443,7 @@ mod tests {
     }
 
     #[test]
-    fn a_weak_write_that_was_refused_keeps_its_place_or_gives_up() {
+    fn a_rejected_weak_write_keeps_its_order_or_fails() {
         let mut connection = Connection::default();
         for number in [4, 5] {
             connection.begin(HERE, CAUSAL);
@@ -477,7 +477,7 @@ mod tests {
     }
 
     #[test]
-    fn a_read_names_the_write_that_it_must_see_while_that_is_under_way() {
+    fn a_read_names_the_in_flight_write_that_it_must_see() {
         let mut connection = Connection::default();
         connection.begin(HERE, Nature::Strong);
         connection.wrote(HERE, 7);

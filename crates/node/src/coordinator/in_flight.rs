@@ -285,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn rungs_share_the_deadline_evenly_unless_they_say_otherwise() {
+    fn ladder_steps_share_the_deadline_evenly_by_default() {
         let mut even = climb("linearizable, sequential", "GET k");
         assert_eq!(even.next(Mono(0)), Some(Mono(500 * MS)));
         assert_eq!(even.level(), Level::Linearizable);
@@ -300,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn the_strong_rungs_of_a_write_are_one() {
+    fn the_strong_steps_of_a_write_are_merged() {
         let mut write = climb("linearizable;50ms, sequential", "SET k v");
         assert_eq!(write.next(Mono(0)), Some(Mono(1_000 * MS)));
         assert_eq!(write.next(Mono(50 * MS)), None);
@@ -313,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn levels_at_which_a_command_means_nothing_are_no_rungs() {
+    fn unsupported_levels_are_dropped_from_the_ladder() {
         assert_eq!(levels("linearizable, causal", "SET k v NX"), [Level::Linearizable]);
         assert_eq!(levels("causal, eventual", "KEYS *"), [Level::Eventual]);
         assert_eq!(levels("causal, eventual", "INCR k"), [Level::Causal, Level::Eventual]);

@@ -205,7 +205,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn our_own_replica_is_asked_first_and_then_the_others_that_can_be_reached() {
+    fn the_local_replica_is_tried_first_and_then_the_reachable_ones() {
         let mut outbox = Outbox::new(NodeId(2));
         outbox.set_hops(&[(NodeId(3), NodeId(3))].into());
         let replicas = [NodeId(1), NodeId(2), NodeId(3)];

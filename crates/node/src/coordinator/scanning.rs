@@ -101,7 +101,7 @@ mod tests {
     use proto::error::{ErrorKind, Failure};
 
     #[test]
-    fn a_sparse_store_is_asked_in_a_few_steps_and_a_full_one_in_no_more_than_it_takes() {
+    fn scan_fan_out_adapts_to_key_density() {
         assert_eq!(shards_to_ask(0, 10, 1), 0);
         assert_eq!(shards_to_ask(10, 0, 1), 4);
         assert_eq!(shards_to_ask(999, 1, 5), 20);

@@ -424,7 +424,7 @@ mod tests {
     use proto::ops::StringWrite;
 
     #[test]
-    fn what_nobody_has_is_taken_back_and_does_not_hold_up_its_successors() {
+    fn an_unsent_write_is_withdrawn_without_blocking_its_successors() {
         let mut outbox = Outbox::new(NodeId(1));
         let mut stream = Stream::new(GroupId(1));
         let write = Write::String(StringWrite::IncrBy { key: Bytes::from_static(b"k"), delta: 1 });
@@ -462,7 +462,7 @@ mod tests {
     /// A leader rejects a session that is too far ahead of its clock. It must not keep rejecting
     /// the number after the write is abandoned.
     #[test]
-    fn a_number_that_is_only_used_up_comes_with_no_session() {
+    fn an_abandoned_write_is_resent_without_its_session() {
         let mut outbox = Outbox::new(NodeId(1));
         let mut stream = Stream::new(GroupId(1));
         let write = Write::String(StringWrite::IncrBy { key: Bytes::from_static(b"k"), delta: 1 });
@@ -477,7 +477,7 @@ mod tests {
     /// A duplicated forward can be rejected once and still be applied, so the writer must not
     /// receive NOQUORUM.
     #[test]
-    fn a_refusal_by_another_node_does_not_prove_that_nothing_was_handed_over() {
+    fn a_rejection_by_another_node_does_not_prove_that_nothing_was_applied() {
         assert_eq!(told_after_a_refusal_by(NodeId(2)), ErrorKind::Unknown);
         assert_eq!(told_after_a_refusal_by(NodeId(1)), ErrorKind::NoQuorum);
     }

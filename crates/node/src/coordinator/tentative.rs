@@ -304,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn what_nobody_has_can_be_taken_back_and_what_somebody_has_cannot() {
+    fn only_an_unsent_write_can_be_withdrawn() {
         let (routing, mut tentative) = (routing(), FrontTentative::default());
         let mut cut_off = outbox(4, &[]);
         let id = tentative.ask(asked());
@@ -319,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refused_write_is_handed_over_again_under_another_number() {
+    fn a_rejected_write_is_resent_under_a_new_number() {
         let (routing, mut tentative) = (routing(), FrontTentative::default());
         let mut own = outbox(1, &[2]);
         let id = tentative.ask(asked());
@@ -338,7 +338,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_that_is_behind_leaves_the_write_to_the_next_rung() {
+    fn a_lagging_replica_leaves_the_write_to_the_next_ladder_step() {
         let (routing, mut tentative) = (routing(), FrontTentative::default());
         let mut own = outbox(1, &[2]);
         let id = tentative.ask(asked());

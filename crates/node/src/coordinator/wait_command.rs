@@ -271,7 +271,7 @@ mod tests {
     use proto::tentative::{Origin, Watermark};
 
     #[test]
-    fn who_writes_to_very_many_shards_keeps_their_writes_and_forgets_where_they_are() {
+    fn writes_to_very_many_shards_are_tracked_without_their_shards() {
         let dot = |number| Dot { origin: Origin::first_of(NodeId(1)), number };
         let mut written = Written::default();
         (1..=MAX_WRITTEN_SHARDS as u32)

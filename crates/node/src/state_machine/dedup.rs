@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn a_repeated_forward_is_answered_as_before_and_never_applied_again() {
+    fn a_duplicate_forward_returns_the_stored_reply_and_is_not_applied_again() {
         let mut sessions = DedupTable::default();
         assert_eq!(sessions.place(&position(1, 0, 0)), Place::Next);
         sessions.applied(&position(1, 0, 0), done(10));
@@ -268,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn a_read_uses_its_number_up_and_is_not_answered_from_the_table() {
+    fn a_read_consumes_its_number_and_stores_no_reply() {
         let mut sessions = DedupTable::default();
         sessions.applied(&position(1, 0, 0), done(1));
         sessions.read(&position(2, 1, 0));
@@ -287,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn an_earlier_start_of_a_front_is_stale_and_a_later_one_begins_anew() {
+    fn an_earlier_incarnation_is_stale_and_a_later_one_restarts_the_sequence() {
         let mut sessions = DedupTable::default();
         let later = StreamPosition { incarnation: Incarnation(2), ..position(1, 0, 0) };
         sessions.applied(&later, done(1));
@@ -312,7 +312,7 @@ mod tests {
     }
 
     #[test]
-    fn what_two_shards_know_of_clients_is_joined() {
+    fn the_client_tables_of_two_shards_are_merged() {
         let client =
             |name: &'static str, number| ClientNumber { client: Bytes::from_static(name.as_bytes()), number };
         let (mut one, mut two) = (DedupTable::default(), DedupTable::default());

@@ -383,7 +383,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_written_is_found_and_the_oldest_live_entry_is_known() {
+    fn recovery_returns_all_entries_and_the_oldest_live_one() {
         let written = [operation(1), Kept::Promise(SHARD, Timestamp(5)), operation(2)];
         let (mut journal, kept) = Journal::recover(found(&written)).expect("it was written here");
         assert_eq!(kept.into_iter().map(|(_, kept)| kept).collect::<Vec<_>>(), written);
@@ -394,14 +394,14 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_again_counts_where_it_stands_last() {
+    fn a_rewritten_entry_counts_at_its_last_index() {
         let written = [operation(1), Kept::Promise(SHARD, Timestamp(5)), operation(1)];
         let (journal, _) = Journal::recover(found(&written)).expect("it was written here");
         assert_eq!(journal.oldest(), Some(Oldest::Promise(SHARD)));
     }
 
     #[test]
-    fn entries_of_version_1_are_read_and_written_as_ever() {
+    fn the_encoding_of_version_1_is_unchanged() {
         let (Kept::Operation(group, mut hint), at) = (operation(300), Timestamp(1 << 40)) else { panic!() };
         hint.dot.origin = Origin::hints_of(NodeId(1));
         let numbers = Kept::Numbers { newest: 300, resolved_by: at };
@@ -425,7 +425,7 @@ mod tests {
     }
 
     #[test]
-    fn bytes_that_are_no_entry_are_not_passed_over() {
+    fn an_undecodable_entry_fails_recovery() {
         let mut broken = found(&[operation(1)]);
         broken.entries[0].data = Bytes::from_static(b"\xff\xff");
         assert!(Journal::recover(broken).unwrap_err().contains("cannot decode entry"));
@@ -537,7 +537,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_keeps_the_oldest_segment_is_written_again_and_only_once() {
+    fn only_entries_that_pin_the_oldest_segment_are_rewritten_and_only_once() {
         let mut node = Node::new();
         node.take(&[100, 100, 100]);
         assert_eq!(node.tick(0), 0, "a single segment is not worth releasing");
@@ -584,7 +584,7 @@ mod tests {
     }
 
     #[test]
-    fn what_snapshots_contain_is_not_written_again_and_not_in_the_way() {
+    fn entries_covered_by_snapshots_are_skipped_when_rewriting() {
         let mut node = Node::new();
         node.take(&[100, 100, 100]);
         node.fill(FILLER_BYTES);

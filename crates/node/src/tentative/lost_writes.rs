@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn a_write_goes_on_without_what_nobody_has() {
+    fn a_write_proceeds_without_lost_predecessors() {
         let marks: Dots = [dot(1, 4), dot(2, 7)].into_iter().collect();
         let (mut too_early, sent) = (TooEarly::default(), operation(9, 6, &[dot(2, 8), dot(3, 1)]));
         assert_eq!(tries(&mut too_early, &sent, &marks, false), None, "another node may have it");
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn a_write_waits_for_what_somebody_still_holds() {
+    fn a_write_waits_for_predecessors_that_are_still_held() {
         let (mut too_early, marks) = (TooEarly::default(), Dots::NONE);
         let earlier = Operation { dot: dot(2, 5), ..operation(5, 3, &[]) };
         let later = operation(9, 0, &[dot(2, 8)]);
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn a_write_waits_as_long_as_others_come() {
+    fn a_write_waits_while_its_predecessors_make_progress() {
         let (mut too_early, later) = (TooEarly::default(), operation(9, 0, &[dot(2, 99)]));
         for number in 1..3 * u64::from(TRIES) {
             let marks: Dots = [dot(2, number)].into_iter().collect();

@@ -422,7 +422,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_durable_is_not_shown_and_what_is_decided_is_dropped() {
+    fn only_durable_unresolved_writes_are_visible() {
         let (mut holdings, key) = (Undecided::default(), Bytes::from_static(b"k"));
         holdings.insert(operation(2, 4, 0), LogIndex(1), Mono(0), true);
         holdings.insert(operation(2, 7, 4), LogIndex(2), Mono(0), false);
@@ -440,7 +440,7 @@ mod tests {
     }
 
     #[test]
-    fn a_dot_is_settled_when_nothing_that_it_covers_is_missing_or_undecided() {
+    fn a_dot_is_settled_when_no_write_that_it_covers_is_missing_or_unresolved() {
         let mut holdings = Undecided::default();
         let own = dot(1, 9);
         let wanted = dots(&[dot(2, 5)]);
@@ -458,7 +458,7 @@ mod tests {
     }
 
     #[test]
-    fn after_a_restart_nothing_counts_behind_what_was_never_held() {
+    fn after_a_restart_coverage_stops_at_a_write_that_was_never_held() {
         // When 6 came, 4 was resolved and had never been here. Then the state was set back to
         // before 4.
         let mut holdings = Undecided::default();
@@ -469,7 +469,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_is_durable_is_passed_on_and_in_order() {
+    fn only_durable_writes_are_forwarded_and_in_order() {
         let mut holdings = Undecided::default();
         for (number, before, is_durable) in [(1, 0, true), (2, 1, true), (5, 2, false), (6, 5, true)] {
             holdings.insert(operation(1, number, before), LogIndex(number), Mono(0), is_durable);
@@ -489,7 +489,7 @@ mod tests {
     }
 
     #[test]
-    fn copies_are_counted_by_what_each_replica_acknowledged() {
+    fn replicas_are_counted_by_their_acknowledgements() {
         let mut holdings = Undecided::default();
         assert!(holdings.acknowledge(NodeId(2), 5));
         assert!(!holdings.acknowledge(NodeId(2), 4));

@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn a_decided_dot_becomes_the_time_of_its_decision() {
+    fn a_resolved_dot_becomes_the_time_of_its_resolution() {
         let mut watermarks = Folds::default();
         assert!(watermarks.learn(fold(5, 50)));
         assert!(!watermarks.learn(fold(4, 99)), "an older watermark that arrived late");
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_word_that_covers_a_dot_says_its_time_and_the_newest_is_never_thinned_out() {
+    fn the_earliest_covering_watermark_gives_the_time_and_the_newest_is_always_kept() {
         let mut watermarks = Folds::default();
         let last = 10 * MAX_FOLDS_OF_ORIGIN as u64;
         for number in 1..=last {

@@ -1,5 +1,5 @@
-//! The language of scripts in these tests: commands on keys, with `;` between them. `?` in a
-//! command stands for the answer of the one before it, plus one.
+//! The script language of these tests: commands on keys, separated by `;`. `?` in a command is
+//! replaced by the previous command's reply plus one.
 
 use bytes::Bytes;
 use proto::command::{Command, Request};

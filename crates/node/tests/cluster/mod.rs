@@ -1,6 +1,7 @@
-//! Some cores in one thread, with a perfect network that can be cut and disks that lose nothing.
+//! A test cluster: several cores in one thread, with reliable disks and a reliable network that can
+//! be partitioned.
 //!
-//! The simulator (`crates/sim`) has the hostile version.
+//! The simulator (`crates/sim`) adds random faults.
 
 #![allow(dead_code)] // the fuzz targets use only a part of it
 
@@ -31,7 +32,7 @@ use storage::disk::{Disk, DiskError, DiskOp, Lane};
 use storage::folder::{self, Folder as StoredFolder, Phase};
 use storage::identity::Identity;
 
-/// A data folder in memory, and the largest file that it takes, if there is a limit.
+/// An in-memory data directory, with an optional file size limit.
 #[derive(Clone, Default)]
 pub(crate) struct Folder(BTreeMap<String, Vec<u8>>, pub(crate) Option<u64>);
 
@@ -97,13 +98,13 @@ pub(crate) struct Cluster {
     pub(crate) next_request: u64,
     /// Messages to subscribers: the node, the connection, and the message.
     pub(crate) pushed: Vec<(usize, u64, Reply)>,
-    /// The changes of keys that nodes were to follow.
+    /// The key changes reported to nodes that follow them.
     pub(crate) changed: Vec<(usize, Change)>,
     /// The result of the newest request beside its reply.
     pub(crate) achieved: Achieved,
-    /// A node that is cut off: nothing passes between it and the others.
+    /// A node that is partitioned from all others.
     pub(crate) cut: Option<usize>,
-    /// Nodes that are cut off together: nothing passes between them and the others.
+    /// Nodes that are partitioned together from the others.
     pub(crate) apart: Vec<usize>,
     /// How long a frame travels between two nodes. `delayed` has the frames with their arrival
     /// times.
@@ -206,7 +207,7 @@ impl Cluster {
         }
     }
 
-    /// A core on the folder of this node, if one can start there.
+    /// Starts a core on this node's data directory.
     pub(crate) fn begin(&mut self, at: usize) -> Result<Core, StartError> {
         self.starts[at] += 1;
         let node = NodeId(at as u64 + 1);
@@ -240,18 +241,18 @@ impl Cluster {
         }
     }
 
-    /// Empties the folder of a node that does not run, as `quartet rebuild` does.
+    /// Empties the data directory of a stopped node, as `quartet rebuild` does.
     pub(crate) fn empty_folder(&mut self, at: usize) {
         assert!(self.cores[at].is_none());
         let disk = &mut self.folders[at];
-        let folder = folder::load(disk).expect("it is whole").expect("the node has run").emptied(7);
-        for file in folder::to_set_aside(disk).expect("a folder in memory") {
-            disk.remove(&file).expect("a folder in memory");
+        let folder = folder::load(disk).expect("it is intact").expect("the node has run").emptied(7);
+        for file in folder::to_set_aside(disk).expect("in-memory operations cannot fail") {
+            disk.remove(&file).expect("in-memory operations cannot fail");
         }
-        folder::store(disk, &StoredFolder { phase: Phase::Empty, ..folder }).expect("a folder in memory");
+        folder::store(disk, &StoredFolder { phase: Phase::Empty, ..folder }).expect("in-memory operations cannot fail");
     }
 
-    /// One round: steps everything that is queued, and drains every core once.
+    /// One round: steps all queued inputs, and flushes every core once.
     pub(crate) fn round(&mut self) {
         self.now.mono.0 += 1_000_000;
         self.now.wall_ms += 1;
@@ -306,7 +307,7 @@ impl Cluster {
                         self.inputs.push_back((at, Input::DiskDone { job: job.id, result }));
                     }
                     Output::Fatal { message } | Output::Forgotten { message } => {
-                        panic!("node {} gave up: {message}", at + 1)
+                        panic!("node {} failed: {message}", at + 1)
                     }
                     Output::Admin { .. } => {}
                     Output::StartAgain { .. } => again.push(at),
@@ -325,13 +326,14 @@ impl Cluster {
         }
         for at in again {
             self.kill(at);
-            // What was under way ends with the process.
+            // Inputs in flight are lost with the process.
             self.inputs.retain(|(to, _)| *to != at);
             self.start(at);
         }
     }
 
-    /// Cuts these nodes off together, and no others any more. All nodes notice it.
+    /// Partitions these nodes from the others, and heals any earlier partition. All nodes notice
+    /// it.
     pub(crate) fn part(&mut self, apart: &[usize]) {
         let before = std::mem::replace(&mut self.apart, apart.to_vec());
         for at in 0..self.cores.len() {
@@ -347,7 +349,7 @@ impl Cluster {
         }
     }
 
-    /// The disk that hung does all its jobs.
+    /// Completes all jobs of the hung disk.
     pub(crate) fn disk_goes_on(&mut self) {
         let at = self.hanging.take().expect("a disk hangs");
         for job in std::mem::take(&mut self.hung) {
@@ -368,7 +370,7 @@ impl Cluster {
             }
             self.round();
         }
-        panic!("not within 20 seconds: {what}");
+        panic!("timed out after 20 seconds waiting for: {what}");
     }
 
     pub(crate) fn ready(&mut self) {
@@ -384,7 +386,7 @@ impl Cluster {
         self
     }
 
-    /// The answer to a request that must have one.
+    /// The reply to a request that must succeed.
     pub(crate) fn reply_to(&mut self, at: usize, request: u64) -> Reply {
         match self.outcome_of(at, request, "an answer") {
             Outcome::Done { reply, .. } => reply,
@@ -418,7 +420,7 @@ impl Cluster {
 
     pub(crate) fn outcome_of(&mut self, at: usize, request: u64, line: &str) -> Outcome {
         self.until(line, |cluster| cluster.answers.contains_key(&(at, request)));
-        self.answers.remove(&(at, request)).expect("just seen")
+        self.answers.remove(&(at, request)).expect("checked above")
     }
 
     pub(crate) fn call(&mut self, at: usize, line: &str) -> Reply {
@@ -443,14 +445,14 @@ impl Cluster {
 
 /// The same frame without the messages that `lost` selects.
 fn without(frame: &Bytes, lost: &mut Lost) -> Bytes {
-    let mut frame = Frame::decode(frame).expect("a node made it");
+    let mut frame = Frame::decode(frame).expect("a node encoded it");
     frame.messages.retain(|message| !lost(message));
     frame.encode(0)
 }
 
 /// The same frame with the messages as `tampers` has changed them.
 fn tampered(frame: &Bytes, to: usize, tampers: &mut Tampers) -> Bytes {
-    let mut frame = Frame::decode(frame).expect("a node made it");
+    let mut frame = Frame::decode(frame).expect("a node encoded it");
     frame.messages.iter_mut().for_each(|message| tampers(to, message));
     frame.encode(0)
 }

@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_writes_forgets_what_is_old_in_whatever_order_names_come() {
+    fn writes_drop_old_marks_in_any_name_order() {
         for step in [1, 7_919, 9_999] {
             let mut marks = ElementMarks::default();
             for at in 0..10_000_u64 {

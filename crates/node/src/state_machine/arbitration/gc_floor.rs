@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mark_goes_when_the_floor_has_passed_it_and_its_dots_are_decided() {
+    fn a_mark_is_dropped_when_the_floor_has_passed_it_and_its_dots_are_resolved() {
         let mut arbitration = Arbitration::default();
         arbitration.keys.put(b"plain", mark(5, &[]));
         arbitration.keys.put(b"late", mark(9, &[]));

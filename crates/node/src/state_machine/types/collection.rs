@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn so_much_is_not_popped_that_its_answer_could_not_be_kept() {
+    fn a_pop_whose_reply_exceeds_the_limit_is_rejected() {
         assert_eq!(may_pop(1), Ok(()));
         assert!(may_pop(usize::MAX).is_err());
         let element = || Reply::bulk(vec![b'x'; 1024 * 1024]);

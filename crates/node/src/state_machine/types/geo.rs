@@ -267,7 +267,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_edge_of_the_map_is_a_place() {
+    fn the_edge_of_the_map_is_a_valid_position() {
         let mut sorted = SortedSet::default();
         for (name, longitude, latitude) in [("east", 180.0, 0.0), ("north", 0.0, geo::LATITUDES.1)] {
             let place = geo::encode(longitude, latitude).expect("on the map");
@@ -278,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn a_search_finds_what_a_look_at_every_member_finds() {
+    fn a_search_matches_a_full_scan() {
         let (mut sorted, mut seed) = (SortedSet::default(), 7_u64);
         let mut draw = |from: f64, to: f64| {
             seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);

@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn every_short_pattern_matches_what_it_means() {
+    fn every_short_pattern_agrees_with_the_reference_matcher() {
         let words = |letters: &[u8], longest: u32| -> Vec<Vec<u8>> {
             let base = letters.len();
             let of = |len: u32| {

@@ -290,7 +290,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_sketch_is_refused() {
+    fn an_invalid_hyperloglog_is_rejected() {
         let good = Sketch::empty().encode();
         assert_eq!(good.len(), HEADER_BYTES + 2);
         assert!(Sketch::decode(&good[..17]).is_err() && Sketch::decode(b"text").is_err());

@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn long_strings_are_refused_before_any_memory_is_taken() {
+    fn long_strings_are_rejected_before_allocating() {
         let long = vec![b'a'; 100_000];
         assert!(reply(&long, &long, true, false, 0, false).is_error());
     }

@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn ids_only_rise_whatever_the_clock_says() {
+    fn ids_increase_regardless_of_the_clock() {
         assert_eq!(new_id(NewId::Next, id(5, 3), 9), Ok(id(9, 0)));
         assert_eq!(new_id(NewId::Next, id(9, 0), 9), Ok(id(9, 1)));
         assert_eq!(new_id(NewId::Next, id(12, u64::MAX), 9), Ok(id(13, 0)));
@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rough_trim_cuts_whole_nodes() {
+    fn an_approximate_trim_removes_whole_nodes() {
         let mut stream = Stream::default();
         (1..=555).for_each(|ms| stream.add(Entry::new(id(ms, 0), [].into_iter())));
         let trim = |kept, limit| Trim { kept: Kept::Newest(kept), roughly: true, limit };
