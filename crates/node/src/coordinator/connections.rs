@@ -27,7 +27,7 @@
 use crate::coordinator::transactions::optimistic::ScriptHash;
 use crate::coordinator::in_flight::LadderPosition;
 use crate::coordinator::plan::{Gather, Operation};
-use crate::coordinator::streams::PartId;
+use crate::coordinator::write_channel::PartId;
 use crate::coordinator::wait_command::Written;
 use proto::command::Request;
 use proto::error::Failure;

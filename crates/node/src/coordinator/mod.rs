@@ -16,7 +16,7 @@
 //! connection; `busy` extends a default deadline. A session joins what an operation observed only
 //! when the operation completes.
 
-pub(crate) mod answers;
+pub(crate) mod replies;
 mod blocking;
 mod busy;
 pub mod connections;
@@ -27,7 +27,7 @@ pub mod reads;
 pub(crate) mod scanning;
 pub(crate) mod stop_waiting;
 pub mod stream_reads;
-pub mod streams;
+pub mod write_channel;
 pub(crate) mod tentative;
 pub(crate) mod transactions;
 pub(crate) mod wait_command;
@@ -43,7 +43,7 @@ use crate::coordinator::in_flight::{
 };
 use crate::coordinator::plan::{Gather, Operation};
 use crate::coordinator::reads::FrontReads;
-use crate::coordinator::streams::{PartId, Stream, no_quorum};
+use crate::coordinator::write_channel::{PartId, Stream, no_quorum};
 use crate::coordinator::tentative::{Asked, FrontTentative};
 use crate::coordinator::transactions::two_phase::TwoPhaseCommits;
 use crate::coordinator::wait_command::Waits;

@@ -16,7 +16,7 @@
 use crate::coordinator::Coordinator;
 use crate::coordinator::in_flight::What;
 use crate::coordinator::plan::{Gather, Operation};
-use crate::coordinator::streams::{PartId, Stream};
+use crate::coordinator::write_channel::{PartId, Stream};
 use crate::marks::{Mark, reached};
 use proto::error::{ErrorKind, Failure};
 use proto::hlc::Timestamp;

@@ -6,7 +6,7 @@
 //! later ones are dropped. A read addressed to a specific replica (`wait_command`) always goes to
 //! that replica.
 
-use crate::coordinator::streams::PartId;
+use crate::coordinator::write_channel::PartId;
 use crate::resources::outbox::Outbox;
 use directory::routing::Routing;
 use proto::ids::{GroupId, Incarnation, NodeId};

@@ -11,7 +11,7 @@
 use crate::coordinator::Coordinator;
 use crate::coordinator::connections::Nature;
 use crate::coordinator::plan::Gather;
-use crate::coordinator::streams::PartId;
+use crate::coordinator::write_channel::PartId;
 use proto::ops::{KeyRead, Read};
 use proto::outcome::Outcome;
 use proto::reply::Reply;

@@ -20,7 +20,7 @@
 
 use crate::coordinator::in_flight::behind;
 use crate::coordinator::reads::next_replica;
-use crate::coordinator::streams::PartId;
+use crate::coordinator::write_channel::PartId;
 use crate::marks::{Mark, reached};
 use crate::resources::outbox::Outbox;
 use directory::routing::Routing;

@@ -18,7 +18,7 @@
 //!
 //! Invariant: the reply never exceeds the guaranteed count.
 
-use crate::coordinator::streams::PartId;
+use crate::coordinator::write_channel::PartId;
 use crate::coordinator::{Answer, Coordinator, plain};
 use crate::tentative::watermarks::Folds;
 use directory::routing::Routing;

@@ -15,7 +15,7 @@ use crate::coordinator::transactions::optimistic::needs_copies;
 use crate::coordinator::connections::{Connection, Nature, Planned, Waiting};
 use crate::coordinator::in_flight::behind;
 use crate::coordinator::plan::Gather;
-use crate::coordinator::streams::no_quorum;
+use crate::coordinator::write_channel::no_quorum;
 use crate::coordinator::{Answer, Coordinator, invalid, planned};
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;

@@ -18,7 +18,7 @@
 //!
 //! A proof of one read also proves those that arrived before it, so as a rule reads are answered in
 //! that order. Some wait longer, for an expiry or for what their session depends on. The
-//! coordinator keeps the order of a connection (`coordinator::answers`).
+//! coordinator keeps the order of a connection (`coordinator::replies`).
 //!
 //! Invariant: the state that answers a read has every write that was answered before the read
 //! arrived, and every earlier write of the read's own connection.

@@ -22,9 +22,9 @@
 
 use super::accept::{is_a_decision, key_is_full, refuse, several_of_one_number, together};
 use super::journal::{Journal, Kept};
-use super::repeat::OWN_PATIENCE;
+use super::retransmit::OWN_PATIENCE;
 use super::replicate::{LAST_NUMBER, MESSAGE_BYTES, makes_sense, nonsense};
-use super::undecided::Undecided;
+use super::unresolved::Undecided;
 use super::weak_requests::{Weak, WeakRequest};
 use super::{Pending, Tentative, TentativeContext, Unanswered, answer};
 use crate::event::Event;

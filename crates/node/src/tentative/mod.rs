@@ -35,16 +35,16 @@ mod lost_writes;
 mod own_watermark;
 mod pending_watermarks;
 mod propose;
-mod repeat;
+mod retransmit;
 mod replicate;
 mod shared_origin;
-mod undecided;
+mod unresolved;
 pub(crate) mod watermarks;
 mod weak_requests;
 
 pub use journal::{JOURNAL, Journal, Kept};
 pub use replicate::LAST_NUMBER;
-pub use undecided::Undecided;
+pub use unresolved::Undecided;
 pub use weak_requests::{Waiting, Weak, WeakRequest};
 
 pub(crate) use context::{Groups, TentativeContext};

@@ -171,7 +171,7 @@ const OUT_OF_REACH: &[(Family, &str, &str)] = &[
     (
         Family::Branches,
         "an answer waited because its session would have had too many dots",
-        "a minute does not have so many origins; `node/tests/front.rs` has it",
+        "a minute does not have so many origins; `node/tests/coordinator.rs` has it",
     ),
 ];
 

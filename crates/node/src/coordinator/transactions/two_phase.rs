@@ -16,7 +16,7 @@
 
 use crate::coordinator::Coordinator;
 use crate::coordinator::in_flight::What;
-use crate::coordinator::streams::{PartId, Stream, no_quorum};
+use crate::coordinator::write_channel::{PartId, Stream, no_quorum};
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
 use crate::resources::disk_health::no_room;

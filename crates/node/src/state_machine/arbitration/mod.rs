@@ -31,7 +31,7 @@
 //! floor.
 
 mod conflicts;
-mod decide;
+mod rules;
 mod element_marks;
 mod elements;
 mod gc_floor;
@@ -42,7 +42,7 @@ mod slot_marks;
 mod strong;
 
 pub use conflicts::Conflict;
-pub(crate) use decide::decide;
+pub(crate) use rules::decide;
 pub use strong::keys_of;
 pub(crate) use strong::{apply as apply_strong, note_expired, note_expired_fields};
 

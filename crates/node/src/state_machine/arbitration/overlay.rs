@@ -15,7 +15,7 @@
 //!
 //! Expiry is evaluated at the replica's safe time, as everywhere. Nothing here changes the shard.
 
-use super::decide::{Client, Place, rule, was_applied};
+use super::rules::{Client, Place, rule, was_applied};
 use super::{Arbitration, Verdict};
 use crate::state_machine::ShardMachine;
 use crate::state_machine::apply;

@@ -1,7 +1,7 @@
 //! Commands on hashes: fields with values, and numbers in them.
 
 use super::collection::{bounded, bounded_pairs, bulk, count, edit, either, look, scan};
-use super::draw::Draw;
+use super::random::Draw;
 use super::field_expiry;
 use super::long_double::LongDouble;
 use bytes::Bytes;

@@ -16,7 +16,7 @@
 pub(crate) mod bitmaps;
 mod collection;
 mod counters;
-mod draw;
+mod random;
 pub(crate) mod effort;
 mod encoding;
 pub(crate) mod expiry;

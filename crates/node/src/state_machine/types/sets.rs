@@ -3,7 +3,7 @@
 use super::collection::{
     bounded, bounded_pops, bulk, count, edit, either, look, look_all, may_combine, may_pop, scan, store,
 };
-use super::draw::Draw;
+use super::random::Draw;
 use bytes::Bytes;
 use proto::hlc::Timestamp;
 use proto::ops::{SetOperation, SetRead, SetWrite};

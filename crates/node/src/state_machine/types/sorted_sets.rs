@@ -4,7 +4,7 @@
 use super::collection::{
     bounded, bounded_pairs, bounded_popped_pairs, bulk, count, edit, either, look, scan, store,
 };
-use super::draw::Draw;
+use super::random::Draw;
 use super::lists::between;
 use super::sorted_set_unions::{combined, intersection_size};
 use bytes::Bytes;

@@ -16,7 +16,7 @@ use crate::coordinator::in_flight::{Saw, What, behind};
 use crate::coordinator::placed_reads;
 use crate::coordinator::plan;
 use crate::coordinator::reads::AnsweredRead;
-use crate::coordinator::streams::{PartId, no_quorum};
+use crate::coordinator::write_channel::{PartId, no_quorum};
 use crate::coordinator::tentative::overtaken;
 use crate::coordinator::{Answer, Coordinator};
 use crate::marks::{Mark, reached};
@@ -50,7 +50,7 @@ impl Coordinator {
         }
         let Some(stream) = self.streams.get_mut(&group) else { return };
         if matches!(outcome, Outcome::Failed(_)) && stream.is_withdrawn(number) {
-            outcome = Outcome::Failed(super::streams::script_withdrawn());
+            outcome = Outcome::Failed(super::write_channel::script_withdrawn());
         }
         let Some(waiter) = stream.answered(number, now) else { return };
         if let Some(flight) = self.in_flight.get_mut(&waiter.flight) {
