@@ -1,7 +1,7 @@
 //! Fuzz targets for the files of a data folder: the log, snapshots, the identity. A disk may hold
 //! anything, and a start must end in a node or in an error message.
 
-use crate::cluster::Folder;
+use crate::cluster::MemoryDisk;
 use bytes::Bytes;
 use proto::hlc::Timestamp;
 use proto::ids::{ClusterId, GroupId, Incarnation, LogIndex, NodeId, ReplicaId, Term};
@@ -25,7 +25,7 @@ fn owner(incarnation: u64) -> LogOwner {
 /// The files of a folder, by name.
 pub(crate) type Files = Vec<(String, Vec<u8>)>;
 
-pub(crate) fn files(folder: &mut Folder) -> Files {
+pub(crate) fn files(folder: &mut MemoryDisk) -> Files {
     let names = folder.list().expect("a folder in memory");
     let content = |name: String| {
         let bytes = folder.read(&name, 0, u64::MAX).expect("a folder in memory").to_vec();
@@ -34,8 +34,8 @@ pub(crate) fn files(folder: &mut Folder) -> Files {
     names.into_iter().map(content).collect()
 }
 
-fn folder(files: &[(String, Vec<u8>)]) -> Folder {
-    let mut folder = Folder::default();
+fn folder(files: &[(String, Vec<u8>)]) -> MemoryDisk {
+    let mut folder = MemoryDisk::default();
     for (name, bytes) in files {
         folder.write(name, 0, bytes).expect("a folder in memory");
     }
@@ -46,7 +46,7 @@ fn folder(files: &[(String, Vec<u8>)]) -> Folder {
 pub(crate) fn sound_log() -> &'static Files {
     static LOG: OnceLock<Files> = OnceLock::new();
     LOG.get_or_init(|| {
-        let mut folder = Folder::default();
+        let mut folder = MemoryDisk::default();
         let (mut log, _) = Log::open_sized(&mut folder, &owner(1), SIZES).expect("an empty folder");
         for round in 0..12_u64 {
             let entry = |index| ConsensusEntry {
@@ -141,7 +141,7 @@ fn sound_slot() -> SlotState {
 pub(crate) fn sound_snapshot() -> &'static Files {
     static SNAPSHOT: OnceLock<Files> = OnceLock::new();
     SNAPSHOT.get_or_init(|| {
-        let mut folder = Folder::default();
+        let mut folder = MemoryDisk::default();
         let point = SnapshotPoint { index: INDEX, term: Term(2), ..SnapshotPoint::default() };
         let slots = vec![(slot_of(b"{tag}"), Arc::new(sound_slot()))];
         let mut writer = SnapshotWriter::new(GROUP, point, slots, Bytes::from_static(b"tables"));
@@ -163,7 +163,7 @@ fn read_snapshot(files: &[(String, Vec<u8>)]) {
 /// A whole snapshot, and a part of one that was being received: the input is the file.
 pub fn snapshot_files(bytes: &[u8]) {
     read_snapshot(&[(snapshot::file_name(GROUP, INDEX), bytes.to_vec())]);
-    let mut folder = Folder::default();
+    let mut folder = MemoryDisk::default();
     let name = format!("incoming-{GROUP}.part");
     folder.write(&name, 0, bytes).expect("a folder in memory");
     let _ = Partial::recover(&mut folder, GROUP);
@@ -212,7 +212,7 @@ pub(crate) fn pieces() -> Vec<u8> {
 
 /// The identity of a data folder: the input is the file.
 pub fn identity_files(bytes: &[u8]) {
-    let mut folder = Folder::default();
+    let mut folder = MemoryDisk::default();
     folder.write(IDENTITY_FILE, 0, bytes).expect("a folder in memory");
     match identity::load(&mut folder) {
         Ok(Some(found)) => {
@@ -226,7 +226,7 @@ pub fn identity_files(bytes: &[u8]) {
 
 /// An identity file.
 pub(crate) fn sound_identity() -> Vec<u8> {
-    let mut folder = Folder::default();
+    let mut folder = MemoryDisk::default();
     let identity = Identity {
         cluster: ClusterId([7; 16]),
         node: NodeId(1),

@@ -1,7 +1,7 @@
 //! Fuzz targets for everything that peers send: frames and their messages, log entries, founding
 //! messages, handshakes, fault orders. One target hands frames to a core.
 
-use crate::cluster::Folder;
+use crate::cluster::MemoryDisk;
 use bytes::Bytes;
 use directory::address::Address;
 use directory::founding::{FOUNDING_VERSION, Founder, FoundingMessage, FoundingSet};
@@ -94,7 +94,7 @@ pub fn core_frames(bytes: &[u8]) {
     let mut config = Config::new(identity, set, member, 42);
     config.segment_sizes = SegmentSizes { first_bytes: 64 << 10, largest_bytes: 1 << 20 };
     let mut now = Now { mono: Mono(1_000_000_000), wall_ms: 1_700_000_000_000 };
-    let mut folder = Folder::default();
+    let mut folder = MemoryDisk::default();
     let mut core = Core::start(config, &mut folder, now).expect("an empty folder starts");
     for node in [2, 3] {
         core.step(now, Input::LinkUp { node: NodeId(node) });
@@ -117,7 +117,7 @@ pub fn core_frames(bytes: &[u8]) {
 }
 
 /// Runs the core's disk jobs until it has no more.
-fn settle(core: &mut Core, folder: &mut Folder, now: &mut Now) {
+fn settle(core: &mut Core, folder: &mut MemoryDisk, now: &mut Now) {
     for _ in 0..64 {
         let mut done = Vec::new();
         for output in core.drain(*now) {

@@ -75,7 +75,7 @@ fn busy_nodes_cause_no_election_and_no_wrong_verdict_on_clocks() {
         }
         cluster.pass(5_000);
         assert_eq!(terms(&cluster), before, "{busy:?}");
-        assert!(cluster.of_clocks.is_empty(), "{:?}", cluster.of_clocks);
+        assert!(cluster.clock_events.is_empty(), "{:?}", cluster.clock_events);
         assert_eq!(cluster.call(0, "GET k"), text("8"));
     }
 }

@@ -9,8 +9,8 @@ use directory::address::Address;
 use directory::founding::{Founder, FoundingSet};
 use directory::routing::Routing;
 use directory::state::DirectoryState;
-use node::coordinator::reads::AnsweredRead;
-use node::coordinator::{Answer, Coordinator};
+use node::coordinator::reads::ReadReply;
+use node::coordinator::{ClientReply, Coordinator};
 use node::resources::outbox::Outbox;
 use proto::error::ErrorKind;
 use proto::hlc::Timestamp;
@@ -36,8 +36,8 @@ struct Alone {
     outbox: Outbox,
     routing: Routing,
     /// The messages to this node that have no reply yet.
-    said: Vec<Message>,
-    answers: BTreeMap<u64, Answer>,
+    messages: Vec<Message>,
+    answers: BTreeMap<u64, ClientReply>,
     next: u64,
 }
 
@@ -59,7 +59,7 @@ fn key() -> TokenKey {
 
 impl Alone {
     fn new(leader: Option<NodeId>) -> Alone {
-        let founder = |port: u16| Founder {
+        let initial_member = |port: u16| Founder {
             id: u128::from(port),
             peer: Address::new("h", port),
             resp: Address::new("h", port + 1_000),
@@ -68,7 +68,7 @@ impl Alone {
         let mut routing = Routing::new(&DirectoryState::genesis(&FoundingSet {
             cluster: ClusterId([1; 16]),
             token_key: [2; 32],
-            members: vec![founder(1), founder(2), founder(3)],
+            members: vec![initial_member(1), initial_member(2), initial_member(3)],
             replicas: 3,
             shards: 1,
         }));
@@ -80,7 +80,7 @@ impl Alone {
             coordinator: Coordinator::new(CoordinatorId(ME.0), START, 1, key()),
             outbox: Outbox::new(ME),
             routing,
-            said: Vec::new(),
+            messages: Vec::new(),
             answers: BTreeMap::new(),
             next: 1,
         }
@@ -89,13 +89,13 @@ impl Alone {
     fn settle(&mut self) {
         loop {
             self.coordinator.send(self.now, &self.routing, &mut self.outbox);
-            let before = self.said.len();
+            let before = self.messages.len();
             while let Some(message) = self.outbox.next_loopback() {
-                self.said.push(message);
+                self.messages.push(message);
             }
-            self.coordinator.take_turns();
-            let answers: Vec<_> = self.coordinator.take_answers(self.now, &self.routing).collect();
-            let is_still = answers.is_empty() && before == self.said.len();
+            self.coordinator.accept_ready_reads();
+            let answers: Vec<_> = self.coordinator.take_replies(self.now, &self.routing).collect();
+            let is_still = answers.is_empty() && before == self.messages.len();
             self.answers.extend(answers.into_iter().map(|answer| (answer.request.0, answer)));
             if is_still {
                 return;
@@ -128,20 +128,20 @@ impl Alone {
             Message::ForwardTentative { id, session, .. } => Some((*id, session.clone())),
             _ => None,
         };
-        self.said.iter().filter_map(of).collect()
+        self.messages.iter().filter_map(of).collect()
     }
 
     fn take(&mut self, after: &Session, dot: Dot) {
         let (id, _) = self.weak()[0];
-        self.said.retain(|message| !matches!(message, Message::ForwardTentative { id: of, .. } if *of == id));
-        self.coordinator.tentative_answered(ME, START, id, done(), after, Some(dot));
+        self.messages.retain(|message| !matches!(message, Message::ForwardTentative { id: of, .. } if *of == id));
+        self.coordinator.handle_tentative_reply(ME, START, id, done(), after, Some(dot));
         self.settle();
     }
 
-    fn refuse(&mut self, id: u64) {
+    fn reject(&mut self, id: u64) {
         let (what, why) = (Untaken::Tentative(id), WhyNotTaken::Busy);
         self.coordinator.not_taken(ME, true, ShardId(0).group(), START, what, why, self.now);
-        self.said.retain(|message| !matches!(message, Message::ForwardTentative { id: of, .. } if *of == id));
+        self.messages.retain(|message| !matches!(message, Message::ForwardTentative { id: of, .. } if *of == id));
         self.settle();
     }
 
@@ -153,7 +153,7 @@ impl Alone {
             }
             _ => None,
         };
-        self.said.iter().filter_map(of).collect()
+        self.messages.iter().filter_map(of).collect()
     }
 
     /// The reads that were handed to a leader, the first one first.
@@ -162,15 +162,15 @@ impl Alone {
             Message::ForwardRead { id, demand: Demand::Everything { .. }, .. } => Some(*id),
             _ => None,
         };
-        self.said.iter().filter_map(of).collect()
+        self.messages.iter().filter_map(of).collect()
     }
 
     /// Replies to a read as the leader, from the state at `as_of`.
     fn show(&mut self, read: u64, as_of: u64) {
         let certificate = Certificate { as_of: Timestamp(as_of), ..Certificate::default() };
         let outcome = Outcome::Done { reply: Reply::OK, certificate };
-        let (saw, state, lookups) = (session(as_of, &[]), State::Committed, Lookups::default());
-        self.coordinator.read_answered(START, read, AnsweredRead { outcome, saw, state, age_ms: 0, lookups });
+        let (observed, state, lookups) = (session(as_of, &[]), State::Committed, Lookups::default());
+        self.coordinator.handle_read_reply(START, read, ReadReply { outcome, observed, state, age_ms: 0, lookups });
         self.settle();
     }
 
@@ -222,7 +222,7 @@ fn a_strong_write_waits_until_its_session_is_resolved() {
     alone.take(&session(5, &[dot(1, 1), dot(2, 7)]), dot(1, 1));
     let write = alone.ask("SET k w");
     let behind = alone.ask("GET@eventual k");
-    assert!(alone.said.is_empty(), "what is behind it waits too");
+    assert!(alone.messages.is_empty(), "what is behind it waits too");
     alone.fold(1, 1, 10);
     assert!(alone.strong().is_empty());
     alone.fold(2, 9, 20);
@@ -231,10 +231,10 @@ fn a_strong_write_waits_until_its_session_is_resolved() {
     let certificate = Certificate { as_of: Timestamp(30), ..Certificate::default() };
     let outcome = Outcome::Done { reply: Reply::OK, certificate };
     let dots: Dots = [dot(3, 4)].into_iter().collect();
-    alone.coordinator.write_answered(group, START, number, outcome, (&dots, Lookups::default()), alone.now);
+    alone.coordinator.handle_write_reply(group, START, number, outcome, (&dots, Lookups::default()), alone.now);
     alone.settle();
     assert!(alone.answers.contains_key(&write) && !alone.answers.contains_key(&behind));
-    assert!(alone.said.iter().any(|message| matches!(
+    assert!(alone.messages.iter().any(|message| matches!(
         message,
         Message::ForwardRead { demand: Demand::Nothing { max_staleness_ms: None }, .. }
     )));
@@ -259,7 +259,7 @@ fn a_write_whose_session_is_unresolved_steps_down_in_time() {
     alone.take(&session(5, &[dot(1, 1)]), dot(1, 1));
     let write = alone.ask("WITH k linearizable;30ms,causal DO SET k w");
     alone.pass(29);
-    assert!(alone.said.is_empty());
+    assert!(alone.messages.is_empty());
     alone.pass(2);
     assert_eq!(alone.weak()[0].1, Some(session(5, &[dot(1, 1)])));
     alone.take(&session(5, &[dot(1, 2)]), dot(1, 2));
@@ -271,18 +271,18 @@ fn a_write_whose_session_is_unresolved_steps_down_in_time() {
 #[test]
 fn a_write_steps_down_only_if_it_was_never_sent() {
     let mut alone = Alone::new(None);
-    let nobody = alone.ask("WITH k linearizable;30ms,causal DO INCR k");
+    let unsent = alone.ask("WITH k linearizable;30ms,causal DO INCR k");
     alone.pass(31);
     assert_eq!(alone.weak().len(), 1, "no leader is known");
     alone.take(&session(0, &[dot(1, 1)]), dot(1, 1));
-    assert!(alone.answers.contains_key(&nobody));
+    assert!(alone.answers.contains_key(&unsent));
     alone.fold(1, 1, 1);
     let mut alone = Alone::new(Some(ME));
-    let somebody = alone.ask("WITH k linearizable;30ms,causal DEADLINE 100 DO INCR k");
+    let sent = alone.ask("WITH k linearizable;30ms,causal DEADLINE 100 DO INCR k");
     assert_eq!(alone.strong().len(), 1);
     alone.pass(101);
     assert!(alone.weak().is_empty());
-    assert_eq!(alone.kind(somebody), Some(ErrorKind::Unknown));
+    assert_eq!(alone.kind(sent), Some(ErrorKind::Unknown));
 }
 
 #[test]
@@ -296,7 +296,7 @@ fn an_unsupported_level_is_rejected_before_anything_is_sent() {
     }
     let request = alone.ask("WITH k causal ACKS 4 DO SET k v");
     assert_eq!(alone.kind(request), Some(ErrorKind::Invalid), "there are three replicas");
-    assert!(alone.said.is_empty());
+    assert!(alone.messages.is_empty());
 }
 
 #[test]
@@ -311,9 +311,9 @@ fn weak_writes_are_pipelined_and_everything_else_waits_for_them() {
     assert_eq!(alone.weak().len(), 1);
     alone.take(&session(1, &[dot(1, 2)]), dot(1, 2));
     assert_eq!(alone.weak()[0].1, None, "the eventual write starts");
-    assert_eq!(alone.said.len(), 1);
+    assert_eq!(alone.messages.len(), 1);
     alone.take(&Session::default(), dot(1, 3));
-    let dots = match &alone.said[..] {
+    let dots = match &alone.messages[..] {
         [Message::ForwardRead { demand: Demand::Everything { dots, .. }, .. }] => dots.clone(),
         other => panic!("{other:?}"),
     };
@@ -325,7 +325,7 @@ fn a_rejected_weak_write_is_retried_unless_a_later_one_was_sent() {
     let mut alone = Alone::new(None);
     let only = alone.ask("SET@causal k a");
     let (id, _) = alone.weak()[0].clone();
-    alone.refuse(id);
+    alone.reject(id);
     let next = alone.ask("SET@causal k b");
     assert!(alone.weak().is_empty());
     alone.pass(12);
@@ -334,7 +334,7 @@ fn a_rejected_weak_write_is_retried_unless_a_later_one_was_sent() {
     alone.take(&session(1, &[dot(1, 1)]), dot(1, 1));
     let (id, _) = alone.weak()[0].clone();
     let third = alone.ask("SET@causal k c");
-    alone.refuse(id);
+    alone.reject(id);
     assert_eq!(alone.kind(next), Some(ErrorKind::Retry));
     alone.take(&session(1, &[dot(1, 2)]), dot(1, 2));
     assert!(alone.kind(only).is_none() && alone.kind(third).is_none());
@@ -345,9 +345,9 @@ fn a_causal_write_that_was_not_accepted_steps_down_to_eventual() {
     let mut alone = Alone::new(None);
     let request = alone.ask("WITH k causal;40ms,eventual DO SET k v");
     let (id, _) = alone.weak()[0].clone();
-    alone.said.clear();
+    alone.messages.clear();
     let behind = Outcome::Failed(proto::error::Failure::new(ErrorKind::Behind, "too far"));
-    alone.coordinator.tentative_answered(ME, START, id, behind, &Session::default(), None);
+    alone.coordinator.handle_tentative_reply(ME, START, id, behind, &Session::default(), None);
     alone.pass(41);
     assert_eq!(alone.weak()[0].1, None);
     alone.take(&Session::default(), dot(1, 1));
@@ -386,7 +386,7 @@ fn a_write_that_no_replica_has_is_never_unknown() {
     assert_eq!(alone.kind(handed), Some(ErrorKind::Unknown));
     let refused = alone.ask("WITH k eventual DEADLINE 50 DO SET k v");
     while let Some((id, _)) = alone.weak().last().cloned().filter(|_| alone.kind(refused).is_none()) {
-        alone.refuse(id);
+        alone.reject(id);
         alone.pass(5);
         if alone.now.0 > 1_200_000_000 {
             break;
@@ -461,5 +461,5 @@ fn buffered_replies_of_a_closed_connection_are_released() {
     alone.show(asked[1], 20);
     alone.coordinator.close(CLIENT);
     alone.settle();
-    assert_eq!(alone.coordinator.under_way(), 1, "only the read without a reply remains");
+    assert_eq!(alone.coordinator.in_progress(), 1, "only the read without a reply remains");
 }

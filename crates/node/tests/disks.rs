@@ -68,14 +68,14 @@ fn without_room_for_another_segment_writes_stop_and_reads_continue() {
     assert_eq!(cluster.fails(0, "SET key other"), ErrorKind::DiskFull);
     assert_eq!(cluster.call(0, "DEL nothing"), Reply::Int(0), "this segment has room for deletions");
     free(&mut cluster, 0, 400 * MIB);
-    cluster.folders[0].1 = Some(0);
+    cluster.data_dirs[0].1 = Some(0);
     fill(&mut cluster);
     free(&mut cluster, 0, 0);
     let before = written(&cluster);
     assert_eq!(cluster.fails(0, "DEL key"), ErrorKind::DiskFull);
     assert_eq!(cluster.call(0, "GET key"), text("value"));
     assert_eq!((written(&cluster), disk(&cluster)), (before, "out"));
-    cluster.folders[0].1 = None;
+    cluster.data_dirs[0].1 = None;
     free(&mut cluster, 0, 400 * MIB);
     cluster.until("there is space", |cluster| disk(cluster) == "ok");
     assert_eq!(cluster.call(0, "SET key other"), Reply::OK);
@@ -87,7 +87,7 @@ fn a_hidden_file_size_limit_rejects_growth_and_is_retried_with_backoff() {
     let mut cluster = Cluster::new(1, 1);
     cluster.ready();
     free(&mut cluster, 0, 400 * MIB);
-    cluster.folders[0].1 = Some(6 * MIB);
+    cluster.data_dirs[0].1 = Some(6 * MIB);
     fill(&mut cluster);
     assert_eq!(cluster.fails(0, "SET key value"), ErrorKind::DiskFull);
     let before = written(&cluster);
@@ -96,7 +96,7 @@ fn a_hidden_file_size_limit_rejects_growth_and_is_retried_with_backoff() {
     }
     let tries = (written(&cluster) - before) / (8 * MIB);
     assert!((1..=3).contains(&tries), "{tries} tries in six seconds, after 1, 2 and 4");
-    cluster.folders[0].1 = None;
+    cluster.data_dirs[0].1 = None;
     cluster.until("the next try finds room", |cluster| disk(cluster) == "ok");
     assert_eq!(cluster.call(0, "SET key value"), Reply::OK);
 }
@@ -138,6 +138,6 @@ fn a_node_whose_disk_hangs_gives_leadership_away_without_it() {
     for key in 0..20 {
         assert_eq!(cluster.call(0, &format!("SET key{key} other")), Reply::OK);
     }
-    cluster.disk_goes_on();
+    cluster.resume_disk();
     cluster.until("leaders are spread again", |cluster| leads(cluster, 2) == 2);
 }

@@ -3,7 +3,7 @@
 //! `promises` tests a replica's promise to its leader.
 
 use crate::cluster::Cluster;
-use crate::promises::{CANDIDATE, LEADER, TIMEOUT, follower, hears, message, says};
+use crate::promises::{CANDIDATE, LEADER, TIMEOUT, follower, deliver, message, outgoing};
 use node::consensus::Replica;
 use proto::ids::{GroupId, LogIndex, Term};
 use proto::peer::{ConsensusKind, ConsensusMessage};
@@ -53,7 +53,7 @@ fn grants(said: &[ConsensusMessage]) -> bool {
 
 fn stands_at_tick(replica: &mut Replica) -> bool {
     replica.tick();
-    stands(&says(replica))
+    stands(&outgoing(replica))
 }
 
 /// Replica 2, whose first timeout has just ended.
@@ -73,15 +73,15 @@ fn a_candidate_asks_twice_more_because_voters_tick_a_little_later() {
 #[test]
 fn of_two_equal_candidates_the_first_has_priority_only_in_its_first_election() {
     let (mut replica, request) = (candidate(), message(ConsensusKind::RequestPreVote, 3));
-    let to_later = hears(&mut replica, CANDIDATE, request.clone());
+    let to_later = deliver(&mut replica, CANDIDATE, request.clone());
     assert!(stands(&to_later) && !grants(&to_later));
-    let to_earlier = hears(&mut replica, LEADER, request.clone());
+    let to_earlier = deliver(&mut replica, LEADER, request.clone());
     assert!(grants(&to_earlier) && !stands(&to_earlier));
     let newer = ConsensusMessage { index: LogIndex(2), ..request.clone() };
-    assert!(grants(&hears(&mut replica, CANDIDATE, newer)));
+    assert!(grants(&deliver(&mut replica, CANDIDATE, newer)));
 
     (0..2 * TIMEOUT).for_each(|_| replica.tick());
-    assert!(grants(&hears(&mut replica, CANDIDATE, request)), "this one may lack a majority");
+    assert!(grants(&deliver(&mut replica, CANDIDATE, request)), "this one may lack a majority");
 }
 
 #[test]
@@ -89,9 +89,9 @@ fn a_replica_with_a_newer_log_than_the_candidate_campaigns_when_its_promise_ends
     let mut replica = follower();
     let older = ConsensusMessage { index: LogIndex(0), ..message(ConsensusKind::RequestPreVote, 3) };
     for _ in 0..TIMEOUT {
-        assert_eq!(hears(&mut replica, CANDIDATE, older.clone()), []);
+        assert_eq!(deliver(&mut replica, CANDIDATE, older.clone()), []);
         assert!(!stands_at_tick(&mut replica));
     }
-    let said = hears(&mut replica, CANDIDATE, older);
+    let said = deliver(&mut replica, CANDIDATE, older);
     assert!(stands(&said) && !grants(&said));
 }

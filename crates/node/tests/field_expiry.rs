@@ -30,7 +30,7 @@ fn a_field_expires_on_time_and_the_last_one_deletes_its_hash() {
     assert_eq!(cluster.call(2, "HEXPIRE b 0 FIELDS 2 set kept"), numbers(&[2, 2]));
     // A replica that is rebuilt from a snapshot keeps the expiry.
     cluster.kill(2);
-    cluster.empty_folder(2);
+    cluster.empty_data_dir(2);
     cluster.start(2);
     cluster.ready();
     let has_it = |cluster: &Cluster| {

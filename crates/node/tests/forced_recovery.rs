@@ -65,7 +65,7 @@ fn the_last_of_three_nodes_continues_alone_with_all_its_data() {
     // The disk of the only replica is lost. The node must not start empty.
     cluster.pass(300);
     cluster.kill(0);
-    cluster.empty_folder(0);
+    cluster.empty_data_dir(0);
     cluster.start(0);
     cluster.pass(3_000);
     assert_eq!(cluster.core(0).rebuilding().count(), 5, "it waits for other replicas, although there are none");
@@ -122,7 +122,7 @@ fn a_shard_of_which_nothing_is_left_begins_empty() {
     let others: Vec<usize> = (0..5).filter(|at| !homes.contains(at)).collect();
     // One of three returns for the metadata group's quorum, with an empty disk.
     homes.iter().for_each(|at| cluster.kill(*at));
-    cluster.empty_folder(homes[0]);
+    cluster.empty_data_dir(homes[0]);
     cluster.until("the metadata group is lost", |cluster| {
         cluster.core(others[0]).why_not_recover(GroupId::DIRECTORY).is_none()
     });

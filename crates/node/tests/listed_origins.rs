@@ -33,7 +33,7 @@ fn core(cluster: &Cluster, at: usize) -> &Core {
 /// The third node loses its data directory and is rebuilt from the others.
 fn rebuild_third(cluster: &mut Cluster) {
     cluster.kill(2);
-    cluster.empty_folder(2);
+    cluster.empty_data_dir(2);
     cluster.start(2);
     cluster.until("the third is rebuilt", |cluster| core(cluster, 2).rebuilding().next().is_none());
 }
@@ -123,7 +123,7 @@ fn wait_does_not_count_a_replica_that_does_not_list_the_origin_yet() {
 
 /// A write that only another node holds is proposed after its origin's data directory was lost, and
 /// after the shard has forgotten deletions.
-fn a_late_write_of_a_lost_folder(planted: Planted) -> Result<Reply, ErrorKind> {
+fn a_late_write_of_a_lost_data_dir(planted: Planted) -> Result<Reply, ErrorKind> {
     let mut cluster = led_by_first(planted);
     // The leader does not receive the write.
     cluster.tampers = Some(Box::new(|to, message| match message {
@@ -149,7 +149,7 @@ fn a_late_write_of_a_lost_folder(planted: Planted) -> Result<Reply, ErrorKind> {
 
 #[test]
 fn the_gc_floor_stays_below_held_writes_of_a_lost_data_dir() {
-    assert_eq!(a_late_write_of_a_lost_folder(Planted::Nothing), Ok(text("late")));
+    assert_eq!(a_late_write_of_a_lost_data_dir(Planted::Nothing), Ok(text("late")));
 }
 
 /// A node starts on a clone of a data directory that has since been lost. Its origin is closed.
@@ -157,12 +157,12 @@ fn a_write_on_an_old_copy(planted: Planted) -> Result<Reply, ErrorKind> {
     let mut cluster = led_by_first(planted);
     cluster.pass(500);
     cluster.kill(2);
-    let copy = cluster.folders[2].clone();
+    let copy = cluster.data_dirs[2].clone();
     cluster.start(2);
     rebuild_third(&mut cluster);
     cluster.pass(3_000);
     cluster.kill(2);
-    cluster.folders[2] = copy;
+    cluster.data_dirs[2] = copy;
     // The other two elect a leader, which finds out what the copy lacks.
     cluster.kill(0);
     cluster.start(2);
@@ -192,7 +192,7 @@ fn writes_accepted_before_a_shard_listed_their_origin_do_not_block_it() {
     };
     let (first, second) = (key_of(1), key_of(2));
     cluster.kill(2);
-    cluster.empty_folder(2);
+    cluster.empty_data_dir(2);
     cluster.lost = Some(Box::new(|message| {
         is_tentative(message) || matches!(message, Message::RebuildWanted { group: GroupId(2), .. })
     }));
@@ -218,7 +218,7 @@ fn every_planted_bug_of_the_list_is_noticed() {
     type Story = fn(Planted) -> Result<Reply, ErrorKind>;
     let stories: [(Planted, Story); 3] = [
         (Planted::ListingUnseen, a_reader_before_the_listing),
-        (Planted::FloorOfReplicas, a_late_write_of_a_lost_folder),
+        (Planted::FloorOfReplicas, a_late_write_of_a_lost_data_dir),
         (Planted::TakesUnlisted, a_write_on_an_old_copy),
     ];
     for (bug, story) in stories {

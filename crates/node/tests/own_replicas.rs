@@ -26,14 +26,14 @@ fn third_log(cluster: &mut Cluster) -> (Log, Recovered) {
     assert!(cluster.cores[2].is_none());
     let (cluster_id, incarnation) = (cluster.set.cluster, Incarnation(cluster.starts[2]));
     let owner = LogOwner { cluster: cluster_id, node: THIRD, incarnation, core: 0 };
-    Log::open(&mut cluster.folders[2], &owner).expect("a log that a node has left")
+    Log::open(&mut cluster.data_dirs[2], &owner).expect("a log that a node has left")
 }
 
 /// Writes records into the log of the third node.
 fn write(cluster: &mut Cluster, log: &mut Log, records: Vec<Record>) {
     records.into_iter().for_each(|record| log.push(record));
     let (batch, ops) = log.seal().expect("records");
-    storage::disk::run(&mut cluster.folders[2], &ops).expect("in-memory operations cannot fail");
+    storage::disk::run(&mut cluster.data_dirs[2], &ops).expect("in-memory operations cannot fail");
     log.completed(batch);
 }
 
@@ -56,9 +56,9 @@ fn the_data_dir_of_an_earlier_version_opens_and_gets_replica_records() {
     cluster.kill(2);
     let (_, recovered) = third_log(&mut cluster);
     // The same log without the records about replicas.
-    let folder = &mut cluster.folders[2];
-    for file in folder.list().expect("files").iter().filter(|file| file.starts_with("log-")) {
-        folder.remove(file).expect("a file");
+    let dir = &mut cluster.data_dirs[2];
+    for file in dir.list().expect("files").iter().filter(|file| file.starts_with("log-")) {
+        dir.remove(file).expect("a file");
     }
     let (mut log, _) = third_log(&mut cluster);
     let mut records = Vec::new();
@@ -132,7 +132,7 @@ fn a_later_replica_without_a_state_does_not_start_from_the_bootstrap_state() {
     };
     let member = cluster.cores[0].as_ref().expect("the node is running").directory().members[&THIRD].clone();
     let config = Config::new(identity, cluster.set.clone(), member, 42);
-    let started = Core::start(config, &mut cluster.folders[2], cluster.now);
+    let started = Core::start(config, &mut cluster.data_dirs[2], cluster.now);
     assert!(matches!(started, Err(StartError::Inconsistent(_))), "it would vote without a memory");
 }
 

@@ -28,7 +28,7 @@ fn machine(core: &Core, shard: u32, at: Timestamp, planted: Planted) -> (StateMa
     let KeptState { at, content, .. } = &**kept;
     let count = place.last_slot.0 - place.first_slot.0 + 1;
     let mut machine =
-        StateMachine::shard(place.first_slot, count).with_founders(place.replicas).with_planted(planted);
+        StateMachine::shard(place.first_slot, count).with_initial_members(place.replicas).with_planted(planted);
     assert!(machine.restore(content.slots.iter().cloned().collect(), &content.tables));
     (machine, *at, content.digest())
 }
@@ -90,7 +90,7 @@ fn trouble(planted: Planted) -> Option<String> {
 /// same origin had written more.
 fn first_write_after_a_restore(planted: Planted) -> Verdict {
     let node = NodeId(1);
-    let machine = || StateMachine::shard(Slot(0), 16_384).with_founders(vec![node]).with_planted(planted);
+    let machine = || StateMachine::shard(Slot(0), 16_384).with_initial_members(vec![node]).with_planted(planted);
     let write = |number: u64| {
         let key = bytes::Bytes::from_static(b"k");
         let operation = Operation {

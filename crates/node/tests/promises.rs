@@ -44,24 +44,24 @@ pub(crate) fn follower() -> Replica {
     });
     for _ in 0..=TIMEOUT {
         replica.tick();
-        hears(&mut replica, LEADER, message(ConsensusKind::Heartbeat, 2));
+        deliver(&mut replica, LEADER, message(ConsensusKind::Heartbeat, 2));
     }
     assert_eq!(replica.view().leader, LEADER);
     replica
 }
 
 /// Steps a message, and returns the responses.
-pub(crate) fn hears(
+pub(crate) fn deliver(
     replica: &mut Replica,
     from: ReplicaId,
     message: ConsensusMessage,
 ) -> Vec<ConsensusMessage> {
     replica.step(from, message).expect("admissible");
-    says(replica)
+    outgoing(replica)
 }
 
 /// The messages that the replica has to send.
-pub(crate) fn says(replica: &mut Replica) -> Vec<ConsensusMessage> {
+pub(crate) fn outgoing(replica: &mut Replica) -> Vec<ConsensusMessage> {
     let mut said = Vec::new();
     while let Some(work) = replica.take_work() {
         let number = work.number;
@@ -72,7 +72,7 @@ pub(crate) fn says(replica: &mut Replica) -> Vec<ConsensusMessage> {
 }
 
 fn votes_for(replica: &mut Replica, kind: ConsensusKind, term: u64) -> bool {
-    hears(replica, CANDIDATE, message(kind, term)).iter().any(|said| !said.reject)
+    deliver(replica, CANDIDATE, message(kind, term)).iter().any(|said| !said.reject)
 }
 
 #[test]
@@ -98,7 +98,7 @@ fn a_late_response_of_a_higher_term_does_not_end_the_promise() {
         let mut replica = follower();
         replica.tick();
         let late = ConsensusMessage { reject: true, ..message(kind, 7) };
-        hears(&mut replica, ReplicaId(5), late);
+        deliver(&mut replica, ReplicaId(5), late);
         assert_eq!(replica.view().leader, ReplicaId(0), "{kind:?}: the library forgets its leader");
         for _ in 2..TIMEOUT {
             replica.tick();
@@ -114,6 +114,6 @@ fn a_late_response_of_a_higher_term_does_not_end_the_promise() {
 fn a_leadership_transfer_ends_the_promise() {
     let mut replica = follower();
     replica.tick();
-    hears(&mut replica, LEADER, message(ConsensusKind::TimeoutNow, 2));
+    deliver(&mut replica, LEADER, message(ConsensusKind::TimeoutNow, 2));
     assert!(votes_for(&mut replica, ConsensusKind::RequestVote, 4), "its leader has given its lease up");
 }

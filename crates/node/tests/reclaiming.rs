@@ -10,7 +10,7 @@ const IDLE_MS: u64 = 32_000;
 
 /// The names and total size of the only node's files with this prefix.
 fn files(cluster: &mut Cluster, prefix: &str) -> (Vec<String>, u64) {
-    let disk = &mut cluster.folders[0];
+    let disk = &mut cluster.data_dirs[0];
     let mut names = disk.list().expect("in-memory operations cannot fail");
     names.retain(|name| name.starts_with(prefix));
     let bytes = names.iter().filter_map(|name| disk.len_bytes(name).expect("in-memory operations cannot fail")).sum();

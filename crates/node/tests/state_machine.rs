@@ -151,8 +151,8 @@ macro_rules! scenarios {
     ($($name:ident)*) => {
         $(#[test]
         fn $name() -> std::io::Result<()> {
-            let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/scenarios");
-            goldenscript::run(&mut StateMachine::new(), format!("{folder}/{}", stringify!($name)))
+            let dir = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/scenarios");
+            goldenscript::run(&mut StateMachine::new(), format!("{dir}/{}", stringify!($name)))
         })*
     };
 }

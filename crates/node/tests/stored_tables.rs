@@ -83,7 +83,7 @@ impl Life {
 }
 
 fn new_shard() -> StateMachine {
-    StateMachine::shard(Slot(0), SLOT_COUNT).with_founders([1, 2, 3].map(NodeId).to_vec())
+    StateMachine::shard(Slot(0), SLOT_COUNT).with_initial_members([1, 2, 3].map(NodeId).to_vec())
 }
 
 /// The history whose tables were recorded in the first format.
@@ -167,7 +167,7 @@ fn tables_without_a_list_of_origins_get_the_one_that_their_log_makes() {
     assert_eq!(after.digest(), before.0.digest());
     assert_eq!(after.freeze().tables, frozen.tables);
     let listed = after.as_shard().expect("it has the expected type").origins.iter().collect::<Vec<_>>();
-    let second = |folder| Origin::of_folder(NodeId(2), folder);
+    let second = |number| Origin::of_folder(NodeId(2), number);
     assert_eq!(listed, [Origin::first_of(NodeId(1)), second(1), second(2)], "that of node 3 is closed");
 }
 

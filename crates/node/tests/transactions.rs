@@ -130,10 +130,10 @@ fn scripts_lose_no_update_and_write_all_or_nothing() {
     let one = Database::selected(1).expect("there is one");
     let broken = reply(outcome(&mut cluster, 0, eval("SET a 1;SET b 1;forever", one)));
     assert_eq!(broken, Reply::error("ERR too long"));
-    let Reply::Error(refusal) = reply(outcome(&mut cluster, 0, eval("SET b 1;much;SET c 1", one))) else {
+    let Reply::Error(error) = reply(outcome(&mut cluster, 0, eval("SET b 1;much;SET c 1", one))) else {
         panic!("it wrote more than a script may")
     };
-    assert!(refusal.contains("writes at most"), "{refusal}");
+    assert!(error.contains("writes at most"), "{error}");
     let both = outcome(&mut cluster, 1, eval("SET a 1;DBSIZE", one));
     assert_eq!(reply(both), Reply::Int(1), "nothing of the broken one took effect");
     assert_eq!(cluster.call(0, "EXISTS a"), Reply::Int(0), "another database");

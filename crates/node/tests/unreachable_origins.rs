@@ -80,7 +80,7 @@ fn a_watermark_is_completed_after_an_earlier_one_that_lacked_the_same_shards() {
 
 /// A write of the fifth node reaches no other node. The first node has no replica of its shard. A
 /// reader there sees a later write of the fifth node, and then writes at a strong level.
-fn after_a_write_that_nobody_has(planted: Planted) -> (Cluster, Result<Reply, ErrorKind>) {
+fn after_an_unreplicated_write(planted: Planted) -> (Cluster, Result<Reply, ErrorKind>) {
     let mut cluster = Cluster::with_bug(5, 16, planted);
     cluster.ready();
     cluster.pass(2_000);
@@ -104,7 +104,7 @@ fn after_a_write_that_nobody_has(planted: Planted) -> (Cluster, Result<Reply, Er
 
 #[test]
 fn a_write_that_only_the_dead_node_has_counts_until_the_node_is_removed() {
-    let (mut cluster, written) = after_a_write_that_nobody_has(Planted::Nothing);
+    let (mut cluster, written) = after_an_unreplicated_write(Planted::Nothing);
     assert_eq!(written, Err(ErrorKind::NoQuorum));
     // The node does not return.
     let change = Change::Remove { node: NodeId(5), force: true };
@@ -116,5 +116,5 @@ fn a_write_that_only_the_dead_node_has_counts_until_the_node_is_removed() {
 #[cfg(feature = "planted")]
 #[test]
 fn a_watermark_completed_from_local_shards_only_is_caught() {
-    assert_eq!(after_a_write_that_nobody_has(Planted::FoldOfOwnShards).1, Ok(Reply::OK));
+    assert_eq!(after_an_unreplicated_write(Planted::FoldOfOwnShards).1, Ok(Reply::OK));
 }

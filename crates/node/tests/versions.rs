@@ -36,8 +36,8 @@ fn a_cluster_upgrades_when_every_node_supports_the_version_and_never_downgrades(
     cluster.pass(300);
     cluster.kill(1);
     cluster.speaks[1] = Versions::OURS.newest;
-    let refusal = cluster.begin(1).map(|_| ()).expect_err("an earlier version may not understand the log");
-    assert!(refusal.to_string().contains("start the newer version"), "{refusal}");
+    let error = cluster.begin(1).map(|_| ()).expect_err("an earlier version may not understand the log");
+    assert!(error.to_string().contains("start the newer version"), "{error}");
     assert_eq!(cluster.call(0, "GET k"), text("v"));
 }
 

@@ -45,15 +45,15 @@ macro_rules! caught {
                 Planted::ListingUnseen,
                 Planted::BaseIsNewest,
                 Planted::FloorOfReplicas,
-                // `away_origins.rs`:
+                // `unreachable_origins.rs`:
                 Planted::FoldOfOwnShards,
                 // `own_replicas.rs`:
                 Planted::LateCopyMakesReplica,
-                // `cuts.rs`:
+                // `point_in_time.rs`:
                 Planted::CutTooLate,
                 Planted::CutByOwnClock,
                 Planted::RestoredMarksStay,
-                // `lost_majorities.rs`:
+                // `forced_recovery.rs`:
                 Planted::RecoveredWithoutLog,
                 // `leaving.rs`:
                 Planted::NumbersForgotten,

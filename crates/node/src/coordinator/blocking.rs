@@ -13,7 +13,7 @@
 //! flight, the element is lost with the reply, as in Redis.
 
 use crate::coordinator::waiting::RequestPart;
-use crate::coordinator::{Answer, Coordinator, plain, stop_waiting, stream_reads};
+use crate::coordinator::{ClientReply, Coordinator, plain, stop_waiting, stream_reads};
 use crate::planted::Planted;
 use crate::resources::outbox::Outbox;
 use crate::state_machine::{arbitration, query};
@@ -36,23 +36,23 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 /// How long to wait for a leader to confirm a registration before resending it.
-const TOLD_AGAIN: Duration = Duration::from_millis(300);
+const REGISTRATION_RETRY_INTERVAL: Duration = Duration::from_millis(300);
 
 /// A blocked client.
 #[derive(Debug)]
-struct Blocked {
+struct BlockedClient {
     connection: ConnectionId,
     request: RequestId,
     /// The request without its command.
     body: Request,
     /// The session at the start of the request.
     session: Session,
-    tries: Vec<Try>,
+    tries: Vec<BlockingOperation>,
     /// The reply on timeout. It carries the certificate of the last attempt.
     nothing: Outcome,
     /// The operations to try next.
     to_try: VecDeque<usize>,
-    trying: Option<Trying>,
+    trying: Option<Attempt>,
     since_ms: u64,
     until: Option<Mono>,
     /// Whether the client may block: its timeout is not zero and `Input::StopWaiting` has not
@@ -61,14 +61,14 @@ struct Blocked {
     /// The time of `Input::StopWaiting`, until the key versions have been compared with it.
     stopped: Option<Timestamp>,
     /// The leaders that have confirmed the registration, by group.
-    told: BTreeMap<GroupId, (Term, NodeId)>,
+    registered: BTreeMap<GroupId, (Term, NodeId)>,
     /// Every leader that was sent a registration.
     sent: BTreeSet<(GroupId, NodeId)>,
 }
 
 /// One operation of a blocked client.
 #[derive(Debug)]
-struct Try {
+struct BlockingOperation {
     step: Step,
     /// The shards on which it blocks.
     groups: BTreeSet<GroupId>,
@@ -76,7 +76,7 @@ struct Try {
 
 /// The request in flight for a blocked client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Trying {
+enum Attempt {
     /// One of its operations.
     Operation,
     /// A read of the last IDs of this operation's streams, to resolve `$`.
@@ -91,13 +91,13 @@ enum Trying {
 /// All blocked clients of this node.
 #[derive(Debug, Default)]
 pub(crate) struct BlockedClients {
-    clients: BTreeMap<u64, Blocked>,
+    clients: BTreeMap<u64, BlockedClient>,
     by_connection: BTreeMap<ConnectionId, u64>,
     deadlines: BTreeSet<(Mono, u64)>,
     /// Unconfirmed registrations, with the time of the next send.
-    untold: BTreeMap<(GroupId, u64), Mono>,
+    unconfirmed: BTreeMap<(GroupId, u64), Mono>,
     /// Replies to completed attempts.
-    tried: Vec<Answer>,
+    tried: Vec<ClientReply>,
     /// Registrations to cancel, with the leader that holds each.
     over: Vec<(GroupId, NodeId, u64)>,
     /// Connections whose next command was unblocked before it started, with the time.
@@ -154,17 +154,17 @@ impl BlockedClients {
     /// Whether an operation of this connection's client is in flight.
     pub(super) fn is_trying(&self, connection: ConnectionId) -> bool {
         let client = self.by_connection.get(&connection).and_then(|id| self.clients.get(id));
-        client.is_some_and(|client| client.trying == Some(Trying::Operation))
+        client.is_some_and(|client| client.trying == Some(Attempt::Operation))
     }
 
-    fn end(&mut self, id: u64) -> Option<Blocked> {
+    fn end(&mut self, id: u64) -> Option<BlockedClient> {
         let client = self.clients.remove(&id)?;
         self.by_connection.remove(&client.connection);
         if let Some(until) = client.until {
             self.deadlines.remove(&(until, id));
         }
         for group in client.groups() {
-            self.untold.remove(&(group, id));
+            self.unconfirmed.remove(&(group, id));
         }
         self.over.extend(client.sent.iter().map(|(group, leader)| (*group, *leader, id)));
         Some(client)
@@ -196,8 +196,8 @@ impl Coordinator {
             _ => blocking.tries.into_iter().map(|(_, step)| step).collect(),
         };
         let groups = |step: &Step| awaited(step).iter().map(|(key, _)| group_of(key, routing)).collect();
-        let tries: Vec<Try> = steps.into_iter().map(|step| Try { groups: groups(&step), step }).collect();
-        let client = Blocked {
+        let tries: Vec<BlockingOperation> = steps.into_iter().map(|step| BlockingOperation { groups: groups(&step), step }).collect();
+        let client = BlockedClient {
             connection,
             request,
             body,
@@ -210,7 +210,7 @@ impl Coordinator {
             until,
             may_wait: until != Some(now),
             stopped: blocked.stopped.remove(&connection),
-            told: BTreeMap::new(),
+            registered: BTreeMap::new(),
             sent: BTreeSet::new(),
         };
         blocked.clients.insert(id, client);
@@ -226,30 +226,30 @@ impl Coordinator {
         if let Some(stopped) = client.stopped.take_if(|_| !client.to_try.is_empty()) {
             let keys = client.to_try.iter().flat_map(|at| awaited(&client.tries[*at].step));
             let command = Command::Watch { keys: keys.map(|(key, _)| key).collect() };
-            return self.start_try(id, Trying::Versions(stopped), command, now, routing);
+            return self.start_try(id, Attempt::Versions(stopped), command, now, routing);
         }
         let Some(at) = client.to_try.pop_front() else {
-            let untold = client
+            let unconfirmed = client
                 .groups()
-                .filter(|group| !client.told.contains_key(group))
+                .filter(|group| !client.registered.contains_key(group))
                 .map(|group| ((group, id), now));
-            self.blocked.untold.extend(untold.collect::<Vec<_>>());
+            self.blocked.unconfirmed.extend(unconfirmed.collect::<Vec<_>>());
             return;
         };
-        let Try { step, groups } = &client.tries[at];
+        let BlockingOperation { step, groups } = &client.tries[at];
         let (trying, command) = if let Some(ends) = ends_wanted(step) {
-            (Trying::Ends(at), command_of(ends))
+            (Attempt::Ends(at), command_of(ends))
         } else if groups.len() > 1
             && let Some(check) = stream_reads::group_check(step)
         {
-            (Trying::Groups(at), Command::Across(Box::new(check)))
+            (Attempt::Groups(at), Command::Across(Box::new(check)))
         } else {
-            (Trying::Operation, command_of(step.clone()))
+            (Attempt::Operation, command_of(step.clone()))
         };
         self.start_try(id, trying, command, now, routing);
     }
 
-    fn start_try(&mut self, id: u64, trying: Trying, command: Command, now: Mono, routing: &Routing) {
+    fn start_try(&mut self, id: u64, trying: Attempt, command: Command, now: Mono, routing: &Routing) {
         let Some(client) = self.blocked.clients.get_mut(&id) else { return };
         client.trying = Some(trying);
         let body = Request { command, ..client.body.clone() };
@@ -260,7 +260,7 @@ impl Coordinator {
     }
 
     /// Queues a reply for the client, unless it belongs to a blocking attempt that may be retried.
-    pub(super) fn answered(&mut self, answer: Answer) {
+    pub(super) fn answered(&mut self, answer: ClientReply) {
         let Some(answer) = self.crossing_answered(answer) else { return };
         match self.blocked.of(answer.connection, answer.request) {
             Some(_) => self.blocked.tried.push(answer),
@@ -269,20 +269,20 @@ impl Coordinator {
     }
 
     /// Processes the completed attempts of blocked clients. Returns whether there were any.
-    pub fn go_on_waiting(&mut self, now: Mono, routing: &Routing) -> bool {
+    pub fn resume_blocked(&mut self, now: Mono, routing: &Routing) -> bool {
         let tried = std::mem::take(&mut self.blocked.tried);
         let any = !tried.is_empty();
         for mut answer in tried {
             let Some(id) = self.blocked.of(answer.connection, answer.request) else { continue };
             let Some(client) = self.blocked.clients.get_mut(&id) else { continue };
             match (client.trying.take(), &mut answer.outcome) {
-                (Some(Trying::Ends(at)), Outcome::Done { reply: Reply::Array(ends), .. }) => {
+                (Some(Attempt::Ends(at)), Outcome::Done { reply: Reply::Array(ends), .. }) => {
                     begin_at(&mut client.tries[at].step, ends);
                     client.to_try.push_front(at);
                     self.try_next(id, now, routing);
                     continue;
                 }
-                (Some(Trying::Versions(stopped)), Outcome::Done { reply, .. }) => {
+                (Some(Attempt::Versions(stopped)), Outcome::Done { reply, .. }) => {
                     let found = std::mem::replace(reply, Reply::Nil);
                     let versions = if let Reply::Array(versions) = found { versions } else { Vec::new() };
                     let (mut rest, tries) = (&versions[..], &client.tries);
@@ -291,14 +291,14 @@ impl Coordinator {
                         stop_waiting::predates(&tries[*at].step, own, stopped, client.session.hlc)
                     });
                 }
-                (Some(Trying::Groups(at)), Outcome::Done { reply, .. }) if !reply.is_error() => {
+                (Some(Attempt::Groups(at)), Outcome::Done { reply, .. }) if !reply.is_error() => {
                     // This attempt also sees the entries that woke the client in the meantime.
                     client.to_try.clear();
                     let command = command_of(client.tries[at].step.clone());
-                    self.start_try(id, Trying::Operation, command, now, routing);
+                    self.start_try(id, Attempt::Operation, command, now, routing);
                     continue;
                 }
-                (Some(Trying::Groups(_)), Outcome::Done { reply, .. }) => {
+                (Some(Attempt::Groups(_)), Outcome::Done { reply, .. }) => {
                     stream_reads::as_group_read_error(reply)
                 }
                 _ => {}
@@ -314,7 +314,7 @@ impl Coordinator {
             }
             if found_nothing && (!is_late || !client.to_try.is_empty()) {
                 // Register again with the leaders that woke the client.
-                client.told.clear();
+                client.registered.clear();
                 self.try_next(id, now, routing);
                 continue;
             }
@@ -328,7 +328,7 @@ impl Coordinator {
     }
 
     /// Times out the blocked clients whose deadline has passed.
-    pub(super) fn look_at_blocked(&mut self, now: Mono) {
+    pub(super) fn time_out_blocked(&mut self, now: Mono) {
         while let Some((until, id)) =
             self.blocked.deadlines.first().copied().filter(|(until, _)| now >= *until)
         {
@@ -337,7 +337,7 @@ impl Coordinator {
             if self.blocked.clients.get(&id).is_some_and(|client| client.trying.is_none())
                 && let Some(client) = self.blocked.end(id)
             {
-                self.answers.push(Answer::at_once(client.connection, client.request, client.nothing));
+                self.answers.push(ClientReply::at_once(client.connection, client.request, client.nothing));
             }
         }
     }
@@ -364,7 +364,7 @@ impl Coordinator {
             self.blocked.deadlines.remove(&(until, id));
         }
         self.blocked.deadlines.insert((now, id));
-        self.look_at_blocked(now);
+        self.time_out_blocked(now);
     }
 
     /// Removes the blocked client of a closed connection.
@@ -386,10 +386,10 @@ impl Coordinator {
     ) {
         match *step {
             WaitingStep::Noted { incarnation, wait } if incarnation == self.incarnation => {
-                let told = routing.group_leader(group).filter(|(_, leader)| *leader == from);
-                if let (Some(client), Some(told)) = (self.blocked.clients.get_mut(&wait), told) {
-                    client.told.insert(group, told);
-                    self.blocked.untold.remove(&(group, wait));
+                let registered = routing.group_leader(group).filter(|(_, leader)| *leader == from);
+                if let (Some(client), Some(registered)) = (self.blocked.clients.get_mut(&wait), registered) {
+                    client.registered.insert(group, registered);
+                    self.blocked.unconfirmed.remove(&(group, wait));
                 }
             }
             WaitingStep::Ready { incarnation, wait } if incarnation == self.incarnation => {
@@ -410,7 +410,7 @@ impl Coordinator {
     }
 
     /// Sends pending registrations and cancellations to the leaders.
-    pub(super) fn tell_leaders(&mut self, now: Mono, routing: &Routing, outbox: &mut Outbox) {
+    pub(super) fn send_registrations(&mut self, now: Mono, routing: &Routing, outbox: &mut Outbox) {
         let (incarnation, blocked) = (self.incarnation, &mut self.blocked);
         // A leader drops all clients of earlier incarnations when one of this incarnation
         // registers, so register a wait without keys and cancel it immediately.
@@ -428,12 +428,12 @@ impl Coordinator {
         if std::mem::take(&mut blocked.leaders_moved) {
             for (id, client) in &mut blocked.clients {
                 let moved =
-                    client.told.extract_if(.., |group, told| routing.group_leader(*group) != Some(*told));
-                blocked.untold.extend(moved.map(|(group, _)| ((group, *id), now)));
+                    client.registered.extract_if(.., |group, registered| routing.group_leader(*group) != Some(*registered));
+                blocked.unconfirmed.extend(moved.map(|(group, _)| ((group, *id), now)));
             }
         }
-        for ((group, wait), at) in blocked.untold.iter_mut().filter(|(_, at)| **at <= now) {
-            *at = now + TOLD_AGAIN;
+        for ((group, wait), at) in blocked.unconfirmed.iter_mut().filter(|(_, at)| **at <= now) {
+            *at = now + REGISTRATION_RETRY_INTERVAL;
             let Some(client) = blocked.clients.get_mut(wait) else { continue };
             let Some((_, leader)) = routing.group_leader(*group) else { continue };
             client.sent.insert((*group, leader));
@@ -443,7 +443,7 @@ impl Coordinator {
     }
 }
 
-impl Blocked {
+impl BlockedClient {
     /// The shards on which the client blocks. May contain duplicates.
     fn groups(&self) -> impl Iterator<Item = GroupId> {
         self.tries.iter().flat_map(|one| &one.groups).copied()

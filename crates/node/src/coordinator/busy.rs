@@ -4,7 +4,7 @@
 //! its result instead of a timeout. A deadline set by the client is never extended.
 
 use crate::coordinator::Coordinator;
-use crate::coordinator::in_flight::What;
+use crate::coordinator::in_flight::PartOperation;
 use proto::ids::NodeId;
 use proto::limits::{DEFAULT_DEADLINE_MS, MAX_BUSY_MS};
 use proto::time::Mono;
@@ -16,13 +16,13 @@ pub(super) const MAX_EXTENSION: Duration = Duration::from_millis(MAX_BUSY_MS);
 impl Coordinator {
     /// Delays retransmissions to a busy node, which would only execute them again.
     pub(crate) fn target_is_busy(&mut self, node: NodeId, now: Mono) {
-        self.streams.values_mut().for_each(|stream| stream.target_is_busy(node, now));
+        self.channels.values_mut().for_each(|channel| channel.target_is_busy(node, now));
         self.reads.target_is_busy(node, now);
     }
 
     /// Records that the link to this node broke, for example because its process exited.
     pub(crate) fn target_is_lost(&mut self, node: NodeId) {
-        self.streams.values_mut().for_each(|stream| stream.target_is_lost(node));
+        self.channels.values_mut().for_each(|channel| channel.target_is_lost(node));
     }
 
     /// Extends all default deadlines by `span`.
@@ -35,7 +35,7 @@ impl Coordinator {
             flight.extension_left -= by;
             let was_last_step = flight.until == flight.deadline;
             flight.deadline = flight.deadline + by;
-            flight.climb.extend(by);
+            flight.ladder_position.extend(by);
             if !was_last_step || !self.deadlines.remove(&(flight.until, *id)) {
                 continue;
             }
@@ -43,22 +43,22 @@ impl Coordinator {
             self.deadlines.insert((flight.until, *id));
             for part in &flight.parts {
                 match part.what {
-                    What::Write(number) | What::Placed(number) => {
-                        if let Some(stream) = self.streams.get_mut(&part.group) {
-                            stream.extend(number, flight.deadline);
+                    PartOperation::Write(number) | PartOperation::Placed(number) => {
+                        if let Some(channel) = self.channels.get_mut(&part.group) {
+                            channel.extend(number, flight.deadline);
                         }
                     }
-                    What::Read { id, .. } => self.reads.extend(id, flight.deadline),
-                    What::Tentative(_) => {}
+                    PartOperation::Read { id, .. } => self.reads.extend(id, flight.deadline),
+                    PartOperation::Tentative(_) => {}
                 }
             }
         }
         let longest = Duration::from_millis(DEFAULT_DEADLINE_MS) + MAX_EXTENSION;
         let waiting = self.connections.values_mut().flat_map(|connection| &mut connection.waiting);
         for waiting in
-            waiting.filter(|waiting| waiting.body.deadline_ms.is_none() && waiting.patience < longest)
+            waiting.filter(|waiting| waiting.body.deadline_ms.is_none() && waiting.timeout < longest)
         {
-            waiting.patience = longest.min(waiting.patience + span);
+            waiting.timeout = longest.min(waiting.timeout + span);
         }
         self.crossings.extend_deadlines(span);
     }

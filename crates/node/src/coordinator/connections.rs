@@ -28,7 +28,7 @@ use crate::coordinator::transactions::optimistic::ScriptHash;
 use crate::coordinator::in_flight::LadderPosition;
 use crate::coordinator::plan::{Gather, Operation};
 use crate::coordinator::write_channel::PartId;
-use crate::coordinator::wait_command::Written;
+use crate::coordinator::wait_command::ConnectionWrites;
 use proto::command::Request;
 use proto::error::Failure;
 use proto::hlc::Timestamp;
@@ -41,7 +41,7 @@ use std::time::Duration;
 
 /// A request that has not started.
 #[derive(Debug)]
-pub struct Waiting {
+pub struct QueuedRequest {
     /// The request's ID.
     pub request: RequestId,
     /// The request itself.
@@ -49,35 +49,35 @@ pub struct Waiting {
     /// The arrival time.
     pub arrived: Mono,
     /// The time allowed for it.
-    pub patience: Duration,
+    pub timeout: Duration,
 }
 
 /// The plan of the first queued request.
 #[derive(Debug)]
-pub(crate) struct Planned {
+pub(crate) struct RequestPlan {
     /// How the replies of its parts are combined.
     pub(crate) gather: Gather,
     /// Its operations, by group.
     pub(crate) operations: Vec<(GroupId, Operation)>,
     /// Its ordering class.
-    pub(crate) nature: Nature,
+    pub(crate) ordering: OrderingClass,
     /// Its scripts, if they can access shards that they do not declare.
     pub(crate) scripts: Option<ScriptHash>,
     /// Whether the request runs alone for that reason.
     pub(crate) may_leave: bool,
     /// Its position on its ladder. Once a step has started, the request waits only for its session.
-    pub(crate) climb: LadderPosition,
+    pub(crate) ladder_position: LadderPosition,
     /// The end of the current step.
     pub(crate) until: Option<Mono>,
     /// The error to return if its session does not become ready in time.
-    pub(crate) hindrance: Option<Failure>,
+    pub(crate) blocker: Option<Failure>,
     /// Its session before any watermark replaced a dot. Only a planted bug uses it.
     pub(crate) unfolded: Option<Session>,
 }
 
 /// Determines which requests of the same connection and shard wait for each other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Nature {
+pub(crate) enum OrderingClass {
     /// A linearizable read.
     Read,
     /// A read that may be served below linearizable.
@@ -97,24 +97,24 @@ pub struct Connection {
     /// Everything that the connection's completed requests have written and observed.
     pub session: Session,
     /// The shards of its writes, for WAIT.
-    pub(crate) written: Written,
+    pub(crate) written: ConnectionWrites,
     /// The WAIT in progress.
     pub(crate) wait: Option<u64>,
     /// Requests that have not started.
-    pub waiting: VecDeque<Waiting>,
+    pub waiting: VecDeque<QueuedRequest>,
     /// When a request of the connection last completed without a failure. The deadline of the first
     /// queued request counts from this time or from its arrival, whichever is later.
     pub(crate) served: Mono,
     /// The cached plan of the first queued request, if that request could not start.
-    pub(crate) planned: Option<Planned>,
+    pub(crate) planned: Option<RequestPlan>,
     /// When to check the connection again, because its first queued request waits for its session.
     pub(crate) wake: Option<Mono>,
-    busy: Vec<Busy>,
+    busy: Vec<GroupActivity>,
 }
 
 /// The operations of a connection in flight at one group.
 #[derive(Debug)]
-struct Busy {
+struct GroupActivity {
     group: GroupId,
     reads: usize,
     /// Reads that may be served below linearizable. They are included in `reads`.
@@ -130,7 +130,7 @@ struct Busy {
     /// The number of the newest weak write.
     last_weak: u64,
     /// The pending linearizable reads, in arrival order.
-    line: VecDeque<PartId>,
+    read_queue: VecDeque<PartId>,
     /// The reads whose reply arrived out of order, with the timestamp of the state that it
     /// reflects.
     early: Vec<(PartId, Timestamp)>,
@@ -140,7 +140,7 @@ struct Busy {
 
 /// The effects of removing a linearizable read from the queue.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct LineMoves {
+pub(crate) struct ReadQueueUpdate {
     /// The read whose buffered reply can now be accepted.
     pub(crate) next: Option<PartId>,
     /// The reads whose buffered replies are now stale.
@@ -149,7 +149,7 @@ pub(crate) struct LineMoves {
 
 /// Whether the coordinator can accept the reply to a linearizable read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Turn {
+pub(crate) enum ReplyOrder {
     /// The reply is in order.
     Now,
     /// An earlier read of the same connection and shard is still pending.
@@ -158,16 +158,16 @@ pub(crate) enum Turn {
     Old,
 }
 
-impl Busy {
-    fn lets(&self, nature: Nature) -> bool {
+impl GroupActivity {
+    fn allows(&self, ordering: OrderingClass) -> bool {
         // A multi-shard read leaves this shard's queue as soon as this shard has replied.
-        let is_strong_free = self.line.is_empty() && self.ordered == 0 && self.weak == 0;
-        match nature {
-            Nature::Read => self.ordered == 0 && self.weak == 0,
-            Nature::OrderedRead => false,
-            Nature::Strong => is_strong_free,
-            Nature::Either => is_strong_free && self.reads == 0 && self.writes == 0,
-            Nature::Weak(order) => {
+        let is_strong_free = self.read_queue.is_empty() && self.ordered == 0 && self.weak == 0;
+        match ordering {
+            OrderingClass::Read => self.ordered == 0 && self.weak == 0,
+            OrderingClass::OrderedRead => false,
+            OrderingClass::Strong => is_strong_free,
+            OrderingClass::Either => is_strong_free && self.reads == 0 && self.writes == 0,
+            OrderingClass::Weak(order) => {
                 let keeps_order = order.is_some() && order == self.weak_order;
                 self.reads == 0 && self.writes == 0 && (self.weak == 0 || keeps_order)
             }
@@ -196,29 +196,29 @@ impl Connection {
     }
 
     /// Whether these operations may run concurrently with those in flight.
-    pub(crate) fn may_begin(&self, operations: &[(GroupId, Operation)], nature: Nature) -> bool {
+    pub(crate) fn may_begin(&self, operations: &[(GroupId, Operation)], ordering: OrderingClass) -> bool {
         self.busy.is_empty()
             || operations.iter().all(|(group, _)| {
-                self.busy.iter().find(|busy| busy.group == *group).is_none_or(|busy| busy.lets(nature))
+                self.busy.iter().find(|busy| busy.group == *group).is_none_or(|busy| busy.allows(ordering))
             })
     }
 
     /// Records the start of an operation of this class.
-    pub(crate) fn begin(&mut self, group: GroupId, nature: Nature) {
-        let busy = self.busy_at(group);
-        match nature {
-            Nature::Read => busy.reads += 1,
-            Nature::OrderedRead => {
+    pub(crate) fn begin(&mut self, group: GroupId, ordering: OrderingClass) {
+        let busy = self.activity_at(group);
+        match ordering {
+            OrderingClass::Read => busy.reads += 1,
+            OrderingClass::OrderedRead => {
                 busy.reads += 1;
                 busy.ordered += 1;
             }
-            Nature::Strong => busy.writes += 1,
-            Nature::Either => {
+            OrderingClass::Strong => busy.writes += 1,
+            OrderingClass::Either => {
                 busy.writes += 1;
                 busy.weak += 1;
                 busy.weak_order = None;
             }
-            Nature::Weak(order) => {
+            OrderingClass::Weak(order) => {
                 busy.weak_order = order.filter(|_| busy.weak == 0 || busy.weak_order == order);
                 busy.weak += 1;
             }
@@ -226,48 +226,48 @@ impl Connection {
     }
 
     /// Appends a linearizable read to this group's queue.
-    pub(crate) fn stands_in_line(&mut self, group: GroupId, read: PartId) {
-        self.busy_at(group).line.push_back(read);
+    pub(crate) fn enqueue_read(&mut self, group: GroupId, read: PartId) {
+        self.activity_at(group).read_queue.push_back(read);
     }
 
     /// Checks a reply that reflects the state at `as_of`. An early reply is recorded, and
-    /// `leaves_line` reports it once it is in order or stale.
-    pub(crate) fn turn(&mut self, group: GroupId, read: PartId, as_of: Timestamp) -> Turn {
-        let Some(busy) = self.busy.iter_mut().find(|busy| busy.group == group) else { return Turn::Now };
+    /// `dequeue_read` reports it once it is in order or stale.
+    pub(crate) fn reply_order(&mut self, group: GroupId, read: PartId, as_of: Timestamp) -> ReplyOrder {
+        let Some(busy) = self.busy.iter_mut().find(|busy| busy.group == group) else { return ReplyOrder::Now };
         if as_of < busy.shown {
-            return Turn::Old;
+            return ReplyOrder::Old;
         }
-        if busy.line.front().is_some_and(|first| *first != read) && busy.line.contains(&read) {
+        if busy.read_queue.front().is_some_and(|first| *first != read) && busy.read_queue.contains(&read) {
             busy.early.push((read, as_of));
-            return Turn::Early;
+            return ReplyOrder::Early;
         }
-        Turn::Now
+        ReplyOrder::Now
     }
 
     /// Removes a read that completed with the state at `as_of`, or was abandoned.
-    pub(crate) fn leaves_line(
+    pub(crate) fn dequeue_read(
         &mut self,
         group: GroupId,
         read: PartId,
         as_of: Option<Timestamp>,
-    ) -> LineMoves {
+    ) -> ReadQueueUpdate {
         let Some(busy) = self.busy.iter_mut().find(|busy| busy.group == group) else {
-            return LineMoves::default();
+            return ReadQueueUpdate::default();
         };
         busy.shown = busy.shown.max(as_of.unwrap_or_default());
-        busy.line.retain(|waiting| *waiting != read);
+        busy.read_queue.retain(|waiting| *waiting != read);
         busy.early.retain(|(early, _)| *early != read);
         // Resend all stale reads together. One at a time, each would make the next one stale.
         let again =
             busy.early.extract_if(.., |(_, shows)| *shows < busy.shown).map(|(read, _)| read).collect();
-        let first = busy.line.front();
+        let first = busy.read_queue.front();
         let next = busy.early.iter().position(|(early, _)| first == Some(early));
-        LineMoves { next: next.map(|at| busy.early.swap_remove(at).0), again }
+        ReadQueueUpdate { next: next.map(|at| busy.early.swap_remove(at).0), again }
     }
 
     /// Whether any linearizable read is pending.
-    pub(crate) fn has_reads_in_line(&self) -> bool {
-        self.busy.iter().any(|busy| !busy.line.is_empty())
+    pub(crate) fn has_queued_reads(&self) -> bool {
+        self.busy.iter().any(|busy| !busy.read_queue.is_empty())
     }
 
     /// The linearizable reads that block a strong write to this group. Empty unless they are
@@ -275,21 +275,21 @@ impl Connection {
     pub(crate) fn reads_between_writes(&self, group: GroupId) -> Vec<PartId> {
         let busy = self.busy.iter().find(|busy| busy.group == group);
         let busy = busy.filter(|busy| busy.writes > 0 && busy.ordered == 0 && busy.weak == 0);
-        busy.map_or_else(Vec::new, |busy| busy.line.iter().copied().collect())
+        busy.map_or_else(Vec::new, |busy| busy.read_queue.iter().copied().collect())
     }
 
     /// Records that a read was placed in the group's write channel under `number`. Later requests
     /// treat it like a strong write.
     pub(crate) fn is_placed(&mut self, group: GroupId, read: PartId, number: u64) {
-        let busy = self.busy_at(group);
-        busy.line.retain(|waiting| *waiting != read);
+        let busy = self.activity_at(group);
+        busy.read_queue.retain(|waiting| *waiting != read);
         busy.early.retain(|(early, _)| *early != read);
         (busy.reads, busy.writes, busy.last_write) = (busy.reads - 1, busy.writes + 1, number);
     }
 
     /// The deadline of the first queued request. Time spent behind earlier requests does not count.
-    pub(crate) fn first_is_due(&self) -> Option<Mono> {
-        self.waiting.front().map(|first| first.arrived.max(self.served) + first.patience)
+    pub(crate) fn first_deadline(&self) -> Option<Mono> {
+        self.waiting.front().map(|first| first.arrived.max(self.served) + first.timeout)
     }
 
     /// The reads whose replies arrived out of order.
@@ -299,12 +299,12 @@ impl Connection {
 
     /// Records the start of the strong write with this number.
     pub(crate) fn wrote(&mut self, group: GroupId, number: u64) {
-        self.busy_at(group).last_write = number;
+        self.activity_at(group).last_write = number;
     }
 
     /// Records the start of the weak write with this number.
-    pub(crate) fn wrote_weakly(&mut self, group: GroupId, number: u64) {
-        self.busy_at(group).last_weak = number;
+    pub(crate) fn record_weak_write(&mut self, group: GroupId, number: u64) {
+        self.activity_at(group).last_weak = number;
     }
 
     /// Records that the local replica rejected weak write `number`, now renumbered `again`. Returns
@@ -326,30 +326,30 @@ impl Connection {
     }
 
     /// Records the end of an operation of this class.
-    pub(crate) fn end(&mut self, group: GroupId, nature: Nature) {
+    pub(crate) fn end(&mut self, group: GroupId, ordering: OrderingClass) {
         if let Some(busy) = self.busy.iter_mut().find(|busy| busy.group == group) {
-            match nature {
-                Nature::Read => busy.reads -= 1,
-                Nature::OrderedRead => {
+            match ordering {
+                OrderingClass::Read => busy.reads -= 1,
+                OrderingClass::OrderedRead => {
                     busy.reads -= 1;
                     busy.ordered -= 1;
                 }
-                Nature::Strong => busy.writes -= 1,
-                Nature::Either => {
+                OrderingClass::Strong => busy.writes -= 1,
+                OrderingClass::Either => {
                     busy.writes -= 1;
                     busy.weak -= 1;
                 }
-                Nature::Weak(_) => busy.weak -= 1,
+                OrderingClass::Weak(_) => busy.weak -= 1,
             }
         }
         self.busy.retain(|busy| busy.reads > 0 || busy.writes > 0 || busy.weak > 0);
     }
 
-    fn busy_at(&mut self, group: GroupId) -> &mut Busy {
+    fn activity_at(&mut self, group: GroupId) -> &mut GroupActivity {
         let at = match self.busy.iter().position(|busy| busy.group == group) {
             Some(at) => at,
             None => {
-                self.busy.push(Busy {
+                self.busy.push(GroupActivity {
                     group,
                     reads: 0,
                     ordered: 0,
@@ -358,7 +358,7 @@ impl Connection {
                     weak: 0,
                     weak_order: None,
                     last_weak: 0,
-                    line: VecDeque::new(),
+                    read_queue: VecDeque::new(),
                     early: Vec::new(),
                     shown: Timestamp::ZERO,
                 });
@@ -376,27 +376,27 @@ mod tests {
     use proto::ops::{Read, StringRead};
 
     const HERE: GroupId = GroupId(1);
-    const CAUSAL: Nature = Nature::Weak(Some(Level::Causal));
+    const CAUSAL: OrderingClass = OrderingClass::Weak(Some(Level::Causal));
 
     /// Whether each of these may start: a linearizable read, an ordered read, a strong write, a
     /// write that may step down, a causal write and an eventual write.
     fn may_begin(connection: &Connection) -> [bool; 6] {
         let operation = [(HERE, Operation::Read(Read::String(StringRead::Get { key: Bytes::new() })))];
-        let eventual = Nature::Weak(Some(Level::Eventual));
-        [Nature::Read, Nature::OrderedRead, Nature::Strong, Nature::Either, CAUSAL, eventual]
-            .map(|nature| connection.may_begin(&operation, nature))
+        let eventual = OrderingClass::Weak(Some(Level::Eventual));
+        [OrderingClass::Read, OrderingClass::OrderedRead, OrderingClass::Strong, OrderingClass::Either, CAUSAL, eventual]
+            .map(|ordering| connection.may_begin(&operation, ordering))
     }
 
-    fn behind(nature: Nature) -> [bool; 6] {
+    fn behind(ordering: OrderingClass) -> [bool; 6] {
         let mut connection = Connection::default();
-        connection.begin(HERE, nature);
+        connection.begin(HERE, ordering);
         let read = PartId { flight: 1, part: 0 };
-        if nature == Nature::Read {
-            connection.stands_in_line(HERE, read);
+        if ordering == OrderingClass::Read {
+            connection.enqueue_read(HERE, read);
         }
         let what = may_begin(&connection);
-        connection.leaves_line(HERE, read, None);
-        connection.end(HERE, nature);
+        connection.dequeue_read(HERE, read, None);
+        connection.end(HERE, ordering);
         assert_eq!(may_begin(&connection), [true; 6]);
         what
     }
@@ -404,14 +404,14 @@ mod tests {
     #[test]
     fn only_requests_that_could_overtake_wait() {
         assert_eq!(may_begin(&Connection::default()), [true; 6]);
-        assert_eq!(behind(Nature::Strong), [true, false, true, false, false, false]);
-        assert_eq!(behind(Nature::Read), [true, false, false, false, false, false]);
-        assert_eq!(behind(Nature::OrderedRead), [false; 6]);
-        assert_eq!(behind(Nature::Either), [false; 6]);
+        assert_eq!(behind(OrderingClass::Strong), [true, false, true, false, false, false]);
+        assert_eq!(behind(OrderingClass::Read), [true, false, false, false, false, false]);
+        assert_eq!(behind(OrderingClass::OrderedRead), [false; 6]);
+        assert_eq!(behind(OrderingClass::Either), [false; 6]);
         assert_eq!(behind(CAUSAL), [false, false, false, false, true, false]);
-        assert_eq!(behind(Nature::Weak(None)), [false; 6]);
+        assert_eq!(behind(OrderingClass::Weak(None)), [false; 6]);
         let mut connection = Connection::default();
-        connection.begin(GroupId(2), Nature::OrderedRead);
+        connection.begin(GroupId(2), OrderingClass::OrderedRead);
         assert_eq!(may_begin(&connection), [true; 6], "a read of another shard does not block");
     }
 
@@ -421,24 +421,24 @@ mod tests {
         let reads = [1, 2, 3, 4, 5].map(|flight| PartId { flight, part: 0 });
         let [first, second, third, fourth, fifth] = reads;
         for read in reads {
-            connection.begin(HERE, Nature::Read);
-            connection.stands_in_line(HERE, read);
+            connection.begin(HERE, OrderingClass::Read);
+            connection.enqueue_read(HERE, read);
         }
         for (read, as_of) in [(second, 9), (third, 5), (fourth, 6), (fifth, 7)] {
-            assert_eq!(connection.turn(HERE, read, Timestamp(as_of)), Turn::Early);
+            assert_eq!(connection.reply_order(HERE, read, Timestamp(as_of)), ReplyOrder::Early);
         }
-        assert_eq!(connection.turn(HERE, first, Timestamp(7)), Turn::Now);
-        let given_up = connection.leaves_line(HERE, second, None);
-        assert_eq!(given_up, LineMoves::default(), "the first read still heads the queue");
-        let moves = connection.leaves_line(HERE, first, Some(Timestamp(7)));
-        assert_eq!(moves, LineMoves { next: None, again: vec![third, fourth] }, "both are resent together");
-        assert_eq!(connection.turn(HERE, fourth, Timestamp(6)), Turn::Old, "stale even if not first");
-        assert_eq!(connection.turn(HERE, fourth, Timestamp(8)), Turn::Early);
-        assert_eq!(connection.leaves_line(HERE, third, Some(Timestamp(7))).next, Some(fourth));
-        assert_eq!(connection.leaves_line(HERE, fourth, Some(Timestamp(8))).again, [fifth]);
-        assert_eq!(connection.turn(HERE, fifth, Timestamp(8)), Turn::Now);
-        assert_eq!(connection.turn(HERE, first, Timestamp(8)), Turn::Now, "a duplicate reply");
-        assert_eq!(connection.turn(GroupId(2), first, Timestamp(1)), Turn::Now, "another shard");
+        assert_eq!(connection.reply_order(HERE, first, Timestamp(7)), ReplyOrder::Now);
+        let given_up = connection.dequeue_read(HERE, second, None);
+        assert_eq!(given_up, ReadQueueUpdate::default(), "the first read still heads the queue");
+        let moves = connection.dequeue_read(HERE, first, Some(Timestamp(7)));
+        assert_eq!(moves, ReadQueueUpdate { next: None, again: vec![third, fourth] }, "both are resent together");
+        assert_eq!(connection.reply_order(HERE, fourth, Timestamp(6)), ReplyOrder::Old, "stale even if not first");
+        assert_eq!(connection.reply_order(HERE, fourth, Timestamp(8)), ReplyOrder::Early);
+        assert_eq!(connection.dequeue_read(HERE, third, Some(Timestamp(7))).next, Some(fourth));
+        assert_eq!(connection.dequeue_read(HERE, fourth, Some(Timestamp(8))).again, [fifth]);
+        assert_eq!(connection.reply_order(HERE, fifth, Timestamp(8)), ReplyOrder::Now);
+        assert_eq!(connection.reply_order(HERE, first, Timestamp(8)), ReplyOrder::Now, "a duplicate reply");
+        assert_eq!(connection.reply_order(GroupId(2), first, Timestamp(1)), ReplyOrder::Now, "another shard");
         assert_eq!(connection.early().count(), 0);
     }
 
@@ -447,7 +447,7 @@ mod tests {
         let mut connection = Connection::default();
         for number in [4, 5] {
             connection.begin(HERE, CAUSAL);
-            connection.wrote_weakly(HERE, number);
+            connection.record_weak_write(HERE, number);
         }
         assert!(connection.is_overtaken(HERE, 4, 6), "5 was sent after it");
         assert!(!connection.is_overtaken(HERE, 5, 7));
@@ -458,13 +458,13 @@ mod tests {
     fn a_read_that_waits_for_a_write_is_put_between_it_and_the_next() {
         let mut connection = Connection::default();
         let reads = [1, 2].map(|flight| PartId { flight, part: 0 });
-        connection.begin(HERE, Nature::Read);
-        connection.stands_in_line(HERE, reads[0]);
+        connection.begin(HERE, OrderingClass::Read);
+        connection.enqueue_read(HERE, reads[0]);
         assert_eq!(connection.reads_between_writes(HERE), [], "served without the log");
-        connection.begin(HERE, Nature::Strong);
+        connection.begin(HERE, OrderingClass::Strong);
         connection.wrote(HERE, 7);
-        connection.begin(HERE, Nature::Read);
-        connection.stands_in_line(HERE, reads[1]);
+        connection.begin(HERE, OrderingClass::Read);
+        connection.enqueue_read(HERE, reads[1]);
         assert!(!may_begin(&connection)[2]);
         assert_eq!(connection.reads_between_writes(HERE), reads);
         for (read, number) in reads.into_iter().zip([8, 9]) {
@@ -472,17 +472,17 @@ mod tests {
         }
         assert_eq!(may_begin(&connection), [true, false, true, false, false, false], "as behind writes");
         assert_eq!(connection.write_before(HERE), 9);
-        (0..3).for_each(|_| connection.end(HERE, Nature::Strong));
+        (0..3).for_each(|_| connection.end(HERE, OrderingClass::Strong));
         assert!(connection.is_quiet());
     }
 
     #[test]
     fn a_read_names_the_in_flight_write_that_it_must_see() {
         let mut connection = Connection::default();
-        connection.begin(HERE, Nature::Strong);
+        connection.begin(HERE, OrderingClass::Strong);
         connection.wrote(HERE, 7);
         assert_eq!(connection.write_before(HERE), 7);
-        connection.end(HERE, Nature::Strong);
+        connection.end(HERE, OrderingClass::Strong);
         assert_eq!(connection.write_before(HERE), 0);
     }
 }

@@ -8,9 +8,9 @@
 //! are dropped from its ladder.
 
 use crate::coordinator::transactions::optimistic::ScriptHash;
-use crate::coordinator::connections::Nature;
+use crate::coordinator::connections::OrderingClass;
 use crate::coordinator::plan::Gather;
-use crate::coordinator::reads::AnsweredRead;
+use crate::coordinator::reads::ReadReply;
 use proto::command::Command;
 use proto::error::{ErrorKind, Failure};
 use proto::ids::{ConnectionId, GroupId, RequestId};
@@ -27,15 +27,15 @@ use std::time::Duration;
 #[derive(Debug)]
 pub(crate) struct Part {
     pub(crate) group: GroupId,
-    pub(crate) what: What,
+    pub(crate) what: PartOperation,
     pub(crate) outcome: Option<Outcome>,
     /// A reply that arrived before those of earlier reads.
-    pub(crate) early: Option<Box<AnsweredRead>>,
+    pub(crate) early: Option<Box<ReadReply>>,
 }
 
 /// The operation of a part.
 #[derive(Debug)]
-pub(crate) enum What {
+pub(crate) enum PartOperation {
     /// A write through the log, by its sequence number in the group's write channel. 0 if the
     /// channel was full.
     Write(u64),
@@ -48,12 +48,12 @@ pub(crate) enum What {
     Read { read: Read, after_write: u64, id: u64 },
 }
 
-impl What {
+impl PartOperation {
     /// The read, if this part is a read outside the write channel.
     pub(crate) fn read_mut(&mut self) -> Option<&mut Read> {
         match self {
-            What::Read { read, .. } => Some(read),
-            What::Write(_) | What::Tentative(_) | What::Placed(_) => None,
+            PartOperation::Read { read, .. } => Some(read),
+            PartOperation::Write(_) | PartOperation::Tentative(_) | PartOperation::Placed(_) => None,
         }
     }
 }
@@ -75,9 +75,9 @@ pub(crate) struct RequestInFlight {
     pub(crate) until: Mono,
     /// By how much its deadline may still be extended (`busy`).
     pub(crate) extension_left: Duration,
-    pub(crate) climb: LadderPosition,
+    pub(crate) ladder_position: LadderPosition,
     /// Its ordering class.
-    pub(crate) nature: Nature,
+    pub(crate) ordering: OrderingClass,
     /// Its session at the start.
     pub(crate) session: Session,
     /// Whether the session came with the request and is not that of its connection.
@@ -92,12 +92,12 @@ pub(crate) struct RequestInFlight {
     /// Whether it is a write that returns an old value. That counts as a lookup.
     pub(crate) answers_old_value: bool,
     /// What its parts have observed.
-    pub(crate) saw: Saw,
+    pub(crate) observed: Observed,
 }
 
 /// What the parts of a request have observed at the current ladder step.
 #[derive(Debug, Default)]
-pub(crate) struct Saw {
+pub(crate) struct Observed {
     /// The commit timestamp and dots that the session joins.
     pub(crate) session: Session,
     pub(crate) state: State,
@@ -110,8 +110,8 @@ impl RequestInFlight {
     /// The session after the request completes. An eventual request does not change it.
     pub(crate) fn session_after(&self, before: &Session) -> Session {
         let mut after = before.clone();
-        if self.climb.level() != Level::Eventual {
-            after.join(&self.saw.session);
+        if self.ladder_position.level() != Level::Eventual {
+            after.join(&self.observed.session);
         }
         after
     }
@@ -119,20 +119,20 @@ impl RequestInFlight {
 
 impl Part {
     /// The ordering class of this part, given that of its request. A placed read counts as a write.
-    pub(crate) fn nature(&self, of_flight: Nature) -> Nature {
-        if matches!(self.what, What::Placed(_)) { Nature::Strong } else { of_flight }
+    pub(crate) fn ordering(&self, of_flight: OrderingClass) -> OrderingClass {
+        if matches!(self.what, PartOperation::Placed(_)) { OrderingClass::Strong } else { of_flight }
     }
 
     /// Whether it changes nothing.
     pub(crate) fn is_read(&self) -> bool {
-        matches!(self.what, What::Read { .. } | What::Placed(_))
+        matches!(self.what, PartOperation::Read { .. } | PartOperation::Placed(_))
     }
 }
 
 /// The position of a request on its ladder.
 #[derive(Clone, Debug)]
 pub(crate) struct LadderPosition {
-    rungs: [Rung; MAX_RUNGS],
+    steps: [Rung; MAX_RUNGS],
     /// The number of steps that have started.
     begun: usize,
     count: usize,
@@ -168,32 +168,32 @@ impl LadderPosition {
         is_read: bool,
         deadline: Mono,
     ) -> Option<LadderPosition> {
-        let mut climb = LadderPosition {
-            rungs: [Rung::default(); MAX_RUNGS],
+        let mut ladder_position = LadderPosition {
+            steps: [Rung::default(); MAX_RUNGS],
             begun: 0,
             count: 0,
             was_longer: false,
             deadline,
         };
-        for rung in ladder.rungs().iter().filter(|rung| command.has(rung.level)) {
-            match climb.rungs[..climb.count].last_mut() {
-                Some(last) if !is_read && !rung.level.is_weak() => {
-                    let both = last.patience_ms.zip(rung.patience_ms);
+        for step in ladder.rungs().iter().filter(|step| command.has(step.level)) {
+            match ladder_position.steps[..ladder_position.count].last_mut() {
+                Some(last) if !is_read && !step.level.is_weak() => {
+                    let both = last.patience_ms.zip(step.patience_ms);
                     last.patience_ms = both.map(|(first, second)| first.saturating_add(second));
                 }
                 _ => {
-                    climb.rungs[climb.count] = *rung;
-                    climb.count += 1;
+                    ladder_position.steps[ladder_position.count] = *step;
+                    ladder_position.count += 1;
                 }
             }
         }
-        climb.was_longer = climb.count < ladder.rungs().len();
-        (climb.count > 0).then_some(climb)
+        ladder_position.was_longer = ladder_position.count < ladder.rungs().len();
+        (ladder_position.count > 0).then_some(ladder_position)
     }
 
     /// The steps of the ladder.
-    pub(crate) fn rungs(&self) -> &[Rung] {
-        &self.rungs[..self.count]
+    pub(crate) fn steps(&self) -> &[Rung] {
+        &self.steps[..self.count]
     }
 
     /// Starts the next step. Returns its end, or `None` if no step remains.
@@ -202,10 +202,10 @@ impl LadderPosition {
         if left == 0 {
             return None;
         }
-        let rung = self.rungs[self.begun];
+        let step = self.steps[self.begun];
         self.begun += 1;
         let share = (self.deadline - now) / u32::try_from(left).unwrap_or(u32::MAX);
-        let span = match rung.patience_ms {
+        let span = match step.patience_ms {
             // If only one of several steps remains, it gets all the time.
             Some(ms) if self.count > 1 || !self.was_longer => Duration::from_millis(ms),
             _ => share,
@@ -220,7 +220,7 @@ impl LadderPosition {
 
     /// The level of the current step.
     pub(crate) fn level(&self) -> Level {
-        self.rungs[self.begun.saturating_sub(1)].level
+        self.steps[self.begun.saturating_sub(1)].level
     }
 }
 
@@ -233,7 +233,7 @@ pub(crate) fn behind() -> Failure {
 }
 
 /// The error when the command supports no level of the ladder.
-pub(crate) fn no_such_level(command: &Command, ladder: &Ladder) -> Failure {
+pub(crate) fn unsupported_level(command: &Command, ladder: &Ladder) -> Failure {
     let why = match command {
         Command::Write { .. }
         | Command::FlushAll
@@ -275,37 +275,37 @@ mod tests {
         Ladder::parse(text.as_bytes()).expect(text)
     }
 
-    fn climb(text: &str, line: &str) -> LadderPosition {
+    fn ladder_position(text: &str, line: &str) -> LadderPosition {
         let is_read = line.starts_with("GET") || line.starts_with("KEYS");
         LadderPosition::new(&ladder(text), &command(line), is_read, Mono(1_000 * MS)).expect("a step remains")
     }
 
     fn levels(text: &str, line: &str) -> Vec<Level> {
-        climb(text, line).rungs().iter().map(|rung| rung.level).collect()
+        ladder_position(text, line).steps().iter().map(|step| step.level).collect()
     }
 
     #[test]
     fn ladder_steps_share_the_deadline_evenly_by_default() {
-        let mut even = climb("linearizable, sequential", "GET k");
+        let mut even = ladder_position("linearizable, sequential", "GET k");
         assert_eq!(even.next(Mono(0)), Some(Mono(500 * MS)));
         assert_eq!(even.level(), Level::Linearizable);
         assert_eq!(even.next(Mono(500 * MS)), Some(Mono(1_000 * MS)));
         assert_eq!(even.level(), Level::Sequential);
         assert_eq!(even.next(Mono(600 * MS)), None);
-        let mut said = climb("linearizable;50ms, sequential", "GET k");
+        let mut said = ladder_position("linearizable;50ms, sequential", "GET k");
         assert_eq!(said.next(Mono(0)), Some(Mono(50 * MS)));
         assert_eq!(said.next(Mono(50 * MS)), Some(Mono(1_000 * MS)));
-        let mut alone = climb("sequential;20ms", "GET k");
+        let mut alone = ladder_position("sequential;20ms", "GET k");
         assert_eq!(alone.next(Mono(0)), Some(Mono(20 * MS)));
     }
 
     #[test]
     fn the_strong_steps_of_a_write_are_merged() {
-        let mut write = climb("linearizable;50ms, sequential", "SET k v");
+        let mut write = ladder_position("linearizable;50ms, sequential", "SET k v");
         assert_eq!(write.next(Mono(0)), Some(Mono(1_000 * MS)));
         assert_eq!(write.next(Mono(50 * MS)), None);
         assert_eq!(write.level(), Level::Linearizable);
-        let mut weak = climb("linearizable;50ms, sequential;30ms, causal;20ms, eventual", "SET k v");
+        let mut weak = ladder_position("linearizable;50ms, sequential;30ms, causal;20ms, eventual", "SET k v");
         assert_eq!(weak.next(Mono(0)), Some(Mono(80 * MS)));
         assert_eq!(weak.next(Mono(80 * MS)), Some(Mono(100 * MS)));
         assert_eq!(weak.level(), Level::Causal);
@@ -322,10 +322,10 @@ mod tests {
         {
             assert!(LadderPosition::new(&ladder(text), &command(line), false, Mono(1)).is_none(), "{line}");
         }
-        let refused = no_such_level(&command("SPOP k"), &ladder("causal"));
-        assert_eq!(refused.kind, ErrorKind::Level);
-        assert!(refused.message.ends_with("use linearizable or sequential"), "{}", refused.message);
-        let refused = no_such_level(&command("DBSIZE"), &ladder("causal"));
-        assert!(refused.message.ends_with("use linearizable, sequential or eventual"));
+        let rejected = unsupported_level(&command("SPOP k"), &ladder("causal"));
+        assert_eq!(rejected.kind, ErrorKind::Level);
+        assert!(rejected.message.ends_with("use linearizable or sequential"), "{}", rejected.message);
+        let rejected = unsupported_level(&command("DBSIZE"), &ladder("causal"));
+        assert!(rejected.message.ends_with("use linearizable, sequential or eventual"));
     }
 }

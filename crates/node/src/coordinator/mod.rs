@@ -37,14 +37,14 @@ use crate::by_group::{GroupMap, GroupSet};
 use crate::by_id::IdMap;
 use crate::coordinator::transactions::optimistic::{Crossings, ScriptHash, needs_copies};
 use crate::coordinator::blocking::BlockedClients;
-use crate::coordinator::connections::{Connection, Nature, Planned, Waiting};
+use crate::coordinator::connections::{Connection, OrderingClass, RequestPlan, QueuedRequest};
 use crate::coordinator::in_flight::{
-    LadderPosition, Part, RequestInFlight, Saw, What, behind, no_such_level,
+    LadderPosition, Part, RequestInFlight, Observed, PartOperation, behind, unsupported_level,
 };
 use crate::coordinator::plan::{Gather, Operation};
-use crate::coordinator::reads::FrontReads;
-use crate::coordinator::write_channel::{PartId, Stream, no_quorum};
-use crate::coordinator::tentative::{Asked, FrontTentative};
+use crate::coordinator::reads::PendingReads;
+use crate::coordinator::write_channel::{PartId, WriteChannel, no_quorum};
+use crate::coordinator::tentative::{WeakWrite, PendingWeakWrites};
 use crate::coordinator::transactions::two_phase::TwoPhaseCommits;
 use crate::coordinator::wait_command::Waits;
 use crate::coordinator::waiting::RequestPart;
@@ -52,7 +52,7 @@ use crate::marks::{Mark, reached};
 use crate::planted::Planted;
 use crate::resources::disk_health::no_room;
 use crate::resources::outbox::Outbox;
-use crate::tentative::watermarks::Folds;
+use crate::tentative::watermarks::Watermarks;
 use bytes::Bytes;
 use directory::routing::Routing;
 use proto::blocking::Blocking;
@@ -73,7 +73,7 @@ use std::time::Duration;
 
 /// A reply to a client's request.
 #[derive(Debug)]
-pub struct Answer {
+pub struct ClientReply {
     /// Its connection.
     pub connection: ConnectionId,
     /// Its request.
@@ -84,10 +84,10 @@ pub struct Answer {
     pub achieved: Achieved,
 }
 
-impl Answer {
+impl ClientReply {
     /// A reply that needed no shard.
-    pub(crate) fn at_once(connection: ConnectionId, request: RequestId, outcome: Outcome) -> Answer {
-        Answer { connection, request, outcome, achieved: Achieved::default() }
+    pub(crate) fn at_once(connection: ConnectionId, request: RequestId, outcome: Outcome) -> ClientReply {
+        ClientReply { connection, request, outcome, achieved: Achieved::default() }
     }
 }
 
@@ -105,15 +105,15 @@ pub struct Coordinator {
     /// Connections whose first queued request waits for its session, each with the end of its
     /// current ladder step.
     pub(crate) wakes: BTreeSet<(Mono, ConnectionId)>,
-    pub(crate) streams: GroupMap<Stream>,
+    pub(crate) channels: GroupMap<WriteChannel>,
     /// The groups whose write channels may have unsent entries.
     pub(crate) unsent: GroupSet,
     /// Whether to also check write channels without new entries, whose leader may have changed or
     /// timed out.
-    look_at_all: bool,
-    pub(crate) reads: FrontReads,
-    pub(crate) tentative: FrontTentative,
-    pub(crate) watermarks: Folds,
+    check_all_channels: bool,
+    pub(crate) reads: PendingReads,
+    pub(crate) tentative: PendingWeakWrites,
+    pub(crate) watermarks: Watermarks,
     pub(crate) waits: Waits,
     /// Clients in blocking commands.
     pub(crate) blocked: BlockedClients,
@@ -136,11 +136,11 @@ pub struct Coordinator {
     pub(crate) too_wide: BTreeSet<u64>,
     pub(crate) key: TokenKey,
     pub(crate) seed: u64,
-    pub(crate) answers: Vec<Answer>,
+    pub(crate) answers: Vec<ClientReply>,
     /// The keys that this node's clients have looked up.
     pub(crate) lookups: Lookups,
     /// Reads whose buffered replies are accepted next.
-    pub(crate) in_turn: Vec<PartId>,
+    pub(crate) ready_reads: Vec<PartId>,
     /// A bug that is planted to test a checker.
     pub(crate) planted: Planted,
 }
@@ -157,12 +157,12 @@ impl Coordinator {
             next_flight: 1,
             deadlines: BTreeSet::new(),
             wakes: BTreeSet::new(),
-            streams: GroupMap::default(),
+            channels: GroupMap::default(),
             unsent: GroupSet::default(),
-            look_at_all: false,
-            reads: FrontReads::default(),
-            tentative: FrontTentative::default(),
-            watermarks: Folds::default(),
+            check_all_channels: false,
+            reads: PendingReads::default(),
+            tentative: PendingWeakWrites::default(),
+            watermarks: Watermarks::default(),
             waits: Waits::default(),
             blocked: BlockedClients::default(),
             two_phase: TwoPhaseCommits::default(),
@@ -177,13 +177,13 @@ impl Coordinator {
             seed,
             answers: Vec::new(),
             lookups: Lookups::default(),
-            in_turn: Vec::new(),
+            ready_reads: Vec::new(),
             planted: Planted::Nothing,
         }
     }
 
     /// The number of requests in flight or queued.
-    pub fn under_way(&self) -> usize {
+    pub fn in_progress(&self) -> usize {
         self.in_flight.len()
             + self.connections.values().map(|connection| connection.waiting.len()).sum::<usize>()
     }
@@ -216,8 +216,8 @@ impl Coordinator {
             Command::Wait { .. } | Command::Blocking(_) => MAX_DEADLINE_MS,
             _ => body.deadline_ms.unwrap_or(DEFAULT_DEADLINE_MS).min(MAX_DEADLINE_MS),
         };
-        let patience = Duration::from_millis(wanted_ms);
-        let waiting = Waiting { request, body, arrived: now, patience };
+        let timeout = Duration::from_millis(wanted_ms);
+        let waiting = QueuedRequest { request, body, arrived: now, timeout };
         self.connections.entry(connection).or_default().waiting.push_back(waiting);
         self.advance(connection, now, routing);
     }
@@ -234,11 +234,11 @@ impl Coordinator {
             self.end_wait(wait);
         }
         // The read queue is gone, so release its buffered replies and let their requests finish.
-        self.in_turn.extend(gone.early());
+        self.ready_reads.extend(gone.early());
     }
 
-    pub(crate) fn answer_at_once(&mut self, connection: ConnectionId, request: RequestId, outcome: Outcome) {
-        self.answers.push(Answer::at_once(connection, request, outcome));
+    pub(crate) fn reply_immediately(&mut self, connection: ConnectionId, request: RequestId, outcome: Outcome) {
+        self.answers.push(ClientReply::at_once(connection, request, outcome));
     }
 
     /// Takes the Pub/Sub requests received since the last call.
@@ -248,15 +248,15 @@ impl Coordinator {
 
     /// Completes a Pub/Sub request that has reached the subscribers of all nodes.
     pub(crate) fn told(&mut self, (connection, request): (ConnectionId, RequestId), reply: Reply) {
-        self.answer_at_once(connection, request, plain(reply));
+        self.reply_immediately(connection, request, plain(reply));
     }
 
     /// Starts a request at its current ladder step. Its session must be ready.
     pub(crate) fn start(
         &mut self,
         id: ConnectionId,
-        Waiting { request, mut body, .. }: Waiting,
-        planned: Planned,
+        QueuedRequest { request, mut body, .. }: QueuedRequest,
+        planned: RequestPlan,
         session: Session,
         now: Mono,
         routing: &Routing,
@@ -266,12 +266,12 @@ impl Coordinator {
         match &body.command {
             Command::SessionToken => {
                 let token = self.key.seal(&session);
-                return self.answer_at_once(id, request, plain(Reply::bulk(Bytes::from(token))));
+                return self.reply_immediately(id, request, plain(Reply::bulk(Bytes::from(token))));
             }
             Command::SessionResume { .. } => {
                 connection.written.resumed(&session);
                 connection.session = session;
-                return self.answer_at_once(id, request, plain(Reply::OK));
+                return self.reply_immediately(id, request, plain(Reply::OK));
             }
             Command::ToSubscribers(order) => {
                 self.orders.push((id, request, order.clone()));
@@ -284,7 +284,7 @@ impl Coordinator {
             command if planned.may_leave || needs_copies(command, &planned) => {
                 let is_tried_at_home = !needs_copies(command, &planned);
                 let part =
-                    RequestPart { connection: id, request, body, session, until: planned.climb.deadline() };
+                    RequestPart { connection: id, request, body, session, until: planned.ladder_position.deadline() };
                 return self.begin_crossing(part, is_tried_at_home, now, routing);
             }
             Command::Wait { nodes, timeout_ms } => {
@@ -293,8 +293,8 @@ impl Coordinator {
             }
             _ => {}
         }
-        let Planned { gather, operations, nature, climb, until, scripts, .. } = planned;
-        let deadline = climb.deadline();
+        let RequestPlan { gather, operations, ordering, ladder_position, until, scripts, .. } = planned;
+        let deadline = ladder_position.deadline();
         let until = until.unwrap_or(deadline);
         let flight = self.next_flight;
         self.next_flight += 1;
@@ -304,19 +304,19 @@ impl Coordinator {
             let what = match operation {
                 Operation::Write(write) => {
                     writes.push(Deed::Apply(write));
-                    What::Write(0)
+                    PartOperation::Write(0)
                 }
                 Operation::Together(deed) => {
                     writes.push(deed);
-                    What::Write(0)
+                    PartOperation::Write(0)
                 }
                 Operation::Read(read) => {
-                    What::Read { read, after_write: connection.write_before(group), id: 0 }
+                    PartOperation::Read { read, after_write: connection.write_before(group), id: 0 }
                 }
             };
-            connection.begin(group, nature);
-            if nature == Nature::Read {
-                connection.stands_in_line(group, PartId { flight, part: parts.len() });
+            connection.begin(group, ordering);
+            if ordering == OrderingClass::Read {
+                connection.enqueue_read(group, PartId { flight, part: parts.len() });
             }
             parts.push(Part { group, what, outcome: None, early: None });
         }
@@ -336,8 +336,8 @@ impl Coordinator {
                 deadline,
                 until,
                 extension_left: if body.deadline_ms.is_none() { busy::MAX_EXTENSION } else { Duration::ZERO },
-                climb,
-                nature,
+                ladder_position,
+                ordering,
                 session,
                 has_own_session: body.session != InSession::Connection,
                 max_staleness_ms: body.max_staleness_ms,
@@ -348,7 +348,7 @@ impl Coordinator {
                 answers_old_value: writes
                     .iter()
                     .any(|deed| matches!(deed, Deed::Apply(write) if write.answers_old_value())),
-                saw: Saw::default(),
+                observed: Observed::default(),
             }),
         );
         if missing == 0 {
@@ -363,7 +363,7 @@ impl Coordinator {
     /// Sends every part of a write, at the request's current ladder step.
     fn begin_writes(&mut self, flight_id: u64, writes: Vec<Deed>) {
         let Some(flight) = self.in_flight.get_mut(&flight_id) else { return };
-        let level = flight.climb.level();
+        let level = flight.ladder_position.level();
         let mut connection = self.connections.get_mut(&flight.connection);
         let mut failed = Vec::new();
         for (number, (part, deed)) in flight.parts.iter_mut().zip(writes).enumerate() {
@@ -371,7 +371,7 @@ impl Coordinator {
             if level.is_weak()
                 && let Deed::Apply(write) = deed
             {
-                let id = self.tentative.ask(Asked {
+                let id = self.tentative.ask(WeakWrite {
                     part: waiter,
                     connection: flight.connection,
                     group,
@@ -381,9 +381,9 @@ impl Coordinator {
                     acks: flight.acks,
                     until: flight.until,
                 });
-                part.what = What::Tentative(id);
+                part.what = PartOperation::Tentative(id);
                 if let Some(connection) = connection.as_deref_mut() {
-                    connection.wrote_weakly(group, id);
+                    connection.record_weak_write(group, id);
                 }
                 continue;
             }
@@ -392,11 +392,11 @@ impl Coordinator {
                 continue;
             }
             self.unsent.insert(group);
-            let stream = self.streams.get_or_insert_with(group, || Stream::new(group));
+            let channel = self.channels.get_or_insert_with(group, || WriteChannel::new(group));
             let client = flight.client.clone();
-            match stream.add(waiter, deed, client, flight.session.hlc, flight.deadline) {
+            match channel.add(waiter, deed, client, flight.session.hlc, flight.deadline) {
                 Ok(place) => {
-                    part.what = What::Write(place);
+                    part.what = PartOperation::Write(place);
                     if let Some(connection) = connection.as_deref_mut() {
                         connection.wrote(group, place);
                     }
@@ -412,11 +412,11 @@ impl Coordinator {
     /// Sends the parts of a read from index `first`, at the request's current ladder step.
     pub(crate) fn begin_reads(&mut self, flight_id: u64, first: usize) {
         let Some(flight) = self.in_flight.get_mut(&flight_id) else { return };
-        let level = flight.climb.level();
+        let level = flight.ladder_position.level();
         self.watermarks.fold_session(&mut flight.session);
         let Session { hlc: at, dots } = &flight.session;
         for (number, part) in flight.parts.iter_mut().enumerate().skip(first) {
-            let What::Read { read, after_write, id } = &mut part.what else { continue };
+            let PartOperation::Read { read, after_write, id } = &mut part.what else { continue };
             part.outcome = None;
             let max_staleness_ms = flight.max_staleness_ms;
             let demand = match level {
@@ -431,18 +431,18 @@ impl Coordinator {
     }
 
     /// Resends a part of a linearizable read whose reply was older than that of an earlier read.
-    pub(crate) fn ask_again(&mut self, waiter: PartId) {
+    pub(crate) fn resend_read(&mut self, waiter: PartId) {
         let Some(flight) = self.in_flight.get_mut(&waiter.flight) else { return };
         self.watermarks.fold_session(&mut flight.session);
         let part = &mut flight.parts[waiter.part];
-        let What::Read { read, after_write, id } = &mut part.what else { return };
+        let PartOperation::Read { read, after_write, id } = &mut part.what else { return };
         let demand = Demand::Everything { after_write: *after_write, dots: flight.session.dots.clone() };
         *id = self.reads.ask(waiter, part.group, read.clone(), demand, flight.until);
     }
 
     /// Records that the leader of some group has changed.
     pub fn leader_changed(&mut self) {
-        self.look_at_all = true;
+        self.check_all_channels = true;
         if !self.planted.is(Planted::LinesDieWithLeader) {
             self.blocked.leaders_moved();
         }
@@ -450,28 +450,28 @@ impl Coordinator {
 
     /// Sends everything that is unsent or due for retransmission.
     pub fn send(&mut self, now: Mono, routing: &Routing, outbox: &mut Outbox) {
-        let all = std::mem::take(&mut self.look_at_all);
+        let all = std::mem::take(&mut self.check_all_channels);
         if all {
-            self.unsent.extend(self.streams.keys().copied());
+            self.unsent.extend(self.channels.keys().copied());
         }
         for group in std::mem::take(&mut self.unsent) {
-            let Some(stream) = self.streams.get_mut(&group) else { continue };
-            if stream.has_unsent() || (all && !stream.is_empty()) {
+            let Some(channel) = self.channels.get_mut(&group) else { continue };
+            if channel.has_unsent() || (all && !channel.is_empty()) {
                 let leader = routing.group_leader(group).map(|(_, leader)| leader);
-                stream.send(leader, self.incarnation, now, outbox);
-                self.unsent.extend(stream.has_unsent().then_some(group));
+                channel.send(leader, self.incarnation, now, outbox);
+                self.unsent.extend(channel.has_unsent().then_some(group));
             }
         }
         self.reads.send(self.incarnation, now, routing, outbox);
         self.tentative.send(self.incarnation, now, routing, outbox);
         self.send_two_phase(routing, outbox);
-        self.tell_leaders(now, routing, outbox);
+        self.send_registrations(now, routing, outbox);
     }
 
     /// Checks for reads to resend and for requests whose ladder step has timed out.
     pub fn timers(&mut self, now: Mono, routing: &Routing) {
-        self.look_at_all = true;
-        self.reads.look_again(now, routing);
+        self.check_all_channels = true;
+        self.reads.mark_for_resend(now, routing);
         while let Some((deadline, flight)) = self.deadlines.first().copied() {
             if now < deadline {
                 break;
@@ -479,46 +479,46 @@ impl Coordinator {
             self.deadlines.pop_first();
             self.overdue(flight, now);
             // Reads behind it may have the same deadline and a buffered reply.
-            self.take_turns();
+            self.accept_ready_reads();
         }
-        self.look_at_waits(now);
-        self.look_at_blocked(now);
+        self.time_out_waits(now);
+        self.time_out_blocked(now);
         self.look_at_crossings(now);
-        self.look_at_waiting(now, routing);
+        self.check_queued(now, routing);
     }
 
     /// Handles the timeout of a request's ladder step: the request steps down or fails.
     fn overdue(&mut self, id: u64, now: Mono) {
         let Some(flight) = self.in_flight.get_mut(&id) else { return };
         if flight.missing == 0 {
-            return self.give_up_joining(id);
+            return self.fail_oversized_session(id);
         }
         if self.two_phase_overdue(id, now) {
             return;
         }
         let Some(flight) = self.in_flight.get_mut(&id) else { return };
-        if now < flight.deadline && flight.climb.has_next() {
+        if now < flight.deadline && flight.ladder_position.has_next() {
             return self.step_down(id, now);
         }
-        let level = flight.climb.level();
+        let level = flight.ladder_position.level();
         let unanswered = flight.parts.iter().enumerate().filter(|(_, part)| part.outcome.is_none());
         let mut failed = Vec::with_capacity(flight.missing);
         for (at, part) in unanswered {
             let failure = match part.what {
-                What::Read { id, .. } => {
+                PartOperation::Read { id, .. } => {
                     self.reads.forget(id);
                     if level < Level::Linearizable { behind() } else { no_quorum() }
                 }
-                What::Write(number) => self
-                    .streams
+                PartOperation::Write(number) => self
+                    .channels
                     .get_mut(&part.group)
-                    .and_then(|stream| stream.expire(number))
+                    .and_then(|channel| channel.expire(number))
                     .unwrap_or_else(Failure::unknown),
-                What::Placed(number) => {
-                    self.streams.get_mut(&part.group).and_then(|stream| stream.expire(number));
+                PartOperation::Placed(number) => {
+                    self.channels.get_mut(&part.group).and_then(|channel| channel.expire(number));
                     no_quorum()
                 }
-                What::Tentative(id) => self.tentative.expire(id),
+                PartOperation::Tentative(id) => self.tentative.expire(id),
             };
             failed.push((at, failure));
         }
@@ -532,39 +532,39 @@ impl Coordinator {
     /// deadline.
     fn step_down(&mut self, id: u64, now: Mono) {
         let Some(flight) = self.in_flight.get_mut(&id) else { return };
-        let streams = &mut self.streams;
+        let channels = &mut self.channels;
         let is_free = flight.parts.iter().all(|part| match part.what {
-            What::Read { .. } => true,
-            What::Write(number) => {
+            PartOperation::Read { .. } => true,
+            PartOperation::Write(number) => {
                 part.outcome.is_none()
-                    && streams.get(&part.group).is_some_and(|stream| stream.can_take_back(number))
+                    && channels.get(&part.group).is_some_and(|channel| channel.can_withdraw(number))
             }
-            What::Tentative(id) => part.outcome.is_none() && self.tentative.can_take_back(id),
+            PartOperation::Tentative(id) => part.outcome.is_none() && self.tentative.can_withdraw(id),
             // Later writes may already be applied.
-            What::Placed(_) => false,
+            PartOperation::Placed(_) => false,
         });
-        let Some(until) = flight.climb.clone().next(now).filter(|_| is_free) else {
+        let Some(until) = flight.ladder_position.clone().next(now).filter(|_| is_free) else {
             reached(Mark::LadderIsHeld);
             flight.until = flight.deadline;
             self.deadlines.insert((flight.until, id));
             return;
         };
         reached(Mark::LadderStepsDown);
-        flight.climb.next(now);
+        flight.ladder_position.next(now);
         flight.until = until;
         flight.missing = flight.parts.len();
-        flight.saw = Saw::default();
+        flight.observed = Observed::default();
         self.deadlines.insert((until, id));
         let mut writes = Vec::new();
         for part in &mut flight.parts {
             match part.what {
-                What::Read { id, .. } => drop(self.reads.forget(id)),
-                What::Write(number) => {
-                    let write = streams.get_mut(&part.group).and_then(|stream| stream.take_back(number));
+                PartOperation::Read { id, .. } => drop(self.reads.forget(id)),
+                PartOperation::Write(number) => {
+                    let write = channels.get_mut(&part.group).and_then(|channel| channel.withdraw(number));
                     writes.extend(write.map(Deed::Apply));
                 }
-                What::Tentative(id) => writes.extend(self.tentative.take_back(id).map(Deed::Apply)),
-                What::Placed(_) => {}
+                PartOperation::Tentative(id) => writes.extend(self.tentative.withdraw(id).map(Deed::Apply)),
+                PartOperation::Placed(_) => {}
             }
         }
         if writes.is_empty() { self.begin_reads(id, 0) } else { self.begin_writes(id, writes) }
@@ -572,13 +572,13 @@ impl Coordinator {
 }
 
 /// Plans a request before it starts.
-pub(crate) fn planned(me: NodeId, seed: u64, body: &Request, routing: &Routing) -> Result<Planned, Failure> {
+pub(crate) fn planned(me: NodeId, seed: u64, body: &Request, routing: &Routing) -> Result<RequestPlan, Failure> {
     let (gather, operations) = plan::plan(&body.command, body.client.as_ref(), routing, seed)?;
     let is_read = operations.iter().all(|(_, operation)| matches!(operation, Operation::Read(_)));
-    let climb = LadderPosition::new(&body.ladder, &body.command, is_read, Mono::default())
-        .ok_or_else(|| no_such_level(&body.command, &body.ladder))?;
-    let strongest = climb.rungs()[0].level;
-    let weakest = climb.rungs().last().map_or(strongest, |rung| rung.level);
+    let ladder_position = LadderPosition::new(&body.ladder, &body.command, is_read, Mono::default())
+        .ok_or_else(|| unsupported_level(&body.command, &body.ladder))?;
+    let strongest = ladder_position.steps()[0].level;
+    let weakest = ladder_position.steps().last().map_or(strongest, |step| step.level);
     if !is_read && weakest.is_weak() {
         let replicas = |group: &GroupId| routing.replicas(*group).len();
         let fewest = operations.iter().map(|(group, _)| replicas(group)).min().unwrap_or(1);
@@ -588,14 +588,14 @@ pub(crate) fn planned(me: NodeId, seed: u64, body: &Request, routing: &Routing) 
             )));
         }
     }
-    let nature = match (is_read, strongest, weakest) {
-        (true, _, Level::Linearizable) => Nature::Read,
-        (true, ..) => Nature::OrderedRead,
-        (false, _, weakest) if !weakest.is_weak() => Nature::Strong,
-        (false, strongest, _) if !strongest.is_weak() => Nature::Either,
+    let ordering = match (is_read, strongest, weakest) {
+        (true, _, Level::Linearizable) => OrderingClass::Read,
+        (true, ..) => OrderingClass::OrderedRead,
+        (false, _, weakest) if !weakest.is_weak() => OrderingClass::Strong,
+        (false, strongest, _) if !strongest.is_weak() => OrderingClass::Either,
         (false, ..) => {
             let is_here = |group: &GroupId| routing.replicas(*group).contains(&me);
-            let keeps_order = climb.rungs().len() == 1
+            let keeps_order = ladder_position.steps().len() == 1
                 && body.session == InSession::Connection
                 // A write whose reply depends on the state may have to wait for its session. The
                 // replica would then accept later writes first.
@@ -603,19 +603,19 @@ pub(crate) fn planned(me: NodeId, seed: u64, body: &Request, routing: &Routing) 
                     let may_wait = matches!(operation, Operation::Write(write) if write.answers_from_state());
                     is_here(group) && (strongest == Level::Eventual || !may_wait)
                 });
-            Nature::Weak(keeps_order.then_some(strongest))
+            OrderingClass::Weak(keeps_order.then_some(strongest))
         }
     };
     let scripts = ScriptHash::of(body, routing);
-    Ok(Planned {
+    Ok(RequestPlan {
         scripts,
         may_leave: false,
         gather,
         operations,
-        nature,
-        climb,
+        ordering,
+        ladder_position,
         until: None,
-        hindrance: None,
+        blocker: None,
         unfolded: None,
     })
 }

@@ -14,9 +14,9 @@
 //! Everything behind it in the channel arrived after it.
 
 use crate::coordinator::Coordinator;
-use crate::coordinator::in_flight::What;
+use crate::coordinator::in_flight::PartOperation;
 use crate::coordinator::plan::{Gather, Operation};
-use crate::coordinator::write_channel::{PartId, Stream};
+use crate::coordinator::write_channel::{PartId, WriteChannel};
 use crate::marks::{Mark, reached};
 use proto::error::{ErrorKind, Failure};
 use proto::hlc::Timestamp;
@@ -39,7 +39,7 @@ impl Coordinator {
 
     /// Whether this sequence number of a write channel belongs to a pending read.
     pub(crate) fn reads_at(&self, group: GroupId, number: u64) -> bool {
-        self.streams.get(&group).is_some_and(|stream| stream.is_read(number))
+        self.channels.get(&group).is_some_and(|channel| channel.is_read(number))
     }
 
     /// Whether a read may go through the log. The log does not wait for a session's dots, so a read
@@ -54,15 +54,15 @@ impl Coordinator {
     fn place(&mut self, id: ConnectionId, group: GroupId, waiter: PartId) {
         let Some(flight) = self.in_flight.get_mut(&waiter.flight) else { return };
         let part = &mut flight.parts[waiter.part];
-        let What::Read { read, id: asked, .. } = &part.what else { return };
+        let PartOperation::Read { read, id: asked, .. } = &part.what else { return };
         self.reads.forget(*asked);
         self.unsent.insert(group);
-        let stream = self.streams.get_or_insert_with(group, || Stream::new(group));
-        let added = stream.add(waiter, Deed::reading(read), None, Timestamp::ZERO, flight.until);
+        let channel = self.channels.get_or_insert_with(group, || WriteChannel::new(group));
+        let added = channel.add(waiter, Deed::reading(read), None, Timestamp::ZERO, flight.until);
         match added {
             Ok(number) => {
                 reached(Mark::ReadPlacedBetweenWrites);
-                (part.what, part.early) = (What::Placed(number), None);
+                (part.what, part.early) = (PartOperation::Placed(number), None);
                 if let Some(connection) = self.connections.get_mut(&id) {
                     connection.is_placed(group, waiter, number);
                 }

@@ -248,7 +248,7 @@ pub fn gather(how: Gather, writes: bool, mut outcomes: Vec<Outcome>) -> Outcome 
         return outcomes.remove(0);
     }
     if matches!(how, Gather::Scan { .. }) {
-        outcomes = scanning::as_far_as_answered(outcomes);
+        outcomes = scanning::until_first_failure(outcomes);
     }
     if let Gather::Each(commands) = how {
         return each(commands, outcomes);

@@ -20,20 +20,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// How long to wait for a reply before resending a read.
-const PATIENCE: Duration = Duration::from_millis(300);
+const RESEND_TIMEOUT: Duration = Duration::from_millis(300);
 /// How long to wait before trying the next replica, for a read that any replica can serve
 /// immediately.
-const IMPATIENCE: Duration = Duration::from_millis(50);
+const NEXT_REPLICA_TIMEOUT: Duration = Duration::from_millis(50);
 /// The delay before resending a rejected read.
-const BREATH: Duration = Duration::from_millis(10);
+const RETRY_DELAY: Duration = Duration::from_millis(10);
 
 /// A replica's reply to a read.
 #[derive(Debug)]
-pub struct AnsweredRead {
+pub struct ReadReply {
     /// The result.
     pub outcome: Outcome,
     /// The commit timestamp and dots that cover everything in the reply.
-    pub saw: Session,
+    pub observed: Session,
     /// Whether the reply reflects only committed data.
     pub state: State,
     /// An upper bound on the age of the state that was read, in milliseconds.
@@ -43,7 +43,7 @@ pub struct AnsweredRead {
 }
 
 #[derive(Debug)]
-struct FrontRead {
+struct PendingRead {
     part: PartId,
     group: GroupId,
     read: Read,
@@ -57,17 +57,17 @@ struct FrontRead {
 
 /// The pending reads of this node's clients.
 #[derive(Debug, Default)]
-pub struct FrontReads {
-    reads: BTreeMap<u64, Box<FrontRead>>,
+pub struct PendingReads {
+    reads: BTreeMap<u64, Box<PendingRead>>,
     unsent: BTreeSet<u64>,
     newest: u64,
 }
 
-impl FrontReads {
+impl PendingReads {
     /// Queues a read for the next `send` and returns its number.
     pub fn ask(&mut self, part: PartId, group: GroupId, read: Read, demand: Demand, deadline: Mono) -> u64 {
         let (only, target, send_at) = (None, None, Mono(0));
-        self.insert(FrontRead { part, group, read, demand, deadline, only, target, send_at })
+        self.insert(PendingRead { part, group, read, demand, deadline, only, target, send_at })
     }
 
     /// Queues a read that only `node` may serve.
@@ -81,10 +81,10 @@ impl FrontReads {
         deadline: Mono,
     ) -> u64 {
         let (only, target, send_at) = (Some(node), None, Mono(0));
-        self.insert(FrontRead { part, group, read, demand, deadline, only, target, send_at })
+        self.insert(PendingRead { part, group, read, demand, deadline, only, target, send_at })
     }
 
-    fn insert(&mut self, read: FrontRead) -> u64 {
+    fn insert(&mut self, read: PendingRead) -> u64 {
         self.newest += 1;
         self.unsent.insert(self.newest);
         self.reads.insert(self.newest, Box::new(read));
@@ -135,7 +135,7 @@ impl FrontReads {
             };
             read.target = Some(target);
             let has_nothing_to_wait_for = matches!(read.demand, Demand::Nothing { max_staleness_ms: None });
-            read.send_at = now + if has_nothing_to_wait_for { IMPATIENCE } else { PATIENCE };
+            read.send_at = now + if has_nothing_to_wait_for { NEXT_REPLICA_TIMEOUT } else { RESEND_TIMEOUT };
             // The replica can drop the read after this time, because the coordinator resends it.
             let until = if read.only.is_some() { read.deadline.min(read.send_at) } else { read.deadline };
             let message = Message::ForwardRead {
@@ -152,7 +152,7 @@ impl FrontReads {
     }
 
     /// Marks reads for resending if they have timed out or their leader has changed.
-    pub fn look_again(&mut self, now: Mono, routing: &Routing) {
+    pub fn mark_for_resend(&mut self, now: Mono, routing: &Routing) {
         for (id, read) in &self.reads {
             let leader = routing.group_leader(read.group).map(|(_, leader)| leader);
             let follows_leader = matches!(read.demand, Demand::Everything { .. });
@@ -166,7 +166,7 @@ impl FrontReads {
     /// Delays resending reads to a busy node. One of them may be the cause.
     pub(crate) fn target_is_busy(&mut self, node: NodeId, now: Mono) {
         for read in self.reads.values_mut().filter(|read| read.target == Some(node) && read.only.is_none()) {
-            read.send_at = now + PATIENCE;
+            read.send_at = now + RESEND_TIMEOUT;
         }
     }
 
@@ -178,12 +178,12 @@ impl FrontReads {
     }
 
     /// Handles a node's rejection of a read.
-    pub fn refused(&mut self, from: NodeId, id: u64, now: Mono) {
+    pub fn rejected(&mut self, from: NodeId, id: u64, now: Mono) {
         if let Some(read) = self.reads.get_mut(&id).filter(|read| read.target == Some(from)) {
             if matches!(read.demand, Demand::Everything { .. }) {
                 read.target = None;
             }
-            read.send_at = now + BREATH;
+            read.send_at = now + RETRY_DELAY;
             self.unsent.insert(id);
         }
     }
@@ -196,8 +196,8 @@ pub(crate) fn next_replica(replicas: &[NodeId], last: Option<NodeId>, outbox: &O
         return Some(outbox.me());
     }
     let after = last.and_then(|last| replicas.iter().position(|replica| *replica == last)).unwrap_or(0);
-    let mut in_turn = (1..=replicas.len()).map(|step| replicas[(after + step) % replicas.len()]);
-    in_turn.find(|replica| outbox.may_hand_to(*replica))
+    let mut ready_reads = (1..=replicas.len()).map(|step| replicas[(after + step) % replicas.len()]);
+    ready_reads.find(|replica| outbox.may_hand_to(*replica))
 }
 
 #[cfg(test)]

@@ -11,14 +11,14 @@
 //!
 //! Invariant: a connection's session always fits in a token.
 
-use crate::coordinator::connections::{LineMoves, Nature, Turn};
-use crate::coordinator::in_flight::{Saw, What, behind};
+use crate::coordinator::connections::{ReadQueueUpdate, OrderingClass, ReplyOrder};
+use crate::coordinator::in_flight::{Observed, PartOperation, behind};
 use crate::coordinator::placed_reads;
 use crate::coordinator::plan;
-use crate::coordinator::reads::AnsweredRead;
+use crate::coordinator::reads::ReadReply;
 use crate::coordinator::write_channel::{PartId, no_quorum};
 use crate::coordinator::tentative::overtaken;
-use crate::coordinator::{Answer, Coordinator};
+use crate::coordinator::{ClientReply, Coordinator};
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
 use directory::routing::Routing;
@@ -36,7 +36,7 @@ use proto::time::Mono;
 impl Coordinator {
     /// Handles a leader's reply to a strong write, or to a read placed between two writes. `dots`
     /// are the possibly unresolved dots of the state that it observed.
-    pub fn write_answered(
+    pub fn handle_write_reply(
         &mut self,
         group: GroupId,
         incarnation: Incarnation,
@@ -48,18 +48,18 @@ impl Coordinator {
         if incarnation != self.incarnation {
             return;
         }
-        let Some(stream) = self.streams.get_mut(&group) else { return };
-        if matches!(outcome, Outcome::Failed(_)) && stream.is_withdrawn(number) {
+        let Some(channel) = self.channels.get_mut(&group) else { return };
+        if matches!(outcome, Outcome::Failed(_)) && channel.is_withdrawn(number) {
             outcome = Outcome::Failed(super::write_channel::script_withdrawn());
         }
-        let Some(waiter) = stream.answered(number, now) else { return };
+        let Some(waiter) = channel.answered(number, now) else { return };
         if let Some(flight) = self.in_flight.get_mut(&waiter.flight) {
-            flight.saw.session.dots.join(dots);
-            flight.saw.lookups.join(lookups);
+            flight.observed.session.dots.join(dots);
+            flight.observed.lookups.join(lookups);
             let is_read = flight.parts[waiter.part].is_read();
             match &outcome {
                 Outcome::Done { certificate, .. } => {
-                    flight.saw.session.see(certificate.as_of);
+                    flight.observed.session.see(certificate.as_of);
                     if let Some(connection) = self.connections.get_mut(&flight.connection)
                         && !is_read
                     {
@@ -76,20 +76,20 @@ impl Coordinator {
     }
 
     /// Handles a reply to a read, from a leader or another replica.
-    pub fn read_answered(&mut self, incarnation: Incarnation, id: u64, answered: AnsweredRead) {
+    pub fn handle_read_reply(&mut self, incarnation: Incarnation, id: u64, answered: ReadReply) {
         if incarnation != self.incarnation {
             return;
         }
         let Some(part) = self.reads.forget(id) else { return };
-        if self.waits.is_one_of_them(part.flight) {
-            return self.copy_told(part, &answered.outcome);
+        if self.waits.contains(part.flight) {
+            return self.handle_wait_reply(part, &answered.outcome);
         }
         self.read_arrived(part, answered);
     }
 
     /// Records a read that the core served directly, in a session without dots whose time is now
     /// `time`. Returns the token if the client requested one.
-    pub(crate) fn answered_directly(
+    pub(crate) fn record_direct_read(
         &mut self,
         id: ConnectionId,
         time: Timestamp,
@@ -104,53 +104,53 @@ impl Coordinator {
     }
 
     /// Accepts the reply to a read if it is in order. Otherwise buffers it or resends the read.
-    fn read_arrived(&mut self, id: PartId, answered: AnsweredRead) {
-        match self.turn(id, &answered.outcome) {
-            Turn::Now => {}
-            Turn::Early => {
+    fn read_arrived(&mut self, id: PartId, answered: ReadReply) {
+        match self.reply_order(id, &answered.outcome) {
+            ReplyOrder::Now => {}
+            ReplyOrder::Early => {
                 reached(Mark::ReadAnsweredEarly);
                 if let Some(flight) = self.in_flight.get_mut(&id.flight) {
                     flight.parts[id.part].early = Some(Box::new(answered));
                 }
                 return;
             }
-            Turn::Old => {
+            ReplyOrder::Old => {
                 reached(Mark::ReadOlderThanTheOneBefore);
-                return self.ask_again(id);
+                return self.resend_read(id);
             }
         }
         let Some(flight) = self.in_flight.get_mut(&id.flight) else { return };
         if flight.parts[id.part].outcome.is_some() {
             return;
         }
-        let saw = &mut flight.saw;
-        saw.lookups.join(answered.lookups);
-        saw.session.join(&answered.saw);
-        saw.age_ms = saw.age_ms.max(answered.age_ms);
+        let observed = &mut flight.observed;
+        observed.lookups.join(answered.lookups);
+        observed.session.join(&answered.observed);
+        observed.age_ms = observed.age_ms.max(answered.age_ms);
         if answered.state == State::Tentative {
-            saw.state = State::Tentative;
+            observed.state = State::Tentative;
         }
         self.part_done(id, answered.outcome);
     }
 
     /// Checks whether a reply is in order. Only linearizable reads are ordered. A failure exposes
     /// no state, so it is always accepted.
-    fn turn(&mut self, id: PartId, outcome: &Outcome) -> Turn {
+    fn reply_order(&mut self, id: PartId, outcome: &Outcome) -> ReplyOrder {
         if self.planted.is(Planted::ReadsOutOfLine) {
-            return Turn::Now;
+            return ReplyOrder::Now;
         }
         let (Some(flight), Some(as_of)) = (self.in_flight.get(&id.flight), as_of(outcome)) else {
-            return Turn::Now;
+            return ReplyOrder::Now;
         };
         let connection =
-            self.connections.get_mut(&flight.connection).filter(|_| flight.nature == Nature::Read);
+            self.connections.get_mut(&flight.connection).filter(|_| flight.ordering == OrderingClass::Read);
         let group = flight.parts[id.part].group;
-        connection.map_or(Turn::Now, |connection| connection.turn(group, id, as_of))
+        connection.map_or(ReplyOrder::Now, |connection| connection.reply_order(group, id, as_of))
     }
 
     /// Removes a completed or abandoned read from its queue. This can release the buffered reply of
     /// the next read, and make other buffered replies stale.
-    pub(crate) fn line_moves(
+    pub(crate) fn advance_read_queue(
         &mut self,
         connection: ConnectionId,
         group: GroupId,
@@ -158,21 +158,21 @@ impl Coordinator {
         as_of: Option<Timestamp>,
     ) {
         let Some(connection) = self.connections.get_mut(&connection) else { return };
-        let LineMoves { next, again } = connection.leaves_line(group, id, as_of);
-        self.in_turn.extend(next);
+        let ReadQueueUpdate { next, again } = connection.dequeue_read(group, id, as_of);
+        self.ready_reads.extend(next);
         for old in again {
             reached(Mark::ReadOlderThanTheOneBefore);
             if let Some(flight) = self.in_flight.get_mut(&old.flight) {
                 flight.parts[old.part].early = None;
             }
-            self.ask_again(old);
+            self.resend_read(old);
         }
     }
 
     /// Accepts the buffered replies that are now in order. Returns whether there were any.
-    pub fn take_turns(&mut self) -> bool {
-        let any = !self.in_turn.is_empty();
-        while let Some(id) = self.in_turn.pop() {
+    pub fn accept_ready_reads(&mut self) -> bool {
+        let any = !self.ready_reads.is_empty();
+        while let Some(id) = self.ready_reads.pop() {
             let flight = self.in_flight.get_mut(&id.flight);
             if let Some(answered) = flight.and_then(|flight| flight.parts[id.part].early.take()) {
                 self.read_arrived(id, *answered);
@@ -184,7 +184,7 @@ impl Coordinator {
     /// Handles a replica's reply to a weak write. `session` is the writer's session after the
     /// write, and is empty for an eventual write. BEHIND means that the replica did not accept the
     /// write.
-    pub fn tentative_answered(
+    pub fn handle_tentative_reply(
         &mut self,
         from: NodeId,
         incarnation: Incarnation,
@@ -199,16 +199,16 @@ impl Coordinator {
         if matches!(&outcome, Outcome::Failed(failure) if failure.kind == ErrorKind::Behind) {
             // The request may have another ladder step.
             if let Some((part, group, again)) = self.tentative.found_behind(from, id) {
-                self.asked_again(part, group, id, again);
+                self.record_retry(part, group, id, again);
             }
             return;
         }
         let Some(part) = self.tentative.answered(id) else { return };
         if let Some(flight) = self.in_flight.get_mut(&part.flight) {
-            let saw = &mut flight.saw;
-            saw.session.join(session);
+            let observed = &mut flight.observed;
+            observed.session.join(session);
             if let Some(own) = dot {
-                (saw.state, saw.dot) = (State::Tentative, dot);
+                (observed.state, observed.dot) = (State::Tentative, dot);
                 if let Some(connection) = self.connections.get_mut(&flight.connection) {
                     connection.written.tentative(flight.parts[part.part].group, own);
                 }
@@ -233,15 +233,15 @@ impl Coordinator {
             return;
         }
         match what {
-            Untaken::Read(id) => self.reads.refused(from, id, now),
+            Untaken::Read(id) => self.reads.rejected(from, id, now),
             Untaken::Tentative(id) => {
-                if let Some((part, group, again)) = self.tentative.refused(from, id, now) {
-                    self.asked_again(part, group, id, again);
+                if let Some((part, group, again)) = self.tentative.rejected(from, id, now) {
+                    self.record_retry(part, group, id, again);
                 }
             }
             Untaken::Write(number) => {
-                if let Some(stream) = self.streams.get_mut(&group) {
-                    stream.refused(from, own, number, why, now);
+                if let Some(channel) = self.channels.get_mut(&group) {
+                    channel.rejected(from, own, number, why, now);
                     self.unsent.insert(group);
                 }
             }
@@ -250,9 +250,9 @@ impl Coordinator {
 
     /// Records the new number of a rejected weak write. Fails the write if later writes of its
     /// connection were already sent, because a retry would reorder them.
-    fn asked_again(&mut self, part: PartId, group: GroupId, number: u64, again: u64) {
+    fn record_retry(&mut self, part: PartId, group: GroupId, number: u64, again: u64) {
         let Some(flight) = self.in_flight.get_mut(&part.flight) else { return };
-        flight.parts[part.part].what = What::Tentative(again);
+        flight.parts[part.part].what = PartOperation::Tentative(again);
         let connection = self.connections.get_mut(&flight.connection);
         if connection.is_some_and(|connection| connection.is_overtaken(group, number, again)) {
             self.tentative.answered(again);
@@ -270,10 +270,10 @@ impl Coordinator {
         (part.outcome, part.early) = (Some(outcome), None);
         flight.missing -= 1;
         let (is_last, connection) = (flight.missing == 0, flight.connection);
-        if flight.nature == Nature::Read {
-            self.line_moves(connection, group, id, as_of);
+        if flight.ordering == OrderingClass::Read {
+            self.advance_read_queue(connection, group, id, as_of);
         }
-        if is_last && !self.scan_goes_on(id.flight) {
+        if is_last && !self.continue_scan(id.flight) {
             self.finish(id.flight);
         }
     }
@@ -283,7 +283,7 @@ impl Coordinator {
     pub(crate) fn finish(&mut self, id: u64) {
         let Some(flight) = self.in_flight.get_mut(&id) else { return };
         self.deadlines.remove(&(flight.until, id));
-        let level = flight.climb.level();
+        let level = flight.ladder_position.level();
         let connection = self.connections.get_mut(&flight.connection);
         let mut connection_session =
             connection.filter(|_| !flight.has_own_session).map(|connection| &mut connection.session);
@@ -309,16 +309,16 @@ impl Coordinator {
         let (mut writes, mut commits) = (false, Vec::new());
         for part in flight.parts {
             writes |= !part.is_read();
-            if self.reports_commits && matches!(part.what, What::Write(_)) {
+            if self.reports_commits && matches!(part.what, PartOperation::Write(_)) {
                 commits.extend(part.outcome.as_ref().and_then(as_of).map(|at| (part.group, at)));
             }
             if let Some(connection) = connection.as_deref_mut() {
-                connection.end(part.group, part.nature(flight.nature));
+                connection.end(part.group, part.ordering(flight.ordering));
             }
             outcomes.push(part.outcome.expect("all parts are done"));
         }
         if let Some(connection) = connection {
-            flight.later.iter().for_each(|part| connection.end(part.group, flight.nature));
+            flight.later.iter().for_each(|part| connection.end(part.group, flight.ordering));
         }
         let mut outcome = plan::gather(flight.gather, writes, outcomes);
         if let Some(scripts) = flight.scripts {
@@ -328,41 +328,41 @@ impl Coordinator {
         if let (Outcome::Done { certificate, .. }, false, Level::Sequential) = (&mut outcome, writes, level) {
             certificate.as_of = place;
         }
-        let Saw { session: mut saw, state, dot, age_ms, mut lookups } = flight.saw;
+        let Observed { session: mut observed, state, dot, age_ms, mut lookups } = flight.observed;
         if let (true, Outcome::Done { reply, .. }) = (flight.answers_old_value, &outcome)
             && !reply.is_error()
         {
             lookups.add(*reply != Reply::Nil);
         }
         self.lookups.join(lookups);
-        self.watermarks.fold_session(&mut saw);
+        self.watermarks.fold_session(&mut observed);
         if let Some(dot) = dot {
             // For its own origin, the write depends only on the session's earlier dot.
-            saw.dots.retain(|seen| seen.origin != dot.origin);
-            saw.dots.add(Dot { number: flight.session.dots.of(dot.origin), ..dot });
+            observed.dots.retain(|seen| seen.origin != dot.origin);
+            observed.dots.add(Dot { number: flight.session.dots.of(dot.origin), ..dot });
         }
         let token = flight.wants_token.then(|| self.key.seal(&session));
-        self.answered(Answer {
+        self.answered(ClientReply {
             connection: flight.connection,
             request: flight.request,
             outcome,
-            achieved: Achieved { level, state, dot, dots: saw.dots, age_ms, token, commits },
+            achieved: Achieved { level, state, dot, dots: observed.dots, age_ms, token, commits },
         });
     }
 
     /// Fails a request whose observed dots still do not fit in its session at the deadline. A read
     /// can be retried. A write was applied or accepted, but success must not be reported without
     /// the matching session, so its outcome is unknown.
-    pub(crate) fn give_up_joining(&mut self, id: u64) {
+    pub(crate) fn fail_oversized_session(&mut self, id: u64) {
         let Some(flight) = self.in_flight.get_mut(&id) else { return };
         self.too_wide.remove(&id);
-        flight.saw = Saw::default();
-        let level = flight.climb.level();
+        flight.observed = Observed::default();
+        let level = flight.ladder_position.level();
         for part in &mut flight.parts {
             let failure = match part.what {
-                What::Read { .. } if level < Level::Linearizable => behind(),
-                What::Read { .. } | What::Placed(_) => no_quorum(),
-                What::Write(_) | What::Tentative(_) => Failure::unknown(),
+                PartOperation::Read { .. } if level < Level::Linearizable => behind(),
+                PartOperation::Read { .. } | PartOperation::Placed(_) => no_quorum(),
+                PartOperation::Write(_) | PartOperation::Tentative(_) => Failure::unknown(),
             };
             part.outcome = Some(Outcome::Failed(failure));
         }
@@ -370,7 +370,7 @@ impl Coordinator {
     }
 
     /// Returns the completed replies and starts the requests that were queued behind them.
-    pub fn take_answers(&mut self, now: Mono, routing: &Routing) -> std::vec::Drain<'_, Answer> {
+    pub fn take_replies(&mut self, now: Mono, routing: &Routing) -> std::vec::Drain<'_, ClientReply> {
         // A request that starts here can complete immediately and extend the list.
         let mut next = 0;
         while let Some(answer) = self.answers.get(next) {

@@ -9,7 +9,7 @@
 //! the requested number of keys, which completes the count.
 
 use crate::coordinator::Coordinator;
-use crate::coordinator::connections::Nature;
+use crate::coordinator::connections::OrderingClass;
 use crate::coordinator::plan::Gather;
 use crate::coordinator::write_channel::PartId;
 use proto::ops::{KeyRead, Read};
@@ -23,7 +23,7 @@ const GROWTH: usize = 4;
 impl Coordinator {
     /// Called when all sent parts of a request have completed. Sends more parts if the request is a
     /// scan that has examined too few keys. Returns whether it did.
-    pub(crate) fn scan_goes_on(&mut self, id: u64) -> bool {
+    pub(crate) fn continue_scan(&mut self, id: u64) -> bool {
         let Some(flight) = self.in_flight.get_mut(&id) else { return false };
         let Gather::Scan { count } = flight.gather else { return false };
         let asked = flight.parts.len();
@@ -42,11 +42,11 @@ impl Coordinator {
             self.begin_reads(id, asked);
             return true;
         }
-        if flight.nature == Nature::Read {
+        if flight.ordering == OrderingClass::Read {
             let connection = flight.connection;
             let unasked: Vec<_> = flight.later.iter().map(|part| part.group).collect();
             for (at, group) in unasked.into_iter().enumerate() {
-                self.line_moves(connection, group, PartId { flight: id, part: asked + at }, None);
+                self.advance_read_queue(connection, group, PartId { flight: id, part: asked + at }, None);
             }
         }
         false
@@ -67,7 +67,7 @@ fn looked_at(outcome: &Outcome) -> Option<usize> {
 
 /// The outcomes before the first failure, or the failure if it comes first. The next call starts at
 /// the failed shard.
-pub(crate) fn as_far_as_answered(mut outcomes: Vec<Outcome>) -> Vec<Outcome> {
+pub(crate) fn until_first_failure(mut outcomes: Vec<Outcome>) -> Vec<Outcome> {
     if let Some(failed) = outcomes.iter().position(|outcome| looked_at(outcome).is_none()) {
         outcomes.truncate(failed.max(1));
     }

@@ -8,7 +8,7 @@
 //! * An attempt that is in flight is not sent to another leader.
 
 use crate::coordinator::Coordinator;
-use crate::coordinator::in_flight::What;
+use crate::coordinator::in_flight::PartOperation;
 use proto::command::{Command, Request};
 use proto::hlc::Timestamp;
 use proto::ids::{ConnectionId, RequestId};
@@ -84,8 +84,8 @@ impl Coordinator {
         let flights =
             self.in_flight.values().filter(|flight| (flight.connection, flight.request) == (id, request));
         for part in flights.flat_map(|flight| &flight.parts) {
-            if let (What::Write(number), Some(stream)) = (&part.what, self.streams.get_mut(&part.group)) {
-                stream.abandon(*number);
+            if let (PartOperation::Write(number), Some(channel)) = (&part.what, self.channels.get_mut(&part.group)) {
+                channel.abandon(*number);
             }
         }
     }

@@ -35,16 +35,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// The delay before retrying after a rejection.
-const BREATH: Duration = Duration::from_millis(10);
+const RETRY_DELAY: Duration = Duration::from_millis(10);
 /// How much earlier the replica's deadline is than the client's, capped at a quarter of the
 /// remaining time.
-const MARGIN: Duration = Duration::from_millis(60);
+const DEADLINE_MARGIN: Duration = Duration::from_millis(60);
 /// How long all replicas of a shard must be unreachable before this node stores hints for it.
-const HINT_PATIENCE: Duration = Duration::from_millis(250);
+const HINT_DELAY: Duration = Duration::from_millis(250);
 
 /// A weak write of a client.
 #[derive(Debug)]
-pub(crate) struct Asked {
+pub(crate) struct WeakWrite {
     /// The part that waits for the reply.
     pub(crate) part: PartId,
     /// The connection of the client.
@@ -65,11 +65,11 @@ pub(crate) struct Asked {
 
 #[derive(Debug)]
 struct Entry {
-    asked: Asked,
+    asked: WeakWrite,
     /// The node that was sent the write and has not rejected it.
     holder: Option<NodeId>,
     /// The node that rejected it last.
-    refused_by: Option<NodeId>,
+    rejected_by: Option<NodeId>,
     /// Whether a replica has reported that it cannot catch up with the session in time.
     is_behind: bool,
     send_at: Mono,
@@ -77,7 +77,7 @@ struct Entry {
 
 /// The pending weak writes of this node's clients.
 #[derive(Debug, Default)]
-pub(crate) struct FrontTentative {
+pub(crate) struct PendingWeakWrites {
     entries: BTreeMap<u64, Entry>,
     unsent: BTreeSet<u64>,
     newest: u64,
@@ -87,10 +87,10 @@ pub(crate) struct FrontTentative {
     down_since: BTreeMap<NodeId, Mono>,
 }
 
-impl FrontTentative {
+impl PendingWeakWrites {
     /// Queues a write for the next `send` and returns its number.
-    pub(crate) fn ask(&mut self, asked: Asked) -> u64 {
-        self.insert(Entry { asked, holder: None, refused_by: None, is_behind: false, send_at: Mono(0) })
+    pub(crate) fn ask(&mut self, asked: WeakWrite) -> u64 {
+        self.insert(Entry { asked, holder: None, rejected_by: None, is_behind: false, send_at: Mono(0) })
     }
 
     fn insert(&mut self, entry: Entry) -> u64 {
@@ -111,7 +111,7 @@ impl FrontTentative {
     }
 
     /// Since when all of these nodes have been unreachable. None may be reachable now.
-    fn cut_off_since(&self, replicas: &[NodeId]) -> Mono {
+    fn unreachable_since(&self, replicas: &[NodeId]) -> Mono {
         let started = self.started.unwrap_or_default();
         let since = |node| self.down_since.get(node).copied().unwrap_or(started);
         replicas.iter().map(since).max().unwrap_or(started)
@@ -137,13 +137,13 @@ impl FrontTentative {
             let replicas = routing.replicas(asked.group);
             let place = (asked.connection, asked.group);
             let is_hint = || {
-                let is_patient = now - self.cut_off_since(replicas) >= HINT_PATIENCE;
+                let has_waited = now - self.unreachable_since(replicas) >= HINT_DELAY;
                 asked.session.is_none()
                     && asked.acks <= 1
-                    && (is_patient || asked.until - now <= MARGIN)
+                    && (has_waited || asked.until - now <= DEADLINE_MARGIN)
                     && !waiting.contains(&place)
             };
-            let target = next_replica(replicas, entry.refused_by, outbox);
+            let target = next_replica(replicas, entry.rejected_by, outbox);
             let target = target.or_else(|| is_hint().then(|| outbox.me()));
             let is_time = now >= entry.send_at && now < asked.until;
             let Some(target) = target.filter(|target| is_time && outbox.may_hand_to(*target)) else {
@@ -159,7 +159,7 @@ impl FrontTentative {
                 group: asked.group,
                 id,
                 incarnation,
-                deadline_ms: u64::try_from((left - MARGIN.min(left / 4)).as_millis()).unwrap_or(u64::MAX),
+                deadline_ms: u64::try_from((left - DEADLINE_MARGIN.min(left / 4)).as_millis()).unwrap_or(u64::MAX),
                 session: asked.session.clone(),
                 client: asked.client.clone(),
                 acks: asked.acks,
@@ -172,16 +172,16 @@ impl FrontTentative {
 
     /// Handles a rejection by queueing the write under a new number. Returns the waiting part, its
     /// group and the new number, or `None` if the rejection matches no pending write.
-    pub(crate) fn refused(&mut self, from: NodeId, id: u64, now: Mono) -> Option<(PartId, GroupId, u64)> {
+    pub(crate) fn rejected(&mut self, from: NodeId, id: u64, now: Mono) -> Option<(PartId, GroupId, u64)> {
         let mut entry = self.take_of(from, id)?;
         reached(Mark::WeakWriteAskedAgain);
-        entry.send_at = now + BREATH;
+        entry.send_at = now + RETRY_DELAY;
         let (part, group) = (entry.asked.part, entry.asked.group);
         Some((part, group, self.insert(entry)))
     }
 
     /// Handles a replica's report that it cannot catch up with the session in time. No other
-    /// replica is tried at this ladder step. Returns the same as `refused`.
+    /// replica is tried at this ladder step. Returns the same as `rejected`.
     pub(crate) fn found_behind(&mut self, from: NodeId, id: u64) -> Option<(PartId, GroupId, u64)> {
         let mut entry = self.take_of(from, id)?;
         reached(Mark::WeakWriteFoundBehind);
@@ -194,7 +194,7 @@ impl FrontTentative {
     fn take_of(&mut self, from: NodeId, id: u64) -> Option<Entry> {
         self.entries.get(&id).filter(|entry| entry.holder == Some(from))?;
         let mut entry = self.entries.remove(&id)?;
-        (entry.holder, entry.refused_by) = (None, Some(from));
+        (entry.holder, entry.rejected_by) = (None, Some(from));
         Some(entry)
     }
 
@@ -205,13 +205,13 @@ impl FrontTentative {
     }
 
     /// Whether no node has the write.
-    pub(crate) fn can_take_back(&self, id: u64) -> bool {
+    pub(crate) fn can_withdraw(&self, id: u64) -> bool {
         self.entries.get(&id).is_some_and(|entry| entry.holder.is_none())
     }
 
     /// Withdraws a write that no node has.
-    pub(crate) fn take_back(&mut self, id: u64) -> Option<Write> {
-        if !self.can_take_back(id) {
+    pub(crate) fn withdraw(&mut self, id: u64) -> Option<Write> {
+        if !self.can_withdraw(id) {
             return None;
         }
         self.unsent.remove(&id);
@@ -224,7 +224,7 @@ impl FrontTentative {
         match self.entries.remove(&id) {
             Some(entry) if entry.holder.is_none() && entry.is_behind => behind(),
             Some(entry) if entry.holder.is_none() => no_replica(),
-            _ => taken_unanswered(),
+            _ => no_reply_from_replica(),
         }
     }
 }
@@ -238,7 +238,7 @@ fn no_replica() -> Failure {
 }
 
 /// The error when a replica may have accepted the write.
-fn taken_unanswered() -> Failure {
+fn no_reply_from_replica() -> Failure {
     Failure::new(
         ErrorKind::Unknown,
         "the deadline passed after the write was sent to a replica; it may have been accepted, possibly on fewer nodes than ACKS requires: read the key before retrying, or use a request ID (WITH … ID) to make retries safe",
@@ -268,7 +268,7 @@ mod tests {
 
     /// Four nodes and one shard, which nodes 1 to 3 replicate.
     fn routing() -> Routing {
-        let founder = |port: u16| Founder {
+        let initial_member = |port: u16| Founder {
             id: u128::from(port),
             peer: Address::new("h", port),
             resp: Address::new("h", port + 1_000),
@@ -277,14 +277,14 @@ mod tests {
         Routing::new(&DirectoryState::genesis(&FoundingSet {
             cluster: ClusterId([1; 16]),
             token_key: [2; 32],
-            members: vec![founder(1), founder(2), founder(3), founder(4)],
+            members: vec![initial_member(1), initial_member(2), initial_member(3), initial_member(4)],
             replicas: 3,
             shards: 1,
         }))
     }
 
-    fn asked() -> Asked {
-        Asked {
+    fn asked() -> WeakWrite {
+        WeakWrite {
             part: PartId { flight: 1, part: 0 },
             connection: ConnectionId(1),
             group: ShardId(0).group(),
@@ -305,14 +305,14 @@ mod tests {
 
     #[test]
     fn only_an_unsent_write_can_be_withdrawn() {
-        let (routing, mut tentative) = (routing(), FrontTentative::default());
+        let (routing, mut tentative) = (routing(), PendingWeakWrites::default());
         let mut cut_off = outbox(4, &[]);
         let id = tentative.ask(asked());
         tentative.send(INCARNATION, Mono(1), &routing, &mut cut_off);
-        assert!(tentative.can_take_back(id));
+        assert!(tentative.can_withdraw(id));
         tentative.send(INCARNATION, Mono(2), &routing, &mut outbox(4, &[3]));
-        assert!(!tentative.can_take_back(id));
-        assert_eq!(tentative.take_back(id), None);
+        assert!(!tentative.can_withdraw(id));
+        assert_eq!(tentative.withdraw(id), None);
         assert_eq!(tentative.expire(id).kind, ErrorKind::Unknown);
         let id = tentative.ask(asked());
         assert_eq!(tentative.expire(id).kind, ErrorKind::NoQuorum);
@@ -320,17 +320,17 @@ mod tests {
 
     #[test]
     fn a_rejected_write_is_resent_under_a_new_number() {
-        let (routing, mut tentative) = (routing(), FrontTentative::default());
+        let (routing, mut tentative) = (routing(), PendingWeakWrites::default());
         let mut own = outbox(1, &[2]);
         let id = tentative.ask(asked());
         tentative.send(INCARNATION, Mono(1), &routing, &mut own);
         assert!(own.next_loopback().is_some(), "the local replica is tried first");
-        assert_eq!(tentative.refused(NodeId(2), id, Mono(2)), None, "only the holder can reject it");
-        let (_, _, again) = tentative.refused(NodeId(1), id, Mono(2)).expect("the write is pending");
-        assert!(again != id && tentative.can_take_back(again));
-        assert_eq!(tentative.refused(NodeId(1), id, Mono(2)), None, "a duplicate rejection");
+        assert_eq!(tentative.rejected(NodeId(2), id, Mono(2)), None, "only the holder can reject it");
+        let (_, _, again) = tentative.rejected(NodeId(1), id, Mono(2)).expect("the write is pending");
+        assert!(again != id && tentative.can_withdraw(again));
+        assert_eq!(tentative.rejected(NodeId(1), id, Mono(2)), None, "a duplicate rejection");
         tentative.send(INCARNATION, Mono(3), &routing, &mut own);
-        assert!(tentative.can_take_back(again), "the retry is delayed");
+        assert!(tentative.can_withdraw(again), "the retry is delayed");
         tentative.send(INCARNATION, Mono(20_000_000), &routing, &mut own);
         assert_eq!(tentative.entries[&again].holder, Some(NodeId(2)));
         assert_eq!(tentative.answered(id), None);
@@ -339,13 +339,13 @@ mod tests {
 
     #[test]
     fn a_lagging_replica_leaves_the_write_to_the_next_ladder_step() {
-        let (routing, mut tentative) = (routing(), FrontTentative::default());
+        let (routing, mut tentative) = (routing(), PendingWeakWrites::default());
         let mut own = outbox(1, &[2]);
         let id = tentative.ask(asked());
         tentative.send(INCARNATION, Mono(1), &routing, &mut own);
         let (_, _, id) = tentative.found_behind(NodeId(1), id).expect("the write is pending");
         tentative.send(INCARNATION, Mono(999_999_999), &routing, &mut own);
-        assert!(tentative.can_take_back(id));
+        assert!(tentative.can_withdraw(id));
         assert_eq!(tentative.expire(id).kind, ErrorKind::Behind);
     }
 }

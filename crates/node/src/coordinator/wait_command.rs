@@ -19,8 +19,8 @@
 //! Invariant: the reply never exceeds the guaranteed count.
 
 use crate::coordinator::write_channel::PartId;
-use crate::coordinator::{Answer, Coordinator, plain};
-use crate::tentative::watermarks::Folds;
+use crate::coordinator::{ClientReply, Coordinator, plain};
+use crate::tentative::watermarks::Watermarks;
 use directory::routing::Routing;
 use proto::hlc::Timestamp;
 use proto::ids::{ConnectionId, GroupId, NodeId, RequestId};
@@ -36,7 +36,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The acknowledged writes of a connection.
 #[derive(Debug, Default)]
-pub(crate) struct Written {
+pub(crate) struct ConnectionWrites {
     /// For each shard, the newest commit timestamp and, per origin, the newest dot that was
     /// unresolved when it was acknowledged.
     shards: BTreeMap<GroupId, Session>,
@@ -44,7 +44,7 @@ pub(crate) struct Written {
     unplaced: Option<Dots>,
 }
 
-impl Written {
+impl ConnectionWrites {
     /// Whether the connection has written nothing.
     pub(crate) fn is_empty(&self) -> bool {
         self.shards.is_empty() && self.unplaced.is_none()
@@ -76,23 +76,23 @@ impl Written {
 
 /// The writes to one shard, and the replicas queried about them.
 #[derive(Debug)]
-struct Asked {
+struct ShardQuery {
     group: GroupId,
     session: Session,
-    replicas: Vec<Asking>,
+    replicas: Vec<ReplicaQuery>,
 }
 
 #[derive(Debug)]
-struct Asking {
+struct ReplicaQuery {
     node: NodeId,
     /// The number of the read that queries it.
     read: u64,
     holds: bool,
 }
 
-impl Asked {
+impl ShardQuery {
     /// The number of replicas guaranteed to hold all these writes.
-    fn certain(&self, watermarks: &Folds) -> usize {
+    fn guaranteed(&self, watermarks: &Watermarks) -> usize {
         let known = if watermarks.cover(&self.session.dots) { majority(self.replicas.len()) } else { 1 };
         self.replicas.iter().filter(|asking| asking.holds).count().max(known)
     }
@@ -109,7 +109,7 @@ pub(crate) struct Wait {
     request: RequestId,
     wanted: usize,
     until: Mono,
-    shards: Vec<Asked>,
+    shards: Vec<ShardQuery>,
     unplaced: Option<Dots>,
     /// The quorum size of the shard with the fewest replicas.
     majority: usize,
@@ -117,8 +117,8 @@ pub(crate) struct Wait {
 
 impl Wait {
     /// The number of nodes guaranteed to hold each write, besides the one that accepted it.
-    fn certain(&self, watermarks: &Folds) -> usize {
-        let of_shards = self.shards.iter().map(|asked| asked.certain(watermarks)).min();
+    fn guaranteed(&self, watermarks: &Watermarks) -> usize {
+        let of_shards = self.shards.iter().map(|asked| asked.guaranteed(watermarks)).min();
         let of_others =
             self.unplaced.as_ref().map(|dots| if watermarks.cover(dots) { self.majority } else { 1 });
         of_shards.into_iter().chain(of_others).min().unwrap_or(self.majority).saturating_sub(1)
@@ -134,7 +134,7 @@ pub(crate) struct Waits {
 
 impl Waits {
     /// Whether a WAIT has this number.
-    pub(crate) fn is_one_of_them(&self, id: u64) -> bool {
+    pub(crate) fn contains(&self, id: u64) -> bool {
         self.waits.contains_key(&id)
     }
 
@@ -161,9 +161,9 @@ impl Coordinator {
     ) {
         let Some(connection) = self.connections.get_mut(&id) else { return };
         let shards = connection.written.shards.iter().map(|(group, session)| {
-            let asking = |node: &NodeId| Asking { node: *node, read: 0, holds: false };
+            let asking = |node: &NodeId| ReplicaQuery { node: *node, read: 0, holds: false };
             let replicas = routing.replicas(*group).iter().map(asking).collect();
-            Asked { group: *group, session: session.clone(), replicas }
+            ShardQuery { group: *group, session: session.clone(), replicas }
         });
         let fewest = routing.map().shards.iter().map(|placement| placement.replicas.len()).min();
         let mut wait = Wait {
@@ -175,15 +175,15 @@ impl Coordinator {
             unplaced: connection.written.unplaced.clone(),
             majority: majority(fewest.unwrap_or(1)),
         };
-        let certain = wait.certain(&self.watermarks);
-        if certain >= wanted {
-            return self.answer_at_once(id, request, told(certain));
+        let guaranteed = wait.guaranteed(&self.watermarks);
+        if guaranteed >= wanted {
+            return self.reply_immediately(id, request, count_reply(guaranteed));
         }
         let number = self.next_flight;
         self.next_flight += 1;
         let mut part = 0;
         for asked in &mut wait.shards {
-            let is_enough = asked.certain(&self.watermarks) > wanted;
+            let is_enough = asked.guaranteed(&self.watermarks) > wanted;
             for asking in &mut asked.replicas {
                 if !is_enough {
                     let demand = Demand::Session { session: asked.session.clone(), max_staleness_ms: None };
@@ -202,31 +202,31 @@ impl Coordinator {
     }
 
     /// Handles a replica's reply. Success means that it holds the queried writes.
-    pub(crate) fn copy_told(&mut self, part: PartId, outcome: &Outcome) {
+    pub(crate) fn handle_wait_reply(&mut self, part: PartId, outcome: &Outcome) {
         let Some(wait) = self.waits.waits.get_mut(&part.flight) else { return };
         let mut replicas = wait.shards.iter_mut().flat_map(|asked| &mut asked.replicas);
         if let (Some(asking), Outcome::Done { .. }) = (replicas.nth(part.part), outcome) {
             asking.holds = true;
-            self.count_copies_of(part.flight);
+            self.recount_wait(part.flight);
         }
     }
 
     /// Recounts all WAITs after a new watermark, which may have resolved some writes.
-    pub(crate) fn count_copies(&mut self) {
+    pub(crate) fn recount_waits(&mut self) {
         let all: Vec<u64> = self.waits.waits.keys().copied().collect();
-        all.into_iter().for_each(|id| self.count_copies_of(id));
+        all.into_iter().for_each(|id| self.recount_wait(id));
     }
 
-    fn count_copies_of(&mut self, id: u64) {
+    fn recount_wait(&mut self, id: u64) {
         let Some(wait) = self.waits.waits.get(&id) else { return };
-        let certain = wait.certain(&self.watermarks);
-        if certain >= wait.wanted {
-            self.answer_wait(id, certain);
+        let guaranteed = wait.guaranteed(&self.watermarks);
+        if guaranteed >= wait.wanted {
+            self.complete_wait(id, guaranteed);
         }
     }
 
     /// Completes every WAIT that has timed out.
-    pub(crate) fn look_at_waits(&mut self, now: Mono) {
+    pub(crate) fn time_out_waits(&mut self, now: Mono) {
         while let Some((until, id)) = self.waits.deadlines.first().copied() {
             if now < until {
                 return;
@@ -237,16 +237,16 @@ impl Coordinator {
 
     /// Completes a WAIT with the currently guaranteed count.
     pub(super) fn expire_wait(&mut self, id: u64) {
-        let certain = self.waits.waits.get(&id).map_or(0, |wait| wait.certain(&self.watermarks));
-        self.answer_wait(id, certain);
+        let guaranteed = self.waits.waits.get(&id).map_or(0, |wait| wait.guaranteed(&self.watermarks));
+        self.complete_wait(id, guaranteed);
     }
 
-    fn answer_wait(&mut self, id: u64, certain: usize) {
+    fn complete_wait(&mut self, id: u64, guaranteed: usize) {
         if let Some(wait) = self.end_wait(id) {
             if let Some(connection) = self.connections.get_mut(&wait.connection) {
                 connection.wait = None;
             }
-            self.answers.push(Answer::at_once(wait.connection, wait.request, told(certain)));
+            self.answers.push(ClientReply::at_once(wait.connection, wait.request, count_reply(guaranteed)));
         }
     }
 
@@ -261,7 +261,7 @@ impl Coordinator {
     }
 }
 
-fn told(nodes: usize) -> Outcome {
+fn count_reply(nodes: usize) -> Outcome {
     plain(Reply::Int(i64::try_from(nodes).unwrap_or(i64::MAX)))
 }
 
@@ -273,7 +273,7 @@ mod tests {
     #[test]
     fn writes_to_very_many_shards_are_tracked_without_their_shards() {
         let dot = |number| Dot { origin: Origin::first_of(NodeId(1)), number };
-        let mut written = Written::default();
+        let mut written = ConnectionWrites::default();
         (1..=MAX_WRITTEN_SHARDS as u32)
             .for_each(|group| written.tentative(GroupId(group), dot(u64::from(group))));
         assert_eq!((written.shards.len(), written.unplaced.is_some()), (MAX_WRITTEN_SHARDS, false));
@@ -282,7 +282,7 @@ mod tests {
         assert_eq!(written.shards.len(), 1);
         let unplaced = written.unplaced.expect("they are kept");
         assert_eq!(unplaced.of(dot(1).origin), 100);
-        let mut watermarks = Folds::default();
+        let mut watermarks = Watermarks::default();
         watermarks.learn(Watermark { origin: dot(1).origin, number: 99, at: Timestamp(9) });
         assert!(!watermarks.cover(&unplaced));
         watermarks.learn(Watermark { origin: dot(1).origin, number: 100, at: Timestamp(9) });

@@ -12,14 +12,14 @@
 //! Invariant: the coordinator examines only the first queued request of a connection.
 
 use crate::coordinator::transactions::optimistic::needs_copies;
-use crate::coordinator::connections::{Connection, Nature, Planned, Waiting};
+use crate::coordinator::connections::{Connection, OrderingClass, RequestPlan, QueuedRequest};
 use crate::coordinator::in_flight::behind;
 use crate::coordinator::plan::Gather;
 use crate::coordinator::write_channel::no_quorum;
-use crate::coordinator::{Answer, Coordinator, invalid, planned};
+use crate::coordinator::{ClientReply, Coordinator, invalid, planned};
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
-use crate::tentative::watermarks::Folds;
+use crate::tentative::watermarks::Watermarks;
 use directory::routing::Routing;
 use proto::command::{Command, InSession, Request};
 use proto::error::{ErrorKind, Failure};
@@ -39,7 +39,7 @@ enum Readiness {
     /// The request waits for a watermark, at most until this time.
     Waits(Mono),
     /// The request ends with this failure.
-    Refused(Failure),
+    Rejected(Failure),
 }
 
 /// A sub-request of a request that has started.
@@ -59,10 +59,10 @@ impl Coordinator {
         let planned = planned(self.me.node(), self.seed, &part.body, routing);
         let mut planned = match planned {
             Ok(planned) => planned,
-            Err(failure) => return self.refuse_part(&part, failure),
+            Err(failure) => return self.reject_part(&part, failure),
         };
-        planned.climb.lasts_until(part.until);
-        planned.until = planned.climb.next(now);
+        planned.ladder_position.lasts_until(part.until);
+        planned.until = planned.ladder_position.next(now);
         let connection = self.connections.entry(part.connection).or_default();
         let of_connection = part.body.session == InSession::Connection;
         let session = if of_connection { &mut connection.session } else { &mut part.session };
@@ -70,25 +70,25 @@ impl Coordinator {
         if self.planted.is(Planted::DotsStayInTheirShard) {
             session.dots = Dots::NONE;
         }
-        if let Some(failure) = hindrance(session, planned.nature, planned.climb.level()) {
+        if let Some(failure) = blocker(session, planned.ordering, planned.ladder_position.level()) {
             match now >= part.until {
-                true => self.refuse_part(&part, failure),
+                true => self.reject_part(&part, failure),
                 false => self.parts_waiting.push(part),
             }
             return;
         }
         let session = session.clone();
         let RequestPart { connection, request, body, until, .. } = part;
-        let waited = Waiting { request, body, arrived: now, patience: until - now };
+        let waited = QueuedRequest { request, body, arrived: now, timeout: until - now };
         self.start(connection, waited, planned, session, now, routing);
     }
 
-    fn refuse_part(&mut self, part: &RequestPart, failure: Failure) {
-        self.answered(Answer::at_once(part.connection, part.request, Outcome::Failed(failure)));
+    fn reject_part(&mut self, part: &RequestPart, failure: Failure) {
+        self.answered(ClientReply::at_once(part.connection, part.request, Outcome::Failed(failure)));
     }
 
     /// Retries the sub-requests that wait for their sessions.
-    fn look_at_parts(&mut self, now: Mono, routing: &Routing) {
+    fn check_waiting_parts(&mut self, now: Mono, routing: &Routing) {
         for part in std::mem::take(&mut self.parts_waiting) {
             let (connection, request) = (part.connection, part.request);
             if self.blocked.of(connection, request).is_some() || self.crossings.are_at(connection, request) {
@@ -103,8 +103,8 @@ impl Coordinator {
             return;
         }
         self.reads.folded(&watermark);
-        self.look_at_parts(now, routing);
-        self.count_copies();
+        self.check_waiting_parts(now, routing);
+        self.recount_waits();
         for flight in std::mem::take(&mut self.too_wide) {
             self.finish(flight);
         }
@@ -138,8 +138,8 @@ impl Coordinator {
                 return;
             }
             let Some(connection) = self.connections.get_mut(&id) else { return };
-            let (Some(Waiting { body, .. }), Some(due)) =
-                (connection.waiting.front(), connection.first_is_due())
+            let (Some(QueuedRequest { body, .. }), Some(due)) =
+                (connection.waiting.front(), connection.first_deadline())
             else {
                 if connection.is_forgettable() {
                     self.connections.swap_remove(&id);
@@ -153,17 +153,17 @@ impl Coordinator {
             };
             let mut planned = match planned {
                 Ok(planned) if is_late => {
-                    self.refuse_first(id, planned.hindrance.unwrap_or_else(no_quorum));
+                    self.reject_first(id, planned.blocker.unwrap_or_else(no_quorum));
                     continue;
                 }
                 Ok(planned) => planned,
                 Err(failure) => {
-                    self.refuse_first(id, failure);
+                    self.reject_first(id, failure);
                     continue;
                 }
             };
-            planned.climb.lasts_until(due);
-            if planned.nature == Nature::Strong && connection.has_reads_in_line() {
+            planned.ladder_position.lasts_until(due);
+            if planned.ordering == OrderingClass::Strong && connection.has_queued_reads() {
                 self.place_reads(id, &planned.operations);
             }
             let Some(connection) = self.connections.get_mut(&id) else { return };
@@ -179,25 +179,25 @@ impl Coordinator {
                 Command::Wait { .. } => connection.is_quiet() && connection.wait.is_none(),
                 _ if planned.may_leave || needs_copies(command, &planned) => connection.is_quiet(),
                 _ if matches!(planned.gather, Gather::Each(_)) => connection.is_quiet(),
-                _ => connection.may_begin(&planned.operations, planned.nature),
+                _ => connection.may_begin(&planned.operations, planned.ordering),
             };
             if !may_begin {
-                // `look_at_waiting` returns to this request at its deadline.
+                // `check_queued` returns to this request at its deadline.
                 connection.planned = Some(planned);
                 return;
             }
-            if planned.nature == Nature::Strong && self.planted.is(Planted::OtherShardsDotsForgotten) {
+            if planned.ordering == OrderingClass::Strong && self.planted.is(Planted::OtherShardsDotsForgotten) {
                 connection.session.dots = Dots::NONE;
             }
-            if planned.nature == Nature::Strong
+            if planned.ordering == OrderingClass::Strong
                 && planned.unfolded.is_none()
                 && self.planted.is(Planted::FoldAfterProposal)
             {
                 let body = &connection.waiting[0].body;
-                planned.unfolded = session_of(body, &connection.session, &Folds::default(), &self.key).ok();
+                planned.unfolded = session_of(body, &connection.session, &Watermarks::default(), &self.key).ok();
             }
             match readiness(connection, &mut planned, now, &self.watermarks, &self.key) {
-                Readiness::Refused(failure) => self.refuse_first(id, failure),
+                Readiness::Rejected(failure) => self.reject_first(id, failure),
                 Readiness::Waits(until) => {
                     reached(Mark::SessionAwaitsDecision);
                     connection.planned = Some(planned);
@@ -225,20 +225,20 @@ impl Coordinator {
     }
 
     /// Fails the first queued request of a connection without starting it.
-    fn refuse_first(&mut self, id: ConnectionId, failure: Failure) {
+    fn reject_first(&mut self, id: ConnectionId, failure: Failure) {
         self.stop_waking(id);
         let Some(connection) = self.connections.get_mut(&id) else { return };
         connection.planned = None;
-        if let Some(Waiting { request, .. }) = connection.waiting.pop_front() {
-            self.answers.push(Answer::at_once(id, request, Outcome::Failed(failure)));
+        if let Some(QueuedRequest { request, .. }) = connection.waiting.pop_front() {
+            self.answers.push(ClientReply::at_once(id, request, Outcome::Failed(failure)));
         }
     }
 
     /// Checks the queued requests whose ladder step or deadline has expired.
-    pub(crate) fn look_at_waiting(&mut self, now: Mono, routing: &Routing) {
-        self.look_at_parts(now, routing);
+    pub(crate) fn check_queued(&mut self, now: Mono, routing: &Routing) {
+        self.check_waiting_parts(now, routing);
         let is_late = |connection: &Connection| {
-            connection.first_is_due().into_iter().chain(connection.wake).any(|due| now >= due)
+            connection.first_deadline().into_iter().chain(connection.wake).any(|due| now >= due)
         };
         let late: Vec<ConnectionId> = self
             .connections
@@ -257,29 +257,29 @@ impl Coordinator {
 /// expired.
 fn readiness(
     connection: &mut Connection,
-    planned: &mut Planned,
+    planned: &mut RequestPlan,
     now: Mono,
-    watermarks: &Folds,
+    watermarks: &Watermarks,
     key: &TokenKey,
 ) -> Readiness {
     watermarks.fold_session(&mut connection.session);
-    let Some(Waiting { body, .. }) = connection.waiting.front() else {
+    let Some(QueuedRequest { body, .. }) = connection.waiting.front() else {
         return Readiness::Ready(Session::default());
     };
     let session = match session_of(body, &connection.session, watermarks, key) {
         Ok(session) => session,
-        Err(failure) => return Readiness::Refused(failure),
+        Err(failure) => return Readiness::Rejected(failure),
     };
     loop {
         let until = match planned.until {
             Some(until) => until,
-            None => match planned.climb.next(now) {
+            None => match planned.ladder_position.next(now) {
                 Some(until) => *planned.until.insert(until),
-                None => return Readiness::Refused(planned.hindrance.take().unwrap_or_else(no_quorum)),
+                None => return Readiness::Rejected(planned.blocker.take().unwrap_or_else(no_quorum)),
             },
         };
-        planned.hindrance = hindrance(&session, planned.nature, planned.climb.level());
-        if planned.hindrance.is_none() {
+        planned.blocker = blocker(&session, planned.ordering, planned.ladder_position.level());
+        if planned.blocker.is_none() {
             return Readiness::Ready(session);
         }
         if now < until {
@@ -293,7 +293,7 @@ fn readiness(
 fn session_of(
     body: &Request,
     connection: &Session,
-    watermarks: &Folds,
+    watermarks: &Watermarks,
     key: &TokenKey,
 ) -> Result<Session, Failure> {
     let open = |token| key.open_all(token).map_err(|bad| invalid(bad.to_string()));
@@ -311,20 +311,20 @@ fn session_of(
 }
 
 /// Why a request of this class and level cannot start in this session, if it cannot.
-fn hindrance(session: &Session, nature: Nature, level: Level) -> Option<Failure> {
+fn blocker(session: &Session, ordering: OrderingClass, level: Level) -> Option<Failure> {
     if session.dots.is_empty() {
         return None;
     }
-    let is_write = matches!(nature, Nature::Strong | Nature::Either | Nature::Weak(_));
+    let is_write = matches!(ordering, OrderingClass::Strong | OrderingClass::Either | OrderingClass::Weak(_));
     let is_full = session.dots.len() >= MAX_SESSION_DOTS && level == Level::Causal;
     if session.is_too_wide() || (is_write && is_full) {
         return Some(behind());
     }
-    (is_write && !level.is_weak()).then(undecided)
+    (is_write && !level.is_weak()).then(unresolved_dependencies)
 }
 
 /// The error for a strong write whose session still has dots at the deadline.
-fn undecided() -> Failure {
+fn unresolved_dependencies() -> Failure {
     Failure::new(
         ErrorKind::NoQuorum,
         "this session depends on tentative writes that were not resolved before the deadline; nothing was applied: retry when the nodes are reachable again, or write in a new session",

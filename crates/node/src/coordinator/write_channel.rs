@@ -32,11 +32,11 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 /// How long to wait for a reply before resending the pending entries.
-const PATIENCE: Duration = Duration::from_millis(300);
+const RESEND_TIMEOUT: Duration = Duration::from_millis(300);
 /// The delay before retrying after a rejection.
-const BREATH: Duration = Duration::from_millis(10);
+const RETRY_DELAY: Duration = Duration::from_millis(10);
 /// A leader that is replaced after being busy this long without a reply counts as stuck.
-const STUCK: Duration = Duration::from_millis(MAX_BUSY_MS / 2);
+const STUCK_LEADER_TIMEOUT: Duration = Duration::from_millis(MAX_BUSY_MS / 2);
 
 /// Identifies one part of a client's request (`in_flight`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -59,18 +59,18 @@ struct Pending {
     session: Timestamp,
     deadline: Mono,
     /// The nodes to which it was sent. Only a rejection by the local node removes one.
-    handed_to: SmallVec<[NodeId; 2]>,
+    sent_to: SmallVec<[NodeId; 2]>,
 }
 
 impl Pending {
     fn is_script_at(&self, node: NodeId) -> bool {
-        matches!(self.deed, Deed::Run(_)) && self.handed_to.contains(&node)
+        matches!(self.deed, Deed::Run(_)) && self.sent_to.contains(&node)
     }
 }
 
 /// The write channel to one group.
 #[derive(Debug)]
-pub struct Stream {
+pub struct WriteChannel {
     group: GroupId,
     next_number: u64,
     /// The highest number that has a reply, along with all lower ones.
@@ -84,7 +84,7 @@ pub struct Stream {
     sent: usize,
     target: Option<NodeId>,
     quiet_until: Mono,
-    last_word: Mono,
+    last_reply: Mono,
     /// When the target was first and last reported as busy since its last reply.
     busy: Option<(Mono, Mono)>,
     /// For scripts, by number: the leaders that were lost while they held them.
@@ -95,10 +95,10 @@ pub struct Stream {
     abandoned: BTreeMap<u64, Option<NodeId>>,
 }
 
-impl Stream {
+impl WriteChannel {
     /// Creates an empty channel to a group.
-    pub fn new(group: GroupId) -> Stream {
-        Stream {
+    pub fn new(group: GroupId) -> WriteChannel {
+        WriteChannel {
             group,
             next_number: 1,
             acknowledged: 0,
@@ -108,7 +108,7 @@ impl Stream {
             sent: 0,
             target: None,
             quiet_until: Mono(0),
-            last_word: Mono(0),
+            last_reply: Mono(0),
             busy: None,
             lost_leaders: BTreeMap::new(),
             withdrawn: BTreeSet::new(),
@@ -153,7 +153,7 @@ impl Stream {
             client,
             session,
             deadline,
-            handed_to: SmallVec::new(),
+            sent_to: SmallVec::new(),
         });
         Ok(number)
     }
@@ -167,7 +167,7 @@ impl Stream {
             self.withdraw_scripts();
             self.target = leader;
             self.sent = 0;
-        } else if self.sent > 0 && now - self.last_word > PATIENCE {
+        } else if self.sent > 0 && now - self.last_reply > RESEND_TIMEOUT {
             reached(Mark::StreamSentAgain);
             self.sent = 0;
         }
@@ -179,7 +179,7 @@ impl Stream {
             return;
         }
         if self.sent == 0 {
-            self.last_word = now;
+            self.last_reply = now;
         }
         let mut previous =
             if self.sent == 0 { self.before_pending } else { self.pending[self.sent - 1].number };
@@ -192,7 +192,7 @@ impl Stream {
                 acknowledged: self.acknowledged,
             };
             previous = pending.number;
-            pending.handed_to.push(target);
+            pending.sent_to.push(target);
             let deadline_ms = u64::try_from((pending.deadline - now).as_millis()).unwrap_or(u64::MAX);
             let forward = ForwardedWrite {
                 position,
@@ -208,7 +208,7 @@ impl Stream {
 
     /// Before the target changes, withdraws the scripts that may have taken down the old one.
     fn withdraw_scripts(&mut self) {
-        let is_stuck = self.busy.take().is_some_and(|(first, last)| last - first >= STUCK);
+        let is_stuck = self.busy.take().is_some_and(|(first, last)| last - first >= STUCK_LEADER_TIMEOUT);
         let Some(target) = self.target else { return };
         for pending in self.pending.iter_mut().filter(|pending| pending.is_script_at(target)) {
             let lost = self.lost_leaders.get(&pending.number).map_or(0, BTreeSet::len);
@@ -225,7 +225,7 @@ impl Stream {
     pub(crate) fn abandon(&mut self, number: u64) {
         let pending = self.at(number).map(|at| &self.pending[at]);
         if let Some(pending) = pending.filter(|pending| matches!(pending.deed, Deed::Apply(_))) {
-            self.abandoned.insert(number, pending.handed_to.last().copied());
+            self.abandoned.insert(number, pending.sent_to.last().copied());
         }
     }
 
@@ -248,7 +248,7 @@ impl Stream {
     /// Postpones retransmission if the busy node is the target.
     pub(crate) fn target_is_busy(&mut self, node: NodeId, now: Mono) {
         if self.target == Some(node) && self.sent > 0 {
-            self.last_word = now;
+            self.last_reply = now;
             self.busy.get_or_insert((now, now)).1 = now;
         }
     }
@@ -271,19 +271,19 @@ impl Stream {
 
     /// Handles the reply to a sequence number and advances the window. Returns the waiting part.
     pub fn answered(&mut self, number: u64, now: Mono) -> Option<PartId> {
-        (self.last_word, self.busy) = (now, None);
+        (self.last_reply, self.busy) = (now, None);
         let at = self.at(number)?;
         let waiter = self.empty(at);
         let pending = &mut self.pending[at];
         pending.deadline = Mono(0);
         // A completed entry stays until all earlier ones complete. If it is resent, the dedup table
         // replies to it.
-        pending.handed_to.clear();
+        pending.sent_to.clear();
         pending.client = None;
-        pending.handed_to.push(NodeId(0));
+        pending.sent_to.push(NodeId(0));
         while let Some(first) = self.pending.front() {
             let done =
-                first.waiter.is_none() && first.deed == Deed::Nothing && first.handed_to[..] == [NodeId(0)];
+                first.waiter.is_none() && first.deed == Deed::Nothing && first.sent_to[..] == [NodeId(0)];
             if !done {
                 break;
             }
@@ -295,20 +295,20 @@ impl Stream {
     }
 
     /// Handles a rejection by `from`. The entry is resent later, possibly to another node.
-    pub fn refused(&mut self, from: NodeId, own: bool, number: u64, why: WhyNotTaken, now: Mono) {
-        self.last_word = now;
+    pub fn rejected(&mut self, from: NodeId, own: bool, number: u64, why: WhyNotTaken, now: Mono) {
+        self.last_reply = now;
         let Some(at) = self.at(number) else { return };
         let pending = &mut self.pending[at];
         // Only a rejection by the local node is final. A forward to another node may have been
         // duplicated in transit, and the duplicate may still be accepted.
-        let once = pending.handed_to.iter().filter(|node| **node == from).count() == 1;
+        let once = pending.sent_to.iter().filter(|node| **node == from).count() == 1;
         if own && once {
-            pending.handed_to.retain(|node| *node != from);
+            pending.sent_to.retain(|node| *node != from);
         }
         if self.target != Some(from) {
             return;
         }
-        self.quiet_until = now + BREATH;
+        self.quiet_until = now + RETRY_DELAY;
         self.sent = match why {
             WhyNotTaken::NotLeader { .. } => 0,
             WhyNotTaken::Busy => self.sent.min(at),
@@ -325,11 +325,11 @@ impl Stream {
     pub fn expire(&mut self, number: u64) -> Option<Failure> {
         let at = self.at(number)?;
         self.pending[at].waiter?;
-        if self.pending[at].handed_to.is_empty() {
-            self.give_up(at);
+        if self.pending[at].sent_to.is_empty() {
+            self.abandon_entry(at);
             return Some(no_quorum());
         }
-        self.give_up(at);
+        self.abandon_entry(at);
         Some(Failure::unknown())
     }
 
@@ -339,26 +339,26 @@ impl Stream {
     }
 
     /// Whether this number is a write that no node has.
-    pub fn can_take_back(&self, number: u64) -> bool {
+    pub fn can_withdraw(&self, number: u64) -> bool {
         self.at(number).is_some_and(|at| {
             let pending = &self.pending[at];
-            pending.waiter.is_some() && matches!(pending.deed, Deed::Apply(_)) && pending.handed_to.is_empty()
+            pending.waiter.is_some() && matches!(pending.deed, Deed::Apply(_)) && pending.sent_to.is_empty()
         })
     }
 
     /// Withdraws a write that no node has, so that it can be retried at another level. Its number
     /// is not reused.
-    pub fn take_back(&mut self, number: u64) -> Option<Write> {
-        let at = self.at(number).filter(|_| self.can_take_back(number))?;
+    pub fn withdraw(&mut self, number: u64) -> Option<Write> {
+        let at = self.at(number).filter(|_| self.can_withdraw(number))?;
         reached(Mark::WriteTakenBack);
         let deed = self.pending[at].deed.clone();
-        self.give_up(at);
+        self.abandon_entry(at);
         if let Deed::Apply(write) = deed { Some(write) } else { None }
     }
 
     /// Abandons an entry. Removes it if it was never sent; otherwise keeps its number without the
     /// write.
-    fn give_up(&mut self, at: usize) -> Option<PartId> {
+    fn abandon_entry(&mut self, at: usize) -> Option<PartId> {
         let waiter = self.empty(at);
         let pending = &mut self.pending[at];
         pending.client = None;
@@ -366,8 +366,8 @@ impl Stream {
         // block all later ones.
         pending.session = Timestamp::ZERO;
         if at >= self.sent
-            && pending.handed_to.is_empty()
-            && self.pending.iter().skip(at).all(|later| later.handed_to.is_empty())
+            && pending.sent_to.is_empty()
+            && self.pending.iter().skip(at).all(|later| later.sent_to.is_empty())
         {
             self.pending.remove(at);
         }
@@ -426,37 +426,37 @@ mod tests {
     #[test]
     fn an_unsent_write_is_withdrawn_without_blocking_its_successors() {
         let mut outbox = Outbox::new(NodeId(1));
-        let mut stream = Stream::new(GroupId(1));
+        let mut channel = WriteChannel::new(GroupId(1));
         let write = Write::String(StringWrite::IncrBy { key: Bytes::from_static(b"k"), delta: 1 });
         let mut add = |part| {
             let waiter = PartId { flight: 1, part };
-            stream
+            channel
                 .add(waiter, Deed::Apply(write.clone()), None, Timestamp::ZERO, Mono(5))
                 .expect("there is room")
         };
         let (first, second) = (add(0), add(1));
-        assert_eq!(stream.take_back(first), Some(write.clone()));
-        assert_eq!(stream.take_back(first), None);
-        assert_eq!(stream.expire(first), None, "the write was withdrawn");
-        stream.send(Some(NodeId(1)), Incarnation(1), Mono(1), &mut outbox);
-        assert!(!stream.can_take_back(second));
-        assert_eq!(stream.take_back(second), None);
+        assert_eq!(channel.withdraw(first), Some(write.clone()));
+        assert_eq!(channel.withdraw(first), None);
+        assert_eq!(channel.expire(first), None, "the write was withdrawn");
+        channel.send(Some(NodeId(1)), Incarnation(1), Mono(1), &mut outbox);
+        assert!(!channel.can_withdraw(second));
+        assert_eq!(channel.withdraw(second), None);
     }
 
     /// The error that the writer gets at its deadline, after node `leader` rejected its write. The
     /// local node is 1.
-    fn told_after_a_refusal_by(leader: NodeId) -> ErrorKind {
+    fn error_after_rejection_by(leader: NodeId) -> ErrorKind {
         let mut outbox = Outbox::new(NodeId(1));
         outbox.set_hops(&[(NodeId(2), NodeId(2))].into());
-        let mut stream = Stream::new(GroupId(1));
+        let mut channel = WriteChannel::new(GroupId(1));
         let write = Write::String(StringWrite::IncrBy { key: Bytes::from_static(b"k"), delta: 1 });
-        let number = stream
+        let number = channel
             .add(PartId { flight: 1, part: 0 }, Deed::Apply(write), None, Timestamp::ZERO, Mono(1_000))
             .expect("there is room");
-        stream.send(Some(leader), Incarnation(1), Mono(1), &mut outbox);
+        channel.send(Some(leader), Incarnation(1), Mono(1), &mut outbox);
         let why = WhyNotTaken::NotLeader { leader: NodeId(0) };
-        stream.refused(leader, leader == NodeId(1), number, why, Mono(2));
-        stream.expire(number).expect("the write is pending").kind
+        channel.rejected(leader, leader == NodeId(1), number, why, Mono(2));
+        channel.expire(number).expect("the write is pending").kind
     }
 
     /// A leader rejects a session that is too far ahead of its clock. It must not keep rejecting
@@ -464,21 +464,21 @@ mod tests {
     #[test]
     fn an_abandoned_write_is_resent_without_its_session() {
         let mut outbox = Outbox::new(NodeId(1));
-        let mut stream = Stream::new(GroupId(1));
+        let mut channel = WriteChannel::new(GroupId(1));
         let write = Write::String(StringWrite::IncrBy { key: Bytes::from_static(b"k"), delta: 1 });
         let waiter = PartId { flight: 1, part: 0 };
         let number =
-            stream.add(waiter, Deed::Apply(write), None, Timestamp(99), Mono(5)).expect("there is room");
-        stream.send(Some(NodeId(1)), Incarnation(1), Mono(1), &mut outbox);
-        stream.expire(number);
-        assert_eq!(stream.pending[0].session, Timestamp::ZERO);
+            channel.add(waiter, Deed::Apply(write), None, Timestamp(99), Mono(5)).expect("there is room");
+        channel.send(Some(NodeId(1)), Incarnation(1), Mono(1), &mut outbox);
+        channel.expire(number);
+        assert_eq!(channel.pending[0].session, Timestamp::ZERO);
     }
 
     /// A duplicated forward can be rejected once and still be applied, so the writer must not
     /// receive NOQUORUM.
     #[test]
     fn a_rejection_by_another_node_does_not_prove_that_nothing_was_applied() {
-        assert_eq!(told_after_a_refusal_by(NodeId(2)), ErrorKind::Unknown);
-        assert_eq!(told_after_a_refusal_by(NodeId(1)), ErrorKind::NoQuorum);
+        assert_eq!(error_after_rejection_by(NodeId(2)), ErrorKind::Unknown);
+        assert_eq!(error_after_rejection_by(NodeId(1)), ErrorKind::NoQuorum);
     }
 }

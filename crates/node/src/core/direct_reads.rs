@@ -111,7 +111,7 @@ impl Core {
         {
             return None;
         }
-        let answered = Some(query::answer_within_limit(shard, now_ms, read))
+        let answered = Some(query::serve_within_limit(shard, now_ms, read))
             .filter(|answered| answered.dots.is_empty())?;
         reached(Mark::ReadAnsweredDirectly);
         let session = if level == Level::Eventual { session } else { session.max(answered.seen) };
@@ -130,7 +130,7 @@ impl Core {
         found: Found,
     ) {
         let Found { reply, certificate, level, session, age_ms, lookups } = found;
-        let token = self.coordinator.answered_directly(connection, session, lookups, wants_token);
+        let token = self.coordinator.record_direct_read(connection, session, lookups, wants_token);
         let achieved = Achieved { level, age_ms, token, ..Achieved::default() };
         self.out.push(Output::Answer {
             connection,

@@ -342,14 +342,14 @@ impl Core {
                 }
             }
             self.begin_received_snapshots();
-            moved |= self.coordinator.take_turns();
+            moved |= self.coordinator.accept_ready_reads();
             moved |= self.with_coordinator(Coordinator::go_on_crossing);
-            moved |= self.coordinator.go_on_waiting(self.now.mono, &self.routing);
+            moved |= self.coordinator.resume_blocked(self.now.mono, &self.routing);
             for (connection, request, order) in self.coordinator.take_orders() {
                 moved = true;
                 self.order_subscribers(order, Some((self.layout.me, connection, request)));
             }
-            let answers = self.coordinator.take_answers(self.now.mono, &self.routing);
+            let answers = self.coordinator.take_replies(self.now.mono, &self.routing);
             self.out.reserve(answers.len());
             for answer in answers {
                 moved = true;
@@ -360,8 +360,8 @@ impl Core {
                     achieved: answer.achieved,
                 });
             }
-            if !moved && self.tentative.has_origin_news() {
-                self.with_tentative(Tentative::tell_origin_news);
+            if !moved && self.tentative.has_unannounced_progress() {
+                self.with_tentative(Tentative::announce_progress);
             } else if !moved {
                 break;
             }
@@ -550,7 +550,7 @@ impl Core {
         let leads = others_live && self.groups.values().any(|group| group.view().leads);
 
         let busy =
-            leads || self.coordinator.under_way() > 0 || !self.sibling_reads.is_empty() || self.is_syncing();
+            leads || self.coordinator.in_progress() > 0 || !self.sibling_reads.is_empty() || self.is_syncing();
         if busy {
             self.leaderless_since = None;
         } else {

@@ -38,7 +38,7 @@ pub(super) fn at_its_place(
     me: NodeId,
 ) -> Option<Message> {
     let at = shard.state.last();
-    let answered = crate::state_machine::query::answer_within_limit(shard, at.wall_ms(), &Deed::asked(read)?);
+    let answered = crate::state_machine::query::serve_within_limit(shard, at.wall_ms(), &Deed::asked(read)?);
     let certificate = Certificate { version: answered.version, as_of: at, served_by: me };
     Some(Message::WriteAnswer {
         group,
@@ -92,7 +92,7 @@ impl Group {
             return; // its transaction may be committed already
         }
         let ready = self.leader_state.reads.take_answerable(applied, |read| {
-            shard.sessions.mark(read.coordinator, read.incarnation) >= read.after_write
+            shard.dedup.mark(read.coordinator, read.incarnation) >= read.after_write
                 && ctx.tentative.is_settled(self.id, &read.dots, shard)
         });
         for mut proven in ready {
@@ -116,7 +116,7 @@ impl Group {
                 self.leader_state.reads.put_back(proven);
                 continue;
             }
-            let answered = crate::state_machine::query::answer_within_limit(
+            let answered = crate::state_machine::query::serve_within_limit(
                 shard,
                 judged_at_ms.max(safe.wall_ms()),
                 &proven.read.read,
@@ -177,7 +177,7 @@ impl Group {
                 self.safe_reads.put_back(waiting);
                 continue;
             }
-            let answered = crate::state_machine::query::answer_within_limit(
+            let answered = crate::state_machine::query::serve_within_limit(
                 shard,
                 wall_ms.max(safe.wall_ms()),
                 &waiting.read.read,

@@ -217,7 +217,7 @@ impl Growing {
             match weigh(state, write) {
                 Growth::Nothing => {}
                 Growth::Moved { to } => enlarged.push(to.clone()),
-                Growth::Words(more) => bytes = bytes.saturating_add(more),
+                Growth::Arguments(more) => bytes = bytes.saturating_add(more),
                 Growth::Made { bytes: more, from, to } => {
                     if self.depends_on(from) {
                         return Room::Unsure;

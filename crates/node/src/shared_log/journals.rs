@@ -6,7 +6,7 @@
 //! Invariant: the log's mark stands before every entry that some core has not released.
 
 use crate::siblings::Layout;
-use crate::tentative::{JOURNAL, Kept};
+use crate::tentative::{JOURNAL, JournalEntry};
 use proto::ids::{CoreId, GroupId, LogIndex};
 use proto::peer::ConsensusEntry;
 use std::collections::VecDeque;
@@ -46,7 +46,7 @@ impl Journals {
         let mut dealt = vec![RecoveredGroup::default(); layout.count()];
         for entry in found.entries {
             // An entry that makes no sense goes to the first core, which refuses to start.
-            let shard = postcard::from_bytes::<Kept>(&entry.data).ok().and_then(|kept| kept.shard());
+            let shard = postcard::from_bytes::<JournalEntry>(&entry.data).ok().and_then(|kept| kept.shard());
             let core = shard.map_or(CoreId::FIRST, |id| layout.core_of(id)).index();
             journals.newest = entry.index;
             journals.cores[core].add(&entry);
@@ -104,7 +104,7 @@ mod tests {
     use proto::peer::EntryKind;
 
     fn entry(index: u64, group: u32) -> ConsensusEntry {
-        let data = postcard::to_stdvec(&Kept::Handed(GroupId(group), 7)).unwrap().into();
+        let data = postcard::to_stdvec(&JournalEntry::Handed(GroupId(group), 7)).unwrap().into();
         ConsensusEntry {
             index: LogIndex(index),
             term: Term(0),

@@ -29,7 +29,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// The position of an entry relative to its write channel.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Place {
+pub enum ChannelOrder {
     /// It is the next entry of its channel, and must be applied.
     Next,
     /// It was applied before. The outcome is here if the table still has it.
@@ -77,18 +77,18 @@ fn weight(outcome: &Outcome) -> usize {
 
 impl DedupTable {
     /// Classifies a forwarded write by its position.
-    pub fn place(&self, position: &StreamPosition) -> Place {
+    pub fn place(&self, position: &StreamPosition) -> ChannelOrder {
         let coordinator = match self.coordinators.get(&position.coordinator) {
-            Some(_) if self.is_stale(position.coordinator, position.incarnation) => return Place::Stale,
+            Some(_) if self.is_stale(position.coordinator, position.incarnation) => return ChannelOrder::Stale,
             Some(coordinator) if coordinator.incarnation == position.incarnation => coordinator,
-            _ if position.previous == 0 => return Place::Next,
-            _ => return Place::Gap(0),
+            _ if position.previous == 0 => return ChannelOrder::Next,
+            _ => return ChannelOrder::Gap(0),
         };
         if position.number <= coordinator.mark {
             let kept = coordinator.replies.iter().find(|(number, _)| *number == position.number);
-            return Place::Repeat(kept.map(|(_, outcome)| outcome.clone()));
+            return ChannelOrder::Repeat(kept.map(|(_, outcome)| outcome.clone()));
         }
-        if position.previous == coordinator.mark { Place::Next } else { Place::Gap(coordinator.mark) }
+        if position.previous == coordinator.mark { ChannelOrder::Next } else { ChannelOrder::Gap(coordinator.mark) }
     }
 
     /// Merges in the clients of another shard's table.
@@ -253,62 +253,62 @@ mod tests {
 
     #[test]
     fn a_duplicate_forward_returns_the_stored_reply_and_is_not_applied_again() {
-        let mut sessions = DedupTable::default();
-        assert_eq!(sessions.place(&position(1, 0, 0)), Place::Next);
-        sessions.applied(&position(1, 0, 0), done(10));
-        assert_eq!(sessions.place(&position(1, 0, 0)), Place::Repeat(Some(done(10))));
+        let mut dedup = DedupTable::default();
+        assert_eq!(dedup.place(&position(1, 0, 0)), ChannelOrder::Next);
+        dedup.applied(&position(1, 0, 0), done(10));
+        assert_eq!(dedup.place(&position(1, 0, 0)), ChannelOrder::Repeat(Some(done(10))));
     }
 
     #[test]
     fn a_forward_whose_predecessor_is_missing_is_a_gap() {
-        let mut sessions = DedupTable::default();
-        sessions.applied(&position(1, 0, 0), done(1));
-        assert_eq!(sessions.place(&position(3, 2, 0)), Place::Gap(1));
-        assert_eq!(sessions.place(&position(3, 1, 0)), Place::Next);
+        let mut dedup = DedupTable::default();
+        dedup.applied(&position(1, 0, 0), done(1));
+        assert_eq!(dedup.place(&position(3, 2, 0)), ChannelOrder::Gap(1));
+        assert_eq!(dedup.place(&position(3, 1, 0)), ChannelOrder::Next);
     }
 
     #[test]
     fn a_read_consumes_its_number_and_stores_no_reply() {
-        let mut sessions = DedupTable::default();
-        sessions.applied(&position(1, 0, 0), done(1));
-        sessions.read(&position(2, 1, 0));
-        assert_eq!(sessions.place(&position(2, 1, 0)), Place::Repeat(None));
-        assert_eq!(sessions.place(&position(1, 0, 0)), Place::Repeat(Some(done(1))));
-        assert_eq!(sessions.place(&position(3, 2, 0)), Place::Next);
+        let mut dedup = DedupTable::default();
+        dedup.applied(&position(1, 0, 0), done(1));
+        dedup.read(&position(2, 1, 0));
+        assert_eq!(dedup.place(&position(2, 1, 0)), ChannelOrder::Repeat(None));
+        assert_eq!(dedup.place(&position(1, 0, 0)), ChannelOrder::Repeat(Some(done(1))));
+        assert_eq!(dedup.place(&position(3, 2, 0)), ChannelOrder::Next);
     }
 
     #[test]
     fn acknowledged_replies_are_forgotten_but_their_numbers_are_not() {
-        let mut sessions = DedupTable::default();
-        sessions.applied(&position(1, 0, 0), done(1));
-        sessions.applied(&position(2, 1, 1), done(2));
-        assert_eq!(sessions.place(&position(1, 0, 0)), Place::Repeat(None));
-        assert_eq!(sessions.place(&position(2, 1, 1)), Place::Repeat(Some(done(2))));
+        let mut dedup = DedupTable::default();
+        dedup.applied(&position(1, 0, 0), done(1));
+        dedup.applied(&position(2, 1, 1), done(2));
+        assert_eq!(dedup.place(&position(1, 0, 0)), ChannelOrder::Repeat(None));
+        assert_eq!(dedup.place(&position(2, 1, 1)), ChannelOrder::Repeat(Some(done(2))));
     }
 
     #[test]
     fn an_earlier_incarnation_is_stale_and_a_later_one_restarts_the_sequence() {
-        let mut sessions = DedupTable::default();
+        let mut dedup = DedupTable::default();
         let later = StreamPosition { incarnation: Incarnation(2), ..position(1, 0, 0) };
-        sessions.applied(&later, done(1));
-        assert_eq!(sessions.place(&position(1, 0, 0)), Place::Stale);
-        assert_eq!(sessions.mark(CoordinatorId(1), Incarnation(2)), 1);
+        dedup.applied(&later, done(1));
+        assert_eq!(dedup.place(&position(1, 0, 0)), ChannelOrder::Stale);
+        assert_eq!(dedup.mark(CoordinatorId(1), Incarnation(2)), 1);
     }
 
     #[test]
     fn the_newest_64_replies_of_a_client_are_kept_and_older_numbers_expire() {
-        let mut sessions = DedupTable::default();
+        let mut dedup = DedupTable::default();
         let client = |number| ClientNumber { client: Bytes::from_static(b"c"), number };
         for number in 1..=65 {
-            assert_eq!(sessions.repeated(&client(number)), None);
-            sessions.remember(client(number), done(number as i64), Timestamp::from_wall_ms(number));
+            assert_eq!(dedup.repeated(&client(number)), None);
+            dedup.remember(client(number), done(number as i64), Timestamp::from_wall_ms(number));
         }
-        assert_eq!(sessions.repeated(&client(65)), Some(done(65)));
+        assert_eq!(dedup.repeated(&client(65)), Some(done(65)));
         assert!(
-            matches!(sessions.repeated(&client(1)), Some(Outcome::Failed(failure)) if failure.kind == ErrorKind::Expired)
+            matches!(dedup.repeated(&client(1)), Some(Outcome::Failed(failure)) if failure.kind == ErrorKind::Expired)
         );
-        sessions.age(Timestamp::from_wall_ms(65 + NUMBERED_CLIENT_KEPT_MS));
-        assert_eq!(sessions.clients(), 0);
+        dedup.age(Timestamp::from_wall_ms(65 + NUMBERED_CLIENT_KEPT_MS));
+        assert_eq!(dedup.clients(), 0);
     }
 
     #[test]
@@ -329,14 +329,14 @@ mod tests {
 
     #[test]
     fn a_client_is_forgotten_when_the_time_has_passed_and_not_when_clocks_were_set_forward() {
-        let mut sessions = DedupTable::default();
+        let mut dedup = DedupTable::default();
         let number = ClientNumber { client: Bytes::from_static(b"c"), number: 1 };
-        sessions.remember(number.clone(), done(1), Timestamp::from_wall_ms(1_000));
+        dedup.remember(number.clone(), done(1), Timestamp::from_wall_ms(1_000));
         let hour_ms = 3_600_000;
-        sessions.keep_longer(hour_ms);
-        sessions.age(Timestamp::from_wall_ms(2_000 + hour_ms));
-        assert_eq!(sessions.repeated(&number), Some(done(1)));
-        sessions.age(Timestamp::from_wall_ms(1_000 + hour_ms + NUMBERED_CLIENT_KEPT_MS));
-        assert_eq!(sessions.repeated(&number), None);
+        dedup.keep_longer(hour_ms);
+        dedup.age(Timestamp::from_wall_ms(2_000 + hour_ms));
+        assert_eq!(dedup.repeated(&number), Some(done(1)));
+        dedup.age(Timestamp::from_wall_ms(1_000 + hour_ms + NUMBERED_CLIENT_KEPT_MS));
+        assert_eq!(dedup.repeated(&number), None);
     }
 }

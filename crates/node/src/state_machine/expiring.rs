@@ -13,7 +13,7 @@ use storage::state::Expired;
 /// The number of items that every entry removes while overdue items remain. No entry sets an expiry
 /// on more than one key, so overdue items do not accumulate. This number is part of the log's
 /// semantics: with another value, the same log would produce other states.
-const REMOVED_MEANWHILE: usize = 2;
+const REMOVED_PER_ENTRY: usize = 2;
 
 impl ShardMachine {
     /// Advances the time to an entry's timestamp. From then on every expired key is absent.
@@ -24,14 +24,14 @@ impl ShardMachine {
             // The backlog of earlier entries is removed by dedicated entries, between those of
             // clients.
             let is_left = due_ms <= before_ms && !matches!(entry, Some(LogEntry::Expire { .. }));
-            self.expire_fields(if is_left { REMOVED_MEANWHILE } else { MAX_FIELDS_EXPIRED_AT_ONCE });
+            self.expire_fields(if is_left { REMOVED_PER_ENTRY } else { MAX_FIELDS_EXPIRED_AT_ONCE });
         }
     }
 
     fn expire_fields(&mut self, most: usize) {
         for hash in self.state.sweep_fields(most) {
             arbitration::note_expired_fields(&mut self.arbitration, &hash);
-            self.tell_expired_fields(&hash.key);
+            self.notify_expired_fields(&hash.key);
             if let Some(touched) = &mut self.touched {
                 touched.expired.push(Bytes::from(hash.key));
             }
@@ -53,15 +53,15 @@ impl ShardMachine {
         let mut expired: Vec<Expired> =
             written.into_iter().filter_map(|key| self.state.settle(key)).collect();
         expired.extend(self.state.sweep(match entry {
-            Some(LogEntry::Expire { most, .. }) if are_left => REMOVED_MEANWHILE.max(*most as usize),
+            Some(LogEntry::Expire { most, .. }) if are_left => REMOVED_PER_ENTRY.max(*most as usize),
             Some(LogEntry::Expire { most, .. }) => *most as usize,
             // After a forward clock step, very many keys can expire together.
-            Some(LogEntry::Stepped { .. }) => REMOVED_MEANWHILE,
-            _ if are_left => REMOVED_MEANWHILE,
+            Some(LogEntry::Stepped { .. }) => REMOVED_PER_ENTRY,
+            _ if are_left => REMOVED_PER_ENTRY,
             _ => usize::MAX,
         }));
         self.expired_keys += expired.len() as u64;
-        expired.iter().for_each(|expired| self.tell_expired(&expired.key));
+        expired.iter().for_each(|expired| self.notify_expired(&expired.key));
         if let Some(touched) = &mut self.touched {
             touched.expired.extend(expired.iter().map(|expired| Bytes::copy_from_slice(&expired.key)));
         }

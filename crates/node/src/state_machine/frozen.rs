@@ -24,16 +24,16 @@ use storage::state::{ShardState, SlotState};
 #[derive(Deserialize)]
 struct ShardTables {
     last: Timestamp,
-    sessions: DedupTable,
+    dedup: DedupTable,
     arbitration: Arbitration,
     rebuilds: Rebuilds,
 }
 
 /// The same by reference, for encoding, with the list of origins.
 #[derive(Serialize)]
-struct ShardTablesSeen<'a> {
+struct ShardTablesRef<'a> {
     last: Timestamp,
-    sessions: &'a DedupTable,
+    dedup: &'a DedupTable,
     arbitration: &'a Arbitration,
     rebuilds: &'a Rebuilds,
     origins: &'a Origins,
@@ -82,9 +82,9 @@ impl StateMachine {
     fn tables(&self) -> Bytes {
         match self {
             StateMachine::Shard(shard) => {
-                let tables = ShardTablesSeen {
+                let tables = ShardTablesRef {
                     last: shard.state.last(),
-                    sessions: &shard.sessions,
+                    dedup: &shard.dedup,
                     arbitration: &shard.arbitration,
                     rebuilds: &shard.rebuilds,
                     origins: &shard.origins,
@@ -102,12 +102,12 @@ impl StateMachine {
     }
 
     /// The planted bug: a snapshot without the dedup table.
-    pub fn freeze_without_sessions(&self) -> Frozen {
+    pub fn freeze_without_dedup(&self) -> Frozen {
         let mut frozen = self.freeze();
         if let StateMachine::Shard(shard) = self {
             let (last, arbitration) = (shard.state.last(), &shard.arbitration);
-            let (sessions, rebuilds, origins) = (&DedupTable::default(), &shard.rebuilds, &shard.origins);
-            frozen.tables = encode(&ShardTablesSeen { last, sessions, arbitration, rebuilds, origins });
+            let (dedup, rebuilds, origins) = (&DedupTable::default(), &shard.rebuilds, &shard.origins);
+            frozen.tables = encode(&ShardTablesRef { last, dedup, arbitration, rebuilds, origins });
         }
         frozen
     }
@@ -122,7 +122,7 @@ impl StateMachine {
                 };
                 let (origins, rest) = if rest.is_empty() {
                     let (rebuilds, arbitration) = (&decoded.rebuilds, &decoded.arbitration);
-                    (Origins::of_earlier_tables(&shard.founders, rebuilds, arbitration), rest)
+                    (Origins::of_earlier_tables(&shard.initial_members, rebuilds, arbitration), rest)
                 } else {
                     let Ok(found) = postcard::take_from_bytes(rest) else { return false };
                     found
@@ -137,7 +137,7 @@ impl StateMachine {
                 state.advance(decoded.last);
                 let old = std::mem::replace(&mut shard.state, state);
                 shard.state.remains().absorb(&mut old.into_remains());
-                shard.sessions = decoded.sessions;
+                shard.dedup = decoded.dedup;
                 shard.rebuilds = decoded.rebuilds;
                 shard.origins = origins;
                 shard.two_phase = two_phase;
@@ -172,7 +172,7 @@ impl StateMachine {
             shard.state.replace_slot(slot, content);
         }
         shard.state.advance(last);
-        shard.sessions.join_clients(&other.sessions);
+        shard.dedup.join_clients(&other.dedup);
         shard.arbitration.take_over(&other.arbitration, &own);
     }
 

@@ -23,7 +23,7 @@ const ELEMENT_BYTES: u64 = 160;
 const NUMBER_BYTES: u64 = 5 * 1024;
 
 /// The largest HyperLogLog that PFADD writes.
-const SKETCH_BYTES: u64 = 13 * 1024;
+const HYPERLOGLOG_BYTES: u64 = 13 * 1024;
 
 /// Where a field of a bitmap ends, in bytes.
 fn end_of(step: &BitStep) -> u64 {
@@ -32,10 +32,10 @@ fn end_of(step: &BitStep) -> u64 {
 }
 
 /// A stream consumer rarely receives more entries at once.
-const MOST_GIVEN: u64 = 1_000;
+const MAX_DELIVERED_ENTRIES: u64 = 1_000;
 
 /// An upper bound on the bytes that a write adds from its own arguments.
-fn words(write: &Write) -> u64 {
+fn argument_bytes(write: &Write) -> u64 {
     let things = match write {
         Write::String(StringWrite::MSet { pairs } | StringWrite::MSetNx { pairs }) => pairs.len(),
         Write::Set(SetWrite::Add { members, .. }) => members.len(),
@@ -43,7 +43,7 @@ fn words(write: &Write) -> u64 {
         Write::Hash(HashWrite::Expire { fields, .. }) => fields.len(),
         Write::List(ListWrite::Push { values, .. }) => values.len(),
         Write::SortedSet(SortedSetWrite::Add { members, .. }) => members.len(),
-        Write::Stream(StreamWrite::ReadGroup { count, .. }) => (*count).clamp(1, MOST_GIVEN) as usize,
+        Write::Stream(StreamWrite::ReadGroup { count, .. }) => (*count).clamp(1, MAX_DELIVERED_ENTRIES) as usize,
         Write::Stream(StreamWrite::Claim { ids, .. }) => ids.len(),
         _ => 1,
     };
@@ -60,7 +60,7 @@ fn words(write: &Write) -> u64 {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Growth<'a> {
     /// It adds at most this many bytes, all of which it carries.
-    Words(u64),
+    Arguments(u64),
     /// It adds at most this many bytes to the key `to`, made from the values of other keys.
     Made { bytes: u64, from: &'a [Bytes], to: &'a Bytes },
     /// It adds next to nothing, but moves what one key holds to another.
@@ -74,7 +74,7 @@ pub(crate) fn weigh<'a>(state: &ShardState, write: &'a Write) -> Growth<'a> {
     let held = |key: &Bytes| state.bytes_of(key).unwrap_or(0);
     let one = |key: &'a Bytes| std::slice::from_ref(key);
     let made = |bytes: u64, from: &'a [Bytes], to: &'a Bytes| {
-        let bytes = bytes.saturating_sub(held(to)) + words(write);
+        let bytes = bytes.saturating_sub(held(to)) + argument_bytes(write);
         Growth::Made { bytes, from, to }
     };
     match write {
@@ -88,7 +88,7 @@ pub(crate) fn weigh<'a>(state: &ShardState, write: &'a Write) -> Growth<'a> {
                 BitmapWrite::Set { offset, .. } => offset / 8 + 1,
                 BitmapWrite::Fields { steps, .. } => steps.iter().map(end_of).max().unwrap_or(0),
                 BitmapWrite::Combine { .. } => keys.iter().map(held).max().unwrap_or(0),
-                BitmapWrite::AddToSketch { .. } | BitmapWrite::MergeSketches { .. } => SKETCH_BYTES,
+                BitmapWrite::AddToSketch { .. } | BitmapWrite::MergeSketches { .. } => HYPERLOGLOG_BYTES,
             };
             made(bytes.max(held(to)), keys, to)
         }
@@ -130,7 +130,7 @@ pub(crate) fn weigh<'a>(state: &ShardState, write: &'a Write) -> Growth<'a> {
         Write::Key(KeyWrite::Rename { to, .. })
         | Write::Set(SetWrite::Move { to, .. })
         | Write::List(ListWrite::Move { to, .. }) => Growth::Moved { to },
-        other if crate::state_machine::apply::grows(other) => Growth::Words(words(other)),
+        other if crate::state_machine::apply::grows(other) => Growth::Arguments(argument_bytes(other)),
         _ => Growth::Nothing,
     }
 }

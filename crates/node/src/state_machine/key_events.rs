@@ -22,12 +22,12 @@ use storage::state::Value;
 #[derive(Debug)]
 pub(super) struct Before {
     key: Bytes,
-    item: Option<Look>,
+    item: Option<KeyState>,
 }
 
 /// The properties that show whether a key has changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Look {
+struct KeyState {
     version: Timestamp,
     expires_at_ms: Option<u64>,
     /// Whether a stream has the consumer that the write names.
@@ -40,7 +40,7 @@ struct Look {
 impl ShardMachine {
     /// Captures the keys of a write before it is applied. Empty if notifications are disabled.
     pub(super) fn before(&self, write: &Write, at: Timestamp) -> Vec<Before> {
-        if !self.told.are_told() {
+        if !self.notifications.are_told() {
             return Vec::new();
         }
         let look = |key: &Bytes| Before { key: key.clone(), item: self.look(key, write, at) };
@@ -48,7 +48,7 @@ impl ShardMachine {
     }
 
     /// Emits the notifications for a write. `reply` is its reply, if known.
-    pub(super) fn tell_written(
+    pub(super) fn notify_written(
         &mut self,
         before: Vec<Before>,
         write: &Write,
@@ -62,44 +62,44 @@ impl ShardMachine {
                 continue;
             }
             if before.is_none() {
-                self.tell(KeyEvents::NEW, "new", &key);
+                self.notify(KeyEvents::NEW, "new", &key);
             }
             let Some((class, event)) = name(write, &key, before, after) else { continue };
             let is_moved = event == "rename_from";
-            if after.is_some() || is_moved || takes_away(event) {
-                self.tell(class, event, &key);
+            if after.is_some() || is_moved || removes_elements(event) {
+                self.notify(class, event, &key);
             }
             if after.is_none() && !is_moved {
-                self.tell(KeyEvents::GENERIC, "del", &key);
+                self.notify(KeyEvents::GENERIC, "del", &key);
             } else if sets_expiry(write) {
-                self.tell(KeyEvents::GENERIC, "expire", &key);
+                self.notify(KeyEvents::GENERIC, "expire", &key);
             }
             if let Write::List(ListWrite::Move { from, to, from_end, .. }) = write
                 && from == to
             {
-                self.tell(KeyEvents::LIST, pop(*from_end), &key);
+                self.notify(KeyEvents::LIST, pop(*from_end), &key);
             }
         }
     }
 
     /// Emits the notification for an expired key.
-    pub(super) fn tell_expired(&mut self, key: &[u8]) {
-        if self.told.are_told() {
-            self.tell(KeyEvents::EXPIRED, "expired", key);
+    pub(super) fn notify_expired(&mut self, key: &[u8]) {
+        if self.notifications.are_told() {
+            self.notify(KeyEvents::EXPIRED, "expired", key);
         }
     }
 
     /// Emits the notifications for expired hash fields.
-    pub(super) fn tell_expired_fields(&mut self, key: &[u8]) {
-        self.tell(KeyEvents::HASH, "hexpired", key);
+    pub(super) fn notify_expired_fields(&mut self, key: &[u8]) {
+        self.notify(KeyEvents::HASH, "hexpired", key);
         if self.state.get(key).is_none() {
-            self.tell(KeyEvents::GENERIC, "del", key);
+            self.notify(KeyEvents::GENERIC, "del", key);
         }
     }
 
-    fn tell(&mut self, class: KeyEvents, event: &'static str, key: &[u8]) {
+    fn notify(&mut self, class: KeyEvents, event: &'static str, key: &[u8]) {
         let database = Database::of(key);
-        if !self.told.have(class) || database == Database::SCRIPTS {
+        if !self.notifications.have(class) || database == Database::SCRIPTS {
             return;
         }
         let (number, key, event) =
@@ -108,15 +108,15 @@ impl ShardMachine {
             let channel = [format!("__{kind}@{number}__:").as_bytes(), about].concat().into();
             self.published.push(Publication { channel, message: message.clone(), is_sharded: false });
         };
-        if self.told.have(KeyEvents::BY_KEY) {
+        if self.notifications.have(KeyEvents::BY_KEY) {
             publish("keyspace", &key, &event);
         }
-        if self.told.have(KeyEvents::BY_EVENT) {
+        if self.notifications.have(KeyEvents::BY_EVENT) {
             publish("keyevent", &event, &key);
         }
     }
 
-    fn look(&self, key: &Bytes, write: &Write, at: Timestamp) -> Option<Look> {
+    fn look(&self, key: &Bytes, write: &Write, at: Timestamp) -> Option<KeyState> {
         let item = self.state.get(key)?;
         let has_consumer = match (&item.value, consumer(write)) {
             (Value::Stream(stream), Some((group, consumer))) => {
@@ -125,7 +125,7 @@ impl ShardMachine {
             _ => false,
         };
         let content = (item.version == at).then(|| item.digest(key));
-        Some(Look { version: item.version, expires_at_ms: item.expires_at_ms(), has_consumer, content })
+        Some(KeyState { version: item.version, expires_at_ms: item.expires_at_ms(), has_consumer, content })
     }
 }
 
@@ -176,7 +176,7 @@ fn sets_expiry(write: &Write) -> bool {
 }
 
 /// Whether an event removes elements from a collection. It is emitted even if that deletes the key.
-fn takes_away(event: &str) -> bool {
+fn removes_elements(event: &str) -> bool {
     matches!(event, "spop" | "srem" | "hdel" | "lpop" | "rpop" | "lrem" | "ltrim" | "zpopmin" | "zpopmax")
         || event.starts_with("zrem")
 }
@@ -185,8 +185,8 @@ fn takes_away(event: &str) -> bool {
 fn name(
     write: &Write,
     key: &Bytes,
-    before: Option<Look>,
-    after: Option<Look>,
+    before: Option<KeyState>,
+    after: Option<KeyState>,
 ) -> Option<(KeyEvents, &'static str)> {
     Some(match write {
         Write::String(write) => match write {
@@ -235,7 +235,7 @@ fn name(
                 HashWrite::Set { .. } | HashWrite::SetNx { .. } => "hset",
                 HashWrite::Delete { .. } => "hdel",
                 HashWrite::Expire { ms, is_relative, .. } => {
-                    let is_ahead = |after: Look| *ms > if *is_relative { 0 } else { after.version.wall_ms() };
+                    let is_ahead = |after: KeyState| *ms > if *is_relative { 0 } else { after.version.wall_ms() };
                     if after.is_some_and(is_ahead) { "hexpire" } else { "hdel" }
                 }
                 HashWrite::Persist { .. } => "hpersist",
@@ -303,8 +303,8 @@ fn sorted_set(write: &SortedSetWrite) -> &'static str {
     }
 }
 
-fn stream(write: &StreamWrite, before: Option<Look>, after: Option<Look>) -> Option<&'static str> {
-    let had = |look: Option<Look>| look.is_some_and(|look| look.has_consumer);
+fn stream(write: &StreamWrite, before: Option<KeyState>, after: Option<KeyState>) -> Option<&'static str> {
+    let had = |look: Option<KeyState>| look.is_some_and(|look| look.has_consumer);
     Some(match write {
         StreamWrite::Add { .. } => "xadd",
         StreamWrite::Delete { .. } => "xdel",

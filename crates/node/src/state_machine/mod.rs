@@ -32,7 +32,7 @@ pub use frozen::Frozen;
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
 use crate::state_machine::arbitration::{Arbitration, Verdict};
-use crate::state_machine::dedup::{DedupTable, Place};
+use crate::state_machine::dedup::{DedupTable, ChannelOrder};
 use crate::state_machine::origins::Origins;
 use crate::state_machine::rebuilds::{Rebuild, Rebuilds};
 use crate::state_machine::two_phase::TwoPhase;
@@ -130,7 +130,7 @@ pub struct ShardMachine {
     /// Its keys.
     pub state: ShardState,
     /// Its dedup table.
-    pub sessions: DedupTable,
+    pub dedup: DedupTable,
     /// The part that resolves tentative writes.
     pub arbitration: Arbitration,
     /// The replicas that were ever rebuilt.
@@ -140,7 +140,7 @@ pub struct ShardMachine {
     /// Transactions over several shards.
     pub two_phase: TwoPhase,
     /// The nodes that received its replicas at bootstrap. Not replicated.
-    founders: Vec<NodeId>,
+    initial_members: Vec<NodeId>,
     /// Keys that have expired since the last [`StateMachine::take_expired`]. Not replicated.
     expired_keys: u64,
     /// The keys that entries have changed, if tracking is enabled. Not replicated.
@@ -148,7 +148,7 @@ pub struct ShardMachine {
     /// Pub/Sub messages of applied transactions, and keyspace notifications. Not replicated.
     published: Vec<Publication>,
     /// The enabled classes of keyspace notifications. Not replicated.
-    told: KeyEvents,
+    notifications: KeyEvents,
 }
 
 /// The metadata group's replicated state.
@@ -170,24 +170,24 @@ impl StateMachine {
             first,
             count,
             state,
-            sessions: DedupTable::default(),
+            dedup: DedupTable::default(),
             arbitration: Arbitration::default(),
             rebuilds: Rebuilds::default(),
             origins: Origins::default(),
             two_phase: TwoPhase::default(),
-            founders: Vec::new(),
+            initial_members: Vec::new(),
             expired_keys: 0,
             touched: None,
             published: Vec::new(),
-            told: KeyEvents::NONE,
+            notifications: KeyEvents::NONE,
         }))
     }
 
     /// Sets the nodes that received the shard's replicas at bootstrap.
-    pub fn with_founders(mut self, founders: Vec<NodeId>) -> StateMachine {
+    pub fn with_initial_members(mut self, initial_members: Vec<NodeId>) -> StateMachine {
         if let StateMachine::Shard(shard) = &mut self {
-            shard.origins = Origins::founding(&founders);
-            shard.founders = founders;
+            shard.origins = Origins::bootstrap(&initial_members);
+            shard.initial_members = initial_members;
         }
         self
     }
@@ -260,9 +260,9 @@ impl StateMachine {
                     touched.is_everything |= empties(entry, &shard.two_phase);
                 }
                 if let Some(LogEntry::Stepped { by_ms, .. }) = entry {
-                    shard.sessions.keep_longer(by_ms);
+                    shard.dedup.keep_longer(by_ms);
                 }
-                shard.sessions.age(at);
+                shard.dedup.age(at);
                 shard.two_phase.age(at);
                 let applied = match entry {
                     Some(LogEntry::Write { position, client, deed, .. }) => {
@@ -270,8 +270,8 @@ impl StateMachine {
                     }
                     Some(LogEntry::Tentative { operation, .. }) => {
                         let before = shard.before(&operation.write, at);
-                        let verdict = arbitration::decide(shard, at, &operation);
-                        shard.tell_written(before, &operation.write, None, at);
+                        let verdict = arbitration::resolve(shard, at, &operation);
+                        shard.notify_written(before, &operation.write, None, at);
                         Applied::Tentative { dot: operation.dot, at, verdict }
                     }
                     Some(LogEntry::GcFloor { gc_floor, watermarks, .. }) => {
@@ -282,7 +282,7 @@ impl StateMachine {
                         shard.arbitration.close(origin);
                         shard.origins.close(origin);
                         if shard.arbitration.planted.is(Planted::FrontRowDropped) {
-                            shard.sessions.forget_coordinator(CoordinatorId(origin.node.0));
+                            shard.dedup.forget_coordinator(CoordinatorId(origin.node.0));
                         }
                         Applied::Quietly
                     }
@@ -333,7 +333,7 @@ impl StateMachine {
             Some((at, base)) => {
                 shard.origins.list(Origin::of_folder(replica.node(), rebuild.folder), at, base);
             }
-            None => shard.origins.list_folders(replica.node(), rebuild.folder, &shard.arbitration),
+            None => shard.origins.list_data_dirs(replica.node(), rebuild.folder, &shard.arbitration),
         }
     }
 
@@ -361,9 +361,9 @@ impl StateMachine {
     }
 
     /// Sets the enabled classes of keyspace notifications.
-    pub(crate) fn tell_key_events(&mut self, told: KeyEvents) {
+    pub(crate) fn set_key_events(&mut self, notifications: KeyEvents) {
         if let StateMachine::Shard(shard) = self {
-            shard.told = told;
+            shard.notifications = notifications;
         }
     }
 
@@ -449,10 +449,10 @@ impl ShardMachine {
         client: Option<ClientNumber>,
         deed: Deed,
     ) -> Applied {
-        let place = self.sessions.place(&position);
+        let place = self.dedup.place(&position);
         match place {
-            Place::Next => {}
-            Place::Repeat(kept) => {
+            ChannelOrder::Next => {}
+            ChannelOrder::Repeat(kept) => {
                 reached(Mark::EntryRepeated);
                 let outcome = kept.unwrap_or_else(|| Outcome::Failed(Failure::unknown()));
                 // The dots of the first reply are not stored, so return all dots that it could have
@@ -460,20 +460,20 @@ impl ShardMachine {
                 let dots = self.arbitration.all_dots();
                 return Applied::Write { position, outcome, dots, fresh: false };
             }
-            Place::Gap(mark) => {
+            ChannelOrder::Gap(mark) => {
                 reached(Mark::EntryAfterGap);
                 return Applied::Gap { position, mark };
             }
-            Place::Stale => {
+            ChannelOrder::Stale => {
                 reached(Mark::EntryOfEarlierStart);
                 return Applied::Quietly;
             }
         }
         if let Deed::Read(read) = deed {
-            self.sessions.read(&position);
+            self.dedup.read(&position);
             return Applied::Read { position, read };
         }
-        let repeated = client.as_ref().and_then(|client| self.sessions.repeated(client));
+        let repeated = client.as_ref().and_then(|client| self.dedup.repeated(client));
         // A duplicate forward rarely reaches the log, because leaders reject it.
         let repeated = repeated.filter(|_| !self.arbitration.planted.is(Planted::RepeatAppliedAgain));
         let changes = matches!(deed, Deed::Apply(_) | Deed::Together(_) | Deed::Prepare(_) | Deed::Commit(_));
@@ -516,9 +516,9 @@ impl ShardMachine {
         // A failed prepare or commit has changed nothing.
         let fresh = fresh && !matches!(outcome, Outcome::Failed(_));
         if let (true, Some(client)) = (fresh, client) {
-            self.sessions.remember(client, outcome.clone(), at);
+            self.dedup.remember(client, outcome.clone(), at);
         }
-        self.sessions.applied(&position, outcome.clone());
+        self.dedup.applied(&position, outcome.clone());
         Applied::Write { position, outcome, dots, fresh }
     }
 }

@@ -36,7 +36,7 @@ pub struct Origins(BTreeMap<Origin, Listing>);
 
 impl Origins {
     /// The origins of the nodes that received replicas at bootstrap.
-    pub fn founding(nodes: &[NodeId]) -> Origins {
+    pub fn bootstrap(nodes: &[NodeId]) -> Origins {
         let listing = Listing { since: Some(Timestamp::ZERO), base: 0 };
         Origins(nodes.iter().map(|node| (Origin::first_of(*node), listing)).collect())
     }
@@ -44,13 +44,13 @@ impl Origins {
     /// The list for tables of an earlier version, which had none. It is the same as if the present
     /// version had applied all entries of such a log.
     pub(super) fn of_earlier_tables(
-        founders: &[NodeId],
+        initial_members: &[NodeId],
         rebuilds: &Rebuilds,
         arbitration: &Arbitration,
     ) -> Origins {
-        let mut origins = Origins::founding(founders);
+        let mut origins = Origins::bootstrap(initial_members);
         for (replica, rebuild) in rebuilds.iter() {
-            origins.list_folders(replica.node(), rebuild.folder, arbitration);
+            origins.list_data_dirs(replica.node(), rebuild.folder, arbitration);
         }
         origins.0.retain(|origin, _| !arbitration.is_closed(*origin));
         origins
@@ -58,8 +58,8 @@ impl Origins {
 
     /// Handles an earlier version's entry that readmits a replica with the data directory of this
     /// number. Every data directory up to that one may have accepted writes.
-    pub(super) fn list_folders(&mut self, node: NodeId, folder: u32, arbitration: &Arbitration) {
-        let all = (1..=folder).map(|folder| Origin::of_folder(node, folder));
+    pub(super) fn list_data_dirs(&mut self, node: NodeId, data_dir_number: u32, arbitration: &Arbitration) {
+        let all = (1..=data_dir_number).map(|data_dir_number| Origin::of_folder(node, data_dir_number));
         for origin in all.filter(|origin| !arbitration.is_closed(*origin)) {
             self.0.entry(origin).or_insert(Listing { since: None, base: 0 });
         }

@@ -24,7 +24,7 @@ use storage::state::{Item, ShardState, Value};
 
 /// The result of a read.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Answered {
+pub struct ReadResult {
     /// The reply for the client.
     pub reply: Reply,
     /// The version of the key's value. For an absent key, its slot's newest deletion. Zero for a
@@ -41,10 +41,10 @@ pub struct Answered {
 
 /// Serves a read from a shard's committed state, with the reader's resulting dependencies. `now_ms`
 /// is as in [`read`].
-pub fn answer(shard: &ShardMachine, now_ms: u64, what: &Read) -> Answered {
+pub fn answer(shard: &ShardMachine, now_ms: u64, what: &Read) -> ReadResult {
     let mut answered = read(&shard.state, now_ms, what);
     if shard.arbitration.planted.is(Planted::AbsentIsVersionZero)
-        && matches!(concerns(what), Concerns::Keys([key]) if shard.state.get(key).is_none())
+        && matches!(scope_of(what), ReadScope::Keys([key]) if shard.state.get(key).is_none())
     {
         answered.seen = Timestamp::ZERO;
     }
@@ -55,45 +55,45 @@ pub fn answer(shard: &ShardMachine, now_ms: u64, what: &Read) -> Answered {
     let mut join = |key: &Bytes| {
         shard.arbitration.join_dependencies(key, &mut answered.dots, &mut answered.seen);
     };
-    match concerns(what) {
-        Concerns::Keys(keys) => keys.iter().for_each(join),
-        Concerns::Pair(first, second) => {
+    match scope_of(what) {
+        ReadScope::Keys(keys) => keys.iter().for_each(join),
+        ReadScope::Pair(first, second) => {
             join(first);
             join(second);
         }
-        Concerns::KeySpace => answered.dots = shard.arbitration.all_dots(),
+        ReadScope::KeySpace => answered.dots = shard.arbitration.all_dots(),
     }
     answered
 }
 
 /// Serves a read that is not part of a log entry, enforcing the work limit.
-pub fn answer_within_limit(shard: &ShardMachine, now_ms: u64, what: &Read) -> Answered {
+pub fn serve_within_limit(shard: &ShardMachine, now_ms: u64, what: &Read) -> ReadResult {
     let Some(reply) = work::rejection(work::of_read(&shard.state, what)) else {
         return answer(shard, now_ms, what);
     };
     let (version, seen) = (Timestamp::ZERO, Timestamp::ZERO);
-    Answered { reply, version, seen, dots: Dots::NONE, lookups: Lookups::default() }
+    ReadResult { reply, version, seen, dots: Dots::NONE, lookups: Lookups::default() }
 }
 
 /// The keys that a read accesses; `None` for a keyspace read.
 pub fn keys_of(read: &Read) -> Option<Vec<&Bytes>> {
-    match concerns(read) {
-        Concerns::Keys(keys) => Some(keys.iter().collect()),
-        Concerns::Pair(first, second) => Some(vec![first, second]),
-        Concerns::KeySpace => None,
+    match scope_of(read) {
+        ReadScope::Keys(keys) => Some(keys.iter().collect()),
+        ReadScope::Pair(first, second) => Some(vec![first, second]),
+        ReadScope::KeySpace => None,
     }
 }
 
 /// Serves a read from the values alone, without dots. `now_ms` is the replica's clock, no earlier
 /// than the state's last entry. Times to live count from it.
-pub fn read(state: &ShardState, now_ms: u64, read: &Read) -> Answered {
+pub fn read(state: &ShardState, now_ms: u64, read: &Read) -> ReadResult {
     // The most common read of all looks its key up once.
     if let Read::String(StringRead::Get { key }) = read
         && let Some(Item { value: Value::String(content), version, .. }) = state.get(key)
     {
         let (reply, mut lookups) = (Reply::Bulk(content.to_bytes()), Lookups::default());
         lookups.add(true);
-        return Answered { reply, version: *version, seen: *version, dots: Dots::NONE, lookups };
+        return ReadResult { reply, version: *version, seen: *version, dots: Dots::NONE, lookups };
     }
     let reply = match read {
         Read::String(read) => strings::read(state, read),
@@ -112,14 +112,14 @@ pub fn read(state: &ShardState, now_ms: u64, read: &Read) -> Answered {
         lookups.add(item.is_some());
         item.map_or_else(|| state.newest_deletion(slot_of(key)), |item| item.version)
     };
-    let (version, seen) = match concerns(read) {
-        Concerns::Keys([key]) => {
+    let (version, seen) = match scope_of(read) {
+        ReadScope::Keys([key]) => {
             let version = version_of(key);
             (version, version)
         }
-        Concerns::Keys(keys) => (Timestamp::ZERO, keys.iter().map(version_of).max().unwrap_or_default()),
-        Concerns::Pair(first, second) => (Timestamp::ZERO, version_of(first).max(version_of(second))),
-        Concerns::KeySpace => (Timestamp::ZERO, state.last()),
+        ReadScope::Keys(keys) => (Timestamp::ZERO, keys.iter().map(version_of).max().unwrap_or_default()),
+        ReadScope::Pair(first, second) => (Timestamp::ZERO, version_of(first).max(version_of(second))),
+        ReadScope::KeySpace => (Timestamp::ZERO, state.last()),
     };
     // These introspection reads do not count as hits or misses.
     let is_no_use = matches!(
@@ -134,7 +134,7 @@ pub fn read(state: &ShardState, now_ms: u64, read: &Read) -> Answered {
     if is_no_use {
         lookups = Lookups::default();
     }
-    Answered { reply, version, seen, dots: Dots::NONE, lookups }
+    ReadResult { reply, version, seen, dots: Dots::NONE, lookups }
 }
 
 /// Whether the read would see a key that has expired by this clock. If so, an empty entry must be
@@ -146,33 +146,33 @@ pub fn needs_empty_entry(state: &ShardState, now_ms: u64, read: &Read) -> bool {
     }
     let due =
         |key: &Bytes| state.get(key).and_then(|item| item.changes_at_ms()).is_some_and(|at| at <= now_ms);
-    match concerns(read) {
-        Concerns::Keys(keys) => keys.iter().any(due),
-        Concerns::Pair(first, second) => due(first) || due(second),
-        Concerns::KeySpace => true,
+    match scope_of(read) {
+        ReadScope::Keys(keys) => keys.iter().any(due),
+        ReadScope::Pair(first, second) => due(first) || due(second),
+        ReadScope::KeySpace => true,
     }
 }
 
 /// The part of the state that a read accesses.
-enum Concerns<'a> {
+enum ReadScope<'a> {
     Keys(&'a [Bytes]),
     Pair(&'a Bytes, &'a Bytes),
     KeySpace,
 }
 
-fn concerns(read: &Read) -> Concerns<'_> {
-    let one = |key| Concerns::Keys(std::slice::from_ref(key));
+fn scope_of(read: &Read) -> ReadScope<'_> {
+    let one = |key| ReadScope::Keys(std::slice::from_ref(key));
     match read {
         Read::String(read) => match read {
             StringRead::Get { key } | StringRead::StrLen { key } | StringRead::GetRange { key, .. } => {
                 one(key)
             }
-            StringRead::MGet { keys } => Concerns::Keys(keys),
-            StringRead::Lcs { first, second, .. } => Concerns::Pair(first, second),
+            StringRead::MGet { keys } => ReadScope::Keys(keys),
+            StringRead::Lcs { first, second, .. } => ReadScope::Pair(first, second),
         },
         Read::Key(read) => match read {
             KeyRead::Exists { keys } | KeyRead::Versions { keys } | KeyRead::Items { keys, .. } => {
-                Concerns::Keys(keys)
+                ReadScope::Keys(keys)
             }
             KeyRead::Type { key }
             | KeyRead::Ttl { key, .. }
@@ -185,7 +185,7 @@ fn concerns(read: &Read) -> Concerns<'_> {
             | KeyRead::RandomKey { .. }
             | KeyRead::CountInSlot { .. }
             | KeyRead::KeysInSlot { .. }
-            | KeyRead::Database { .. } => Concerns::KeySpace,
+            | KeyRead::Database { .. } => ReadScope::KeySpace,
         },
         Read::Set(read) => match read {
             SetRead::Members { key }
@@ -194,7 +194,7 @@ fn concerns(read: &Read) -> Concerns<'_> {
             | SetRead::Card { key }
             | SetRead::RandomMember { key, .. }
             | SetRead::Scan { key, .. } => one(key),
-            SetRead::Combine { keys, .. } | SetRead::InterCard { keys, .. } => Concerns::Keys(keys),
+            SetRead::Combine { keys, .. } | SetRead::InterCard { keys, .. } => ReadScope::Keys(keys),
         },
         Read::Hash(read) => match read {
             HashRead::Get { key, .. }
@@ -225,13 +225,13 @@ fn concerns(read: &Read) -> Concerns<'_> {
             | SortedSetRead::Rank { key, .. }
             | SortedSetRead::Scan { key, .. }
             | SortedSetRead::RandomMember { key, .. } => one(key),
-            SortedSetRead::Combine { combination, .. } => Concerns::Keys(&combination.keys),
-            SortedSetRead::InterCard { keys, .. } => Concerns::Keys(keys),
+            SortedSetRead::Combine { combination, .. } => ReadScope::Keys(&combination.keys),
+            SortedSetRead::InterCard { keys, .. } => ReadScope::Keys(keys),
         },
-        Read::Stream(read) => Concerns::Keys(read.keys()),
-        Read::Bitmap(read) => Concerns::Keys(read.keys()),
+        Read::Stream(read) => ReadScope::Keys(read.keys()),
+        Read::Bitmap(read) => ReadScope::Keys(read.keys()),
         // The elements may name any key.
-        Read::Selection(SelectionRead::Sorted { query, .. }) if query.looks_elsewhere() => Concerns::KeySpace,
+        Read::Selection(SelectionRead::Sorted { query, .. }) if query.looks_elsewhere() => ReadScope::KeySpace,
         Read::Selection(read) => one(read.key()),
     }
 }

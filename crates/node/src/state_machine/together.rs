@@ -57,7 +57,7 @@ impl ShardMachine {
     pub(super) fn apply_write(&mut self, at: Timestamp, write: &Write, dots: &mut Dots) -> Applied {
         let before = self.before(write, at);
         let (applied, seen) = arbitration::apply_strong(&mut self.state, &mut self.arbitration, at, write);
-        self.tell_written(before, write, Some(&applied.reply), at);
+        self.notify_written(before, write, Some(&applied.reply), at);
         dots.join(&seen);
         applied
     }

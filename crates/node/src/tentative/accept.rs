@@ -12,8 +12,8 @@
 //! promise (`gc_floor`), if there is no room, or if the command returns an error. Such a write
 //! consumes no number.
 
-use super::weak_requests::{Lack, Weak, WeakRequest, not_taken};
-use super::{Pending, Tentative, TentativeContext, Unanswered, answer};
+use super::weak_requests::{MissingDependency, Weak, WeakRequest, not_taken};
+use super::{Pending, Tentative, TentativeContext, PendingReply, answer};
 use crate::event::Event;
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
@@ -33,24 +33,24 @@ use proto::slots::slot_of;
 use proto::tentative::{Dot, Operation};
 
 /// Why the origin does not accept a write.
-enum Hindrance {
+enum NotAccepted {
     /// The request must wait for a missing dependency.
-    Lacks(Lack),
+    Lacks(MissingDependency),
     /// The client receives this outcome.
-    Refused(Outcome),
+    Rejected(Outcome),
     /// The request has ended, and no further reply is needed.
     Over,
 }
 
-impl From<Lack> for Hindrance {
-    fn from(lack: Lack) -> Hindrance {
-        Hindrance::Lacks(lack)
+impl From<MissingDependency> for NotAccepted {
+    fn from(lack: MissingDependency) -> NotAccepted {
+        NotAccepted::Lacks(lack)
     }
 }
 
-impl From<Failure> for Hindrance {
-    fn from(failure: Failure) -> Hindrance {
-        Hindrance::Refused(Outcome::Failed(failure))
+impl From<Failure> for NotAccepted {
+    fn from(failure: Failure) -> NotAccepted {
+        NotAccepted::Rejected(Outcome::Failed(failure))
     }
 }
 
@@ -71,16 +71,16 @@ impl Tentative {
         ctx: &mut TentativeContext<'_>,
         id: GroupId,
         request: &mut WeakRequest,
-    ) -> Result<(), Lack> {
+    ) -> Result<(), MissingDependency> {
         let looked_at = self.check(ctx, id, request).and_then(|writes| {
             let estimate = self.estimate(ctx, id, request, &writes)?;
             Ok((writes, estimate))
         });
         match looked_at {
-            Ok((writes, estimate)) => self.write_down(ctx, id, request, writes, estimate),
-            Err(Hindrance::Lacks(lack)) => return Err(lack),
-            Err(Hindrance::Refused(outcome)) => refuse(ctx, request, outcome),
-            Err(Hindrance::Over) => {}
+            Ok((writes, estimate)) => self.append_writes(ctx, id, request, writes, estimate),
+            Err(NotAccepted::Lacks(lack)) => return Err(lack),
+            Err(NotAccepted::Rejected(outcome)) => reject(ctx, request, outcome),
+            Err(NotAccepted::Over) => {}
         }
         Ok(())
     }
@@ -92,45 +92,45 @@ impl Tentative {
         ctx: &mut TentativeContext<'_>,
         id: GroupId,
         request: &WeakRequest,
-    ) -> Result<Vec<Write>, Hindrance> {
+    ) -> Result<Vec<Write>, NotAccepted> {
         let (Some(machine), Some(shard)) = (ctx.groups.shard(id), self.shards.get(&id)) else {
-            return Err(Hindrance::Over);
+            return Err(NotAccepted::Over);
         };
-        let Weak::Write { write, client, .. } = &request.what else { return Err(Hindrance::Over) };
+        let Weak::Write { write, client, .. } = &request.what else { return Err(NotAccepted::Over) };
         let is_listed = machine.listed_by(self.origin).is_some();
         if !is_listed && !ctx.config.planted.is(Planted::TakesUnlisted) {
             reached(Mark::WeakOriginNotListed);
             not_taken(ctx, id, request, WhyNotTaken::NotLeader { leader: NodeId(0) });
-            return Err(Hindrance::Over);
+            return Err(NotAccepted::Over);
         }
         let bound = machine.arbitration.floor().max(shard.holdings.promised);
         if machine.state.last() < bound {
-            return Err(Lack::Time(bound).into());
+            return Err(MissingDependency::Time(bound).into());
         }
-        if let Some(known) = client.as_ref().and_then(|client| machine.sessions.repeated(client)) {
-            return Err(Hindrance::Refused(known));
+        if let Some(known) = client.as_ref().and_then(|client| machine.dedup.repeated(client)) {
+            return Err(NotAccepted::Rejected(known));
         }
-        if let Some(refusal) = ctx.refusal_of(write) {
+        if let Some(refusal) = ctx.rejection_of(write) {
             return Err(refusal.failure().into());
         }
         if !shard.holdings.has_room() {
             return Err(shard_is_full().into());
         }
-        let writes = write.clone().into_tentative(ctx.now.wall_ms).ok_or_else(is_a_decision)?;
+        let writes = write.clone().into_tentative(ctx.now.wall_ms).ok_or_else(needs_strong_level)?;
         if client.is_some() && writes.len() > 1 {
-            return Err(several_of_one_number().into());
+            return Err(request_id_needs_one_key().into());
         }
         let is_ours =
             |write| single_key(write).is_some_and(|key| ctx.routing.shard_of(slot_of(key)).group() == id);
         if !writes.iter().all(is_ours) {
             let why = format!("it forwarded a write to group {id} with keys of another shard");
             ctx.events.push(Event::PeerRefused { node: request.coordinator.node(), why });
-            return Err(Hindrance::Over);
+            return Err(NotAccepted::Over);
         }
         let seen = request.session.as_ref().map(|session| session.hlc).unwrap_or_default();
         if !ctx.clock.merge_session(seen, ctx.now.wall_ms) {
             not_taken(ctx, id, request, WhyNotTaken::Busy);
-            return Err(Hindrance::Over);
+            return Err(NotAccepted::Over);
         }
         Ok(writes)
     }
@@ -142,8 +142,8 @@ impl Tentative {
         id: GroupId,
         request: &mut WeakRequest,
         writes: &[Write],
-    ) -> Result<Estimate, Hindrance> {
-        let Some(machine) = ctx.groups.shard(id) else { return Err(Hindrance::Over) };
+    ) -> Result<Estimate, NotAccepted> {
+        let Some(machine) = ctx.groups.shard(id) else { return Err(NotAccepted::Over) };
         let mut session = request.session.clone();
         let mut replies = Vec::with_capacity(writes.len());
         let mut version = Timestamp::ZERO;
@@ -158,14 +158,14 @@ impl Tentative {
                 // This origin's earlier writes count even if they are not durable yet, because the
                 // reply is sent only after they are.
                 let own = Dot { origin: self.origin, number: self.newest };
-                self.close_over(id, machine, own, false, &mut estimate.seen, &mut estimate.dots)?;
+                self.check_dependencies(id, machine, own, false, &mut estimate.seen, &mut estimate.dots)?;
                 session.see(estimate.seen);
                 session.dots.join(&estimate.dots);
             }
             if estimate.reply.is_error() {
                 request.session = session;
                 let certificate = certificate(ctx, machine, estimate.version);
-                return Err(Hindrance::Refused(Outcome::Done { reply: estimate.reply, certificate }));
+                return Err(NotAccepted::Rejected(Outcome::Done { reply: estimate.reply, certificate }));
             }
             if let Some(session) = &mut session {
                 session.see(hidden_strong_time(machine, write));
@@ -173,11 +173,11 @@ impl Tentative {
             version = version.max(estimate.version);
             replies.push(estimate.reply);
         }
-        Ok(Estimate { session, reply: together(replies), version })
+        Ok(Estimate { session, reply: combine_replies(replies), version })
     }
 
     /// Numbers the writes and appends them to the journal. The reply waits until they are durable.
-    fn write_down(
+    fn append_writes(
         &mut self,
         ctx: &mut TentativeContext<'_>,
         id: GroupId,
@@ -186,7 +186,7 @@ impl Tentative {
         estimate: Estimate,
     ) {
         let (Some(machine), Some(shard)) = (ctx.groups.shard(id), self.shards.get_mut(&id)) else { return };
-        let Weak::Write { client, copies, .. } = &request.what else { return };
+        let Weak::Write { client, required_replicas, .. } = &request.what else { return };
         let (origin, marks) = (self.origin, machine.arbitration.marks());
         let Estimate { mut session, reply, version } = estimate;
         // Readers of this write, and later requests in its session, need a state that lists its
@@ -230,13 +230,13 @@ impl Tentative {
         if ctx.config.planted.is(Planted::OutboxAnsweredBeforeSync) {
             return ctx.outbox.answer(coordinator, answer);
         }
-        let (at, number, copies) = (self.journal.newest(), self.newest, *copies);
-        self.unanswered.push_back(Unanswered { at, group: id, number, copies, coordinator, answer });
+        let (at, number, required_replicas) = (self.journal.newest(), self.newest, *required_replicas);
+        self.pending_replies.push_back(PendingReply { at, group: id, number, required_replicas, coordinator, answer });
     }
 }
 
 /// Replies to a write that was not accepted.
-pub(super) fn refuse(ctx: &mut TentativeContext<'_>, request: &WeakRequest, outcome: Outcome) {
+pub(super) fn reject(ctx: &mut TentativeContext<'_>, request: &WeakRequest, outcome: Outcome) {
     let mut session = request.session.clone().unwrap_or_default();
     if let (Some(_), Outcome::Done { certificate, .. }) = (&request.session, &outcome) {
         // The client has now observed the state, or the result of the first attempt with this
@@ -264,12 +264,12 @@ fn shard_is_full() -> Failure {
 }
 
 /// If several writes shared a request ID, all but the first would count as duplicates.
-pub(super) fn several_of_one_number() -> Failure {
+pub(super) fn request_id_needs_one_key() -> Failure {
     let why = "a causal or eventual write with a request ID must have a single key; nothing was applied: write the keys separately";
     Failure::new(ErrorKind::Invalid, why)
 }
 
-pub(super) fn is_a_decision() -> Failure {
+pub(super) fn needs_strong_level() -> Failure {
     let why = "this command's result must be determined by the shard's Raft log; nothing was applied: use linearizable or sequential";
     Failure::new(ErrorKind::Level, why)
 }
@@ -280,7 +280,7 @@ pub(super) fn key_is_full() -> Failure {
 }
 
 /// Combines the replies of a command that was split into several writes: OK, or their sum.
-pub(super) fn together(mut replies: Vec<Reply>) -> Reply {
+pub(super) fn combine_replies(mut replies: Vec<Reply>) -> Reply {
     if replies.len() == 1 {
         return replies.remove(0);
     }

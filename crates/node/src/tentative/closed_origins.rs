@@ -25,7 +25,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// The interval between two rounds of queries.
-const ASK_AGAIN: Duration = Duration::from_millis(500);
+const QUERY_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The responses that a leader has about origins that are gone.
 #[derive(Debug, Default)]
@@ -38,11 +38,11 @@ pub(super) struct Leftovers {
 impl Tentative {
     /// At the shard's leader, closes lost origins or queries the replicas about them. Called once
     /// per tick.
-    pub(super) fn close_what_is_gone(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
+    pub(super) fn close_lost_origins(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
         let Some((machine, leader_state)) = ctx.groups.led(id) else { return };
         let marks = machine.arbitration.marks();
         let earlier = machine.rebuilds.iter().flat_map(|(replica, rebuild)| {
-            (1..rebuild.folder).map(move |folder| Origin::of_folder(replica.node(), folder))
+            (1..rebuild.folder).map(move |data_dir_number| Origin::of_folder(replica.node(), data_dir_number))
         });
         let removed = machine.origins.iter().filter(|origin| ctx.routing.is_former(origin.node));
         let gone: BTreeSet<Origin> =
@@ -53,7 +53,7 @@ impl Tentative {
             shard.leftovers.clear.clear();
             return;
         }
-        let is_due = shard.leftovers.asked.is_none_or(|asked| now - asked >= ASK_AGAIN);
+        let is_due = shard.leftovers.asked.is_none_or(|asked| now - asked >= QUERY_INTERVAL);
         if is_due {
             shard.leftovers.asked = Some(now);
         }
@@ -74,7 +74,7 @@ impl Tentative {
 
     /// Handles a leader's query for unresolved writes of a lost origin. Responds only if this node
     /// holds none.
-    pub(crate) fn leftovers_wanted(
+    pub(crate) fn handle_leftovers_query(
         &self,
         ctx: &mut TentativeContext<'_>,
         from: NodeId,
@@ -98,16 +98,16 @@ impl Tentative {
 
     /// Watermarks for this node's earlier origins that all its shards have closed. Sessions no
     /// longer need to wait for them.
-    pub(crate) fn folds_of_closed(&self, ctx: &TentativeContext<'_>) -> Vec<Watermark> {
-        let folder = self.origin.incarnation;
-        if folder == 1 || !ctx.rebuilding.is_empty() {
+    pub(crate) fn closed_origin_watermarks(&self, ctx: &TentativeContext<'_>) -> Vec<Watermark> {
+        let data_dir_number = self.origin.incarnation;
+        if data_dir_number == 1 || !ctx.rebuilding.is_empty() {
             return Vec::new();
         }
         let at = ctx.groups.shards().map(|shard| shard.state.last()).max().unwrap_or_default();
         let is_closed =
             |origin: &Origin| ctx.groups.shards().all(|shard| shard.arbitration.mark(*origin) >= LAST_NUMBER);
         (1..folder)
-            .map(|folder| Origin::of_folder(self.origin.node, folder))
+            .map(|data_dir_number| Origin::of_folder(self.origin.node, data_dir_number))
             .filter(is_closed)
             .map(|origin| Watermark { origin, number: LAST_NUMBER, at })
             .collect()
@@ -115,7 +115,7 @@ impl Tentative {
 
     /// Initializes a rebuilt replica. Its state contains the resolved writes; it requests the
     /// unresolved ones from the other replicas.
-    pub(crate) fn replica_born(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
+    pub(crate) fn replica_rebuilt(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
         let Some(machine) = ctx.groups.shard(id) else { return };
         let (marks, last) = (machine.arbitration.marks(), machine.state.last());
         let own = marks.of(self.origin);

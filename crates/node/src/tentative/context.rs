@@ -63,7 +63,7 @@ pub(crate) struct TentativeContext<'a> {
 
 impl TentativeContext<'_> {
     /// Why this write must be rejected for lack of space, if it must.
-    pub(super) fn refusal_of(&self, write: &Write) -> Option<Refusal> {
+    pub(super) fn rejection_of(&self, write: &Write) -> Option<Refusal> {
         self.refusal.filter(|_| !self.takes_entries || grows(write))
     }
 

@@ -12,7 +12,7 @@
 //! still bounded: beyond `MAX_MARKS`, the state machine drops the oldest and raises the gc floor
 //! itself (`state_machine::arbitration`).
 
-use super::journal::Kept;
+use super::journal::JournalEntry;
 use super::{Pending, Shard, Tentative, TentativeContext};
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
@@ -25,7 +25,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The promises that a leader collects.
 #[derive(Debug, Default)]
-pub(super) struct Collection {
+pub(super) struct FloorCollection {
     promises: BTreeMap<Origin, Timestamp>,
     asked: Mono,
     /// The leader that asked this node last, and receives its promise.
@@ -53,7 +53,7 @@ impl Tentative {
     }
 
     /// Handles a leader's request for a promise.
-    pub(crate) fn floor_wanted(&mut self, ctx: &mut TentativeContext<'_>, from: NodeId, id: GroupId) {
+    pub(crate) fn handle_promise_request(&mut self, ctx: &mut TentativeContext<'_>, from: NodeId, id: GroupId) {
         let origin = self.origin;
         let Some(last) = ctx.groups.shard(id).map(|machine| machine.state.last()) else { return };
         let Some(Shard { holdings, gc_floor, .. }) = self.shards.get_mut(&id) else { return };
@@ -73,7 +73,7 @@ impl Tentative {
             return;
         }
         holdings.promised = promise;
-        let at = self.journal.push(ctx.log, &Kept::Promise(id, promise));
+        let at = self.journal.push(ctx.log, &JournalEntry::Promise(id, promise));
         self.pending.push_back((at, Pending::Promise(id, promise)));
     }
 
@@ -86,7 +86,7 @@ impl Tentative {
     }
 
     /// Handles an origin's promise.
-    pub(crate) fn floor_promised(
+    pub(crate) fn handle_promise(
         &mut self,
         ctx: &mut TentativeContext<'_>,
         from: NodeId,

@@ -14,19 +14,19 @@
 //! it overwrites nothing that is resolved or may have been forgotten.
 //!
 //! Invariants:
-//! * A number is used once, even across restarts: `Kept::Handed` outlives the hints below it.
+//! * A number is used once, even across restarts: `JournalEntry::Handed` outlives the hints below it.
 //! * A hint leaves the journal only after a replica has reported it as resolved.
 //!
 //! `coordinator::tentative` determines when a write becomes a hint. A write that a replica may have
 //! never becomes one.
 
-use super::accept::{is_a_decision, key_is_full, refuse, several_of_one_number, together};
-use super::journal::{Journal, Kept};
-use super::retransmit::OWN_PATIENCE;
-use super::replicate::{LAST_NUMBER, MESSAGE_BYTES, makes_sense, nonsense};
-use super::unresolved::Undecided;
+use super::accept::{needs_strong_level, key_is_full, reject, request_id_needs_one_key, combine_replies};
+use super::journal::{Journal, JournalEntry};
+use super::retransmit::OWN_RESEND_INTERVAL;
+use super::replicate::{LAST_NUMBER, MESSAGE_BYTES, is_valid, invalid_write_message};
+use super::unresolved::Unresolved;
 use super::weak_requests::{Weak, WeakRequest};
-use super::{Pending, Tentative, TentativeContext, Unanswered, answer};
+use super::{Pending, Tentative, TentativeContext, PendingReply, answer};
 use crate::event::Event;
 use crate::marks::{Mark, reached};
 use crate::resources::outbox::Outbox;
@@ -49,10 +49,10 @@ use std::collections::BTreeMap;
 
 /// The hints of one shard.
 #[derive(Debug, Default)]
-struct Hinted {
-    holdings: Undecided,
+struct ShardHints {
+    holdings: Unresolved,
     /// All hints up to this number are resolved.
-    decided: u64,
+    resolved_up_to: u64,
     /// When all hints were last resent.
     handed: Mono,
     /// The newest number that was sent.
@@ -65,7 +65,7 @@ pub(super) struct Hints {
     origin: Origin,
     /// The newest number that was used.
     pub(super) newest: u64,
-    shards: BTreeMap<GroupId, Hinted>,
+    shards: BTreeMap<GroupId, ShardHints>,
 }
 
 impl Hints {
@@ -78,28 +78,28 @@ impl Hints {
     pub(super) fn recover(&mut self, group: GroupId, operation: Operation, at: LogIndex) {
         self.newest = self.newest.max(operation.dot.number);
         let hinted = self.shards.entry(group).or_default();
-        if operation.dot.number > hinted.decided && hinted.holdings.get(operation.dot).is_none() {
+        if operation.dot.number > hinted.resolved_up_to && hinted.holdings.get(operation.dot).is_none() {
             hinted.holdings.insert(operation, at, Mono(0), true);
         }
     }
 
     /// Records that a shard's hints are resolved up to `number`. Returns whether that number
     /// advanced.
-    pub(super) fn decided(&mut self, group: GroupId, number: u64, journal: &mut Journal) -> bool {
+    pub(super) fn mark_resolved(&mut self, group: GroupId, number: u64, journal: &mut Journal) -> bool {
         self.newest = self.newest.max(number);
         let hinted = self.shards.entry(group).or_default();
-        if number <= hinted.decided {
+        if number <= hinted.resolved_up_to {
             return false;
         }
-        hinted.decided = number;
+        hinted.resolved_up_to = number;
         let marks: Dots = [Dot { origin: self.origin, number }].into_iter().collect();
         hinted.holdings.prune(&marks).into_iter().for_each(|dot| journal.handed(group, dot));
         true
     }
 
     /// The number up to which the hints of a shard are resolved.
-    pub(super) fn decided_up_to(&self, group: GroupId) -> u64 {
-        self.shards.get(&group).map_or(0, |hinted| hinted.decided)
+    pub(super) fn resolved_up_to(&self, group: GroupId) -> u64 {
+        self.shards.get(&group).map_or(0, |hinted| hinted.resolved_up_to)
     }
 
     /// A hint, if it is here and durable.
@@ -143,8 +143,8 @@ impl Tentative {
         reached(Mark::WriteBecomesHint);
         let looked_at = self.check_hint(ctx, write, client.as_ref()).map_err(Outcome::Failed);
         match looked_at.and_then(|writes| Ok((self.estimate_hint(ctx, id, &writes)?, writes))) {
-            Ok((outcome, writes)) => self.write_hint_down(ctx, id, request, writes, outcome),
-            Err(outcome) => refuse(ctx, request, outcome),
+            Ok((outcome, writes)) => self.append_hints(ctx, id, request, writes, outcome),
+            Err(outcome) => reject(ctx, request, outcome),
         }
     }
 
@@ -156,15 +156,15 @@ impl Tentative {
         write: &Write,
         client: Option<&ClientNumber>,
     ) -> Result<Vec<Write>, Failure> {
-        if let Some(refusal) = ctx.refusal_of(write) {
+        if let Some(refusal) = ctx.rejection_of(write) {
             return Err(refusal.failure());
         }
         if !self.hints.has_room() {
             return Err(no_room());
         }
-        let writes = write.clone().into_tentative(ctx.now.wall_ms).ok_or_else(is_a_decision)?;
+        let writes = write.clone().into_tentative(ctx.now.wall_ms).ok_or_else(needs_strong_level)?;
         if client.is_some() && writes.len() > 1 {
-            return Err(several_of_one_number());
+            return Err(request_id_needs_one_key());
         }
         Ok(writes)
     }
@@ -181,7 +181,7 @@ impl Tentative {
         let certificate = Certificate { version, as_of, served_by };
         let mut replies = Vec::with_capacity(writes.len());
         for write in writes {
-            let Some(key) = single_key(write) else { return Err(Outcome::Failed(is_a_decision())) };
+            let Some(key) = single_key(write) else { return Err(Outcome::Failed(needs_strong_level())) };
             let held = match self.hints.shards.get(&id) {
                 Some(hinted) => hinted.holdings.of_keys([key], &Dots::NONE, Some(self.hints.origin)),
                 None => Vec::new(),
@@ -197,11 +197,11 @@ impl Tentative {
             }
             replies.push(reply);
         }
-        Ok(Outcome::Done { reply: together(replies), certificate })
+        Ok(Outcome::Done { reply: combine_replies(replies), certificate })
     }
 
     /// Numbers the writes and appends them to the journal. The reply waits until they are durable.
-    fn write_hint_down(
+    fn append_hints(
         &mut self,
         ctx: &mut TentativeContext<'_>,
         id: GroupId,
@@ -218,7 +218,7 @@ impl Tentative {
             let dot = Dot { origin: *origin, number: *newest };
             let operation = Operation {
                 dot,
-                predecessor: hinted.holdings.newest_of(*origin, &Dots::NONE).max(hinted.decided),
+                predecessor: hinted.holdings.newest_of(*origin, &Dots::NONE).max(hinted.resolved_up_to),
                 time: ctx.clock.next_operation(ctx.now.wall_ms),
                 seen: Timestamp::ZERO,
                 held: Dots::NONE,
@@ -227,18 +227,18 @@ impl Tentative {
                 client: client.clone(),
                 write,
             };
-            at = self.journal.push(ctx.log, &Kept::Hint(id, operation.clone()));
+            at = self.journal.push(ctx.log, &JournalEntry::Hint(id, operation.clone()));
             hinted.holdings.insert(operation, at, ctx.now.mono, false);
             self.pending.push_back((at, Pending::Hint(id, dot)));
             last = Some(dot);
         }
         let answer = answer(request.incarnation, request.id, outcome, Session::default(), last);
         let (number, coordinator) = (*newest, request.coordinator);
-        self.unanswered.push_back(Unanswered { at, group: id, number, copies: 1, coordinator, answer });
+        self.pending_replies.push_back(PendingReply { at, group: id, number, required_replicas: 1, coordinator, answer });
     }
 
     /// Sends hints of a shard to a replica: the new ones, or all of them `again`.
-    pub(super) fn hand_over(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId, again: bool) {
+    pub(super) fn send_hints(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId, again: bool) {
         let Some(hinted) = self.hints.shards.get_mut(&id) else { return };
         let replicas = ctx.routing.replicas(id);
         let leader = ctx.routing.group_leader(id).map(|(_, leader)| leader);
@@ -255,20 +255,20 @@ impl Tentative {
     }
 
     /// Resends hints that have stayed unresolved too long.
-    pub(super) fn hand_over_all(&mut self, ctx: &mut TentativeContext<'_>) {
+    pub(super) fn resend_hints(&mut self, ctx: &mut TentativeContext<'_>) {
         let now = ctx.now.mono;
         let mut due = Vec::new();
         for (id, hinted) in &mut self.hints.shards {
-            if !hinted.holdings.is_empty() && now - hinted.handed >= OWN_PATIENCE {
+            if !hinted.holdings.is_empty() && now - hinted.handed >= OWN_RESEND_INTERVAL {
                 hinted.handed = now;
                 due.push(*id);
             }
         }
-        due.into_iter().for_each(|id| self.hand_over(ctx, id, true));
+        due.into_iter().for_each(|id| self.send_hints(ctx, id, true));
     }
 
     /// Handles hints that another node sent to this replica.
-    pub(crate) fn hints_arrived(
+    pub(crate) fn handle_hints(
         &mut self,
         ctx: &mut TentativeContext<'_>,
         from: NodeId,
@@ -281,10 +281,10 @@ impl Tentative {
             operation.dot.origin == origin
                 && origin.node == from
                 && origin.is_hints()
-                && makes_sense(operation, id, ctx.routing)
+                && is_valid(operation, id, ctx.routing)
         };
         if !operations.iter().all(is_hint) {
-            return ctx.events.push(Event::PeerRefused { node: from, why: nonsense(id) });
+            return ctx.events.push(Event::PeerRefused { node: from, why: invalid_write_message(id) });
         }
         let mark = machine.arbitration.mark(origin);
         if let Some(shard) = self.shards.get_mut(&id) {
@@ -323,15 +323,15 @@ impl Tentative {
             let why = format!("it acknowledged hints for group {id} that this node never sent to it");
             return ctx.events.push(Event::PeerRefused { node: from, why });
         }
-        if self.hints.decided(id, number, &mut self.journal) {
-            self.journal.push(ctx.log, &Kept::Handed(id, number));
-            self.hand_over(ctx, id, false);
+        if self.hints.mark_resolved(id, number, &mut self.journal) {
+            self.journal.push(ctx.log, &JournalEntry::Handed(id, number));
+            self.send_hints(ctx, id, false);
         }
     }
 }
 
 /// Reports to the nodes that sent hints here how many of them are resolved now.
-pub(super) fn tell_decided(
+pub(super) fn report_resolved(
     group: GroupId,
     hinters: &mut BTreeMap<Origin, u64>,
     marks: &Dots,

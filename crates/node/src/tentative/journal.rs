@@ -39,12 +39,12 @@ pub const JOURNAL: GroupId = GroupId(u32::MAX);
 /// The mark is written once it releases this many entries.
 const MARK_STEP: u64 = 4_096;
 /// The maximum bytes of old entries that are rewritten per tick. At least one entry is rewritten.
-const AGAIN_BYTES: usize = 4 * 1024 * 1024;
+const MAX_REWRITE_BYTES: usize = 4 * 1024 * 1024;
 
 /// An entry of the journal.
 #[allow(clippy::large_enum_variant)] // nearly all are of the large kind
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub enum Kept {
+pub enum JournalEntry {
     /// A tentative write of a shard that this node replicates. Its origin is this node or another.
     Operation(GroupId, Operation),
     /// This origin's promise for a shard: none of its unresolved or future writes has a lower
@@ -64,31 +64,31 @@ pub enum Kept {
     },
 }
 
-impl Kept {
+impl JournalEntry {
     /// The shard that the entry is about.
     pub(crate) fn shard(&self) -> Option<GroupId> {
         match self {
-            Kept::Operation(id, _) | Kept::Promise(id, _) | Kept::Hint(id, _) | Kept::Handed(id, _) => {
+            JournalEntry::Operation(id, _) | JournalEntry::Promise(id, _) | JournalEntry::Hint(id, _) | JournalEntry::Handed(id, _) => {
                 Some(*id)
             }
-            Kept::Numbers { .. } => None,
+            JournalEntry::Numbers { .. } => None,
         }
     }
 
     /// About how many bytes the entry takes in the log.
     fn weight_bytes(&self) -> usize {
         match self {
-            Kept::Operation(_, operation) | Kept::Hint(_, operation) => operation.weight_bytes(),
-            Kept::Promise(..) | Kept::Handed(..) | Kept::Numbers { .. } => 32,
+            JournalEntry::Operation(_, operation) | JournalEntry::Hint(_, operation) => operation.weight_bytes(),
+            JournalEntry::Promise(..) | JournalEntry::Handed(..) | JournalEntry::Numbers { .. } => 32,
         }
     }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Live {
-    Undecided(GroupId, Dot),
+    Unresolved(GroupId, Dot),
     /// Resolved, at the latest by the entry with this index.
-    Decided(GroupId, LogIndex),
+    Resolved(GroupId, LogIndex),
     Promise(GroupId),
     Handed(GroupId),
     Numbers,
@@ -110,12 +110,12 @@ pub struct Journal {
 impl Journal {
     /// Decodes the entries found at startup. An undecodable entry is an error, because skipping it
     /// could lose a write.
-    pub fn recover(found: RecoveredGroup) -> Result<(Journal, Vec<(LogIndex, Kept)>), String> {
+    pub fn recover(found: RecoveredGroup) -> Result<(Journal, Vec<(LogIndex, JournalEntry)>), String> {
         let mark = found.mark.map_or(LogIndex(0), |(index, _)| index);
         let mut journal = Journal { newest: mark, durable: mark, mark, ..Journal::default() };
         let mut all = Vec::with_capacity(found.entries.len());
         for entry in found.entries {
-            let kept: Kept = postcard::from_bytes(&entry.data)
+            let kept: JournalEntry = postcard::from_bytes(&entry.data)
                 .map_err(|error| format!("cannot decode entry {} of the tentative journal: {error}", entry.index))?;
             journal.newest = entry.index;
             journal.book(&kept);
@@ -126,7 +126,7 @@ impl Journal {
     }
 
     /// Appends an entry, and returns its index.
-    pub fn push(&mut self, log: &mut SharedLog, kept: &Kept) -> LogIndex {
+    pub fn push(&mut self, log: &mut SharedLog, kept: &JournalEntry) -> LogIndex {
         self.newest = LogIndex(self.newest.0 + 1);
         /// Most records fit, and their buffer never grows.
         const USUAL_BYTES: usize = 256;
@@ -145,33 +145,33 @@ impl Journal {
         group: GroupId,
         operation: Operation,
     ) -> (Operation, LogIndex) {
-        let kept = Kept::Operation(group, operation);
+        let kept = JournalEntry::Operation(group, operation);
         let at = self.push(log, &kept);
-        let Kept::Operation(_, operation) = kept else { unreachable!("constructed above") };
+        let JournalEntry::Operation(_, operation) = kept else { unreachable!("constructed above") };
         (operation, at)
     }
 
-    fn book(&mut self, kept: &Kept) {
+    fn book(&mut self, kept: &JournalEntry) {
         match kept {
-            Kept::Operation(group, operation) | Kept::Hint(group, operation) => {
+            JournalEntry::Operation(group, operation) | JournalEntry::Hint(group, operation) => {
                 if let Some(old) = self.places.insert((*group, operation.dot), self.newest) {
                     self.live.remove(&old);
                 }
-                self.live.insert(self.newest, Live::Undecided(*group, operation.dot));
+                self.live.insert(self.newest, Live::Unresolved(*group, operation.dot));
             }
-            Kept::Promise(group, _) => {
+            JournalEntry::Promise(group, _) => {
                 if let Some(old) = self.promises.insert(*group, self.newest) {
                     self.live.remove(&old);
                 }
                 self.live.insert(self.newest, Live::Promise(*group));
             }
-            Kept::Handed(group, _) => {
+            JournalEntry::Handed(group, _) => {
                 if let Some(old) = self.handed.insert(*group, self.newest) {
                     self.live.remove(&old);
                 }
                 self.live.insert(self.newest, Live::Handed(*group));
             }
-            Kept::Numbers { .. } => {
+            JournalEntry::Numbers { .. } => {
                 if let Some(old) = self.numbers.replace(self.newest) {
                     self.live.remove(&old);
                 }
@@ -196,9 +196,9 @@ impl Journal {
     }
 
     /// Records that a tentative write was resolved, at the latest by entry `by` of its shard.
-    pub fn decided(&mut self, group: GroupId, dot: Dot, by: LogIndex) {
+    pub fn mark_resolved(&mut self, group: GroupId, dot: Dot, by: LogIndex) {
         if let Some(index) = self.places.swap_remove(&(group, dot)) {
-            self.live.insert(index, Live::Decided(group, by));
+            self.live.insert(index, Live::Resolved(group, by));
         }
     }
 
@@ -215,8 +215,8 @@ impl Journal {
     pub fn release(&mut self, group: GroupId) {
         self.promises.remove(&group);
         self.live.retain(|_, live| match live {
-            Live::Decided(of, _) | Live::Promise(of) => *of != group,
-            Live::Undecided(..) | Live::Handed(_) | Live::Numbers => true,
+            Live::Resolved(of, _) | Live::Promise(of) => *of != group,
+            Live::Unresolved(..) | Live::Handed(_) | Live::Numbers => true,
         });
     }
 
@@ -225,7 +225,7 @@ impl Journal {
     fn first_live(&mut self, snapshot: &impl Fn(GroupId) -> LogIndex) -> LogIndex {
         while let Some(first) = self.live.first_entry() {
             match first.get() {
-                Live::Decided(group, by) if *by <= snapshot(*group) => drop(first.remove()),
+                Live::Resolved(group, by) if *by <= snapshot(*group) => drop(first.remove()),
                 _ => break,
             }
         }
@@ -247,8 +247,8 @@ impl Journal {
     /// The oldest live entry, which pins the journal's oldest segment.
     pub fn oldest(&self) -> Option<Oldest> {
         Some(match *self.live.first_key_value()?.1 {
-            Live::Undecided(group, dot) => Oldest::Operation(group, dot),
-            Live::Decided(group, _) => Oldest::Shard(group),
+            Live::Unresolved(group, dot) => Oldest::Operation(group, dot),
+            Live::Resolved(group, _) => Oldest::Shard(group),
             Live::Promise(group) => Oldest::Promise(group),
             Live::Handed(group) => Oldest::Handed(group),
             Live::Numbers => Oldest::Numbers,
@@ -282,7 +282,7 @@ impl Tentative {
         snapshot: impl Fn(GroupId) -> LogIndex,
     ) {
         if takes_entries {
-            self.write_again(log, &snapshot);
+            self.rewrite_pinned(log, &snapshot);
         }
         self.journal.tidy(log, outgrown, &snapshot);
     }
@@ -293,22 +293,22 @@ impl Tentative {
     ///
     /// If unresolved writes make up half of the log or more, they are not moved. That would release
     /// little, and they would soon pin the oldest segment again.
-    fn write_again(&mut self, log: &mut SharedLog, snapshot: &impl Fn(GroupId) -> LogIndex) {
+    fn rewrite_pinned(&mut self, log: &mut SharedLog, snapshot: &impl Fn(GroupId) -> LogIndex) {
         let Some((JOURNAL, last)) = log.pin() else { return };
         if self.held_bytes() * self.layout.serving().len() as u64 >= log.disk_bytes() / 2 {
             return;
         }
         let mut bytes = 0;
         while self.journal.first_live(snapshot) <= last {
-            let Some(kept) = self.oldest_kept() else { return };
+            let Some(kept) = self.oldest_entry() else { return };
             let weight_bytes = kept.weight_bytes();
-            if bytes > 0 && bytes + weight_bytes > AGAIN_BYTES {
+            if bytes > 0 && bytes + weight_bytes > MAX_REWRITE_BYTES {
                 return;
             }
             bytes += weight_bytes;
             reached(Mark::JournalWrittenAgain);
             let at = self.journal.push(log, &kept);
-            if let Kept::Operation(group, Operation { dot, .. }) = kept
+            if let JournalEntry::Operation(group, Operation { dot, .. }) = kept
                 && let Some(shard) = self.shards.get_mut(&group)
             {
                 shard.holdings.moved(dot, at);
@@ -324,18 +324,18 @@ impl Tentative {
 
     /// The oldest live entry, as the node would write it now. `None` if the entry waits for a
     /// snapshot of its shard.
-    fn oldest_kept(&self) -> Option<Kept> {
+    fn oldest_entry(&self) -> Option<JournalEntry> {
         Some(match self.journal.oldest()? {
             Oldest::Operation(group, dot) if dot.origin.is_hints() => {
-                Kept::Hint(group, self.hints.get(group, dot)?)
+                JournalEntry::Hint(group, self.hints.get(group, dot)?)
             }
             Oldest::Operation(group, dot) => {
                 let held = self.shards.get(&group)?.holdings.get(dot).filter(|held| held.is_durable)?;
-                Kept::Operation(group, held.operation.clone())
+                JournalEntry::Operation(group, held.operation.clone())
             }
-            Oldest::Promise(group) => Kept::Promise(group, self.shards.get(&group)?.holdings.promised),
-            Oldest::Handed(group) => Kept::Handed(group, self.hints.decided_up_to(group)),
-            Oldest::Numbers => Kept::Numbers { newest: self.newest, resolved_by: self.own.latest() },
+            Oldest::Promise(group) => JournalEntry::Promise(group, self.shards.get(&group)?.holdings.promised),
+            Oldest::Handed(group) => JournalEntry::Handed(group, self.hints.resolved_up_to(group)),
+            Oldest::Numbers => JournalEntry::Numbers { newest: self.newest, resolved_by: self.own.latest() },
             Oldest::Shard(_) => return None,
         })
     }
@@ -363,16 +363,16 @@ mod tests {
     /// A batch of this size leaves no room for another one in its segment.
     const FILLER_BYTES: usize = 40_000;
 
-    fn operation(number: u64) -> Kept {
+    fn operation(number: u64) -> JournalEntry {
         let dot = Dot { origin: Origin::first_of(NodeId(1)), number };
         let write = Write::String(StringWrite::IncrBy { key: Bytes::from_static(b"k"), delta: 1 });
         let (time, seen, dep_hlc) = (Timestamp(9), Timestamp(1), Timestamp(2));
         let (held, dots, client, predecessor) = (Dots::NONE, Dots::NONE, None, number - 1);
-        Kept::Operation(SHARD, Operation { dot, predecessor, time, seen, held, dep_hlc, dots, client, write })
+        JournalEntry::Operation(SHARD, Operation { dot, predecessor, time, seen, held, dep_hlc, dots, client, write })
     }
 
-    fn found(kept: &[Kept]) -> RecoveredGroup {
-        let entry = |(at, kept): (usize, &Kept)| ConsensusEntry {
+    fn found(kept: &[JournalEntry]) -> RecoveredGroup {
+        let entry = |(at, kept): (usize, &JournalEntry)| ConsensusEntry {
             index: LogIndex(at as u64 + 1),
             term: Term(0),
             kind: EntryKind::Normal,
@@ -384,35 +384,35 @@ mod tests {
 
     #[test]
     fn recovery_returns_all_entries_and_the_oldest_live_one() {
-        let written = [operation(1), Kept::Promise(SHARD, Timestamp(5)), operation(2)];
+        let written = [operation(1), JournalEntry::Promise(SHARD, Timestamp(5)), operation(2)];
         let (mut journal, kept) = Journal::recover(found(&written)).expect("it was written here");
         assert_eq!(kept.into_iter().map(|(_, kept)| kept).collect::<Vec<_>>(), written);
         let dot = |number| Dot { origin: Origin::first_of(NodeId(1)), number };
         assert_eq!(journal.oldest(), Some(Oldest::Operation(SHARD, dot(1))));
-        journal.decided(SHARD, dot(1), LogIndex(40));
+        journal.mark_resolved(SHARD, dot(1), LogIndex(40));
         assert_eq!(journal.oldest(), Some(Oldest::Shard(SHARD)), "a crash can roll the shard back");
     }
 
     #[test]
     fn a_rewritten_entry_counts_at_its_last_index() {
-        let written = [operation(1), Kept::Promise(SHARD, Timestamp(5)), operation(1)];
+        let written = [operation(1), JournalEntry::Promise(SHARD, Timestamp(5)), operation(1)];
         let (journal, _) = Journal::recover(found(&written)).expect("it was written here");
         assert_eq!(journal.oldest(), Some(Oldest::Promise(SHARD)));
     }
 
     #[test]
     fn the_encoding_of_version_1_is_unchanged() {
-        let (Kept::Operation(group, mut hint), at) = (operation(300), Timestamp(1 << 40)) else { panic!() };
+        let (JournalEntry::Operation(group, mut hint), at) = (operation(300), Timestamp(1 << 40)) else { panic!() };
         hint.dot.origin = Origin::hints_of(NodeId(1));
-        let numbers = Kept::Numbers { newest: 300, resolved_by: at };
+        let numbers = JournalEntry::Numbers { newest: 300, resolved_by: at };
         let all = [
             operation(1),
-            Kept::Promise(SHARD, at),
-            Kept::Hint(group, hint),
-            Kept::Handed(SHARD, 1 << 20),
+            JournalEntry::Promise(SHARD, at),
+            JournalEntry::Hint(group, hint),
+            JournalEntry::Handed(SHARD, 1 << 20),
             numbers,
         ];
-        let hex = |kept: &Kept| -> String {
+        let hex = |kept: &JournalEntry| -> String {
             let bytes = postcard::to_stdvec(kept).expect("encoding to memory cannot fail");
             bytes.iter().map(|byte| format!("{byte:02x}")).collect()
         };
@@ -420,7 +420,7 @@ mod tests {
         let recorded = include_str!("../../tests/fixtures/outbox-entries-1.txt");
         assert!(written == recorded, "the journal encoding differs from version 1:\n{written}");
         assert!(all.iter().all(|kept| {
-            postcard::from_bytes::<Kept>(&postcard::to_stdvec(kept).expect("as above")).as_ref() == Ok(kept)
+            postcard::from_bytes::<JournalEntry>(&postcard::to_stdvec(kept).expect("as above")).as_ref() == Ok(kept)
         }));
     }
 
@@ -432,9 +432,9 @@ mod tests {
     }
 
     /// A disk that discards all writes. These tests never read the log.
-    struct Nowhere;
+    struct NullDisk;
 
-    impl Disk for Nowhere {
+    impl Disk for NullDisk {
         fn list(&mut self) -> Result<Vec<String>, DiskError> {
             Ok(Vec::new())
         }
@@ -480,7 +480,7 @@ mod tests {
             let owner = LogOwner { cluster, node, incarnation, core: 0 };
             let sizes = SegmentSizes { first_bytes: 64 << 10, largest_bytes: 64 << 10 };
             let (log, _) =
-                storage::log::Log::open_sized(&mut Nowhere, &owner, sizes).expect("this disk never fails");
+                storage::log::Log::open_sized(&mut NullDisk, &owner, sizes).expect("this disk never fails");
             let log = SharedLog::keeping(log, None);
             let resolved = |_| Some((Dots::NONE, Timestamp::ZERO));
             let found = RecoveredGroup::default();
@@ -491,11 +491,11 @@ mod tests {
         /// Accepts durable, unresolved writes with values of these sizes.
         fn take(&mut self, values_bytes: &[usize]) {
             for &len_bytes in values_bytes {
-                let Kept::Operation(_, mut taken) = operation(self.tentative.newest + 1) else { panic!() };
+                let JournalEntry::Operation(_, mut taken) = operation(self.tentative.newest + 1) else { panic!() };
                 let (key, value) = (Bytes::from_static(b"k"), Bytes::from(vec![0; len_bytes]));
                 taken.write = Write::String(StringWrite::Append { key, value });
                 self.tentative.newest += 1;
-                let at = self.tentative.journal.push(&mut self.log, &Kept::Operation(SHARD, taken.clone()));
+                let at = self.tentative.journal.push(&mut self.log, &JournalEntry::Operation(SHARD, taken.clone()));
                 let shard = self.tentative.shards.get_mut(&SHARD).expect("it is here");
                 shard.holdings.insert(taken, at, Mono(0), true);
             }
@@ -556,8 +556,8 @@ mod tests {
     #[test]
     fn a_large_entry_is_written_again_in_a_tick_of_its_own() {
         let mut node = Node::new();
-        node.take(&[100, AGAIN_BYTES, 100, 100]);
-        node.fill(AGAIN_BYTES);
+        node.take(&[100, MAX_REWRITE_BYTES, 100, 100]);
+        node.fill(MAX_REWRITE_BYTES);
         assert_eq!([node.tick(0), node.tick(0), node.tick(0), node.tick(0)], [1, 1, 2, 0]);
     }
 
@@ -589,7 +589,7 @@ mod tests {
         node.take(&[100, 100, 100]);
         node.fill(FILLER_BYTES);
         let dot = Dot { origin: Origin::first_of(NodeId(1)), number: 2 };
-        node.tentative.journal.decided(SHARD, dot, LogIndex(40));
+        node.tentative.journal.mark_resolved(SHARD, dot, LogIndex(40));
         assert_eq!(node.tick(40), 2);
     }
 }

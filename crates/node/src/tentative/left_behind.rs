@@ -15,7 +15,7 @@
 //!
 //! `core::members::membership` determines when a replica is removed.
 
-use super::journal::Kept;
+use super::journal::JournalEntry;
 use super::{Tentative, TentativeContext};
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
@@ -26,7 +26,7 @@ use proto::tentative::{Dots, Origin};
 use std::time::Duration;
 
 /// How often this node queries the outcome of the writes that it holds.
-const ASK_AGAIN: Duration = Duration::from_millis(200);
+const QUERY_INTERVAL: Duration = Duration::from_millis(200);
 
 impl Tentative {
     /// Handles the removal of a shard's local replica.
@@ -35,7 +35,7 @@ impl Tentative {
         shard.hinters.clear();
         if ctx.config.planted.is(Planted::OutboxGoesWithReplica) {
             self.shards.remove(&id);
-            self.own.forget_undecided();
+            self.own.forget_unresolved();
         }
         self.journal.release(id);
         self.keep_numbers(ctx);
@@ -47,16 +47,16 @@ impl Tentative {
         if ctx.config.planted.is(Planted::NumbersForgotten) {
             return;
         }
-        let kept = Kept::Numbers { newest: self.newest, resolved_by: self.own.latest() };
+        let kept = JournalEntry::Numbers { newest: self.newest, resolved_by: self.own.latest() };
         self.journal.push(ctx.log, &kept);
     }
 
     /// Queries the leaders of the shards that have left writes behind here. Called once per tick.
-    pub(super) fn ask_about_left_behind(&mut self, ctx: &mut TentativeContext<'_>) {
+    pub(super) fn query_left_behind(&mut self, ctx: &mut TentativeContext<'_>) {
         let (now, origin) = (ctx.now.mono, self.origin);
         for (id, shard) in self.shards.iter_mut() {
             let is_left = ctx.groups.shard(*id).is_none() && !ctx.rebuilding.contains(*id);
-            if !is_left || now - shard.asked < ASK_AGAIN {
+            if !is_left || now - shard.asked < QUERY_INTERVAL {
                 continue;
             }
             shard.asked = now;

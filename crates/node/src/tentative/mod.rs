@@ -42,13 +42,13 @@ mod unresolved;
 pub(crate) mod watermarks;
 mod weak_requests;
 
-pub use journal::{JOURNAL, Journal, Kept};
+pub use journal::{JOURNAL, Journal, JournalEntry};
 pub use replicate::LAST_NUMBER;
-pub use unresolved::Undecided;
+pub use unresolved::Unresolved;
 pub use weak_requests::{Waiting, Weak, WeakRequest};
 
 pub(crate) use context::{Groups, TentativeContext};
-pub(crate) use replicate::Stretch;
+pub(crate) use replicate::WriteBatch;
 pub(crate) use shared_origin::OriginShare;
 
 use crate::by_group::GroupMap;
@@ -56,9 +56,9 @@ use crate::planted::Planted;
 use crate::resources::seen_forwards::Once;
 use crate::siblings::Layout;
 use crate::state_machine::ShardMachine;
-use crate::tentative::watermarks::Folds;
+use crate::tentative::watermarks::Watermarks;
 use hints::Hints;
-use own_watermark::OwnFold;
+use own_watermark::OwnWatermark;
 use pending_watermarks::PendingWatermarks;
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, CoreId, GroupId, Incarnation, LogIndex, NodeId};
@@ -85,11 +85,11 @@ enum Pending {
 
 /// The reply to an accepted write. It waits for the journal and for the required replicas.
 #[derive(Debug)]
-struct Unanswered {
+struct PendingReply {
     at: LogIndex,
     group: GroupId,
     number: u64,
-    copies: usize,
+    required_replicas: usize,
     coordinator: CoordinatorId,
     answer: Message,
 }
@@ -100,7 +100,7 @@ pub struct Tentative {
     origin: Origin,
     layout: Layout,
     shared: shared_origin::SharedOrigin,
-    /// Whether the journal needs a new `Kept::Numbers` before it releases anything.
+    /// Whether the journal needs a new `JournalEntry::Numbers` before it releases anything.
     owes_numbers: bool,
     /// The newest number that this origin has used.
     newest: u64,
@@ -108,39 +108,39 @@ pub struct Tentative {
     durable: u64,
     journal: Journal,
     shards: GroupMap<Shard>,
-    own: OwnFold,
+    own: OwnWatermark,
     hints: Hints,
     /// The watermarks of all origins.
-    pub watermarks: Folds,
+    pub watermarks: Watermarks,
     to_complete: PendingWatermarks,
     /// Finds forwarded writes that arrive twice.
     pub(crate) once: Once,
     pending: VecDeque<(LogIndex, Pending)>,
     /// The journal's newest entry in the last closed batch.
     sealed: LogIndex,
-    unanswered: VecDeque<Unanswered>,
+    pending_replies: VecDeque<PendingReply>,
 }
 
 /// The tentative write state of one shard.
 #[derive(Debug, Default)]
 pub struct Shard {
     /// The unresolved writes.
-    pub holdings: Undecided,
+    pub holdings: Unresolved,
     /// Waiting causal and eventual requests.
     pub waiting: Waiting,
     /// For each other replica the number up to which this origin's writes were sent to it.
     sent: BTreeMap<NodeId, u64>,
     /// When old unresolved writes were last sent again.
-    handed_in: Mono,
+    sent_to_leader_at: Mono,
     /// The number up to which this origin's writes were sent to the leader.
-    handed_in_up_to: u64,
+    sent_to_leader_up_to: u64,
     asked: Mono,
     /// Since when the shard lists this origin, as reported by its leader after the local replica
     /// was removed.
     listed: Option<Timestamp>,
     /// When each replica was last asked for earlier writes, because its message left a gap.
     asked_of: BTreeMap<NodeId, Mono>,
-    gc_floor: gc_floor::Collection,
+    gc_floor: gc_floor::FloorCollection,
     leftovers: closed_origins::Leftovers,
     too_early: lost_writes::TooEarly,
     /// The hint origins that have sent hints here, with the number up to which they were reported
@@ -154,17 +154,17 @@ impl Tentative {
     /// `None` if this node does not replicate the shard.
     pub fn recover(
         node: NodeId,
-        folder: u32,
+        data_dir_number: u32,
         found: RecoveredGroup,
         groups: &[GroupId],
-        decided: impl Fn(GroupId) -> Option<(Dots, Timestamp)>,
+        resolved: impl Fn(GroupId) -> Option<(Dots, Timestamp)>,
     ) -> Result<(Tentative, Timestamp), String> {
-        let origin = Origin::of_folder(node, folder);
+        let origin = Origin::of_folder(node, data_dir_number);
         let (journal, kept) = Journal::recover(found)?;
         let mut shards: GroupMap<Shard> = GroupMap::default();
-        let (mut newest, mut own, mut clock) = (0, OwnFold::default(), Timestamp::ZERO);
+        let (mut newest, mut own, mut clock) = (0, OwnWatermark::default(), Timestamp::ZERO);
         for group in groups {
-            let Some((marks, last)) = decided(*group) else { continue };
+            let Some((marks, last)) = resolved(*group) else { continue };
             newest = newest.max(marks.of(origin));
             own.saw(last);
             let shard = shards.get_or_insert_with(*group, Default::default);
@@ -180,18 +180,18 @@ impl Tentative {
             journal,
             shards,
             own,
-            hints: Hints::new(Origin::hints_of_folder(node, folder)),
-            watermarks: Folds::default(),
+            hints: Hints::new(Origin::hints_of_folder(node, data_dir_number)),
+            watermarks: Watermarks::default(),
             to_complete: PendingWatermarks::default(),
             once: Once::default(),
             pending: VecDeque::new(),
             sealed: LogIndex(0),
-            unanswered: VecDeque::new(),
+            pending_replies: VecDeque::new(),
         };
         let mut numbers = (0, Timestamp::ZERO);
         for (at, kept) in kept {
             match kept {
-                Kept::Operation(group, operation) => {
+                JournalEntry::Operation(group, operation) => {
                     // Without a replica here, the writes were left behind (`left_behind`).
                     let shard = tentative.shards.get_or_insert_with(group, Default::default);
                     let dot = operation.dot;
@@ -199,29 +199,29 @@ impl Tentative {
                     if dot.origin == origin {
                         tentative.newest = tentative.newest.max(dot.number);
                     }
-                    let marks = decided(group).map(|(marks, _)| marks).unwrap_or_default();
+                    let marks = resolved(group).map(|(marks, _)| marks).unwrap_or_default();
                     if dot.number <= marks.of(dot.origin) {
                         // The recovered snapshot contains its resolution.
-                        tentative.journal.decided(group, dot, LogIndex(0));
+                        tentative.journal.mark_resolved(group, dot, LogIndex(0));
                     } else if dot.origin == origin {
                         tentative.own.took(dot.number);
                         tentative.own.durable(group, dot.number);
                     }
                     shard.holdings.recover(operation, at, &marks);
                 }
-                Kept::Promise(group, gc_floor) => {
+                JournalEntry::Promise(group, gc_floor) => {
                     if let Some(shard) = tentative.shards.get_mut(&group) {
                         shard.holdings.promised = gc_floor;
                     }
                 }
-                Kept::Hint(group, operation) => {
+                JournalEntry::Hint(group, operation) => {
                     clock = clock.max(operation.time);
                     tentative.hints.recover(group, operation, at);
                 }
-                Kept::Handed(group, number) => {
-                    tentative.hints.decided(group, number, &mut tentative.journal);
+                JournalEntry::Handed(group, number) => {
+                    tentative.hints.mark_resolved(group, number, &mut tentative.journal);
                 }
-                Kept::Numbers { newest, resolved_by } => {
+                JournalEntry::Numbers { newest, resolved_by } => {
                     // Only the last such entry stays live. If another worker wrote it, its values
                     // can be lower.
                     let before = std::mem::replace(&mut numbers, (newest, resolved_by));
@@ -272,8 +272,8 @@ impl Tentative {
     }
 
     /// The number of replies that wait for the next batch to be closed.
-    pub fn unsealed_answers(&self) -> usize {
-        self.unanswered.iter().rev().take_while(|waiting| waiting.at > self.sealed).count()
+    pub fn unsealed_replies(&self) -> usize {
+        self.pending_replies.iter().rev().take_while(|waiting| waiting.at > self.sealed).count()
     }
 
     /// The number of unresolved writes on this node, hints included.
@@ -314,9 +314,9 @@ impl Tentative {
         let Some(shard) = self.shards.get_mut(&group) else { return false };
         let dropped = shard.holdings.prune(marks);
         for dot in &dropped {
-            self.journal.decided(group, *dot, index);
+            self.journal.mark_resolved(group, *dot, index);
             if dot.origin == self.origin {
-                self.own.decided(group, dot.number, last);
+                self.own.mark_resolved(group, dot.number, last);
             }
         }
         !dropped.is_empty()

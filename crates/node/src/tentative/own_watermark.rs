@@ -21,8 +21,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The record of this origin's own writes.
 #[derive(Debug, Default)]
-pub(super) struct OwnFold {
-    undecided: BTreeSet<u64>,
+pub(super) struct OwnWatermark {
+    unresolved: BTreeSet<u64>,
     /// The shards with durable writes that are unresolved, each with the number of the newest one.
     shards: BTreeMap<GroupId, u64>,
     at: Timestamp,
@@ -30,10 +30,10 @@ pub(super) struct OwnFold {
     told: (u64, u64),
 }
 
-impl OwnFold {
+impl OwnWatermark {
     /// Records an accepted write.
     pub(super) fn took(&mut self, number: u64) {
-        self.undecided.insert(number);
+        self.unresolved.insert(number);
     }
 
     /// Records that a write of this origin may have been resolved at this time.
@@ -43,14 +43,14 @@ impl OwnFold {
 
     /// Records that a write is durable here and can be sent to other nodes.
     pub(super) fn durable(&mut self, group: GroupId, number: u64) {
-        if self.undecided.contains(&number) {
+        if self.unresolved.contains(&number) {
             self.shards.insert(group, number);
         }
     }
 
     /// Records that a write was resolved at or before this time.
-    pub(super) fn decided(&mut self, group: GroupId, number: u64, at: Timestamp) {
-        self.undecided.remove(&number);
+    pub(super) fn mark_resolved(&mut self, group: GroupId, number: u64, at: Timestamp) {
+        self.unresolved.remove(&number);
         // A shard resolves the writes of an origin in their order.
         if self.shards.get(&group) == Some(&number) {
             self.shards.remove(&group);
@@ -69,14 +69,14 @@ impl OwnFold {
     }
 
     /// The planted bug: the watermark leaves unresolved writes out.
-    pub(super) fn forget_undecided(&mut self) {
-        self.undecided.clear();
+    pub(super) fn forget_unresolved(&mut self) {
+        self.unresolved.clear();
     }
 
     /// The number up to which all writes of this worker are resolved, given those that are
     /// `durable`.
     fn resolved(&self, durable: u64) -> u64 {
-        self.undecided.first().map_or(durable, |first| durable.min(first - 1))
+        self.unresolved.first().map_or(durable, |first| durable.min(first - 1))
     }
 }
 
@@ -93,27 +93,27 @@ impl Tentative {
         Watermark { origin: self.origin, number, at }
     }
 
-    /// Whether there is something for [`Tentative::tell_origin_news`].
-    pub(crate) fn has_origin_news(&self) -> bool {
+    /// Whether there is something for [`Tentative::announce_progress`].
+    pub(crate) fn has_unannounced_progress(&self) -> bool {
         self.layout.is_first() && self.progress() != self.own.told
     }
 
     /// Announces this origin's progress to every node. After a start it is always announced, even
     /// if nothing was resolved since.
-    pub(crate) fn tell_origin_news(&mut self, ctx: &mut TentativeContext<'_>) {
+    pub(crate) fn announce_progress(&mut self, ctx: &mut TentativeContext<'_>) {
         let (durable, resolved) = self.progress();
         let told = std::mem::replace(&mut self.own.told, (durable, resolved));
         if durable > told.0 {
             let mut unresolved = self.own.unresolved();
             unresolved.extend(self.shared.shares.values().flat_map(|share| &share.unresolved));
-            Tentative::tell_pending_watermark(
+            Tentative::send_pending_watermark(
                 ctx,
                 &PendingWatermark { watermark: self.watermark(durable), unresolved },
             );
         }
         if resolved > told.1 {
             let watermark = self.watermark(resolved);
-            self.learn_fold(ctx, watermark);
+            self.learn_watermark(ctx, watermark);
             let peers: Vec<NodeId> = ctx.outbox.reachable().collect();
             for peer in peers {
                 ctx.outbox.send(peer, Message::Watermark { watermarks: vec![watermark] });
@@ -136,12 +136,12 @@ impl Tentative {
             if !ctx.clock.merge_session(watermark.at, ctx.now.wall_ms) {
                 return; // it is sent again later
             }
-            self.learn_fold(ctx, watermark);
+            self.learn_watermark(ctx, watermark);
         }
     }
 
     /// Records a validated watermark.
-    pub(crate) fn learn_fold(&mut self, ctx: &mut TentativeContext<'_>, watermark: Watermark) {
+    pub(crate) fn learn_watermark(&mut self, ctx: &mut TentativeContext<'_>, watermark: Watermark) {
         if self.watermarks.learn(watermark) {
             ctx.learnt.push(watermark);
             if self.layout.is_first() {
@@ -154,7 +154,7 @@ impl Tentative {
     }
 
     /// This node's watermark, for its announcements.
-    pub(crate) fn own_fold(&self) -> Option<Watermark> {
+    pub(crate) fn own_watermark(&self) -> Option<Watermark> {
         Some(self.watermark(self.progress().1)).filter(|watermark| watermark.number > 0)
     }
 }
@@ -167,15 +167,15 @@ mod tests {
 
     #[test]
     fn only_a_durable_prefix_counts_as_resolved() {
-        let mut own = OwnFold::default();
+        let mut own = OwnWatermark::default();
         (1..=3).for_each(|number| own.took(number));
         own.durable(SHARD, 2);
         own.durable(GroupId(2), 3);
-        own.decided(SHARD, 2, Timestamp(20));
+        own.mark_resolved(SHARD, 2, Timestamp(20));
         assert_eq!(own.shards, BTreeMap::from([(GroupId(2), 3)]));
-        own.decided(GroupId(2), 3, Timestamp(30));
+        own.mark_resolved(GroupId(2), 3, Timestamp(30));
         assert_eq!(own.resolved(3), 0, "the first is unresolved");
-        own.decided(SHARD, 1, Timestamp(25));
+        own.mark_resolved(SHARD, 1, Timestamp(25));
         assert_eq!((own.resolved(3), own.latest()), (3, Timestamp(30)));
         own.took(7);
         assert_eq!(own.resolved(3), 3, "after a crash, 4 to 6 may still be used");

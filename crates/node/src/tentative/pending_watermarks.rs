@@ -15,7 +15,7 @@
 //! Invariant: a completed watermark is as reliable as one from the origin. It omits no shard.
 
 use super::replicate::LAST_NUMBER;
-use super::watermarks::{Folds, thin_out};
+use super::watermarks::{Watermarks, thin_out};
 use super::{Tentative, TentativeContext};
 use crate::event::Event;
 use crate::marks::{Mark, reached};
@@ -33,7 +33,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// How often a node asks the leaders of shards of which it has no replica.
-const ASK_AGAIN: Duration = Duration::from_millis(500);
+const QUERY_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The incomplete watermarks that this node has received.
 #[derive(Debug, Default)]
@@ -84,7 +84,7 @@ impl PendingWatermarks {
 
 impl Tentative {
     /// Sends this origin's pending watermark to the replicas of the shards with unresolved writes.
-    pub(super) fn tell_pending_watermark(ctx: &mut TentativeContext<'_>, pending: &PendingWatermark) {
+    pub(super) fn send_pending_watermark(ctx: &mut TentativeContext<'_>, pending: &PendingWatermark) {
         if ctx.routing.protocol() < Versions::COMPLETED || pending.unresolved.len() > MAX_UNRESOLVED_SHARDS {
             return;
         }
@@ -123,7 +123,7 @@ impl Tentative {
             all.retain(|pending| pending.watermark.number > watermarks.newest_of(*origin));
             !all.is_empty()
         });
-        let is_due = ctx.now.mono - to_complete.asked >= ASK_AGAIN;
+        let is_due = ctx.now.mono - to_complete.asked >= QUERY_INTERVAL;
         if is_due {
             to_complete.asked = ctx.now.mono;
         }
@@ -156,7 +156,7 @@ impl Tentative {
     }
 
     /// At a shard's leader, reports up to which number an origin's writes are resolved.
-    pub(crate) fn resolved_wanted(
+    pub(crate) fn handle_resolved_query(
         &self,
         ctx: &mut TentativeContext<'_>,
         from: CoordinatorId,
@@ -187,7 +187,7 @@ fn resolved(machine: &ShardMachine, routing: &Routing, origin: Origin) -> u64 {
 
 /// The final watermarks of removed nodes, for all numbers. Each is complete once every shard has
 /// closed the origin.
-fn last_watermarks(ctx: &TentativeContext<'_>, known: &Folds) -> Vec<PendingWatermark> {
+fn last_watermarks(ctx: &TentativeContext<'_>, known: &Watermarks) -> Vec<PendingWatermark> {
     let marks = ctx.groups.shards().flat_map(|machine| machine.arbitration.marks().iter());
     let is_open = |origin: &Origin| {
         !origin.is_hints() && ctx.routing.is_former(origin.node) && known.newest_of(*origin) < LAST_NUMBER

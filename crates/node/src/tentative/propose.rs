@@ -8,7 +8,7 @@
 //! `replicate` and `retransmit` deliver the writes to the leader.
 
 use super::lost_writes::Present;
-use super::replicate::{makes_sense, nonsense};
+use super::replicate::{is_valid, invalid_write_message};
 use super::{Tentative, TentativeContext};
 use crate::event::Event;
 use proto::ids::{GroupId, NodeId};
@@ -52,8 +52,8 @@ impl Tentative {
         let may_lack = machine.rebuilds.has_lost_majority();
         let mut too_early = self.shards.get_mut(&id).filter(|_| may_lack).map(|shard| &mut shard.too_early);
         for (place, mut operation) in operations.into_iter().enumerate() {
-            if !makes_sense(&operation, id, ctx.routing) {
-                return ctx.events.push(Event::PeerRefused { node: from, why: nonsense(id) });
+            if !is_valid(&operation, id, ctx.routing) {
+                return ctx.events.push(Event::PeerRefused { node: from, why: invalid_write_message(id) });
             }
             if !ctx.clock.merge_told(operation.dep_hlc, ctx.now.wall_ms) {
                 return; // the sender repeats it
@@ -62,7 +62,7 @@ impl Tentative {
             operation.time = time;
             if let Some(too_early) = &mut too_early {
                 let is_all_there = ctx.routing.members().keys().all(|node| ctx.outbox.reaches(*node));
-                too_early.came(&mut operation, place == 0, &Present { leader_state, marks, is_all_there });
+                too_early.record_arrival(&mut operation, place == 0, &Present { leader_state, marks, is_all_there });
             }
             leader_state.accept_tentative(operation, marks);
         }

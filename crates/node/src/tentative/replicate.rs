@@ -8,8 +8,8 @@
 //! Every message here can be duplicated. Receivers compare numbers, the leader enforces predecessor
 //! order, and the state machine resolves each number once.
 
-use super::weak_requests::ASK_AGAIN;
-use super::{Pending, Tentative, TentativeContext, Undecided, hints};
+use super::weak_requests::QUERY_INTERVAL;
+use super::{Pending, Tentative, TentativeContext, Unresolved, hints};
 use crate::event::Event;
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
@@ -27,7 +27,7 @@ pub const LAST_NUMBER: u64 = (1 << 48) - 1;
 pub(super) const MESSAGE_BYTES: usize = 1024 * 1024;
 
 /// Consecutive writes of one origin, as carried by a message.
-pub(crate) struct Stretch {
+pub(crate) struct WriteBatch {
     /// The origin.
     pub(crate) origin: Origin,
     /// The receiver must have everything up to this number.
@@ -75,7 +75,7 @@ impl Tentative {
             }
         }
         for group in hinted {
-            self.hand_over(ctx, group, false);
+            self.send_hints(ctx, group, false);
         }
         for (group, origin) in heard {
             let Some(shard) = self.shards.get(&group) else { continue };
@@ -86,28 +86,28 @@ impl Tentative {
         for (group, origin) in touched {
             ctx.dirty.insert(group);
             if origin == self.origin {
-                self.spread(ctx, group);
-                self.hand_in(ctx, group, origin, true);
+                self.send_to_replicas(ctx, group);
+                self.send_to_leader(ctx, group, origin, true);
             }
         }
 
-        self.answer_taken(ctx);
+        self.send_ready_replies(ctx);
     }
 
     /// Replies to the writes that are on enough replicas. A resolved write is on a quorum.
-    fn answer_taken(&mut self, ctx: &mut TentativeContext<'_>) {
-        let Tentative { unanswered, shards, journal, origin, .. } = self;
-        unanswered.retain_mut(|waiting| {
+    fn send_ready_replies(&mut self, ctx: &mut TentativeContext<'_>) {
+        let Tentative { pending_replies, shards, journal, origin, .. } = self;
+        pending_replies.retain_mut(|waiting| {
             let is_ready = waiting.at <= journal.durable()
-                && (waiting.copies <= 1
+                && (waiting.required_replicas <= 1
                     || shards.get(&waiting.group).is_none_or(|shard| {
                         let dot = Dot { origin: *origin, number: waiting.number };
                         let majority = ctx.routing.replicas(waiting.group).len() / 2 + 1;
-                        let is_decided = shard.holdings.get(dot).is_none();
-                        (is_decided && waiting.copies <= majority)
-                            || shard.holdings.copies(waiting.number) >= waiting.copies
+                        let is_resolved = shard.holdings.get(dot).is_none();
+                        (is_resolved && waiting.required_replicas <= majority)
+                            || shard.holdings.replica_count(waiting.number) >= waiting.required_replicas
                     }));
-            if !is_ready && waiting.copies > 1 {
+            if !is_ready && waiting.required_replicas > 1 {
                 reached(Mark::AnswerAwaitsCopies);
             }
             if is_ready {
@@ -119,7 +119,7 @@ impl Tentative {
 
     /// Sends this origin's writes to the other replicas of the shard, as far as they were not sent
     /// yet.
-    pub(super) fn spread(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
+    pub(super) fn send_to_replicas(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
         let (own, me) = (self.own(), ctx.outbox.me());
         let leader = ctx.routing.group_leader(id).map(|(_, leader)| leader);
         let Some(shard) = self.shards.get_mut(&id) else { return };
@@ -131,10 +131,10 @@ impl Tentative {
             let operations = shard.holdings.after(own.origin, sent, MESSAGE_BYTES);
             let Some(newest) = operations.last().map(|operation| operation.dot.number) else { continue };
             shard.sent.insert(peer, newest);
-            if leader == Some(peer) && sent <= shard.handed_in_up_to {
+            if leader == Some(peer) && sent <= shard.sent_to_leader_up_to {
                 // The leader proposes the writes that it receives here. Only those that it received
                 // before it led are sent to it once more.
-                shard.handed_in_up_to = shard.handed_in_up_to.max(newest);
+                shard.sent_to_leader_up_to = shard.sent_to_leader_up_to.max(newest);
             }
             ctx.outbox.send(peer, held(id, own, operations, &shard.holdings, &Dots::NONE));
         }
@@ -142,17 +142,17 @@ impl Tentative {
 
     /// Sends unresolved writes of one origin to the leader, for proposal: all of them, or only
     /// `new` ones.
-    pub(super) fn hand_in(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId, origin: Origin, new: bool) {
+    pub(super) fn send_to_leader(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId, origin: Origin, new: bool) {
         let Some(shard) = self.shards.get_mut(&id) else { return };
         let Some((_, leader)) = ctx.routing.group_leader(id) else { return };
         if !ctx.outbox.reaches(leader) {
             return;
         }
-        let from = if new { shard.handed_in_up_to } else { 0 };
+        let from = if new { shard.sent_to_leader_up_to } else { 0 };
         let operations = shard.holdings.after(origin, from, MESSAGE_BYTES);
         if let Some(last) = operations.last() {
             if origin == self.origin {
-                shard.handed_in_up_to = last.dot.number;
+                shard.sent_to_leader_up_to = last.dot.number;
             }
             ctx.outbox.send(leader, Message::ProposeTentative { group: id, operations });
         }
@@ -164,9 +164,9 @@ impl Tentative {
         ctx: &mut TentativeContext<'_>,
         from: NodeId,
         id: GroupId,
-        stretch: Stretch,
+        stretch: WriteBatch,
     ) {
-        let Stretch { origin, after, operations, covered } = stretch;
+        let WriteBatch { origin, after, operations, covered } = stretch;
         if !ctx.takes_entries {
             return; // the sender repeats it
         }
@@ -174,10 +174,10 @@ impl Tentative {
         let is_anothers = origin != self.origin && !origin.is_hints();
         let Some(shard) = self.shards.get(&id).filter(|_| is_anothers) else { return };
         let here = shard.holdings.reached(origin).max(mark);
-        if !operations.iter().all(|operation| makes_sense(operation, id, ctx.routing))
+        if !operations.iter().all(|operation| is_valid(operation, id, ctx.routing))
             || covered > LAST_NUMBER
         {
-            return ctx.events.push(Event::PeerRefused { node: from, why: nonsense(id) });
+            return ctx.events.push(Event::PeerRefused { node: from, why: invalid_write_message(id) });
         }
         for operation in &operations {
             if !ctx.clock.merge_told(operation.dep_hlc, ctx.now.wall_ms) {
@@ -187,7 +187,7 @@ impl Tentative {
         }
         if after > here {
             reached(Mark::HeldAfterGap);
-            return self.ask_for_what_is_before(ctx, from, id);
+            return self.request_predecessors(ctx, from, id);
         }
         let is_complete = self.hold(ctx, id, (origin, here), operations);
         self.propose_held(ctx, id);
@@ -203,10 +203,10 @@ impl Tentative {
 
     /// Requests the preceding writes from the sender. Rate-limited, because the response may still
     /// leave a gap until this replica has applied more entries.
-    fn ask_for_what_is_before(&mut self, ctx: &mut TentativeContext<'_>, from: NodeId, id: GroupId) {
+    fn request_predecessors(&mut self, ctx: &mut TentativeContext<'_>, from: NodeId, id: GroupId) {
         let Some(shard) = self.shards.get_mut(&id) else { return };
         let asked = shard.asked_of.entry(from).or_default();
-        if ctx.now.mono - *asked >= ASK_AGAIN {
+        if ctx.now.mono - *asked >= QUERY_INTERVAL {
             *asked = ctx.now.mono;
             let covered = shard.holdings.all_covered();
             ctx.outbox.send(from, Message::TentativeWanted { group: id, covered });
@@ -274,7 +274,7 @@ impl Tentative {
         let own = self.origin;
         let Some(shard) = self.shards.get_mut(&id).filter(|_| origin == own) else { return };
         if shard.holdings.acknowledge(from, number) {
-            self.answer_taken(ctx);
+            self.send_ready_replies(ctx);
         }
     }
 
@@ -283,18 +283,18 @@ impl Tentative {
         let (Some(view), Some(machine)) = (ctx.groups.view(id), ctx.groups.shard(id)) else { return };
         let marks = machine.arbitration.marks();
         if let Some(shard) = self.shards.get_mut(&id) {
-            hints::tell_decided(id, &mut shard.hinters, marks, ctx.outbox);
+            hints::report_resolved(id, &mut shard.hinters, marks, ctx.outbox);
         }
         if self.prune(id, marks, machine.state.last(), view.applied) {
-            self.answer_taken(ctx);
+            self.send_ready_replies(ctx);
             if ctx.config.planted.is(Planted::FoldIsNoPrefix) {
-                self.own.forget_undecided();
+                self.own.forget_unresolved();
             }
         }
     }
 
     /// The planted bug: coverage is sent apart from the writes.
-    pub(crate) fn tell_coverage(&mut self, ctx: &mut TentativeContext<'_>) {
+    pub(crate) fn send_coverage(&mut self, ctx: &mut TentativeContext<'_>) {
         let (Dot { origin, number: covered }, operations) = (self.own(), Vec::new());
         let me = ctx.outbox.me();
         for id in self.shards.keys() {
@@ -308,7 +308,7 @@ impl Tentative {
 }
 
 /// Whether this is a valid write for an origin of this shard.
-pub(super) fn makes_sense(operation: &Operation, id: GroupId, routing: &Routing) -> bool {
+pub(super) fn is_valid(operation: &Operation, id: GroupId, routing: &Routing) -> bool {
     let is_ours = |key: &Bytes| routing.shard_of(slot_of(key)).group() == id;
     let dots = [&operation.held, &operation.dots];
     let is_free = !operation.dot.origin.is_hints() || hints::depends_on_nothing(operation);
@@ -320,7 +320,7 @@ pub(super) fn makes_sense(operation: &Operation, id: GroupId, routing: &Routing)
         && crate::state_machine::apply::single_key(&operation.write).is_some_and(is_ours)
 }
 
-pub(super) fn nonsense(id: GroupId) -> String {
+pub(super) fn invalid_write_message(id: GroupId) -> String {
     format!("it sent an invalid tentative write for group {id}")
 }
 
@@ -331,7 +331,7 @@ pub(super) fn held(
     group: GroupId,
     covered: Dot,
     operations: Vec<Operation>,
-    holdings: &Undecided,
+    holdings: &Unresolved,
     marks: &Dots,
 ) -> Message {
     let after = match operations.first() {

@@ -11,7 +11,7 @@
 //! order, and the state machine resolves each number once.
 
 use super::replicate::{MESSAGE_BYTES, held};
-use super::weak_requests::ASK_AGAIN;
+use super::weak_requests::QUERY_INTERVAL;
 use super::{JOURNAL, Tentative, TentativeContext};
 use crate::marks::{Mark, reached};
 use proto::ids::{GroupId, NodeId};
@@ -22,9 +22,9 @@ use std::time::Duration;
 
 /// How long an origin waits before resending unresolved writes to the leader and to peers that have
 /// not acknowledged them.
-pub(super) const OWN_PATIENCE: Duration = Duration::from_millis(100);
+pub(super) const OWN_RESEND_INTERVAL: Duration = Duration::from_millis(100);
 /// The same delay for any other holder.
-const OTHERS_PATIENCE: Duration = Duration::from_millis(300);
+const RELAY_RESEND_INTERVAL: Duration = Duration::from_millis(300);
 
 impl Tentative {
     /// Handles a new link: both sides exchange which writes they are missing.
@@ -40,7 +40,7 @@ impl Tentative {
         if !watermarks.is_empty() {
             ctx.outbox.send(node, Message::Watermark { watermarks });
         }
-        self.hand_over_all(ctx);
+        self.resend_hints(ctx);
     }
 
     /// Runs retransmissions and periodic maintenance. Called once per tick.
@@ -49,45 +49,45 @@ impl Tentative {
         let ids: Vec<GroupId> = self.shards.keys().copied().collect();
         for id in ids {
             self.collect_floor(ctx, id);
-            self.close_what_is_gone(ctx, id);
+            self.close_lost_origins(ctx, id);
             self.drop_overdue(ctx, id);
             self.propose_held(ctx, id);
-            self.repeat_what_is_old(ctx, id);
+            self.resend_overdue(ctx, id);
             let shard = &self.shards[&id];
             if (!shard.waiting.is_empty() || ctx.groups.has_reads_with_dots(id))
-                && now - shard.asked >= ASK_AGAIN
+                && now - shard.asked >= QUERY_INTERVAL
             {
-                self.ask_for_what_lacks(ctx, id);
+                self.request_missing(ctx, id);
             }
         }
-        self.ask_for_acknowledgements(ctx);
-        self.ask_about_left_behind(ctx);
+        self.request_acknowledgements(ctx);
+        self.query_left_behind(ctx);
         self.complete_watermarks(ctx);
         if std::mem::take(&mut self.owes_numbers) {
             self.keep_numbers(ctx);
         }
-        self.hand_over_all(ctx);
+        self.resend_hints(ctx);
         let snapshots = &ctx.snapshots;
         let outgrown = ctx.log.bytes_since_snapshot(JOURNAL) > ctx.config.snapshot_min_log_bytes;
         self.tidy(ctx.log, ctx.takes_entries, outgrown, |group| snapshots.durable(group));
     }
 
     /// Sends writes that have long been unresolved to the leader and to the other replicas again.
-    fn repeat_what_is_old(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
+    fn resend_overdue(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
         let (now, own) = (ctx.now.mono, self.origin);
         let shard = self.shards.get_mut(&id).expect("the caller checked that the shard exists");
-        if now - shard.handed_in < OWN_PATIENCE || shard.holdings.is_empty() {
+        if now - shard.sent_to_leader_at < OWN_RESEND_INTERVAL || shard.holdings.is_empty() {
             return;
         }
-        shard.handed_in = now;
-        let patience = |origin: Origin| if origin == own { OWN_PATIENCE } else { OTHERS_PATIENCE };
+        shard.sent_to_leader_at = now;
+        let resend_interval = |origin: Origin| if origin == own { OWN_RESEND_INTERVAL } else { RELAY_RESEND_INTERVAL };
         let waiting = shard.holdings.waiting();
         let old: Vec<Origin> = waiting
-            .filter(|(origin, since)| now - *since >= patience(*origin))
+            .filter(|(origin, since)| now - *since >= resend_interval(*origin))
             .map(|(origin, _)| origin)
             .collect();
         for origin in old {
-            self.hand_in(ctx, id, origin, false);
+            self.send_to_leader(ctx, id, origin, false);
             self.repeat(ctx, id, origin);
         }
     }
@@ -100,7 +100,7 @@ impl Tentative {
             for (peer, sent) in &mut shard.sent {
                 *sent = shard.holdings.acknowledged(*peer);
             }
-            return self.spread(ctx, id);
+            return self.send_to_replicas(ctx, id);
         }
         let shard = &self.shards[&id];
         let dot = Dot { origin, number: shard.holdings.covered(origin) };
@@ -119,18 +119,18 @@ impl Tentative {
     ///
     /// No node resends a resolved write. But a replica that has applied or holds the write
     /// acknowledges it when it receives this origin's newest number again.
-    fn ask_for_acknowledgements(&mut self, ctx: &mut TentativeContext<'_>) {
+    fn request_acknowledgements(&mut self, ctx: &mut TentativeContext<'_>) {
         let (own, me) = (self.own(), ctx.outbox.me());
-        let mut decided: BTreeMap<GroupId, u64> = BTreeMap::new();
-        for waiting in self.unanswered.iter().filter(|waiting| waiting.copies > 1) {
+        let mut resolved: BTreeMap<GroupId, u64> = BTreeMap::new();
+        for waiting in self.pending_replies.iter().filter(|waiting| waiting.required_replicas > 1) {
             let dot = Dot { number: waiting.number, ..own };
             let shard = self.shards.get(&waiting.group);
             if shard.is_some_and(|shard| shard.holdings.get(dot).is_none()) {
-                let newest = decided.entry(waiting.group).or_default();
+                let newest = resolved.entry(waiting.group).or_default();
                 *newest = dot.number.max(*newest);
             }
         }
-        for (id, number) in decided {
+        for (id, number) in resolved {
             let shard = &self.shards[&id];
             let Some(machine) = ctx.groups.shard(id) else { continue };
             let told = held(id, own, Vec::new(), &shard.holdings, machine.arbitration.marks());
@@ -145,7 +145,7 @@ impl Tentative {
 
     /// Requests the missing dependencies of waiting requests: a later safe time from the leader,
     /// and writes from the other replicas.
-    pub(super) fn ask_for_what_lacks(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
+    pub(super) fn request_missing(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId) {
         let (now, me) = (ctx.now.mono, ctx.outbox.me());
         let lacks_for_strong_reads = ctx.groups.has_reads_with_dots(id);
         let Some(shard) = self.shards.get_mut(&id) else { return };

@@ -38,7 +38,7 @@ pub struct Held {
 
 /// The writes of one origin.
 #[derive(Debug, Default)]
-struct Stock {
+struct OriginWrites {
     /// Boxed, because a B-tree moves its values on insertion and removal.
     operations: BTreeMap<u64, Box<Held>>,
     /// Nothing up to this number is missing, but part of it may not be durable yet.
@@ -55,8 +55,8 @@ struct Stock {
 
 /// The unresolved writes of one shard.
 #[derive(Debug, Default)]
-pub struct Undecided {
-    stocks: BTreeMap<Origin, Stock>,
+pub struct Unresolved {
+    by_origin: BTreeMap<Origin, OriginWrites>,
     /// By the hash of the key.
     by_key: BTreeSet<(u64, Dot)>,
     count: usize,
@@ -67,7 +67,7 @@ pub struct Undecided {
     pub promised: Timestamp,
 }
 
-impl Undecided {
+impl Unresolved {
     /// Whether no write is held.
     pub fn is_empty(&self) -> bool {
         self.count == 0
@@ -80,7 +80,7 @@ impl Undecided {
 
     /// The number of writes accepted up to this time.
     pub fn taken_by(&self, at: Timestamp) -> usize {
-        let all = self.stocks.values().flat_map(|stock| stock.operations.values());
+        let all = self.by_origin.values().flat_map(|origin_writes| origin_writes.operations.values());
         all.filter(|held| held.operation.time <= at).count()
     }
 
@@ -102,20 +102,20 @@ impl Undecided {
         for key in operation.write.keys() {
             self.by_key.insert((xxh3_64(key), dot));
         }
-        let stock = self.stocks.entry(dot.origin).or_default();
-        stock.reached = stock.reached.max(dot.number);
-        stock.last = stock.last.max(dot.number);
-        stock.operations.insert(dot.number, Box::new(Held { operation, at, since: now, is_durable }));
+        let origin_writes = self.by_origin.entry(dot.origin).or_default();
+        origin_writes.reached = origin_writes.reached.max(dot.number);
+        origin_writes.last = origin_writes.last.max(dot.number);
+        origin_writes.operations.insert(dot.number, Box::new(Held { operation, at, since: now, is_durable }));
     }
 
     /// Restores a write from the journal at startup, for a state with these `marks`.
     pub fn recover(&mut self, operation: Operation, at: LogIndex, marks: &Dots) {
         let dot = operation.dot;
-        let stock = self.stocks.entry(dot.origin).or_default();
-        if operation.predecessor > stock.last.max(marks.of(dot.origin)) {
-            stock.bridged = operation.predecessor;
+        let origin_writes = self.by_origin.entry(dot.origin).or_default();
+        if operation.predecessor > origin_writes.last.max(marks.of(dot.origin)) {
+            origin_writes.bridged = operation.predecessor;
         }
-        stock.last = stock.last.max(dot.number);
+        origin_writes.last = origin_writes.last.max(dot.number);
         self.cover(dot.origin, dot.number);
         if dot.number > marks.of(dot.origin) && self.get(dot).is_none() {
             self.insert(operation, at, Mono(0), true);
@@ -125,48 +125,48 @@ impl Undecided {
     /// Records that the recovered state has resolved everything up to this dot.
     pub fn recover_mark(&mut self, mark: Dot) {
         self.cover(mark.origin, mark.number);
-        let stock = self.stocks.entry(mark.origin).or_default();
-        stock.last = stock.last.max(mark.number);
+        let origin_writes = self.by_origin.entry(mark.origin).or_default();
+        origin_writes.last = origin_writes.last.max(mark.number);
     }
 
     /// Whether a write of this origin is held.
     pub fn holds(&self, origin: Origin) -> bool {
-        self.stocks.get(&origin).is_some_and(|stock| !stock.operations.is_empty())
+        self.by_origin.get(&origin).is_some_and(|origin_writes| !origin_writes.operations.is_empty())
     }
 
     /// The number up to which nothing of this origin is missing. Part of it may not be durable yet.
     pub fn reached(&self, origin: Origin) -> u64 {
-        self.stocks.get(&origin).map_or(0, |stock| stock.reached)
+        self.by_origin.get(&origin).map_or(0, |origin_writes| origin_writes.reached)
     }
 
     /// Records that no write of this origin up to `number` is missing, once the held writes are
     /// durable.
     pub fn reach(&mut self, origin: Origin, number: u64) {
-        let stock = self.stocks.entry(origin).or_default();
-        stock.reached = stock.reached.max(number);
+        let origin_writes = self.by_origin.entry(origin).or_default();
+        origin_writes.reached = origin_writes.reached.max(number);
     }
 
     /// Records that no write of this origin up to `number` is missing, and all are durable.
     pub fn cover(&mut self, origin: Origin, number: u64) {
-        let stock = self.stocks.entry(origin).or_default();
-        stock.covered = stock.covered.max(number);
-        stock.reached = stock.reached.max(number);
+        let origin_writes = self.by_origin.entry(origin).or_default();
+        origin_writes.covered = origin_writes.covered.max(number);
+        origin_writes.reached = origin_writes.reached.max(number);
     }
 
     /// The number up to which nothing of this origin is missing, and all of it is durable.
     pub fn covered(&self, origin: Origin) -> u64 {
-        self.stocks.get(&origin).map_or(0, |stock| stock.covered)
+        self.by_origin.get(&origin).map_or(0, |origin_writes| origin_writes.covered)
     }
 
     /// The same for all origins that have writes here, or had some.
     pub fn all_covered(&self) -> Dots {
-        self.stocks.iter().map(|(origin, stock)| Dot { origin: *origin, number: stock.covered }).collect()
+        self.by_origin.iter().map(|(origin, origin_writes)| Dot { origin: *origin, number: origin_writes.covered }).collect()
     }
 
     /// Marks the write with this dot as durable.
     pub fn durable(&mut self, dot: Dot) {
         if let Some(held) =
-            self.stocks.get_mut(&dot.origin).and_then(|stock| stock.operations.get_mut(&dot.number))
+            self.by_origin.get_mut(&dot.origin).and_then(|origin_writes| origin_writes.operations.get_mut(&dot.number))
         {
             held.is_durable = true;
         }
@@ -174,23 +174,23 @@ impl Undecided {
 
     /// The write of this dot, if it is here.
     pub fn get(&self, dot: Dot) -> Option<&Held> {
-        self.stocks.get(&dot.origin)?.operations.get(&dot.number).map(Box::as_ref)
+        self.by_origin.get(&dot.origin)?.operations.get(&dot.number).map(Box::as_ref)
     }
 
     /// The origins that have writes here, or had some.
     pub fn origins(&self) -> impl Iterator<Item = Origin> {
-        self.stocks.keys().copied()
+        self.by_origin.keys().copied()
     }
 
     /// The first write of an origin after this number.
     pub fn next(&self, origin: Origin, number: u64) -> Option<&Held> {
-        self.stocks.get(&origin)?.operations.range(number + 1..).next().map(|(_, held)| &**held)
+        self.by_origin.get(&origin)?.operations.range(number + 1..).next().map(|(_, held)| &**held)
     }
 
     /// Records a write's new index in the journal.
     pub fn moved(&mut self, dot: Dot, to: LogIndex) {
         if let Some(held) =
-            self.stocks.get_mut(&dot.origin).and_then(|stock| stock.operations.get_mut(&dot.number))
+            self.by_origin.get_mut(&dot.origin).and_then(|origin_writes| origin_writes.operations.get_mut(&dot.number))
         {
             held.at = to;
         }
@@ -225,8 +225,8 @@ impl Undecided {
 
     /// The newest durable or resolved write of each origin except `but`.
     pub fn newest(&self, but: Origin, marks: &Dots) -> Dots {
-        let held = self.stocks.iter().filter(|(origin, _)| **origin != but).map(|(origin, stock)| {
-            let newest = stock.operations.iter().rev().find(|(_, held)| held.is_durable);
+        let held = self.by_origin.iter().filter(|(origin, _)| **origin != but).map(|(origin, origin_writes)| {
+            let newest = origin_writes.operations.iter().rev().find(|(_, held)| held.is_durable);
             let number = newest.map_or(0, |(number, _)| *number);
             Dot { origin: *origin, number }
         });
@@ -242,10 +242,10 @@ impl Undecided {
     pub fn is_settled(&self, dots: &Dots, marks: &Dots, origins: &Origins, own: Dot) -> bool {
         dots.iter().all(|dot| {
             self.has(dot, marks, origins, own) && {
-                let undecided = self.stocks.get(&dot.origin).and_then(|stock| {
-                    stock.operations.keys().find(|number| **number > marks.of(dot.origin)).copied()
+                let unresolved = self.by_origin.get(&dot.origin).and_then(|origin_writes| {
+                    origin_writes.operations.keys().find(|number| **number > marks.of(dot.origin)).copied()
                 });
-                undecided.is_none_or(|number| number > dot.number)
+                unresolved.is_none_or(|number| number > dot.number)
             }
         })
     }
@@ -257,9 +257,9 @@ impl Undecided {
 
     fn has(&self, dot: Dot, marks: &Dots, origins: &Origins, own: Dot) -> bool {
         let mark = marks.of(dot.origin);
-        let covered = match self.stocks.get(&dot.origin) {
+        let covered = match self.by_origin.get(&dot.origin) {
             _ if dot.origin == own.origin => own.number,
-            Some(stock) if mark >= stock.bridged => stock.covered,
+            Some(origin_writes) if mark >= origin_writes.bridged => origin_writes.covered,
             _ => 0,
         };
         if dot.number <= covered.max(mark) {
@@ -282,9 +282,9 @@ impl Undecided {
     pub fn after(&self, origin: Origin, number: u64, bytes: usize) -> Vec<Operation> {
         let mut found = Vec::new();
         let mut left = bytes;
-        let Some(stock) = self.stocks.get(&origin) else { return found };
+        let Some(origin_writes) = self.by_origin.get(&origin) else { return found };
         let mut before = None;
-        for (_, held) in stock.operations.range(number + 1..) {
+        for (_, held) in origin_writes.operations.range(number + 1..) {
             // This node never held the write in between. The receiver must not skip that gap.
             let follows = before.is_none_or(|before| held.operation.predecessor == before);
             if !held.is_durable || left == 0 || !follows {
@@ -299,29 +299,29 @@ impl Undecided {
 
     /// The number of the newest write of an origin that is here, or was.
     pub fn last_number(&self, origin: Origin) -> u64 {
-        self.stocks.get(&origin).map_or(0, |stock| stock.last)
+        self.by_origin.get(&origin).map_or(0, |origin_writes| origin_writes.last)
     }
 
     /// The origins with held writes, each with the arrival time of its oldest write. Omits origins
     /// whose oldest write is not durable yet.
     pub fn waiting(&self) -> impl Iterator<Item = (Origin, Mono)> + '_ {
-        self.stocks.iter().filter_map(|(origin, stock)| {
-            let (_, held) = stock.operations.first_key_value()?;
+        self.by_origin.iter().filter_map(|(origin, origin_writes)| {
+            let (_, held) = origin_writes.operations.first_key_value()?;
             held.is_durable.then_some((*origin, held.since))
         })
     }
 
     /// The lowest `seen` of this origin's writes that are held here.
     pub fn least_seen(&self, origin: Origin) -> Option<Timestamp> {
-        self.stocks.get(&origin)?.operations.values().map(|held| held.operation.seen).min()
+        self.by_origin.get(&origin)?.operations.values().map(|held| held.operation.seen).min()
     }
 
     /// The predecessor of the next write of this origin.
     pub fn newest_of(&self, origin: Origin, marks: &Dots) -> u64 {
         let held = self
-            .stocks
+            .by_origin
             .get(&origin)
-            .and_then(|stock| stock.operations.keys().next_back())
+            .and_then(|origin_writes| origin_writes.operations.keys().next_back())
             .copied()
             .unwrap_or(0);
         held.max(marks.of(origin))
@@ -333,9 +333,9 @@ impl Undecided {
         if self.count == 0 {
             return dropped;
         }
-        for (origin, stock) in &mut self.stocks {
+        for (origin, origin_writes) in &mut self.by_origin {
             let mark = marks.of(*origin);
-            while let Some(first) = stock.operations.first_entry().filter(|first| *first.key() <= mark) {
+            while let Some(first) = origin_writes.operations.first_entry().filter(|first| *first.key() <= mark) {
                 let (number, held) = first.remove_entry();
                 let dot = Dot { origin: *origin, number };
                 self.count -= 1;
@@ -364,7 +364,7 @@ impl Undecided {
     }
 
     /// The number of nodes, this one included, on which this origin's write is durable for certain.
-    pub fn copies(&self, number: u64) -> usize {
+    pub fn replica_count(&self, number: u64) -> usize {
         1 + self.acknowledged.values().filter(|known| **known >= number).count()
     }
 }
@@ -404,7 +404,7 @@ mod tests {
 
     /// The list of a shard that nodes 1 and 2 replicate.
     fn origins() -> Origins {
-        Origins::founding(&[NodeId(1), NodeId(2)])
+        Origins::bootstrap(&[NodeId(1), NodeId(2)])
     }
 
     fn operation(node: u64, number: u64, predecessor: u64) -> Operation {
@@ -423,10 +423,10 @@ mod tests {
 
     #[test]
     fn only_durable_unresolved_writes_are_visible() {
-        let (mut holdings, key) = (Undecided::default(), Bytes::from_static(b"k"));
+        let (mut holdings, key) = (Unresolved::default(), Bytes::from_static(b"k"));
         holdings.insert(operation(2, 4, 0), LogIndex(1), Mono(0), true);
         holdings.insert(operation(2, 7, 4), LogIndex(2), Mono(0), false);
-        let shown = |holdings: &Undecided, marks: &Dots, unsure: Option<Origin>| {
+        let shown = |holdings: &Unresolved, marks: &Dots, unsure: Option<Origin>| {
             let held = holdings.of_keys([&key], marks, unsure);
             held.iter().map(|operation| operation.dot.number).collect::<Vec<_>>()
         };
@@ -441,7 +441,7 @@ mod tests {
 
     #[test]
     fn a_dot_is_settled_when_no_write_that_it_covers_is_missing_or_unresolved() {
-        let mut holdings = Undecided::default();
+        let mut holdings = Unresolved::default();
         let own = dot(1, 9);
         let wanted = dots(&[dot(2, 5)]);
         assert!(!holdings.has_all(&wanted, &Dots::NONE, &origins(), own), "nothing was received from this origin");
@@ -461,7 +461,7 @@ mod tests {
     fn after_a_restart_coverage_stops_at_a_write_that_was_never_held() {
         // When 6 came, 4 was resolved and had never been here. Then the state was set back to
         // before 4.
-        let mut holdings = Undecided::default();
+        let mut holdings = Unresolved::default();
         holdings.recover(operation(2, 6, 4), LogIndex(1), &Dots::NONE);
         let wanted = dots(&[dot(2, 5)]);
         assert!(!holdings.has_all(&wanted, &Dots::NONE, &origins(), dot(1, 0)));
@@ -470,7 +470,7 @@ mod tests {
 
     #[test]
     fn only_durable_writes_are_forwarded_and_in_order() {
-        let mut holdings = Undecided::default();
+        let mut holdings = Unresolved::default();
         for (number, before, is_durable) in [(1, 0, true), (2, 1, true), (5, 2, false), (6, 5, true)] {
             holdings.insert(operation(1, number, before), LogIndex(number), Mono(0), is_durable);
         }
@@ -490,9 +490,9 @@ mod tests {
 
     #[test]
     fn replicas_are_counted_by_their_acknowledgements() {
-        let mut holdings = Undecided::default();
+        let mut holdings = Unresolved::default();
         assert!(holdings.acknowledge(NodeId(2), 5));
         assert!(!holdings.acknowledge(NodeId(2), 4));
-        assert_eq!((holdings.copies(5), holdings.copies(6)), (2, 1));
+        assert_eq!((holdings.replica_count(5), holdings.replica_count(6)), (2, 1));
     }
 }

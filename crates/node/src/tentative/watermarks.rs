@@ -22,35 +22,35 @@ use std::collections::BTreeMap;
 
 /// The watermarks of each origin, in ascending order.
 #[derive(Clone, Debug, Default)]
-pub struct Folds(BTreeMap<Origin, Vec<Watermark>>);
+pub struct Watermarks(BTreeMap<Origin, Vec<Watermark>>);
 
-impl Folds {
+impl Watermarks {
     /// Adds a watermark. Returns whether it is newer than the known ones.
     pub fn learn(&mut self, watermark: Watermark) -> bool {
-        let words = self.0.entry(watermark.origin).or_default();
-        if watermark.number <= words.last().map_or(0, |newest| newest.number) {
+        let watermarks = self.0.entry(watermark.origin).or_default();
+        if watermark.number <= watermarks.last().map_or(0, |newest| newest.number) {
             return false;
         }
-        words.push(watermark);
-        thin_out(words, MAX_FOLDS_OF_ORIGIN);
+        watermarks.push(watermark);
+        thin_out(watermarks, MAX_FOLDS_OF_ORIGIN);
         true
     }
 
     /// The number of an origin's newest watermark; 0 if it has none.
     pub(super) fn newest_of(&self, origin: Origin) -> u64 {
-        self.0.get(&origin).and_then(|words| words.last()).map_or(0, |newest| newest.number)
+        self.0.get(&origin).and_then(|watermarks| watermarks.last()).map_or(0, |newest| newest.number)
     }
 
     /// The newest watermark of each origin.
     pub fn newest(&self) -> impl Iterator<Item = Watermark> + '_ {
-        self.0.values().filter_map(|words| words.last()).copied()
+        self.0.values().filter_map(|watermarks| watermarks.last()).copied()
     }
 
     /// The time that replaces a dot, if a watermark covers it.
     fn time_of(&self, dot: &Dot) -> Option<Timestamp> {
-        let words = self.0.get(&dot.origin)?;
-        let first = words.partition_point(|watermark| watermark.number < dot.number);
-        words.get(first).map(|watermark| watermark.at)
+        let watermarks = self.0.get(&dot.origin)?;
+        let first = watermarks.partition_point(|watermark| watermark.number < dot.number);
+        watermarks.get(first).map(|watermark| watermark.at)
     }
 
     /// Whether watermarks cover all of these dots.
@@ -82,11 +82,11 @@ impl Folds {
 
 /// If there are more than `most`, drops every second item but keeps the newest, so that older items
 /// are spaced further apart.
-pub(super) fn thin_out<T>(words: &mut Vec<T>, most: usize) {
-    if words.len() > most {
-        let newest = words.len() - 1;
+pub(super) fn thin_out<T>(watermarks: &mut Vec<T>, most: usize) {
+    if watermarks.len() > most {
+        let newest = watermarks.len() - 1;
         let mut at = 0;
-        words.retain(|_| {
+        watermarks.retain(|_| {
             at += 1;
             (newest + 1 - at).is_multiple_of(2)
         });
@@ -112,7 +112,7 @@ mod tests {
 
     #[test]
     fn a_resolved_dot_becomes_the_time_of_its_resolution() {
-        let mut watermarks = Folds::default();
+        let mut watermarks = Watermarks::default();
         assert!(watermarks.learn(fold(5, 50)));
         assert!(!watermarks.learn(fold(4, 99)), "an older watermark that arrived late");
         let mut session = Session::at(Timestamp(10));
@@ -128,7 +128,7 @@ mod tests {
 
     #[test]
     fn the_earliest_covering_watermark_gives_the_time_and_the_newest_is_always_kept() {
-        let mut watermarks = Folds::default();
+        let mut watermarks = Watermarks::default();
         let last = 10 * MAX_FOLDS_OF_ORIGIN as u64;
         for number in 1..=last {
             assert!(watermarks.learn(fold(number, 10 * number)));

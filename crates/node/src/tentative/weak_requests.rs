@@ -34,9 +34,9 @@ use proto::time::Mono;
 use std::time::Duration;
 
 /// How long a causal read waits for a log entry that expires a key.
-const EXPIRY_PATIENCE: Duration = Duration::from_millis(100);
+const EXPIRY_TIMEOUT: Duration = Duration::from_millis(100);
 /// How long a replica waits before requesting missing dependencies again.
-pub(super) const ASK_AGAIN: Duration = Duration::from_millis(50);
+pub(super) const QUERY_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A causal or eventual request.
 #[derive(Debug)]
@@ -69,7 +69,7 @@ pub enum Weak {
         /// The client's request ID.
         client: Option<ClientNumber>,
         /// The number of nodes on which the write must be durable before the reply.
-        copies: usize,
+        required_replicas: usize,
     },
 }
 
@@ -92,7 +92,7 @@ pub struct Waiting {
 
 /// The reason why a request waits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Lack {
+pub(super) enum MissingDependency {
     /// The safe time must reach this.
     Time(Timestamp),
     /// Writes that other replicas hold are not here.
@@ -165,18 +165,18 @@ impl Tentative {
             let expiry_over = waiting.expiry_until.is_some_and(|until| now >= until);
             match self.attempt(ctx, id, &mut waiting.request, expiry_over) {
                 Ok(()) => continue,
-                Err(Lack::Time(at)) => {
+                Err(MissingDependency::Time(at)) => {
                     reached(Mark::WeakAwaitsTime);
                     wanted = wanted.max(at);
                 }
-                Err(Lack::Operations) => {
+                Err(MissingDependency::Operations) => {
                     reached(Mark::WeakAwaitsOperations);
                     lacks = true;
                 }
-                Err(Lack::Clocks) => reached(Mark::WeakAwaitsClocks),
-                Err(Lack::Expiry(at)) => {
+                Err(MissingDependency::Clocks) => reached(Mark::WeakAwaitsClocks),
+                Err(MissingDependency::Expiry(at)) => {
                     reached(Mark::WeakAwaitsExpiry);
-                    waiting.expiry_until.get_or_insert(now + EXPIRY_PATIENCE);
+                    waiting.expiry_until.get_or_insert(now + EXPIRY_TIMEOUT);
                     wanted = wanted.max(at);
                 }
             }
@@ -187,8 +187,8 @@ impl Tentative {
         still.append(&mut shard.waiting.requests);
         shard.waiting.requests = still;
         (shard.waiting.wanted, shard.waiting.lacks) = (wanted, lacks);
-        if news || now - shard.asked >= ASK_AGAIN {
-            self.ask_for_what_lacks(ctx, id);
+        if news || now - shard.asked >= QUERY_INTERVAL {
+            self.request_missing(ctx, id);
         }
     }
 
@@ -216,7 +216,7 @@ impl Tentative {
         id: GroupId,
         request: &mut WeakRequest,
         expiry_over: bool,
-    ) -> Result<(), Lack> {
+    ) -> Result<(), MissingDependency> {
         let Some(machine) = ctx.groups.shard(id) else {
             not_taken(ctx, id, request, WhyNotTaken::NotLeader { leader: NodeId(0) });
             return Ok(());
@@ -227,19 +227,19 @@ impl Tentative {
             let waits = matches!(request.what, Weak::Read(_))
                 || !ctx.config.planted.is(Planted::CausalWriteDoesNotWait);
             if waits && safe < session.hlc {
-                return Err(Lack::Time(session.hlc));
+                return Err(MissingDependency::Time(session.hlc));
             }
-            let may_have = !asks_for_copies(&request.what) || lists_origins_of(machine, &session.dots);
+            let may_have = !is_wait_query(&request.what) || lists_origins_of(machine, &session.dots);
             if waits && !(may_have && self.has_all(id, &session.dots, machine, self.own())) {
-                return Err(Lack::Operations);
+                return Err(MissingDependency::Operations);
             }
         }
         if safe < request.bound {
-            return Err(Lack::Time(request.bound));
+            return Err(MissingDependency::Time(request.bound));
         }
         match &request.what {
             Weak::Read(_) => self.weak_read(ctx, id, request, expiry_over),
-            Weak::Write { write, .. } if !ctx.time.is_known() && tells_spans(write) => Err(Lack::Clocks),
+            Weak::Write { write, .. } if !ctx.time.is_known() && depends_on_clock(write) => Err(MissingDependency::Clocks),
             Weak::Write { .. } => self.take(ctx, id, request),
         }
     }
@@ -250,7 +250,7 @@ impl Tentative {
         id: GroupId,
         request: &mut WeakRequest,
         expiry_over: bool,
-    ) -> Result<(), Lack> {
+    ) -> Result<(), MissingDependency> {
         let Weak::Read(read) = &request.what else { return Ok(()) };
         let Some(machine) = ctx.groups.shard(id) else { return Ok(()) };
         let safe = machine.safe_time();
@@ -262,14 +262,14 @@ impl Tentative {
             && (crate::state_machine::query::needs_empty_entry(&machine.state, wall_ms, read)
                 || overlay::needs_empty_entry(machine, &operations, wall_ms))
         {
-            return Err(Lack::Expiry(Timestamp::from_wall_ms(wall_ms)));
+            return Err(MissingDependency::Expiry(Timestamp::from_wall_ms(wall_ms)));
         }
         let mut shown = overlay::read(machine, &operations, wall_ms.max(safe.wall_ms()), read);
         if request.session.is_some() {
             let is_plain =
                 operations.iter().all(|operation| operation.write.meaning() == Some(Meaning::Assigns));
             let own = self.own();
-            self.close_over(id, machine, own, is_plain, &mut shown.seen, &mut shown.dots)?;
+            self.check_dependencies(id, machine, own, is_plain, &mut shown.seen, &mut shown.dots)?;
         }
         let certificate = Certificate { version: shown.version, as_of: safe, served_by: ctx.outbox.me() };
         let message = Message::ReadAnswer {
@@ -303,7 +303,7 @@ pub(super) fn not_taken(
 }
 
 /// Whether this read is WAIT's check for replicated writes (`coordinator::wait_command`).
-fn asks_for_copies(what: &Weak) -> bool {
+fn is_wait_query(what: &Weak) -> bool {
     matches!(what, Weak::Read(Read::Key(KeyRead::Exists { keys })) if keys.is_empty())
 }
 
@@ -319,7 +319,7 @@ fn lists_origins_of(machine: &ShardMachine, dots: &Dots) -> bool {
 
 /// Whether the write depends on the current time. Its origin converts a time to live into an
 /// absolute time.
-fn tells_spans(write: &Write) -> bool {
+fn depends_on_clock(write: &Write) -> bool {
     write.clone().into_tentative(0) != write.clone().into_tentative(1)
 }
 
@@ -349,7 +349,7 @@ impl Tentative {
 
     /// Replaces the dots of a result by times where watermarks cover them, then checks that this
     /// replica has all the result's dependencies in this shard.
-    pub(super) fn close_over(
+    pub(super) fn check_dependencies(
         &self,
         id: GroupId,
         machine: &ShardMachine,
@@ -357,14 +357,14 @@ impl Tentative {
         is_plain: bool,
         seen: &mut Timestamp,
         dots: &mut Dots,
-    ) -> Result<(), Lack> {
+    ) -> Result<(), MissingDependency> {
         *seen = self.watermarks.fold(dots).max(*seen);
         if is_plain {
             return Ok(());
         }
         if *seen > machine.safe_time() {
-            return Err(Lack::Time(*seen));
+            return Err(MissingDependency::Time(*seen));
         }
-        if self.has_all(id, dots, machine, own) { Ok(()) } else { Err(Lack::Operations) }
+        if self.has_all(id, dots, machine, own) { Ok(()) } else { Err(MissingDependency::Operations) }
     }
 }

@@ -34,9 +34,9 @@ use storage::identity::Identity;
 
 /// An in-memory data directory, with an optional file size limit.
 #[derive(Clone, Default)]
-pub(crate) struct Folder(BTreeMap<String, Vec<u8>>, pub(crate) Option<u64>);
+pub(crate) struct MemoryDisk(BTreeMap<String, Vec<u8>>, pub(crate) Option<u64>);
 
-impl Disk for Folder {
+impl Disk for MemoryDisk {
     fn list(&mut self) -> Result<Vec<String>, DiskError> {
         Ok(self.0.keys().cloned().collect())
     }
@@ -88,9 +88,9 @@ pub(crate) struct Cluster {
     /// How far each node's wall clock is ahead of `now`.
     pub(crate) ahead_ms: Vec<i64>,
     /// The events that nodes reported about clocks.
-    pub(crate) of_clocks: Vec<(usize, Event)>,
+    pub(crate) clock_events: Vec<(usize, Event)>,
     pub(crate) set: FoundingSet,
-    pub(crate) folders: Vec<Folder>,
+    pub(crate) data_dirs: Vec<MemoryDisk>,
     pub(crate) starts: Vec<u64>,
     pub(crate) cores: Vec<Option<Core>>,
     pub(crate) inputs: VecDeque<(usize, Input)>,
@@ -164,9 +164,9 @@ impl Cluster {
         let mut cluster = Cluster {
             now: Now { mono: Mono(1_000_000_000), wall_ms: 1_700_000_000_000 },
             ahead_ms: vec![0; count],
-            of_clocks: Vec::new(),
+            clock_events: Vec::new(),
             set,
-            folders: (0..count).map(|_| Folder::default()).collect(),
+            data_dirs: (0..count).map(|_| MemoryDisk::default()).collect(),
             starts: vec![0; count],
             cores: (0..count).map(|_| None).collect(),
             inputs: VecDeque::new(),
@@ -225,7 +225,7 @@ impl Cluster {
         config.planted = self.planted;
         config.speaks = self.speaks[at];
         let now = self.clocks_of(at);
-        Core::start(config, &mut self.folders[at], now)
+        Core::start(config, &mut self.data_dirs[at], now)
     }
 
     /// The time that a node's clocks show.
@@ -242,14 +242,14 @@ impl Cluster {
     }
 
     /// Empties the data directory of a stopped node, as `quartet rebuild` does.
-    pub(crate) fn empty_folder(&mut self, at: usize) {
+    pub(crate) fn empty_data_dir(&mut self, at: usize) {
         assert!(self.cores[at].is_none());
-        let disk = &mut self.folders[at];
-        let folder = folder::load(disk).expect("it is intact").expect("the node has run").emptied(7);
+        let disk = &mut self.data_dirs[at];
+        let stored = folder::load(disk).expect("it is intact").expect("the node has run").emptied(7);
         for file in folder::to_set_aside(disk).expect("in-memory operations cannot fail") {
             disk.remove(&file).expect("in-memory operations cannot fail");
         }
-        folder::store(disk, &StoredFolder { phase: Phase::Empty, ..folder }).expect("in-memory operations cannot fail");
+        folder::store(disk, &StoredFolder { phase: Phase::Empty, ..stored }).expect("in-memory operations cannot fail");
     }
 
     /// One round: steps all queued inputs, and flushes every core once.
@@ -303,7 +303,7 @@ impl Cluster {
                             });
                             self.largest_job_bytes = self.largest_job_bytes.max(written.sum());
                         }
-                        let result = storage::disk::run(&mut self.folders[at], &job.ops);
+                        let result = storage::disk::run(&mut self.data_dirs[at], &job.ops);
                         self.inputs.push_back((at, Input::DiskDone { job: job.id, result }));
                     }
                     Output::Fatal { message } | Output::Forgotten { message } => {
@@ -312,7 +312,7 @@ impl Cluster {
                     Output::Admin { .. } => {}
                     Output::StartAgain { .. } => again.push(at),
                     Output::Event(event @ (Event::ClockJudged { .. } | Event::ClocksDisputed { .. })) => {
-                        self.of_clocks.push((at, event));
+                        self.clock_events.push((at, event));
                     }
                     Output::Push { to, message } => {
                         self.pushed.extend(to.into_iter().map(|client| (at, client.0, message.clone())));
@@ -350,10 +350,10 @@ impl Cluster {
     }
 
     /// Completes all jobs of the hung disk.
-    pub(crate) fn disk_goes_on(&mut self) {
+    pub(crate) fn resume_disk(&mut self) {
         let at = self.hanging.take().expect("a disk hangs");
         for job in std::mem::take(&mut self.hung) {
-            let result = storage::disk::run(&mut self.folders[at], &job.ops);
+            let result = storage::disk::run(&mut self.data_dirs[at], &job.ops);
             self.inputs.push_back((at, Input::DiskDone { job: job.id, result }));
         }
     }

@@ -15,8 +15,8 @@
 //! participants query the deciding shard (`group::two_phase`).
 
 use crate::coordinator::Coordinator;
-use crate::coordinator::in_flight::What;
-use crate::coordinator::write_channel::{PartId, Stream, no_quorum};
+use crate::coordinator::in_flight::PartOperation;
+use crate::coordinator::write_channel::{PartId, WriteChannel, no_quorum};
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
 use crate::resources::disk_health::no_room;
@@ -63,7 +63,7 @@ struct Transacting {
     connection: ConnectionId,
     id: TransactionId,
     /// One for each shard, in their order. The last one commits.
-    deeds: Vec<Deed>,
+    actions: Vec<Deed>,
     stage: Stage,
     /// Whether one shard is asked after the other.
     is_in_order: bool,
@@ -86,7 +86,7 @@ impl Transacting {
 #[derive(Debug, Default)]
 pub(crate) struct TwoPhaseCommits {
     /// By the number of the request in flight.
-    under_way: BTreeMap<u64, Transacting>,
+    in_progress: BTreeMap<u64, Transacting>,
     connections: BTreeSet<ConnectionId>,
     /// What the leaders of shards have to be told.
     steps: Vec<(GroupId, TwoPhaseStep)>,
@@ -100,15 +100,15 @@ impl TwoPhaseCommits {
     }
 
     fn remove(&mut self, flight_id: u64) -> Option<Transacting> {
-        let transacting = self.under_way.remove(&flight_id)?;
+        let transacting = self.in_progress.remove(&flight_id)?;
         self.connections.remove(&transacting.connection);
         Some(transacting)
     }
 }
 
 impl Coordinator {
-    /// Begins a transaction: `deeds` has one for each part of the request.
-    pub(in crate::coordinator) fn begin_two_phase(&mut self, flight_id: u64, deeds: Vec<Deed>, now: Mono) {
+    /// Begins a transaction: `actions` has one for each part of the request.
+    pub(in crate::coordinator) fn begin_two_phase(&mut self, flight_id: u64, actions: Vec<Deed>, now: Mono) {
         let Some(flight) = self.in_flight.get_mut(&flight_id) else { return };
         self.deadlines.remove(&(flight.until, flight_id));
         flight.until = flight.deadline.min(now + AT_ONCE);
@@ -116,22 +116,22 @@ impl Coordinator {
         let transacting = Transacting {
             connection: flight.connection,
             id: TransactionId::default(),
-            outcomes: vec![None; deeds.len()],
-            deeds,
+            outcomes: vec![None; actions.len()],
+            actions,
             stage: Stage::Prepares,
             is_in_order: now < self.two_phase.in_order_until,
             attempt: 0,
             asked: 0,
         };
         self.two_phase.connections.insert(flight.connection);
-        self.two_phase.under_way.insert(flight_id, transacting);
+        self.two_phase.in_progress.insert(flight_id, transacting);
         self.attempt(flight_id, now);
     }
 
     /// Asks the participants to prepare: all of them, or the first.
     fn attempt(&mut self, flight_id: u64, now: Mono) {
         let Some(flight) = self.in_flight.get(&flight_id) else { return };
-        let Some(transacting) = self.two_phase.under_way.get_mut(&flight_id) else { return };
+        let Some(transacting) = self.two_phase.in_progress.get_mut(&flight_id) else { return };
         let left_ms = (flight.deadline - now).as_millis() as u64;
         let id = TransactionId {
             coordinator: self.me,
@@ -143,14 +143,14 @@ impl Coordinator {
         transacting.id = id;
         transacting.outcomes.fill(None);
         transacting.asked = 0;
-        for deed in &mut transacting.deeds {
+        for deed in &mut transacting.actions {
             match deed {
                 Deed::Prepare(part) => part.id = id,
                 Deed::Commit(part) => part.id = id,
                 _ => {}
             }
         }
-        let first = if transacting.is_in_order { 1 } else { transacting.deeds.len() - 1 };
+        let first = if transacting.is_in_order { 1 } else { transacting.actions.len() - 1 };
         (0..first).for_each(|_| self.ask_next(flight_id));
     }
 
@@ -159,11 +159,11 @@ impl Coordinator {
         reached(Mark::TransactionInOrder);
         self.forget_parts(flight_id);
         self.tell_participants(flight_id, None);
-        if let Some(transacting) = self.two_phase.under_way.get_mut(&flight_id) {
+        if let Some(transacting) = self.two_phase.in_progress.get_mut(&flight_id) {
             (transacting.stage, transacting.is_in_order) = (Stage::Prepares, true);
             transacting.attempt += 1;
             // A single participant is in order anyway.
-            if transacting.deeds.len() > 2 {
+            if transacting.actions.len() > 2 {
                 self.two_phase.in_order_until = now + IN_ORDER;
             }
         }
@@ -172,7 +172,7 @@ impl Coordinator {
 
     /// Hands the next shard its part.
     fn ask_next(&mut self, flight_id: u64) {
-        let Some(transacting) = self.two_phase.under_way.get_mut(&flight_id) else { return };
+        let Some(transacting) = self.two_phase.in_progress.get_mut(&flight_id) else { return };
         let Some(flight) = self.in_flight.get_mut(&flight_id) else { return };
         let at = transacting.asked;
         transacting.asked += 1;
@@ -181,31 +181,31 @@ impl Coordinator {
         }
         let part = &mut flight.parts[at];
         self.unsent.insert(part.group);
-        let stream = self.streams.get_or_insert_with(part.group, || Stream::new(part.group));
+        let channel = self.channels.get_or_insert_with(part.group, || WriteChannel::new(part.group));
         let waiter = PartId { flight: flight_id, part: at };
         // The commit must be later than all that was prepared.
         let prepared = if self.planted.is(Planted::TimestampOfFirstPart) {
             Timestamp::ZERO
         } else {
-            flight.saw.session.hlc
+            flight.observed.session.hlc
         };
         let session = flight.session.hlc.max(prepared);
-        match stream.add(waiter, transacting.deeds[at].clone(), None, session, flight.deadline) {
-            Ok(number) => part.what = What::Write(number),
+        match channel.add(waiter, transacting.actions[at].clone(), None, session, flight.deadline) {
+            Ok(number) => part.what = PartOperation::Write(number),
             Err(failure) => self.give_up_two_phase(flight_id, Outcome::Failed(failure)),
         }
     }
 
     /// A shard has answered. Returns whether this was the part of such a transaction.
     pub(in crate::coordinator) fn two_phase_answered(&mut self, part: PartId, outcome: &Outcome, now: Mono) -> bool {
-        let Some(transacting) = self.two_phase.under_way.get_mut(&part.flight) else { return false };
-        let is_last = part.part + 1 == transacting.deeds.len();
+        let Some(transacting) = self.two_phase.in_progress.get_mut(&part.flight) else { return false };
+        let is_last = part.part + 1 == transacting.actions.len();
         match (transacting.stage, outcome) {
             (Stage::Prepares, Outcome::Done { reply, .. })
                 if matches!(reply, Reply::Int(_)) || self.planted.is(Planted::CommittedWithoutAll) =>
             {
                 transacting.outcomes[part.part] = Some(outcome.clone());
-                let (count, asked) = (transacting.deeds.len(), transacting.asked);
+                let (count, asked) = (transacting.actions.len(), transacting.asked);
                 let prepared = transacting.outcomes.iter().flatten().count();
                 if prepared + 1 == count {
                     transacting.stage = Stage::Commits;
@@ -248,16 +248,16 @@ impl Coordinator {
         dots: &Dots,
     ) {
         let flight_id = id.number / ATTEMPTS;
-        let transacting = self.two_phase.under_way.get_mut(&flight_id);
+        let transacting = self.two_phase.in_progress.get_mut(&flight_id);
         let Some(transacting) = transacting.filter(|transacting| transacting.id == *id) else { return };
         let Some(flight) = self.in_flight.get_mut(&flight_id) else { return };
         let Some(at) = flight.parts.iter().position(|part| part.group == participant) else { return };
         if transacting.stage != Stage::Finishes || transacting.outcomes[at].is_some() {
             return;
         }
-        flight.saw.session.dots.join(dots);
+        flight.observed.session.dots.join(dots);
         if let Some(Outcome::Done { certificate, .. }) = &outcome {
-            flight.saw.session.see(certificate.as_of);
+            flight.observed.session.see(certificate.as_of);
             if let Some(connection) = self.connections.get_mut(&flight.connection) {
                 connection.written.decided(participant, certificate.as_of);
             }
@@ -273,7 +273,7 @@ impl Coordinator {
 
     /// The time of a request is over. Returns whether it was such a transaction.
     pub(in crate::coordinator) fn two_phase_overdue(&mut self, flight_id: u64, now: Mono) -> bool {
-        let Some(transacting) = self.two_phase.under_way.get_mut(&flight_id) else { return false };
+        let Some(transacting) = self.two_phase.in_progress.get_mut(&flight_id) else { return false };
         let Some(flight) = self.in_flight.get_mut(&flight_id) else { return false };
         if now < flight.deadline {
             flight.until = flight.deadline;
@@ -307,11 +307,11 @@ impl Coordinator {
     /// last.
     fn forget_parts(&mut self, flight_id: u64) -> Option<Failure> {
         let flight = self.in_flight.get(&flight_id)?;
-        let asked = self.two_phase.under_way.get(&flight_id)?.asked;
+        let asked = self.two_phase.in_progress.get(&flight_id)?.asked;
         let mut last = None;
         for part in &flight.parts[..asked] {
-            if let What::Write(number) = part.what {
-                last = self.streams.get_mut(&part.group).and_then(|stream| stream.expire(number));
+            if let PartOperation::Write(number) = part.what {
+                last = self.channels.get_mut(&part.group).and_then(|channel| channel.expire(number));
             }
         }
         last
@@ -327,16 +327,16 @@ impl Coordinator {
     /// All parts of the request end like this.
     fn end_two_phase(&mut self, flight_id: u64, outcome: &Outcome) {
         let Some(transacting) = self.two_phase.remove(flight_id) else { return };
-        for part in 0..transacting.deeds.len() {
+        for part in 0..transacting.actions.len() {
             self.part_done(PartId { flight: flight_id, part }, outcome.clone());
         }
     }
 
     /// Tells those that were asked to prepare how it has ended.
     fn tell_participants(&mut self, flight_id: u64, committed: Option<Timestamp>) {
-        let Some(transacting) = self.two_phase.under_way.get(&flight_id) else { return };
+        let Some(transacting) = self.two_phase.in_progress.get(&flight_id) else { return };
         let Some(flight) = self.in_flight.get(&flight_id) else { return };
-        let count = transacting.asked.min(transacting.deeds.len() - 1);
+        let count = transacting.asked.min(transacting.actions.len() - 1);
         let step = TwoPhaseStep::Decided { id: transacting.id, committed };
         self.two_phase.steps.extend(flight.parts[..count].iter().map(|part| (part.group, step.clone())));
     }

@@ -409,7 +409,7 @@ pub(in crate::core) fn empty_machine(
         Some(placement) => {
             let count = placement.last_slot.0 - placement.first_slot.0 + 1;
             let machine = StateMachine::shard(placement.first_slot, count);
-            machine.with_founders(placement.replicas.clone()).with_planted(planted)
+            machine.with_initial_members(placement.replicas.clone()).with_planted(planted)
         }
         None => StateMachine::directory(genesis.clone()),
     }

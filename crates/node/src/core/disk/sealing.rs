@@ -55,7 +55,7 @@ impl Core {
     /// The waiters of the next batch: groups with entries for which a client or a peer waits, and
     /// tentative writes that this node has taken.
     pub(in crate::core) fn waiters(&self) -> usize {
-        self.awaited.len() + self.tentative.unsealed_answers() + self.handovers.answers
+        self.awaited.len() + self.tentative.unsealed_replies() + self.handovers.answers
     }
 
     /// Whether records are on their way to the disk.
@@ -89,7 +89,7 @@ impl Core {
     }
 
     fn hand_records_over(&mut self) {
-        let (awaited, answers) = (std::mem::take(&mut self.awaited), self.tentative.unsealed_answers());
+        let (awaited, answers) = (std::mem::take(&mut self.awaited), self.tentative.unsealed_replies());
         self.outbox
             .post(CoreId::FIRST, Letter::Records { records: self.log.take_records(), awaited, answers });
         let part = self.close_part();

@@ -210,7 +210,7 @@ impl Core {
             data_bytes: self.data_bytes(),
             memory_limit_bytes: self.config.memory_limit_bytes,
             keys: self.keys(),
-            requests_under_way: self.coordinator.under_way(),
+            requests_under_way: self.coordinator.in_progress(),
             undecided: self.held_operations(),
             hints: self.held_hints(),
             disk_free_bytes: self.disk_health.free_bytes(),

@@ -89,7 +89,7 @@ impl<C: Borrow<Core>> WholeNode<C> {
             all.rebuilding += core.rebuilding.len();
             all.data_bytes += core.data_bytes();
             all.keys += core.keys();
-            all.requests_under_way += core.coordinator.under_way();
+            all.requests_under_way += core.coordinator.in_progress();
             all.undecided += core.held_operations();
             all.hints += core.held_hints();
             all.transfers.extend(core.transfers.under_way(now.mono));

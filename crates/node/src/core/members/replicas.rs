@@ -49,7 +49,7 @@ impl Core {
         self.clock.merge_decided(group.machine.last());
         self.groups.insert(id, group);
         self.dirty.insert(id);
-        self.with_tentative(|tentative, ctx| tentative.replica_born(ctx, id));
+        self.with_tentative(|tentative, ctx| tentative.replica_rebuilt(ctx, id));
         self.events.push(Event::ReplicaReborn { group: id, index, fetched_slots, kept_slots });
         self.snapshot_installed(from, id, transfer);
     }

@@ -50,7 +50,7 @@ impl Core {
         }
         self.look_at_members();
         if self.config.planted.is(Planted::CoverageOutsideTheStream) {
-            self.with_tentative(|tentative, ctx| tentative.tell_coverage(ctx));
+            self.with_tentative(|tentative, ctx| tentative.send_coverage(ctx));
         }
         let led = || self.groups.iter().filter(|(_, group)| group.view().leads);
         let led_shards = led().filter(|(id, _)| id.shard().is_some());
@@ -61,7 +61,7 @@ impl Core {
             taking_over: self.comings.takeover.missing_votes,
             is_ready: self.are_replicas_ready(),
             is_empty: self.groups.keys().next().is_none() && self.tentative.held() == 0,
-            closed: self.with_tentative(|tentative, ctx| tentative.folds_of_closed(ctx)),
+            closed: self.with_tentative(|tentative, ctx| tentative.closed_origin_watermarks(ctx)),
         };
         if !self.layout.is_first() {
             return self.outbox.post(CoreId::FIRST, Letter::Report(report));
@@ -100,7 +100,7 @@ impl Core {
             stopping: self.stopping.is_some(),
             unfit: !self.may_lead(),
             directory: self.directory_index,
-            watermark: self.tentative.own_fold(),
+            watermark: self.tentative.own_watermark(),
             speaks: self.config.speaks,
         };
         let peers: Vec<NodeId> = self.outbox.reachable().collect();

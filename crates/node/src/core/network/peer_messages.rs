@@ -5,7 +5,7 @@
 //! the messages of Raft again, the order of the stream protects forwarded writes, and digests
 //! protect snapshots.
 
-use crate::coordinator::reads::AnsweredRead;
+use crate::coordinator::reads::ReadReply;
 use crate::core::Core;
 use crate::event::Event;
 use crate::group::Group;
@@ -18,9 +18,9 @@ use crate::resources::disk_health::growth_refusal;
 use crate::siblings::mail::Letter;
 use crate::state_machine::ShardMachine;
 use crate::state_machine::apply::grows;
-use crate::state_machine::dedup::Place;
+use crate::state_machine::dedup::ChannelOrder;
 use crate::state_machine::rebuilds::Rebuild;
-use crate::tentative::{Stretch, Weak, WeakRequest};
+use crate::tentative::{WriteBatch, Weak, WeakRequest};
 use bytes::Bytes;
 use proto::blocking::WaitingStep;
 use proto::error::Failure;
@@ -117,7 +117,7 @@ impl Core {
             Message::WriteAnswer { group, incarnation, number, outcome, dots, lookups } => {
                 if !self.answers_itself(from, group, number, &outcome) {
                     let seen = (&dots, lookups);
-                    self.coordinator.write_answered(group, incarnation, number, outcome, seen, now);
+                    self.coordinator.handle_write_reply(group, incarnation, number, outcome, seen, now);
                 }
             }
             Message::NotTaken { group, incarnation, what, why } => {
@@ -129,16 +129,16 @@ impl Core {
             }
             Message::ReadAnswer { incarnation, id, outcome, seen, dots, state, age_ms, lookups } => {
                 let joins = !self.config.planted.is(Planted::ReadDoesNotJoinDots);
-                let saw = Session { hlc: seen, dots: if joins { dots } else { Dots::NONE } };
-                let answered = AnsweredRead { outcome, saw, state, age_ms, lookups };
-                self.coordinator.read_answered(incarnation, id, answered);
+                let observed = Session { hlc: seen, dots: if joins { dots } else { Dots::NONE } };
+                let answered = ReadReply { outcome, observed, state, age_ms, lookups };
+                self.coordinator.handle_read_reply(incarnation, id, answered);
             }
             message @ Message::ForwardTentative { .. } => self.forwarded_tentative(sender, message),
             Message::TentativeAnswer { incarnation, id, outcome, session, dot } => {
-                self.coordinator.tentative_answered(from, incarnation, id, outcome, &session, dot);
+                self.coordinator.handle_tentative_reply(from, incarnation, id, outcome, &session, dot);
             }
             Message::ReplicateTentative { group, origin, after, operations, covered } => {
-                let stretch = Stretch { origin, after, operations, covered };
+                let stretch = WriteBatch { origin, after, operations, covered };
                 self.with_tentative(|tentative, ctx| tentative.replicated(ctx, from, group, stretch));
             }
             Message::TentativeWanted { group, covered } => {
@@ -151,7 +151,7 @@ impl Core {
                 self.with_tentative(|tentative, ctx| tentative.submitted(ctx, from, group, operations));
             }
             Message::HandOffHints { group, operations } => {
-                self.with_tentative(|tentative, ctx| tentative.hints_arrived(ctx, from, group, operations));
+                self.with_tentative(|tentative, ctx| tentative.handle_hints(ctx, from, group, operations));
             }
             Message::HintsTaken { group, origin, number } => {
                 self.with_tentative(|tentative, ctx| tentative.hints_taken(ctx, from, group, origin, number));
@@ -183,7 +183,7 @@ impl Core {
                 });
             }
             Message::LeftoversWanted { group, origin } => {
-                self.with_tentative(|tentative, ctx| tentative.leftovers_wanted(ctx, from, group, origin));
+                self.with_tentative(|tentative, ctx| tentative.handle_leftovers_query(ctx, from, group, origin));
             }
             Message::NoLeftovers { group, origin } => self.tentative.no_leftovers(from, group, origin),
             Message::Watermark { watermarks } => {
@@ -193,7 +193,7 @@ impl Core {
                 self.with_tentative(|tentative, ctx| tentative.pending_watermark(ctx, from, pending));
             }
             Message::ResolvedWanted { group, origin } => {
-                self.with_tentative(|tentative, ctx| tentative.resolved_wanted(ctx, sender, group, origin));
+                self.with_tentative(|tentative, ctx| tentative.handle_resolved_query(ctx, sender, group, origin));
             }
             Message::Resolved { group, origin, number, at } => {
                 // Earlier versions answer to the first core, whichever has asked.
@@ -206,11 +206,11 @@ impl Core {
             }
             Message::ChangedKeys { group, step } => self.changed_keys_step(from, group, step),
             Message::GcFloorWanted { group } => {
-                self.with_tentative(|tentative, ctx| tentative.floor_wanted(ctx, from, group));
+                self.with_tentative(|tentative, ctx| tentative.handle_promise_request(ctx, from, group));
             }
             Message::GcFloorPromise { group, origin, gc_floor } => {
                 self.with_tentative(|tentative, ctx| {
-                    tentative.floor_promised(ctx, from, group, origin, gc_floor);
+                    tentative.handle_promise(ctx, from, group, origin, gc_floor);
                 });
             }
             Message::TimeWanted { group, at } => self.time_wanted(group, at),
@@ -355,11 +355,11 @@ impl Core {
             return Err(WhyNotTaken::Busy);
         }
         let Some(shard) = group.machine.as_shard() else { return Ok(()) };
-        if shard.sessions.is_stale(position.coordinator, position.incarnation) {
+        if shard.dedup.is_stale(position.coordinator, position.incarnation) {
             reached(Mark::WriteOfEarlierStart);
             return Ok(());
         }
-        let mark = shard.sessions.mark(position.coordinator, position.incarnation);
+        let mark = shard.dedup.mark(position.coordinator, position.incarnation);
         if position.number <= mark {
             if let Some(answer) = answer_from_table(id, shard, &position) {
                 self.outbox.answer(position.coordinator, answer);
@@ -471,7 +471,7 @@ impl Core {
             return;
         };
         if self.tentative.once.is_first(from, incarnation, id) {
-            let what = Weak::Write { write, client, copies: usize::from(acks) };
+            let what = Weak::Write { write, client, required_replicas: usize::from(acks) };
             let (deadline, bound) = (self.until(deadline_ms), Timestamp::ZERO);
             let request = WeakRequest { coordinator: from, incarnation, id, deadline, session, bound, what };
             self.with_tentative(|tentative, ctx| tentative.weak_request(ctx, group, request));
@@ -513,7 +513,7 @@ impl Core {
 /// The answer to a write that was applied before. Any replica can give it, because the dedup table
 /// is committed state.
 fn answer_from_table(group: GroupId, shard: &ShardMachine, position: &StreamPosition) -> Option<Message> {
-    let Place::Repeat(kept) = shard.sessions.place(position) else { return None };
+    let ChannelOrder::Repeat(kept) = shard.dedup.place(position) else { return None };
     reached(Mark::WriteAnsweredFromTable);
     Some(Message::WriteAnswer {
         group,

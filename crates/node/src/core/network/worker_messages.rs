@@ -51,7 +51,7 @@ impl Core {
                     self.coordinator.leader_changed();
                 }
                 Letter::Watermark(watermark) => {
-                    self.with_tentative(|tentative, ctx| tentative.learn_fold(ctx, watermark));
+                    self.with_tentative(|tentative, ctx| tentative.learn_watermark(ctx, watermark));
                 }
                 Letter::Memory(bytes) => self.memory.set_elsewhere(from, bytes),
                 Letter::Cut(at) => self.cut(at),

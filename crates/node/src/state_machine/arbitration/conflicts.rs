@@ -48,7 +48,7 @@ impl Conflict {
     ) -> Conflict {
         Conflict {
             key: Bytes::copy_from_slice(&key[..key.len().min(SHOWN_BYTES)]),
-            write: words(lost),
+            write: format_write(lost),
             dot: operation.dot,
             time: operation.time,
             seen: operation.seen,
@@ -81,7 +81,7 @@ impl Conflict {
             taken: self.time,
             seen: self.seen,
             by,
-            decided: self.at,
+            resolved: self.at,
         };
         told.reply()
     }
@@ -130,7 +130,7 @@ impl From<Conflicts> for Vec<Conflict> {
 
 /// Formats a tentative write as a truncated command without its key. The text is replicated state
 /// and must not change.
-fn words(write: &Write) -> String {
+fn format_write(write: &Write) -> String {
     let quoted = |bytes: &[u8]| format!(" \"{}\"", bytes[..bytes.len().min(SHOWN_BYTES)].escape_ascii());
     let all = |name: &str, parts: &mut dyn Iterator<Item = String>| {
         let mut text = name.to_owned();

@@ -21,7 +21,7 @@ use std::ops::Bound;
 
 /// The number of marks that a write checks after its name and at each end. With two, marks are
 /// dropped twice as fast as they are added.
-const LOOKED_AT: usize = 2;
+const MARKS_CHECKED: usize = 2;
 /// This many bytes of names weigh as much as one mark.
 const NAME_BYTES_PER_MARK: usize = 256;
 
@@ -63,8 +63,8 @@ impl ElementMarks {
     /// Checks a few marks, some of them after this name, and drops those that the gc floor has
     /// passed.
     pub(super) fn forget_some(&mut self, name: &Bytes, gc_floor: Timestamp) {
-        let behind = self.marks.range((Bound::Excluded(name.clone()), Bound::Unbounded)).take(LOOKED_AT);
-        let ends = self.marks.iter().take(LOOKED_AT).chain(self.marks.iter().rev().take(LOOKED_AT));
+        let behind = self.marks.range((Bound::Excluded(name.clone()), Bound::Unbounded)).take(MARKS_CHECKED);
+        let ends = self.marks.iter().take(MARKS_CHECKED).chain(self.marks.iter().rev().take(MARKS_CHECKED));
         let looked_at = behind.chain(ends).filter(|(_, mark)| mark.newest() <= gc_floor);
         let old: Vec<Bytes> = looked_at.map(|(name, _)| name.clone()).collect();
         old.iter().for_each(|name| drop(self.take(name)));

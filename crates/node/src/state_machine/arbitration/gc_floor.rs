@@ -61,7 +61,7 @@ impl Arbitration {
             }
             let mut mark = self.keys.take(&key).expect("it was just listed");
             mark.folded = self.strip(&mut mark.dots).max(mark.folded);
-            if are_few && mark.dots.is_empty() && mark.decided_at <= self.gc_floor {
+            if are_few && mark.dots.is_empty() && mark.resolved_at <= self.gc_floor {
                 reached(Mark::MarkForgotten);
                 self.slots.keep(&key, &mark.dots, mark.folded);
             } else {
@@ -71,10 +71,10 @@ impl Arbitration {
     }
 
     /// Drops histories without dots whose last change is not later than this.
-    fn drop_marks(&mut self, decided_by: Timestamp) {
+    fn drop_marks(&mut self, resolved_by: Timestamp) {
         for _ in 0..MARKS_PER_ENTRY {
             match self.keys.oldest_plain() {
-                Some((at, key)) if at <= decided_by => {
+                Some((at, key)) if at <= resolved_by => {
                     reached(Mark::MarkForgotten);
                     self.forget(&key);
                 }
@@ -93,7 +93,7 @@ impl Arbitration {
         while self.keys.weight() > most {
             let Some(key) = self.keys.oldest() else { return };
             self.gc_floor =
-                self.keys.get(&key).map_or(self.gc_floor, |mark| mark.decided_at.max(self.gc_floor));
+                self.keys.get(&key).map_or(self.gc_floor, |mark| mark.resolved_at.max(self.gc_floor));
             self.forget(&key);
         }
     }

@@ -77,7 +77,7 @@ pub(super) struct KeyHistory {
     /// The newest tentative assignment of the whole key.
     pub(super) whole_winner: Option<Winner>,
     /// The commit timestamp of the newest change.
-    pub(super) decided_at: Timestamp,
+    pub(super) resolved_at: Timestamp,
     /// The dots of the tentative writes that made the key, and those on which they depended.
     pub(super) dots: Dots,
     /// Dots that have left `dots` were resolved by then.
@@ -94,11 +94,11 @@ impl KeyHistory {
 
     /// A deletion, or another strong write of the whole key.
     pub(super) fn strongly(at: Timestamp) -> KeyHistory {
-        KeyHistory { decided_at: at, ..KeyHistory::new(at) }
+        KeyHistory { resolved_at: at, ..KeyHistory::new(at) }
     }
 
     fn place(&self, key: &Name) -> (bool, Timestamp, Name) {
-        (!self.dots.is_empty(), self.decided_at, Name::from_slice(key))
+        (!self.dots.is_empty(), self.resolved_at, Name::from_slice(key))
     }
 
     /// Its weight in pieces of about 256 bytes.

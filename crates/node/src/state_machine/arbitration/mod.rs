@@ -42,7 +42,7 @@ mod slot_marks;
 mod strong;
 
 pub use conflicts::Conflict;
-pub(crate) use rules::decide;
+pub(crate) use rules::resolve;
 pub use strong::keys_of;
 pub(crate) use strong::{apply as apply_strong, note_expired, note_expired_fields};
 
@@ -78,7 +78,7 @@ pub enum Verdict {
 #[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Arbitration {
     /// For each origin the number of its newest write that is resolved in this shard.
-    decided: Dots,
+    resolved: Dots,
     gc_floor: Timestamp,
     /// The commit timestamp of the last FLUSHALL: a strong write of every key.
     flushed: Timestamp,
@@ -109,18 +109,18 @@ impl Arbitration {
             self.superseded += 1;
         }
         if self.planted.is(Planted::RestoredMarksStay) {
-            self.decided = other.decided.clone();
+            self.resolved = other.resolved.clone();
         }
     }
 
     /// The number of an origin's newest write that is resolved in this shard; 0 if none is.
     pub fn mark(&self, origin: Origin) -> u64 {
-        self.decided.of(origin)
+        self.resolved.of(origin)
     }
 
     /// Closes an origin: all its other writes count as resolved before.
     pub(crate) fn close(&mut self, origin: Origin) {
-        self.decided.add(Dot { origin, number: crate::tentative::LAST_NUMBER });
+        self.resolved.add(Dot { origin, number: crate::tentative::LAST_NUMBER });
     }
 
     /// Whether an origin is closed.
@@ -130,7 +130,7 @@ impl Arbitration {
 
     /// The number of the newest resolved write, for all origins.
     pub fn marks(&self) -> &Dots {
-        &self.decided
+        &self.resolved
     }
 
     /// The gc floor: an assignment whose origin had seen less is superseded.
@@ -145,7 +145,7 @@ impl Arbitration {
 
     /// Whether this gc floor would drop any history.
     pub fn would_forget(&self, gc_floor: Timestamp) -> bool {
-        self.keys.oldest_plain().is_some_and(|(decided_at, _)| decided_at <= gc_floor)
+        self.keys.oldest_plain().is_some_and(|(resolved_at, _)| resolved_at <= gc_floor)
     }
 
     /// Every dot that this shard still keeps, and perhaps some more.
@@ -256,7 +256,7 @@ impl Arbitration {
     /// Whether a key that is absent, and was absent at this time, may have been there in between.
     pub(crate) fn was_there_since(&self, state: &ShardState, key: &[u8], as_of: Timestamp) -> bool {
         match self.keys.get(key) {
-            Some(mark) => mark.decided_at > as_of,
+            Some(mark) => mark.resolved_at > as_of,
             None => self.gc_floor.max(self.flushed) > as_of && state.newest_deletion(slot_of(key)) > as_of,
         }
     }

@@ -15,7 +15,7 @@
 //!
 //! Expiry is evaluated at the replica's safe time, as everywhere. Nothing here changes the shard.
 
-use super::rules::{Client, Place, rule, was_applied};
+use super::rules::{Client, Context, rule, was_applied};
 use super::{Arbitration, Verdict};
 use crate::state_machine::ShardMachine;
 use crate::state_machine::apply;
@@ -33,7 +33,7 @@ use storage::state::ShardState;
 
 /// The result of a causal or eventual read.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Shown {
+pub struct OverlayRead {
     /// The reply for the client.
     pub reply: Reply,
     /// The version of the underlying committed value; zero unless the read has a single key.
@@ -64,17 +64,17 @@ pub struct Estimate {
 /// Serves a read from the committed state and these tentative writes, which may be in any order.
 /// Resolved writes and writes of other keys are ignored. `now_ms` is the replica's clock, no
 /// earlier than the state's last entry.
-pub fn read(shard: &ShardMachine, operations: &[&Operation], now_ms: u64, read: &Read) -> Shown {
-    let beneath = query::answer_within_limit(shard, now_ms, read);
+pub fn read(shard: &ShardMachine, operations: &[&Operation], now_ms: u64, read: &Read) -> OverlayRead {
+    let beneath = query::serve_within_limit(shard, now_ms, read);
     let keys = query::keys_of(read);
     let view = View::of(shard, operations, keys.as_deref());
     let Some(view) = view.filter(|view| !view.shown.is_empty()) else {
-        let query::Answered { reply, version, seen, dots, lookups } = beneath;
-        return Shown { reply, version, seen, dots, state: State::Committed, lookups };
+        let query::ReadResult { reply, version, seen, dots, lookups } = beneath;
+        return OverlayRead { reply, version, seen, dots, state: State::Committed, lookups };
     };
     if let Some(reply) = work::rejection(work::of_read(&view.state, read)) {
-        let query::Answered { version, seen, dots, lookups, .. } = beneath;
-        return Shown { reply, version, seen, dots, state: State::Committed, lookups };
+        let query::ReadResult { version, seen, dots, lookups, .. } = beneath;
+        return OverlayRead { reply, version, seen, dots, state: State::Committed, lookups };
     }
     let above = query::read(&view.state, now_ms, read);
     let reply = match read {
@@ -89,7 +89,7 @@ pub fn read(shard: &ShardMachine, operations: &[&Operation], now_ms: u64, read: 
             view.join_all(&mut dots, &mut seen);
         }
     }
-    Shown { reply, version: beneath.version, seen, dots, state: State::Tentative, lookups: above.lookups }
+    OverlayRead { reply, version: beneath.version, seen, dots, state: State::Tentative, lookups: above.lookups }
 }
 
 /// Estimates the reply to a write that is accepted now, by applying it to the overlay. Expiry is
@@ -150,48 +150,48 @@ impl<'a> View<'a> {
     /// write.
     fn of(shard: &ShardMachine, operations: &[&'a Operation], keys: Option<&[&Bytes]>) -> Option<View<'a>> {
         let wanted: Option<BTreeSet<&Bytes>> = keys.map(|keys| keys.iter().copied().collect());
-        let mut undecided: Vec<(&'a Bytes, &'a Operation)> = operations
+        let mut unresolved: Vec<(&'a Bytes, &'a Operation)> = operations
             .iter()
             .filter(|operation| operation.dot.number > shard.arbitration.mark(operation.dot.origin))
             .filter_map(|operation| Some((apply::single_key(&operation.write)?, *operation)))
             .filter(|(key, _)| wanted.as_ref().is_none_or(|wanted| wanted.contains(key)))
             .collect();
-        if undecided.is_empty() {
+        if unresolved.is_empty() {
             return None;
         }
-        undecided.sort_by_key(|(_, operation)| (operation.time, operation.dot));
+        unresolved.sort_by_key(|(_, operation)| (operation.time, operation.dot));
         let names: Option<Vec<&[u8]>> = keys.map(|keys| keys.iter().map(|key| &key[..]).collect());
         let state = match &names {
             Some(names) => shard.state.excerpt(names),
             None => shard.state.overlay(),
         };
-        let names = names.unwrap_or_else(|| undecided.iter().map(|(key, _)| &key[..]).collect());
+        let names = names.unwrap_or_else(|| unresolved.iter().map(|(key, _)| &key[..]).collect());
         let mut arbitration = shard.arbitration.excerpt(&names);
         // An expired key whose item is still there gets the history that it would have after the
         // removal.
-        let expired = undecided.iter().filter_map(|(key, _)| shard.state.overdue(key));
+        let expired = unresolved.iter().filter_map(|(key, _)| shard.state.overdue(key));
         super::note_expired(&mut arbitration, expired.collect());
         let mut view = View { state, arbitration, shown: BTreeMap::new() };
         let mut clients: BTreeSet<&ClientNumber> = BTreeSet::new();
-        for (key, operation) in undecided {
+        for (key, operation) in unresolved {
             let takes_effect = match was_applied(shard, operation.client.as_ref()) {
                 Client::Before => false,
                 Client::Now(Some(client)) => clients.insert(client),
                 Client::Now(None) => true,
             };
             if takes_effect {
-                view.decide(key, operation);
+                view.resolve(key, operation);
             }
         }
         Some(view)
     }
 
-    fn decide(&mut self, key: &'a Bytes, operation: &'a Operation) {
-        let place = Place::Overlay(self.state.last());
-        let ruled = rule(&mut self.state, &mut self.arbitration, place, operation);
-        if ruled.verdict == Verdict::Applied {
+    fn resolve(&mut self, key: &'a Bytes, operation: &'a Operation) {
+        let place = Context::Overlay(self.state.last());
+        let resolution = rule(&mut self.state, &mut self.arbitration, place, operation);
+        if resolution.verdict == Verdict::Applied {
             let shown = self.shown.entry(key).or_default();
-            if ruled.replaces {
+            if resolution.replaces {
                 shown.clear();
             }
             shown.push(operation);

@@ -35,32 +35,32 @@ use storage::state::ShardState;
 
 /// Where a tentative write is resolved.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Place {
+pub(super) enum Context {
     /// In the log, at this commit timestamp.
     Log(Timestamp),
     /// On a copy, at the replica's safe time. The real commit timestamp will be later.
     Overlay(Timestamp),
 }
 
-impl Place {
+impl Context {
     fn at(self) -> Timestamp {
         match self {
-            Place::Log(at) | Place::Overlay(at) => at,
+            Context::Log(at) | Context::Overlay(at) => at,
         }
     }
 
     /// The commit timestamp that later rules compare with what an origin had seen. No origin has
     /// seen an unresolved write as resolved, so in the overlay it is later than any other.
-    fn decided_at(self) -> Timestamp {
+    fn resolved_at(self) -> Timestamp {
         match self {
-            Place::Log(at) => at,
-            Place::Overlay(_) => Timestamp(u64::MAX),
+            Context::Log(at) => at,
+            Context::Overlay(_) => Timestamp(u64::MAX),
         }
     }
 }
 
 /// The result of the rules for a write.
-pub(super) struct Ruled {
+pub(super) struct Resolution {
     pub(super) verdict: Verdict,
     pub(super) reply: Reply,
     pub(super) version: Timestamp,
@@ -70,25 +70,25 @@ pub(super) struct Ruled {
     pub(super) replaces: bool,
 }
 
-impl Ruled {
-    fn nothing() -> Ruled {
+impl Resolution {
+    fn nothing() -> Resolution {
         let (verdict, reply, version) = (Verdict::Applied, Reply::Nil, Timestamp::ZERO);
-        Ruled { verdict, reply, version, lost: None, replaces: false }
+        Resolution { verdict, reply, version, lost: None, replaces: false }
     }
 
     /// The result when the command returns an error for the key's current value.
-    fn refused(self, write: &Write) -> Ruled {
+    fn refused(self, write: &Write) -> Resolution {
         let why = WhySuperseded::Refused;
-        Ruled { verdict: Verdict::Superseded(why), lost: Some((write.clone(), why)), ..self }
+        Resolution { verdict: Verdict::Superseded(why), lost: Some((write.clone(), why)), ..self }
     }
 
-    fn superseded(lost: Write, why: WhySuperseded) -> Ruled {
-        Ruled { verdict: Verdict::Superseded(why), lost: Some((lost, why)), ..Ruled::nothing() }
+    fn superseded(lost: Write, why: WhySuperseded) -> Resolution {
+        Resolution { verdict: Verdict::Superseded(why), lost: Some((lost, why)), ..Resolution::nothing() }
     }
 }
 
 /// Resolves a tentative write that was committed at this timestamp.
-pub(crate) fn decide(shard: &mut ShardMachine, at: Timestamp, operation: &Operation) -> Verdict {
+pub(crate) fn resolve(shard: &mut ShardMachine, at: Timestamp, operation: &Operation) -> Verdict {
     let (origin, number) = (operation.dot.origin, operation.dot.number);
     let arbitration = &mut shard.arbitration;
     let mark = arbitration.mark(origin);
@@ -101,7 +101,7 @@ pub(crate) fn decide(shard: &mut ShardMachine, at: Timestamp, operation: &Operat
     if !follows || operation.held.iter().any(lacks) {
         return Verdict::TooEarly;
     }
-    arbitration.decided.add(operation.dot);
+    arbitration.resolved.add(operation.dot);
     let client = match was_applied(shard, operation.client.as_ref()) {
         Client::Before => {
             reached(Mark::NumberedBefore);
@@ -109,20 +109,20 @@ pub(crate) fn decide(shard: &mut ShardMachine, at: Timestamp, operation: &Operat
         }
         Client::Now(client) => client,
     };
-    let ruled = rule(&mut shard.state, &mut shard.arbitration, Place::Log(at), operation);
-    if let Some((lost, why)) = &ruled.lost {
+    let resolution = rule(&mut shard.state, &mut shard.arbitration, Context::Log(at), operation);
+    if let Some((lost, why)) = &resolution.lost {
         let key = apply::single_key(&operation.write).expect("a superseded write has a single key");
         shard.arbitration.superseded += 1;
         shard.arbitration.conflicts.note(Conflict::new(key, lost, operation, *why, at));
     }
     if let (Some(client), Verdict::Applied | Verdict::Superseded(WhySuperseded::Refused)) =
-        (client, ruled.verdict)
+        (client, resolution.verdict)
     {
-        let certificate = Certificate { version: ruled.version, as_of: at, served_by: NodeId::default() };
-        let outcome = Outcome::Done { reply: ruled.reply, certificate };
-        shard.sessions.remember(client.clone(), outcome, at);
+        let certificate = Certificate { version: resolution.version, as_of: at, served_by: NodeId::default() };
+        let outcome = Outcome::Done { reply: resolution.reply, certificate };
+        shard.dedup.remember(client.clone(), outcome, at);
     }
-    ruled.verdict
+    resolution.verdict
 }
 
 /// The state of a request ID in the dedup table.
@@ -137,7 +137,7 @@ pub(super) enum Client<'a> {
 /// Whether an idempotent write has already taken effect. The origin has already acknowledged the
 /// write, so a full dedup table cannot reject it. It is then applied without storing its reply.
 pub(super) fn was_applied<'a>(shard: &ShardMachine, client: Option<&'a ClientNumber>) -> Client<'a> {
-    match client.and_then(|client| shard.sessions.repeated(client)) {
+    match client.and_then(|client| shard.dedup.repeated(client)) {
         None => Client::Now(client),
         Some(Outcome::Failed(failure)) if matches!(failure.kind, ErrorKind::Retry | ErrorKind::Expired) => {
             Client::Now(None)
@@ -155,16 +155,16 @@ fn keeps_value(write: &Write) -> bool {
 pub(super) fn rule(
     state: &mut ShardState,
     arbitration: &mut Arbitration,
-    place: Place,
+    place: Context,
     operation: &Operation,
-) -> Ruled {
+) -> Resolution {
     let (Some(meaning), Some(key)) = (operation.write.meaning(), apply::single_key(&operation.write)) else {
-        return Ruled::nothing();
+        return Resolution::nothing();
     };
     let base = arbitration.strong(state, key);
     let is_unknown = arbitration.keys.get(key).is_none() && state.get(key).is_none();
     let deleted = if is_unknown { state.version_of(key) } else { Timestamp::ZERO };
-    let decision = Decision { state, arbitration, place, operation, key, base, deleted };
+    let decision = Resolver { state, arbitration, place, operation, key, base, deleted };
     match meaning {
         Meaning::Assigns => decision.assign(),
         Meaning::Adds => decision.add(),
@@ -175,10 +175,10 @@ pub(super) fn rule(
     }
 }
 
-struct Decision<'a> {
+struct Resolver<'a> {
     state: &'a mut ShardState,
     arbitration: &'a mut Arbitration,
-    place: Place,
+    place: Context,
     operation: &'a Operation,
     key: &'a Bytes,
     /// The key's newest strong write before this one.
@@ -188,10 +188,10 @@ struct Decision<'a> {
     deleted: Timestamp,
 }
 
-impl Decision<'_> {
+impl Resolver<'_> {
     /// Records a coverage mark, but only in the log: the overlay is speculative.
     fn marked(&self, mark: Mark) {
-        if matches!(self.place, Place::Log(_)) {
+        if matches!(self.place, Context::Log(_)) {
             reached(mark);
         }
     }
@@ -230,7 +230,7 @@ impl Decision<'_> {
     /// Why a write is superseded if its origin had not seen the strong write at this time.
     fn unseen(&self, strong: Timestamp) -> Option<WhySuperseded> {
         let unseen = strong > self.operation.seen;
-        let is_overlay = matches!(self.place, Place::Overlay(_));
+        let is_overlay = matches!(self.place, Context::Overlay(_));
         let unseen = unseen && !(is_overlay && self.arbitration.planted.is(Planted::OverlayByOtherRules));
         // A version at or below the gc floor may also be that of a tentative write whose history
         // was dropped.
@@ -251,9 +251,9 @@ impl Decision<'_> {
         Some(WhySuperseded::Newer { dot: winner.dot, at: winner.at })
     }
 
-    fn apply(&mut self, write: &Write) -> Ruled {
+    fn apply(&mut self, write: &Write) -> Resolution {
         let applied = apply::apply(self.state, self.place.at(), write);
-        Ruled { reply: applied.reply, version: applied.version, ..Ruled::nothing() }
+        Resolution { reply: applied.reply, version: applied.version, ..Resolution::nothing() }
     }
 
     /// Records in the key's history that the write had an effect. `note` adds what is particular to
@@ -275,62 +275,62 @@ impl Decision<'_> {
         // nothing by that: whatever is above the gc floor has seen the deletion.
         let base = self.base.max(self.deleted.min(self.arbitration.gc_floor));
         let mut mark = self.arbitration.keys.take(self.key).unwrap_or_else(|| KeyHistory::new(base));
-        let at = self.place.decided_at();
+        let at = self.place.resolved_at();
         note(&mut mark, at);
         newest(&mut mark.winner, self.operation, at);
-        mark.decided_at = mark.decided_at.max(at);
+        mark.resolved_at = mark.resolved_at.max(at);
         mark.dots.join(&dots);
         mark.folded = mark.folded.max(folded);
         self.arbitration.keys.put(self.key, mark);
     }
 
-    fn assign(mut self) -> Ruled {
+    fn assign(mut self) -> Resolution {
         let write = &self.operation.write;
         let winner = self.mark().and_then(|mark| mark.winner);
         let lost = self.below_floor().or_else(|| self.unseen(self.base)).or_else(|| self.newer(winner));
         if let Some(why) = lost {
-            return Ruled::superseded(write.clone(), why);
+            return Resolution::superseded(write.clone(), why);
         }
-        let mut ruled = self.apply(write);
+        let mut resolution = self.apply(write);
         let keeps_value = keeps_value(write);
         // An EXPIRE or PERSIST that changed nothing states nothing about the key. A DEL states that
         // the key is absent, whether or not it was there.
-        if ruled.reply.is_error() {
-            return ruled.refused(write);
+        if resolution.reply.is_error() {
+            return resolution.refused(write);
         }
-        if keeps_value && ruled.reply == Reply::Int(0) {
-            return ruled;
+        if keeps_value && resolution.reply == Reply::Int(0) {
+            return resolution;
         }
         if !keeps_value && self.state.get(self.key).is_none() {
             // This still counts as a write of the key: it makes the key absent from now on.
             self.state.note_absence(self.key, self.place.at());
-            ruled.version = self.state.version_of(self.key);
+            resolution.version = self.state.version_of(self.key);
         }
-        ruled.replaces = !keeps_value;
+        resolution.replaces = !keeps_value;
         let operation = self.operation;
         let forgets_strong = self.arbitration.planted.is(Planted::StrongTimeForgotten);
         self.note(|mark, at| {
             if !keeps_value {
                 // This write beat the newest write of each element. So the newest strong write of
                 // any of them now counts for all.
-                *mark = KeyHistory { decided_at: mark.decided_at, ..KeyHistory::new(mark.strong) };
+                *mark = KeyHistory { resolved_at: mark.resolved_at, ..KeyHistory::new(mark.strong) };
                 if forgets_strong {
                     *mark = KeyHistory::default();
                 }
             }
             mark.whole_winner = Some(Winner::of(operation, at));
         });
-        ruled
+        resolution
     }
 
-    fn add(mut self) -> Ruled {
+    fn add(mut self) -> Resolution {
         let write = &self.operation.write;
-        let ruled = self.apply(write);
-        if ruled.reply.is_error() {
-            return ruled.refused(write);
+        let resolution = self.apply(write);
+        if resolution.reply.is_error() {
+            return resolution.refused(write);
         }
         self.note(|_, _| ());
-        ruled
+        resolution
     }
 
     /// Whether each of these elements is there.
@@ -340,11 +340,11 @@ impl Decision<'_> {
 
     /// Applies the write and records it in each element's mark. With `puts_in` it counts as an add
     /// of the element, and with `wins` as the newest assignment.
-    fn write_elements(mut self, write: &Write, names: &[&Bytes], puts_in: bool, wins: bool) -> Ruled {
+    fn write_elements(mut self, write: &Write, names: &[&Bytes], puts_in: bool, wins: bool) -> Resolution {
         let present = self.present(names);
-        let ruled = self.apply(write);
-        if ruled.reply.is_error() {
-            return ruled.refused(&self.operation.write);
+        let resolution = self.apply(write);
+        if resolution.reply.is_error() {
+            return resolution.refused(&self.operation.write);
         }
         let (operation, gc_floor) = (self.operation, self.arbitration.gc_floor);
         // The write that added the element may have been forgotten. If only the hint were recorded,
@@ -367,15 +367,15 @@ impl Decision<'_> {
                 mark.elements.forget_some(name, gc_floor);
             }
         });
-        ruled
+        resolution
     }
 
-    fn add_elements(self, members: &[&Bytes]) -> Ruled {
+    fn add_elements(self, members: &[&Bytes]) -> Resolution {
         let write = &self.operation.write;
         self.write_elements(write, members, true, false)
     }
 
-    fn add_to_element(self, element: &Bytes) -> Ruled {
+    fn add_to_element(self, element: &Bytes) -> Resolution {
         let write = &self.operation.write;
         self.write_elements(write, &[element], matches!(write, Write::SortedSet(_)), true)
     }
@@ -396,10 +396,10 @@ impl Decision<'_> {
     }
 
     /// Resolves each element by itself, and applies the write to those that do not lose.
-    fn assign_elements(self, names: &[&Bytes]) -> Ruled {
+    fn assign_elements(self, names: &[&Bytes]) -> Resolution {
         let write = &self.operation.write;
         if let Some(why) = self.below_floor() {
-            return Ruled::superseded(write.clone(), why);
+            return Resolution::superseded(write.clone(), why);
         }
         let puts_in = matches!(write, Write::SortedSet(SortedSetWrite::Add { .. }));
         let mut why = None;
@@ -414,13 +414,13 @@ impl Decision<'_> {
         let winners: Vec<&Bytes> = names.iter().copied().filter(|name| !losers.contains(&name[..])).collect();
         if winners.is_empty() {
             self.marked(Mark::ElementsLost);
-            return Ruled::superseded(write.clone(), why);
+            return Resolution::superseded(write.clone(), why);
         }
         self.marked(Mark::ElementsLostInPart);
         let kept = part(write, |name| !losers.contains(name));
         let lost = part(write, |name| losers.contains(name));
-        let ruled = self.write_elements(&kept, &winners, puts_in, true);
-        Ruled { lost: ruled.lost.or(Some((lost, why))), ..ruled }
+        let resolution = self.write_elements(&kept, &winners, puts_in, true);
+        Resolution { lost: resolution.lost.or(Some((lost, why))), ..resolution }
     }
 
     /// Whether the origin had observed the write that added an element.
@@ -474,7 +474,7 @@ impl Decision<'_> {
     ///
     /// It counts as superseded only where a strong write or the gc floor stopped it. For keys
     /// without a history not every strong add is recorded, and below the gc floor none is.
-    fn remove_elements(mut self, names: &[&Bytes]) -> Ruled {
+    fn remove_elements(mut self, names: &[&Bytes]) -> Resolution {
         let write = &self.operation.write;
         let (mut stays, mut loses) = (BTreeSet::new(), BTreeSet::new());
         let mut why = None;
@@ -489,20 +489,20 @@ impl Decision<'_> {
                 why.get_or_insert(reason);
             }
         }
-        let mut ruled = if stays.is_empty() {
+        let mut resolution = if stays.is_empty() {
             self.apply(write)
         } else {
             self.apply(&part(write, |name| !stays.contains(name)))
         };
-        if ruled.reply.is_error() {
-            return ruled.refused(write);
+        if resolution.reply.is_error() {
+            return resolution.refused(write);
         }
         self.forget_observed(names, matches!(write, Write::Set(_)));
-        ruled.lost = why.map(|why| (part(write, |name| loses.contains(name)), why));
+        resolution.lost = why.map(|why| (part(write, |name| loses.contains(name)), why));
         if let Some(why) = why.filter(|_| names.iter().all(|name| loses.contains(&name[..]))) {
-            return Ruled { verdict: Verdict::Superseded(why), ..ruled };
+            return Resolution { verdict: Verdict::Superseded(why), ..resolution };
         }
         self.note(|_, _| ());
-        ruled
+        resolution
     }
 }

@@ -135,12 +135,12 @@ pub(crate) fn apply(
         let applied = apply::apply(state, at, write);
         if state.len() < len {
             arbitration.keys.put(key, KeyHistory::strongly(at));
-        } else if !was_changed(state, key, at) && stands(state, key, write, &applied) {
+        } else if !was_changed(state, key, at) && counts_as_write(state, key, write, &applied) {
             note_write(arbitration, state, key, at, write);
             state.note_absence(key, at);
         }
         let mut dots = Dots::NONE;
-        let looks = || matches!(touch(write), Touch::Key(_)) || tells_presence(write);
+        let looks = || matches!(touch(write), Touch::Key(_)) || reveals_presence(write);
         if !arbitration.slots.is_empty() && looks() {
             arbitration.join_dependencies(key, &mut dots, &mut Timestamp::default());
         }
@@ -195,7 +195,7 @@ fn one(
         if arbitration.keys.get(key).is_some() {
             note_write(arbitration, state, key, at, write);
         }
-    } else if stands(state, key, write, &applied) {
+    } else if counts_as_write(state, key, write, &applied) {
         note_write(arbitration, state, key, at, write);
         state.note_absence(key, at);
     }
@@ -204,7 +204,7 @@ fn one(
 
 /// Whether a write that changed nothing counts as a write. It does if it succeeded and its reply
 /// asserts presence or absence.
-fn stands(state: &ShardState, key: &[u8], write: &Write, applied: &Applied) -> bool {
+fn counts_as_write(state: &ShardState, key: &[u8], write: &Write, applied: &Applied) -> bool {
     !applied.reply.is_error()
         && match write {
             Write::Set(SetWrite::Add { .. } | SetWrite::Remove { .. })
@@ -228,7 +228,7 @@ fn note_write(arbitration: &mut Arbitration, state: &ShardState, key: &Bytes, at
     let (gc_floor, before) = (arbitration.gc_floor, arbitration.strong(state, key));
     let mut mark = arbitration.keys.take(key).unwrap_or_else(|| KeyHistory::new(before));
     mark.strong = at;
-    mark.decided_at = mark.decided_at.max(at);
+    mark.resolved_at = mark.resolved_at.max(at);
     if let Some(names) = named(write) {
         for name in names {
             // An origin that has seen this write has seen all earlier adds of the element.
@@ -246,7 +246,7 @@ fn note_write(arbitration: &mut Arbitration, state: &ShardState, key: &Bytes, at
 
 /// Whether a blind write's reply reveals whether the key existed. Its writer then depends on the
 /// key.
-fn tells_presence(write: &Write) -> bool {
+fn reveals_presence(write: &Write) -> bool {
     matches!(write, Write::Key(KeyWrite::Del { .. }))
 }
 
@@ -268,7 +268,7 @@ fn several(
     let applied = apply::apply(state, at, write);
     let (mut dots, mut folded, mut answered) = (Dots::NONE, Timestamp::ZERO, Dots::NONE);
     for key in keys {
-        if looks || tells_presence(write) {
+        if looks || reveals_presence(write) {
             arbitration.join_dependencies(key, &mut answered, &mut Timestamp::default());
         }
         if let Some(mark) = arbitration.keys.get(key).filter(|_| looks) {
@@ -278,7 +278,7 @@ fn several(
     }
     for (key, was_there) in keys.iter().zip(were_there) {
         let mark = || KeyHistory { dots: dots.clone(), folded, ..KeyHistory::strongly(at) };
-        if state.get(key).is_none() && (was_there || stands(state, key, write, &applied)) {
+        if state.get(key).is_none() && (was_there || counts_as_write(state, key, write, &applied)) {
             arbitration.keys.put(key, mark());
             state.note_absence(key, at);
         } else if was_changed(state, key, at) {
@@ -302,7 +302,7 @@ pub(crate) fn note_expired(arbitration: &mut Arbitration, expired: Vec<Expired>)
             continue;
         }
         let mut mark = known.unwrap_or_else(|| KeyHistory::new(version));
-        mark.decided_at = mark.decided_at.max(at);
+        mark.resolved_at = mark.resolved_at.max(at);
         arbitration.keys.put(&key, mark);
     }
 }
@@ -310,6 +310,6 @@ pub(crate) fn note_expired(arbitration: &mut Arbitration, expired: Vec<Expired>)
 /// Records that fields of a hash have expired. Its new version must not count as a strong write.
 pub(crate) fn note_expired_fields(arbitration: &mut Arbitration, hash: &Expired) {
     let mut mark = arbitration.keys.take(&hash.key).unwrap_or_else(|| KeyHistory::new(hash.version));
-    mark.decided_at = mark.decided_at.max(hash.at);
+    mark.resolved_at = mark.resolved_at.max(hash.at);
     arbitration.keys.put(&hash.key, mark);
 }

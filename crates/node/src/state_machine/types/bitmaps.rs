@@ -236,7 +236,7 @@ fn fields(state: &mut ShardState, ts: Timestamp, key: &[u8], steps: &[BitStep]) 
 }
 
 /// Replaces the value of a HyperLogLog and keeps its expiry.
-pub(super) fn put_sketch(state: &mut ShardState, ts: Timestamp, key: &[u8], bytes: Vec<u8>) {
+pub(super) fn put_hyperloglog(state: &mut ShardState, ts: Timestamp, key: &[u8], bytes: Vec<u8>) {
     replace(state, ts, key, Blob::from(bytes));
 }
 

@@ -83,22 +83,22 @@ pub(super) fn bulk(blob: &Blob) -> Reply {
     Reply::Bulk(blob.to_bytes())
 }
 
-fn too_large(most_bytes: usize) -> Reply {
+fn too_large(max_bytes: usize) -> Reply {
     Reply::error(format!(
-        "ERR the answer would be larger than {most_bytes} bytes; ask for a part, with a range, a count or a scan"
+        "ERR the answer would be larger than {max_bytes} bytes; ask for a part, with a range, a count or a scan"
     ))
 }
 
 fn within<T>(
     answers: impl Iterator<Item = T>,
     weight_bytes: impl Fn(&T) -> usize,
-    most_bytes: usize,
+    max_bytes: usize,
 ) -> Result<Vec<T>, Reply> {
     let (mut all, mut bytes) = (Vec::new(), 0);
     for answer in answers {
         bytes += weight_bytes(&answer);
-        if bytes > most_bytes {
-            return Err(too_large(most_bytes));
+        if bytes > max_bytes {
+            return Err(too_large(max_bytes));
         }
         all.push(answer);
     }
@@ -135,14 +135,14 @@ pub(super) fn bounded_popped_pairs(
 }
 
 /// Rejects a pop of so many elements that the reply must exceed the limit, without reading them.
-pub(super) fn may_pop(elements: usize) -> Result<(), Reply> {
+pub(super) fn check_pop_size(elements: usize) -> Result<(), Reply> {
     let least_bytes = elements.saturating_mul(Reply::Nil.weight_bytes());
     if least_bytes > MAX_POPPED_BYTES { Err(too_large(MAX_POPPED_BYTES)) } else { Ok(()) }
 }
 
 /// Rejects a combination of collections of these sizes if it would take too long. The result
 /// depends only on the state, so it is the same on every replica.
-pub(super) fn may_combine(sizes: &[usize], operation: SetOperation) -> Result<(), Reply> {
+pub(super) fn check_combination_size(sizes: &[usize], operation: SetOperation) -> Result<(), Reply> {
     let smallest = sizes.iter().copied().min().unwrap_or(0);
     let first = sizes.first().copied().unwrap_or(0);
     let elements = match operation {
@@ -166,9 +166,9 @@ pub(super) fn scan<E: Element>(
     show: impl Fn(&E) -> Vec<Reply>,
 ) -> Result<Reply, Reply> {
     let pattern = scan.pattern.as_deref().map(Pattern::new);
-    let most_bytes = MAX_SCAN_BYTES / pattern.as_ref().map_or(1, Pattern::steps);
+    let max_bytes = MAX_SCAN_BYTES / pattern.as_ref().map_or(1, Pattern::steps);
     let (found, next) = elements.map_or((Vec::new(), None), |elements| {
-        elements.scan(scan.cursor, scan.count.max(1) as usize, most_bytes)
+        elements.scan(scan.cursor, scan.count.max(1) as usize, max_bytes)
     });
     let matching = found
         .into_iter()
@@ -179,7 +179,7 @@ pub(super) fn scan<E: Element>(
 
 /// The reply in either case: an error is a reply too.
 pub(super) fn either(result: Result<Reply, Reply>) -> Reply {
-    result.unwrap_or_else(|refusal| refusal)
+    result.unwrap_or_else(|error| error)
 }
 
 #[cfg(test)]
@@ -189,22 +189,22 @@ mod tests {
     #[test]
     fn a_million_elements_are_combined_and_no_more() {
         let half = MAX_COMBINED_ELEMENTS / 2;
-        assert_eq!(may_combine(&[half, half], SetOperation::Union), Ok(()));
-        assert!(may_combine(&[half, half, 1], SetOperation::Union).is_err());
+        assert_eq!(check_combination_size(&[half, half], SetOperation::Union), Ok(()));
+        assert!(check_combination_size(&[half, half, 1], SetOperation::Union).is_err());
         // Repeated keys count each time.
-        assert!(may_combine(&[20; 65_536], SetOperation::Union).is_err());
-        assert!(may_combine(&[usize::MAX, usize::MAX], SetOperation::Union).is_err());
-        assert_eq!(may_combine(&[10 * half, 3], SetOperation::Intersection), Ok(()));
-        assert!(may_combine(&[half, half, half], SetOperation::Intersection).is_err());
-        assert_eq!(may_combine(&[3, 10 * half], SetOperation::Difference), Ok(()));
-        assert!(may_combine(&[10 * half, 3], SetOperation::Difference).is_err());
-        assert_eq!(may_combine(&[], SetOperation::Union), Ok(()));
+        assert!(check_combination_size(&[20; 65_536], SetOperation::Union).is_err());
+        assert!(check_combination_size(&[usize::MAX, usize::MAX], SetOperation::Union).is_err());
+        assert_eq!(check_combination_size(&[10 * half, 3], SetOperation::Intersection), Ok(()));
+        assert!(check_combination_size(&[half, half, half], SetOperation::Intersection).is_err());
+        assert_eq!(check_combination_size(&[3, 10 * half], SetOperation::Difference), Ok(()));
+        assert!(check_combination_size(&[10 * half, 3], SetOperation::Difference).is_err());
+        assert_eq!(check_combination_size(&[], SetOperation::Union), Ok(()));
     }
 
     #[test]
     fn a_pop_whose_reply_exceeds_the_limit_is_rejected() {
-        assert_eq!(may_pop(1), Ok(()));
-        assert!(may_pop(usize::MAX).is_err());
+        assert_eq!(check_pop_size(1), Ok(()));
+        assert!(check_pop_size(usize::MAX).is_err());
         let element = || Reply::bulk(vec![b'x'; 1024 * 1024]);
         assert!(bounded_pops(std::iter::repeat_with(element).take(8)).is_ok());
         assert!(bounded_pops(std::iter::repeat_with(element).take(10)).is_err());

@@ -20,14 +20,14 @@ const EARTH_M: f64 = 6_372_797.560_856;
 /// The approximate number of cells that a search visits.
 const CELLS: usize = 64;
 
-fn place_of(score: Score) -> Option<u64> {
+fn geohash_of(score: Score) -> Option<u64> {
     let number = score.get();
     // A position at the edge of the map needs one more step.
     (number >= 0.0 && number < (1_u64 << (2 * geo::STEPS + 2)) as f64).then_some(number as u64)
 }
 
 fn position(sorted: Option<&SortedSet>, member: &[u8]) -> Option<(f64, f64)> {
-    sorted?.score(member).and_then(place_of).map(geo::decode)
+    sorted?.score(member).and_then(geohash_of).map(geo::decode)
 }
 
 /// The haversine distance in metres.
@@ -42,23 +42,23 @@ fn distance((lon1, lat1): (f64, f64), (lon2, lat2): (f64, f64)) -> f64 {
     2.0 * EARTH_M * asin(sum.sqrt().min(1.0))
 }
 
-fn shown_distance(metres: f64, unit_m: f64) -> Reply {
+fn distance_reply(metres: f64, unit_m: f64) -> Reply {
     Reply::bulk(format!("{:.4}", metres / unit_m))
 }
 
 /// A coordinate with all its digits and without zeros at the end.
-fn shown_degrees(degrees: f64) -> Reply {
+fn degrees_reply(degrees: f64) -> Reply {
     let text = format!("{degrees:.17}");
     Reply::bulk(text.trim_end_matches('0').trim_end_matches('.').to_owned())
 }
 
-fn shown_position((longitude, latitude): (f64, f64)) -> Reply {
-    Reply::Array(vec![shown_degrees(longitude), shown_degrees(latitude)])
+fn position_reply((longitude, latitude): (f64, f64)) -> Reply {
+    Reply::Array(vec![degrees_reply(longitude), degrees_reply(latitude)])
 }
 
 pub(super) fn positions(state: &ShardState, key: &[u8], members: &[Bytes]) -> Result<Reply, Reply> {
     let sorted = look::<SortedSet>(state, key)?;
-    let shown = |member: &Bytes| position(sorted, member).map_or(Reply::NilArray, shown_position);
+    let shown = |member: &Bytes| position(sorted, member).map_or(Reply::NilArray, position_reply);
     Ok(Reply::Array(members.iter().map(shown).collect()))
 }
 
@@ -84,7 +84,7 @@ pub(super) fn distance_of(
 ) -> Result<Reply, Reply> {
     let sorted = look::<SortedSet>(state, key)?;
     let both = position(sorted, first).zip(position(sorted, second));
-    Ok(both.map_or(Reply::Nil, |(first, second)| shown_distance(distance(first, second), unit_m)))
+    Ok(both.map_or(Reply::Nil, |(first, second)| distance_reply(distance(first, second), unit_m)))
 }
 
 /// A rectangle of the map in degrees.
@@ -207,7 +207,7 @@ fn search<'a>(sorted: &'a SortedSet, query: &GeoQuery) -> Result<Vec<Found<'a>>,
         center_of(sorted, query).ok_or_else(|| Reply::error("ERR could not decode requested zset member"))?;
     let members = ranks(sorted, center, query.shape).flat_map(|ranks| sorted.order().range(ranks));
     let found = members.filter_map(|ranked| {
-        let position = geo::decode(place_of(ranked.score)?);
+        let position = geo::decode(geohash_of(ranked.score)?);
         let distance_m = distance(center, position);
         let is_in = match query.shape {
             Shape::Radius(radius) => distance_m <= radius,
@@ -235,9 +235,9 @@ pub(super) fn places(state: &ShardState, key: &[u8], query: &GeoQuery) -> Result
     let Some(sorted) = look::<SortedSet>(state, key)? else { return Ok(Reply::Array(Vec::new())) };
     let shown = |found: Found<'_>| {
         let mut parts = vec![bulk(&found.ranked.name)];
-        parts.extend(query.with_distance.then(|| shown_distance(found.distance_m, query.unit_m)));
+        parts.extend(query.with_distance.then(|| distance_reply(found.distance_m, query.unit_m)));
         parts.extend(query.with_hash.then(|| Reply::Int(found.ranked.score.get() as i64)));
-        parts.extend(query.with_coordinates.then(|| shown_position(found.position)));
+        parts.extend(query.with_coordinates.then(|| position_reply(found.position)));
         if parts.len() == 1 { parts.remove(0) } else { Reply::Array(parts) }
     };
     bounded(search(sorted, query)?.into_iter().map(shown)).map(Reply::Array)
@@ -309,7 +309,7 @@ mod tests {
                 with_hash: false,
             };
             let is_in = |ranked: &&Ranked| {
-                let at = geo::decode(place_of(ranked.score).expect("a valid position"));
+                let at = geo::decode(geohash_of(ranked.score).expect("a valid position"));
                 match shape {
                     Shape::Radius(radius) => distance(center, at) <= radius,
                     Shape::Box { width, height } => {
@@ -318,7 +318,7 @@ mod tests {
                     }
                 }
             };
-            let found = search(&sorted, &query).unwrap_or_else(|refusal| panic!("{refusal:?}"));
+            let found = search(&sorted, &query).unwrap_or_else(|error| panic!("{error:?}"));
             assert_eq!(found.len(), sorted.iter().filter(is_in).count(), "{center:?} {shape:?}");
             assert!(found.windows(2).all(|pair| pair[0].distance_m <= pair[1].distance_m));
         }

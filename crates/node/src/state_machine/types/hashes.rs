@@ -1,7 +1,7 @@
 //! Commands on hashes: fields with values, and numbers in them.
 
 use super::collection::{bounded, bounded_pairs, bulk, count, edit, either, look, scan};
-use super::random::Draw;
+use super::random::SeededRandom;
 use super::field_expiry;
 use super::long_double::LongDouble;
 use bytes::Bytes;
@@ -67,12 +67,12 @@ fn answer(state: &ShardState, now_ms: u64, read: &HashRead) -> Result<Reply, Rep
         }
         HashRead::RandomField { key, count: None, seed, .. } => {
             let hash: Option<&Hash> = look(state, key)?;
-            let drawn = hash.and_then(|hash| hash.at(Draw::new(*seed).below(hash.len())));
+            let drawn = hash.and_then(|hash| hash.at(SeededRandom::new(*seed).below(hash.len())));
             Ok(drawn.map_or(Reply::Nil, |field| bulk(field.name())))
         }
         HashRead::RandomField { key, count: Some(count), with_values, seed } => {
             let Some(hash) = look::<Hash>(state, key)? else { return Ok(Reply::Array(Vec::new())) };
-            let drawn = Draw::new(*seed).indices(*count, hash.len()).filter_map(|index| hash.at(index));
+            let drawn = SeededRandom::new(*seed).indices(*count, hash.len()).filter_map(|index| hash.at(index));
             if *with_values {
                 bounded_pairs(drawn.map(shown)).map(Reply::Pairs)
             } else {

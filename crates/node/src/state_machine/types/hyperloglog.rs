@@ -11,7 +11,7 @@
 //! runs: `00nnnnnn` is n + 1 zeros, `01nnnnnn nnnnnnnn` n + 1 zeros, `1vvvvvnn` n + 1 registers
 //! with v + 1. The cache is never used here and always marked as stale.
 
-use super::bitmaps::{put_sketch, string};
+use super::bitmaps::{put_hyperloglog, string};
 use bytes::Bytes;
 use proto::hlc::Timestamp;
 use proto::reply::Reply;
@@ -25,7 +25,7 @@ const DENSE_BYTES: usize = HEADER_BYTES + REGISTERS * 6 / 8;
 /// A sparse sketch that would be longer becomes dense.
 const SPARSE_BYTES: usize = 3_000;
 /// The highest value of a register in a sparse sketch.
-const SPARSE_MOST: u8 = 32;
+const MAX_SPARSE_VALUE: u8 = 32;
 
 /// The register at this place in a dense sketch, without its header.
 fn register(body: &[u8], at: usize) -> u8 {
@@ -44,24 +44,24 @@ fn set_register(body: &mut [u8], at: usize, value: u8) {
 }
 
 /// The register of an element, and the minimum value that it must have.
-fn place_of(element: &[u8]) -> (usize, u8) {
+fn register_of(element: &[u8]) -> (usize, u8) {
     let hash = hash_of(element);
     (hash as usize % REGISTERS, (hash >> 14 | 1 << COUNTED_BITS).trailing_zeros() as u8 + 1)
 }
 
 /// The registers of a sketch.
-struct Sketch(Vec<u8>);
+struct HyperLogLog(Vec<u8>);
 
 fn corrupted() -> Reply {
     Reply::error("INVALIDOBJ Corrupted HLL object detected")
 }
 
-impl Sketch {
-    fn empty() -> Sketch {
-        Sketch(vec![0; REGISTERS])
+impl HyperLogLog {
+    fn empty() -> HyperLogLog {
+        HyperLogLog(vec![0; REGISTERS])
     }
 
-    fn decode(bytes: &[u8]) -> Result<Sketch, Reply> {
+    fn decode(bytes: &[u8]) -> Result<HyperLogLog, Reply> {
         let not_one = || Reply::error("WRONGTYPE Key is not a valid HyperLogLog string value.");
         let (header, body) = bytes.split_at_checked(HEADER_BYTES).ok_or_else(not_one)?;
         if !header.starts_with(b"HYLL") || header[4] > 1 {
@@ -71,7 +71,7 @@ impl Sketch {
             if bytes.len() != DENSE_BYTES {
                 return Err(not_one());
             }
-            return Ok(Sketch((0..REGISTERS).map(|at| register(body, at)).collect()));
+            return Ok(HyperLogLog((0..REGISTERS).map(|at| register(body, at)).collect()));
         }
         let (mut registers, mut rest) = (Vec::with_capacity(REGISTERS), body);
         while let Some((&first, after)) = rest.split_first() {
@@ -89,7 +89,7 @@ impl Sketch {
             registers.resize(registers.len() + run, value);
             rest = after;
         }
-        if registers.len() == REGISTERS { Ok(Sketch(registers)) } else { Err(corrupted()) }
+        if registers.len() == REGISTERS { Ok(HyperLogLog(registers)) } else { Err(corrupted()) }
     }
 
     fn encode(&self) -> Vec<u8> {
@@ -110,7 +110,7 @@ impl Sketch {
                 bytes.push(0x80 | run[0].saturating_sub(1) << 2 | (same - 1) as u8);
                 left -= same;
             }
-            if run[0] > SPARSE_MOST || bytes.len() > SPARSE_BYTES {
+            if run[0] > MAX_SPARSE_VALUE || bytes.len() > SPARSE_BYTES {
                 return self.encode_dense();
             }
         }
@@ -127,14 +127,14 @@ impl Sketch {
 
     /// Returns whether a register grew.
     fn add(&mut self, element: &[u8]) -> bool {
-        let (place, zeros) = place_of(element);
+        let (place, zeros) = register_of(element);
         let register = &mut self.0[place];
         let grows = zeros > *register;
         *register = zeros.max(*register);
         grows
     }
 
-    fn join(&mut self, other: &Sketch) {
+    fn join(&mut self, other: &HyperLogLog) {
         self.0.iter_mut().zip(&other.0).for_each(|(one, other)| *one = (*one).max(*other));
     }
 
@@ -204,9 +204,9 @@ fn hash_of(element: &[u8]) -> u64 {
     hash ^ hash >> 47
 }
 
-fn sketch(state: &ShardState, key: &[u8]) -> Result<Option<Sketch>, Reply> {
+fn sketch(state: &ShardState, key: &[u8]) -> Result<Option<HyperLogLog>, Reply> {
     let bytes = string(state, key)?;
-    state.get(key).map(|_| Sketch::decode(bytes)).transpose()
+    state.get(key).map(|_| HyperLogLog::decode(bytes)).transpose()
 }
 
 pub(super) fn add(
@@ -218,7 +218,7 @@ pub(super) fn add(
     let bytes = string(state, key)?;
     if bytes.len() == DENSE_BYTES && bytes.starts_with(b"HYLL\0") {
         let body = &bytes[HEADER_BYTES..];
-        let grown = elements.iter().map(|element| place_of(element));
+        let grown = elements.iter().map(|element| register_of(element));
         let grown: Vec<(usize, u8)> = grown.filter(|(at, value)| register(body, *at) < *value).collect();
         if !grown.is_empty() {
             let mut changed = bytes.to_vec();
@@ -226,24 +226,24 @@ pub(super) fn add(
                 let body = &mut changed[HEADER_BYTES..];
                 set_register(body, *at, register(body, *at).max(*value));
             }
-            put_sketch(state, ts, key, changed);
+            put_hyperloglog(state, ts, key, changed);
         }
         return Ok(Reply::Int((!grown.is_empty()).into()));
     }
     let known = sketch(state, key)?;
     let mut changes = known.is_none();
-    let mut sketch = known.unwrap_or_else(Sketch::empty);
+    let mut sketch = known.unwrap_or_else(HyperLogLog::empty);
     for element in elements {
         changes |= sketch.add(element);
     }
     if changes {
-        put_sketch(state, ts, key, sketch.encode());
+        put_hyperloglog(state, ts, key, sketch.encode());
     }
     Ok(Reply::Int(changes.into()))
 }
 
-fn joined<'a>(state: &ShardState, keys: impl Iterator<Item = &'a [u8]>) -> Result<Sketch, Reply> {
-    let mut all = Sketch::empty();
+fn joined<'a>(state: &ShardState, keys: impl Iterator<Item = &'a [u8]>) -> Result<HyperLogLog, Reply> {
+    let mut all = HyperLogLog::empty();
     for key in keys {
         if let Some(other) = sketch(state, key)? {
             all.join(&other);
@@ -259,7 +259,7 @@ pub(super) fn merge(
     keys: &[Bytes],
 ) -> Result<Reply, Reply> {
     let all = joined(state, std::iter::once(to).chain(keys.iter().map(|key| &key[..])))?;
-    put_sketch(state, ts, to, all.encode());
+    put_hyperloglog(state, ts, to, all.encode());
     Ok(Reply::OK)
 }
 
@@ -273,7 +273,7 @@ mod tests {
 
     #[test]
     fn the_error_stays_small_and_the_bytes_hold_the_registers() {
-        let (mut sketch, mut lengths) = (Sketch::empty(), Vec::new());
+        let (mut sketch, mut lengths) = (HyperLogLog::empty(), Vec::new());
         assert_eq!(sketch.count(), 0);
         for number in 1..=200_000_u64 {
             sketch.add(format!("element {number}").as_bytes());
@@ -281,8 +281,8 @@ mod tests {
                 let error = sketch.count().abs_diff(number) as f64 / number as f64;
                 assert!(error < 0.03, "{number}: {}", sketch.count());
                 let bytes = sketch.encode();
-                assert!(Sketch::decode(&bytes).is_ok_and(|decoded| decoded.0 == sketch.0));
-                assert!(Sketch::decode(&sketch.encode_dense()).is_ok_and(|decoded| decoded.0 == sketch.0));
+                assert!(HyperLogLog::decode(&bytes).is_ok_and(|decoded| decoded.0 == sketch.0));
+                assert!(HyperLogLog::decode(&sketch.encode_dense()).is_ok_and(|decoded| decoded.0 == sketch.0));
                 lengths.push(bytes.len());
             }
         }
@@ -291,9 +291,9 @@ mod tests {
 
     #[test]
     fn an_invalid_hyperloglog_is_rejected() {
-        let good = Sketch::empty().encode();
+        let good = HyperLogLog::empty().encode();
         assert_eq!(good.len(), HEADER_BYTES + 2);
-        assert!(Sketch::decode(&good[..17]).is_err() && Sketch::decode(b"text").is_err());
-        assert!(Sketch::decode(&[&good[..], &[0]].concat()).is_err(), "too many registers");
+        assert!(HyperLogLog::decode(&good[..17]).is_err() && HyperLogLog::decode(b"text").is_err());
+        assert!(HyperLogLog::decode(&[&good[..], &[0]].concat()).is_err(), "too many registers");
     }
 }

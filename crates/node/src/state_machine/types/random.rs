@@ -7,11 +7,11 @@
 use std::collections::BTreeSet;
 
 /// A source of numbers that depend on the seed alone.
-pub(super) struct Draw(u64);
+pub(super) struct SeededRandom(u64);
 
-impl Draw {
-    pub(super) fn new(seed: u64) -> Draw {
-        Draw(seed)
+impl SeededRandom {
+    pub(super) fn new(seed: u64) -> SeededRandom {
+        SeededRandom(seed)
     }
 
     fn next(&mut self) -> u64 {
@@ -63,14 +63,14 @@ mod tests {
     fn choices_are_even_and_depend_on_the_seed_alone() {
         let mut hits = [0u32; 20];
         for seed in 0..20_000 {
-            let chosen = Draw::new(seed).distinct(5, 20);
-            assert_eq!(chosen, Draw::new(seed).distinct(5, 20));
+            let chosen = SeededRandom::new(seed).distinct(5, 20);
+            assert_eq!(chosen, SeededRandom::new(seed).distinct(5, 20));
             assert!(chosen.len() == 5 && chosen.windows(2).all(|pair| pair[0] < pair[1]));
             chosen.into_iter().for_each(|at| hits[at] += 1);
         }
         assert!(hits.iter().all(|&hits| (4700..5300).contains(&hits)), "{hits:?}");
-        assert_eq!(Draw::new(1).distinct(9, 3), [0, 1, 2]);
-        assert_eq!(Draw::new(1).indices(-7, 3).filter(|&at| at < 3).count(), 7);
-        assert_eq!(Draw::new(1).indices(-7, 0).count(), 0);
+        assert_eq!(SeededRandom::new(1).distinct(9, 3), [0, 1, 2]);
+        assert_eq!(SeededRandom::new(1).indices(-7, 3).filter(|&at| at < 3).count(), 7);
+        assert_eq!(SeededRandom::new(1).indices(-7, 0).count(), 0);
     }
 }

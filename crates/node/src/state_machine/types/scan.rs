@@ -32,7 +32,7 @@ pub(super) fn database(state: &ShardState, database: Database, read: &KeySpaceRe
                     parts.truncate(2); // the count is for a scan over several shards
                     Reply::Array(parts)
                 }
-                refusal => refusal,
+                error => error,
             }
         }
         KeySpaceRead::RandomKey { seed } => {
@@ -60,9 +60,9 @@ pub(super) fn scan(state: &ShardState, database: Database, step: &Step<'_>) -> R
     let Step { cursor, count, pattern, type_filter } = *step;
     let Some(cursor) = Cursor::from_number(cursor) else { return Reply::error("ERR invalid cursor") };
     let pattern = pattern.as_deref().map(Pattern::new);
-    let most_bytes = MAX_SCAN_BYTES / pattern.as_ref().map_or(1, Pattern::steps);
+    let max_bytes = MAX_SCAN_BYTES / pattern.as_ref().map_or(1, Pattern::steps);
     let count = count.max(1) as usize;
-    let (found, next) = state.scan(database, cursor, count, most_bytes);
+    let (found, next) = state.scan(database, cursor, count, max_bytes);
     let ends_inside = next.is_some_and(|next| state.slots().any(|slot| slot == next.slot()));
     let looked = if ends_inside { found.len().max(count) } else { found.len() };
     let has_type = |item: &Item| {

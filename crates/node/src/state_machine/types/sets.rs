@@ -1,9 +1,9 @@
 //! Commands on sets: members, random members, and combinations of several sets.
 
 use super::collection::{
-    bounded, bounded_pops, bulk, count, edit, either, look, look_all, may_combine, may_pop, scan, store,
+    bounded, bounded_pops, bulk, count, edit, either, look, look_all, check_combination_size, check_pop_size, scan, store,
 };
-use super::random::Draw;
+use super::random::SeededRandom;
 use bytes::Bytes;
 use proto::hlc::Timestamp;
 use proto::ops::{SetOperation, SetRead, SetWrite};
@@ -48,11 +48,11 @@ fn answer(state: &ShardState, read: &SetRead) -> Result<Reply, Reply> {
         SetRead::Card { key } => Ok(count(look(state, key)?.map_or(0, Set::len))),
         SetRead::RandomMember { key, count: None, seed } => {
             let set: Option<&Set> = look(state, key)?;
-            Ok(set.and_then(|set| set.at(Draw::new(*seed).below(set.len()))).map_or(Reply::Nil, shown))
+            Ok(set.and_then(|set| set.at(SeededRandom::new(*seed).below(set.len()))).map_or(Reply::Nil, shown))
         }
         SetRead::RandomMember { key, count: Some(count), seed } => {
             let Some(set) = look::<Set>(state, key)? else { return Ok(Reply::Array(Vec::new())) };
-            let indices = Draw::new(*seed).indices(*count, set.len());
+            let indices = SeededRandom::new(*seed).indices(*count, set.len());
             bounded(indices.filter_map(|index| set.at(index).map(shown))).map(Reply::Array)
         }
         SetRead::Scan { key, scan: step } => {
@@ -64,7 +64,7 @@ fn answer(state: &ShardState, read: &SetRead) -> Result<Reply, Reply> {
         }
         SetRead::InterCard { keys, limit } => {
             let sets: Vec<Option<&Set>> = look_all(state, keys)?;
-            may_combine(&sizes(&sets), SetOperation::Intersection)?;
+            check_combination_size(&sizes(&sets), SetOperation::Intersection)?;
             let most = usize::try_from(*limit).ok().filter(|&limit| limit > 0).unwrap_or(usize::MAX);
             Ok(count(intersection(&sets).take(most).count()))
         }
@@ -111,8 +111,8 @@ fn pop(
     let nothing = || if wanted.is_some() { Reply::Set(Vec::new()) } else { Reply::Nil };
     let Some(set) = look::<Set>(state, key)? else { return Ok(nothing()) };
     let most = usize::try_from(wanted.unwrap_or(1)).unwrap_or(usize::MAX).min(set.len());
-    may_pop(most)?;
-    let indices = Draw::new(seed).distinct(wanted.unwrap_or(1), set.len());
+    check_pop_size(most)?;
+    let indices = SeededRandom::new(seed).distinct(wanted.unwrap_or(1), set.len());
     let mut popped = bounded_pops(indices.iter().filter_map(|&index| set.at(index).map(shown)))?;
     if popped.is_empty() {
         return Ok(nothing());
@@ -165,7 +165,7 @@ fn sizes(sets: &[Option<&Set>]) -> Vec<usize> {
 
 /// Combines these sets. An absent one is empty.
 fn combined(sets: &[Option<&Set>], operation: SetOperation) -> Result<Set, Reply> {
-    may_combine(&sizes(sets), operation)?;
+    check_combination_size(&sizes(sets), operation)?;
     let mut result = Set::default();
     let mut put = |member: &Member| drop(result.insert(member.clone()));
     match operation {

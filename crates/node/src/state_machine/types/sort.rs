@@ -3,7 +3,7 @@
 //! BY and GET patterns can refer to other keys, which are looked up in this shard. The parser
 //! rejects patterns that could refer to other shards.
 
-use super::collection::{bounded, may_combine, store};
+use super::collection::{bounded, check_combination_size, store};
 use super::strings::content;
 use bytes::Bytes;
 use proto::database::Database;
@@ -77,7 +77,7 @@ pub(super) fn weight_bytes(state: &ShardState, key: &[u8], query: &SortQuery) ->
 /// The bytes of the values that `GET` fetches, at most.
 pub(crate) fn fetched_bytes(state: &ShardState, key: &[u8], query: &SortQuery) -> u64 {
     let visited = elements(state, key).map_or(0, |all| all.len()).saturating_mul(1 + query.get.len());
-    if may_combine(&[visited], SetOperation::Union).is_err() {
+    if check_combination_size(&[visited], SetOperation::Union).is_err() {
         return 0; // the command is rejected before it fetches anything
     }
     let most = u64::try_from(query.count).unwrap_or(u64::MAX);
@@ -95,7 +95,7 @@ fn sorted<'a>(
     stores: bool,
 ) -> Result<Vec<&'a Blob>, Reply> {
     let mut all = elements(state, key)?;
-    may_combine(&[all.len().saturating_mul(1 + query.get.len())], SetOperation::Union)?;
+    check_combination_size(&[all.len().saturating_mul(1 + query.get.len())], SetOperation::Union)?;
     let is_set = state.get(key).is_some_and(|item| matches!(item.value, Value::Set(_)));
     let by = query.by.as_deref();
     let keeps_order = by.is_some_and(|pattern| !pattern.contains(&b'*'));

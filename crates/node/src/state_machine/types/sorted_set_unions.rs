@@ -4,7 +4,7 @@
 //! computes the same sums. A NaN result (infinity minus infinity, zero times infinity) counts as 0,
 //! as in Redis.
 
-use super::collection::may_combine;
+use super::collection::check_combination_size;
 use bytes::Bytes;
 use proto::ops::{Aggregate, Combination, SetOperation};
 use proto::reply::Reply;
@@ -76,7 +76,7 @@ fn aggregated(how: Aggregate, a: Score, b: Score) -> Score {
 /// Combines the inputs.
 pub(super) fn combined(state: &ShardState, combination: &Combination) -> Result<SortedSet, Reply> {
     let inputs = Input::all(state, &combination.keys)?;
-    may_combine(&sizes(&inputs), combination.operation)?;
+    check_combination_size(&sizes(&inputs), combination.operation)?;
     let weighted = |at: usize, score: f64| {
         number(combination.weights.get(at).map_or(score, |weight| weight.get() * score))
     };
@@ -131,7 +131,7 @@ fn smallest<'a>(inputs: &[Input<'a>]) -> Input<'a> {
 /// The number of members that are in all inputs, counted up to a limit (0: none).
 pub(super) fn intersection_size(state: &ShardState, keys: &[Bytes], limit: u64) -> Result<usize, Reply> {
     let inputs = Input::all(state, keys)?;
-    may_combine(&sizes(&inputs), SetOperation::Intersection)?;
+    check_combination_size(&sizes(&inputs), SetOperation::Intersection)?;
     let most = usize::try_from(limit).ok().filter(|&limit| limit > 0).unwrap_or(usize::MAX);
     let in_all = |name: &[u8]| inputs.iter().all(|input| input.score(name).is_some());
     Ok(smallest(&inputs).iter().filter(|(name, _)| in_all(name)).take(most).count())

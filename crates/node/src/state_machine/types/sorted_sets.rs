@@ -4,7 +4,7 @@
 use super::collection::{
     bounded, bounded_pairs, bounded_popped_pairs, bulk, count, edit, either, look, scan, store,
 };
-use super::random::Draw;
+use super::random::SeededRandom;
 use super::lists::between;
 use super::sorted_set_unions::{combined, intersection_size};
 use bytes::Bytes;
@@ -39,7 +39,7 @@ pub(crate) fn read(state: &ShardState, read: &SortedSetRead) -> Reply {
 fn answer(state: &ShardState, read: &SortedSetRead) -> Result<Reply, Reply> {
     let of = |key: &Bytes| look::<SortedSet>(state, key);
     let score = |sorted: Option<&SortedSet>, member: &Bytes| {
-        sorted.and_then(|sorted| sorted.score(member)).map_or(Reply::Nil, shown_score)
+        sorted.and_then(|sorted| sorted.score(member)).map_or(Reply::Nil, score_reply)
     };
     match read {
         SortedSetRead::Score { key, member } => Ok(score(of(key)?, member)),
@@ -75,12 +75,12 @@ fn answer(state: &ShardState, read: &SortedSetRead) -> Result<Reply, Reply> {
             scan(of(key)?.map(SortedSet::members), step, show)
         }
         SortedSetRead::RandomMember { key, count: None, seed, .. } => {
-            let drawn = of(key)?.and_then(|sorted| sorted.order().get(Draw::new(*seed).below(sorted.len())));
+            let drawn = of(key)?.and_then(|sorted| sorted.order().get(SeededRandom::new(*seed).below(sorted.len())));
             Ok(drawn.map_or(Reply::Nil, |ranked| bulk(&ranked.name)))
         }
         SortedSetRead::RandomMember { key, count: Some(count), with_scores, seed } => {
             let Some(sorted) = of(key)? else { return Ok(Reply::Array(Vec::new())) };
-            let indices = Draw::new(*seed).indices(*count, sorted.len());
+            let indices = SeededRandom::new(*seed).indices(*count, sorted.len());
             let drawn = indices.filter_map(|index| sorted.order().get(index));
             if *with_scores {
                 bounded_pairs(drawn.map(shown)).map(Reply::Pairs)
@@ -100,12 +100,12 @@ fn answer(state: &ShardState, read: &SortedSetRead) -> Result<Reply, Reply> {
     }
 }
 
-fn shown_score(score: Score) -> Reply {
+fn score_reply(score: Score) -> Reply {
     Reply::Double(score.get())
 }
 
 fn shown(ranked: &Ranked) -> (Reply, Reply) {
-    (bulk(&ranked.name), shown_score(ranked.score))
+    (bulk(&ranked.name), score_reply(ranked.score))
 }
 
 /// The indexes, in the order of scores, of the members in a range. With `reverse`, ranks count from
@@ -219,7 +219,7 @@ fn add(
         if old != Some(new) {
             edit(state, ts, key, |sorted: &mut SortedSet| (sorted.insert(member, new), true));
         }
-        return Ok(shown_score(new));
+        return Ok(score_reply(new));
     }
     let changes = |sorted: &SortedSet, given: Score, member: &[u8]| {
         let old = sorted.score(member);

@@ -1,7 +1,7 @@
 //! Consumer group commands: delivering, acknowledging and claiming entries.
 
 use super::collection::{count, edit, look};
-use super::streams::{as_many_as_fit, at_most, shown, shown_id};
+use super::streams::{as_many_as_fit, at_most, shown, id_reply};
 use bytes::Bytes;
 use proto::database::plain;
 use proto::hlc::Timestamp;
@@ -270,7 +270,7 @@ fn read_held(
     let (mut shown_entries, mut again, mut bytes) = (Vec::new(), Vec::new(), 0);
     for id in ids {
         let entry = stream.get(*id);
-        let reply = entry.map_or_else(|| Reply::Array(vec![shown_id(*id), Reply::NilArray]), shown);
+        let reply = entry.map_or_else(|| Reply::Array(vec![id_reply(*id), Reply::NilArray]), shown);
         bytes += reply.weight_bytes();
         if bytes > left_bytes && !shown_entries.is_empty() {
             break;
@@ -286,7 +286,7 @@ fn read_held(
 }
 
 fn claimed(entry: &Entry, only_ids: bool) -> Reply {
-    if only_ids { shown_id(entry.id) } else { shown(entry) }
+    if only_ids { id_reply(entry.id) } else { shown(entry) }
 }
 
 fn idle_ms(given: &Given, now_ms: u64) -> u64 {
@@ -352,12 +352,12 @@ fn auto_claim(
     only_ids: bool,
 ) -> Result<Reply, Reply> {
     /// The number of pending entries examined per requested entry.
-    const LOOKED_AT: u64 = 10;
+    const SCAN_FACTOR: u64 = 10;
     let now_ms = ts.wall_ms();
     let (stream, group) = of_both(state, key, name, "")?;
     let (mut replies, mut gone, mut taken, mut bytes) = (Vec::new(), Vec::new(), Vec::new(), 0);
     let mut next = StreamId::ZERO;
-    let looked_at = usize::try_from(most.saturating_mul(LOOKED_AT)).unwrap_or(usize::MAX);
+    let looked_at = usize::try_from(most.saturating_mul(SCAN_FACTOR)).unwrap_or(usize::MAX);
     for (nth, given) in group.given().range(group.place(from)..usize::MAX).enumerate() {
         let is_full = (gone.len() + taken.len()) as u64 >= most || bytes > MAX_POPPED_BYTES / 2;
         if nth >= looked_at || is_full {
@@ -384,6 +384,6 @@ fn auto_claim(
             taken.iter().for_each(|(id, times)| group.give(*id, consumer, now_ms, *times));
         });
     }
-    let gone = gone.into_iter().map(shown_id).collect();
-    Ok(Reply::Array(vec![shown_id(next), Reply::Array(replies), Reply::Array(gone)]))
+    let gone = gone.into_iter().map(id_reply).collect();
+    Ok(Reply::Array(vec![id_reply(next), Reply::Array(replies), Reply::Array(gone)]))
 }

@@ -2,7 +2,7 @@
 
 use super::collection::{bounded, count, look};
 use super::stream_groups::{lag, of_both, of_group};
-use super::streams::{NODE_ENTRIES, at_most, shown, shown_id};
+use super::streams::{NODE_ENTRIES, at_most, shown, id_reply};
 use proto::ops::StreamRead;
 use proto::reply::Reply;
 use proto::stream_id::StreamId;
@@ -36,7 +36,7 @@ pub(super) fn read(state: &ShardState, now_ms: u64, read: &StreamRead) -> Result
                     (word("name"), name(group.name())),
                     (word("consumers"), count(group.consumers().len())),
                     (word("pending"), count(group.given().len())),
-                    (word("last-delivered-id"), shown_id(group.last)),
+                    (word("last-delivered-id"), id_reply(group.last)),
                     (word("entries-read"), number_or_nil(group.read)),
                     (word("lag"), number_or_nil(lag(stream, group))),
                 ])
@@ -65,7 +65,7 @@ pub(super) fn read(state: &ShardState, now_ms: u64, read: &StreamRead) -> Result
             let most = usize::try_from(*count).unwrap_or(usize::MAX);
             let row = |given: &Given| {
                 let idle = number(now_ms.saturating_sub(given.at_ms));
-                Reply::Array(vec![shown_id(given.id), name(&given.consumer), idle, number(given.times)])
+                Reply::Array(vec![id_reply(given.id), name(&given.consumer), idle, number(given.times)])
             };
             let Some(consumer) = consumer else {
                 let given = group.given().range(group.place(*first)..usize::MAX);
@@ -107,10 +107,10 @@ fn head(stream: &Stream) -> Vec<(Reply, Reply)> {
         (word("length"), count(stream.len())),
         (word("radix-tree-keys"), count(nodes)),
         (word("radix-tree-nodes"), count(nodes + 1)),
-        (word("last-generated-id"), shown_id(counters.last)),
-        (word("max-deleted-entry-id"), shown_id(counters.newest_deleted)),
+        (word("last-generated-id"), id_reply(counters.last)),
+        (word("max-deleted-entry-id"), id_reply(counters.newest_deleted)),
         (word("entries-added"), number(counters.added)),
-        (word("recorded-first-entry-id"), shown_id(first)),
+        (word("recorded-first-entry-id"), id_reply(first)),
     ]
 }
 
@@ -118,12 +118,12 @@ fn head(stream: &Stream) -> Vec<(Reply, Reply)> {
 fn whole(stream: &Stream, group: &Group, most: usize) -> Reply {
     let given = group.given().iter().take(most).map(|given| {
         let Given { id, consumer, at_ms, times } = given;
-        Reply::Array(vec![shown_id(*id), name(consumer), number(*at_ms), number(*times)])
+        Reply::Array(vec![id_reply(*id), name(consumer), number(*at_ms), number(*times)])
     });
     let consumer = |(own, consumer): (&Blob, &Consumer)| {
         let held = consumer.held().iter().take(most).filter_map(|id| group.given_at(*id));
         let held = held
-            .map(|given| Reply::Array(vec![shown_id(given.id), number(given.at_ms), number(given.times)]));
+            .map(|given| Reply::Array(vec![id_reply(given.id), number(given.at_ms), number(given.times)]));
         Reply::Map(vec![
             (word("name"), name(own)),
             (word("seen-time"), number(consumer.seen_ms)),
@@ -134,7 +134,7 @@ fn whole(stream: &Stream, group: &Group, most: usize) -> Reply {
     };
     Reply::Map(vec![
         (word("name"), name(group.name())),
-        (word("last-delivered-id"), shown_id(group.last)),
+        (word("last-delivered-id"), id_reply(group.last)),
         (word("entries-read"), number_or_nil(group.read)),
         (word("lag"), number_or_nil(lag(stream, group))),
         (word("pel-count"), count(group.given().len())),
@@ -153,5 +153,5 @@ fn summary(group: &Group) -> Result<Reply, Reply> {
     let rows = holders
         .map(|(own, consumer)| Reply::Array(vec![name(own), Reply::bulk(consumer.held().len().to_string())]));
     let rows = Reply::Array(bounded(rows)?);
-    Ok(Reply::Array(vec![count(given.len()), shown_id(first.id), shown_id(last.id), rows]))
+    Ok(Reply::Array(vec![count(given.len()), id_reply(first.id), id_reply(last.id), rows]))
 }

@@ -42,7 +42,7 @@ pub(crate) fn read(state: &ShardState, now_ms: u64, read: &StreamRead) -> Reply 
         StreamRead::LastIds { keys } => {
             let last = |key: &Bytes| {
                 look(state, key).map(|stream: Option<&Stream>| {
-                    shown_id(stream.map_or(StreamId::ZERO, |stream| stream.counters().last))
+                    id_reply(stream.map_or(StreamId::ZERO, |stream| stream.counters().last))
                 })
             };
             keys.iter().map(last).collect::<Result<_, _>>().map(Reply::Array)
@@ -51,26 +51,26 @@ pub(crate) fn read(state: &ShardState, now_ms: u64, read: &StreamRead) -> Reply 
     })
 }
 
-pub(super) fn shown_id(id: StreamId) -> Reply {
+pub(super) fn id_reply(id: StreamId) -> Reply {
     Reply::bulk(id.to_string())
 }
 
 /// `[id, [name, value, …]]`
 pub(super) fn shown(entry: &Entry) -> Reply {
     let pieces = entry.pieces().map(|piece| Reply::Bulk(Bytes::copy_from_slice(piece))).collect();
-    Reply::Array(vec![shown_id(entry.id), Reply::Array(pieces)])
+    Reply::Array(vec![id_reply(entry.id), Reply::Array(pieces)])
 }
 
 /// As many entries as fit in a reply, and at least one. The reader continues after the last one.
 pub(super) fn as_many_as_fit<'a>(
     entries: impl Iterator<Item = &'a Entry>,
-    most_bytes: usize,
+    max_bytes: usize,
 ) -> Vec<&'a Entry> {
     let mut bytes = 0;
     let fits = |entry: &&Entry| {
         let is_first = bytes == 0;
         bytes += entry.content_bytes() * 5 + 64;
-        is_first || bytes <= most_bytes
+        is_first || bytes <= max_bytes
     };
     entries.take_while(fits).collect()
 }
@@ -123,7 +123,7 @@ fn add(
         }
         ((), true)
     });
-    Ok(shown_id(id))
+    Ok(id_reply(id))
 }
 
 /// How many entries a trim cuts off.

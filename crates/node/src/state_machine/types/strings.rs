@@ -211,8 +211,8 @@ fn append(state: &mut ShardState, ts: Timestamp, key: &[u8], value: &[u8]) -> Re
     };
     let old_content = content(old);
     let length = old_content.len() + value.len();
-    if let Some(refusal) = too_long(length as u64) {
-        return refusal;
+    if let Some(error) = too_long(length as u64) {
+        return error;
     }
     let joined = Blob::from([old_content, value].concat());
     let item = Item::new(Value::String(joined), ts, old.expires_at_ms()).edited();
@@ -226,8 +226,8 @@ fn set_range(state: &mut ShardState, ts: Timestamp, key: &[u8], offset: u64, val
     if value.is_empty() {
         return Reply::Int(old_content.len() as i64);
     }
-    if let Some(refusal) = too_long(offset.saturating_add(value.len() as u64)) {
-        return refusal;
+    if let Some(error) = too_long(offset.saturating_add(value.len() as u64)) {
+        return error;
     }
     let start = offset as usize;
     let end = start + value.len();

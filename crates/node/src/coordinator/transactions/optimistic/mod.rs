@@ -24,11 +24,11 @@ pub(crate) use homes::ScriptHash;
 pub(crate) use program::ProgramContext;
 pub(crate) use siblings::ProgramLetter;
 
-use crate::coordinator::connections::Planned;
+use crate::coordinator::connections::RequestPlan;
 use crate::coordinator::plan::Gather;
 use crate::coordinator::waiting::RequestPart;
 use crate::coordinator::transactions::plan;
-use crate::coordinator::{Answer, Coordinator};
+use crate::coordinator::{ClientReply, Coordinator};
 use crate::marks::{Mark, reached};
 use bytes::Bytes;
 use command::CommandRun;
@@ -91,9 +91,9 @@ struct Crossing {
 /// All such requests of this node's clients. A connection has one at a time.
 #[derive(Debug, Default)]
 pub(crate) struct Crossings {
-    under_way: BTreeMap<ConnectionId, Crossing>,
+    in_progress: BTreeMap<ConnectionId, Crossing>,
     /// Answers to the requests that they consist of.
-    answered: Vec<Answer>,
+    answered: Vec<ClientReply>,
     turns: Turns,
     letters: VecDeque<(CoreId, ProgramLetter)>,
     pub(in crate::coordinator) homes: Homes,
@@ -102,12 +102,12 @@ pub(crate) struct Crossings {
 impl Crossings {
     /// Whether there is one on this connection. Nothing behind it begins.
     pub(in crate::coordinator) fn have(&self, connection: ConnectionId) -> bool {
-        self.under_way.contains_key(&connection)
+        self.in_progress.contains_key(&connection)
     }
 
     /// Moves the default deadlines by this much (`coordinator::busy`).
     pub(in crate::coordinator) fn extend_deadlines(&mut self, span: Duration) {
-        for crossing in self.under_way.values_mut() {
+        for crossing in self.in_progress.values_mut() {
             let by = span.min(crossing.extension_left);
             crossing.extension_left -= by;
             crossing.until = crossing.until + by;
@@ -116,12 +116,12 @@ impl Crossings {
 
     /// Whether this request is in progress.
     pub(in crate::coordinator) fn are_at(&self, connection: ConnectionId, request: RequestId) -> bool {
-        self.under_way.get(&connection).is_some_and(|crossing| crossing.request == request)
+        self.in_progress.get(&connection).is_some_and(|crossing| crossing.request == request)
     }
 }
 
 /// Whether the keys that a request names have to be brought together.
-pub(in crate::coordinator) fn needs_copies(command: &Command, planned: &Planned) -> bool {
+pub(in crate::coordinator) fn needs_copies(command: &Command, planned: &RequestPlan) -> bool {
     matches!(planned.gather, Gather::OnCopies)
         || matches!(command, Command::Across(across) if !across.reads_streams())
             && planned.operations.len() > 1
@@ -141,7 +141,7 @@ impl Coordinator {
         let extension_ms = if body.deadline_ms.is_none() { MAX_CROSS_SHARD_EXTENSION_MS } else { 0 };
         let extension_left = Duration::from_millis(extension_ms);
         let crossing = Crossing { request, body, session, work: Work::AtHome, until, extension_left };
-        self.crossings.under_way.insert(connection, crossing);
+        self.crossings.in_progress.insert(connection, crossing);
         match at_home {
             Some(command) => self.ask_for_crossing(connection, command, now, routing),
             None => self.begin_copying(connection, now, routing),
@@ -152,7 +152,7 @@ impl Coordinator {
         if routing.protocol() < Versions::ACROSS {
             return self.fail_crossing(connection, Failure::new(ErrorKind::Retry, TOO_EARLY));
         }
-        let Some(crossing) = self.crossings.under_way.get_mut(&connection) else { return };
+        let Some(crossing) = self.crossings.in_progress.get_mut(&connection) else { return };
         crossing.body.ladder = Ladder::default();
         // Each part has a copy of the request, with a command of its own.
         match std::mem::replace(&mut crossing.body.command, Command::SessionToken) {
@@ -178,7 +178,7 @@ impl Coordinator {
 
     /// Sends one of the requests that it consists of.
     fn ask_for_crossing(&mut self, connection: ConnectionId, command: Command, now: Mono, routing: &Routing) {
-        let Some(crossing) = self.crossings.under_way.get(&connection) else { return };
+        let Some(crossing) = self.crossings.in_progress.get(&connection) else { return };
         let part = RequestPart {
             connection,
             request: crossing.request,
@@ -190,7 +190,7 @@ impl Coordinator {
     }
 
     /// Takes an answer if it is for a part of such a request. Returns it otherwise.
-    pub(in crate::coordinator) fn crossing_answered(&mut self, answer: Answer) -> Option<Answer> {
+    pub(in crate::coordinator) fn crossing_answered(&mut self, answer: ClientReply) -> Option<ClientReply> {
         if !self.crossings.are_at(answer.connection, answer.request) {
             return Some(answer);
         }
@@ -213,7 +213,7 @@ impl Coordinator {
     }
 
     fn take_turn(&mut self, connection: ConnectionId, ctx: &mut ProgramContext<'_>) {
-        let Some(crossing) = self.crossings.under_way.get_mut(&connection) else { return };
+        let Some(crossing) = self.crossings.in_progress.get_mut(&connection) else { return };
         match std::mem::replace(&mut crossing.work, Work::AtHome) {
             Work::InLine(mut run) => {
                 let first = run.begin(ctx);
@@ -226,7 +226,7 @@ impl Coordinator {
     }
 
     fn do_next(&mut self, connection: ConnectionId, next: Next, ctx: &ProgramContext<'_>) {
-        let Some(crossing) = self.crossings.under_way.get(&connection) else { return };
+        let Some(crossing) = self.crossings.in_progress.get(&connection) else { return };
         match next {
             _ if ctx.now.mono >= crossing.until => self.fail_crossing(connection, too_busy()),
             Next::Ask(command) => self.ask_for_crossing(connection, command, ctx.now.mono, ctx.routing),
@@ -240,9 +240,9 @@ impl Coordinator {
     }
 
     /// Takes the next step. Returns the answer for the client if that was the last one.
-    fn crossing_goes_on(&mut self, mut answer: Answer, ctx: &mut ProgramContext<'_>) -> Option<Answer> {
+    fn crossing_goes_on(&mut self, mut answer: ClientReply, ctx: &mut ProgramContext<'_>) -> Option<ClientReply> {
         let (connection, now) = (answer.connection, ctx.now.mono);
-        let crossing = self.crossings.under_way.get_mut(&connection)?;
+        let crossing = self.crossings.in_progress.get_mut(&connection)?;
         crossing.session.dots.join(&answer.achieved.dots);
         let Outcome::Done { reply, certificate } = &mut answer.outcome else { return Some(answer) };
         let next = match &mut crossing.work {
@@ -268,7 +268,7 @@ impl Coordinator {
     /// Ends the programs whose turn has not come by their deadline.
     pub(in crate::coordinator) fn look_at_crossings(&mut self, now: Mono) {
         let is_late = |crossing: &Crossing| matches!(crossing.work, Work::InLine(_)) && now >= crossing.until;
-        let late = self.crossings.under_way.iter().filter(|(_, crossing)| is_late(crossing));
+        let late = self.crossings.in_progress.iter().filter(|(_, crossing)| is_late(crossing));
         for connection in late.map(|(connection, _)| *connection).collect::<Vec<_>>() {
             self.fail_crossing(connection, too_busy());
         }
@@ -276,13 +276,13 @@ impl Coordinator {
 
     fn fail_crossing(&mut self, connection: ConnectionId, failure: Failure) {
         if let Some(request) = self.close_crossing(connection) {
-            self.answered(Answer::at_once(connection, request, Outcome::Failed(failure)));
+            self.answered(ClientReply::at_once(connection, request, Outcome::Failed(failure)));
         }
     }
 
     /// The request of this connection is over, or its client is gone.
     pub(in crate::coordinator) fn close_crossing(&mut self, connection: ConnectionId) -> Option<RequestId> {
-        let crossing = self.crossings.under_way.remove(&connection)?;
+        let crossing = self.crossings.in_progress.remove(&connection)?;
         if matches!(crossing.work, Work::InLine(_) | Work::Program(_)) {
             self.tell_core(CoreId::FIRST, connection, About::Leaves);
         }

@@ -73,7 +73,7 @@ impl Coordinator {
                 self.tell_core(from, connection, About::Lent(lent.collect()));
             }
             About::Lent(lent) => {
-                let work = self.crossings.under_way.get_mut(&connection).map(|crossing| &mut crossing.work);
+                let work = self.crossings.in_progress.get_mut(&connection).map(|crossing| &mut crossing.work);
                 if let Some(Work::Program(run)) = work
                     && let Some(next) = run.take_lent(lent, ctx)
                 {
