@@ -82,7 +82,7 @@ fn a_call_that_ends_inside_a_shard_leaves_the_rest_of_it_to_the_next_call() {
     }
     let (mut next, mut calls, mut seen) = ("0".to_owned(), 0, BTreeSet::new());
     loop {
-        // With so long a pattern a call looks at 256 KiB of names in a shard.
+        // With so long a pattern a call examines 256 KiB of names in a shard.
         let (to, keys) = page(&cluster.call(calls % 3, &format!("SCAN {next} COUNT 1000 MATCH *{run}*")));
         calls += 1;
         for key in keys {

@@ -40,7 +40,7 @@ fn dot(node: u64, number: u64) -> Dot {
     Dot { origin: Origin::first_of(NodeId(node)), number }
 }
 
-/// The shard, and the number of strong writes that it has taken.
+/// The shard, and the number of strong writes that it has applied.
 struct Life(StateMachine, u64);
 
 impl Life {

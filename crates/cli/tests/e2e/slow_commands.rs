@@ -120,7 +120,7 @@ fn a_stuck_worker_fails_the_health_check_and_its_script_stops_no_other_node() {
     client.send_words(&["EVAL", ENDLESS, "1", "k"]);
     let reply = client.reply();
     assert!(
-        matches!(&reply, Reply::Error(text) if text.contains("not sent to the next leader")),
+        matches!(&reply, Reply::Error(text) if text.contains("not sent to the new leader")),
         "{reply:?}"
     );
     assert_eq!(client.call("INCR k"), Reply::Int(1));

@@ -63,7 +63,7 @@ impl Coordinator {
                     if let Some(connection) = self.connections.get_mut(&flight.connection)
                         && !is_read
                     {
-                        connection.written.decided(group, certificate.as_of);
+                        connection.written.committed(group, certificate.as_of);
                     }
                 }
                 Outcome::Failed(_) if is_read => outcome = Outcome::Failed(placed_reads::lost()),

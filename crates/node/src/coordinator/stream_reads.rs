@@ -10,7 +10,7 @@
 //! Invariant: an entry that is delivered to a consumer is in the reply, or the outcome is
 //! *unknown*.
 //!
-//! Not here: XREADGROUP in a transaction or a script, which is atomic (`across`).
+//! XREADGROUP in a transaction or a script is atomic instead (`transactions::optimistic`).
 
 use crate::coordinator::plain;
 use crate::coordinator::plan::{Gather, Operation};

@@ -51,7 +51,7 @@ impl ConnectionWrites {
     }
 
     /// Records a write that was committed at `at`.
-    pub(crate) fn decided(&mut self, group: GroupId, at: Timestamp) {
+    pub(crate) fn committed(&mut self, group: GroupId, at: Timestamp) {
         self.at(group).see(at);
     }
 
@@ -278,7 +278,7 @@ mod tests {
             .for_each(|group| written.tentative(GroupId(group), dot(u64::from(group))));
         assert_eq!((written.shards.len(), written.unplaced.is_some()), (MAX_WRITTEN_SHARDS, false));
         written.tentative(GroupId(1), dot(100));
-        written.decided(GroupId(1_000), Timestamp(7));
+        written.committed(GroupId(1_000), Timestamp(7));
         assert_eq!(written.shards.len(), 1);
         let unplaced = written.unplaced.expect("they are kept");
         assert_eq!(unplaced.of(dot(1).origin), 100);

@@ -87,7 +87,7 @@ pub fn keys_of(read: &Read) -> Option<Vec<&Bytes>> {
 /// Serves a read from the values alone, without dots. `now_ms` is the replica's clock, no earlier
 /// than the state's last entry. Times to live count from it.
 pub fn read(state: &ShardState, now_ms: u64, read: &Read) -> ReadResult {
-    // The most common read of all looks its key up once.
+    // The most common read of all needs only one lookup.
     if let Read::String(StringRead::Get { key }) = read
         && let Some(Item { value: Value::String(content), version, .. }) = state.get(key)
     {

@@ -106,7 +106,7 @@ impl Tentative {
         let at = ctx.groups.shards().map(|shard| shard.state.last()).max().unwrap_or_default();
         let is_closed =
             |origin: &Origin| ctx.groups.shards().all(|shard| shard.arbitration.mark(*origin) >= LAST_NUMBER);
-        (1..folder)
+        (1..data_dir_number)
             .map(|data_dir_number| Origin::of_folder(self.origin.node, data_dir_number))
             .filter(is_closed)
             .map(|origin| Watermark { origin, number: LAST_NUMBER, at })

@@ -48,7 +48,7 @@ struct OriginWrites {
     /// The newest write that was ever here.
     last: u64,
     /// This node never held some write up to this number, because it was resolved when the next one
-    /// came. After a restart the state may lack that resolution. Then nothing behind the write
+    /// came. After a restart the state may lack that resolution. Then nothing after the write
     /// counts as covered.
     bridged: u64,
 }

@@ -259,7 +259,7 @@ impl Coordinator {
         if let Some(Outcome::Done { certificate, .. }) = &outcome {
             flight.observed.session.see(certificate.as_of);
             if let Some(connection) = self.connections.get_mut(&flight.connection) {
-                connection.written.decided(participant, certificate.as_of);
+                connection.written.committed(participant, certificate.as_of);
             }
         }
         transacting.outcomes[at] = Some(outcome.unwrap_or_else(|| Outcome::Failed(Failure::unknown())));

@@ -81,7 +81,7 @@ impl Conflict {
             taken: self.time,
             seen: self.seen,
             by,
-            resolved: self.at,
+            decided: self.at,
         };
         told.reply()
     }

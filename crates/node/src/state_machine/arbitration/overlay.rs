@@ -217,7 +217,7 @@ impl<'a> View<'a> {
     }
 
     /// The committed time that a reader of this write has seen: that of the write's session, and
-    /// the expiry that the write set, if that has come.
+    /// the expiry that the write set, if it is due.
     fn time_of(&self, operation: &Operation) -> Timestamp {
         let safe_ms = self.state.last().wall_ms();
         let expired = expiry_of(&operation.write).filter(|at| *at <= safe_ms);

@@ -50,7 +50,7 @@ pub(super) struct Step<'a> {
 }
 
 /// One step of a scan in one shard: `[next cursor, keys, number of keys found]`. The last number
-/// counts also keys that do not match. A step looks at about COUNT keys, or fewer if their names
+/// counts also keys that do not match. A step examines about COUNT keys, or fewer if their names
 /// are long.
 ///
 /// A step may end inside its shard and have found fewer keys than COUNT: their names were long, or
@@ -142,7 +142,7 @@ mod tests {
         for number in 0..12 {
             state.put(format!("{{t}}{number}{}", run.repeat(60)).as_bytes(), item(None));
         }
-        // With so long a pattern a step looks at 256 KiB of names.
+        // With so long a pattern a step examines 256 KiB of names.
         let (keys, steps) = scan_all(&state, 1_000, Some(format!("*{run}*").as_bytes()));
         assert!(keys == 12 && steps > 2, "{keys} keys in {steps} steps");
     }

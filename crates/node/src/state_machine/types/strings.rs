@@ -15,7 +15,7 @@ pub(crate) fn apply(state: &mut ShardState, ts: Timestamp, write: &StringWrite) 
         return Reply::wrong_type();
     }
     match write {
-        // The plain SET does not look at the old value.
+        // The plain SET does not read the old value.
         StringWrite::Set {
             key,
             value,
@@ -172,7 +172,7 @@ fn bulk_or_nil(item: Option<&Item>) -> Reply {
     item.map_or(Reply::Nil, bulk)
 }
 
-/// Writes a value with an expiry. An expiry that has already come deletes the key.
+/// Writes a value with an expiry. An expiry in the past deletes the key.
 fn set(state: &mut ShardState, ts: Timestamp, key: &[u8], value: &[u8], expiry: SetExpiry) {
     let due = match expiry {
         SetExpiry::Never => expiry::Due::Never,
