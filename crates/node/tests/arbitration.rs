@@ -1,8 +1,8 @@
-//! Arbitration, entry by entry: the rules of `docs/internals/protocol.md`, *Arbitration*, on a whole state
-//! machine, snapshots included.
+//! Arbitration, entry by entry: the rules of `docs/internals/protocol.md`, *Arbitration*, on a
+//! whole state machine, including snapshots.
 //!
-//! Timestamps are small numbers. Every entry commits one after the one before, unless a test
-//! chooses its time. Node 9 is the coordinator of the strong writes.
+//! Timestamps are small numbers. Each entry commits one tick after the previous one, unless a test
+//! sets its time. Node 9 is the coordinator of the strong writes.
 
 use bytes::Bytes;
 use node::state_machine::arbitration::overlay::{self, OverlayRead};
@@ -107,7 +107,7 @@ impl Shard {
         self.now()
     }
 
-    fn resolve(&mut self, operation: &Operation) -> Verdict {
+    fn commit(&mut self, operation: &Operation) -> Verdict {
         let operation = operation.clone();
         match self.enter(&LogEntry::Tentative { proposed: Timestamp::ZERO, operation }) {
             Applied::Tentative { verdict, at, .. } => {
@@ -180,10 +180,10 @@ fn a_strong_write_wins_over_an_unseen_weak_set_and_not_over_one_that_saw_it() {
     let mut shard = Shard::new();
     let at = shard.strong("SET k strong");
     let unseen = Operation { seen: Timestamp(at.0 - 1), ..operation(1, 1, 100, "SET k unseen") };
-    assert_eq!(shard.resolve(&unseen), Verdict::Superseded(WhySuperseded::Strong(at)));
+    assert_eq!(shard.commit(&unseen), Verdict::Superseded(WhySuperseded::Strong(at)));
     assert_eq!(shard.get("k").as_deref(), Some("strong"));
     let seen = Operation { seen: at, ..operation(2, 1, 90, "SET k seen") };
-    assert_eq!(shard.resolve(&seen), Verdict::Applied);
+    assert_eq!(shard.commit(&seen), Verdict::Applied);
     assert_eq!(shard.get("k").as_deref(), Some("seen"));
 }
 
@@ -192,13 +192,13 @@ fn the_newest_assignment_wins_in_any_resolution_order() {
     let (old, new) = (operation(2, 1, 10, "SET k old"), operation(1, 1, 11, "SET k new"));
     for order in [[&old, &new], [&new, &old]] {
         let mut shard = Shard::new();
-        let verdicts = order.map(|operation| shard.resolve(operation));
+        let verdicts = order.map(|operation| shard.commit(operation));
         assert_eq!(shard.get("k").as_deref(), Some("new"), "{verdicts:?}");
     }
     let mut shard = Shard::new();
-    shard.resolve(&new);
+    shard.commit(&new);
     let at = shard.now();
-    assert_eq!(shard.resolve(&old), Verdict::Superseded(WhySuperseded::Newer { dot: new.dot, at }));
+    assert_eq!(shard.commit(&old), Verdict::Superseded(WhySuperseded::Newer { dot: new.dot, at }));
 }
 
 #[test]
@@ -206,7 +206,7 @@ fn of_equal_times_the_greater_node_wins_whatever_the_order() {
     let (one, two) = (operation(1, 1, 10, "SET k one"), operation(2, 1, 10, "SET k two"));
     for order in [[&one, &two], [&two, &one]] {
         let mut shard = Shard::new();
-        order.iter().for_each(|operation| assert_ne!(shard.resolve(operation), Verdict::TooEarly));
+        order.iter().for_each(|operation| assert_ne!(shard.commit(operation), Verdict::TooEarly));
         assert_eq!(shard.get("k").as_deref(), Some("two"));
     }
 }
@@ -216,13 +216,13 @@ fn a_deletion_during_a_partition_is_correct_in_both_resolution_orders() {
     let (set, del) = (operation(1, 1, 10, "SET k v"), operation(2, 1, 11, "DEL k"));
     for order in [[&set, &del], [&del, &set]] {
         let mut shard = Shard::new();
-        order.iter().for_each(|operation| assert_ne!(shard.resolve(operation), Verdict::TooEarly));
+        order.iter().for_each(|operation| assert_ne!(shard.commit(operation), Verdict::TooEarly));
         assert_eq!(shard.get("k"), None);
     }
     let newer = operation(1, 1, 12, "SET k v");
     for order in [[&newer, &del], [&del, &newer]] {
         let mut shard = Shard::new();
-        order.iter().for_each(|operation| assert_ne!(shard.resolve(operation), Verdict::TooEarly));
+        order.iter().for_each(|operation| assert_ne!(shard.commit(operation), Verdict::TooEarly));
         assert_eq!(shard.get("k").as_deref(), Some("v"));
     }
 }
@@ -232,8 +232,8 @@ fn effects_are_always_applied_and_only_once() {
     let mut shard = Shard::new();
     shard.strong("SET n 5");
     let more = operation(1, 1, 1, "INCRBY n 2");
-    assert_eq!(shard.resolve(&more), Verdict::Applied);
-    assert_eq!(shard.resolve(&more), Verdict::Repeated);
+    assert_eq!(shard.commit(&more), Verdict::Applied);
+    assert_eq!(shard.commit(&more), Verdict::Repeated);
     assert_eq!(shard.get("n").as_deref(), Some("7"));
 }
 
@@ -242,11 +242,11 @@ fn an_operation_whose_predecessor_is_unresolved_waits() {
     let mut shard = Shard::new();
     let first = operation(1, 3, 1, "INCR n");
     let second = Operation { predecessor: 3, ..operation(1, 7, 2, "INCR n") };
-    assert_eq!(shard.resolve(&second), Verdict::TooEarly);
+    assert_eq!(shard.commit(&second), Verdict::TooEarly);
     assert_eq!(shard.get("n"), None);
     assert_eq!(shard.shard().arbitration.mark(origin(1)), 0);
-    assert_eq!(shard.resolve(&first), Verdict::Applied);
-    assert_eq!(shard.resolve(&second), Verdict::Applied);
+    assert_eq!(shard.commit(&first), Verdict::Applied);
+    assert_eq!(shard.commit(&second), Verdict::Applied);
     assert_eq!(shard.get("n").as_deref(), Some("2"));
     assert_eq!(shard.shard().arbitration.marks(), &dots([dot(1, 7)]));
 }
@@ -255,9 +255,9 @@ fn an_operation_whose_predecessor_is_unresolved_waits() {
 fn writes_that_the_origin_held_are_resolved_first() {
     let mut shard = Shard::new();
     let later = Operation { held: dots([dot(1, 1), dot(2, 0)]), ..operation(2, 1, 2, "SREM s a") };
-    assert_eq!(shard.resolve(&later), Verdict::TooEarly);
-    assert_eq!(shard.resolve(&operation(1, 1, 1, "SADD s a")), Verdict::Applied);
-    assert_eq!(shard.resolve(&later), Verdict::Applied);
+    assert_eq!(shard.commit(&later), Verdict::TooEarly);
+    assert_eq!(shard.commit(&operation(1, 1, 1, "SADD s a")), Verdict::Applied);
+    assert_eq!(shard.commit(&later), Verdict::Applied);
     assert_eq!(shard.answer(&members("s")).reply, Reply::Set(vec![]));
 }
 
@@ -265,15 +265,15 @@ fn writes_that_the_origin_held_are_resolved_first() {
 fn a_removal_takes_what_it_observed_and_an_add_that_it_did_not_see_wins() {
     let remove = Operation { held: dots([dot(1, 1)]), ..operation(3, 1, 9, "SREM s a b") };
     let mut shard = Shard::new();
-    shard.resolve(&operation(1, 1, 1, "SADD s a b"));
-    shard.resolve(&operation(2, 1, 2, "SADD s a"));
-    assert_eq!(shard.resolve(&remove), Verdict::Applied);
+    shard.commit(&operation(1, 1, 1, "SADD s a b"));
+    shard.commit(&operation(2, 1, 2, "SADD s a"));
+    assert_eq!(shard.commit(&remove), Verdict::Applied);
     assert_eq!(shard.answer(&members("s")).reply, Reply::Set(vec![Reply::bulk("a")]));
     // The other order has the same result.
     let mut shard = Shard::new();
-    shard.resolve(&operation(1, 1, 1, "SADD s a b"));
-    shard.resolve(&remove);
-    shard.resolve(&operation(2, 1, 2, "SADD s a"));
+    shard.commit(&operation(1, 1, 1, "SADD s a b"));
+    shard.commit(&remove);
+    shard.commit(&operation(2, 1, 2, "SADD s a"));
     assert_eq!(shard.answer(&members("s")).reply, Reply::Set(vec![Reply::bulk("a")]));
 }
 
@@ -284,7 +284,7 @@ fn a_removal_need_not_have_seen_adds_that_were_already_removed() {
     let took_two = Operation { held: dots([dot(2, 1)]), ..operation(4, 1, 4, "SREM s a") };
     for order in [[&one, &two, &took_one, &took_two], [&one, &took_one, &two, &took_two]] {
         let mut shard = Shard::new();
-        order.iter().for_each(|operation| assert_eq!(shard.resolve(operation), Verdict::Applied));
+        order.iter().for_each(|operation| assert_eq!(shard.commit(operation), Verdict::Applied));
         assert_eq!(shard.answer(&members("s")).reply, Reply::Set(vec![]));
     }
 }
@@ -294,21 +294,21 @@ fn a_removal_leaves_what_was_strongly_added_after_it_looked() {
     let mut shard = Shard::new();
     shard.strong("SADD s a");
     let seen = shard.now();
-    shard.resolve(&operation(1, 1, 5, "SADD s b"));
+    shard.commit(&operation(1, 1, 5, "SADD s b"));
     shard.strong("SADD s c");
     let remove = Operation { seen, held: dots([dot(1, 1)]), ..operation(2, 1, 6, "SREM s a b c") };
-    assert_eq!(shard.resolve(&remove), Verdict::Applied);
+    assert_eq!(shard.commit(&remove), Verdict::Applied);
     assert_eq!(shard.answer(&members("s")).reply, Reply::Set(vec![Reply::bulk("c")]));
     let nothing = Operation { predecessor: 1, seen, ..operation(2, 2, 7, "SREM s c") };
-    assert!(superseded_by_strong(shard.resolve(&nothing)));
+    assert!(superseded_by_strong(shard.commit(&nothing)));
 }
 
 #[test]
 fn fields_are_resolved_individually() {
     let mut shard = Shard::new();
-    shard.resolve(&operation(1, 1, 10, "HSET h f new g new"));
+    shard.commit(&operation(1, 1, 10, "HSET h f new g new"));
     let late = operation(2, 1, 9, "HSET h f old other old");
-    assert_eq!(shard.resolve(&late), Verdict::Applied);
+    assert_eq!(shard.commit(&late), Verdict::Applied);
     assert_eq!(text(shard.answer(&field("h", "f")).reply).as_deref(), Some("new"));
     assert_eq!(text(shard.answer(&field("h", "other")).reply).as_deref(), Some("old"));
     let strong = shard.strong("HSET h g strong");
@@ -317,7 +317,7 @@ fn fields_are_resolved_individually() {
         seen: Timestamp(strong.0 - 1),
         ..operation(2, 2, 50, "HSET h f newest g lost")
     };
-    assert_eq!(shard.resolve(&mixed), Verdict::Applied);
+    assert_eq!(shard.commit(&mixed), Verdict::Applied);
     assert_eq!(text(shard.answer(&field("h", "f")).reply).as_deref(), Some("newest"));
     assert_eq!(text(shard.answer(&field("h", "g")).reply).as_deref(), Some("strong"));
     let lost: Vec<&str> = shard.shard().arbitration.conflicts().map(|conflict| &conflict.write[..]).collect();
@@ -329,7 +329,7 @@ fn a_deleted_field_is_not_brought_back_by_an_older_assignment() {
     let (set, del) = (operation(1, 1, 10, "HSET h f v"), operation(2, 1, 11, "HDEL h f"));
     for order in [[&set, &del], [&del, &set]] {
         let mut shard = Shard::new();
-        order.iter().for_each(|operation| assert_ne!(shard.resolve(operation), Verdict::TooEarly));
+        order.iter().for_each(|operation| assert_ne!(shard.commit(operation), Verdict::TooEarly));
         assert_eq!(shard.answer(&field("h", "f")).reply, Reply::Nil);
     }
 }
@@ -337,24 +337,24 @@ fn a_deleted_field_is_not_brought_back_by_an_older_assignment() {
 #[test]
 fn an_assignment_of_the_whole_key_must_beat_its_elements_and_they_must_beat_it() {
     let mut shard = Shard::new();
-    shard.resolve(&operation(1, 1, 10, "HSET h f v"));
-    assert!(matches!(shard.resolve(&operation(2, 1, 9, "DEL h")), Verdict::Superseded(_)));
-    assert_eq!(shard.resolve(&Operation { predecessor: 1, ..operation(2, 2, 20, "DEL h") }), Verdict::Applied);
+    shard.commit(&operation(1, 1, 10, "HSET h f v"));
+    assert!(matches!(shard.commit(&operation(2, 1, 9, "DEL h")), Verdict::Superseded(_)));
+    assert_eq!(shard.commit(&Operation { predecessor: 1, ..operation(2, 2, 20, "DEL h") }), Verdict::Applied);
     let late = Operation { predecessor: 1, ..operation(1, 2, 15, "HSET h g v") };
-    assert!(matches!(shard.resolve(&late), Verdict::Superseded(WhySuperseded::Newer { .. })));
+    assert!(matches!(shard.commit(&late), Verdict::Superseded(WhySuperseded::Newer { .. })));
     assert_eq!(shard.answer(&field("h", "g")).reply, Reply::Nil);
 }
 
 #[test]
 fn an_assignment_must_beat_the_newest_effect_and_an_effect_adds_to_whatever_is_there() {
     let mut shard = Shard::new();
-    shard.resolve(&operation(1, 1, 10, "INCR n"));
-    assert!(matches!(shard.resolve(&operation(2, 1, 9, "SET n 100")), Verdict::Superseded(_)));
+    shard.commit(&operation(1, 1, 10, "INCR n"));
+    assert!(matches!(shard.commit(&operation(2, 1, 9, "SET n 100")), Verdict::Superseded(_)));
     assert_eq!(
-        shard.resolve(&Operation { predecessor: 1, ..operation(2, 2, 11, "SET n 100") }),
+        shard.commit(&Operation { predecessor: 1, ..operation(2, 2, 11, "SET n 100") }),
         Verdict::Applied
     );
-    assert_eq!(shard.resolve(&Operation { predecessor: 1, ..operation(1, 2, 5, "INCR n") }), Verdict::Applied);
+    assert_eq!(shard.commit(&Operation { predecessor: 1, ..operation(1, 2, 5, "INCR n") }), Verdict::Applied);
     assert_eq!(shard.get("n").as_deref(), Some("101"));
 }
 
@@ -366,14 +366,14 @@ fn a_strong_deletion_is_kept_until_the_gc_floor_replaces_it() {
     shard.strong("DEL k");
     let deleted = shard.now();
     let late = Operation { seen, ..operation(1, 1, 100, "SET k late") };
-    assert!(superseded_by_strong(shard.restored().resolve(&late)));
+    assert!(superseded_by_strong(shard.restored().commit(&late)));
     assert!(shard.shard().arbitration.wants_floor());
     shard.floor(deleted, vec![]);
     assert!(!shard.shard().arbitration.wants_floor());
-    assert_eq!(shard.resolve(&late), Verdict::Superseded(WhySuperseded::Floor(deleted)));
+    assert_eq!(shard.commit(&late), Verdict::Superseded(WhySuperseded::Floor(deleted)));
     assert_eq!(shard.get("k"), None);
     let effect = Operation { predecessor: 1, seen, ..operation(1, 2, 101, "INCR k") };
-    assert_eq!(shard.resolve(&effect), Verdict::Applied);
+    assert_eq!(shard.commit(&effect), Verdict::Applied);
 }
 
 /// A client that was told that a member exists, or that a key is absent, relies on that reply.
@@ -400,19 +400,19 @@ fn a_strong_write_that_changes_nothing_still_wins_unless_its_condition_failed() 
                 shard.strong(before);
             }
             if !other.is_empty() {
-                shard.resolve(&operation(3, 1, 1, other));
+                shard.commit(&operation(3, 1, 1, other));
             }
             let seen = shard.now();
             let at = shard.strong(strong);
             let late = Operation { seen, ..operation(1, 1, 100, late) };
-            let verdict = shard.restored().resolve(&late);
+            let verdict = shard.restored().commit(&late);
             assert_eq!(
                 verdict,
                 Verdict::Superseded(WhySuperseded::Strong(at)),
                 "{before}, {strong}, {late:?}"
             );
             let had_seen = Operation { seen: at, ..late };
-            assert_eq!(shard.resolve(&had_seen), Verdict::Applied, "{before}, {strong}, {had_seen:?}");
+            assert_eq!(shard.commit(&had_seen), Verdict::Applied, "{before}, {strong}, {had_seen:?}");
         }
     }
     for (before, refused, late) in [
@@ -426,7 +426,7 @@ fn a_strong_write_that_changes_nothing_still_wins_unless_its_condition_failed() 
         }
         let seen = shard.now();
         shard.strong(refused);
-        assert_eq!(shard.resolve(&Operation { seen, ..operation(1, 1, 100, late) }), Verdict::Applied);
+        assert_eq!(shard.commit(&Operation { seen, ..operation(1, 1, 100, late) }), Verdict::Applied);
     }
 }
 
@@ -449,7 +449,7 @@ fn a_write_that_fails_on_the_current_value_is_superseded_and_logged() {
     for (number, text) in (1_u64..).zip(cases) {
         let operation = Operation { predecessor: number - 1, seen, ..operation(1, number, 9, text) };
         assert!(!shard.shown(&[&operation], &get("k")).reply.is_error());
-        assert_eq!(shard.resolve(&operation), Verdict::Superseded(WhySuperseded::Refused), "{text}");
+        assert_eq!(shard.commit(&operation), Verdict::Superseded(WhySuperseded::Refused), "{text}");
     }
     let lost: Vec<&str> = shard.shard().arbitration.conflicts().map(|conflict| &conflict.write[..]).collect();
     let words = [
@@ -472,7 +472,7 @@ fn the_gc_floor_drops_element_marks_and_blocks_older_removals() {
     for number in 1..=2_000_u64 {
         let seen = shard.now();
         let add = operation(1, number, number, &format!("SADD s member{number}"));
-        shard.resolve(&Operation { predecessor: number - 1, seen, ..add });
+        shard.commit(&Operation { predecessor: number - 1, seen, ..add });
         if number.is_multiple_of(50) {
             shard.floor(seen, vec![]);
         }
@@ -481,14 +481,14 @@ fn the_gc_floor_drops_element_marks_and_blocks_older_removals() {
     let below = operation(2, 1, 5_000, "SREM s member1 member2000");
     // For one member, no record remains of the write that added it. For the other, the record shows
     // that the removal had not seen it.
-    assert_eq!(shard.resolve(&below), Verdict::Applied);
+    assert_eq!(shard.commit(&below), Verdict::Applied);
     let lost: Vec<&str> = shard.shard().arbitration.conflicts().map(|conflict| &conflict.write[..]).collect();
     assert_eq!(lost, [r#"SREM "member1""#]);
     let read = Read::Set(SetRead::Card { key: key("s") });
     assert_eq!(shard.answer(&read).reply, Reply::Int(2_000));
     let seen = shard.now();
     let above = Operation { predecessor: 1, seen, ..operation(2, 2, 5_001, "SREM s member1 member2000") };
-    assert_eq!(shard.resolve(&above), Verdict::Applied);
+    assert_eq!(shard.commit(&above), Verdict::Applied);
     assert_eq!(shard.answer(&read).reply, Reply::Int(1_998));
 }
 
@@ -496,10 +496,10 @@ fn the_gc_floor_drops_element_marks_and_blocks_older_removals() {
 fn a_strong_time_outlives_a_weak_overwrite() {
     let mut shard = Shard::new();
     let strong = shard.strong("SET k strong");
-    shard.resolve(&Operation { seen: strong, ..operation(1, 1, 10, "SET k weak") });
+    shard.commit(&Operation { seen: strong, ..operation(1, 1, 10, "SET k weak") });
     assert_eq!(strong_time(shard.shard(), b"k"), strong);
     let unseen = Operation { seen: Timestamp(strong.0 - 1), ..operation(2, 1, 99, "SET k unseen") };
-    assert_eq!(shard.resolve(&unseen), Verdict::Superseded(WhySuperseded::Strong(strong)));
+    assert_eq!(shard.commit(&unseen), Verdict::Superseded(WhySuperseded::Strong(strong)));
     assert_eq!(shard.get("k").as_deref(), Some("weak"));
 }
 
@@ -511,21 +511,21 @@ fn an_expiry_keeps_the_strong_time_and_supersedes_nothing_by_itself() {
     shard.at(200);
     assert_eq!((shard.get("k"), strong_time(shard.shard(), b"k")), (None, strong));
     let unseen = Operation { seen: Timestamp(strong.0 - 1), ..operation(1, 1, 1, "SET k unseen") };
-    assert!(superseded_by_strong(shard.resolve(&unseen)));
+    assert!(superseded_by_strong(shard.commit(&unseen)));
     let seen = Operation { seen: strong, ..operation(2, 1, 2, "SET k seen") };
-    assert_eq!(shard.resolve(&seen), Verdict::Applied);
+    assert_eq!(shard.commit(&seen), Verdict::Applied);
     assert_eq!(shard.get("k").as_deref(), Some("seen"));
 }
 
 #[test]
 fn a_flush_is_a_strong_write_of_every_key() {
     let mut shard = Shard::new();
-    shard.resolve(&operation(1, 1, 1, "SET a v"));
+    shard.commit(&operation(1, 1, 1, "SET a v"));
     let seen = shard.now();
     let flushed = shard.strong("FLUSHALL");
     let late = Operation { seen, ..operation(2, 1, 99, "SET b v") };
-    assert_eq!(shard.resolve(&late), Verdict::Superseded(WhySuperseded::Strong(flushed)));
-    assert_eq!(shard.resolve(&Operation { seen: flushed, ..operation(3, 1, 3, "SET b v") }), Verdict::Applied);
+    assert_eq!(shard.commit(&late), Verdict::Superseded(WhySuperseded::Strong(flushed)));
+    assert_eq!(shard.commit(&Operation { seen: flushed, ..operation(3, 1, 3, "SET b v") }), Verdict::Applied);
 }
 
 #[test]
@@ -538,7 +538,7 @@ fn a_strong_write_of_a_key_without_marks_leaves_none_and_a_blind_one_takes_them_
     }
     assert!(shard.shard().arbitration.is_empty());
     let carried = Operation { dots: dots([dot(5, 9)]), ..operation(1, 1, 1, "APPEND k x") };
-    shard.resolve(&carried);
+    shard.commit(&carried);
     assert_eq!(shard.answer(&get("k")).dots, dots([dot(1, 1), dot(5, 9)]));
     let (_, joined) = shard.strong_write(write("APPEND k y"));
     assert_eq!(joined, dots([dot(1, 1), dot(5, 9)]));
@@ -551,7 +551,7 @@ fn a_strong_write_of_a_key_without_marks_leaves_none_and_a_blind_one_takes_them_
 #[test]
 fn dots_follow_a_renamed_key_and_stay_with_a_deleted_one() {
     let mut shard = Shard::new();
-    shard.resolve(&operation(1, 1, 1, "SET {t}a v"));
+    shard.commit(&operation(1, 1, 1, "SET {t}a v"));
     shard.strong("RENAME {t}a {t}b");
     assert_eq!(shard.answer(&get("{t}b")).dots, dots([dot(1, 1)]));
     assert_eq!(shard.strong_write(write("GETDEL {t}b")).1, dots([dot(1, 1)]));
@@ -561,7 +561,7 @@ fn dots_follow_a_renamed_key_and_stay_with_a_deleted_one() {
 #[test]
 fn folded_dots_leave_the_keys_and_their_time_is_seen() {
     let mut shard = Shard::new();
-    shard.resolve(&operation(1, 1, 1, "SET k v"));
+    shard.commit(&operation(1, 1, 1, "SET k v"));
     let watermark = Watermark { origin: origin(1), number: 1, at: Timestamp(77) };
     shard.floor(Timestamp::ZERO, vec![watermark]);
     let answered = shard.answer(&get("k"));
@@ -575,10 +575,10 @@ fn folded_dots_leave_the_keys_and_their_time_is_seen() {
 fn an_idempotent_write_takes_effect_once_at_any_level() {
     let mut shard = Shard::new();
     let client = Some(ClientNumber { client: key("c"), number: 1 });
-    shard.resolve(&Operation { client: client.clone(), ..operation(1, 1, 1, "INCR n") });
+    shard.commit(&Operation { client: client.clone(), ..operation(1, 1, 1, "INCR n") });
     let again = Operation { client: client.clone(), ..operation(2, 1, 2, "INCR n") };
     assert!(shard.shown(&[&again], &get("n")).state == State::Committed);
-    assert_eq!(shard.resolve(&again), Verdict::Applied);
+    assert_eq!(shard.commit(&again), Verdict::Applied);
     assert_eq!(shard.get("n").as_deref(), Some("1"));
     let (one, two) = (ClientNumber { client: key("c"), number: 2 }, 3);
     let (first, second) = (
@@ -655,7 +655,7 @@ fn the_conflict_log_is_bounded_and_read() {
     let mut predecessor = 0;
     for number in 1..=MAX_CONFLICTS as u64 + 5 {
         let late = Operation { predecessor, ..operation(1, number, number, "SET k late") };
-        assert!(superseded_by_strong(shard.resolve(&late)));
+        assert!(superseded_by_strong(shard.commit(&late)));
         predecessor = number;
     }
     let arbitration = &shard.shard().arbitration;
@@ -676,25 +676,25 @@ fn every_planted_bug_of_arbitration_is_noticed() {
     type History = fn(&mut Shard) -> String;
     let overwritten: History = |shard| {
         let strong = shard.strong("SET k strong");
-        shard.resolve(&Operation { seen: strong, ..operation(1, 1, 10, "SET k weak") });
-        format!("{:?}", shard.resolve(&operation(2, 1, 99, "SET k unseen")))
+        shard.commit(&Operation { seen: strong, ..operation(1, 1, 10, "SET k weak") });
+        format!("{:?}", shard.commit(&operation(2, 1, 99, "SET k unseen")))
     };
     let gap: History =
-        |shard| format!("{:?}", shard.resolve(&Operation { predecessor: 3, ..operation(1, 7, 2, "INCR n") }));
+        |shard| format!("{:?}", shard.commit(&Operation { predecessor: 3, ..operation(1, 7, 2, "INCR n") }));
     let deleted: History = |shard| {
-        shard.resolve(&operation(1, 1, 10, "DEL k"));
-        format!("{:?}", shard.resolve(&operation(2, 1, 9, "SET k v")))
+        shard.commit(&operation(1, 1, 10, "DEL k"));
+        format!("{:?}", shard.commit(&operation(2, 1, 9, "SET k v")))
     };
     let below: History = |shard| {
         shard.floor(Timestamp(5), vec![]);
-        format!("{:?}", shard.resolve(&operation(2, 1, 9, "SET k v")))
+        format!("{:?}", shard.commit(&operation(2, 1, 9, "SET k v")))
     };
     let shown: History = |shard| {
         shard.strong("SET k strong");
         format!("{:?}", shard.shown(&[&operation(1, 1, 99, "SET k loser")], &get("k")).reply)
     };
     let kept: History = |shard| {
-        shard.resolve(&operation(1, 1, 10, "SET k v"));
+        shard.commit(&operation(1, 1, 10, "SET k v"));
         format!("{:?}", shard.answer(&get("k")).dots)
     };
     for (bug, history) in [
@@ -820,7 +820,7 @@ impl Shard {
             Step::Later(ms) => self.at(self.now().wall_ms() + ms),
             weak @ Step::Weak { .. } => {
                 let operation = origins.take(self.now(), weak);
-                assert!(!matches!(self.resolve(&operation), Verdict::Repeated | Verdict::TooEarly));
+                assert!(!matches!(self.commit(&operation), Verdict::Repeated | Verdict::TooEarly));
             }
         }
     }
@@ -887,7 +887,7 @@ proptest! {
         prop_assert_eq!(shard.machine.digest(), before, "a read changed the shard");
         held.sort_by_key(|operation| (operation.time, operation.dot));
         for operation in &held {
-            shard.resolve(operation);
+            shard.commit(operation);
         }
         for (read, shown) in reads().iter().zip(shown) {
             let settled = shard.answer(read);
@@ -916,13 +916,13 @@ proptest! {
             };
             let step = Step::Weak { node, write: write(&text), lag: 0, older, sees_others, carries: false };
             let operation = origins.take(Timestamp::ZERO, step);
-            straight.resolve(&operation);
+            straight.commit(&operation);
             queues[node as usize - 1].insert(0, operation);
         }
         let mut other = Shard::new();
         for queue in order.into_iter().chain([0, 1, 2].repeat(24)) {
             if let Some(operation) = queues[queue].pop()
-                && other.resolve(&operation) == Verdict::TooEarly
+                && other.commit(&operation) == Verdict::TooEarly
             {
                 queues[queue].push(operation);
             }
@@ -965,7 +965,7 @@ fn incremental_removal_of_expired_keys_is_not_observable() {
         let [by_eager, by_spread] = [&mut eager, &mut spread].map(|shard| {
             let times = strong_time(shard.shard(), weak.as_bytes());
             let shown = shard.shown(&[&late], &get(&weak));
-            let verdict = shard.resolve(&late);
+            let verdict = shard.commit(&late);
             let written = shard.strong_write(write(&command));
             let deleted = shard.strong_write(write(&format!("DEL {}", name(3 * n + 2))));
             let size = shard.answer(&Read::Key(KeyRead::Count));

@@ -124,7 +124,11 @@ fn one_node_alone_and_two_that_disagree_serve_and_expire() {
         assert_eq!(cluster.call(0, "SET lock me NX PX 300"), Reply::OK);
         cluster.pass(400);
         assert_eq!(cluster.call(0, "SET lock me NX PX 300"), Reply::OK);
-        assert_eq!(cluster.call(0, "GET session"), text("here"), "after three seconds the step is not accepted yet");
+        assert_eq!(
+            cluster.call(0, "GET session"),
+            text("here"),
+            "after three seconds the step is not accepted yet"
+        );
         cluster.pass(5_000);
         let expected = if nodes == 1 { Reply::Nil } else { text("here") };
         assert_eq!(cluster.call(0, "GET session"), expected, "{nodes} nodes");

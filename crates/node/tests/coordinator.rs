@@ -133,7 +133,8 @@ impl Alone {
 
     fn take(&mut self, after: &Session, dot: Dot) {
         let (id, _) = self.weak()[0];
-        self.messages.retain(|message| !matches!(message, Message::ForwardTentative { id: of, .. } if *of == id));
+        self.messages
+            .retain(|message| !matches!(message, Message::ForwardTentative { id: of, .. } if *of == id));
         self.coordinator.handle_tentative_reply(ME, START, id, done(), after, Some(dot));
         self.settle();
     }
@@ -141,7 +142,8 @@ impl Alone {
     fn reject(&mut self, id: u64) {
         let (what, why) = (Untaken::Tentative(id), WhyNotTaken::Busy);
         self.coordinator.not_taken(ME, true, ShardId(0).group(), START, what, why, self.now);
-        self.messages.retain(|message| !matches!(message, Message::ForwardTentative { id: of, .. } if *of == id));
+        self.messages
+            .retain(|message| !matches!(message, Message::ForwardTentative { id: of, .. } if *of == id));
         self.settle();
     }
 
@@ -170,7 +172,11 @@ impl Alone {
         let certificate = Certificate { as_of: Timestamp(as_of), ..Certificate::default() };
         let outcome = Outcome::Done { reply: Reply::OK, certificate };
         let (observed, state, lookups) = (session(as_of, &[]), State::Committed, Lookups::default());
-        self.coordinator.handle_read_reply(START, read, ReadReply { outcome, observed, state, age_ms: 0, lookups });
+        self.coordinator.handle_read_reply(
+            START,
+            read,
+            ReadReply { outcome, observed, state, age_ms: 0, lookups },
+        );
         self.settle();
     }
 
@@ -231,7 +237,14 @@ fn a_strong_write_waits_until_its_session_is_resolved() {
     let certificate = Certificate { as_of: Timestamp(30), ..Certificate::default() };
     let outcome = Outcome::Done { reply: Reply::OK, certificate };
     let dots: Dots = [dot(3, 4)].into_iter().collect();
-    alone.coordinator.handle_write_reply(group, START, number, outcome, (&dots, Lookups::default()), alone.now);
+    alone.coordinator.handle_write_reply(
+        group,
+        START,
+        number,
+        outcome,
+        (&dots, Lookups::default()),
+        alone.now,
+    );
     alone.settle();
     assert!(alone.answers.contains_key(&write) && !alone.answers.contains_key(&behind));
     assert!(alone.messages.iter().any(|message| matches!(

@@ -134,7 +134,12 @@ fn copy_waits_for_the_dependencies_of_its_source() {
     assert_eq!(cluster.call(0, "SET@causal a cause"), Reply::OK);
     assert_eq!(cluster.call(0, "SET@causal b effect"), Reply::OK);
     cluster.until("the effect is resolved", |cluster| {
-        cluster.cores[1].as_ref().expect("the node is running").where_key(b"b").local.is_some_and(|local| local.present)
+        cluster.cores[1]
+            .as_ref()
+            .expect("the node is running")
+            .where_key(b"b")
+            .local
+            .is_some_and(|local| local.present)
     });
     let copy = cluster.send(1, "COPY b c");
     cluster.pass(600);

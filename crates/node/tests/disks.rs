@@ -129,7 +129,8 @@ fn a_node_whose_disk_hangs_gives_leadership_away_without_it() {
     cluster.until("leaders are spread", |cluster| leads(cluster, 2) == 2);
     cluster.hanging = Some(2);
     // A disk job is in flight.
-    let shard = cluster.cores[2].as_ref().expect("the node is running").views().find(|(_, view, _)| view.leads);
+    let shard =
+        cluster.cores[2].as_ref().expect("the node is running").views().find(|(_, view, _)| view.leads);
     assert!(shard.is_some_and(|(group, ..)| group.shard() >= Some(ShardId(0))));
     for key in 0..20 {
         cluster.send(0, &format!("SET key{key} value"));

@@ -3,7 +3,7 @@
 //! `promises` tests a replica's promise to its leader.
 
 use crate::cluster::Cluster;
-use crate::promises::{CANDIDATE, LEADER, TIMEOUT, follower, deliver, message, outgoing};
+use crate::promises::{CANDIDATE, LEADER, TIMEOUT, deliver, follower, message, outgoing};
 use node::consensus::Replica;
 use proto::ids::{GroupId, LogIndex, Term};
 use proto::peer::{ConsensusKind, ConsensusMessage};

@@ -37,7 +37,9 @@ fn the_last_of_three_nodes_continues_alone_with_all_its_data() {
     cluster.pass(200);
     cluster.kill(1);
     cluster.kill(2);
-    cluster.until("node 1 reaches no other node", |cluster| cluster.core(0).why_not_recover(GroupId(0)).is_none());
+    cluster.until("node 1 reaches no other node", |cluster| {
+        cluster.core(0).why_not_recover(GroupId(0)).is_none()
+    });
     cluster.order(0, Input::RecoverDirectory { lost: vec![NodeId(2), NodeId(3)] });
     let leads =
         |cluster: &Cluster, group| cluster.core(0).views().any(|(id, view, _)| id == group && view.serves);
@@ -68,7 +70,11 @@ fn the_last_of_three_nodes_continues_alone_with_all_its_data() {
     cluster.empty_data_dir(0);
     cluster.start(0);
     cluster.pass(3_000);
-    assert_eq!(cluster.core(0).rebuilding().count(), 5, "it waits for other replicas, although there are none");
+    assert_eq!(
+        cluster.core(0).rebuilding().count(),
+        5,
+        "it waits for other replicas, although there are none"
+    );
 }
 
 /// Another node's write channel is ahead of the shard, which has lost its last write.

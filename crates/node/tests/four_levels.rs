@@ -90,7 +90,11 @@ fn a_strong_write_wins_over_a_weak_one_that_had_not_seen_it() {
     let mut cluster = split();
     assert_eq!(cluster.call(2, "SET@causal lock mine"), Reply::OK);
     assert_eq!(cluster.call(0, "SET lock theirs"), Reply::OK);
-    assert_eq!(cluster.call(2, "GET@causal lock"), text("mine"), "the strong write has not reached this side");
+    assert_eq!(
+        cluster.call(2, "GET@causal lock"),
+        text("mine"),
+        "the strong write has not reached this side"
+    );
     heal(&mut cluster);
     for at in 0..3 {
         assert_eq!(cluster.call(at, "GET@eventual lock"), text("theirs"));
@@ -281,7 +285,11 @@ fn syncs_of(cluster: &mut Cluster, at: usize, level: &str) -> u64 {
         assert_eq!(cluster.call(at, &format!("SET@{level} key{key} value")), Reply::OK);
     }
     rounds(cluster, 20);
-    assert_eq!(cluster.cores.iter().flatten().map(Core::held_operations).sum::<usize>(), 0, "all writes are resolved");
+    assert_eq!(
+        cluster.cores.iter().flatten().map(Core::held_operations).sum::<usize>(),
+        0,
+        "all writes are resolved"
+    );
     syncs(cluster) - before
 }
 

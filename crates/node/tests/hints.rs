@@ -364,7 +364,7 @@ impl Shard {
         self.machine.last()
     }
 
-    fn resolve(&mut self, origin: Origin, number: u64, time: u64, seen: Timestamp, line: &str) -> Verdict {
+    fn commit(&mut self, origin: Origin, number: u64, time: u64, seen: Timestamp, line: &str) -> Verdict {
         let tentative = write(line).into_tentative(0).expect("the command supports weak levels");
         let operation = Operation {
             dot: Dot { origin, number },
@@ -386,13 +386,13 @@ impl Shard {
     /// Applies a hint of node 5.
     fn hint(&mut self, time: u64, line: &str) -> Verdict {
         self.hinted += 1;
-        self.resolve(Origin::hints_of(NodeId(5)), self.hinted, time, Timestamp::ZERO, line)
+        self.commit(Origin::hints_of(NodeId(5)), self.hinted, time, Timestamp::ZERO, line)
     }
 
     /// Applies a tentative write of a replica that has seen everything.
     fn weak(&mut self, number: u64, time: u64, line: &str) -> Verdict {
         let seen = self.machine.last();
-        self.resolve(Origin::first_of(NodeId(1)), number, time, seen, line)
+        self.commit(Origin::first_of(NodeId(1)), number, time, seen, line)
     }
 
     /// Raises the gc floor, and drops everything that may go.
@@ -407,7 +407,10 @@ impl Shard {
                 watermarks: vec![watermark],
             });
         }
-        assert!(self.machine.as_shard().expect("it has the expected type").arbitration.is_empty(), "all is forgotten");
+        assert!(
+            self.machine.as_shard().expect("it has the expected type").arbitration.is_empty(),
+            "all is forgotten"
+        );
     }
 
     fn get(&self, key: &str) -> Option<String> {
@@ -450,7 +453,7 @@ fn among_hints_and_other_tentative_writes_the_newest_wins() {
     assert_eq!(shard.hint(41, "DEL k"), Verdict::Applied);
     assert_eq!(shard.hint(42, "SET k again"), Verdict::Applied, "its own deletion is remembered");
     assert_eq!(shard.get("k").as_deref(), Some("again"));
-    assert_eq!(shard.resolve(Origin::first_of(NodeId(1)), 2, 41, shard.machine.last(), "SET k late"), {
+    assert_eq!(shard.commit(Origin::first_of(NodeId(1)), 2, 41, shard.machine.last(), "SET k late"), {
         let at = shard.machine.last();
         Verdict::Superseded(WhySuperseded::Newer {
             dot: Dot { origin: Origin::hints_of(NodeId(5)), number: 4 },

@@ -12,7 +12,8 @@ use std::rc::Rc;
 #[test]
 fn a_drained_node_stays_a_member_until_it_has_handed_over_its_writes() {
     let mut cluster = Cluster::new(4, 1).upgraded();
-    let directory = |cluster: &Cluster| cluster.cores[0].as_ref().expect("the node is running").directory().clone();
+    let directory =
+        |cluster: &Cluster| cluster.cores[0].as_ref().expect("the node is running").directory().clone();
     let node = NodeId(3);
     cluster.lost = Some(Box::new(|message| {
         matches!(message, Message::ReplicateTentative { .. } | Message::ProposeTentative { .. })

@@ -27,8 +27,9 @@ fn machine(core: &Core, shard: u32, at: Timestamp, planted: Planted) -> (StateMa
     let Some(Cut::Kept(kept)) = core.cut_of(ShardId(shard), at) else { panic!("shard {shard} is not kept") };
     let KeptState { at, content, .. } = &**kept;
     let count = place.last_slot.0 - place.first_slot.0 + 1;
-    let mut machine =
-        StateMachine::shard(place.first_slot, count).with_initial_members(place.replicas).with_planted(planted);
+    let mut machine = StateMachine::shard(place.first_slot, count)
+        .with_initial_members(place.replicas)
+        .with_planted(planted);
     assert!(machine.restore(content.slots.iter().cloned().collect(), &content.tables));
     (machine, *at, content.digest())
 }
@@ -60,7 +61,10 @@ fn trouble(planted: Planted) -> Option<String> {
     let mut at = Timestamp::ZERO;
     for round in 0..60 {
         if round == 20 {
-            at = cluster.cores[0].as_ref().expect("the node is running").time_for_cut(Duration::from_millis(50));
+            at = cluster.cores[0]
+                .as_ref()
+                .expect("the node is running")
+                .time_for_cut(Duration::from_millis(50));
             (0..3).for_each(|node| cluster.inputs.push_back((node, Input::Cut { at })));
         }
         cluster.call(round % 3, &format!("INCR {first}"));
@@ -90,7 +94,8 @@ fn trouble(planted: Planted) -> Option<String> {
 /// same origin had written more.
 fn first_write_after_a_restore(planted: Planted) -> Verdict {
     let node = NodeId(1);
-    let machine = || StateMachine::shard(Slot(0), 16_384).with_initial_members(vec![node]).with_planted(planted);
+    let machine =
+        || StateMachine::shard(Slot(0), 16_384).with_initial_members(vec![node]).with_planted(planted);
     let write = |number: u64| {
         let key = bytes::Bytes::from_static(b"k");
         let operation = Operation {
@@ -155,7 +160,10 @@ fn tentative_writes_missing_from_a_snapshot_are_counted_before_and_after_resolut
     });
     assert_eq!(left_out(&cluster), Some(5));
     assert_eq!(
-        number(&machine(cluster.cores[0].as_ref().expect("the node is running"), 0, at, Planted::Nothing).0, "n"),
+        number(
+            &machine(cluster.cores[0].as_ref().expect("the node is running"), 0, at, Planted::Nothing).0,
+            "n"
+        ),
         1
     );
 }

@@ -13,7 +13,8 @@ fn files(cluster: &mut Cluster, prefix: &str) -> (Vec<String>, u64) {
     let disk = &mut cluster.data_dirs[0];
     let mut names = disk.list().expect("in-memory operations cannot fail");
     names.retain(|name| name.starts_with(prefix));
-    let bytes = names.iter().filter_map(|name| disk.len_bytes(name).expect("in-memory operations cannot fail")).sum();
+    let bytes =
+        names.iter().filter_map(|name| disk.len_bytes(name).expect("in-memory operations cannot fail")).sum();
     (names, bytes)
 }
 

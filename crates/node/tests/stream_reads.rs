@@ -16,7 +16,12 @@ use proto::slots::slot_of;
 const STREAMS: [&str; 4] = ["a", "b", "c", "d"];
 
 fn group_of(cluster: &Cluster, key: &str) -> GroupId {
-    cluster.cores[0].as_ref().expect("the node is running").routing().shard_of(slot_of(key.as_bytes())).group()
+    cluster.cores[0]
+        .as_ref()
+        .expect("the node is running")
+        .routing()
+        .shard_of(slot_of(key.as_bytes()))
+        .group()
 }
 
 /// Each stream has the group `g` and the entries 1 and 2, except that `c` is empty.
@@ -196,8 +201,13 @@ fn a_shard_that_cannot_be_read_fails_the_command_before_any_entry_is_delivered()
     let mut cluster = cluster();
     cluster.pass(5_000);
     let lost = group_of(&cluster, "b");
-    let leader =
-        cluster.cores[0].as_ref().expect("the node is running").routing().group_leader(lost).expect("a leader").1;
+    let leader = cluster.cores[0]
+        .as_ref()
+        .expect("the node is running")
+        .routing()
+        .group_leader(lost)
+        .expect("a leader")
+        .1;
     let follower = leader.0 as usize % 3;
     cluster.lost = Some(Box::new(
         move |message| matches!(message, Message::ForwardRead { group, .. } if *group == lost),

@@ -112,7 +112,9 @@ fn flushall_leaves_the_scripts_alone_or_in_a_transaction() {
     for lines in [&["FLUSHALL"][..], &["SET a 1", "FLUSHALL", "DBSIZE"]] {
         let mut cluster = started(3, 4);
         let on_scripts = |line| parse_in(Database::SCRIPTS, &words(line)).expect(line);
-        for command in [on_scripts("SET script text"), parse(&words("SET b 2")).expect("it has the expected type")] {
+        for command in
+            [on_scripts("SET script text"), parse(&words("SET b 2")).expect("it has the expected type")]
+        {
             let request = cluster.send_request(0, Request::new(command));
             cluster.outcome_of(0, request, "a write");
         }
@@ -308,7 +310,10 @@ fn a_backup_holds_whole_transactions() {
     let mut halves = 0;
     for delay in 0..12 {
         let mut cluster = started(3, 4);
-        let at = cluster.cores[0].as_ref().expect("the node is running").time_for_cut(Duration::from_millis(20 + delay));
+        let at = cluster.cores[0]
+            .as_ref()
+            .expect("the node is running")
+            .time_for_cut(Duration::from_millis(20 + delay));
         (0..3).for_each(|node| cluster.inputs.push_back((node, Input::Cut { at })));
         for client in 0..30 {
             cluster.send_by(client % 3, ConnectionId(client as u64 + 1), transaction(vec![], &ADD));

@@ -119,10 +119,7 @@ fn a_stuck_worker_fails_the_health_check_and_its_script_stops_no_other_node() {
     assert!(!client.call("CONSISTENCY linearizable DEADLINE 80000").is_error());
     client.send_words(&["EVAL", ENDLESS, "1", "k"]);
     let reply = client.reply();
-    assert!(
-        matches!(&reply, Reply::Error(text) if text.contains("not sent to the new leader")),
-        "{reply:?}"
-    );
+    assert!(matches!(&reply, Reply::Error(text) if text.contains("not sent to the new leader")), "{reply:?}");
     assert_eq!(client.call("INCR k"), Reply::Int(1));
     let mut statuses = [1, 2, 3].map(|node| web::get(&cluster.node(node).http, "/healthz").status);
     statuses.sort_unstable();

@@ -196,7 +196,8 @@ impl Coordinator {
             _ => blocking.tries.into_iter().map(|(_, step)| step).collect(),
         };
         let groups = |step: &Step| awaited(step).iter().map(|(key, _)| group_of(key, routing)).collect();
-        let tries: Vec<BlockingOperation> = steps.into_iter().map(|step| BlockingOperation { groups: groups(&step), step }).collect();
+        let tries: Vec<BlockingOperation> =
+            steps.into_iter().map(|step| BlockingOperation { groups: groups(&step), step }).collect();
         let client = BlockedClient {
             connection,
             request,
@@ -427,8 +428,9 @@ impl Coordinator {
         }
         if std::mem::take(&mut blocked.leaders_moved) {
             for (id, client) in &mut blocked.clients {
-                let moved =
-                    client.registered.extract_if(.., |group, registered| routing.group_leader(*group) != Some(*registered));
+                let moved = client
+                    .registered
+                    .extract_if(.., |group, registered| routing.group_leader(*group) != Some(*registered));
                 blocked.unconfirmed.extend(moved.map(|(group, _)| ((group, *id), now)));
             }
         }

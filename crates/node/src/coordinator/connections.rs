@@ -24,11 +24,11 @@
 //!
 //! Invariant: queued requests start in arrival order.
 
-use crate::coordinator::transactions::optimistic::ScriptHash;
 use crate::coordinator::in_flight::LadderPosition;
 use crate::coordinator::plan::{Gather, Operation};
-use crate::coordinator::write_channel::PartId;
+use crate::coordinator::transactions::optimistic::ScriptHash;
 use crate::coordinator::wait_command::ConnectionWrites;
+use crate::coordinator::write_channel::PartId;
 use proto::command::Request;
 use proto::error::Failure;
 use proto::hlc::Timestamp;
@@ -233,7 +233,9 @@ impl Connection {
     /// Checks a reply that reflects the state at `as_of`. An early reply is recorded, and
     /// `dequeue_read` reports it once it is in order or stale.
     pub(crate) fn reply_order(&mut self, group: GroupId, read: PartId, as_of: Timestamp) -> ReplyOrder {
-        let Some(busy) = self.busy.iter_mut().find(|busy| busy.group == group) else { return ReplyOrder::Now };
+        let Some(busy) = self.busy.iter_mut().find(|busy| busy.group == group) else {
+            return ReplyOrder::Now;
+        };
         if as_of < busy.shown {
             return ReplyOrder::Old;
         }
@@ -383,8 +385,15 @@ mod tests {
     fn may_begin(connection: &Connection) -> [bool; 6] {
         let operation = [(HERE, Operation::Read(Read::String(StringRead::Get { key: Bytes::new() })))];
         let eventual = OrderingClass::Weak(Some(Level::Eventual));
-        [OrderingClass::Read, OrderingClass::OrderedRead, OrderingClass::Strong, OrderingClass::Either, CAUSAL, eventual]
-            .map(|ordering| connection.may_begin(&operation, ordering))
+        [
+            OrderingClass::Read,
+            OrderingClass::OrderedRead,
+            OrderingClass::Strong,
+            OrderingClass::Either,
+            CAUSAL,
+            eventual,
+        ]
+        .map(|ordering| connection.may_begin(&operation, ordering))
     }
 
     fn behind(ordering: OrderingClass) -> [bool; 6] {
@@ -431,8 +440,16 @@ mod tests {
         let given_up = connection.dequeue_read(HERE, second, None);
         assert_eq!(given_up, ReadQueueUpdate::default(), "the first read still heads the queue");
         let moves = connection.dequeue_read(HERE, first, Some(Timestamp(7)));
-        assert_eq!(moves, ReadQueueUpdate { next: None, again: vec![third, fourth] }, "both are resent together");
-        assert_eq!(connection.reply_order(HERE, fourth, Timestamp(6)), ReplyOrder::Old, "stale even if not first");
+        assert_eq!(
+            moves,
+            ReadQueueUpdate { next: None, again: vec![third, fourth] },
+            "both are resent together"
+        );
+        assert_eq!(
+            connection.reply_order(HERE, fourth, Timestamp(6)),
+            ReplyOrder::Old,
+            "stale even if not first"
+        );
         assert_eq!(connection.reply_order(HERE, fourth, Timestamp(8)), ReplyOrder::Early);
         assert_eq!(connection.dequeue_read(HERE, third, Some(Timestamp(7))).next, Some(fourth));
         assert_eq!(connection.dequeue_read(HERE, fourth, Some(Timestamp(8))).again, [fifth]);

@@ -7,10 +7,10 @@
 //! For writes, linearizable and sequential are equivalent. Levels that a command does not support
 //! are dropped from its ladder.
 
-use crate::coordinator::transactions::optimistic::ScriptHash;
 use crate::coordinator::connections::OrderingClass;
 use crate::coordinator::plan::Gather;
 use crate::coordinator::reads::ReadReply;
+use crate::coordinator::transactions::optimistic::ScriptHash;
 use proto::command::Command;
 use proto::error::{ErrorKind, Failure};
 use proto::ids::{ConnectionId, GroupId, RequestId};
@@ -305,7 +305,8 @@ mod tests {
         assert_eq!(write.next(Mono(0)), Some(Mono(1_000 * MS)));
         assert_eq!(write.next(Mono(50 * MS)), None);
         assert_eq!(write.level(), Level::Linearizable);
-        let mut weak = ladder_position("linearizable;50ms, sequential;30ms, causal;20ms, eventual", "SET k v");
+        let mut weak =
+            ladder_position("linearizable;50ms, sequential;30ms, causal;20ms, eventual", "SET k v");
         assert_eq!(weak.next(Mono(0)), Some(Mono(80 * MS)));
         assert_eq!(weak.next(Mono(80 * MS)), Some(Mono(100 * MS)));
         assert_eq!(weak.level(), Level::Causal);

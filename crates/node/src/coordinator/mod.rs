@@ -16,7 +16,6 @@
 //! connection; `busy` extends a default deadline. A session joins what an operation observed only
 //! when the operation completes.
 
-pub(crate) mod replies;
 mod blocking;
 mod busy;
 pub mod connections;
@@ -24,30 +23,31 @@ pub(crate) mod in_flight;
 pub(crate) mod placed_reads;
 pub mod plan;
 pub mod reads;
+pub(crate) mod replies;
 pub(crate) mod scanning;
 pub(crate) mod stop_waiting;
 pub mod stream_reads;
-pub mod write_channel;
 pub(crate) mod tentative;
 pub(crate) mod transactions;
 pub(crate) mod wait_command;
 pub(crate) mod waiting;
+pub mod write_channel;
 
 use crate::by_group::{GroupMap, GroupSet};
 use crate::by_id::IdMap;
-use crate::coordinator::transactions::optimistic::{Crossings, ScriptHash, needs_copies};
 use crate::coordinator::blocking::BlockedClients;
-use crate::coordinator::connections::{Connection, OrderingClass, RequestPlan, QueuedRequest};
+use crate::coordinator::connections::{Connection, OrderingClass, QueuedRequest, RequestPlan};
 use crate::coordinator::in_flight::{
-    LadderPosition, Part, RequestInFlight, Observed, PartOperation, behind, unsupported_level,
+    LadderPosition, Observed, Part, PartOperation, RequestInFlight, behind, unsupported_level,
 };
 use crate::coordinator::plan::{Gather, Operation};
 use crate::coordinator::reads::PendingReads;
-use crate::coordinator::write_channel::{PartId, WriteChannel, no_quorum};
-use crate::coordinator::tentative::{WeakWrite, PendingWeakWrites};
+use crate::coordinator::tentative::{PendingWeakWrites, WeakWrite};
+use crate::coordinator::transactions::optimistic::{Crossings, ScriptHash, needs_copies};
 use crate::coordinator::transactions::two_phase::TwoPhaseCommits;
 use crate::coordinator::wait_command::Waits;
 use crate::coordinator::waiting::RequestPart;
+use crate::coordinator::write_channel::{PartId, WriteChannel, no_quorum};
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
 use crate::resources::disk_health::no_room;
@@ -237,7 +237,12 @@ impl Coordinator {
         self.ready_reads.extend(gone.early());
     }
 
-    pub(crate) fn reply_immediately(&mut self, connection: ConnectionId, request: RequestId, outcome: Outcome) {
+    pub(crate) fn reply_immediately(
+        &mut self,
+        connection: ConnectionId,
+        request: RequestId,
+        outcome: Outcome,
+    ) {
         self.answers.push(ClientReply::at_once(connection, request, outcome));
     }
 
@@ -283,8 +288,13 @@ impl Coordinator {
             }
             command if planned.may_leave || needs_copies(command, &planned) => {
                 let is_tried_at_home = !needs_copies(command, &planned);
-                let part =
-                    RequestPart { connection: id, request, body, session, until: planned.ladder_position.deadline() };
+                let part = RequestPart {
+                    connection: id,
+                    request,
+                    body,
+                    session,
+                    until: planned.ladder_position.deadline(),
+                };
                 return self.begin_crossing(part, is_tried_at_home, now, routing);
             }
             Command::Wait { nodes, timeout_ms } => {
@@ -572,7 +582,12 @@ impl Coordinator {
 }
 
 /// Plans a request before it starts.
-pub(crate) fn planned(me: NodeId, seed: u64, body: &Request, routing: &Routing) -> Result<RequestPlan, Failure> {
+pub(crate) fn planned(
+    me: NodeId,
+    seed: u64,
+    body: &Request,
+    routing: &Routing,
+) -> Result<RequestPlan, Failure> {
     let (gather, operations) = plan::plan(&body.command, body.client.as_ref(), routing, seed)?;
     let is_read = operations.iter().all(|(_, operation)| matches!(operation, Operation::Read(_)));
     let ladder_position = LadderPosition::new(&body.ladder, &body.command, is_read, Mono::default())

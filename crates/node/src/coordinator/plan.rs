@@ -332,7 +332,10 @@ fn worst(failures: Vec<Failure>, some_applied: bool) -> Option<Failure> {
     if some_applied && unknown.is_none() {
         return Some(Failure::new(
             ErrorKind::Unknown,
-            format!("the command was applied on only some of its shards; read the keys before retrying; a failed shard reported: {}", first.message),
+            format!(
+                "the command was applied on only some of its shards; read the keys before retrying; a failed shard reported: {}",
+                first.message
+            ),
         ));
     }
     Some(first)

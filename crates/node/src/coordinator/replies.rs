@@ -11,13 +11,13 @@
 //!
 //! Invariant: a connection's session always fits in a token.
 
-use crate::coordinator::connections::{ReadQueueUpdate, OrderingClass, ReplyOrder};
+use crate::coordinator::connections::{OrderingClass, ReadQueueUpdate, ReplyOrder};
 use crate::coordinator::in_flight::{Observed, PartOperation, behind};
 use crate::coordinator::placed_reads;
 use crate::coordinator::plan;
 use crate::coordinator::reads::ReadReply;
-use crate::coordinator::write_channel::{PartId, no_quorum};
 use crate::coordinator::tentative::overtaken;
+use crate::coordinator::write_channel::{PartId, no_quorum};
 use crate::coordinator::{ClientReply, Coordinator};
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;

@@ -84,7 +84,9 @@ impl Coordinator {
         let flights =
             self.in_flight.values().filter(|flight| (flight.connection, flight.request) == (id, request));
         for part in flights.flat_map(|flight| &flight.parts) {
-            if let (PartOperation::Write(number), Some(channel)) = (&part.what, self.channels.get_mut(&part.group)) {
+            if let (PartOperation::Write(number), Some(channel)) =
+                (&part.what, self.channels.get_mut(&part.group))
+            {
                 channel.abandon(*number);
             }
         }

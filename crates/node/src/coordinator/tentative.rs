@@ -159,7 +159,8 @@ impl PendingWeakWrites {
                 group: asked.group,
                 id,
                 incarnation,
-                deadline_ms: u64::try_from((left - DEADLINE_MARGIN.min(left / 4)).as_millis()).unwrap_or(u64::MAX),
+                deadline_ms: u64::try_from((left - DEADLINE_MARGIN.min(left / 4)).as_millis())
+                    .unwrap_or(u64::MAX),
                 session: asked.session.clone(),
                 client: asked.client.clone(),
                 acks: asked.acks,

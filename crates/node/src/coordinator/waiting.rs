@@ -11,10 +11,10 @@
 //!
 //! Invariant: the coordinator examines only the first queued request of a connection.
 
-use crate::coordinator::transactions::optimistic::needs_copies;
-use crate::coordinator::connections::{Connection, OrderingClass, RequestPlan, QueuedRequest};
+use crate::coordinator::connections::{Connection, OrderingClass, QueuedRequest, RequestPlan};
 use crate::coordinator::in_flight::behind;
 use crate::coordinator::plan::Gather;
+use crate::coordinator::transactions::optimistic::needs_copies;
 use crate::coordinator::write_channel::no_quorum;
 use crate::coordinator::{ClientReply, Coordinator, invalid, planned};
 use crate::marks::{Mark, reached};
@@ -186,7 +186,8 @@ impl Coordinator {
                 connection.planned = Some(planned);
                 return;
             }
-            if planned.ordering == OrderingClass::Strong && self.planted.is(Planted::OtherShardsDotsForgotten) {
+            if planned.ordering == OrderingClass::Strong && self.planted.is(Planted::OtherShardsDotsForgotten)
+            {
                 connection.session.dots = Dots::NONE;
             }
             if planned.ordering == OrderingClass::Strong
@@ -194,7 +195,8 @@ impl Coordinator {
                 && self.planted.is(Planted::FoldAfterProposal)
             {
                 let body = &connection.waiting[0].body;
-                planned.unfolded = session_of(body, &connection.session, &Watermarks::default(), &self.key).ok();
+                planned.unfolded =
+                    session_of(body, &connection.session, &Watermarks::default(), &self.key).ok();
             }
             match readiness(connection, &mut planned, now, &self.watermarks, &self.key) {
                 Readiness::Rejected(failure) => self.reject_first(id, failure),

@@ -549,8 +549,10 @@ impl Core {
         let others_live = !self.peers.eligible().is_empty();
         let leads = others_live && self.groups.values().any(|group| group.view().leads);
 
-        let busy =
-            leads || self.coordinator.in_progress() > 0 || !self.sibling_reads.is_empty() || self.is_syncing();
+        let busy = leads
+            || self.coordinator.in_progress() > 0
+            || !self.sibling_reads.is_empty()
+            || self.is_syncing();
         if busy {
             self.leaderless_since = None;
         } else {

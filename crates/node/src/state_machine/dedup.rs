@@ -79,7 +79,9 @@ impl DedupTable {
     /// Classifies a forwarded write by its position.
     pub fn place(&self, position: &StreamPosition) -> ChannelOrder {
         let coordinator = match self.coordinators.get(&position.coordinator) {
-            Some(_) if self.is_stale(position.coordinator, position.incarnation) => return ChannelOrder::Stale,
+            Some(_) if self.is_stale(position.coordinator, position.incarnation) => {
+                return ChannelOrder::Stale;
+            }
             Some(coordinator) if coordinator.incarnation == position.incarnation => coordinator,
             _ if position.previous == 0 => return ChannelOrder::Next,
             _ => return ChannelOrder::Gap(0),
@@ -88,7 +90,11 @@ impl DedupTable {
             let kept = coordinator.replies.iter().find(|(number, _)| *number == position.number);
             return ChannelOrder::Repeat(kept.map(|(_, outcome)| outcome.clone()));
         }
-        if position.previous == coordinator.mark { ChannelOrder::Next } else { ChannelOrder::Gap(coordinator.mark) }
+        if position.previous == coordinator.mark {
+            ChannelOrder::Next
+        } else {
+            ChannelOrder::Gap(coordinator.mark)
+        }
     }
 
     /// Merges in the clients of another shard's table.

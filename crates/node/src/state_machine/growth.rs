@@ -43,7 +43,9 @@ fn argument_bytes(write: &Write) -> u64 {
         Write::Hash(HashWrite::Expire { fields, .. }) => fields.len(),
         Write::List(ListWrite::Push { values, .. }) => values.len(),
         Write::SortedSet(SortedSetWrite::Add { members, .. }) => members.len(),
-        Write::Stream(StreamWrite::ReadGroup { count, .. }) => (*count).clamp(1, MAX_DELIVERED_ENTRIES) as usize,
+        Write::Stream(StreamWrite::ReadGroup { count, .. }) => {
+            (*count).clamp(1, MAX_DELIVERED_ENTRIES) as usize
+        }
         Write::Stream(StreamWrite::Claim { ids, .. }) => ids.len(),
         _ => 1,
     };

@@ -235,7 +235,8 @@ fn name(
                 HashWrite::Set { .. } | HashWrite::SetNx { .. } => "hset",
                 HashWrite::Delete { .. } => "hdel",
                 HashWrite::Expire { ms, is_relative, .. } => {
-                    let is_ahead = |after: KeyState| *ms > if *is_relative { 0 } else { after.version.wall_ms() };
+                    let is_ahead =
+                        |after: KeyState| *ms > if *is_relative { 0 } else { after.version.wall_ms() };
                     if after.is_some_and(is_ahead) { "hexpire" } else { "hdel" }
                 }
                 HashWrite::Persist { .. } => "hpersist",

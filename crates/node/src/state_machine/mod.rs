@@ -32,7 +32,7 @@ pub use frozen::Frozen;
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
 use crate::state_machine::arbitration::{Arbitration, Verdict};
-use crate::state_machine::dedup::{DedupTable, ChannelOrder};
+use crate::state_machine::dedup::{ChannelOrder, DedupTable};
 use crate::state_machine::origins::Origins;
 use crate::state_machine::rebuilds::{Rebuild, Rebuilds};
 use crate::state_machine::two_phase::TwoPhase;

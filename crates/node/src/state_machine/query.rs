@@ -231,7 +231,9 @@ fn scope_of(read: &Read) -> ReadScope<'_> {
         Read::Stream(read) => ReadScope::Keys(read.keys()),
         Read::Bitmap(read) => ReadScope::Keys(read.keys()),
         // The elements may name any key.
-        Read::Selection(SelectionRead::Sorted { query, .. }) if query.looks_elsewhere() => ReadScope::KeySpace,
+        Read::Selection(SelectionRead::Sorted { query, .. }) if query.looks_elsewhere() => {
+            ReadScope::KeySpace
+        }
         Read::Selection(read) => one(read.key()),
     }
 }

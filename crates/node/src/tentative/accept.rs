@@ -13,7 +13,7 @@
 //! consumes no number.
 
 use super::weak_requests::{MissingDependency, Weak, WeakRequest, not_taken};
-use super::{Pending, Tentative, TentativeContext, PendingReply, answer};
+use super::{Pending, PendingReply, Tentative, TentativeContext, answer};
 use crate::event::Event;
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
@@ -231,7 +231,14 @@ impl Tentative {
             return ctx.outbox.answer(coordinator, answer);
         }
         let (at, number, required_replicas) = (self.journal.newest(), self.newest, *required_replicas);
-        self.pending_replies.push_back(PendingReply { at, group: id, number, required_replicas, coordinator, answer });
+        self.pending_replies.push_back(PendingReply {
+            at,
+            group: id,
+            number,
+            required_replicas,
+            coordinator,
+            answer,
+        });
     }
 }
 

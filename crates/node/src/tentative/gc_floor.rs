@@ -53,7 +53,12 @@ impl Tentative {
     }
 
     /// Handles a leader's request for a promise.
-    pub(crate) fn handle_promise_request(&mut self, ctx: &mut TentativeContext<'_>, from: NodeId, id: GroupId) {
+    pub(crate) fn handle_promise_request(
+        &mut self,
+        ctx: &mut TentativeContext<'_>,
+        from: NodeId,
+        id: GroupId,
+    ) {
         let origin = self.origin;
         let Some(last) = ctx.groups.shard(id).map(|machine| machine.state.last()) else { return };
         let Some(Shard { holdings, gc_floor, .. }) = self.shards.get_mut(&id) else { return };

@@ -14,19 +14,19 @@
 //! it overwrites nothing that is resolved or may have been forgotten.
 //!
 //! Invariants:
-//! * A number is used once, even across restarts: `JournalEntry::Handed` outlives the hints below it.
+//! * A number is used once, even across restarts: `JournalEntry::Handed` outlives its hints.
 //! * A hint leaves the journal only after a replica has reported it as resolved.
 //!
 //! `coordinator::tentative` determines when a write becomes a hint. A write that a replica may have
 //! never becomes one.
 
-use super::accept::{needs_strong_level, key_is_full, reject, request_id_needs_one_key, combine_replies};
+use super::accept::{combine_replies, key_is_full, needs_strong_level, reject, request_id_needs_one_key};
 use super::journal::{Journal, JournalEntry};
+use super::replicate::{LAST_NUMBER, MESSAGE_BYTES, invalid_write_message, is_valid};
 use super::retransmit::OWN_RESEND_INTERVAL;
-use super::replicate::{LAST_NUMBER, MESSAGE_BYTES, is_valid, invalid_write_message};
 use super::unresolved::Unresolved;
 use super::weak_requests::{Weak, WeakRequest};
-use super::{Pending, Tentative, TentativeContext, PendingReply, answer};
+use super::{Pending, PendingReply, Tentative, TentativeContext, answer};
 use crate::event::Event;
 use crate::marks::{Mark, reached};
 use crate::resources::outbox::Outbox;
@@ -234,7 +234,14 @@ impl Tentative {
         }
         let answer = answer(request.incarnation, request.id, outcome, Session::default(), last);
         let (number, coordinator) = (*newest, request.coordinator);
-        self.pending_replies.push_back(PendingReply { at, group: id, number, required_replicas: 1, coordinator, answer });
+        self.pending_replies.push_back(PendingReply {
+            at,
+            group: id,
+            number,
+            required_replicas: 1,
+            coordinator,
+            answer,
+        });
     }
 
     /// Sends hints of a shard to a replica: the new ones, or all of them `again`.

@@ -68,9 +68,10 @@ impl JournalEntry {
     /// The shard that the entry is about.
     pub(crate) fn shard(&self) -> Option<GroupId> {
         match self {
-            JournalEntry::Operation(id, _) | JournalEntry::Promise(id, _) | JournalEntry::Hint(id, _) | JournalEntry::Handed(id, _) => {
-                Some(*id)
-            }
+            JournalEntry::Operation(id, _)
+            | JournalEntry::Promise(id, _)
+            | JournalEntry::Hint(id, _)
+            | JournalEntry::Handed(id, _) => Some(*id),
             JournalEntry::Numbers { .. } => None,
         }
     }
@@ -78,7 +79,9 @@ impl JournalEntry {
     /// About how many bytes the entry takes in the log.
     fn weight_bytes(&self) -> usize {
         match self {
-            JournalEntry::Operation(_, operation) | JournalEntry::Hint(_, operation) => operation.weight_bytes(),
+            JournalEntry::Operation(_, operation) | JournalEntry::Hint(_, operation) => {
+                operation.weight_bytes()
+            }
             JournalEntry::Promise(..) | JournalEntry::Handed(..) | JournalEntry::Numbers { .. } => 32,
         }
     }
@@ -115,8 +118,9 @@ impl Journal {
         let mut journal = Journal { newest: mark, durable: mark, mark, ..Journal::default() };
         let mut all = Vec::with_capacity(found.entries.len());
         for entry in found.entries {
-            let kept: JournalEntry = postcard::from_bytes(&entry.data)
-                .map_err(|error| format!("cannot decode entry {} of the tentative journal: {error}", entry.index))?;
+            let kept: JournalEntry = postcard::from_bytes(&entry.data).map_err(|error| {
+                format!("cannot decode entry {} of the tentative journal: {error}", entry.index)
+            })?;
             journal.newest = entry.index;
             journal.book(&kept);
             all.push((entry.index, kept));
@@ -333,7 +337,9 @@ impl Tentative {
                 let held = self.shards.get(&group)?.holdings.get(dot).filter(|held| held.is_durable)?;
                 JournalEntry::Operation(group, held.operation.clone())
             }
-            Oldest::Promise(group) => JournalEntry::Promise(group, self.shards.get(&group)?.holdings.promised),
+            Oldest::Promise(group) => {
+                JournalEntry::Promise(group, self.shards.get(&group)?.holdings.promised)
+            }
             Oldest::Handed(group) => JournalEntry::Handed(group, self.hints.resolved_up_to(group)),
             Oldest::Numbers => JournalEntry::Numbers { newest: self.newest, resolved_by: self.own.latest() },
             Oldest::Shard(_) => return None,
@@ -368,7 +374,10 @@ mod tests {
         let write = Write::String(StringWrite::IncrBy { key: Bytes::from_static(b"k"), delta: 1 });
         let (time, seen, dep_hlc) = (Timestamp(9), Timestamp(1), Timestamp(2));
         let (held, dots, client, predecessor) = (Dots::NONE, Dots::NONE, None, number - 1);
-        JournalEntry::Operation(SHARD, Operation { dot, predecessor, time, seen, held, dep_hlc, dots, client, write })
+        JournalEntry::Operation(
+            SHARD,
+            Operation { dot, predecessor, time, seen, held, dep_hlc, dots, client, write },
+        )
     }
 
     fn found(kept: &[JournalEntry]) -> RecoveredGroup {
@@ -402,7 +411,9 @@ mod tests {
 
     #[test]
     fn the_encoding_of_version_1_is_unchanged() {
-        let (JournalEntry::Operation(group, mut hint), at) = (operation(300), Timestamp(1 << 40)) else { panic!() };
+        let (JournalEntry::Operation(group, mut hint), at) = (operation(300), Timestamp(1 << 40)) else {
+            panic!()
+        };
         hint.dot.origin = Origin::hints_of(NodeId(1));
         let numbers = JournalEntry::Numbers { newest: 300, resolved_by: at };
         let all = [
@@ -420,7 +431,8 @@ mod tests {
         let recorded = include_str!("../../tests/fixtures/outbox-entries-1.txt");
         assert!(written == recorded, "the journal encoding differs from version 1:\n{written}");
         assert!(all.iter().all(|kept| {
-            postcard::from_bytes::<JournalEntry>(&postcard::to_stdvec(kept).expect("as above")).as_ref() == Ok(kept)
+            postcard::from_bytes::<JournalEntry>(&postcard::to_stdvec(kept).expect("as above")).as_ref()
+                == Ok(kept)
         }));
     }
 
@@ -491,11 +503,16 @@ mod tests {
         /// Accepts durable, unresolved writes with values of these sizes.
         fn take(&mut self, values_bytes: &[usize]) {
             for &len_bytes in values_bytes {
-                let JournalEntry::Operation(_, mut taken) = operation(self.tentative.newest + 1) else { panic!() };
+                let JournalEntry::Operation(_, mut taken) = operation(self.tentative.newest + 1) else {
+                    panic!()
+                };
                 let (key, value) = (Bytes::from_static(b"k"), Bytes::from(vec![0; len_bytes]));
                 taken.write = Write::String(StringWrite::Append { key, value });
                 self.tentative.newest += 1;
-                let at = self.tentative.journal.push(&mut self.log, &JournalEntry::Operation(SHARD, taken.clone()));
+                let at = self
+                    .tentative
+                    .journal
+                    .push(&mut self.log, &JournalEntry::Operation(SHARD, taken.clone()));
                 let shard = self.tentative.shards.get_mut(&SHARD).expect("it is here");
                 shard.holdings.insert(taken, at, Mono(0), true);
             }

@@ -62,7 +62,12 @@ impl TooEarly {
     /// Handles an arriving write. `is_first` means that the sender holds no earlier write of this
     /// origin. If its predecessors stay missing, they count as lost, and the write is changed to
     /// follow the writes that exist.
-    pub(super) fn record_arrival(&mut self, operation: &mut Operation, is_first: bool, present: &Present<'_>) {
+    pub(super) fn record_arrival(
+        &mut self,
+        operation: &mut Operation,
+        is_first: bool,
+        present: &Present<'_>,
+    ) {
         self.sent.add(operation.dot);
         if is_first {
             self.look(operation, present);
@@ -155,7 +160,11 @@ mod tests {
         assert_eq!(tries(&mut too_early, &sent, &marks, true), Some(TRIES));
         let mut next = operation(10, 4, &[dot(2, 8), dot(3, 1)]);
         let leader_state = &LeaderState::default();
-        too_early.record_arrival(&mut next, false, &Present { leader_state, marks: &marks, is_all_there: true });
+        too_early.record_arrival(
+            &mut next,
+            false,
+            &Present { leader_state, marks: &marks, is_all_there: true },
+        );
         assert_eq!((next.held.of(dot(2, 0).origin), next.held.of(dot(3, 0).origin)), (7, 0), "at once");
     }
 

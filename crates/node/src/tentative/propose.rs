@@ -8,7 +8,7 @@
 //! `replicate` and `retransmit` deliver the writes to the leader.
 
 use super::lost_writes::Present;
-use super::replicate::{is_valid, invalid_write_message};
+use super::replicate::{invalid_write_message, is_valid};
 use super::{Tentative, TentativeContext};
 use crate::event::Event;
 use proto::ids::{GroupId, NodeId};
@@ -62,7 +62,11 @@ impl Tentative {
             operation.time = time;
             if let Some(too_early) = &mut too_early {
                 let is_all_there = ctx.routing.members().keys().all(|node| ctx.outbox.reaches(*node));
-                too_early.record_arrival(&mut operation, place == 0, &Present { leader_state, marks, is_all_there });
+                too_early.record_arrival(
+                    &mut operation,
+                    place == 0,
+                    &Present { leader_state, marks, is_all_there },
+                );
             }
             leader_state.accept_tentative(operation, marks);
         }

@@ -142,7 +142,13 @@ impl Tentative {
 
     /// Sends unresolved writes of one origin to the leader, for proposal: all of them, or only
     /// `new` ones.
-    pub(super) fn send_to_leader(&mut self, ctx: &mut TentativeContext<'_>, id: GroupId, origin: Origin, new: bool) {
+    pub(super) fn send_to_leader(
+        &mut self,
+        ctx: &mut TentativeContext<'_>,
+        id: GroupId,
+        origin: Origin,
+        new: bool,
+    ) {
         let Some(shard) = self.shards.get_mut(&id) else { return };
         let Some((_, leader)) = ctx.routing.group_leader(id) else { return };
         if !ctx.outbox.reaches(leader) {
@@ -174,9 +180,7 @@ impl Tentative {
         let is_anothers = origin != self.origin && !origin.is_hints();
         let Some(shard) = self.shards.get(&id).filter(|_| is_anothers) else { return };
         let here = shard.holdings.reached(origin).max(mark);
-        if !operations.iter().all(|operation| is_valid(operation, id, ctx.routing))
-            || covered > LAST_NUMBER
-        {
+        if !operations.iter().all(|operation| is_valid(operation, id, ctx.routing)) || covered > LAST_NUMBER {
             return ctx.events.push(Event::PeerRefused { node: from, why: invalid_write_message(id) });
         }
         for operation in &operations {

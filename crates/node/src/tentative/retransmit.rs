@@ -80,7 +80,8 @@ impl Tentative {
             return;
         }
         shard.sent_to_leader_at = now;
-        let resend_interval = |origin: Origin| if origin == own { OWN_RESEND_INTERVAL } else { RELAY_RESEND_INTERVAL };
+        let resend_interval =
+            |origin: Origin| if origin == own { OWN_RESEND_INTERVAL } else { RELAY_RESEND_INTERVAL };
         let waiting = shard.holdings.waiting();
         let old: Vec<Origin> = waiting
             .filter(|(origin, since)| now - *since >= resend_interval(*origin))

@@ -160,13 +160,18 @@ impl Unresolved {
 
     /// The same for all origins that have writes here, or had some.
     pub fn all_covered(&self) -> Dots {
-        self.by_origin.iter().map(|(origin, origin_writes)| Dot { origin: *origin, number: origin_writes.covered }).collect()
+        self.by_origin
+            .iter()
+            .map(|(origin, origin_writes)| Dot { origin: *origin, number: origin_writes.covered })
+            .collect()
     }
 
     /// Marks the write with this dot as durable.
     pub fn durable(&mut self, dot: Dot) {
-        if let Some(held) =
-            self.by_origin.get_mut(&dot.origin).and_then(|origin_writes| origin_writes.operations.get_mut(&dot.number))
+        if let Some(held) = self
+            .by_origin
+            .get_mut(&dot.origin)
+            .and_then(|origin_writes| origin_writes.operations.get_mut(&dot.number))
         {
             held.is_durable = true;
         }
@@ -189,8 +194,10 @@ impl Unresolved {
 
     /// Records a write's new index in the journal.
     pub fn moved(&mut self, dot: Dot, to: LogIndex) {
-        if let Some(held) =
-            self.by_origin.get_mut(&dot.origin).and_then(|origin_writes| origin_writes.operations.get_mut(&dot.number))
+        if let Some(held) = self
+            .by_origin
+            .get_mut(&dot.origin)
+            .and_then(|origin_writes| origin_writes.operations.get_mut(&dot.number))
         {
             held.at = to;
         }
@@ -225,11 +232,12 @@ impl Unresolved {
 
     /// The newest durable or resolved write of each origin except `but`.
     pub fn newest(&self, but: Origin, marks: &Dots) -> Dots {
-        let held = self.by_origin.iter().filter(|(origin, _)| **origin != but).map(|(origin, origin_writes)| {
-            let newest = origin_writes.operations.iter().rev().find(|(_, held)| held.is_durable);
-            let number = newest.map_or(0, |(number, _)| *number);
-            Dot { origin: *origin, number }
-        });
+        let held =
+            self.by_origin.iter().filter(|(origin, _)| **origin != but).map(|(origin, origin_writes)| {
+                let newest = origin_writes.operations.iter().rev().find(|(_, held)| held.is_durable);
+                let number = newest.map_or(0, |(number, _)| *number);
+                Dot { origin: *origin, number }
+            });
         let mut all: Dots = held.collect();
         all.join(marks);
         all.retain(|dot| dot.origin != but);
@@ -335,7 +343,9 @@ impl Unresolved {
         }
         for (origin, origin_writes) in &mut self.by_origin {
             let mark = marks.of(*origin);
-            while let Some(first) = origin_writes.operations.first_entry().filter(|first| *first.key() <= mark) {
+            while let Some(first) =
+                origin_writes.operations.first_entry().filter(|first| *first.key() <= mark)
+            {
                 let (number, held) = first.remove_entry();
                 let dot = Dot { origin: *origin, number };
                 self.count -= 1;
@@ -444,7 +454,10 @@ mod tests {
         let mut holdings = Unresolved::default();
         let own = dot(1, 9);
         let wanted = dots(&[dot(2, 5)]);
-        assert!(!holdings.has_all(&wanted, &Dots::NONE, &origins(), own), "nothing was received from this origin");
+        assert!(
+            !holdings.has_all(&wanted, &Dots::NONE, &origins(), own),
+            "nothing was received from this origin"
+        );
         holdings.insert(operation(2, 3, 0), LogIndex(1), Mono(0), true);
         holdings.cover(origin(2), 6);
         assert!(holdings.has_all(&wanted, &Dots::NONE, &origins(), own));

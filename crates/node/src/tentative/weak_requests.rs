@@ -239,7 +239,9 @@ impl Tentative {
         }
         match &request.what {
             Weak::Read(_) => self.weak_read(ctx, id, request, expiry_over),
-            Weak::Write { write, .. } if !ctx.time.is_known() && depends_on_clock(write) => Err(MissingDependency::Clocks),
+            Weak::Write { write, .. } if !ctx.time.is_known() && depends_on_clock(write) => {
+                Err(MissingDependency::Clocks)
+            }
             Weak::Write { .. } => self.take(ctx, id, request),
         }
     }

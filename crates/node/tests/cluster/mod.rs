@@ -249,7 +249,8 @@ impl Cluster {
         for file in folder::to_set_aside(disk).expect("in-memory operations cannot fail") {
             disk.remove(&file).expect("in-memory operations cannot fail");
         }
-        folder::store(disk, &StoredFolder { phase: Phase::Empty, ..stored }).expect("in-memory operations cannot fail");
+        folder::store(disk, &StoredFolder { phase: Phase::Empty, ..stored })
+            .expect("in-memory operations cannot fail");
     }
 
     /// One round: steps all queued inputs, and flushes every core once.

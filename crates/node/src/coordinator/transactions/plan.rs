@@ -23,7 +23,8 @@ use std::collections::BTreeMap;
 
 const TOO_EARLY: &str = "these keys are in several shards, and some node still runs an earlier version, which has no transactions over several; upgrade all nodes first";
 const KEY_SPACE: &str = "a command on all keys cannot be in one transaction with a script or a cross-shard command; nothing was applied: send it separately, or use a numbered database (SELECT 1)";
-const SCAN: &str = "SCAN cannot be part of a transaction that spans shards; nothing was applied: send it outside MULTI";
+const SCAN: &str =
+    "SCAN cannot be part of a transaction that spans shards; nothing was applied: send it outside MULTI";
 
 /// The groups to which a transaction or a script goes, and what it does there.
 pub(in crate::coordinator) fn plan(
@@ -79,7 +80,8 @@ pub(in crate::coordinator) fn program(command: &Command, seed: u64) -> Result<Pr
         (other, seed) => Some(Part::Step(other.clone().into_step()?.seeded(seed))),
     };
     let parts: Option<Vec<Part>> = commands(command).iter().zip(0..).map(part).collect();
-    let parts = parts.ok_or_else(|| invalid("a transaction can contain only commands that operate on keys"))?;
+    let parts =
+        parts.ok_or_else(|| invalid("a transaction can contain only commands that operate on keys"))?;
     Ok(match command {
         Command::Transaction { watches, .. } => {
             Program { watches: watches.clone(), parts, is_transaction: true }
@@ -131,7 +133,11 @@ fn several(
                         Operation::Together(Deed::Together(several)) => {
                             steps.extend(several.steps.into_iter().map(|step| (group, step)));
                         }
-                        Operation::Together(_) => return Err(invalid("a transaction can contain only commands that operate on keys")),
+                        Operation::Together(_) => {
+                            return Err(invalid(
+                                "a transaction can contain only commands that operate on keys",
+                            ));
+                        }
                     }
                 }
                 (how, steps)

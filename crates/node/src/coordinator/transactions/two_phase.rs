@@ -197,7 +197,12 @@ impl Coordinator {
     }
 
     /// A shard has answered. Returns whether this was the part of such a transaction.
-    pub(in crate::coordinator) fn two_phase_answered(&mut self, part: PartId, outcome: &Outcome, now: Mono) -> bool {
+    pub(in crate::coordinator) fn two_phase_answered(
+        &mut self,
+        part: PartId,
+        outcome: &Outcome,
+        now: Mono,
+    ) -> bool {
         let Some(transacting) = self.two_phase.in_progress.get_mut(&part.flight) else { return false };
         let is_last = part.part + 1 == transacting.actions.len();
         match (transacting.stage, outcome) {

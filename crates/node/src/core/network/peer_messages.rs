@@ -20,7 +20,7 @@ use crate::state_machine::ShardMachine;
 use crate::state_machine::apply::grows;
 use crate::state_machine::dedup::ChannelOrder;
 use crate::state_machine::rebuilds::Rebuild;
-use crate::tentative::{WriteBatch, Weak, WeakRequest};
+use crate::tentative::{Weak, WeakRequest, WriteBatch};
 use bytes::Bytes;
 use proto::blocking::WaitingStep;
 use proto::error::Failure;
@@ -183,7 +183,9 @@ impl Core {
                 });
             }
             Message::LeftoversWanted { group, origin } => {
-                self.with_tentative(|tentative, ctx| tentative.handle_leftovers_query(ctx, from, group, origin));
+                self.with_tentative(|tentative, ctx| {
+                    tentative.handle_leftovers_query(ctx, from, group, origin)
+                });
             }
             Message::NoLeftovers { group, origin } => self.tentative.no_leftovers(from, group, origin),
             Message::Watermark { watermarks } => {
@@ -193,7 +195,9 @@ impl Core {
                 self.with_tentative(|tentative, ctx| tentative.pending_watermark(ctx, from, pending));
             }
             Message::ResolvedWanted { group, origin } => {
-                self.with_tentative(|tentative, ctx| tentative.handle_resolved_query(ctx, sender, group, origin));
+                self.with_tentative(|tentative, ctx| {
+                    tentative.handle_resolved_query(ctx, sender, group, origin)
+                });
             }
             Message::Resolved { group, origin, number, at } => {
                 // Earlier versions answer to the first core, whichever has asked.

@@ -31,13 +31,13 @@
 //! floor.
 
 mod conflicts;
-mod rules;
 mod element_marks;
 mod elements;
 mod gc_floor;
 mod marks;
 pub mod overlay;
 mod pairs;
+mod rules;
 mod slot_marks;
 mod strong;
 

@@ -89,7 +89,14 @@ pub fn read(shard: &ShardMachine, operations: &[&Operation], now_ms: u64, read: 
             view.join_all(&mut dots, &mut seen);
         }
     }
-    OverlayRead { reply, version: beneath.version, seen, dots, state: State::Tentative, lookups: above.lookups }
+    OverlayRead {
+        reply,
+        version: beneath.version,
+        seen,
+        dots,
+        state: State::Tentative,
+        lookups: above.lookups,
+    }
 }
 
 /// Estimates the reply to a write that is accepted now, by applying it to the overlay. Expiry is

@@ -118,7 +118,8 @@ pub(crate) fn resolve(shard: &mut ShardMachine, at: Timestamp, operation: &Opera
     if let (Some(client), Verdict::Applied | Verdict::Superseded(WhySuperseded::Refused)) =
         (client, resolution.verdict)
     {
-        let certificate = Certificate { version: resolution.version, as_of: at, served_by: NodeId::default() };
+        let certificate =
+            Certificate { version: resolution.version, as_of: at, served_by: NodeId::default() };
         let outcome = Outcome::Done { reply: resolution.reply, certificate };
         shard.dedup.remember(client.clone(), outcome, at);
     }

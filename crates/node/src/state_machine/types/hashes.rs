@@ -1,9 +1,9 @@
 //! Commands on hashes: fields with values, and numbers in them.
 
 use super::collection::{bounded, bounded_pairs, bulk, count, edit, either, look, scan};
-use super::random::SeededRandom;
 use super::field_expiry;
 use super::long_double::LongDouble;
+use super::random::SeededRandom;
 use bytes::Bytes;
 use proto::commands::number::parse_i64;
 use proto::hlc::Timestamp;
@@ -72,7 +72,8 @@ fn answer(state: &ShardState, now_ms: u64, read: &HashRead) -> Result<Reply, Rep
         }
         HashRead::RandomField { key, count: Some(count), with_values, seed } => {
             let Some(hash) = look::<Hash>(state, key)? else { return Ok(Reply::Array(Vec::new())) };
-            let drawn = SeededRandom::new(*seed).indices(*count, hash.len()).filter_map(|index| hash.at(index));
+            let drawn =
+                SeededRandom::new(*seed).indices(*count, hash.len()).filter_map(|index| hash.at(index));
             if *with_values {
                 bounded_pairs(drawn.map(shown)).map(Reply::Pairs)
             } else {

@@ -282,7 +282,9 @@ mod tests {
                 assert!(error < 0.03, "{number}: {}", sketch.count());
                 let bytes = sketch.encode();
                 assert!(HyperLogLog::decode(&bytes).is_ok_and(|decoded| decoded.0 == sketch.0));
-                assert!(HyperLogLog::decode(&sketch.encode_dense()).is_ok_and(|decoded| decoded.0 == sketch.0));
+                assert!(
+                    HyperLogLog::decode(&sketch.encode_dense()).is_ok_and(|decoded| decoded.0 == sketch.0)
+                );
                 lengths.push(bytes.len());
             }
         }

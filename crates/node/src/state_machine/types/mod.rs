@@ -16,7 +16,6 @@
 pub(crate) mod bitmaps;
 mod collection;
 mod counters;
-mod random;
 pub(crate) mod effort;
 mod encoding;
 pub(crate) mod expiry;
@@ -29,6 +28,7 @@ pub(crate) mod keys;
 mod lcs;
 pub(crate) mod lists;
 mod long_double;
+mod random;
 mod scan;
 pub(crate) mod selections;
 pub(crate) mod sets;

@@ -1,7 +1,8 @@
 //! Commands on sets: members, random members, and combinations of several sets.
 
 use super::collection::{
-    bounded, bounded_pops, bulk, count, edit, either, look, look_all, check_combination_size, check_pop_size, scan, store,
+    bounded, bounded_pops, bulk, check_combination_size, check_pop_size, count, edit, either, look, look_all,
+    scan, store,
 };
 use super::random::SeededRandom;
 use bytes::Bytes;
@@ -48,7 +49,9 @@ fn answer(state: &ShardState, read: &SetRead) -> Result<Reply, Reply> {
         SetRead::Card { key } => Ok(count(look(state, key)?.map_or(0, Set::len))),
         SetRead::RandomMember { key, count: None, seed } => {
             let set: Option<&Set> = look(state, key)?;
-            Ok(set.and_then(|set| set.at(SeededRandom::new(*seed).below(set.len()))).map_or(Reply::Nil, shown))
+            Ok(set
+                .and_then(|set| set.at(SeededRandom::new(*seed).below(set.len())))
+                .map_or(Reply::Nil, shown))
         }
         SetRead::RandomMember { key, count: Some(count), seed } => {
             let Some(set) = look::<Set>(state, key)? else { return Ok(Reply::Array(Vec::new())) };

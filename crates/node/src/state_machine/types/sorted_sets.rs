@@ -4,8 +4,8 @@
 use super::collection::{
     bounded, bounded_pairs, bounded_popped_pairs, bulk, count, edit, either, look, scan, store,
 };
-use super::random::SeededRandom;
 use super::lists::between;
+use super::random::SeededRandom;
 use super::sorted_set_unions::{combined, intersection_size};
 use bytes::Bytes;
 use proto::database::plain;
@@ -75,7 +75,8 @@ fn answer(state: &ShardState, read: &SortedSetRead) -> Result<Reply, Reply> {
             scan(of(key)?.map(SortedSet::members), step, show)
         }
         SortedSetRead::RandomMember { key, count: None, seed, .. } => {
-            let drawn = of(key)?.and_then(|sorted| sorted.order().get(SeededRandom::new(*seed).below(sorted.len())));
+            let drawn =
+                of(key)?.and_then(|sorted| sorted.order().get(SeededRandom::new(*seed).below(sorted.len())));
             Ok(drawn.map_or(Reply::Nil, |ranked| bulk(&ranked.name)))
         }
         SortedSetRead::RandomMember { key, count: Some(count), with_scores, seed } => {

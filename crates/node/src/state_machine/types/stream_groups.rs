@@ -1,7 +1,7 @@
 //! Consumer group commands: delivering, acknowledging and claiming entries.
 
 use super::collection::{count, edit, look};
-use super::streams::{as_many_as_fit, at_most, shown, id_reply};
+use super::streams::{as_many_as_fit, at_most, id_reply, shown};
 use bytes::Bytes;
 use proto::database::plain;
 use proto::hlc::Timestamp;

@@ -2,7 +2,7 @@
 
 use super::collection::{bounded, count, look};
 use super::stream_groups::{lag, of_both, of_group};
-use super::streams::{NODE_ENTRIES, at_most, shown, id_reply};
+use super::streams::{NODE_ENTRIES, at_most, id_reply, shown};
 use proto::ops::StreamRead;
 use proto::reply::Reply;
 use proto::stream_id::StreamId;

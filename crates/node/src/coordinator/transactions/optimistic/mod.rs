@@ -26,8 +26,8 @@ pub(crate) use siblings::ProgramLetter;
 
 use crate::coordinator::connections::RequestPlan;
 use crate::coordinator::plan::Gather;
-use crate::coordinator::waiting::RequestPart;
 use crate::coordinator::transactions::plan;
+use crate::coordinator::waiting::RequestPart;
 use crate::coordinator::{ClientReply, Coordinator};
 use crate::marks::{Mark, reached};
 use bytes::Bytes;
@@ -240,7 +240,11 @@ impl Coordinator {
     }
 
     /// Takes the next step. Returns the answer for the client if that was the last one.
-    fn crossing_goes_on(&mut self, mut answer: ClientReply, ctx: &mut ProgramContext<'_>) -> Option<ClientReply> {
+    fn crossing_goes_on(
+        &mut self,
+        mut answer: ClientReply,
+        ctx: &mut ProgramContext<'_>,
+    ) -> Option<ClientReply> {
         let (connection, now) = (answer.connection, ctx.now.mono);
         let crossing = self.crossings.in_progress.get_mut(&connection)?;
         crossing.session.dots.join(&answer.achieved.dots);
