@@ -1,1 +1,68 @@
-//! Generates the metrics reference.
+//! Generates the table of `docs/reference/metrics.md` from the text that `/metrics` serves.
+
+use super::{assert_generated, cell};
+use node::event::Event;
+use observe::metrics::{Metrics, OutcomeClass};
+use observe::tally::Tally;
+use proto::ids::NodeId;
+use proto::level::Level;
+use std::fmt::Write;
+use std::time::Duration;
+
+/// A scrape with a sample in every family, because only samples show the label names.
+fn scrape() -> String {
+    let (metrics, mut tally, node) = (Metrics::new(), Tally::default(), NodeId(1));
+    tally.count("get", OutcomeClass::Ok, Duration::ZERO);
+    tally.answered(Level::Linearizable);
+    metrics.add("resp", &tally);
+    metrics.group(0, 1, 0);
+    metrics.finding("no_leader", false);
+    metrics.observe(&Event::PeerHeard { node });
+    metrics.observe(&Event::ClockJudged { node, is_own: true, is_wrong: false, ahead_ms: 0 });
+    let text = metrics.text();
+    // The encoder omits a labelled family without samples, but the registry lists it.
+    let registered = format!("{metrics:?}").matches("Descriptor {").count();
+    assert_eq!(text.matches("# TYPE ").count(), registered, "add a sample for the new metric family here");
+    text
+}
+
+/// The name as scraped, type, labels and help of each family, sorted by name.
+fn families() -> Vec<[String; 4]> {
+    let text = scrape();
+    let family = |block: &str| {
+        let mut lines = block.lines();
+        let (name, help) = lines.next().and_then(|line| line.split_once(' ')).expect("a name and help");
+        let kind = lines.next().and_then(|line| line.rsplit(' ').next()).expect("a TYPE line");
+        // The first sample of a histogram is its sum, which has no `le`.
+        let sample = lines.find(|line| !line.starts_with('#'));
+        let sample = sample.unwrap_or_else(|| panic!("add a sample for {name} in `scrape`"));
+        let pairs = sample.split_once('{').map_or("", |(_, pairs)| pairs).split(',');
+        let labels: Vec<_> = pairs.filter_map(|pair| Some(format!("`{}`", pair.split_once('=')?.0))).collect();
+        let suffix = if kind == "counter" { "_total" } else { "" };
+        [format!("{name}{suffix}"), kind.to_owned(), labels.join(", "), cell(help)]
+    };
+    let mut families: Vec<_> = text.split("# HELP ").skip(1).map(family).collect();
+    families.sort();
+    families
+}
+
+#[test]
+fn the_table_lists_every_metric_family() {
+    let mut table = "| Name | Type | Labels | Description |\n|---|---|---|---|\n".to_owned();
+    for [name, kind, labels, help] in families() {
+        writeln!(table, "| `{name}` | {kind} | {labels} | {help} |").unwrap();
+    }
+    assert_generated("reference/metrics.md", "metrics", &table);
+}
+
+#[test]
+fn the_page_names_only_metrics_that_exist() {
+    let (page, families) = (include_str!("../../../../../docs/reference/metrics.md"), families());
+    let (before, rest) = page.split_once("<!-- generated").expect("a start marker");
+    let (_, after) = rest.split_once("<!-- end generated").expect("an end marker");
+    let words = [before, after].into_iter().flat_map(|text| text.split(|c: char| !c.is_alphanumeric() && c != '_'));
+    for word in words.filter(|word| word.starts_with("quartet_")) {
+        let exists = families.iter().any(|[name, ..]| *name == word.trim_end_matches("_bucket"));
+        assert!(exists, "docs/reference/metrics.md names the unknown metric {word}");
+    }
+}
