@@ -1,91 +1,91 @@
-//! One line of text for each event of a node, and the level at which it is logged.
+//! The log message and log level of each node event.
 
 use node::event::Event;
 use proto::ids::GroupId;
 use tracing::Level;
 
-/// The event as a sentence, and its level.
+/// Returns an event's log level and message.
 pub fn describe(event: &Event) -> (Level, String) {
     match event {
         Event::LeaderElected { group, term } => {
-            (Level::DEBUG, format!("leads {} in term {term}", name(*group)))
+            (Level::DEBUG, format!("became leader of {} in term {term}", name(*group)))
         }
         Event::LeaderLost { group, term } => {
-            (Level::DEBUG, format!("leads {} no more (term {term})", name(*group)))
+            (Level::DEBUG, format!("lost leadership of {} (term {term})", name(*group)))
         }
         Event::TransferBegun { group, to } => {
-            (Level::DEBUG, format!("hands {} over to node {to}", name(*group)))
+            (Level::DEBUG, format!("transferring leadership of {} to node {to}", name(*group)))
         }
-        Event::PeerHeard { node } => (Level::INFO, format!("hears node {node}")),
-        Event::PeerSilent { node } => (Level::WARN, format!("hears node {node} no more")),
+        Event::PeerHeard { node } => (Level::INFO, format!("node {node} is reachable")),
+        Event::PeerSilent { node } => (Level::WARN, format!("node {node} is unreachable")),
         Event::StateDiffers { group, index, node } => (
             Level::ERROR,
             format!(
-                "the state of {} at index {index} is not the same here and on node {node}: one of them has damaged memory or computes wrongly; the replica that is alone with its state is rebuilt, if a majority agrees",
+                "the state of {} at index {index} differs between this node and node {node}: one of them has corrupt memory or computed a wrong result; if a majority agrees on one state, the diverging replica is rebuilt",
                 name(*group)
             ),
         ),
         Event::Quarantined { group, index } => (
             Level::ERROR,
             format!(
-                "the replica of {} is forgotten and filled from the others anew: at index {index} a majority agreed on another state. If this happens again, test this machine's memory",
+                "discarded the replica of {} and rebuilding it from a snapshot: at index {index} a majority agreed on a different state; if this happens again, test this machine's memory",
                 name(*group)
             ),
         ),
         Event::ReplicaWanted { group } => {
-            (Level::INFO, format!("gets a replica of {}, which the others fill", name(*group)))
+            (Level::INFO, format!("adding a replica of {} from the other nodes", name(*group)))
         }
         Event::ReplicaGone { group } => {
-            (Level::INFO, format!("has no replica of {} any more: others have it", name(*group)))
+            (Level::INFO, format!("removed the replica of {}: it moved to other nodes", name(*group)))
         }
         Event::GroupRefounded { group, index, uncertain } => (
             Level::WARN,
             format!(
-                "{} goes on from this node alone, as of entry {index}: later ones are lost with the other replicas, and {uncertain} of these may never have been acknowledged",
+                "forced recovery of {} from this node's replica at index {index}: later entries are lost, and {uncertain} of the recovered entries may never have been acknowledged",
                 name(*group)
             ),
         ),
-        Event::MovePlanned { why } => (Level::INFO, format!("planned: {why}")),
+        Event::MovePlanned { why } => (Level::INFO, format!("planned a replica move: {why}")),
         Event::Rerouted { node, via } if node == via => {
-            (Level::INFO, format!("reaches node {node} directly again"))
+            (Level::INFO, format!("the direct link to node {node} is restored"))
         }
         Event::Rerouted { node, via } => {
-            (Level::WARN, format!("no direct link to node {node} works: frames for it go through node {via}"))
+            (Level::WARN, format!("the direct link to node {node} is down; relaying through node {via}"))
         }
-        Event::Relayed { bytes } => (Level::TRACE, format!("passed on a frame of {bytes} bytes")),
-        Event::PeerRefused { node, why } => (Level::WARN, format!("refused a message of node {node}: {why}")),
+        Event::Relayed { bytes } => (Level::TRACE, format!("relayed a frame of {bytes} bytes")),
+        Event::PeerRefused { node, why } => (Level::WARN, format!("rejected a message from node {node}: {why}")),
         Event::ClockJudged { is_own: true, is_wrong: true, ahead_ms, .. } => (
             Level::WARN,
             format!(
-                "this machine's clock is {} those of most nodes: this node goes by theirs, and leads nothing until its own is right; set it (NTP)",
+                "this machine's clock is {} the majority's: this node uses the majority's time and leads no shard until its clock is correct; synchronize it (NTP)",
                 apart(*ahead_ms)
             ),
         ),
         Event::ClockJudged { is_own: true, is_wrong: false, .. } => {
-            (Level::INFO, "this machine's clock is right again".to_owned())
+            (Level::INFO, "this machine's clock is correct again".to_owned())
         }
         Event::ClockJudged { node, is_wrong: true, ahead_ms, .. } => (
             Level::WARN,
             format!(
-                "the clock of node {node} is {} those of most nodes: node {node} is to lead nothing until it is right; set it (NTP)",
+                "the clock of node {node} is {} the majority's: node {node} leads no shard until its clock is correct; synchronize it (NTP)",
                 apart(*ahead_ms)
             ),
         ),
         Event::ClockJudged { node, is_wrong: false, .. } => {
-            (Level::INFO, format!("the clock of node {node} is right again"))
+            (Level::INFO, format!("the clock of node {node} is correct again"))
         }
         Event::ClocksDisputed { disputed: true } => (
             Level::WARN,
-            "the nodes' clocks differ, and no majority of them agrees: time goes on as it was; set the clocks (NTP)"
+            "no majority of the nodes' clocks agrees: cluster time keeps advancing from its last value; synchronize the clocks (NTP)"
                 .to_owned(),
         ),
         Event::ClocksDisputed { disputed: false } => {
-            (Level::INFO, "the clocks of most nodes agree again".to_owned())
+            (Level::INFO, "a majority of the nodes' clocks agrees again".to_owned())
         }
         Event::TimeStepped { by_ms } => (
             Level::WARN,
             format!(
-                "the clocks of most nodes were set, and time has followed them by {} s: what expired in between is gone",
+                "the clocks of a majority of nodes were changed, and cluster time stepped by {} s: keys with an expiry in that interval have expired",
                 *by_ms as f64 / 1_000.0
             ),
         ),
@@ -93,80 +93,80 @@ pub fn describe(event: &Event) -> (Level, String) {
             (Level::DEBUG, format!("wrote a snapshot of {} up to index {index}", name(*group)))
         }
         Event::SnapshotOffered { group, to, index } => {
-            (Level::INFO, format!("offers node {to} a snapshot of {} at index {index}", name(*group)))
+            (Level::INFO, format!("offering a snapshot of {} at index {index} to node {to}", name(*group)))
         }
         Event::SnapshotInstalled { group, index, fetched_slots, kept_slots } => (
             Level::INFO,
             format!(
-                "installed a snapshot of {} at index {index}: {fetched_slots} slots fetched, {kept_slots} were at hand",
+                "installed a snapshot of {} at index {index}: {fetched_slots} slots fetched, {kept_slots} reused",
                 name(*group)
             ),
         ),
         Event::GroupPoisoned { group, why } => (
             Level::ERROR,
-            format!("{} broke an assertion and is rebuilt from what is durable: {why}", name(*group)),
+            format!("an assertion failed in {}; restarting its replica from durable state: {why}", name(*group)),
         ),
         Event::RebuildBegun { groups, alone: 0 } => (
             Level::WARN,
             format!(
-                "rebuilding: replicas of {groups} groups are filled from the other nodes; until then they take no part"
+                "rebuilding: fetching the replicas of {groups} groups from the other nodes; they do not vote until they are rebuilt"
             ),
         ),
         Event::RebuildBegun { groups, alone } => (
             Level::ERROR,
             format!(
-                "rebuilding: replicas of {groups} groups are to be filled from the other nodes; {alone} of these groups have no other replica, so what they held is lost: put back the files that were set aside if they can be read elsewhere, or found a new cluster"
+                "rebuilding: fetching the replicas of {groups} groups from the other nodes; {alone} of these groups have no other replica, so their data is lost; restore the files that were set aside if they are readable elsewhere, or bootstrap a new cluster"
             ),
         ),
         Event::RebuildWanted { group, node } => (
             Level::INFO,
-            format!("takes in the replica of {} on node {node}, which has no state yet", name(*group)),
+            format!("adding the empty replica of {} on node {node} to its group", name(*group)),
         ),
         Event::ReplicaReborn { group, index, fetched_slots, kept_slots } => (
             Level::INFO,
             format!(
-                "rebuilt {} at index {index}: {fetched_slots} slots fetched, {kept_slots} were at hand",
+                "rebuilt {} at index {index}: {fetched_slots} slots fetched, {kept_slots} reused",
                 name(*group)
             ),
         ),
         Event::MemoryLimit { reached: true } => {
-            (Level::WARN, "the memory limit is reached: writes that grow the state are refused".to_owned())
+            (Level::WARN, "memory limit reached: rejecting writes that add data".to_owned())
         }
-        Event::MemoryLimit { reached: false } => (Level::INFO, "below the memory limit again".to_owned()),
+        Event::MemoryLimit { reached: false } => (Level::INFO, "memory use is below the limit again".to_owned()),
         Event::DiskSpace { low: _, out: true, free_bytes } => (
             Level::ERROR,
             format!(
-                "the disk is full ({free_bytes} bytes are free): nothing is written any more, reads go on; make space on the file system of the data folder, and it goes on by itself"
+                "the disk is full ({free_bytes} bytes free): this node writes nothing and still serves reads; free space on the data directory's file system, and writes resume automatically"
             ),
         ),
         Event::DiskSpace { low: true, out: false, free_bytes } => (
             Level::WARN,
             format!(
-                "the disk is nearly full ({free_bytes} bytes are free): writes that grow the data are refused; make space on the file system of the data folder, and they are taken again"
+                "the disk is nearly full ({free_bytes} bytes free): rejecting writes that add data; free space on the data directory's file system, and they resume automatically"
             ),
         ),
         Event::DiskSpace { low: false, out: false, free_bytes } => {
-            (Level::INFO, format!("there is space on the disk again ({free_bytes} bytes)"))
+            (Level::INFO, format!("disk space is available again ({free_bytes} bytes free)"))
         }
         Event::SpaceRanOut { place } => (
             Level::WARN,
             format!(
-                "there is no space for {place}; it is made later. If the disk shows free space, a quota or a limit on the size of files (`ulimit -f`) is in the way"
+                "there is no space for {place}; retrying later; if the disk has free space, check the disk quota and the file size limit (`ulimit -f`)"
             ),
         ),
         Event::DiskStalled { stalled: true } => (
             Level::WARN,
-            "the disk has not answered for a second: leadership is handed to other nodes".to_owned(),
+            "a WAL fsync has stalled for a second: transferring leadership to other nodes".to_owned(),
         ),
-        Event::DiskStalled { stalled: false } => (Level::INFO, "the disk answers again".to_owned()),
-        Event::LogSynced { bytes } => (Level::TRACE, format!("{bytes} log bytes are durable")),
+        Event::DiskStalled { stalled: false } => (Level::INFO, "the disk is responding again".to_owned()),
+        Event::LogSynced { bytes } => (Level::TRACE, format!("fsynced {bytes} bytes of the WAL")),
     }
 }
 
-/// Writes the event into the log.
+/// Logs the event.
 pub fn log(event: &Event) {
     let (level, text) = describe(event);
-    // `tracing`'s macros want a level that is fixed at compile time.
+    // `tracing`'s macros need a level that is fixed at compile time.
     match level {
         Level::ERROR => tracing::error!("{text}"),
         Level::WARN => tracing::warn!("{text}"),
@@ -176,7 +176,7 @@ pub fn log(event: &Event) {
     }
 }
 
-/// How far a clock is from others.
+/// Formats a clock offset, such as "1.5 s behind".
 fn apart(ahead_ms: i64) -> String {
     let seconds = ahead_ms.unsigned_abs() as f64 / 1_000.0;
     let where_to = if ahead_ms < 0 { "behind" } else { "ahead of" };
@@ -186,7 +186,7 @@ fn apart(ahead_ms: i64) -> String {
 fn name(group: GroupId) -> String {
     match group.shard() {
         Some(shard) => format!("shard {shard}"),
-        None => "the directory".to_owned(),
+        None => "the metadata group".to_owned(),
     }
 }
 
@@ -198,9 +198,9 @@ mod tests {
     #[test]
     fn groups_are_named_as_people_name_them() {
         let (level, text) = describe(&Event::LeaderElected { group: GroupId(4), term: Term(7) });
-        assert_eq!((level, text.as_str()), (Level::DEBUG, "leads shard 3 in term 7"));
+        assert_eq!((level, text.as_str()), (Level::DEBUG, "became leader of shard 3 in term 7"));
         let (_, text) = describe(&Event::TransferBegun { group: GroupId::DIRECTORY, to: NodeId(2) });
-        assert_eq!(text, "hands the directory over to node 2");
+        assert_eq!(text, "transferring leadership of the metadata group to node 2");
     }
 
     #[test]
@@ -209,8 +209,8 @@ mod tests {
             describe(&Event::ClockJudged { node: NodeId(3), is_own, is_wrong: true, ahead_ms }).1
         };
         assert!(
-            judged(false, 3_600_000).starts_with("the clock of node 3 is 3600.0 s ahead of those of most")
+            judged(false, 3_600_000).starts_with("the clock of node 3 is 3600.0 s ahead of the majority's")
         );
-        assert!(judged(true, -1_500).starts_with("this machine's clock is 1.5 s behind those of most"));
+        assert!(judged(true, -1_500).starts_with("this machine's clock is 1.5 s behind the majority's"));
     }
 }

@@ -1,8 +1,7 @@
-//! Everything that people see of a node: metrics, one line of text for each event, and the format
-//! of log lines.
+//! Observability: metrics, event messages and the log format.
 //!
-//! It reads the events and status of `node`, which does not depend on it. Nothing here decides
-//! anything.
+//! This crate reads the events and status of `node`, which does not depend on it. Nothing here
+//! affects a node's behaviour.
 
 pub mod event_text;
 pub mod logging;

@@ -1,8 +1,8 @@
-//! Log lines. They go to stderr, one line each, because stdout is for data.
+//! Logging to stderr, one line per record. Stdout is reserved for data.
 //!
-//! `QUARTET_LOG` chooses which lines are written: a level (`info` unless set), or levels for parts
-//! of the program, as `server=debug,info`. There are no spans, so nothing can be chosen by them,
-//! and the program does without the regular expressions that this would take.
+//! `QUARTET_LOG` sets the filter: a level (`info` by default), or levels per module, such as
+//! `server=debug,info`. The program has no spans, so it needs neither span filters nor the regex
+//! library that they require.
 //!
 //! Every field is escaped here, so no caller can forge a line or print the password of a URL.
 
@@ -14,7 +14,7 @@ use tracing_subscriber::fmt::format::{Writer, debug_fn};
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 
-/// The environment variable that chooses the log lines.
+/// The environment variable that sets the log filter.
 pub const LOG_VARIABLE: &str = "QUARTET_LOG";
 
 /// Sends log lines to stderr from now on. A second call changes nothing.
@@ -26,14 +26,14 @@ pub fn to_stderr() {
         .with_writer(std::io::stderr)
         .with_ansi(std::io::stderr().is_terminal())
         .with_target(false)
-        // The reader of the log may have gone, with a terminal or a pipe. The library would report
-        // that on stderr, and panic there.
+        // Stderr may be a closed terminal or pipe. The library would report that on stderr, and
+        // panic.
         .log_internal_errors(false);
     let targets = chosen.clone().unwrap_or_else(default);
     let begun = tracing_subscriber::registry().with(lines).with(targets).try_init();
     if begun.is_ok() && chosen.is_none() {
         tracing::warn!(
-            "{LOG_VARIABLE} is '{text}', which says nothing; write a level, or levels as server=debug,info"
+            "ignoring invalid {LOG_VARIABLE} '{text}'; use a level, or levels per module such as server=debug,info"
         );
     }
 }
@@ -52,7 +52,7 @@ fn default() -> Targets {
     Targets::new().with_default(tracing::Level::INFO)
 }
 
-/// The levels that a text chooses; `None` if it makes no sense.
+/// Parses a log filter; `None` if it is invalid.
 fn chosen(text: &str) -> Option<Targets> {
     if text.trim().is_empty() { Some(default()) } else { text.parse().ok() }
 }

@@ -1,8 +1,9 @@
-//! Every number that a node counts, in the text format of Prometheus.
+//! The metrics of a node, in the OpenMetrics text format.
 //!
-//! Counting must cost next to nothing on the request path. So each front keeps a [`Tally`], which
-//! is added when somebody asks for the metrics. Numbers that can be read off the node's status
-//! (terms, lags, memory) are set then, too.
+//! Counting must be nearly free on the request path, so each frontend keeps a [`Tally`] that is
+//! merged at each scrape. Values from the node's status (terms, lag, memory) are also set then.
+//!
+//! `docs/reference/metrics.md` is generated from the registrations here.
 
 use crate::tally::{Latencies, Tally, bounds_s};
 use node::event::Event;
@@ -16,14 +17,14 @@ use prometheus_client::registry::{Registry, Unit};
 use proto::level::Level;
 use std::time::Duration;
 
-/// How a request ended, as far as metrics distinguish it.
+/// The `outcome` label of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OutcomeClass {
-    /// A reply that is no error.
+    /// A successful reply.
     Ok,
-    /// An error of the command's own, or a request that made no sense.
+    /// A command error or an invalid request.
     Error,
-    /// Nothing was applied: no quorum, no memory or disk space left, or too much in flight.
+    /// Nothing was applied: quorum loss, overload, or out of memory or disk space.
     Refused,
     /// It may have been applied.
     Unknown,
@@ -68,7 +69,7 @@ struct FindingLabels {
     kind: &'static str,
 }
 
-/// All metrics of a node. Shared between the loop, the disk threads and the HTTP front.
+/// All metrics of a node. Shared by the workers, the disk threads and the HTTP frontend.
 #[derive(Debug)]
 pub struct Metrics {
     registry: Registry,
@@ -94,7 +95,7 @@ pub struct Metrics {
     term: Family<GroupLabels, Gauge>,
     lag_entries: Family<GroupLabels, Gauge>,
     finding: Family<FindingLabels, Gauge>,
-    /// Open client connections of all fronts.
+    /// Open client connections of all frontends.
     pub connected_clients: Gauge,
     /// Bytes that the state holds in memory.
     pub state_bytes: Gauge,
@@ -114,7 +115,7 @@ pub struct Metrics {
     pub peer_bytes_out: Counter,
     /// Client connections accepted since the start.
     pub connections_accepted: Counter,
-    /// Client connections refused since the start.
+    /// Client connections rejected since the start.
     pub connections_refused: Counter,
 }
 
@@ -174,99 +175,72 @@ impl Metrics {
 
     fn register(&mut self) {
         let r = &mut self.registry;
-        r.register("requests", "Requests by front, command and outcome", self.requests.clone());
-        let answers = self.answers.clone();
-        r.register("answers", "Answers from the state, by front and by the level that was met", answers);
-        let latency = self.latency_seconds.clone();
-        r.register_with_unit(
-            "request_duration",
-            "Time from a request's arrival to its answer",
-            Unit::Seconds,
-            latency,
-        );
-        let syncs = self.log_sync_seconds.clone();
-        r.register_with_unit("log_sync_duration", "Log batches written and synced", Unit::Seconds, syncs);
-        r.register_with_unit("log_written", "Bytes written to the log", Unit::Bytes, self.log_bytes.clone());
-        r.register("elections_won", "Times a replica of this node became leader", self.elections_won.clone());
-        r.register(
-            "leaderships_lost",
-            "Times a replica of this node ceased to lead",
-            self.leaderships_lost.clone(),
-        );
-        r.register(
-            "leadership_transfers",
-            "Leaderships that this node began to hand over",
-            self.transfers.clone(),
-        );
+        let help = "Requests on data, by frontend (`front`: resp or http), command and outcome \
+                    (ok; error: invalid request or command error; refused: rejected and not applied; \
+                    unknown: may have been applied)";
+        r.register("requests", help, self.requests.clone());
+        let help = "Requests served from the state, by frontend and by the consistency level achieved";
+        r.register("answers", help, self.answers.clone());
+        let help = "Seconds from the arrival of a request to its reply, by frontend and command";
+        r.register_with_unit("request_duration", help, Unit::Seconds, self.latency_seconds.clone());
+        let help = "Seconds to write and fsync one batch of the write-ahead log";
+        r.register_with_unit("log_sync_duration", help, Unit::Seconds, self.log_sync_seconds.clone());
+        let help = "Bytes written to the write-ahead log";
+        r.register_with_unit("log_written", help, Unit::Bytes, self.log_bytes.clone());
+        let help = "Elections won by replicas on this node";
+        r.register("elections_won", help, self.elections_won.clone());
+        let help = "Times that a replica on this node stopped being leader";
+        r.register("leaderships_lost", help, self.leaderships_lost.clone());
+        let help = "Leadership transfers started by this node";
+        r.register("leadership_transfers", help, self.transfers.clone());
         r.register("snapshots_written", "Snapshots written to disk", self.snapshots_written.clone());
-        r.register(
-            "snapshots_installed",
-            "Snapshots received and installed",
-            self.snapshots_installed.clone(),
-        );
-        r.register_with_unit(
-            "client",
-            "Bytes exchanged with clients",
-            Unit::Bytes,
-            self.client_bytes.clone(),
-        );
-        r.register_with_unit("peer", "Bytes exchanged with peers", Unit::Bytes, self.peer_bytes.clone());
-        r.register("peer_heard", "Whether this node hears a peer (1) or not (0)", self.peer_heard.clone());
-        r.register(
-            "clock_wrong",
-            "Whether a majority's clocks contradict the wall clock of a node, this one or a peer (1), or do no longer (0)",
-            self.clock_wrong.clone(),
-        );
-        let refused = self.refused_peer_messages.clone();
-        r.register("peer_messages_refused", "Peer messages that made no sense", refused);
-        r.register(
-            "state_differences",
-            "Times that a replica here was not equal to another one",
-            self.state_differences.clone(),
-        );
-        r.register(
-            "quarantines",
-            "Replicas here that were forgotten and rebuilt because a majority contradicted them",
-            self.quarantines.clone(),
-        );
-        r.register("relayed_frames", "Frames of other nodes passed on", self.relayed_frames.clone());
-        r.register_with_unit(
-            "relayed",
-            "Bytes of other nodes' frames passed on",
-            Unit::Bytes,
-            self.relayed_bytes.clone(),
-        );
-        r.register("term", "Consensus term of each group as this node knows it", self.term.clone());
-        r.register(
-            "lag_entries",
-            "Decided log entries that this node has not applied",
-            self.lag_entries.clone(),
-        );
-        r.register(
-            "finding",
-            "Whether this node sees a problem of this kind (1) or not (0)",
-            self.finding.clone(),
-        );
-        r.register("connected_clients", "Open client connections", self.connected_clients.clone());
-        let received = self.snapshot_bytes_in.clone();
-        r.register_with_unit(
-            "snapshots_received",
-            "Bytes of snapshots that other nodes have sent",
-            Unit::Bytes,
-            received,
-        );
-        r.register_with_unit("state", "Bytes of the data in memory", Unit::Bytes, self.state_bytes.clone());
-        r.register(
-            "tentative_undecided",
-            "Tentative writes held here and not known to be decided",
-            self.undecided.clone(),
-        );
-        r.register("hints", "Those of shards of which this node has no replica", self.hints.clone());
-        r.register("connections_accepted", "Client connections accepted", self.connections_accepted.clone());
-        r.register("connections_refused", "Client connections refused", self.connections_refused.clone());
+        let help = "Snapshots received from other nodes and installed, including rebuilt replicas";
+        r.register("snapshots_installed", help, self.snapshots_installed.clone());
+        let help = "Bytes received from (`direction`: in) and sent to (out) Redis clients";
+        r.register_with_unit("client", help, Unit::Bytes, self.client_bytes.clone());
+        let help = "Bytes received from (`direction`: in) and sent to (out) other nodes";
+        r.register_with_unit("peer", help, Unit::Bytes, self.peer_bytes.clone());
+        let help = "1 if the peer with the ID in `node` is reachable from this node, else 0";
+        r.register("peer_heard", help, self.peer_heard.clone());
+        let help = "1 while the wall clock of the node with the ID in `node` differs from the majority's, \
+                    0 after it is corrected";
+        r.register("clock_wrong", help, self.clock_wrong.clone());
+        let help = "Messages from other nodes that this node rejected as invalid";
+        r.register("peer_messages_refused", help, self.refused_peer_messages.clone());
+        let help = "Times that the state of a replica on this node differed from another replica's \
+                    at the same log index";
+        r.register("state_differences", help, self.state_differences.clone());
+        let help = "Replicas on this node that were discarded and rebuilt because their state differed \
+                    from the majority's";
+        r.register("quarantines", help, self.quarantines.clone());
+        let help = "Frames relayed between other nodes whose direct link is down";
+        r.register("relayed_frames", help, self.relayed_frames.clone());
+        let help = "Bytes relayed between other nodes whose direct link is down";
+        r.register_with_unit("relayed", help, Unit::Bytes, self.relayed_bytes.clone());
+        let help = "Raft term of this node's replica, by group (0: the metadata group; n + 1: shard n)";
+        r.register("term", help, self.term.clone());
+        let help = "Committed log entries that this node's replica has not applied, by group \
+                    (0: the metadata group; n + 1: shard n)";
+        r.register("lag_entries", help, self.lag_entries.clone());
+        let help = "1 if this node's health checks find the problem in `kind`, else 0";
+        r.register("finding", help, self.finding.clone());
+        let help = "Open Redis and HTTP client connections";
+        r.register("connected_clients", help, self.connected_clients.clone());
+        let help = "Bytes of snapshots received from other nodes";
+        r.register_with_unit("snapshots_received", help, Unit::Bytes, self.snapshot_bytes_in.clone());
+        let help = "Bytes of memory used by the data of this node's replicas";
+        r.register_with_unit("state", help, Unit::Bytes, self.state_bytes.clone());
+        let help = "Tentative (causal or eventual) writes on this node that are not known to be resolved";
+        r.register("tentative_undecided", help, self.undecided.clone());
+        let help = "Tentative writes that this node holds for shards of which it has no replica";
+        r.register("hints", help, self.hints.clone());
+        let help = "Redis and HTTP client connections accepted";
+        r.register("connections_accepted", help, self.connections_accepted.clone());
+        let help = "Redis and HTTP client connections rejected at the connection limit";
+        r.register("connections_refused", help, self.connections_refused.clone());
     }
 
-    /// Adds what a front has counted.
+    /// Merges a frontend's tally. `front` is its label.
     pub fn add(&self, front: &'static str, tally: &Tally) {
         for (command, counted) in &tally.commands {
             for (outcome, count) in ["ok", "error", "refused", "unknown"].into_iter().zip(counted.by_outcome)
@@ -284,7 +258,7 @@ impl Metrics {
         self.client_bytes_out.inc_by(tally.output_bytes);
     }
 
-    /// A log batch of this many bytes was written and synced in this time.
+    /// Records a WAL batch of `bytes` bytes that was written and fsynced in `took`.
     pub fn log_synced(&self, took: Duration, bytes: usize) {
         self.log_sync_seconds.observe(took.as_secs_f64());
         self.log_bytes.inc_by(bytes as u64);
@@ -343,7 +317,7 @@ impl Metrics {
         self.lag_entries.get_or_create(&GroupLabels { group }).set(number(lag_entries));
     }
 
-    /// All metrics, as Prometheus reads them (OpenMetrics text).
+    /// Encodes all metrics as OpenMetrics text.
     pub fn text(&self) -> String {
         let mut out = String::new();
         encode(&mut out, &self.registry).expect("writing to a string cannot fail");

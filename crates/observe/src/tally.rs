@@ -1,7 +1,7 @@
-//! What one front has counted of its requests since somebody last asked for the metrics.
+//! One frontend's request counts since the last scrape.
 //!
-//! These are plain numbers, so the threads of a node share nothing on the path of a request.
-//! [`Metrics::add`](crate::metrics::Metrics::add) takes them over.
+//! These are plain integers, so threads share nothing on the request path.
+//! [`Metrics::add`](crate::metrics::Metrics::add) merges them into the metrics.
 
 use crate::metrics::OutcomeClass;
 use prometheus_client::encoding::{EncodeMetric, MetricEncoder, NoLabelSet};
@@ -12,15 +12,15 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 const SHORTEST_NS: u64 = 50_000;
-/// One for each bound, and one for all that took longer.
+/// One for each bound, and one for overflow.
 const BUCKETS: usize = 20;
 
-/// The bounds of histograms of time, in seconds: 50 µs to about 13 s, doubling.
+/// The bucket bounds of duration histograms, in seconds: 50 µs to about 13 s, doubling.
 pub(crate) fn bounds_s() -> impl Iterator<Item = f64> {
     (0..BUCKETS - 1).map(|exponent| SHORTEST_NS as f64 / 1e9 * f64::from(1 << exponent))
 }
 
-/// See the module's description.
+/// Request counts, latencies and byte counts of one frontend.
 #[derive(Debug, Default)]
 pub struct Tally {
     pub(crate) commands: Vec<(&'static str, Box<CommandTally>)>,
@@ -41,7 +41,8 @@ pub(crate) struct CommandTally {
 impl Tally {
     /// Counts one request that took this long.
     pub fn count(&mut self, command: &'static str, outcome: OutcomeClass, took: Duration) {
-        // Clients use few commands. If a name has two addresses, it only has two rows here.
+        // Clients use few commands, so a linear search by address is fast. A name with two
+        // addresses only gets two rows here.
         let known = self.commands.iter().position(|(name, _)| std::ptr::eq(*name, command));
         let at = known.unwrap_or_else(|| {
             self.commands.push((command, Box::default()));
@@ -54,13 +55,13 @@ impl Tally {
         tally.sum += took;
     }
 
-    /// Counts an answer by the level that it met.
+    /// Counts a reply by the level that it achieved.
     pub fn answered(&mut self, level: Level) {
         self.answers[level as usize] += 1;
     }
 }
 
-/// A histogram to which tallies are added. The library's own takes one value at a time, under a
+/// A histogram that merges tallies. The library's histogram takes one value at a time, under a
 /// lock.
 #[derive(Debug, Default)]
 pub(crate) struct Latencies {

@@ -55,8 +55,8 @@ fn healing_store_the_coordinator_dies_another_is_agreed_on_and_the_trace_shows_i
     expect_exit(&done, 0);
     expect_exit(&trace, 0);
     let log = stdout(&trace);
-    let gone = format!("hears node {} no more", coordinator + 1);
-    for step in ["request-vote", "leads the directory in term", "append", "asks: SET color", gone.as_str()] {
+    let gone = format!("node {} is unreachable", coordinator + 1);
+    for step in ["request-vote", "became leader of the metadata group in term", "append", "asks: SET color", gone.as_str()] {
         assert!(
             log.contains(step),
             "the trace shows no {step:?}:\n{}",

@@ -79,7 +79,7 @@ fn administrative_commands_work_through_one_node() {
     for (command, error) in [
         ("QUARTET RELAY 9 QUARTET STATUS", "UNREACHABLE the cluster has no node 9"),
         ("QUARTET RELAY 2 CONFIG RESETSTAT", "ERR this command cannot be relayed"),
-        ("QUARTET RELAY 127.0.0.1:1 QUARTET STATUS", "ERR a node is named by its number"),
+        ("QUARTET RELAY 127.0.0.1:1 QUARTET STATUS", "ERR invalid node ID"),
         ("QUARTET RECOVER REMOVE 1", "ERR node 1 is not lost"),
     ] {
         let reply = socket.call(command);

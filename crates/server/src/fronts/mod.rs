@@ -1,5 +1,5 @@
-//! The fronts, through which clients reach a node. They parse requests, hand them to the core, and
-//! write its answers. The effect of a command is computed elsewhere (`node::state_machine`).
+//! The client-facing frontends: Redis protocol (`resp`) and HTTP (`http`). They parse requests,
+//! pass them to the core and write its replies. `node::state_machine` computes a command's effect.
 
 mod age;
 pub(crate) mod http;

@@ -1,9 +1,9 @@
-//! Operators' orders about members, moves and cluster settings: their words, and the checks that
-//! they must pass. The Redis and HTTP fronts both use this, so they reject the same orders.
+//! Parses and checks operators' changes to members, replica moves and cluster settings. Both
+//! frontends use this module, so they reject the same changes.
 //!
-//! `UNSAFE` forces an order that the checks reject. `DRYRUN` only checks it.
+//! `UNSAFE` forces a change that the checks reject. `DRYRUN` only checks it.
 //!
-//! Not here: what an order costs (`directory::moves::impact`).
+//! `directory::moves::impact` assesses the effect of a change on fault tolerance.
 
 use bytes::Bytes;
 use directory::moves::{self, Situation, impact};
@@ -16,24 +16,24 @@ const MEMBER: &str = "use QUARTET MEMBER DRAIN node, KEEP node, REMOVE node [FOR
 const PLAN: &str = "use QUARTET PLAN, QUARTET PLAN PAUSE or QUARTET PLAN RESUME";
 const SETTINGS: &str = "use QUARTET SETTINGS [REPLICAS count] [REPLACE-AFTER time] [UNSAFE] [DRYRUN]";
 
-/// An order that has passed the checks.
+/// A request that passed the checks.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Accepted {
     /// The changes to propose. None for a dry run.
     pub changes: Vec<Change>,
-    /// What the operator should know.
+    /// Warnings for the operator.
     pub warnings: Vec<String>,
     pub is_dry_run: bool,
 }
 
 impl Accepted {
-    /// The answer to a dry run, and to every order over HTTP.
+    /// The reply to a dry run, and to every change requested over HTTP.
     pub(crate) fn as_json(&self) -> serde_json::Value {
         serde_json::json!({ "warnings": self.warnings })
     }
 }
 
-/// Why an order was rejected. Nothing has changed.
+/// Why a request was rejected. Nothing has changed.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Rejected {
     /// It is malformed or impossible.
@@ -81,16 +81,16 @@ pub(crate) fn check(
     if is_dry_run {
         changes.clear();
     } else {
-        warnings.iter().for_each(|warning| tracing::warn!("accepted an operator's order: {warning}"));
+        warnings.iter().for_each(|warning| tracing::warn!("accepted a cluster change with a warning: {warning}"));
     }
     Ok(Accepted { changes, warnings, is_dry_run })
 }
 
-/// The changes that an order asks for. `words` are the arguments in lower case.
+/// Parses the requested changes. `words` are the arguments in lowercase.
 fn parse(words: &[&str], argv: &[Bytes]) -> Result<Vec<Change>, String> {
     let node = || {
         let number = words.get(2).and_then(|word| word.parse().ok());
-        number.map(NodeId).ok_or("a node is named by its number, as in QUARTET STATUS")
+        number.map(NodeId).ok_or("invalid node ID; use a number from QUARTET STATUS")
     };
     let change = match words {
         ["plan", "pause"] => moves::pause(true),
@@ -106,7 +106,7 @@ fn parse(words: &[&str], argv: &[Bytes]) -> Result<Vec<Change>, String> {
         ["member", "remove", _] => Change::Remove { node: node()?, force: false },
         ["member", "remove", _, "force"] => Change::Remove { node: node()?, force: true },
         ["member", "zone", _, _] => {
-            let zone = std::str::from_utf8(&argv[4]).map_err(|_| "the name of a zone is text")?;
+            let zone = std::str::from_utf8(&argv[4]).map_err(|_| "the zone name must be valid UTF-8")?;
             Change::Zone { node: node()?, zone: zone.to_owned() }
         }
         _ => return Err(MEMBER.to_owned()),
@@ -122,7 +122,7 @@ mod tests {
     use directory::state::PROTOCOL_SETTING;
     use proto::ids::ClusterId;
 
-    /// The answer of a cluster of three nodes, of which the third is silent.
+    /// Checks `line` against a cluster of three nodes, of which the third is unreachable.
     fn checked(line: &str, protocol: u8) -> Result<Accepted, Rejected> {
         let founder = |id: u16| {
             let at = |port| Address::new("127.0.0.1", port);
@@ -163,7 +163,7 @@ mod tests {
         assert_eq!(changes("QUARTET SETTINGS REPLICAS 5 replace-after 10m").len(), 2);
         assert!(invalid("QUARTET MEMBER REMOVE 2").contains("drain it first"));
         assert!(invalid("QUARTET MEMBER DRAIN 9").contains("no node 9"));
-        assert!(invalid("QUARTET MEMBER DRAIN two").contains("by its number"));
+        assert!(invalid("QUARTET MEMBER DRAIN two").contains("invalid node ID"));
         assert!(invalid("QUARTET MEMBER EXPEL 2").contains("REMOVE node [FORCE]"));
         assert!(invalid("QUARTET PLAN STOP").contains("PLAN PAUSE"));
         assert!(invalid("QUARTET SETTINGS REPLICAS 8").contains("from 1 to 7"));

@@ -1,9 +1,9 @@
-//! The one password of all clients.
+//! The password that all clients share.
 //!
-//! It is kept as its SHA-256. The comparison takes equally long wherever a wrong password differs.
+//! It is stored as its SHA-256 digest and compared in constant time.
 //!
-//! Line ends behind a password do not count. A secret that was made from a file often has one. The
-//! command line leaves it out for the node, but clients that read the same secret send it.
+//! Trailing line breaks are ignored. A secret read from a file often has one: the command line
+//! strips it for the node, but clients that read the same file may send it.
 
 use sha2::{Digest, Sha256};
 use std::fmt;
@@ -19,12 +19,12 @@ impl fmt::Debug for Password {
 }
 
 impl Password {
-    /// From the bytes that the operator chose.
+    /// Hashes the configured password.
     pub(crate) fn new(password: &[u8]) -> Password {
         Password(digest(password))
     }
 
-    /// Whether these are the bytes.
+    /// Whether `attempt` is the password.
     pub(crate) fn is(&self, attempt: &[u8]) -> bool {
         self.0.iter().zip(digest(attempt)).fold(0, |differences, (a, b)| differences | (a ^ b)) == 0
     }

@@ -1,47 +1,46 @@
-//! The headers that show what a request achieved. Every answer from the state has them, also "no
-//! such key" and "the condition does not hold".
+//! The response headers that describe how a request was served. Every response from the state has
+//! them, including 404 and 412.
 //!
-//! An error that does not come from the state has none of them: the client's session stays as it
-//! was.
+//! Other errors have none of them, so the client's session does not change.
 
 use crate::fronts::age::known_age_ms;
 use axum::http::HeaderValue;
 use axum::response::Response;
 use proto::outcome::{Achieved, Certificate};
 
-/// Their names and meanings.
+/// Their names and descriptions.
 pub(super) const HEADERS: [(&str, &str); 10] = [
-    ("Consistency", "The level that was met"),
+    ("Consistency", "The consistency level that was achieved"),
     (
         "Session",
-        "The session after this request, as a token: send it along to go on from here, at any node and at any front",
+        "The session token after this request. Send it with the next request, to any node and over either protocol, to continue the session",
     ),
-    ("ETag", "The version of the value; not there if the key is not"),
+    ("ETag", "The version of the value; absent if the key does not exist"),
     (
         "Version",
-        "The version of the value that was written or seen, also where a condition did not hold; of an absent key that of its slot's newest deletion, or 0; of a tentative value that of the decided one beneath",
+        "The version that was written or read, also if a precondition failed. For a missing key, the version of the latest deletion in its slot, or 0. For a tentative value, the version of the underlying committed value",
     ),
     (
         "As-Of",
-        "Sequential: where the answer stands in the one order of the cluster. Linearizable: the last entry that the leader had applied. Causal and eventual: the last entry that the replica had applied",
+        "A timestamp. Sequential: the position of the response in the cluster's total order. Linearizable: the last entry that the leader had applied. Causal and eventual: the last entry that the replica had applied",
     ),
     (
         "Age-Max",
-        "The state that answered was at most so old, as far as the nodes' clocks can be trusted; not there if nothing was ever written to it",
+        "An upper bound on the staleness of the state that served the request, subject to the accuracy of the nodes' clocks; absent if that state was never written",
     ),
     (
         "State",
-        "committed: what is told is decided for good. tentative: not all of it is, so it may still change",
+        "`committed`: the result is final. `tentative`: it depends on unresolved writes and may still change",
     ),
-    ("Dot", "A tentative write's own operation, under which the conflict log names it; not there otherwise"),
+    ("Dot", "The ID of a tentative write, as used in the conflict log; absent for other requests"),
     (
         "Dots",
-        "The tentative operations that the answer rests on and that are not known to be decided; not there if there are none",
+        "The IDs of the possibly unresolved tentative writes that the response depends on; absent if there are none",
     ),
-    ("Served-By", "The node whose state answered"),
+    ("Served-By", "The ID of the node whose state served the request"),
 ];
 
-/// The certificate of an answer from the state, and what the request achieved.
+/// The metadata of a response from the state.
 #[derive(Debug)]
 pub(super) struct Told {
     pub certificate: Certificate,
@@ -49,9 +48,9 @@ pub(super) struct Told {
 }
 
 impl Told {
-    /// Adds the headers to a response. `has_version`: there is a value, and the certificate has its
+    /// Adds the headers to a response. `has_version`: a value exists, and the certificate has its
     /// version.
-    pub(super) fn on(&self, mut response: Response, has_version: bool) -> Response {
+    pub(super) fn add_to(&self, mut response: Response, has_version: bool) -> Response {
         let (certificate, achieved) = (&self.certificate, &self.achieved);
         let headers = response.headers_mut();
         let mut insert = |name: &'static str, value: &str| {

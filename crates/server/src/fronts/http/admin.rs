@@ -1,7 +1,6 @@
-//! Health, status and metrics, for probes, people and Prometheus.
+//! Liveness, readiness, status and metrics.
 //!
-//! Health and readiness need no password: probes have none, and the answers show nothing about the
-//! data.
+//! Liveness and readiness need no password: probes have none, and the responses reveal no data.
 
 use super::Front;
 use super::handoff::Scope;
@@ -13,9 +12,9 @@ use proto::limits::MAX_BUSY_MS;
 
 const JSON: [(header::HeaderName, &str); 1] = [(header::CONTENT_TYPE, "application/json")];
 
-/// The process runs, and none of its worker threads is stuck.
+/// Liveness probe: the process is running and no worker thread is stuck.
 #[utoipa::path(get, path = "/healthz", tag = "health", security(()), responses(
-    (status = 200, description = "The process runs", body = String),
+    (status = 200, description = "The node is alive", body = String),
     (status = 503, description = "A worker thread is stuck; code `stuck`", body = Problem, content_type = "application/problem+json"),
 ))]
 pub(super) async fn healthz(State(front): State<Front>) -> Response {
@@ -27,13 +26,13 @@ pub(super) async fn healthz(State(front): State<Front>) -> Response {
     Problem::new(StatusCode::SERVICE_UNAVAILABLE, "stuck", why).into_response()
 }
 
-/// The node serves: every shard that it holds has a leader that it knows.
+/// Readiness probe: every shard on this node has a known leader.
 #[utoipa::path(get, path = "/readyz", tag = "health", security(()), params(
-    ("scope" = Option<String>, Query, pattern = "^(cluster|node)$", description = "`cluster` (default): every shard has a leader now. `node`: the node has been ready since its start and is not stopping"),
+    ("scope" = Option<String>, Query, pattern = "^(cluster|node)$", description = "`cluster` (default): every shard has a leader now. `node`: the node has been ready since it started and is not stopping"),
 ), responses(
-    (status = 400, description = "An unknown scope; code `bad_parameter`", body = Problem, content_type = "application/problem+json"),
-    (status = 200, description = "The node serves; a second line says so if its clock is wrong", body = String),
-    (status = 503, description = "Not yet, or not now; code `not_ready`", body = Problem, content_type = "application/problem+json"),
+    (status = 400, description = "The scope is invalid; code `bad_parameter`", body = Problem, content_type = "application/problem+json"),
+    (status = 200, description = "The node is ready. If its clock is wrong, a second line has a warning", body = String),
+    (status = 503, description = "The node is not ready; code `not_ready`", body = Problem, content_type = "application/problem+json"),
 ))]
 pub(super) async fn readyz(State(front): State<Front>, uri: Uri) -> Response {
     let mut scopes =
@@ -42,7 +41,7 @@ pub(super) async fn readyz(State(front): State<Front>, uri: Uri) -> Response {
         (None | Some("cluster"), None) => Scope::Cluster,
         (Some("node"), None) => Scope::Node,
         _ => {
-            return Problem::bad_request("bad_parameter", "give scope once, as `cluster` or `node`")
+            return Problem::bad_request("bad_parameter", "invalid scope: specify it once, as `cluster` or `node`")
                 .into_response();
         }
     };
@@ -52,24 +51,24 @@ pub(super) async fn readyz(State(front): State<Front>, uri: Uri) -> Response {
     }
 }
 
-/// The cluster as this node sees it: nodes, who hears whom, shards, leaders, terms, lags.
+/// Returns this node's view of the cluster: nodes, reachability, shards, leaders, terms and lag.
 #[utoipa::path(get, path = "/admin/status", tag = "admin", responses(
     (status = 200, description = "The status", body = serde_json::Value, content_type = "application/json"),
-    (status = 401, description = "The password is missing; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
-    (status = 503, description = "No status yet; code `not_ready`", body = Problem, content_type = "application/problem+json"),
+    (status = 401, description = "The password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
+    (status = 503, description = "The cluster is not bootstrapped yet; code `not_ready`", body = Problem, content_type = "application/problem+json"),
 ))]
 pub(super) async fn status(State(front): State<Front>) -> Response {
     match front.handoff.status().await {
         Some(json) => (JSON, json).into_response(),
-        None => Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not_ready", "the cluster is not founded yet")
+        None => Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not_ready", "the cluster is not bootstrapped yet")
             .into_response(),
     }
 }
 
-/// Counters and histograms for Prometheus.
+/// Returns this node's metrics for Prometheus.
 #[utoipa::path(get, path = "/metrics", tag = "admin", responses(
     (status = 200, description = "OpenMetrics text", body = String, content_type = "application/openmetrics-text"),
-    (status = 401, description = "The password is missing; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
+    (status = 401, description = "The password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
 ))]
 pub(super) async fn metrics(State(front): State<Front>) -> Response {
     match front.handoff.metrics().await {

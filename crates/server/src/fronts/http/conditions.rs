@@ -1,9 +1,9 @@
-//! The options in the headers and the query of a request: level, session, staleness, deadline,
-//! number of the write, conditions, time to live.
+//! Request options from headers and query parameters: level, session, staleness, deadline,
+//! idempotency key, preconditions and time to live.
 //!
-//! Every option may stand in a header or in the query (for curl). To give it in both, and
-//! differently, is an error. So is an option that this version does not have, because an option
-//! that is silently dropped changes the meaning of a request.
+//! An option can be sent as a header or as a query parameter (for curl). Different values in both
+//! are an error. So is an unknown parameter, because ignoring an option would change the meaning of
+//! a request.
 
 use super::preconditions::Preconditions;
 use super::problem::Problem;
@@ -31,7 +31,7 @@ pub(super) struct Options {
     pub preconditions: Preconditions,
     /// From `ttl`.
     pub expiry: SetExpiry,
-    /// From Consistency; `None` means that no level was named.
+    /// From Consistency; `None` if the request chose no level.
     pub ladder: Option<Ladder>,
     /// From Session; the core reads its token.
     pub session: InSession,
@@ -45,7 +45,7 @@ pub(super) struct Options {
     pub client: Option<ClientNumber>,
 }
 
-/// Names the key where the path does not.
+/// The query parameter for the key, if the path has none.
 pub(super) const KEY_IN_QUERY: &str = "key";
 
 /// Whether the path ends where the key would begin.
@@ -71,7 +71,7 @@ impl Options {
         let mut said: [Option<String>; TWINS.len()] = Default::default();
         for (place, (header, _)) in said.iter_mut().zip(TWINS) {
             if header == "ttl" {
-                continue; // only in the query: no header of that name is ours
+                continue; // only a query parameter
             }
             let values: Vec<_> = headers.get_all(header).iter().collect();
             if !values.is_empty() {
@@ -79,7 +79,7 @@ impl Options {
                     Ok(text) => Ok(Cow::Borrowed(text)),
                     // An entity tag may have any bytes. Ours have digits.
                     Err(_) if header.starts_with("if-") => Ok(String::from_utf8_lossy(value.as_bytes())),
-                    Err(_) => Err(Problem::bad_request("bad_header", format!("{header} is not plain text"))),
+                    Err(_) => Err(Problem::bad_request("bad_header", format!("the {header} header must be printable ASCII"))),
                 });
                 *place = Some(texts.collect::<Result<Vec<_>, _>>()?.join(", ").trim().to_owned());
             }
@@ -94,22 +94,22 @@ impl Options {
                 let shown: String = name.chars().take(64).collect();
                 return Err(Problem::bad_request(
                     "unknown_parameter",
-                    format!("the query has no parameter {shown:?}"),
+                    format!("unknown query parameter {shown:?}; see /openapi.json"),
                 ));
             };
-            // Forms, and most libraries, write a blank as a plus. A client's own number is left as
-            // it is: it may have a plus in it.
+            // Forms and most libraries encode a space as `+`. An idempotency key may contain a
+            // literal `+`, so it is left unchanged.
             let value = if name == "idempotency_key" { value.to_owned() } else { value.replace('+', " ") };
             let value = percent_decode_str(&value)
                 .decode_utf8()
-                .map_err(|_| Problem::bad_request("bad_parameter", format!("{name} is not UTF-8")))?;
+                .map_err(|_| Problem::bad_request("bad_parameter", format!("{name} is not valid UTF-8")))?;
             let value = value.trim().to_owned();
             if std::mem::replace(&mut seen_in_query[at], true)
                 || said[at].as_ref().is_some_and(|said| *said != value)
             {
                 return Err(Problem::bad_request(
                     "contradiction",
-                    format!("{name} is said twice, in header and query or twice in one, and not the same"),
+                    format!("{name} is repeated in the query or differs from its header; specify it once"),
                 ));
             }
             said[at] = Some(value);
@@ -134,11 +134,11 @@ impl Options {
         })
     }
 
-    /// The request that these options and a command make. `of_the_node`: the ladder of requests
-    /// that name no level.
+    /// Builds the request for a command. `node_default` is the ladder for requests that choose no
+    /// level.
     pub(super) fn request(&self, command: Command, of_the_node: Ladder) -> Request {
-        // Rungs at which a command means nothing are skipped. If none is left, a client that chose
-        // no level gets the default ladder and no error.
+        // Steps that the command does not support are skipped. If none is left, a client that chose
+        // no level gets the default ladder instead of an error.
         let has_a_rung = of_the_node.rungs().iter().any(|rung| command.has(rung.level));
         Request {
             command,
@@ -153,22 +153,22 @@ impl Options {
         }
     }
 
-    /// Refuses options that belong to writes.
+    /// Rejects options that apply only to writes.
     pub(super) fn of_a_read(&self) -> Result<(), Problem> {
         self.without_expiry()?;
         match self.client {
             None => Ok(()),
             Some(_) => {
-                Err(Problem::bad_request("unknown_parameter", "Idempotency-Key belongs to PUT and DELETE"))
+                Err(Problem::bad_request("unknown_parameter", "Idempotency-Key applies only to PUT and DELETE"))
             }
         }
     }
 
-    /// Refuses options that belong to PUT.
+    /// Rejects options that apply only to PUT.
     pub(super) fn without_expiry(&self) -> Result<(), Problem> {
         match self.expiry {
             SetExpiry::Never => Ok(()),
-            _ => Err(Problem::bad_request("unknown_parameter", "ttl belongs to PUT")),
+            _ => Err(Problem::bad_request("unknown_parameter", "ttl applies only to PUT")),
         }
     }
 }
@@ -181,13 +181,13 @@ fn nodes(text: &str) -> Result<u8, Problem> {
     acks(text.as_bytes()).map_err(|_| {
         Problem::bad_request(
             "bad_acks",
-            format!("Acks wants the number of nodes that hold a tentative write before the answer, from 1 to {MAX_REPLICAS}"),
+            format!("invalid Acks: use the number of nodes that must store a tentative write before the response, from 1 to {MAX_REPLICAS}"),
         )
     })
 }
 
-/// `client:number`, or a string in quotes. The string stands for one write: the only one of a
-/// client of that name.
+/// Parses `client:number` or a quoted string. A string identifies a single write, and is treated as
+/// request 1 of a client with that name.
 fn numbered(text: String) -> Result<ClientNumber, Problem> {
     let text = Bytes::from(text);
     if is_quoted(&text) && text.len() <= MAX_CLIENT_NAME_BYTES {
@@ -197,15 +197,15 @@ fn numbered(text: String) -> Result<ClientNumber, Problem> {
         Problem::bad_request(
             "bad_idempotency_key",
             format!(
-                "Idempotency-Key wants a string in quotes that no other write has, such as \"8e03978e-40d5-43e8\", at most {} characters; or client:number, the client's name at most {MAX_CLIENT_NAME_BYTES} bytes, the number from 1 and rising",
+                "invalid Idempotency-Key: use a unique quoted string of at most {} characters, such as \"8e03978e-40d5-43e8\", or client:number, with a client name of at most {MAX_CLIENT_NAME_BYTES} bytes and numbers that increase from 1",
                 MAX_CLIENT_NAME_BYTES - 2
             ),
         )
     })
 }
 
-/// Whether it is a string of structured fields (RFC 9651): printable ASCII between quotes, where a
-/// backslash stands before each quote or backslash.
+/// Whether it is a structured field string (RFC 9651): printable ASCII in quotes, with quotes and
+/// backslashes escaped by a backslash.
 fn is_quoted(text: &[u8]) -> bool {
     let Some(mut rest) = text.strip_prefix(b"\"").and_then(|text| text.strip_suffix(b"\"")) else {
         return false;
@@ -220,15 +220,15 @@ fn is_quoted(text: &[u8]) -> bool {
     true
 }
 
-/// A span such as `500ms`, `10s`, `5m` or `2h`, in milliseconds. If `bare_ms` is given, a bare
-/// number counts in units of it.
+/// Parses a duration such as `500ms`, `10s`, `5m` or `2h` to milliseconds. `bare_ms`, if given, is
+/// the unit of a bare number.
 fn span(what: &str, text: &str, bare_ms: Option<u64>, longest_ms: u64) -> Result<u64, Problem> {
     let spans = Spans { bare_ms, units: &["ms", "s", "m", "h"], blanks: false, most_ms: longest_ms };
     spans.read(text).ok_or_else(|| {
         let longest = Duration::from_millis(longest_ms).as_secs();
         Problem::bad_request(
             "bad_span",
-            format!("{what} wants a span such as 500ms or 10s, more than 0 and at most {longest}s"),
+            format!("invalid {what}: use a duration such as 500ms or 10s, greater than 0 and at most {longest}s"),
         )
     })
 }

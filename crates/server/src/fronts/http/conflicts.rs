@@ -1,8 +1,8 @@
-//! `/conflicts/{key}`: the newest writes of a key that were superseded, and by what.
+//! `/conflicts/{key}`: the latest superseded writes of a key, and what superseded them.
 //!
-//! It has a path of its own, because everything behind `/kvs/` is a key, slashes too:
-//! `/kvs/a/conflicts` is the key `a/conflicts`. It is a read, with a read's levels, sessions and
-//! headers. It shows resolved writes only.
+//! It has its own path, because everything after `/kvs/` is a key, including slashes:
+//! `/kvs/a/conflicts` is the key `a/conflicts`. It takes the levels, sessions and headers of a
+//! read, and shows only resolved writes.
 
 use super::Front;
 use super::conditions::Options;
@@ -20,62 +20,63 @@ use proto::superseded::Superseded;
 use serde::Serialize;
 use utoipa::ToSchema;
 
-/// The answer.
+/// The conflict log of a key.
 #[derive(Serialize, ToSchema)]
 pub(super) struct Conflicts {
-    /// The key that was asked for; what of it is no text is shown as `�`.
+    /// The requested key. Invalid UTF-8 is replaced by `�`.
     key: String,
-    /// The newest writes that lost, oldest first.
+    /// The latest superseded writes, oldest first.
     #[schema(value_type = Vec<Conflict>)]
     conflicts: Vec<Superseded>,
 }
 
 /// A write that was superseded, in whole or in part.
 #[derive(ToSchema)]
-#[allow(dead_code)] // a description: `proto::superseded` makes them
+#[allow(dead_code)] // schema only: `proto::superseded` produces the values
 pub(super) struct Conflict {
-    /// What was lost, as a command without its key, cut short
+    /// The superseded write, as a truncated command without its key
     write: String,
-    /// The write's own operation: what `Dot` named when it was taken
+    /// The write's ID, as returned in the `Dot` header
     operation: String,
-    /// When it was taken: a timestamp
+    /// The timestamp at which the write was accepted
     taken: String,
     /// The same in milliseconds since the Unix epoch
     taken_ms: u64,
-    /// What it lost to
+    /// What superseded the write
     superseded_by: ByWhat,
-    /// When that was decided: a timestamp
+    /// The timestamp at which the write was resolved
     decided: String,
     /// The same in milliseconds since the Unix epoch
     decided_ms: u64,
 }
 
-/// What a write lost to.
+/// The reason why a write was superseded.
 #[derive(ToSchema)]
-#[allow(dead_code)] // likewise
+#[schema(as = ByWhat)]
+#[allow(dead_code)] // schema only
 pub(super) struct ByWhat {
-    /// `strong write`: one that it had not seen. `newer write`: a tentative one. `floor`: it had
-    /// seen less than deletions are remembered for. `value`: what the key held when it was decided,
-    /// on which the command answers an error
+    /// `strong write`: a concurrent strong write. `newer write`: a newer tentative write. `floor`:
+    /// the write was based on a state older than the retained deletions. `value`: the command fails
+    /// on the value that the key had when the write was resolved
     what: String,
-    /// The newer write's own operation
+    /// The ID of the newer write
     operation: Option<String>,
-    /// The winner's version; `floor`: how far deletions are forgotten
+    /// The version of the winning write; for `floor`, the time up to which deletions are discarded
     at: Option<String>,
 }
 
-/// The newest writes of a key that were superseded.
+/// Lists the latest superseded writes of a key.
 #[utoipa::path(get, path = "/conflicts/{key}", operation_id = "get_conflicts", tag = "kvs",
     params(
-        ("key" = String, Path, description = "The key, percent-encoded; . and .. as /conflicts/?key=.."),
+        ("key" = String, Path, description = "The key, percent-encoded. For the keys . and .. use /conflicts/?key=.."),
         SaidInHeaders,
         SaidInQuery,
     ),
     responses(
-        (status = 200, description = "The writes; none is an empty list", body = Conflicts, content_type = "application/json"),
-        (status = 400, description = "The request makes no sense; code `level`, `bad_session`, `contradiction` and others", body = Problem, content_type = "application/problem+json"),
-        (status = 401, description = "The password is missing; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
-        (status = 503, description = "Nobody could answer in time; code `no_quorum`, `behind` or `busy`", body = Problem, content_type = "application/problem+json"),
+        (status = 200, description = "The superseded writes; the list may be empty", body = Conflicts, content_type = "application/json"),
+        (status = 400, description = "The request is invalid; code `level`, `bad_session`, `contradiction` and others", body = Problem, content_type = "application/problem+json"),
+        (status = 401, description = "The password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
+        (status = 503, description = "No replica could serve the request in time; code `no_quorum`, `behind` or `busy`", body = Problem, content_type = "application/problem+json"),
     ))]
 pub(super) async fn get(
     State(front): State<Front>,
@@ -86,7 +87,7 @@ pub(super) async fn get(
     let options = Options::read(&headers, &uri)?;
     options.of_a_read()?;
     if !options.preconditions.are_none() {
-        return Err(Problem::bad_request("unknown_parameter", "conditions belong to /kvs"));
+        return Err(Problem::bad_request("unknown_parameter", "If-Match and If-None-Match apply only to /kvs"));
     }
     let read = Read::Key(KeyRead::Conflicts { key: key.clone() });
     let command = Command::Read { slot: slot_of(&key), read };
@@ -94,5 +95,5 @@ pub(super) async fn get(
     let Some(conflicts) = Superseded::read(&reply) else { return Err(unexpected(reply)) };
     let key = String::from_utf8_lossy(&key).into_owned();
     // The certificate has the version of the key, not of this list, so the response has no ETag.
-    Ok(told.on(Json(Conflicts { key, conflicts }).into_response(), false))
+    Ok(told.add_to(Json(Conflicts { key, conflicts }).into_response(), false))
 }

@@ -9,11 +9,11 @@ use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use proto::reply::Reply;
 
-/// Asks every member for its status, and reports what is wrong and what to do. This may take a few
-/// seconds.
+/// Runs the health checks on all members and returns problems with suggested actions. This may take
+/// a few seconds.
 #[utoipa::path(get, path = "/admin/doctor", tag = "admin", responses(
     (status = 200, description = "The checks ran; the cluster is healthy if `findings` is empty", body = Report, content_type = "application/json"),
-    (status = 401, description = "The password is missing; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
+    (status = 401, description = "The password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
     (status = 503, description = "The node is starting or stopping, or too many clients wait for a check; code `not_ready`", body = Problem, content_type = "application/problem+json"),
 ))]
 pub(super) async fn doctor(State(front): State<Front>) -> Response {

@@ -1,4 +1,4 @@
-//! `/admin/faults`: lists what is cut and slow, as each node has it; cuts, slows, pauses and heals.
+//! `/admin/faults`: lists, injects and heals partitions, link delays and pauses.
 
 use super::Front;
 use super::problem::Problem;
@@ -11,57 +11,57 @@ use proto::ids::NodeId;
 use serde::Deserialize;
 use utoipa::ToSchema;
 
-/// The longest body that makes sense is far shorter.
+/// Far more than any valid body needs.
 const MAX_BODY_BYTES: usize = 4 * 1024;
 
-/// A fault to be made.
+/// A fault to inject.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct NewFault {
-    /// `cut` (two nodes), `oneway` (what the first says to the second), `isolate` (one node from
-    /// all others), `delay` (two nodes, or none for all links), `pause` (one node), or `heal` (two
-    /// nodes, or none for all).
+    /// `cut` (the link between two nodes), `oneway` (messages from the first node to the second),
+    /// `isolate` (one node from all others), `delay` (two nodes, or none for all links), `pause`
+    /// (one node), or `heal` (two nodes, or none for all).
     fault: String,
-    /// The nodes, by number.
+    /// The node IDs.
     #[serde(default)]
     nodes: Vec<u64>,
-    /// How long a paused node stands still: `500ms`, `5s`; 10 s unless said, a minute at most.
+    /// For `pause`: the duration, such as `500ms` or `5s`. The default is 10 s, the maximum 60 s.
     #[serde(default, rename = "for")]
     span: Option<String>,
-    /// How long a slow link holds each frame, in each direction, in milliseconds: 1 to 1000.
+    /// For `delay`: the delay in each direction, from 1 to 1000 milliseconds.
     #[serde(default)]
     ms: Option<u64>,
 }
 
-/// What is to be healed.
+/// The faults to heal.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Healing {
-    /// The two nodes whose link is to be whole again; left out for everything.
+    /// The IDs of the two nodes whose link to heal. Omit it to heal all faults.
     #[serde(default)]
     nodes: Vec<u64>,
 }
 
-/// What is cut and slow now, as each node knows it.
+/// Lists the partitions and delays that are active on each node.
 #[utoipa::path(get, path = "/admin/faults", tag = "admin", responses(
     (status = 200, description = "The faults", body = Report, content_type = "application/json"),
-    (status = 401, description = "The password is missing; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
+    (status = 401, description = "The password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
     (status = 403, description = "The node was started without --allow-faults; code `faults_not_allowed`", body = Problem, content_type = "application/problem+json"),
-    (status = 503, description = "Not now; code `not_ready`", body = Problem, content_type = "application/problem+json"),
+    (status = 503, description = "The node is not ready; code `not_ready`", body = Problem, content_type = "application/problem+json"),
 ))]
 pub(super) async fn list(State(front): State<Front>) -> Result<Response, Problem> {
     carry_out(&front, FaultCommand::List).await
 }
 
-/// Makes a fault. Answered when every node that it concerns has it.
+/// Injects a fault. Returns when every affected node has applied it.
 #[utoipa::path(post, path = "/admin/faults", tag = "admin", request_body(content = NewFault, content_type = "application/json"), responses(
-    (status = 200, description = "It is done", body = Report, content_type = "application/json"),
-    (status = 400, description = "It makes no sense, nothing was done; code `bad_fault` or `bad_body`", body = Problem, content_type = "application/problem+json"),
-    (status = 401, description = "The password is missing; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
-    (status = 403, description = "A node was started without --allow-faults, code `faults_not_allowed`; or a browser sent it for another site's page, code `cross_site`", body = Problem, content_type = "application/problem+json"),
-    (status = 415, description = "The body is said to be a form's or plain text; code `not_json`", body = Problem, content_type = "application/problem+json"),
-    (status = 503, description = "Not now; code `not_ready`", body = Problem, content_type = "application/problem+json"),
-    (status = 504, description = "A node did not answer and may yet do it; code `unknown`", body = Problem, content_type = "application/problem+json"),
+    (status = 200, description = "The fault is active", body = Report, content_type = "application/json"),
+    (status = 400, description = "The request is invalid and nothing was changed; code `bad_fault` or `bad_body`", body = Problem, content_type = "application/problem+json"),
+    (status = 401, description = "The password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
+    (status = 403, description = "A node was started without --allow-faults, code `faults_not_allowed`; or a browser sent a cross-site request, code `cross_site`", body = Problem, content_type = "application/problem+json"),
+    (status = 415, description = "The Content-Type is text/plain or multipart/form-data; code `not_json`", body = Problem, content_type = "application/problem+json"),
+    (status = 503, description = "The node is not ready; code `not_ready`", body = Problem, content_type = "application/problem+json"),
+    (status = 504, description = "A node did not respond and may still apply the change; code `unknown`", body = Problem, content_type = "application/problem+json"),
 ))]
 pub(super) async fn make(State(front): State<Front>, body: Body) -> Result<Response, Problem> {
     let body = read(body).await?;
@@ -70,22 +70,22 @@ pub(super) async fn make(State(front): State<Front>, body: Body) -> Result<Respo
     carry_out(&front, FaultCommand::new(&fault, &nodes, span.as_deref(), ms).map_err(problem)?).await
 }
 
-/// Heals everything, or the link between two nodes.
+/// Heals all faults, or the link between two nodes.
 #[utoipa::path(delete, path = "/admin/faults", tag = "admin", request_body(content = Option<Healing>, content_type = "application/json"), responses(
-    (status = 200, description = "It is healed", body = Report, content_type = "application/json"),
-    (status = 400, description = "It makes no sense, nothing was done; code `bad_fault`, `bad_body` or `unknown_parameter`", body = Problem, content_type = "application/problem+json"),
-    (status = 401, description = "The password is missing; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
-    (status = 403, description = "A node was started without --allow-faults, code `faults_not_allowed`; or a browser sent it for another site's page, code `cross_site`", body = Problem, content_type = "application/problem+json"),
-    (status = 415, description = "The body is said to be a form's or plain text; code `not_json`", body = Problem, content_type = "application/problem+json"),
-    (status = 503, description = "Not now; code `not_ready`", body = Problem, content_type = "application/problem+json"),
-    (status = 504, description = "A node did not answer and may yet do it; code `unknown`", body = Problem, content_type = "application/problem+json"),
+    (status = 200, description = "The faults are healed", body = Report, content_type = "application/json"),
+    (status = 400, description = "The request is invalid and nothing was changed; code `bad_fault`, `bad_body` or `unknown_parameter`", body = Problem, content_type = "application/problem+json"),
+    (status = 401, description = "The password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
+    (status = 403, description = "A node was started without --allow-faults, code `faults_not_allowed`; or a browser sent a cross-site request, code `cross_site`", body = Problem, content_type = "application/problem+json"),
+    (status = 415, description = "The Content-Type is text/plain or multipart/form-data; code `not_json`", body = Problem, content_type = "application/problem+json"),
+    (status = 503, description = "The node is not ready; code `not_ready`", body = Problem, content_type = "application/problem+json"),
+    (status = 504, description = "A node did not respond and may still apply the change; code `unknown`", body = Problem, content_type = "application/problem+json"),
 ))]
 pub(super) async fn heal(State(front): State<Front>, uri: Uri, body: Body) -> Result<Response, Problem> {
     if uri.query().is_some_and(|query| !query.is_empty()) {
         // Otherwise a mistaken `?nodes=1,2` would heal everything.
         return Err(Problem::bad_request(
             "unknown_parameter",
-            "say which link in the body: {\"nodes\":[1,2]}",
+            "this route takes no query parameters; specify the link in the body: {\"nodes\":[1,2]}",
         ));
     }
     let body = read(body).await?;
@@ -99,25 +99,25 @@ pub(super) async fn read(body: Body) -> Result<axum::body::Bytes, Problem> {
     read.ok().and_then(Result::ok).ok_or_else(|| {
         Problem::bad_request(
             "bad_body",
-            "the body did not arrive, or is far longer than any that makes sense",
+            "the request body timed out, was incomplete, or exceeds 4 KiB",
         )
     })
 }
 
-/// A fault as an example for people.
+/// The example in error messages.
 const EXAMPLE: &str = "{\"fault\":\"cut\",\"nodes\":[1,2]}";
 
-/// The object in a body. The refusal of anything else has `example`.
+/// Parses a JSON object. The error for any other body includes `example`.
 pub(super) fn parse<'a, T: Deserialize<'a>>(body: &'a [u8], example: &str) -> Result<T, Problem> {
     let bad = |why: &dyn std::fmt::Display| {
         Problem::bad_request(
             "bad_body",
-            format!("the body is not what /openapi.json describes ({why}); such as {example}"),
+            format!("invalid request body: {why}; send an object such as {example} (see /openapi.json)"),
         )
     };
-    // `serde_json` also reads a list of fields: then a mistaken `[]` would heal everything.
+    // `serde_json` also accepts an array of fields, so a mistaken `[]` would heal everything.
     if body.trim_ascii_start().first() == Some(&b'[') {
-        return Err(bad(&"a list, where an object belongs"));
+        return Err(bad(&"expected an object, found an array"));
     }
     serde_json::from_slice(body).map_err(|error| bad(&error))
 }

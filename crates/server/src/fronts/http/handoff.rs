@@ -1,5 +1,5 @@
-//! The way from the HTTP thread to the core and back: one channel there, a one-shot channel back
-//! for each call, and the loop's waker.
+//! Passes calls from the HTTP thread to the core: one channel and the event loop's waker for the
+//! calls, and a one-shot channel for each reply.
 
 use crate::admin;
 use crate::faults::{Asker, FaultCommand, FaultError, FaultErrorKind, FaultView, Report, StatusWithFaults};
@@ -54,8 +54,8 @@ pub(crate) enum Scope {
 
 const STOPPING: &str = "the node is stopping";
 
-/// A node also serves while its clock is wrong.
-const CLOCK_IS_WRONG: &str = "this machine's clock is wrong, by those of most nodes: set it (NTP); until then the node leads nothing\n";
+/// A warning only: a node is ready even while its clock is wrong.
+const CLOCK_IS_WRONG: &str = "this machine's clock differs from the majority's; synchronize it (NTP); until then this node leads no shard\n";
 
 /// The HTTP thread's end.
 #[derive(Clone)]
@@ -68,7 +68,7 @@ pub(crate) struct Handoff {
 pub(crate) struct Calls {
     calls: Receiver<Call>,
     under_way: HashMap<ConnectionId, UnderWay>,
-    /// Calls that are about the replicas of all cores.
+    /// Calls that need the replicas of all workers.
     reports: Vec<Call>,
     births: u64,
     metrics: Arc<Metrics>,
@@ -120,7 +120,7 @@ impl Handoff {
     /// Hands a request to the core. `name` is its label in the metrics.
     pub(crate) async fn data(&self, name: &'static str, request: Request) -> Answer {
         let answer = self.call(|answer| Call::Data { name, request, answer }).await;
-        answer.unwrap_or_else(|| failed(ErrorKind::Closed, "the node is stopping; ask another one"))
+        answer.unwrap_or_else(|| failed(ErrorKind::Closed, "the node is stopping; retry on another node"))
     }
 
     /// The node's status as JSON; `None` while it has none.
@@ -128,8 +128,7 @@ impl Handoff {
         self.call(|answer| Call::Status { answer }).await.flatten()
     }
 
-    /// Whether the node serves, with a remark for the operator if there is one; if it does not
-    /// serve, why.
+    /// Whether the node is ready: `Ok` with a warning (often empty), or `Err` with the reason.
     pub(crate) async fn ready(&self, scope: Scope) -> Result<&'static str, String> {
         self.call(|answer| Call::Ready { scope, answer }).await.unwrap_or_else(|| Err(STOPPING.to_owned()))
     }
@@ -139,7 +138,7 @@ impl Handoff {
         self.call(|answer| Call::Metrics { answer }).await
     }
 
-    /// The members and what moves, as JSON; `None` while there is no cluster.
+    /// The members and replica moves as JSON; `None` while there is no cluster.
     pub(crate) async fn members(&self) -> Option<String> {
         self.call(|answer| Call::Members { answer }).await.flatten()
     }
@@ -149,7 +148,8 @@ impl Handoff {
         self.call(|answer| Call::Settings { answer }).await
     }
 
-    /// Gives an order, in the words of the Redis command. `None` if there is nobody to take it.
+    /// Requests a cluster change, given as the arguments of the Redis command. `None` while the
+    /// node is starting or stopping.
     pub(crate) async fn order(&self, words: Vec<Bytes>) -> Option<Result<Accepted, Rejected>> {
         self.call(|answer| Call::Order { words, answer }).await
     }
@@ -159,16 +159,16 @@ impl Handoff {
         self.call(|answer| Call::Doctor { answer }).await
     }
 
-    /// Carries out a fault command.
+    /// Runs a fault command.
     pub(crate) async fn fault(&self, command: FaultCommand) -> Result<Report, FaultError> {
         self.call(|answer| Call::Fault { command, answer }).await.unwrap_or_else(|| {
-            Err(FaultError::new(FaultErrorKind::NotReady, "the node is stopping; ask another one"))
+            Err(FaultError::new(FaultErrorKind::NotReady, "the node is stopping; retry on another node"))
         })
     }
 }
 
 impl Calls {
-    /// Takes every call that waits, and steps the core with the data requests.
+    /// Handles all pending calls, and submits the data requests to the core.
     pub(crate) fn turn(&mut self, core: &mut Core, now: Now) {
         self.has_been_ready = self.has_been_ready || core.is_ready();
         while let Ok(call) = self.calls.try_recv() {
@@ -183,7 +183,7 @@ impl Calls {
                 Call::Ready { scope: Scope::Node, answer } if self.has_been_ready => {
                     drop(answer.send(Ok("")))
                 }
-                // If the receiver is gone, the client has hung up, and nobody wants the answer.
+                // A closed receiver means that the client has disconnected.
                 Call::Ready { answer, .. } => drop(answer.send(if core.is_ready() {
                     Ok(if core.clock_ahead_ms().is_some() { CLOCK_IS_WRONG } else { "" })
                 } else if core.taking_over() > 0 {
@@ -192,7 +192,7 @@ impl Calls {
                         crate::unready::taking_over(core.taking_over())
                     ))
                 } else {
-                    Err("a shard has no leader that this node knows, or the node has not caught up"
+                    Err("a shard has no known leader, or this node has not caught up"
                         .to_owned())
                 })),
                 Call::Status { .. } | Call::Metrics { .. } | Call::Members { .. } => self.reports.push(call),
@@ -222,7 +222,7 @@ impl Calls {
         !self.reports.is_empty() || !self.admin_requests.is_empty()
     }
 
-    /// Answers the calls that are about the whole node.
+    /// Replies to the calls about the whole node.
     pub(crate) fn report(&mut self, node: &WholeNode<&Core>, now: Now) {
         for call in std::mem::take(&mut self.reports) {
             match call {
@@ -232,12 +232,12 @@ impl Calls {
                 }
                 Call::Metrics { answer } => drop(answer.send(self.text(node, now))),
                 Call::Members { answer } => drop(answer.send(Some(members::overview(node, now).to_string()))),
-                _ => unreachable!("`turn` has answered the others"),
+                _ => unreachable!("`turn` handles the other calls"),
             }
         }
     }
 
-    /// Answers every call that waits, while there is no core yet.
+    /// Replies to all pending calls while there is no core yet.
     pub(crate) fn turn_without_core(&mut self, why: &str) {
         while let Ok(call) = self.calls.try_recv() {
             match call {
@@ -245,7 +245,7 @@ impl Calls {
                     drop(answer.send(failed(ErrorKind::NoQuorum, why)));
                 }
                 Call::Status { answer } | Call::Members { answer } => drop(answer.send(None)),
-                Call::Order { .. } | Call::Settings { .. } => {} // the caller hears that the node is not ready
+                Call::Order { .. } | Call::Settings { .. } => {} // dropping the sender means "not ready"
                 Call::Ready { answer, .. } => drop(answer.send(Err(why.to_owned()))),
                 Call::Metrics { answer } => drop(answer.send(self.metrics.text())),
                 Call::Doctor { answer } => drop(answer),
@@ -256,7 +256,7 @@ impl Calls {
         }
     }
 
-    /// Passes an answer of the core on.
+    /// Forwards the core's reply to the HTTP thread.
     pub(crate) fn answer(
         &mut self,
         core: &mut Core,
@@ -298,7 +298,7 @@ impl Calls {
         self.under_way.is_empty()
     }
 
-    /// The counters, and the numbers that are read off the node's status.
+    /// Updates the metrics that come from the node's status, and encodes all metrics.
     fn text(&mut self, node: &WholeNode<&Core>, now: Now) -> String {
         self.metrics.add("http", &std::mem::take(&mut self.tally));
         let status = node.status(now);

@@ -1,8 +1,8 @@
-//! `/kvs/{key}`: one value under one key, with its version as ETag.
+//! `/kvs/{key}`: reads, writes and deletes one value, with its version as the ETag.
 //!
-//! The key is the rest of the path, percent-decoded: any bytes, slashes too. Browsers take `.` and
-//! `..` for steps in the path, so for those keys `/kvs/?key=` names the key in the query. A body is
-//! the plain and whole value: a part of a value, or an encoded one, is refused.
+//! The key is the rest of the path, percent-decoded: any bytes, including slashes. Browsers
+//! normalize the path segments `.` and `..`, so `/kvs/?key=` takes the key from the query. A body
+//! must be the complete, unencoded value.
 
 use super::Front;
 use super::achieved::Told;
@@ -24,27 +24,27 @@ use proto::reply::Reply;
 use proto::slots::slot_of;
 use std::time::Duration;
 
-/// How long a body may take to arrive, and to be let in.
+/// How long a body may wait for buffer space, and how long it may take to arrive.
 pub(super) const BODY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Reads a value.
 #[utoipa::path(get, path = "/kvs/{key}", operation_id = "get_key", tag = "kvs",
     params(
-        ("key" = String, Path, description = "The key, percent-encoded. Browsers take . and .. for steps in the path: ask for those keys as /kvs/?key=.."),
+        ("key" = String, Path, description = "The key, percent-encoded. Browsers normalize the path segments . and .., so for those keys use /kvs/?key=.."),
         SaidInHeaders,
         SaidInQuery,
-        ("If-Match" = Option<String>, Header, description = "Answer 412 if the value has none of these versions"),
-        ("If-None-Match" = Option<String>, Header, description = "Answer 304 if the value still has this version"),
+        ("If-Match" = Option<String>, Header, description = "Return 412 if the value has none of these versions"),
+        ("If-None-Match" = Option<String>, Header, description = "Return 304 if the value still has this version"),
     ),
     responses(
         (status = 200, description = "The value", body = Vec<u8>, content_type = "application/octet-stream"),
         (status = 304, description = "The value still has that version"),
-        (status = 400, description = "The request makes no sense; code `level`, `bad_session`, `contradiction` and others", body = Problem, content_type = "application/problem+json"),
-        (status = 401, description = "The password is missing; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
-        (status = 404, description = "There is no such key at the level asked; code `not_found`", body = Problem, content_type = "application/problem+json"),
-        (status = 409, description = "The key holds a value that is no string; code `wrong_type`", body = Problem, content_type = "application/problem+json"),
-        (status = 412, description = "The value has another version; code `precondition_failed`", body = Problem, content_type = "application/problem+json"),
-        (status = 503, description = "Nobody could answer in time; code `no_quorum`, `behind` or `busy`", body = Problem, content_type = "application/problem+json"),
+        (status = 400, description = "The request is invalid; code `level`, `bad_session`, `contradiction` and others", body = Problem, content_type = "application/problem+json"),
+        (status = 401, description = "The password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
+        (status = 404, description = "The key does not exist at the requested level; code `not_found`", body = Problem, content_type = "application/problem+json"),
+        (status = 409, description = "The key holds a value that is not a string; code `wrong_type`", body = Problem, content_type = "application/problem+json"),
+        (status = 412, description = "The value has a different version; code `precondition_failed`", body = Problem, content_type = "application/problem+json"),
+        (status = 503, description = "No replica could serve the request in time; code `no_quorum`, `behind` or `busy`", body = Problem, content_type = "application/problem+json"),
     ))]
 pub(super) async fn get(
     State(front): State<Front>,
@@ -66,31 +66,31 @@ pub(super) async fn get(
         Reply::Nil => not_found().into_response(),
         other => unexpected(other).into_response(),
     };
-    Ok(told.on(response, is_there))
+    Ok(told.add_to(response, is_there))
 }
 
 /// Writes a value.
 #[utoipa::path(put, path = "/kvs/{key}", operation_id = "put_key", tag = "kvs", request_body(content = Vec<u8>, content_type = "application/octet-stream"),
     params(
-        ("key" = String, Path, description = "The key, percent-encoded. Browsers take . and .. for steps in the path: ask for those keys as /kvs/?key=.."),
-        ("ttl" = Option<String>, Query, description = "Time to live: seconds, or 500ms, 10s, 5m, 2h"),
+        ("key" = String, Path, description = "The key, percent-encoded. Browsers normalize the path segments . and .., so for those keys use /kvs/?key=.."),
+        ("ttl" = Option<String>, Query, description = "Time to live: a number of seconds, or a duration such as 500ms, 10s, 5m, 2h"),
         SaidInHeaders,
         SaidInQuery,
-        ("If-Match" = Option<String>, Header, description = "Write only over this version, or over any (*)"),
-        ("If-None-Match" = Option<String>, Header, description = "Write only if the key is absent (*), or has another version"),
+        ("If-Match" = Option<String>, Header, description = "Write only if the value has this version, or if the key exists (*)"),
+        ("If-None-Match" = Option<String>, Header, description = "Write only if the key does not exist (*), or has a different version"),
     ),
     responses(
         (status = 200, description = "Replaced"),
         (status = 201, description = "Created"),
-        (status = 400, description = "The request makes no sense; code `level`, `bad_session`, `contradiction`, `partial_value` and others", body = Problem, content_type = "application/problem+json"),
-        (status = 401, description = "The password is missing; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
+        (status = 400, description = "The request is invalid; code `level`, `bad_session`, `contradiction`, `partial_value` and others", body = Problem, content_type = "application/problem+json"),
+        (status = 401, description = "The password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
         (status = 408, description = "The body did not arrive in time; code `body_too_slow`", body = Problem, content_type = "application/problem+json"),
-        (status = 409, description = "The number is too old to know whether it was applied; code `expired`", body = Problem, content_type = "application/problem+json"),
-        (status = 412, description = "The condition does not hold; code `precondition_failed`", body = Problem, content_type = "application/problem+json"),
+        (status = 409, description = "The idempotency key is too old to determine whether the write was applied; code `expired`", body = Problem, content_type = "application/problem+json"),
+        (status = 412, description = "The precondition failed; code `precondition_failed`", body = Problem, content_type = "application/problem+json"),
         (status = 413, description = "The value is too long; code `value_too_long`", body = Problem, content_type = "application/problem+json"),
-        (status = 415, description = "The value is coded (Content-Encoding); code `content_coding`", body = Problem, content_type = "application/problem+json"),
+        (status = 415, description = "The body has a Content-Encoding; code `content_coding`", body = Problem, content_type = "application/problem+json"),
         (status = 503, description = "Nothing was applied; code `no_quorum` or `busy`", body = Problem, content_type = "application/problem+json"),
-        (status = 504, description = "It may have been applied; code `unknown`", body = Problem, content_type = "application/problem+json"),
+        (status = 504, description = "The write may or may not have been applied; code `unknown`", body = Problem, content_type = "application/problem+json"),
         (status = 507, description = "The memory limit is reached, code `out_of_memory`; or the disk is nearly full, code `disk_full`", body = Problem, content_type = "application/problem+json"),
     ))]
 pub(super) async fn put(
@@ -113,26 +113,26 @@ pub(super) async fn put(
         other => unexpected(other).into_response(),
     };
     let is_there = response.status().is_success();
-    Ok(told.on(response, is_there))
+    Ok(told.add_to(response, is_there))
 }
 
 /// Deletes a key.
 #[utoipa::path(delete, path = "/kvs/{key}", operation_id = "delete_key", tag = "kvs",
     params(
-        ("key" = String, Path, description = "The key, percent-encoded. Browsers take . and .. for steps in the path: ask for those keys as /kvs/?key=.."),
+        ("key" = String, Path, description = "The key, percent-encoded. Browsers normalize the path segments . and .., so for those keys use /kvs/?key=.."),
         SaidInHeaders,
         SaidInQuery,
-        ("If-Match" = Option<String>, Header, description = "Delete only this version"),
+        ("If-Match" = Option<String>, Header, description = "Delete only if the value has this version"),
     ),
     responses(
         (status = 200, description = "Deleted"),
-        (status = 400, description = "The request makes no sense; code `level`, `bad_session`, `contradiction` and others", body = Problem, content_type = "application/problem+json"),
-        (status = 401, description = "The password is missing; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
-        (status = 404, description = "There is no such key at the level asked; code `not_found`", body = Problem, content_type = "application/problem+json"),
-        (status = 409, description = "The number is too old to know whether it was applied; code `expired`", body = Problem, content_type = "application/problem+json"),
-        (status = 412, description = "The condition does not hold; code `precondition_failed`", body = Problem, content_type = "application/problem+json"),
+        (status = 400, description = "The request is invalid; code `level`, `bad_session`, `contradiction` and others", body = Problem, content_type = "application/problem+json"),
+        (status = 401, description = "The password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
+        (status = 404, description = "The key does not exist at the requested level; code `not_found`", body = Problem, content_type = "application/problem+json"),
+        (status = 409, description = "The idempotency key is too old to determine whether the write was applied; code `expired`", body = Problem, content_type = "application/problem+json"),
+        (status = 412, description = "The precondition failed; code `precondition_failed`", body = Problem, content_type = "application/problem+json"),
         (status = 503, description = "Nothing was applied; code `no_quorum` or `busy`", body = Problem, content_type = "application/problem+json"),
-        (status = 504, description = "It may have been applied; code `unknown`", body = Problem, content_type = "application/problem+json"),
+        (status = 504, description = "The write may or may not have been applied; code `unknown`", body = Problem, content_type = "application/problem+json"),
     ))]
 pub(super) async fn delete(
     State(front): State<Front>,
@@ -152,11 +152,10 @@ pub(super) async fn delete(
         Reply::Nil => precondition_failed().into_response(),
         other => unexpected(other).into_response(),
     };
-    Ok(told.on(response, false))
+    Ok(told.add_to(response, false))
 }
 
-/// The key that a path names: everything behind `beginning`, or, if there is nothing, the `key` in
-/// the query.
+/// The key of a request: the path after `beginning`, or the query parameter `key` if that is empty.
 pub(super) fn key_behind(beginning: &str, uri: &Uri) -> Result<Bytes, Problem> {
     let path = uri.path().strip_prefix(beginning).unwrap_or_default();
     let key: Vec<u8> = if path.is_empty() {
@@ -167,29 +166,28 @@ pub(super) fn key_behind(beginning: &str, uri: &Uri) -> Result<Bytes, Problem> {
             (None, _) => {
                 return Err(Problem::bad_request(
                     "no_key",
-                    format!("the path names no key; write {beginning}KEY, or {beginning}?key=KEY"),
+                    format!("the path has no key; use {beginning}KEY or {beginning}?key=KEY"),
                 ));
             }
             (Some(_), Some(_)) => {
-                return Err(Problem::bad_request("contradiction", "the query names two keys; ask for one"));
+                return Err(Problem::bad_request("contradiction", "the query has more than one key; specify one"));
             }
         }
     } else {
         percent_decode_str(path).collect()
     };
     if key.len() > MAX_KEY_BYTES {
-        return Err(Problem::bad_request("key_too_long", format!("a key has at most {MAX_KEY_BYTES} bytes")));
+        return Err(Problem::bad_request("key_too_long", format!("the key is too long: the limit is {MAX_KEY_BYTES} bytes")));
     }
     Ok(Bytes::from(key))
 }
 
-/// Refuses a body that is a part of a value, or an encoded one. Stored as it came, it would pass
-/// for the value.
+/// Rejects a partial or encoded body, which would otherwise be stored as if it were the value.
 fn is_whole_and_plain(headers: &HeaderMap) -> Result<(), Problem> {
     if headers.contains_key(header::CONTENT_RANGE) {
         return Err(Problem::bad_request(
             "partial_value",
-            "a PUT replaces the whole value, and this is a part of one (Content-Range); send all of it. Nothing was changed",
+            "Content-Range is not supported: PUT replaces the whole value; nothing was changed; send the complete value",
         ));
     }
     let mut codings = headers.get_all(header::CONTENT_ENCODING).iter();
@@ -203,11 +201,11 @@ fn is_whole_and_plain(headers: &HeaderMap) -> Result<(), Problem> {
     Err(Problem::new(
         StatusCode::UNSUPPORTED_MEDIA_TYPE,
         CONTENT_CODING,
-        "values are kept and given back without a Content-Encoding, so nobody would know that this one is coded; send it plain, or leave the header out and decode it yourself",
+        "Content-Encoding is not supported: values are stored and returned without it; send the value unencoded, or omit the header and decode it after reading",
     ))
 }
 
-/// The value, and the share of the front's memory that it holds.
+/// Reads the value, and returns it with its share of the frontend's body budget.
 async fn read_body(
     front: &Front,
     headers: &HeaderMap,
@@ -217,7 +215,7 @@ async fn read_body(
         Problem::new(
             StatusCode::PAYLOAD_TOO_LARGE,
             "value_too_long",
-            format!("a value has at most {MAX_VALUE_BYTES} bytes"),
+            format!("the value is too long: the limit is {MAX_VALUE_BYTES} bytes"),
         )
     };
     let announced =
@@ -233,7 +231,7 @@ async fn read_body(
         Problem::new(
             StatusCode::SERVICE_UNAVAILABLE,
             "busy",
-            "too many bodies are arriving at once; try again",
+            "too many uploads are in progress; retry later",
         )
     };
     let permit = tokio::time::timeout(BODY_TIMEOUT, front.bodies.clone().acquire_many_owned(kib)).await;
@@ -243,12 +241,12 @@ async fn read_body(
     let value = value.map_err(|error| {
         let is_limit = std::error::Error::source(&error)
             .is_some_and(|source| source.is::<http_body_util::LengthLimitError>());
-        if is_limit { too_long() } else { Problem::bad_request("bad_body", "the body was cut short") }
+        if is_limit { too_long() } else { Problem::bad_request("bad_body", "the request body is incomplete") }
     })?;
     Ok((value, permit))
 }
 
-/// Sends a command to the core and waits for the answer.
+/// Submits a command to the core and waits for the reply.
 pub(super) async fn ask(
     front: &Front,
     name: &'static str,
@@ -262,18 +260,18 @@ pub(super) async fn ask(
 }
 
 fn not_found() -> Problem {
-    Problem::new(StatusCode::NOT_FOUND, "not_found", "there is no such key")
+    Problem::new(StatusCode::NOT_FOUND, "not_found", "no such key")
 }
 
 fn precondition_failed() -> Problem {
     Problem::new(
         StatusCode::PRECONDITION_FAILED,
         "precondition_failed",
-        "the condition does not hold; nothing was changed",
+        "the precondition failed; nothing was changed",
     )
 }
 
-/// An error of the command's own, such as a value of another type.
+/// Converts a command's error reply, such as `WRONGTYPE`.
 pub(super) fn unexpected(reply: Reply) -> Problem {
     match reply {
         Reply::Error(text) if text.starts_with("WRONGTYPE") => {
@@ -283,7 +281,7 @@ pub(super) fn unexpected(reply: Reply) -> Problem {
         other => Problem::new(
             StatusCode::INTERNAL_SERVER_ERROR,
             "internal",
-            format!("an unexpected reply: {other:?}"),
+            format!("unexpected reply: {other:?}"),
         ),
     }
 }

@@ -1,9 +1,9 @@
-//! HTTP connections: how many there may be, and how long they may be idle.
+//! Accepts HTTP connections and enforces their limit and idle timeout.
 //!
-//! A connection may be idle for 75 seconds. Load balancers keep theirs for less (60 seconds). So
-//! they close it first, and the node never closes it while a request is on its way. A client has as
-//! long for the head of a request; bodies have a limit of their own in `kvs`. A client may close
-//! its sending side behind its request, and still gets its answer.
+//! A connection may be idle for 75 seconds. Load balancers use less (60 seconds), so they close it
+//! first, and the node never closes it while a request is in transit. The same timeout applies to a
+//! request's headers; `kvs` has a separate one for bodies. A client may half-close after its
+//! request and still receives the response.
 
 use super::handoff::Handoff;
 use super::problem::Problem;
@@ -25,10 +25,10 @@ use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
-/// From the end of one request to the end of the next one's head.
+/// From the end of one request to the end of the next request's headers.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(75);
-/// HTTP may have one in so many of a node's places, even when Redis clients have taken them all: a
-/// monitor must get an answer.
+/// HTTP may use a tenth of the connection limit, even when Redis clients have reached that limit,
+/// so that monitoring keeps working.
 const SHARE: usize = 10;
 const GRACE: Duration = Duration::from_secs(2);
 
@@ -40,8 +40,8 @@ pub(crate) struct HttpThread {
 }
 
 impl HttpThread {
-    /// Starts it on a listening socket. `open` counts the connections of all fronts, of which there
-    /// may be `max_clients`.
+    /// Starts the thread on a listening socket. `open` counts the connections of all frontends,
+    /// which `max_clients` limits.
     pub(crate) fn start(
         listener: std::net::TcpListener,
         handoff: Handoff,
@@ -62,7 +62,7 @@ impl HttpThread {
                 tokio::spawn(still.hold());
                 match TcpListener::from_std(listener) {
                     Ok(listener) => serve(listener, app, open, max_clients / SHARE, metrics, stopping).await,
-                    Err(error) => tracing::error!("HTTP cannot start: {error}"),
+                    Err(error) => tracing::error!("cannot start the HTTP server: {error}"),
                 }
             });
         })?;
@@ -74,12 +74,12 @@ impl HttpThread {
         let _ = self.stop.send(true); // fails only if the thread has ended already
     }
 
-    /// Pauses HTTP: nothing is answered until the result is dropped.
+    /// Pauses HTTP until the guard is dropped.
     pub(crate) fn stand_still(&self) -> Still {
         self.stillness.begin()
     }
 
-    /// Waits for the thread's end; open connections have two seconds for theirs.
+    /// Waits for the thread to exit. Open connections get two seconds to finish.
     pub(crate) fn join(mut self) {
         self.stop_accepting();
         if let Some(thread) = self.thread.take() {
@@ -110,12 +110,12 @@ impl Drop for Counted {
     }
 }
 
-/// Sends the refusal, and waits a moment until the client has read it.
+/// Sends a 503 response, and waits briefly for the client to read it.
 async fn turn_away(stream: TcpStream) {
     let problem = Problem::new(
         StatusCode::SERVICE_UNAVAILABLE,
         "too_many_connections",
-        "as many clients are connected over HTTP as this node serves at once; try again, or ask another node",
+        "this node's limit of HTTP connections is reached; retry later or use another node",
     );
     let body = serde_json::to_string(&problem).expect("texts and numbers are valid JSON");
     let answer = format!(
@@ -157,7 +157,7 @@ async fn serve(
             Ok((stream, _)) => stream,
             Err(error) => {
                 tracing::warn!("cannot accept an HTTP connection: {error}");
-                tokio::time::sleep(Duration::from_millis(100)).await; // out of descriptors is no reason to spin
+                tokio::time::sleep(Duration::from_millis(100)).await; // avoids spinning when out of file descriptors
                 continue;
             }
         };
@@ -182,7 +182,7 @@ async fn serve(
                 _ = stopping.changed() => {}
             }
             connection.as_mut().graceful_shutdown();
-            let _ = tokio::time::timeout(GRACE, connection).await; // a broken connection is the client's affair
+            let _ = tokio::time::timeout(GRACE, connection).await; // connection errors need no handling
         });
     }
     drop(listener);

@@ -1,5 +1,5 @@
-//! `/admin/members`: who belongs to the cluster and what moves; drains a node, removes it, or names
-//! its zone. QUARTET MEMBER and QUARTET PLAN do the same for Redis clients.
+//! `/admin/members`: lists members and replica moves; drains or removes a node, or sets its zone.
+//! QUARTET MEMBER and QUARTET PLAN do the same for Redis clients.
 
 use super::Front;
 use super::faults::{parse, read};
@@ -13,15 +13,15 @@ use bytes::Bytes;
 use serde::Deserialize;
 use utoipa::ToSchema;
 
-/// What is to become of a node.
+/// A change to a member.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct NewMember {
-    /// The node, by number.
+    /// The node ID.
     node: u64,
-    /// `drain` (its replicas go to other nodes), `keep` (it is no longer drained), `remove` (it
-    /// leaves for good, once it has no replicas), `give-up` (it is lost, with all that only it
-    /// had), or `zone`.
+    /// `drain` (move its replicas to other nodes), `keep` (cancel a drain), `remove` (remove it
+    /// permanently; it must have no replicas), `give-up` (remove a lost node, losing any data that
+    /// only it had), or `zone` (set its zone).
     order: String,
     /// The name of its zone, for `zone`.
     #[serde(default)]
@@ -29,16 +29,16 @@ pub(super) struct NewMember {
     /// For `drain`, `remove` and `give-up`: proceed even if that would lose a quorum or data.
     #[serde(default)]
     allow_unsafe: bool,
-    /// For the same orders: only check the order, and return its warnings.
+    /// For the same operations: only check the change, and return its warnings.
     #[serde(default)]
     dry_run: bool,
 }
 
-/// All members as this node sees them, and the replicas that move now or next.
+/// Lists all members as this node sees them, and the current and planned replica moves.
 #[utoipa::path(get, path = "/admin/members", tag = "admin", responses(
-    (status = 200, description = "`nodes` as in the status, `now`, `next` and `blocked` in sentences, and whether moves are `paused`", body = serde_json::Value, content_type = "application/json"),
-    (status = 401, description = "The password is missing; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
-    (status = 503, description = "Not now; code `not_ready`", body = Problem, content_type = "application/problem+json"),
+    (status = 200, description = "`nodes` as in the status, descriptions of the moves in `now`, `next` and `blocked`, and whether moves are `paused`", body = serde_json::Value, content_type = "application/json"),
+    (status = 401, description = "The password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
+    (status = 503, description = "The node is starting or stopping; code `not_ready`", body = Problem, content_type = "application/problem+json"),
 ))]
 pub(super) async fn members(State(front): State<Front>) -> Response {
     match front.handoff.members().await {
@@ -47,17 +47,16 @@ pub(super) async fn members(State(front): State<Front>) -> Response {
     }
 }
 
-/// Gives an order about a node. The list shows when it is carried out; to say it twice does no
-/// harm.
+/// Changes a member. `GET` shows when the change has taken effect; the request is idempotent.
 #[utoipa::path(post, path = "/admin/members", tag = "admin", request_body(content = NewMember, content_type = "application/json"), responses(
-    (status = 200, description = "A dry run: the order would be accepted, with these `warnings`", body = serde_json::Value, content_type = "application/json"),
-    (status = 202, description = "The order is on its way to the directory; `warnings` says how it reduces fault tolerance", body = serde_json::Value, content_type = "application/json"),
-    (status = 400, description = "It makes no sense, nothing was done; code `bad_order` or `bad_body`", body = Problem, content_type = "application/problem+json"),
-    (status = 401, description = "The password is missing; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
-    (status = 403, description = "A browser sent it for another site's page; code `cross_site`", body = Problem, content_type = "application/problem+json"),
-    (status = 409, description = "It would lose a quorum or data, or cannot finish; code `unsafe`", body = Problem, content_type = "application/problem+json"),
-    (status = 415, description = "The body is said to be a form's or plain text; code `not_json`", body = Problem, content_type = "application/problem+json"),
-    (status = 503, description = "Not now; code `not_ready`", body = Problem, content_type = "application/problem+json"),
+    (status = 200, description = "A dry run: the change would be accepted, with these `warnings`", body = serde_json::Value, content_type = "application/json"),
+    (status = 202, description = "The change was submitted to the metadata group; `warnings` describes how it reduces fault tolerance", body = serde_json::Value, content_type = "application/json"),
+    (status = 400, description = "The request is invalid and nothing was changed; code `bad_order` or `bad_body`", body = Problem, content_type = "application/problem+json"),
+    (status = 401, description = "The password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
+    (status = 403, description = "A browser sent a cross-site request; code `cross_site`", body = Problem, content_type = "application/problem+json"),
+    (status = 409, description = "The change would lose a quorum or data, or cannot finish; code `unsafe`", body = Problem, content_type = "application/problem+json"),
+    (status = 415, description = "The Content-Type is text/plain or multipart/form-data; code `not_json`", body = Problem, content_type = "application/problem+json"),
+    (status = 503, description = "The node is starting or stopping; code `not_ready`", body = Problem, content_type = "application/problem+json"),
 ))]
 pub(super) async fn order_member(State(front): State<Front>, body: Body) -> Result<Response, Problem> {
     let body = read(body).await?;
@@ -65,7 +64,7 @@ pub(super) async fn order_member(State(front): State<Front>, body: Body) -> Resu
     order(&front, words(&asked)?, asked.allow_unsafe, asked.dry_run).await
 }
 
-/// Gives the order that `QUARTET` with these arguments gives.
+/// Requests the same change as `QUARTET` with these arguments.
 pub(super) async fn order(
     front: &Front,
     mut words: Vec<String>,
@@ -92,7 +91,7 @@ pub(super) fn not_ready() -> Problem {
     Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not_ready", "the node is starting or stopping")
 }
 
-/// The same as the arguments of `QUARTET`.
+/// The equivalent arguments of `QUARTET`.
 fn words(NewMember { node, order, zone, allow_unsafe, dry_run }: &NewMember) -> Result<Vec<String>, Problem> {
     if (*allow_unsafe || *dry_run) && matches!(order.as_str(), "keep" | "zone") {
         let why = "`allow_unsafe` and `dry_run` apply only to drain, remove and give-up";
@@ -106,11 +105,11 @@ fn words(NewMember { node, order, zone, allow_unsafe, dry_run }: &NewMember) -> 
         ("give-up", None) => vec!["REMOVE", &node, "FORCE"],
         ("zone", Some(zone)) => vec!["ZONE", &node, zone],
         ("zone", None) => {
-            return Err(Problem::bad_request("bad_order", "name the zone in `zone`; \"\" for none"));
+            return Err(Problem::bad_request("bad_order", "`zone` is required; use \"\" for no zone"));
         }
-        (_, Some(_)) => return Err(Problem::bad_request("bad_order", "only the order `zone` has a `zone`")),
+        (_, Some(_)) => return Err(Problem::bad_request("bad_order", "`zone` applies only if `order` is zone")),
         _ => {
-            return Err(Problem::bad_request("bad_order", "`order` is drain, keep, remove, give-up or zone"));
+            return Err(Problem::bad_request("bad_order", "`order` must be drain, keep, remove, give-up or zone"));
         }
     };
     Ok(["MEMBER"].into_iter().chain(words).map(str::to_owned).collect())
@@ -134,7 +133,7 @@ mod tests {
             said(r#"{"node":3,"order":"zone","zone":"Rack 7"}"#).as_deref(),
             Ok("QUARTET MEMBER ZONE 3 Rack 7")
         );
-        assert!(said(r#"{"node":3,"order":"zone"}"#).unwrap_err().contains("name the zone"));
+        assert!(said(r#"{"node":3,"order":"zone"}"#).unwrap_err().contains("`zone` is required"));
         assert!(said(r#"{"node":3,"order":"expel"}"#).unwrap_err().contains("give-up"));
         assert!(said(r#"{"node":"3","order":"drain"}"#).unwrap_err().contains("an example"));
     }

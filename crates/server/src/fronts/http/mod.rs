@@ -1,17 +1,17 @@
-//! The HTTP front: `/kvs/{key}`, `/conflicts/{key}`, health, status, metrics, faults, and the
-//! document that describes them.
+//! The HTTP frontend: `/kvs/{key}`, `/conflicts/{key}`, probes, metrics, administration and the
+//! OpenAPI document.
 //!
-//! It runs on `tokio` in a thread of its own, because speed does not matter here, and hands
+//! It runs on `tokio` in its own thread, because it is not performance-critical, and passes
 //! requests to the core over a channel (`handoff`).
 //!
-//! * `listener`: connections, few and with time limits. `conditions`: the options in headers and
-//!   query. `preconditions`: If-Match and If-None-Match. `strangers`: refuses requests that a
-//!   browser sends for other sites' pages.
-//! * `kvs`: the keys. `conflicts`: their superseded writes. `achieved`: the headers of answers from
-//!   the state. `faults`: fault commands. `doctor`: health checks. `admin`: everything else.
-//! * `stillness`: a paused node answers nothing here.
-//! * `problem`: errors as problem documents (RFC 9457) with stable codes. `openapi`, `parameters`,
-//!   `onward`: `/openapi.json`.
+//! * `listener`: connections and their limits. `pause`: stops serving while the node is paused.
+//!   `cross_site`: rejects cross-site browser requests.
+//! * `options`: request headers and query parameters. `preconditions`: If-Match and If-None-Match.
+//!   `response_headers`: the metadata of a response.
+//! * Handlers: `kvs`, `conflicts`, `members`, `settings`, `faults`, `doctor`, and `admin` for
+//!   probes, status and metrics.
+//! * `problem`: errors as problem documents (RFC 9457) with stable codes.
+//! * `openapi`, `parameters`, `links`: `/openapi.json`.
 
 mod achieved;
 mod admin;
@@ -52,14 +52,14 @@ use tokio::sync::Semaphore;
 /// Request bodies of all connections together, in KiB.
 const BODY_BUDGET_KIB: usize = 64 * 1024;
 
-/// The settings of this front.
+/// The settings of this frontend.
 #[derive(Clone, Default)]
 pub(crate) struct Settings {
     /// The password of all clients.
     pub password: Option<Password>,
-    /// The ladder of requests that name no level.
+    /// The ladder for requests that choose no level.
     pub ladder: Ladder,
-    /// Knows whether a worker is stuck.
+    /// Detects stuck workers.
     pub watchdog: Arc<Watchdog>,
 }
 
@@ -70,7 +70,7 @@ struct Front {
     password: Option<Password>,
     ladder: Ladder,
     watchdog: Arc<Watchdog>,
-    /// Whether only this machine can reach the front.
+    /// Whether the frontend listens on a loopback address.
     is_local: bool,
     /// In KiB, so that it counts in 32 bits.
     bodies: Arc<Semaphore>,
@@ -108,27 +108,26 @@ fn router(handoff: Handoff, settings: Settings, is_local: bool) -> Router {
 }
 
 async fn nothing_here() -> Problem {
-    Problem::new(StatusCode::NOT_FOUND, "no_such_page", "there is nothing at this path; see /openapi.json")
+    Problem::new(StatusCode::NOT_FOUND, "no_such_page", "unknown path; see /openapi.json")
 }
 
 async fn wrong_method() -> Problem {
     Problem::new(
         StatusCode::METHOD_NOT_ALLOWED,
         "method_not_allowed",
-        "this path has other methods; see /openapi.json",
+        "this method is not allowed for this path; see /openapi.json",
     )
 }
 
-/// Forbids caches to answer for the node. The right answer depends on the moment, and on the level,
-/// the session and the staleness that a request names. And the session in an answer belongs to one
-/// client. (`no-cache` with `Vary` would let a cache keep answers, but each check costs as much as
-/// the answer itself.)
+/// Forbids caching. A response depends on the time and on the request's level, session and
+/// staleness, and its session token belongs to one client. (`no-cache` with `Vary` would allow
+/// storing responses, but each revalidation costs as much as the response itself.)
 async fn not_to_be_kept(mut response: Response) -> Response {
     response.headers_mut().insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
     response
 }
 
-/// Lets a request through unless a browser sent it for a page of another site.
+/// Rejects requests that a browser sent for a page of another site.
 async fn no_strangers(State(front): State<Front>, request: Request, next: Next) -> Response {
     let is_open = front.is_local && front.password.is_none();
     match strangers::refuse(request.method(), request.headers(), is_open) {
@@ -137,14 +136,14 @@ async fn no_strangers(State(front): State<Front>, request: Request, next: Next) 
     }
 }
 
-/// Lets a request through if it carries the password, or there is none.
+/// Rejects requests without the password, if one is set.
 async fn guard(State(front): State<Front>, request: Request, next: Next) -> Response {
     match &front.password {
         Some(password) if !is_authorized(password, request.headers()) => {
             let mut response = Problem::new(
                 StatusCode::UNAUTHORIZED,
                 "unauthorized",
-                "give the password with HTTP Basic, user `default`",
+                "the password is missing or wrong; use HTTP Basic authentication with the user `default`",
             )
             .into_response();
             let challenge = HeaderValue::from_static("Basic realm=\"quartet\", charset=\"UTF-8\"");

@@ -1,20 +1,19 @@
-//! Links in `/openapi.json`: from an answer to the next requests about the same key.
+//! The links in `/openapi.json`, from a response to follow-up requests for the same key.
 //!
-//! A program that follows them (a tester, a generated client) writes a value, reads it, writes over
-//! the version that it read, deletes it, and finds it gone.
+//! A program that follows them (an API tester, a generated client) writes a value, reads it,
+//! overwrites the version that it read, deletes it, and finds it gone.
 //!
-//! They are written into the document's JSON, because `utoipa` writes links under names that
-//! OpenAPI does not have.
+//! They are added to the document's JSON, because `utoipa` serializes links with field names that
+//! OpenAPI does not define.
 //!
-//! Invariant: a link names an operation and parameters that are in the document. A test checks
-//! that.
+//! Invariant, checked by a test: every link refers to an operation and parameters in the document.
 
 use serde_json::{Map, Value, json};
 
-/// The version in the answer.
+/// The version in the response.
 const ETAG: &str = "$response.header.ETag";
 
-/// From an operation and a status to the links of that answer.
+/// An operation, a status, and the links of that response.
 const LINKS: &[(&str, &str, &[Onward])] = &[
     ("put_key", "200", WRITTEN),
     ("put_key", "201", WRITTEN),
@@ -48,11 +47,11 @@ const WRITTEN: &[Onward] = &[
     Onward { name: "WhatLost", operation: "get_conflicts", version_in: None },
 ];
 
-/// A request that can follow.
+/// A follow-up request.
 struct Onward {
     name: &'static str,
     operation: &'static str,
-    /// The header that takes the version of the answer.
+    /// The request header that takes the response's version.
     version_in: Option<&'static str>,
 }
 

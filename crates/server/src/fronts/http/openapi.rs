@@ -1,5 +1,4 @@
-//! `/openapi.json`: the HTTP interface as an OpenAPI 3.1 document, made from the handlers
-//! themselves.
+//! `/openapi.json`: the OpenAPI 3.1 document of the HTTP API, generated from the handlers.
 
 use super::{achieved, admin, conflicts, doctor, faults, kvs, members, onward, problem, settings};
 use axum::Json;
@@ -12,7 +11,7 @@ use utoipa::openapi::security::{Http, HttpAuthScheme, SecurityScheme};
 
 #[derive(OpenApi)]
 #[openapi(
-    info(title = "Quartet", description = "A distributed key-value store. Every request picks its consistency level: linearizable (unless it says otherwise), sequential, causal or eventual."),
+    info(title = "Quartet", description = "A distributed key-value store. Each request can choose its consistency level: linearizable (the default), sequential, causal or eventual."),
     paths(kvs::get, kvs::put, kvs::delete, conflicts::get, admin::healthz, admin::readyz, admin::status, doctor::doctor, admin::metrics, faults::list, faults::make, faults::heal, members::members, members::order_member, settings::settings, settings::change_settings, document),
     components(schemas(problem::Problem, conflicts::Conflict, conflicts::ByWhat)),
     security((), ("password" = [])),
@@ -31,7 +30,7 @@ impl utoipa::Modify for Password {
     }
 }
 
-/// Adds the headers of answers from the state (`achieved`).
+/// Adds the headers of responses from the state (`response_headers`).
 struct Told;
 
 impl utoipa::Modify for Told {
@@ -59,7 +58,7 @@ impl utoipa::Modify for Told {
     }
 }
 
-/// Describes a value as bytes. The type in its handler would make it a list of numbers.
+/// Describes values as binary strings. The handler's type would make them arrays of numbers.
 fn bytes_are_bytes(operation: &mut Operation) {
     const BYTES: &str = "application/octet-stream";
     let bodies = operation.request_body.iter_mut().filter_map(|body| body.content.get_mut(BYTES));
@@ -74,7 +73,7 @@ fn bytes_are_bytes(operation: &mut Operation) {
     }
 }
 
-/// This document.
+/// Returns this OpenAPI document.
 #[utoipa::path(get, path = "/openapi.json", tag = "admin", security(()), responses((status = 200, description = "OpenAPI", body = serde_json::Value, content_type = "application/json")))]
 pub(super) async fn document() -> Json<serde_json::Value> {
     Json(as_json())

@@ -1,53 +1,52 @@
-//! The options of every request on a key, as `/openapi.json` describes them. `conditions` reads
-//! them.
+//! The OpenAPI descriptions of the options of requests on keys. `options` parses them.
 
 use utoipa::IntoParams;
 
-/// In headers.
+/// The options as headers.
 #[derive(IntoParams)]
 #[into_params(parameter_in = Header)]
-#[allow(dead_code, clippy::doc_markdown)] // a description: nobody makes one
+#[allow(dead_code, clippy::doc_markdown)] // schema only
 pub(super) struct SaidInHeaders {
-    /// The level, or a ladder of levels to be tried one after the other: `causal`, or
-    /// `linearizable;50ms, causal`. Without it: what the node was started with, linearizable unless
-    /// that was said
+    /// The consistency level, such as `causal`, or a ladder of levels to try in order, such as
+    /// `linearizable;50ms, causal`. The default is the node's default level, which is linearizable
+    /// unless configured otherwise
     #[param(rename = "Consistency")]
     consistency: Option<String>,
-    /// The token of the session that this request belongs to, as a reply gave it; or several, with
-    /// dots between them. Without it: a session of its own
+    /// A session token from an earlier response, or several separated by dots. By default the
+    /// request starts a new session
     #[param(rename = "Session")]
     session: Option<String>,
-    /// How old the state that answers a read may be, as 500ms or 2s
+    /// The maximum staleness of a read, such as 500ms or 2s
     #[param(rename = "Max-Staleness")]
     max_staleness: Option<String>,
-    /// How long to wait, as 200ms or 2s
+    /// The request timeout, such as 200ms or 2s
     #[param(rename = "Deadline")]
     deadline: Option<String>,
-    /// Of a PUT or DELETE that is answered at causal or eventual: on how many nodes it is durable
-    /// before the answer, from 1. Without it: 1
+    /// For a causal or eventual PUT or DELETE: the number of nodes on which the write must be
+    /// durable before the response. The default is 1
     #[param(rename = "Acks")]
     acks: Option<u8>,
-    /// Of a PUT or DELETE, which is then applied once, however often it is sent: a string in quotes
-    /// that no other write has, or `client:number`, the number rising
+    /// Makes a PUT or DELETE take effect at most once, however often it is sent: a unique quoted
+    /// string, or `client:number` with increasing numbers
     #[param(rename = "Idempotency-Key")]
     idempotency_key: Option<String>,
 }
 
-/// The same in the query.
+/// The same options as query parameters.
 #[derive(IntoParams)]
 #[into_params(parameter_in = Query)]
-#[allow(dead_code)] // a description: nobody makes one
+#[allow(dead_code)] // schema only
 pub(super) struct SaidInQuery {
-    /// Like the header Consistency; said in both and not the same is an error
+    /// Same as the Consistency header. Different values in both are an error
     consistency: Option<String>,
-    /// Like the header Session
+    /// Same as the Session header
     session: Option<String>,
-    /// Like the header Max-Staleness
+    /// Same as the Max-Staleness header
     max_staleness: Option<String>,
-    /// Like the header Deadline
+    /// Same as the Deadline header
     deadline: Option<String>,
-    /// Like the header Acks
+    /// Same as the Acks header
     acks: Option<u8>,
-    /// Like the header Idempotency-Key
+    /// Same as the Idempotency-Key header
     idempotency_key: Option<String>,
 }

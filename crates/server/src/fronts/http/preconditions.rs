@@ -2,12 +2,11 @@
 //! for both together (13.2).
 //!
 //! A value's entity tag is its version in quotes. Any other tag is valid and matches nothing. A
-//! weak tag counts where comparison is weak, in If-None-Match. In the query the quotes may be left
-//! out.
+//! weak tag matches only in If-None-Match, which uses weak comparison. The quotes are optional in
+//! the query.
 //!
-//! Conditions count only where the answer without them would be a success (13.2.1). So GET and
-//! DELETE of an absent key answer that it is absent, whatever the conditions. A PUT would make the
-//! key, so there they count.
+//! Preconditions apply only if the request would succeed without them (13.2.1). So GET and DELETE
+//! of a missing key return 404 regardless. PUT would create the key, so they apply to it.
 
 use super::problem::Problem;
 use proto::hlc::Timestamp;
@@ -39,7 +38,7 @@ pub(super) enum Met {
 }
 
 impl Preconditions {
-    /// From the texts of the headers, or of their twins in the query.
+    /// Parses the headers, or the equivalent query parameters.
     pub(super) fn read(
         if_match: Option<&str>,
         if_none_match: Option<&str>,
@@ -118,7 +117,7 @@ fn tags(header: &str, text: &str, weak_counts: bool) -> Result<Tags, Problem> {
     let bad = || {
         Problem::bad_request(
             "bad_condition",
-            format!("{header} wants * alone, or versions in quotes with commas between, as ETag gives them"),
+            format!("invalid {header}: use * or a comma-separated list of quoted versions, as returned in ETag"),
         )
     };
     let mut rest = text.trim_matches(BLANK);
@@ -128,7 +127,7 @@ fn tags(header: &str, text: &str, weak_counts: bool) -> Result<Tags, Problem> {
     let mut versions = Vec::new();
     let mut is_empty = true;
     loop {
-        // Empty elements of the list do not count.
+        // Empty list elements are ignored.
         rest = rest.trim_start_matches([' ', '\t', ',']);
         if rest.is_empty() {
             return if is_empty { Err(bad()) } else { Ok(Tags::Versions(versions)) };

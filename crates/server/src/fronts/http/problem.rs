@@ -18,15 +18,15 @@ pub(super) struct Problem {
     #[schema(value_type = u16)]
     #[serde(serialize_with = "as_number")]
     pub status: StatusCode,
-    /// What programs match on; never changes its meaning.
+    /// A stable error code for programs to match on.
     #[schema(value_type = String)]
     pub code: &'static str,
-    /// The status in words.
+    /// The reason phrase of the status.
     #[schema(value_type = String)]
     pub title: &'static str,
     /// What happened and what to do.
     pub detail: String,
-    /// The write may have been applied, may yet be, or never.
+    /// True if the outcome is unknown: the write may have been applied, or may be applied later.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub maybe_applied: bool,
 }
@@ -35,8 +35,7 @@ fn as_number<S: serde::Serializer>(status: &StatusCode, serializer: S) -> Result
     serializer.serialize_u16(status.as_u16())
 }
 
-/// Whether the node refused the request's session token. Only the sentence of the refusal shows
-/// that here.
+/// Whether the node rejected the request's session token. Only the message distinguishes that case.
 fn is_bad_token(failure: &Failure) -> bool {
     BadToken::ALL.iter().any(|bad| bad.to_string() == failure.message)
 }
@@ -48,12 +47,12 @@ impl Problem {
         Problem { status, code, title, detail: detail.into(), maybe_applied: false }
     }
 
-    /// A request that makes no sense.
+    /// An invalid request.
     pub(super) fn bad_request(code: &'static str, detail: impl Into<String>) -> Problem {
         Problem::new(StatusCode::BAD_REQUEST, code, detail)
     }
 
-    /// A request that got no answer from the state.
+    /// A request that was not served from the state.
     pub(super) fn from_failure(failure: &Failure) -> Problem {
         let (status, code) = match failure.kind {
             ErrorKind::Invalid if is_bad_token(failure) => (StatusCode::BAD_REQUEST, "bad_session"),

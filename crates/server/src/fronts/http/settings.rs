@@ -19,7 +19,7 @@ pub(super) struct NewSettings {
     /// The number of voting replicas of each shard, from 1 to 7.
     #[serde(default)]
     replicas: Option<u64>,
-    /// The time after which a silent node counts as lost, in milliseconds; at least 1000.
+    /// The time after which an unreachable node counts as lost, in milliseconds; at least 1000.
     #[serde(default)]
     replace_after_ms: Option<u64>,
     /// Make the change even if it would lose a quorum.
@@ -30,11 +30,11 @@ pub(super) struct NewSettings {
     dry_run: bool,
 }
 
-/// The cluster settings.
+/// Returns the cluster settings.
 #[utoipa::path(get, path = "/admin/settings", tag = "admin", responses(
     (status = 200, description = "`replicas` and `replace_after_ms`", body = serde_json::Value, content_type = "application/json"),
-    (status = 401, description = "The password is missing; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
-    (status = 503, description = "Not now; code `not_ready`", body = Problem, content_type = "application/problem+json"),
+    (status = 401, description = "The password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
+    (status = 503, description = "The node is starting or stopping; code `not_ready`", body = Problem, content_type = "application/problem+json"),
 ))]
 pub(super) async fn settings(State(front): State<Front>) -> Result<Response, Problem> {
     let json = front.handoff.settings().await.ok_or_else(not_ready)?;
@@ -44,13 +44,13 @@ pub(super) async fn settings(State(front): State<Front>) -> Result<Response, Pro
 /// Changes cluster settings. `GET` shows when they have taken effect; the request can be repeated.
 #[utoipa::path(post, path = "/admin/settings", tag = "admin", request_body(content = NewSettings, content_type = "application/json"), responses(
     (status = 200, description = "A dry run: the change would be accepted, with these `warnings`", body = serde_json::Value, content_type = "application/json"),
-    (status = 202, description = "The change is on its way to the directory; `warnings` says how it reduces fault tolerance", body = serde_json::Value, content_type = "application/json"),
+    (status = 202, description = "The change was submitted to the metadata group; `warnings` describes how it reduces fault tolerance", body = serde_json::Value, content_type = "application/json"),
     (status = 400, description = "The request is invalid; code `bad_order` or `bad_body`", body = Problem, content_type = "application/problem+json"),
-    (status = 401, description = "The password is missing; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
-    (status = 403, description = "A browser sent it for another site's page; code `cross_site`", body = Problem, content_type = "application/problem+json"),
+    (status = 401, description = "The password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
+    (status = 403, description = "A browser sent a cross-site request; code `cross_site`", body = Problem, content_type = "application/problem+json"),
     (status = 409, description = "The change would lose a quorum; code `unsafe`", body = Problem, content_type = "application/problem+json"),
-    (status = 415, description = "The body is said to be a form's or plain text; code `not_json`", body = Problem, content_type = "application/problem+json"),
-    (status = 503, description = "Not now; code `not_ready`, or `needs_upgrade` while nodes run an older version", body = Problem, content_type = "application/problem+json"),
+    (status = 415, description = "The Content-Type is text/plain or multipart/form-data; code `not_json`", body = Problem, content_type = "application/problem+json"),
+    (status = 503, description = "The node is starting or stopping (code `not_ready`), or some nodes run an earlier version (code `needs_upgrade`)", body = Problem, content_type = "application/problem+json"),
 ))]
 pub(super) async fn change_settings(State(front): State<Front>, body: Body) -> Result<Response, Problem> {
     let body = read(body).await?;

@@ -1,7 +1,7 @@
-//! Pauses the HTTP thread, so that a paused node answers nothing over HTTP either.
+//! Pauses the HTTP thread, so that a paused node does not respond over HTTP either.
 //!
-//! The runtime has one thread. A task that blocks it holds up all others, which is the purpose
-//! here. Answers that the core had handed over before are written first.
+//! The runtime has one thread, so one blocking task stalls all others. Responses that the core has
+//! already delivered are written first.
 
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
@@ -9,7 +9,7 @@ use tokio::sync::Notify;
 /// Turns that other tasks get before the thread is blocked.
 const LAST_TURNS: usize = 64;
 
-/// The switch.
+/// The pause flag, shared with the HTTP thread.
 #[derive(Debug, Default)]
 pub(super) struct Stillness {
     is_still: Mutex<bool>,
@@ -22,7 +22,7 @@ pub(super) struct Stillness {
 pub(crate) struct Still(Arc<Stillness>);
 
 impl Stillness {
-    /// Pauses the thread until the result is dropped.
+    /// Pauses the thread until the guard is dropped.
     pub(super) fn begin(self: &Arc<Stillness>) -> Still {
         *self.lock() = true;
         self.begun.notify_one();

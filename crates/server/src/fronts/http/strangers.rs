@@ -1,27 +1,24 @@
-//! Refuses requests that a browser sends for a page of another site: none of them may change how
-//! the cluster runs.
+//! Protects the admin routes from cross-site request forgery (CSRF).
 //!
-//! A page can make any browser that opens it POST to a node. That works even for a node that only
-//! the browser's machine can reach, and with the password that the browser keeps. But the page
-//! cannot leave out the headers that the browser adds: `Sec-Fetch-Site`, or where that is missing,
-//! `Origin`. Programs send neither.
+//! A web page can make a browser POST to a node, even to one that only the browser's machine can
+//! reach, and with a password that the browser has stored. But the page cannot suppress the headers
+//! that the browser adds: `Sec-Fetch-Site` or, failing that, `Origin`. Other programs send neither.
 //!
-//! *DNS rebinding.* The owner of a page can make its host name lead to this machine. For the
-//! browser the page then has the node's own origin, and only its name gives it away. So a node that
-//! listens on this machine alone, and has no password, obeys a page only if the browser reached it
-//! by an address or as `localhost`.
+//! *DNS rebinding.* A page's owner can point its host name at this machine. The browser then treats
+//! the page as same-origin, and only the host name reveals the attack. So a node that listens on
+//! loopback without a password accepts a page's request only if the host is an IP address or
+//! `localhost`.
 //!
-//! Requests for keys are not checked for this, because a proxy that forwards its public name looks
-//! just the same. Pages of other origins cannot write keys, because a PUT needs a CORS permission
-//! that no node gives. A password protects against rebinding too, because such a page does not have
-//! it.
+//! Requests for keys are not checked, because a proxy that forwards its public name looks the same.
+//! Cross-origin pages cannot write keys, because PUT needs a CORS permission that no node grants. A
+//! password also protects against rebinding, because the attacking page does not have it.
 
 use super::problem::Problem;
 use axum::http::{HeaderMap, Method, StatusCode, header};
 use std::net::IpAddr;
 
-/// Refuses a request that a browser sends for a page of another origin. `is_open`: the node listens
-/// on this machine alone and has no password.
+/// Rejects a request that a browser sent for a page of another origin. `is_open`: the node listens
+/// on loopback and has no password.
 pub(super) fn refuse(method: &Method, headers: &HeaderMap, is_open: bool) -> Result<(), Problem> {
     if method.is_safe() {
         return Ok(());
@@ -35,7 +32,7 @@ pub(super) fn refuse(method: &Method, headers: &HeaderMap, is_open: bool) -> Res
             StatusCode::FORBIDDEN,
             "cross_site",
             format!(
-                "a browser sent this for {what}; from a program, leave out the headers Origin and Sec-Fetch-Site"
+                "cross-site request rejected: a browser sent it for {what}; programs must omit the Origin and Sec-Fetch-Site headers"
             ),
         )
     };
@@ -45,24 +42,24 @@ pub(super) fn refuse(method: &Method, headers: &HeaderMap, is_open: bool) -> Res
     }
     if let Some(origin) = said("origin") {
         let host = said("host").unwrap_or_default();
-        // Behind a proxy, `Host` may differ from the origin. So `Sec-Fetch-Site` counts where the
-        // browser sends it.
+        // Behind a proxy, `Host` may differ from the origin, so `Sec-Fetch-Site` takes precedence.
         if site.is_none() && authority_of(&origin) != Some(host.as_str()) {
             return Err(refused("a page of another site"));
         }
         if is_open && !is_of_this_machine(&host) {
-            return Err(refused("a page whose name is not this machine's"));
+            return Err(refused("a page whose host is neither localhost nor an IP address"));
         }
     }
-    // A form can send these two types without asking. It can send `x-www-form-urlencoded` too, but
-    // curl does so by itself, and all browsers name the origin of such a form.
+    // A form can send these two types without a preflight. It can also send
+    // `x-www-form-urlencoded`, but that is curl's default, and all browsers send `Origin` with such
+    // a form.
     let kind = said(header::CONTENT_TYPE.as_str()).unwrap_or_default();
     let kind = kind.split(';').next().unwrap_or_default().trim_end();
     if matches!(kind, "text/plain" | "multipart/form-data") {
         return Err(Problem::new(
             StatusCode::UNSUPPORTED_MEDIA_TYPE,
             "not_json",
-            format!("the body is said to be {kind}; send JSON, with Content-Type: application/json"),
+            format!("unsupported Content-Type {kind}; send JSON with Content-Type: application/json"),
         ));
     }
     Ok(())

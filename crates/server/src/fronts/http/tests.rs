@@ -1,5 +1,5 @@
-//! The HTTP front over a real socket, without a core behind it: limits, problem documents, the
-//! password. Answers from the state are tested end to end.
+//! Tests of the HTTP frontend over a real socket, without a core: limits, problem documents and the
+//! password. The end-to-end tests cover responses from the state.
 
 use super::*;
 use crate::fronts::http::handoff::channel;
@@ -25,13 +25,13 @@ fn basic_credentials_are_checked() {
     assert!(!is_authorized(&password, &HeaderMap::new()));
 }
 
-/// Sends a request to a front that has no core: every data request gets the error that the cluster
-/// is not founded.
+/// Sends a request to a frontend without a core, where every data request fails because the cluster
+/// is not bootstrapped.
 fn talk(request: &'static str, password: Option<&str>) -> String {
     talk_to_one_of(1_000, request, password)
 }
 
-/// The same, where the node has so many places for clients.
+/// The same, with a connection limit.
 fn talk_to_one_of(places: usize, request: &'static str, password: Option<&str>) -> String {
     let poll = mio::Poll::new().expect("a poll");
     let waker = Arc::new(mio::Waker::new(poll.registry(), mio::Token(0)).expect("a waker"));
@@ -46,17 +46,17 @@ fn talk_to_one_of(places: usize, request: &'static str, password: Option<&str>) 
             .expect("started");
     let client = std::thread::spawn(move || {
         let mut stream = std::net::TcpStream::connect(at).expect("connected");
-        // A front that refuses a long body answers and hangs up before all of it is sent. Then
-        // sending ends in an error, and so does reading, behind the answer.
+        // A frontend that rejects a long body responds and closes before all of it is sent. Then
+        // writing fails, and so does reading after the response.
         let _refused = stream.write_all(request.as_bytes());
-        // Many clients close their sending side behind their request, and wait for the answer.
+        // Many clients half-close after their request and wait for the response.
         let _refused = stream.shutdown(std::net::Shutdown::Write);
         let mut answer = Vec::new();
         let _refused = stream.read_to_end(&mut answer);
         String::from_utf8(answer).expect("text")
     });
     while !client.is_finished() {
-        calls.turn_without_core("the cluster is not founded yet");
+        calls.turn_without_core("the cluster is not bootstrapped yet");
         std::thread::sleep(std::time::Duration::from_millis(1));
     }
     let answer = client.join().expect("answered");
@@ -72,7 +72,7 @@ fn ask(line: &str, extra: &str) -> String {
     answer
 }
 
-/// Checks that `/openapi.json` describes the answer.
+/// Checks that `/openapi.json` describes the response.
 fn is_described(line: &str, answer: &str) {
     let (method, path) = line.split_once(' ').expect("a method and a path");
     let path = path.split('?').next().unwrap_or_default();
@@ -157,7 +157,7 @@ fn no_page_of_a_stranger_makes_a_fault() {
     let stranger = post("Origin: http://evil.example\r\nContent-Type: text/plain\r\n");
     assert!(stranger.starts_with("HTTP/1.1 403 ") && stranger.contains("\"cross_site\""), "{stranger}");
     assert!(post("Content-Type: text/plain\r\n").starts_with("HTTP/1.1 415 "));
-    // The content type of curl passes. Here the body itself is refused.
+    // curl's default content type is accepted. This request fails because of its body.
     let curl = post("Content-Type: application/x-www-form-urlencoded\r\n");
     assert!(curl.contains("\"bad_body\""), "{curl}");
     assert!(ask("GET /admin/status", "Origin: http://evil.example\r\n").starts_with("HTTP/1.1 503 "));
@@ -247,7 +247,7 @@ fn every_link_leads_to_an_operation_that_takes_what_it_brings() {
                 links += 1;
                 let target = operations[link["operationId"].as_str().expect("an operation")];
                 for (name, from) in link["parameters"].as_object().expect("parameters") {
-                    let (place, name) = name.split_once('.').expect("where it is said, and its name");
+                    let (place, name) = name.split_once('.').expect("a location and a name");
                     let taken = target["parameters"].as_array().expect("parameters").iter();
                     let taken =
                         taken.filter(|parameter| parameter["in"] == place && parameter["name"] == name);

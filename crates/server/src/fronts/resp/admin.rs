@@ -1,5 +1,5 @@
-//! QUARTET RELAY and QUARTET DOCTOR: the reply takes its place in the pipeline, and comes when the
-//! other nodes have answered (`crate::admin`). Also runs the commands that other nodes relay here.
+//! QUARTET RELAY and QUARTET DOCTOR. The reply keeps its position in the pipeline until the other
+//! nodes have responded (`crate::admin`). Also runs the commands that other nodes relay here.
 
 use super::connection::Connection;
 use super::connection_commands::Said;
@@ -16,13 +16,13 @@ use proto::outcome::{Achieved, Certificate, Outcome};
 use proto::reply::Reply;
 use proto::time::{Mono, Now};
 
-/// Whether this command is answered by `crate::admin`.
+/// Whether `crate::admin` handles this command.
 pub(super) fn is_for_admin(row: &Row) -> bool {
     matches!(row.name, "quartet|relay" | "quartet|doctor")
 }
 
 impl RespFront {
-    /// Takes such a command of an authenticated client.
+    /// Queues such a command from an authenticated client.
     pub(super) fn ask_admin(
         &mut self,
         connection: &mut Connection,
@@ -34,7 +34,7 @@ impl RespFront {
             [_, _, node, words @ ..] => {
                 let Some(node) = std::str::from_utf8(node).ok().and_then(|node| node.parse().ok()) else {
                     return Said::Reply(Reply::error(
-                        "ERR a node is named by its number, as in QUARTET STATUS",
+                        "ERR invalid node ID; use a number from QUARTET STATUS",
                     ));
                 };
                 Request::Relay {
@@ -57,7 +57,7 @@ impl RespFront {
         std::mem::take(&mut self.admin_requests)
     }
 
-    /// Takes the reply to one of them.
+    /// Stores the reply to one of them.
     pub(crate) fn answer_admin(
         &mut self,
         connection: ConnectionId,
@@ -69,7 +69,7 @@ impl RespFront {
         self.answer(connection, request, outcome, Achieved::default(), now);
     }
 
-    /// Runs a relayed command, like a parked one of a client here.
+    /// Runs a relayed command as if a local client had sent it.
     pub(crate) fn run_relayed(
         &mut self,
         row: &Row,

@@ -1,37 +1,39 @@
-//! Decides which commands may begin now, which wait for their turn, and which have waited too long.
-//! So a node goes on working when clients ask more of it than it can do (`docs/internals/decisions/0041`).
+//! Admission control: which clients may connect, and which commands start now, wait, or are shed.
+//! It keeps an overloaded node working (`docs/internals/decisions/0041`).
 //!
-//! * A connection may always have one command in flight. So a client that waits for each answer, as
-//!   most do, is never behind those that pipeline.
-//! * Beyond that, all connections together may have so many commands in flight as there are
-//!   *places*. A connection that finds none waits in line with its commands. It takes its turn with
-//!   the others, a few commands at a time.
-//! * While a command waits behind earlier ones of its own connection, its deadline does not run, as
-//!   long as those are answered. So a pipeline may have any length.
-//! * If they are not answered, because the node gets nothing done, the commands behind them would
-//!   fail in the same way, after as long again. So a command is refused with `TRYAGAIN` when its
-//!   turn comes, if it has waited for half of its deadline since the connection was last answered
-//!   from the state. Nothing of it was applied. That is how the node sheds load.
-//! * The front reads ahead of a connection's commands only up to its share of
-//!   `MAX_READ_AHEAD_BYTES`. The rest waits in the socket, which slows down a client that sends in
-//!   bulk.
+//! * `listeners`: the listening sockets. `accept`: accepts or rejects clients. `early_clients`:
+//!   clients that connect before the cluster is bootstrapped.
+//! * `scheduling`: the order in which connections are served.
+//! * This file: the concurrency limit and load shedding. The limits of a single connection are in
+//!   `connection::pipeline`.
 //!
-//! **How many places.** A command that is in flight for longer than it would take alone delays
-//! clients that send one at a time. So there are only as many places as keep the cluster busy. By
-//! Little's law that is the number of commands that would be in flight if nothing ever waited. It
-//! is counted from the commands answered lately, each weighted with the time that its kind takes on
-//! a quiet node. There are a few times as many places, and never fewer than keep log batches worth
-//! their syncs.
+//! Rules:
 //!
-//! **How long a kind takes.** The shortest time seen counts, and is forgotten slowly. While
-//! commands wait in line, the front now and then makes a quiet moment with few commands in flight,
-//! to measure it again.
+//! * A connection may always have one command in flight, so a client that does not pipeline never
+//!   waits behind those that do.
+//! * Beyond that, all connections share one *concurrency limit*. A connection that finds it reached
+//!   joins a queue, which is served round-robin, a few commands at a time.
+//! * A command's deadline does not run while it waits behind earlier commands of its connection, as
+//!   long as those are being served. A pipeline may therefore have any length.
+//! * If they are not being served, the later commands would fail the same way after another full
+//!   deadline. So a command is rejected with `TRYAGAIN` when its turn comes, if it has waited for
+//!   half of its deadline since the connection was last served from the state. Nothing was applied.
+//!   This is how the node sheds load.
+//! * The frontend reads ahead only up to a connection's share of `MAX_READ_AHEAD_BYTES`. The rest
+//!   stays in the socket, which applies backpressure to bulk senders.
 //!
-//! Every node counts for itself, including commands that it forwards to others: all wait for the
-//! same leaders.
+//! **The limit.** Excess commands in flight delay clients that do not pipeline, so the limit is
+//! only as high as needed to keep the cluster busy. By Little's law, that is the number of commands
+//! that would be in flight without queueing. It is computed from recent commands, each weighted
+//! with the unloaded latency of its kind. The limit is a small multiple of that number, with a
+//! floor that keeps WAL batches large enough to amortize the fsync.
 //!
-//! Not here: the order of the connections (`scheduling`), and the limits of one connection
-//! (`pipeline`).
+//! **Unloaded latency.** The minimum observed latency is used, and decays slowly. While commands
+//! are queued, the frontend periodically lowers the limit for one window (a *probe*) to measure it
+//! again.
+//!
+//! Each node counts for itself, including the commands that it forwards: all wait for the same
+//! leaders.
 
 use proto::error::{ErrorKind, Failure};
 use proto::level::Level;
@@ -42,34 +44,32 @@ use proto::limits::{
 use proto::time::Mono;
 use std::time::Duration;
 
-/// Commands of one connection that begin before others have their turn.
+/// Commands that one connection starts before the next is served.
 pub(super) const COMMANDS_PER_VISIT: usize = 8;
-/// Commands of all pipelining connections that begin in one turn of the loop.
+/// Commands that all pipelining connections start in one turn of the event loop.
 pub(super) const COMMANDS_PER_TURN: usize = 64;
 /// The same for connections that had nothing in flight.
 pub(super) const COMMANDS_OF_THE_RESTED: usize = 1_024;
 
-/// There are always so many places. With fewer, batches are so short that a node does less for
-/// every client.
+/// The lowest limit. Below it, batches are so small that throughput drops for every client.
 const FEWEST_PLACES: usize = 128;
-/// Places in a quiet moment.
+/// The limit during a probe.
 const QUIET_PLACES: usize = 16;
-/// Places for each command that would be in flight if nothing waited.
+/// The limit as a multiple of the commands that would be in flight without queueing.
 const GAIN: usize = 4;
-/// How often the places are counted anew.
+/// How often the limit is recomputed.
 const WINDOW: Duration = Duration::from_millis(100);
-/// While commands wait in line, a quiet moment of one window is made if there was none for so long.
+/// While commands are queued, one window is a probe if there was none for this long.
 const BETWEEN_QUIET_MOMENTS: Duration = Duration::from_secs(10);
-/// In each window the time on record for a kind may grow by one part in so many: by half from one
-/// quiet moment to the next.
+/// The recorded latency of a kind may grow by 1/256 per window, or about 50% between probes.
 const FORGETFULNESS: u32 = 256;
 
-/// How long one kind of command takes.
+/// The latency of one kind of command.
 #[derive(Clone, Copy, Debug)]
 struct Kind {
-    /// On a quiet node, as far as it was measured.
+    /// The estimated unloaded latency.
     alone: Duration,
-    /// The shortest time in this window.
+    /// The minimum latency in this window.
     shortest: Duration,
 }
 
@@ -83,17 +83,16 @@ pub(super) struct Admission {
     /// By row and level.
     kinds: Vec<[Kind; Level::ALL.len()]>,
     window_began: Mono,
-    /// How long the commands answered since then would have taken on a quiet node, all together.
+    /// The total unloaded latency of the commands completed in this window.
     volume: Duration,
-    /// Commands that would be in flight if nothing ever waited.
+    /// Commands that would be in flight without queueing.
     busy: usize,
-    /// The start of the last quiet moment, or the end of the last window in which no command waited
-    /// in line.
+    /// The start of the last probe, or the end of the last window without queued commands.
     last_quiet: Mono,
 }
 
 impl Admission {
-    /// For commands of so many rows.
+    /// `rows` is the size of the command table.
     pub(super) fn new(rows: usize) -> Admission {
         Admission {
             places: FEWEST_PLACES,
@@ -106,31 +105,31 @@ impl Admission {
         }
     }
 
-    /// Whether a place is free.
+    /// Whether the number of commands in flight is below the limit.
     pub(super) fn has_room(&self) -> bool {
         self.under_way < self.places
     }
 
-    /// Whether a connection with `own` commands in flight, of which `counted` are counted already,
-    /// may begin another.
+    /// Whether a connection with `own` commands in flight, `counted` of them already accounted for,
+    /// may start another.
     pub(super) fn admits(&self, own: usize, counted: usize) -> bool {
         own == 0 || self.under_way + own - counted < self.places
     }
 
-    /// A connection has `own` commands in flight, where `counted` were counted.
+    /// Updates a connection's commands in flight from `counted` to `own`.
     pub(super) fn count(&mut self, own: usize, counted: usize) {
         self.under_way = self.under_way + own - counted;
     }
 
-    /// A command was answered from the state so long after it began.
+    /// Records the latency of a command that was served from the state.
     pub(super) fn answered(&mut self, row: usize, level: Level, took: Duration) {
         let kind = &mut self.kinds[row][level as usize];
         kind.shortest = kind.shortest.min(took);
-        // A kind that was never measured counts as if it had not waited.
+        // A kind that was never measured is assumed not to have queued.
         self.volume += kind.alone.min(took);
     }
 
-    /// Counts the places anew if a window has passed. `is_waited_for`: commands wait in line.
+    /// Recomputes the limit if a window has passed. `has_queue`: commands wait for admission.
     pub(super) fn tick(&mut self, is_waited_for: bool, now: Mono) {
         let elapsed = now - self.window_began;
         if elapsed < WINDOW {
@@ -146,7 +145,7 @@ impl Admission {
         // The estimate rises at once and falls slowly.
         self.busy = busy.max(self.busy - self.busy.div_ceil(8));
         if !is_waited_for {
-            self.last_quiet = now; // no command waits: there is no need to measure
+            self.last_quiet = now; // nothing is queued, so no probe is needed
         }
         self.places = if now - self.last_quiet >= BETWEEN_QUIET_MOMENTS {
             self.last_quiet = now;
@@ -157,15 +156,15 @@ impl Admission {
     }
 }
 
-/// How far the front reads ahead on each of so many connections.
+/// How far the frontend reads ahead on each connection, given their number.
 pub(super) fn read_ahead_bytes(connections: usize) -> usize {
     (MAX_READ_AHEAD_BYTES / connections.max(1)).min(MAX_CONNECTION_READ_AHEAD_BYTES)
 }
 
-/// The rest of a deadline after a wait in which the connection was not answered.
+/// The deadline that remains after a wait in which the connection was not served.
 ///
 /// # Errors
-/// If too little is left, the command is refused.
+/// Rejects the command if half of the deadline has passed.
 pub(super) fn after_waiting(deadline_ms: Option<u64>, waited: Duration) -> Result<Option<u64>, Failure> {
     let waited_ms = u64::try_from(waited.as_millis()).unwrap_or(u64::MAX);
     if waited_ms == 0 {
@@ -175,7 +174,7 @@ pub(super) fn after_waiting(deadline_ms: Option<u64>, waited: Duration) -> Resul
     if waited >= Duration::from_millis(whole_ms) / 2 {
         return Err(Failure::new(
             ErrorKind::Retry,
-            "overloaded: half of the deadline passed before the turn of this command came, and nothing before it was answered; nothing was applied: try again later, or ask for less at once",
+            "overloaded: this command was queued for half of its deadline and no earlier command completed; nothing was applied; retry later or pipeline fewer commands",
         ));
     }
     Ok(Some(whole_ms - waited_ms))
@@ -188,7 +187,8 @@ mod tests {
     const MS: Duration = Duration::from_millis(1);
     const STRONG: Level = Level::Linearizable;
 
-    /// Windows in which so many commands are answered in each millisecond, after so long.
+    /// Simulates `windows` windows in which `per_ms` commands complete per millisecond, each with
+    /// latency `took`.
     fn windows(
         admission: &mut Admission,
         now: &mut Mono,
@@ -213,7 +213,7 @@ mod tests {
         let places = admission.places;
         assert!(
             (expected..expected + expected / 20).contains(&places),
-            "{places}: 50 each millisecond, 10 ms each, whatever they take now"
+            "{places}: 50 per millisecond at an unloaded latency of 10 ms"
         );
         windows(&mut admission, &mut now, 50, 1, 90 * MS, true);
         assert_eq!(admission.places, FEWEST_PLACES);

@@ -1,5 +1,4 @@
-//! Turns an outcome into the reply that a client gets: the error words, and what was achieved where
-//! the client asked for it.
+//! Converts an outcome to a Redis reply: error codes, and the metadata of `WITH … META`.
 
 use crate::fronts::age::known_age_ms;
 use observe::metrics::OutcomeClass;
@@ -7,13 +6,13 @@ use proto::error::{ErrorKind, Failure};
 use proto::outcome::{Achieved, Certificate, Outcome};
 use proto::reply::Reply;
 
-/// The form in which a client wants an answer.
+/// The reply format that a client requested.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct ReplyShape {
-    /// Adds what was achieved (`WITH … META`).
+    /// Adds metadata (`WITH … META`).
     pub meta: bool,
-    /// The client or its port named a level. Then a lost quorum is NOQUORUM. Otherwise it is
-    /// CLUSTERDOWN, after which Redis clients retry by themselves.
+    /// The client or its port chose a level, so quorum loss is NOQUORUM. Otherwise it is
+    /// CLUSTERDOWN, which Redis clients retry automatically.
     pub level_chosen: bool,
 }
 
@@ -43,7 +42,7 @@ pub(crate) fn class_of(kind: ErrorKind) -> OutcomeClass {
     }
 }
 
-/// A failure, beginning with the word that clients match on.
+/// The error reply for a failure. It starts with the code that clients match on.
 pub(super) fn error_reply(failure: &Failure, level_chosen: bool) -> Reply {
     let message = &failure.message;
     Reply::error(match failure.kind {
@@ -60,9 +59,9 @@ pub(super) fn error_reply(failure: &Failure, level_chosen: bool) -> Reply {
     })
 }
 
-/// `{level, token, age_ms, state, node, version, as_of, dot, dots}`. `dot` names a tentative write,
-/// as the conflict log does. `dots` are those on which the answer rests and which may still be
-/// unresolved. `age_ms` is nil where nothing proves an age.
+/// `{level, token, age_ms, state, node, version, as_of, dot, dots}`. `dot` identifies a tentative
+/// write, as in the conflict log. `dots` are the possibly unresolved writes that the reply depends
+/// on. `age_ms` is nil if the age is unknown.
 fn metadata(certificate: &Certificate, achieved: &Achieved) -> Reply {
     let number = |value: u64| Reply::Int(i64::try_from(value).unwrap_or(i64::MAX));
     let pair = |name: &'static str, value| (Reply::bulk(name), value);

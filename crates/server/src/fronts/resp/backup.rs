@@ -1,13 +1,13 @@
-//! QUARTET BACKUP: gives away the state of the shards here as of one time, in the bytes of snapshot
-//! files.
+//! QUARTET BACKUP: serves point-in-time snapshots of this node's shards, in the snapshot file
+//! format.
 //!
-//! The command line asks all nodes to keep the state as of the same time, and reads each shard from
-//! one of them. A reader names the offset that it has come to. So it may ask again if an answer was
-//! lost, and go on at another node from the beginning.
+//! The command line asks all nodes to retain the state as of the same timestamp, and reads each
+//! shard from one of them. Each read names its offset, so the reader can repeat a read whose reply
+//! was lost, or start over on another node.
 //!
-//! A backup is identified by its time, so several can run at once. KEEP starts or renews one.
-//! Command lines of earlier versions start with BEGIN and name no time afterwards: such commands
-//! refer to the latest BEGIN, which also ends the one before it.
+//! A backup is identified by its timestamp, so several can run at once. KEEP starts or renews one.
+//! Command lines of earlier versions start with BEGIN and send no timestamp afterwards: such
+//! commands refer to the latest BEGIN, which also ends the one before it.
 
 use super::context::Context;
 use bytes::{Bytes, BytesMut};
@@ -25,16 +25,16 @@ use std::time::Duration;
 use storage::disk::DiskOp;
 use storage::snapshot::SnapshotWriter;
 
-/// A backup is of so much later, so that all nodes hear of it in time.
+/// How far in the future a backup's timestamp is, so that all nodes are notified in time.
 const LEAD: Duration = Duration::from_millis(500);
-/// About how many bytes one answer has. The node does nothing else while it encodes them.
+/// The approximate size of one reply. The worker does nothing else while it encodes one.
 const ANSWER_BYTES: usize = 1024 * 1024;
 const USAGE: &str =
     "ERR use QUARTET BACKUP KEEP [time], BEGIN [time], STATE [time], READ shard offset [time] or END [time]";
 const NOT_KEPT: &str =
-    "ERR this node keeps no such state: it has restarted, or the backup was not renewed in time";
+    "ERR this node has no snapshot for this backup: it restarted, or the backup was not renewed in time";
 
-/// The backups in progress at this node. The front that ran the latest command has them all.
+/// The backups in progress on this node. The frontend that ran the latest command holds them all.
 #[derive(Debug, Default)]
 pub(crate) struct Backups {
     leases: BTreeMap<Timestamp, Lease>,
@@ -52,7 +52,7 @@ struct Lease {
 struct Reading {
     shard: ShardId,
     writer: SnapshotWriter,
-    /// The newest answer, and where in the file it begins.
+    /// The latest chunk, with its offset in the file.
     answer: (u64, Bytes),
 }
 
@@ -63,7 +63,7 @@ impl fmt::Debug for Reading {
 }
 
 impl Backups {
-    /// Takes over those of another core's front.
+    /// Takes over the backups of another worker's frontend.
     pub(super) fn collect(&mut self, other: &mut Backups) {
         self.leases.append(&mut other.leases);
         self.begun = self.begun.or(other.begun.take());
@@ -135,7 +135,7 @@ fn end(at: Timestamp, context: &mut Context<'_>) {
     context.shared.orders.push(Input::EndCut { at });
 }
 
-/// What this node has of the cut, and the cluster's settings.
+/// The state of this node's point-in-time snapshots, and the cluster settings.
 fn state(at: Timestamp, context: &Context<'_>) -> Reply {
     let node = context.node();
     let (directory_index, directory) = node.first().directory_copy();
@@ -175,7 +175,7 @@ fn state(at: Timestamp, context: &Context<'_>) -> Reply {
     Reply::Bulk(Bytes::from(all.to_string()))
 }
 
-/// The bytes of a shard's file from this offset on; none at its end. Reading renews the backup.
+/// The chunk of a shard's file at `offset`; empty at the end. Reading renews the backup.
 fn read(at: Timestamp, shard: ShardId, offset: u64, context: &mut Context<'_>) -> Reply {
     let node = context.node();
     let (Some(Cut::Kept(kept)), Some(lease)) =
@@ -194,14 +194,14 @@ fn read(at: Timestamp, shard: ShardId, offset: u64, context: &mut Context<'_>) -
         lease.reading = Some(Reading { shard, writer, answer: (0, Bytes::new()) });
     }
     let Some(reading) = lease.reading.as_mut().filter(|reading| reading.shard == shard) else {
-        return Reply::error("ERR another shard was read meanwhile; begin again at offset 0");
+        return Reply::error("ERR another shard was read in the meantime; restart at offset 0");
     };
     let next = reading.answer.0 + reading.answer.1.len() as u64;
     if offset == next {
         reading.answer = (next, written(&mut reading.writer));
     } else if offset != reading.answer.0 {
         return Reply::error(format!(
-            "ERR this shard was read up to {next}; go on there, or begin again at offset 0"
+            "ERR this shard was read up to {next}; continue at that offset, or restart at offset 0"
         ));
     }
     Reply::Bulk(reading.answer.1.clone())

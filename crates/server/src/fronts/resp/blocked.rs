@@ -19,7 +19,7 @@ use proto::outcome::Outcome;
 use proto::reply::Reply;
 use proto::time::Now;
 
-const TOO_MUCH_INPUT: &str = "UNBLOCKED too much input is pipelined behind this blocking command; nothing was consumed: read its reply before you send more";
+const TOO_MUCH_INPUT: &str = "UNBLOCKED too much input is pipelined behind this blocking command; nothing was consumed; read its reply before sending more";
 
 impl Connection {
     /// Whether a blocking pop or stream read is in flight.
@@ -32,7 +32,7 @@ impl Connection {
         self.is_read_closed || self.has_ended || self.is_gone
     }
 
-    /// The blocking command has its outcome. Returns the one for the client.
+    /// Handles the outcome of the blocking command. Returns the outcome for the client.
     pub(super) fn unblocked(&mut self, request: RequestId, mut outcome: Outcome) -> Outcome {
         let has_overflowed = std::mem::take(&mut self.has_overflowed);
         match &mut outcome {
@@ -60,7 +60,7 @@ impl RespFront {
             || bytes > SMALL_BYTES && self.shared.buffers.requests.bytes() > MAX_NODE_REQUEST_BYTES
     }
 
-    /// Tells the core if the commands in flight of this connection must not wait.
+    /// Notifies the core if this connection's commands in flight must stop blocking.
     pub(super) fn stop_waits(connection: &Connection, core: &mut Core, now: Now) {
         if (connection.is_disconnected() || connection.has_overflowed) && connection.pipeline.unanswered > 0 {
             core.step(now, Input::StopWaiting { connection: connection.id });

@@ -1,14 +1,15 @@
-//! The bytes that the clients of all cores hold, for the node's two budgets.
+//! Accounts for the request and reply bytes that the clients of all workers hold, for the node's
+//! two budgets.
 //!
-//! Each front counts its own, and compares with the others once a turn.
+//! Each frontend counts its own bytes and synchronizes with the others once per turn.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// A front tells the others of no smaller change, so that threads rarely write to shared memory.
+/// Smaller changes are not published, so that threads rarely write to shared memory.
 const STEP_BYTES: usize = 256 * 1024;
 
-/// The accounts of one front. A copy of a new one is that of another front.
+/// The accounts of one frontend. Clone a new one for each other frontend.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Buffers {
     pub(super) requests: Account,
@@ -21,7 +22,7 @@ pub(super) struct Account {
     pub(super) own_bytes: usize,
     told_bytes: usize,
     elsewhere_bytes: usize,
-    /// The sum of what all fronts have told.
+    /// The sum of the bytes that all frontends have published.
     sum: Arc<AtomicUsize>,
 }
 
@@ -31,12 +32,12 @@ impl Account {
         self.own_bytes + self.elsewhere_bytes
     }
 
-    /// A connection holds so many bytes now, and held so many before.
+    /// Updates a connection's share from `before_bytes` to `now_bytes`.
     pub(super) fn count(&mut self, now_bytes: usize, before_bytes: usize) {
         self.own_bytes = self.own_bytes + now_bytes - before_bytes;
     }
 
-    /// Tells the other fronts, and hears from them.
+    /// Publishes this frontend's bytes and reads those of the others.
     pub(super) fn exchange(&mut self) {
         if self.own_bytes.abs_diff(self.told_bytes) >= STEP_BYTES {
             self.sum.fetch_add(self.own_bytes.wrapping_sub(self.told_bytes), Ordering::Relaxed);

@@ -1,4 +1,4 @@
-//! CLIENT KILL and CLIENT UNBLOCK: what one client does to others of this node.
+//! CLIENT KILL and CLIENT UNBLOCK, which act on other clients of this node.
 
 use super::connection::{Awaited, Connection};
 use super::connection_commands::Said;
@@ -10,7 +10,7 @@ use proto::commands::number::parse_u64;
 use proto::reply::Reply;
 use proto::time::{Mono, Now};
 
-/// Whom CLIENT KILL is to close. What is absent does not matter.
+/// The filters of CLIENT KILL. An absent filter matches every client.
 #[derive(Debug, Default)]
 struct Wanted {
     id: Option<u64>,
@@ -18,7 +18,7 @@ struct Wanted {
     local: Option<Bytes>,
     is_subscriber: Option<bool>,
     age_s: Option<u64>,
-    /// Nobody is of this kind: another user, or a replica.
+    /// The filter names a client type that does not exist here, such as a replica.
     is_nobody: bool,
     spares_itself: bool,
 }
@@ -82,7 +82,7 @@ impl Wanted {
 }
 
 impl RespFront {
-    /// CLIENT KILL: closes connections. That of this client is closed when it has its answer.
+    /// CLIENT KILL. The caller's own connection is closed after the reply.
     pub(super) fn client_kill(
         &mut self,
         connection: &Connection,
@@ -112,18 +112,18 @@ impl RespFront {
         if is_itself { Said::Last(reply) } else { Said::Reply(reply) }
     }
 
-    /// Closes the connections of this front that are meant, and returns how many.
+    /// Closes this frontend's matching connections and returns their number.
     fn kill(&mut self, wanted: &Wanted, core: &mut Core, now: Now) -> usize {
         let is_meant = |at: &usize| {
             let other = self.connections[*at].as_deref();
             other.is_some_and(|other| other.leaving.is_none() && wanted.is_meant(other, now.mono))
         };
         let meant: Vec<usize> = (0..self.connections.len()).filter(is_meant).collect();
-        meant.iter().for_each(|at| self.end(*at, core, now, "another client asked for it (CLIENT KILL)"));
+        meant.iter().for_each(|at| self.end(*at, core, now, "another client sent CLIENT KILL"));
         meant.len()
     }
 
-    /// CLIENT UNBLOCK: ends the wait of a client.
+    /// CLIENT UNBLOCK: ends a client's blocking command.
     pub(super) fn client_unblock(
         &mut self,
         argv: &[Bytes],

@@ -17,7 +17,7 @@ use proto::slots::slot_of;
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
-/// Carries out a command of [`proto::commands::Family::Cluster`].
+/// Runs a command of [`proto::commands::Family::Cluster`].
 pub(super) fn run(row: &Row, argv: &[Bytes], context: &Context<'_>, me: NodeId) -> Reply {
     let core = context.core;
     match row.name {
@@ -55,7 +55,7 @@ fn slots(core: &Core) -> Reply {
     Reply::Array(core.routing().cluster_slots().into_iter().map(entry).collect())
 }
 
-/// The runs of slots of each node; a node that leads nothing has no entry.
+/// The slot ranges of each node. A node that leads no shard has no entry.
 fn by_leader(core: &Core) -> BTreeMap<NodeId, Vec<(u16, u16)>> {
     let mut runs: BTreeMap<NodeId, Vec<(u16, u16)>> = BTreeMap::new();
     for range in core.routing().cluster_slots() {

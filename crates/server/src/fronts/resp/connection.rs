@@ -1,7 +1,13 @@
-//! One client's connection: its socket, its buffers, and its settings.
+//! One client connection: its socket, buffers and session. `RespFront` owns the connections.
 //!
-//! It moves bytes and keeps accounts. `connection_commands` and its neighbours carry the commands
-//! out; `RespFront` owns the connections.
+//! * This file: reads, parses and writes, and tracks the connection's memory use.
+//! * `dispatch`: the types that command handlers take and return.
+//! * `pipeline`: commands in flight. `replies`: converts their outcomes to replies.
+//! * `reply_buffer`: encoded replies. `broadcast`: encoded messages that clients share. `corking`:
+//!   batches the writes of pipelined replies.
+//! * `buffers`: node-wide accounts of request and reply bytes.
+//! * `blocked`: disconnects during a blocking command.
+//! * `rejected`: the effect of a rejected command on those pipelined after it.
 
 use super::answers::ReplyShape;
 use super::pipeline::Pipeline;
@@ -25,32 +31,32 @@ use std::io::{ErrorKind, Read};
 use std::net::{Shutdown, SocketAddr};
 use std::time::Duration;
 
-/// Bytes that any connection may hold, however full the node is.
+/// Bytes that any connection may buffer, even when the node's budget is exhausted.
 pub(super) const SMALL_BYTES: usize = 64 * 1024;
 /// Bytes read from one connection before the others have their turn.
 pub(super) const READ_PER_TURN_BYTES: usize = 256 * 1024;
 
-/// Bytes that arrive within so long count as one arrival.
+/// Bytes received within this interval share one arrival time.
 const SAME_ARRIVAL: Duration = Duration::from_millis(5);
 
-/// Whether a client wants replies.
+/// The mode set by CLIENT REPLY.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum ReplyMode {
-    /// To everything.
+    /// Reply to every command.
     #[default]
     On,
-    /// To nothing.
+    /// Reply to no command.
     Off,
-    /// To everything but the next command.
+    /// Skip the reply to the next command.
     SkipNext,
 }
 
-/// A client's settings, made by its own commands or by its port.
+/// A client's settings, from its own commands or from its port.
 #[derive(Debug, Default)]
 pub(super) struct Session {
     /// The protocol version.
     pub version: Version,
-    /// The client gave the password, or there is none.
+    /// The client sent the password, or none is required.
     pub is_authenticated: bool,
     /// CLIENT SETNAME.
     pub name: Bytes,
@@ -62,56 +68,55 @@ pub(super) struct Session {
     pub replies: ReplyMode,
     /// CONSISTENCY, or the settings of its port.
     pub consistency: Consistency,
-    /// Refused commands whose effect still holds.
+    /// Rejected commands that still affect later ones.
     pub refused: Refused,
     /// SELECT.
     pub database: Database,
     /// MULTI and WATCH.
     pub transaction: Transaction,
-    /// SUBSCRIBE and its kin.
+    /// Pub/Sub subscriptions.
     pub subscriptions: BTreeSet<Subscription>,
     /// MONITOR.
     pub is_monitor: bool,
 }
 
-/// What the answer to a request decides for the commands behind it.
+/// The kind of request whose reply the connection's next command waits for.
 #[derive(Debug)]
 pub(super) enum Awaited {
-    /// SESSION RESUME: whether they may go on in that session. `is_told`: the client gets the
-    /// answer.
+    /// SESSION RESUME, which determines whether later commands may run in that session.
     Session {
-        /// See above.
+        /// Whether the client receives the reply.
         is_told: bool,
     },
-    /// WATCH: what EXEC compares.
+    /// WATCH, which returns the versions that EXEC compares.
     Versions {
         /// The keys, as they are stored.
         keys: Vec<Bytes>,
     },
-    /// A pop that waits: nothing, but that it is over.
+    /// A blocking command.
     Element,
-    /// A pop or stream read over several slots that never waits: nothing, but that it is over.
+    /// A pop or stream read over several slots that never blocks.
     Attempt,
-    /// The next command is an EVALSHA of this script.
+    /// The read of the script for the next command, an EVALSHA.
     Script {
-        /// Its name.
+        /// Its SHA-1.
         name: Bytes,
     },
-    /// The next command calls a function, of which this reads the script.
+    /// The read of the function for the next command, an FCALL.
     Function,
 }
 
-/// Why a connection is over.
+/// Why a connection ended.
 #[derive(Debug)]
 pub(super) enum Over {
-    /// Both sides are closed, or the front does not wait until the client closes its own.
+    /// Both sides are closed, or the frontend stopped waiting for the client to close its side.
     Gone,
 }
 
-/// A command that was parsed and has not begun.
+/// A command that was parsed but has not started.
 #[derive(Debug)]
 pub(super) struct Head {
-    /// Its words.
+    /// Its arguments.
     pub argv: Vec<Bytes>,
     /// Its length on the wire.
     pub bytes: usize,
@@ -126,80 +131,80 @@ pub(super) struct Connection {
     pub stream: TcpStream,
     pub remote: SocketAddr,
     pub session: Session,
-    /// RESET puts this back into the session.
+    /// The port's default level, which RESET restores.
     pub door: Consistency,
-    /// RESET came. The next command begins a new session at the core, after everything before it is
-    /// answered.
+    /// Set by RESET. The next command starts a new session in the core, after all earlier commands
+    /// have completed.
     pub wants_new_session: bool,
-    /// A request for whose answer the next command waits.
+    /// A request whose reply the next command waits for.
     pub awaited: Option<(RequestId, Awaited)>,
     /// The stored script or function that the next command calls, or the error that it is missing.
     pub stored_script: Option<Result<Bytes, Reply>>,
-    /// The answer to the next command, which was refused before it could begin.
+    /// The error for the next command, which was rejected before it could start.
     pub refusal: Option<Reply>,
     pub decoder: RequestDecoder,
     pub input: BytesMut,
-    /// Bytes that the decoder has taken from the input, ever. A command that was parsed and has not
-    /// begun ends here.
+    /// Total bytes that the decoder has consumed. A parsed command that has not started ends at
+    /// this offset.
     pub taken: u64,
     pub pipeline: Pipeline,
     pub out: ReplyBuffer,
     /// The socket may have bytes.
     pub is_readable: bool,
-    /// Reading must go on until the socket is empty. Either the client has closed its side, and the
-    /// end is still to be read, or urgent data ends reads early.
+    /// Reading must continue until the socket is empty: either the client has closed its side and
+    /// the EOF is still unread, or urgent data cuts reads short.
     pub is_hung_up: bool,
     /// The operating system has reported the end of the client's stream. Commands before it may
     /// still be unread.
     pub is_read_closed: bool,
     /// More input is pipelined behind the blocking command than the node buffers.
     pub has_overflowed: bool,
-    /// The client has closed its sending side; commands that it sent before may still have to
-    /// begin.
+    /// The client has closed its sending side. Commands that it sent earlier may not have started
+    /// yet.
     pub has_ended: bool,
-    /// The client takes no more replies. Its commands still run, up to the first that would block.
+    /// The client can receive no more replies. Its commands still run, up to the first that would
+    /// block.
     pub is_gone: bool,
-    /// Nothing more is read. The connection ends when everything is answered and written.
+    /// Nothing more is read. The connection closes when all replies are written.
     pub is_closing: bool,
-    /// Since when everything is written and our side is closed. Bytes that the client still sends
-    /// are read and dropped.
+    /// When the last reply was written and our side was shut down. Further input is discarded.
     pub leaving: Option<Mono>,
-    /// The next command, if it was parsed and has not begun.
+    /// The next command, if it was parsed but has not started.
     pub head: Option<Head>,
     /// When the bytes of the input arrived: pairs of a number of bytes and a time.
     arrivals: VecDeque<(usize, Mono)>,
-    /// That command waits for the other cores.
+    /// `head` waits for the other workers.
     pub is_parked: bool,
     /// It is queued for a turn.
     pub is_queued: bool,
-    /// It is in the line of those that wait for a place.
+    /// It is in the admission queue.
     pub is_in_line: bool,
-    /// It is in the list of those that have something to write.
+    /// It is in the list of connections to flush.
     pub is_dirty: bool,
-    /// Until when its replies may wait for those behind them.
+    /// Until when its replies may be held for later ones.
     pub corked_until: Option<Mono>,
-    /// The input holds no whole command.
+    /// The input holds no complete command.
     pub is_starved: bool,
-    /// Bytes of the half received command, which the decoder holds.
+    /// Bytes of the incomplete command, which the decoder holds.
     pub partial_bytes: usize,
-    /// Since when that command is half received.
+    /// When the first bytes of that command were decoded.
     pub partial_since: Mono,
-    /// The node's accounts for it: request bytes, reply bytes, commands in flight.
+    /// Its share of the frontend's accounts: request bytes, reply bytes, commands in flight.
     pub accounted: (usize, usize, usize),
-    /// The last moment at which a limit of its own kept it from beginning the next command: its
-    /// window, replies that it does not read, a RESET.
+    /// When one of its own limits last delayed its next command: the pipeline window, unread
+    /// replies, or a RESET.
     held_up: Mono,
     is_held_up: bool,
-    /// The last moment at which one of its commands was answered from the state.
+    /// When one of its commands was last served from the state.
     pub served: Mono,
-    /// The front stops reading from it when so many reply bytes are unread.
+    /// The frontend stops reading from it at this many unread reply bytes.
     pub unread_allowance: usize,
     pub opened: Mono,
     pub last_command: Mono,
-    /// The last moment at which bytes arrived from it.
+    /// When it last sent bytes.
     pub last_heard: Mono,
     pub last_row: usize,
-    /// The last moment at which it took reply bytes, or had none to take.
+    /// When it last accepted reply bytes, or had none pending.
     pub last_written: Mono,
 }
 
@@ -263,7 +268,7 @@ impl Connection {
         }
     }
 
-    /// Request bytes that it holds: not parsed, half parsed, and in flight.
+    /// Request bytes that it holds: unparsed, partly parsed, queued and in flight.
     pub(super) fn request_bytes(&self) -> usize {
         let head = self.head.as_ref().map_or(0, |head| head.bytes);
         let queued = self.session.transaction.bytes();
@@ -291,23 +296,23 @@ impl Connection {
             && self.pipeline.has_room()
     }
 
-    /// Whether the socket may be read: bytes that were read before must be parsed first, unless a
-    /// command blocks (`blocked`).
+    /// Whether the socket may be read. Buffered input must be parsed first, unless a command is
+    /// blocked (`blocked`).
     pub(super) fn may_read(&self) -> bool {
         self.is_readable
             && !self.has_ended
             && (self.may_parse() || self.is_blocked() && !self.has_overflowed && !self.is_closing)
     }
 
-    /// Whether it sends more while it has as many unread replies as it may. If it reads none of
-    /// them, neither side will ever go on.
+    /// Whether the client keeps sending while at its limit of unread replies. Unless it reads some,
+    /// both sides are deadlocked.
     pub(super) fn is_stuck(&self) -> bool {
         !self.has_ended
             && self.out.len_bytes() >= self.unread_allowance
             && (self.is_readable || self.has_unbegun())
     }
 
-    /// Parses the next command, if it is there and none is parsed yet; false means "read on".
+    /// Parses the next command unless one is already parsed. Returns false if more input is needed.
     pub(super) fn parse(&mut self, now: Mono) -> Result<bool, ProtocolError> {
         if self.head.is_some() {
             return Ok(true);
@@ -324,7 +329,7 @@ impl Connection {
         let used = before - self.input.len();
         self.taken += used as u64;
         self.is_starved |= self.input.is_empty();
-        // Nothing is held of a command that is too long.
+        // An oversized command is discarded, not buffered.
         self.partial_bytes = if self.decoder.reads_away() { 0 } else { self.partial_bytes + used };
         let arrived = self.arrival_of(used, now);
         match decoded {
@@ -336,7 +341,7 @@ impl Connection {
             Ok(None) => {
                 self.is_starved = true;
                 if self.input.is_empty() && self.input.capacity() > 0 {
-                    self.input = BytesMut::new(); // a connection at rest holds no buffer
+                    self.input = BytesMut::new(); // an idle connection holds no buffer
                     self.arrivals = VecDeque::new();
                 }
                 Ok(false)
@@ -348,7 +353,7 @@ impl Connection {
         }
     }
 
-    /// Uses up the next bytes of the input, and returns when the last of them arrived.
+    /// Consumes `used` bytes of `arrivals`, and returns when the last of them arrived.
     fn arrival_of(&mut self, mut used: usize, now: Mono) -> Mono {
         let mut arrived = now;
         while used > 0
@@ -364,7 +369,7 @@ impl Connection {
         arrived
     }
 
-    /// Whether a command, or a part of one, waits that has not begun.
+    /// Whether the input holds a command, or part of one, that has not started.
     pub(super) fn has_unbegun(&self) -> bool {
         self.head.is_some() || !self.input.is_empty() && !self.is_starved
     }
@@ -374,7 +379,7 @@ impl Connection {
         !self.has_unbegun() && self.pipeline.is_empty()
     }
 
-    /// Notes whether a limit of its own holds it up now, or has until now.
+    /// Updates the time at which one of its own limits last delayed it.
     pub(super) fn look_whether_held_up(&mut self, now: Mono) {
         if self.is_held_up {
             self.held_up = now;
@@ -382,19 +387,18 @@ impl Connection {
         self.is_held_up = !self.may_parse();
     }
 
-    /// How long a command has waited although nothing of its own connection got on. The time does
-    /// not count during which its own limits held it up, or commands before it were answered.
+    /// How long a command has waited without progress on its connection. Excludes the time up to
+    /// the last delay by its own limits, and up to the last earlier command that was served.
     pub(super) fn waited(&self, arrived: Mono, now: Mono) -> Duration {
         now - arrived.max(self.held_up).max(self.served)
     }
 
-    /// Whether a command waits that could begin now.
+    /// Whether a buffered command could start now.
     pub(super) fn has_commands(&self) -> bool {
         self.has_unbegun() && self.may_parse()
     }
 
-    /// Reads once; returns how many bytes came. If that is 0 and `is_readable` is still set, the
-    /// client will send no more.
+    /// Reads once and returns the number of bytes. 0 with `is_readable` still set means EOF.
     pub(super) fn read(&mut self, scratch: &mut [u8], now: Mono) -> usize {
         loop {
             match self.stream.read(scratch) {
@@ -403,7 +407,7 @@ impl Connection {
                     self.last_heard = now;
                     self.is_starved = false;
                     self.input.extend_from_slice(&scratch[..n]);
-                    let is_blocked = self.is_blocked(); // then no waiting time counts
+                    let is_blocked = self.is_blocked(); // waiting time does not count while blocked
                     match self
                         .arrivals
                         .back_mut()
@@ -422,8 +426,8 @@ impl Connection {
                 }
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
                 Err(_) => {
-                    // A reset or a timeout comes after all bytes that the client sent, and is the
-                    // end of its stream.
+                    // A reset or timeout is reported after all bytes that the client sent, so it
+                    // counts as EOF.
                     self.is_gone = true;
                     return 0;
                 }
@@ -431,9 +435,9 @@ impl Connection {
         }
     }
 
-    /// Everything is answered: closes our side, and returns whether the client's own end is still
-    /// to come. If a socket is closed while bytes of the client are unread or on their way, TCP
-    /// throws away replies that the client has not read.
+    /// Shuts down our side after the last reply, and returns whether the client has yet to close
+    /// its side. Closing a socket with unread or incoming data would make TCP discard replies that
+    /// the client has not read.
     pub(super) fn take_leave(&mut self, now: Mono) -> bool {
         if self.has_ended || self.is_gone {
             return false;
@@ -448,7 +452,7 @@ impl Connection {
         true
     }
 
-    /// Reads and drops bytes that come after the end, up to its share of the turn.
+    /// Discards input after the shutdown, up to the connection's share of the turn.
     pub(super) fn read_away(&mut self, scratch: &mut [u8]) -> Result<(), Over> {
         let mut read = 0;
         while self.is_readable && read < READ_PER_TURN_BYTES {
@@ -463,13 +467,14 @@ impl Connection {
         Ok(())
     }
 
-    /// Bytes that have arrived from the client, ever; also those that are still in the socket.
+    /// Total bytes received from the client, including those still in the socket.
     pub(super) fn received(&self) -> u64 {
         let unread = rustix::io::ioctl_fionread(&self.stream).unwrap_or(0);
         self.taken + self.input.len() as u64 + unread
     }
 
-    /// An answer has arrived. If the next command waits for it, returns the one for the client.
+    /// Handles an outcome that the next command may be waiting for. Returns the outcome for the
+    /// client.
     pub(super) fn arrived(
         &mut self,
         request: RequestId,
@@ -503,7 +508,7 @@ impl Connection {
         if self.is_at_rest() { now - self.last_heard.max(self.last_written) } else { Duration::ZERO }
     }
 
-    /// Adds a reply of the front itself, in its order among the answers.
+    /// Appends a reply that the frontend produced, after the replies still pending.
     pub(super) fn reply(&mut self, reply: Reply, version: Version, now: Mono) {
         if self.pipeline.is_empty() {
             self.out.push(&reply, version);
@@ -512,8 +517,8 @@ impl Connection {
         }
     }
 
-    /// Writes as much as the socket takes, and returns how much that was. If the client is gone,
-    /// the replies are dropped.
+    /// Writes as much as the socket accepts and returns the byte count. Drops the replies if the
+    /// client is gone.
     pub(super) fn write(&mut self, now: Mono) -> usize {
         let written = if self.is_gone { Ok(0) } else { self.out.write_to(&mut self.stream) };
         if written.is_err() {
@@ -529,21 +534,22 @@ impl Connection {
         n
     }
 
-    /// Whether everything is answered and written, and nothing more will be read.
+    /// Whether all replies are written and nothing more will be read.
     pub(super) fn is_finished(&self) -> bool {
         self.is_closing && self.pipeline.is_empty() && self.out.is_empty()
     }
 
-    /// The form in which a data command is answered.
+    /// The reply format of a data command.
     pub(super) fn shape(meta: bool, level_chosen: bool) -> ReplyShape {
         ReplyShape { meta, level_chosen }
     }
 
-    /// A line of CLIENT LIST.
+    /// The node's end of the socket.
     pub(super) fn local_address(&self) -> String {
         self.stream.local_addr().map_or_else(|_| String::new(), |address| address.to_string())
     }
 
+    /// A line of CLIENT LIST.
     pub(super) fn describe(&self, now: Mono) -> String {
         let text = |bytes: &Bytes| String::from_utf8_lossy(bytes).into_owned();
         let session = &self.session;

@@ -1,7 +1,7 @@
-//! Commands about the connection itself: AUTH, HELLO, CLIENT, CONSISTENCY and the like.
+//! Commands about the connection itself: AUTH, HELLO, CLIENT, CONSISTENCY and others.
 //!
-//! `SESSION TOKEN` and `SESSION RESUME` are not here, because the core keeps the sessions. RESET
-//! only marks the connection: the new session begins when everything before it is answered.
+//! `SESSION TOKEN` and `SESSION RESUME` go to the core, which keeps the sessions. RESET only marks
+//! the connection: the new session starts when all earlier commands have completed.
 
 use super::connection::{Connection, ReplyMode};
 use super::context::Context;
@@ -15,24 +15,24 @@ use proto::database::Database;
 use proto::reply::Reply;
 use proto::resp::{RequestDecoder, Version};
 
-/// The Redis release whose behaviour clients may expect of this front. Of 7.4 only the expiry of
-/// hash fields is missing. Some libraries turn `CLIENT TRACKING` on for no earlier one.
+/// The Redis version that this frontend reports. Some libraries enable `CLIENT TRACKING` only from
+/// 7.4.
 pub(super) const REDIS_VERSION: &str = proto::versions::REDIS_VERSION;
 
-/// The result of a command of this family.
+/// What the frontend sends after it has dispatched a command.
 #[derive(Debug)]
 pub(super) enum Said {
-    /// Answer this.
+    /// Sends this reply.
     Reply(Reply),
-    /// Answer this, even if the client wanted no reply to this command.
-    Aloud(Reply),
-    /// Answer nothing.
-    Nothing,
-    /// Answer this, then close the connection.
-    Last(Reply),
+    /// Sends this reply even if replies were suppressed.
+    ForcedReply(Reply),
+    /// Sends nothing now. The reply, if any, comes through the pipeline or was already written.
+    NoReply,
+    /// Sends this reply, then closes the connection.
+    ReplyAndClose(Reply),
 }
 
-/// Carries out a command of [`proto::commands::Family::Connection`].
+/// Runs a command of [`proto::commands::Family::Connection`].
 pub(super) fn run(connection: &mut Connection, row: &Row, argv: &[Bytes], context: &Context<'_>) -> Said {
     Said::Reply(match row.name {
         "auth" => auth(connection, argv, context),
@@ -72,14 +72,14 @@ pub(super) fn run(connection: &mut Connection, row: &Row, argv: &[Bytes], contex
         "client|no-evict" | "client|no-touch" => without_effect(&argv[2]),
         "client|reply" => return client_reply(connection, &argv[2]),
         _ => Reply::error(format!(
-            "ERR not supported yet: {} (see docs/reference/redis-protocol.md)",
+            "ERR not supported yet: {} (see docs/guide/redis-compatibility.md)",
             row.name.replace('|', " ")
         )),
     })
 }
 
-/// SELECT. After a refusal the commands behind it are refused too, until a database is selected:
-/// their client may have sent them along.
+/// SELECT. If it fails, later commands on keys are rejected until a SELECT succeeds, because the
+/// client may have pipelined them.
 fn select(connection: &mut Connection, number: &[u8], context: &Context<'_>) -> Reply {
     let database = parse_i64(number).map(Database::selected);
     let early = || too_early(context.core).filter(|_| database != Some(Some(Database::MAIN)));
@@ -93,8 +93,8 @@ fn select(connection: &mut Connection, number: &[u8], context: &Context<'_>) -> 
     refusal.unwrap_or(Reply::OK)
 }
 
-/// Returns the settings of requests that name none themselves, in words that can be set again; or
-/// sets them.
+/// Sets the connection's default level and options. Without arguments, returns them in the syntax
+/// that sets them.
 fn consistency(connection: &mut Connection, arguments: &[Bytes]) -> Reply {
     if arguments.is_empty() {
         return Reply::bulk(connection.session.consistency.to_string());
@@ -216,7 +216,7 @@ fn hello(connection: &mut Connection, argv: &[Bytes], context: &Context<'_>) -> 
     ])
 }
 
-/// Names stand in lines of text that are separated by spaces.
+/// Names must be printable and free of spaces, because CLIENT LIST separates fields by spaces.
 fn is_a_name(name: &[u8]) -> bool {
     name.iter().all(|byte| (b'!'..=b'~').contains(byte))
 }
@@ -257,7 +257,7 @@ fn client_list(connection: &Connection, argv: &[Bytes], context: &Context<'_>) -
         [] => {}
         [option, kind] if is(option, "TYPE") => {
             if !is(kind, "normal") {
-                // Replicas and subscribers do not connect here.
+                // Clients are not listed under the other types.
                 let known = ["master", "replica", "slave", "pubsub"].iter().any(|known| is(kind, known));
                 let unknown = format!("ERR Unknown client type '{}'", String::from_utf8_lossy(kind));
                 return if known { Reply::Verbatim("txt", String::new()) } else { Reply::error(unknown) };
@@ -281,8 +281,8 @@ fn client_list(connection: &Connection, argv: &[Bytes], context: &Context<'_>) -
     Reply::Verbatim("txt", text)
 }
 
-/// CLIENT NO-EVICT and CLIENT NO-TOUCH: no client is closed to free memory for data, and nobody
-/// counts how often a key is read. So both are as the client wants them.
+/// CLIENT NO-EVICT and CLIENT NO-TOUCH have no effect: clients are never evicted to free memory for
+/// data, and key accesses are not tracked.
 fn without_effect(mode: &Bytes) -> Reply {
     if is(mode, "ON") || is(mode, "OFF") { Reply::OK } else { Reply::error("ERR syntax error") }
 }

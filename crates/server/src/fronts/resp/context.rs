@@ -1,4 +1,4 @@
-//! The data that a command of the front may read: the node, the clock, the settings, the other
+//! The state available to command handlers: the node, the clock, the settings and the other
 //! connections.
 
 use super::backup::Backups;
@@ -34,12 +34,12 @@ pub(crate) struct Counts {
     pub input_bytes: u64,
     pub output_bytes: u64,
     pub error_replies: u64,
-    /// Answers from the state, by the level that they met.
+    /// Replies served from the state, by the level achieved.
     pub answers_by_level: [u64; Level::ALL.len()],
 }
 
 impl Counts {
-    /// Each counter with the same one of `other`.
+    /// Combines each counter with its counterpart in `other`.
     pub(super) fn with(self, other: Counts, both: fn(u64, u64) -> u64) -> Counts {
         Counts {
             commands_processed: both(self.commands_processed, other.commands_processed),
@@ -55,36 +55,36 @@ impl Counts {
     }
 }
 
-/// Shared by all connections of one core.
+/// Shared by all connections of one worker.
 #[derive(Debug)]
 pub(crate) struct Shared {
     /// The password of all clients, if there is one.
     pub password: Option<Password>,
     /// CONFIG.
     pub settings: Settings,
-    /// How many clients may be connected at once, at all fronts.
+    /// The maximum number of clients, across all frontends.
     pub max_clients: usize,
     /// The counters.
     pub metrics: Arc<Metrics>,
-    /// When the front began.
+    /// When the frontend started.
     pub started: Mono,
-    /// Drawn at the start, as Redis's `run_id`.
+    /// Random for each start, like Redis's `run_id`.
     pub run_id: String,
     /// The address of the node's own port.
     pub listening: SocketAddr,
-    /// What this front has counted.
+    /// This frontend's counters.
     pub counts: Counts,
-    /// The sums of all fronts, as they were at CONFIG RESETSTAT.
+    /// The totals of all frontends at the last CONFIG RESETSTAT.
     pub counts_before: Counts,
     /// The bytes that clients hold.
     pub buffers: Buffers,
-    /// How many commands, bytes from clients and bytes to them come in a second.
+    /// Commands, input bytes and output bytes per second.
     pub rates: Rates,
     /// The core's counters as they were at CONFIG RESETSTAT.
     pub figures_before: Figures,
     /// This node's faults as its status shows them.
     pub faults: Arc<FaultView>,
-    /// The scripts that this node knows by their names.
+    /// The script cache.
     pub scripts: KnownScripts,
     /// SLOWLOG.
     pub slow_log: SlowLog,
@@ -92,16 +92,16 @@ pub(crate) struct Shared {
     pub latency: Latency,
     /// CLIENT TRACKING.
     pub copies: Copies,
-    /// What this node does, while somebody traces it.
+    /// The recorder for QUARTET TRACE.
     pub trace: Trace,
     /// The backups in progress.
     pub backups: Backups,
-    /// What clients have asked of the core since the last turn, beside data.
+    /// Core inputs, other than data requests, that clients caused since the last turn.
     pub orders: Vec<Input>,
 }
 
 impl Shared {
-    /// CONFIG SET, for what this node sets by itself.
+    /// CONFIG SET, for settings that are local to this node.
     pub(super) fn set(&mut self, pairs: &[Bytes]) -> Reply {
         let reply = self.settings.set(pairs);
         self.slow_log.follow(&self.settings);
@@ -109,7 +109,7 @@ impl Shared {
         reply
     }
 
-    /// Takes over what the node has once, before a command about all cores.
+    /// Takes over another worker's part of the node-wide state, before a command on all workers.
     pub(super) fn collect(&mut self, other: &mut Shared) {
         self.slow_log.collect(&mut other.slow_log);
         self.latency.collect(&mut other.latency);
@@ -117,7 +117,7 @@ impl Shared {
         self.backups.collect(&mut other.backups);
     }
 
-    /// Follows what such a command has set at another core.
+    /// Copies the settings that such a command changed on another worker.
     pub(super) fn follow(&mut self, other: &Shared) {
         self.settings.clone_from(&other.settings);
         self.slow_log.follow(&self.settings);
@@ -127,15 +127,15 @@ impl Shared {
     }
 }
 
-/// For one command.
+/// The context of one command.
 pub(super) struct Context<'a> {
     /// Both clocks.
     pub now: Now,
     /// The core of this connection.
     pub core: &'a Core,
-    /// Its connections but the one whose command this is: its entry is empty.
+    /// The worker's connections. The entry of the calling connection is empty.
     pub connections: &'a [Option<Box<Connection>>],
-    /// The other cores, if the command is about them too (`siblings`).
+    /// The other workers, if the command needs them (`siblings`).
     pub siblings: &'a [Sibling<'a>],
     /// Shared by all connections.
     pub shared: &'a mut Shared,
@@ -149,7 +149,7 @@ impl<'a> Context<'a> {
         WholeNode(cores)
     }
 
-    /// The fronts of all cores.
+    /// The shared state of every worker's frontend.
     pub(super) fn fronts(&self) -> impl Iterator<Item = &Shared> {
         self.siblings.iter().map(|other| &other.front.shared).chain([&*self.shared])
     }

@@ -1,13 +1,13 @@
-//! Corking: the replies to commands that came together leave together, if that takes only a moment.
+//! Corking: batches the replies to commands that arrived together, if that adds little delay.
 //!
-//! The commands of a pipeline are answered by several shards, at several moments. To write each
-//! reply as it comes costs a system call and a packet, on both sides. A client that sends a command
-//! for each reply then sends in small pieces too.
+//! Several shards complete the commands of a pipeline at different times. Writing each reply
+//! separately costs a system call and a packet on both sides, and makes a client that sends one
+//! command per reply send small packets too.
 //!
-//! Invariants: a reply waits only for a command that arrived with its own, and for `LONGEST_CORK`
-//! at most. So a client that asks one at a time never waits here.
+//! Invariant: a reply waits only for a command that arrived with its own, and for at most
+//! `LONGEST_CORK`. A client that does not pipeline never waits here.
 //!
-//! Not here: the order of replies (`pipeline`).
+//! `pipeline` keeps the replies in order.
 
 use super::connection::Connection;
 use super::{RespFront, Ticket, place_of};
@@ -19,12 +19,12 @@ use std::time::Duration;
 /// About the time of a durable write on a busy node.
 const LONGEST_CORK: Duration = Duration::from_millis(2);
 
-/// The connections whose replies wait, each with the end of its wait.
+/// The corked connections, each with its deadline.
 #[derive(Debug, Default)]
 pub(super) struct Corks(BTreeSet<(Mono, Ticket)>);
 
 impl Corks {
-    /// Whether the replies that this connection has ready are to wait for more.
+    /// Whether this connection's buffered replies should wait for more.
     pub(super) fn holds(&mut self, connection: &mut Connection, now: Mono) -> bool {
         let until = connection.corked_until.unwrap_or(now + LONGEST_CORK);
         let holds = (connection.pipeline.is_amid_arrival()
@@ -43,7 +43,7 @@ impl Corks {
 }
 
 impl RespFront {
-    /// The latest moment at which the front needs a flush.
+    /// When the frontend next needs a flush.
     pub(crate) fn next_deadline(&self) -> Option<Mono> {
         self.corks.0.first().map(|(until, _)| *until)
     }
@@ -71,7 +71,7 @@ mod tests {
     use proto::reply::Reply;
     use proto::resp::Version;
 
-    /// A connection whose commands have arrived at these moments.
+    /// A connection whose commands arrived at these times.
     fn asked(arrivals: &[Mono]) -> Connection {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
         let address = listener.local_addr().expect("its address");

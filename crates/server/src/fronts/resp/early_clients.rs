@@ -1,7 +1,7 @@
-//! Clients that come before there is a cluster. Each gets `-LOADING` with the reason, and its
-//! connection ends in the same way as all others of this front.
+//! Clients that connect before the cluster is bootstrapped. Each gets `-LOADING` with the reason,
+//! and is closed as gracefully as any other connection.
 //!
-//! Nobody polls their sockets: the founding loop takes a turn several times a second anyway.
+//! Their sockets are not polled, because the bootstrap loop runs several times a second anyway.
 
 use super::connection::Connection;
 use super::entrance::{FAREWELL, FAREWELLS};
@@ -13,12 +13,12 @@ use proto::resp::Version;
 use proto::time::Mono;
 use std::collections::VecDeque;
 
-/// Clients that have their answer and have not closed their side yet, the oldest first.
+/// Clients that were sent the error and have not closed their side yet, oldest first.
 #[derive(Debug, Default)]
 pub(crate) struct EarlyClients(VecDeque<Connection>);
 
 impl EarlyClients {
-    /// Answers the clients that wait at these ports, and reads away what the answered ones send.
+    /// Replies to new clients on these listeners, and discards the input of earlier ones.
     pub(crate) fn turn<'a>(
         &mut self,
         doors: impl Iterator<Item = &'a TcpListener>,
@@ -80,7 +80,7 @@ mod tests {
         assert_eq!(client.join().expect("it ends"), "-LOADING it waits\r\n");
         while turn(Mono(0)) > 0 {}
 
-        // Nobody waits for ever for a client that does not close its side.
+        // A client that never closes its side is dropped after a timeout.
         let _silent = TcpStream::connect(address).expect("it listens");
         while turn(Mono(0)) == 0 {}
         assert_eq!(turn(Mono(0) + FAREWELL), 0);

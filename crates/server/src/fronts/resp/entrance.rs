@@ -1,8 +1,8 @@
-//! Accepts as many clients as there are places, each with a socket that notices when the client is
-//! gone. The others get an error.
+//! Accepts clients up to the connection limit and enables TCP keepalive. Further clients get an
+//! error.
 //!
-//! The number of places is the node's limit, or less where the process may not have so many
-//! descriptors ([`crate::descriptors`]).
+//! The limit is the node's maximum, or lower if the process may not open that many file descriptors
+//! ([`crate::descriptors`]).
 
 use super::connection::Connection;
 use super::{Note, PLACE_BITS, RespFront};
@@ -19,19 +19,19 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 const ACCEPTS_PER_TURN: usize = 128;
-/// How long a client that has all its answers may take to close its side.
+/// How long a client may take to close its side after its last reply.
 pub(super) const FAREWELL: Duration = Duration::from_secs(5);
-/// So many clients beyond the node's limit are accepted for a moment, to send them the error.
+/// This many clients beyond the limit are accepted briefly, to send them the error.
 pub(super) const FAREWELLS: usize = crate::descriptors::FAREWELLS;
 const FULL: &str = "ERR max number of clients reached";
 
-/// A client that was accepted, and counts among the open ones.
+/// An accepted client. It already counts as an open connection.
 #[derive(Debug)]
 pub(crate) struct Newcomer {
     stream: TcpStream,
     remote: SocketAddr,
     consistency: Consistency,
-    /// No other client of this start has it. It says which core has the client.
+    /// Unique since the node started. Also encodes the worker that serves the client.
     number: u64,
     is_refused: bool,
 }
@@ -60,7 +60,7 @@ impl RespFront {
             self.shared.metrics.connections_refused.inc();
             if let Some(others) = self.throttle.admit(now) {
                 tracing::warn!(
-                    "refused the client {remote} and {others} others before it: {most} are connected, and more are not served at once"
+                    "rejected client {remote} (and {others} earlier ones): the limit of {most} connections is reached"
                 );
             }
             if open >= most + FAREWELLS {
@@ -81,7 +81,7 @@ impl RespFront {
         }
     }
 
-    /// Makes a connection of this front.
+    /// Registers an accepted client as a connection of this frontend.
     pub(super) fn welcome(&mut self, newcomer: Newcomer, registry: &Registry, now: Mono) {
         let Newcomer { mut stream, remote, consistency, number, is_refused } = newcomer;
         let at = self.free.pop().unwrap_or_else(|| {
@@ -117,27 +117,27 @@ impl RespFront {
         self.connections[at] = Some(Box::new(connection));
     }
 
-    /// Closes a client that sends HTTP here. It has the wrong port, or it is a browser that acts
-    /// for a web page. So nothing that follows is taken for a command.
+    /// Closes a client that sends HTTP. It uses the wrong port, or is a browser that a web page
+    /// controls, so nothing that follows may run as a command.
     pub(super) fn turn_http_away(&mut self, connection: &mut Connection, now: Mono) {
         connection.is_closing = true;
         if let Some(others) = self.throttle.admit(now) {
             tracing::warn!(
-                "closed the client {} (and {others} others before it): it speaks HTTP to the port of the Redis protocol; nothing of that was applied, and it may be an attack by a web page. HTTP has a port of its own",
+                "closed the connection of client {} (and {others} earlier ones): it sent HTTP to the Redis port, possibly as a cross-protocol attack from a web page; nothing was applied; send HTTP requests to the HTTP port",
                 connection.remote
             );
         }
     }
 }
 
-/// Small replies must leave at once, and the node must notice clients that vanished. A system that
-/// lacks an option goes without it.
+/// Sets `TCP_NODELAY` for small replies, and keepalive to detect dead clients. Options that the
+/// system lacks are skipped.
 fn tune(stream: &TcpStream, keepalive: Duration) {
     let _ = stream.set_nodelay(true);
     if keepalive.is_zero() {
         return;
     }
-    // As Redis does: after the time that was set, three probes within as long again.
+    // As in Redis: after the configured idle time, three probes within the same time again.
     let interval = (keepalive / 3).max(Duration::from_secs(1));
     let command = socket2::TcpKeepalive::new().with_time(keepalive).with_interval(interval).with_retries(3);
     let _ = socket2::SockRef::from(stream).set_tcp_keepalive(&command);

@@ -1,5 +1,5 @@
-//! The way of one command: to the core, into the connection's transaction, or to an answer of the
-//! front itself.
+//! Dispatches one command: to the core, to the connection's transaction queue, or to a handler in
+//! the frontend.
 
 use super::Sibling;
 use super::connection::{Awaited, Connection, Head, ReplyMode};
@@ -24,7 +24,7 @@ use proto::time::{Mono, Now};
 use proto::versions::Versions;
 use std::time::Duration;
 
-/// What belongs to the command at work, beside its words.
+/// Metadata of the command being executed.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Asked {
     /// Its row in the command table.
@@ -33,12 +33,12 @@ pub(super) struct Asked {
     pub bytes: usize,
     /// When its last byte arrived.
     pub arrived: Mono,
-    /// Whether its client wants no answer to it.
+    /// Whether its reply is suppressed (CLIENT REPLY).
     pub is_silent: bool,
 }
 
 impl RespFront {
-    /// Begins a command. `others` is empty, unless the command was parked.
+    /// Starts a command. `others` is empty unless the command was parked.
     pub(super) fn execute(
         &mut self,
         connection: &mut Connection,
@@ -53,8 +53,8 @@ impl RespFront {
             return self.parked.push((super::place_of(connection.id), connection.id));
         }
         if std::mem::take(&mut connection.wants_new_session) {
-            // RESET came before this command, and everything before RESET is answered. So the core
-            // may drop the session.
+            // RESET preceded this command, and all earlier commands have completed, so the core may
+            // drop the session.
             core.step(now, Input::ConnectionClosed { connection: connection.id });
         }
         self.shared.counts.commands_processed += 1;
@@ -99,7 +99,7 @@ impl RespFront {
                     let line = self.line(connection, row, &head.argv);
                     let words = self.shared.slow_log.keeps_all().then(|| head.argv.clone());
                     let said = self.carry_out(connection, head, asked, core, others, now);
-                    // A command that was put back begins again.
+                    // A command that was put back will be executed again.
                     if skipped && connection.head.is_some() {
                         connection.session.replies = ReplyMode::SkipNext;
                     }
@@ -130,7 +130,7 @@ impl RespFront {
                 connection.session.refused.setting(setting, reply.is_error(), is_told);
             }
             if is_told {
-                // HELLO's own answer is in the protocol version that it chose.
+                // HELLO's reply uses the protocol version that it selected.
                 connection.reply(reply, connection.session.version, now.mono);
             }
         }
@@ -149,7 +149,7 @@ impl RespFront {
         if is_new(row)
             && let Some(refusal) = too_early(core)
         {
-            // What was sent along behind a refused MULTI must not be carried out alone.
+            // Commands pipelined after a rejected MULTI must not run outside a transaction.
             connection.session.transaction.begin(connection.session.database, row.name == "multi");
             connection.session.transaction.breaks();
             return Said::Reply(refusal);
@@ -159,7 +159,7 @@ impl RespFront {
             connection.session.transaction.breaks();
             return Said::Reply(refusal);
         }
-        // A transaction takes no WITH, so the script inside one is not looked up.
+        // WITH is not allowed in a transaction, so its script is not looked up.
         let is_wrapper_in_multi =
             matches!(row.family, Family::Wrapper) && connection.session.transaction.is_open();
         if !is_wrapper_in_multi && let Some(call) = StoredCall::of(row, &head.argv) {
@@ -212,7 +212,7 @@ impl RespFront {
         }
     }
 
-    /// A command that the front answers itself.
+    /// Runs a command that the frontend handles without the core.
     pub(super) fn own_command(
         &mut self,
         connection: &mut Connection,
@@ -237,7 +237,7 @@ impl RespFront {
         }
     }
 
-    /// A command on keys.
+    /// Parses and submits a command on keys.
     pub(super) fn data_command(
         &mut self,
         connection: &mut Connection,
@@ -257,7 +257,7 @@ impl RespFront {
             && let Some(refusal) = too_early(core)
         {
             match &mut parsed.request.command {
-                // There is no other database yet.
+                // Only database 0 exists before the upgrade.
                 command @ Command::FlushMain => *command = Command::FlushAll,
                 _ => return Said::Reply(refusal),
             }
@@ -275,7 +275,7 @@ impl RespFront {
                     Err(refusal) => Said::Reply(refusal),
                 };
             }
-            // Nothing behind it begins before it has its element.
+            // Later commands do not start until it completes.
             Command::Blocking(blocking) if blocking.timeout_ms == Some(0) => Some(Awaited::Attempt),
             Command::Blocking(_) => Some(Awaited::Element),
             Command::SessionResume { .. } => Some(Awaited::Session { is_told: !asked.is_silent }),
@@ -296,7 +296,7 @@ impl RespFront {
         }
     }
 
-    /// Asks the core at the strongest level, whatever the connection has chosen.
+    /// Submits a command at the linearizable level, ignoring the connection's level.
     pub(super) fn ask_own(
         &mut self,
         connection: &mut Connection,
@@ -309,7 +309,7 @@ impl RespFront {
         self.ask(connection, parsed, asked, Instead::Nothing, core, now)
     }
 
-    /// Asks the core what a command of the front has become, or refuses it.
+    /// Submits the core command that a frontend command was translated to, or returns the error.
     pub(super) fn ask_planned(
         &mut self,
         connection: &mut Connection,
@@ -325,7 +325,7 @@ impl RespFront {
         asked.map_or_else(Said::Reply, |_| Said::Nothing)
     }
 
-    /// Hands a request to the core. Its answer takes its place in the pipeline.
+    /// Submits a request to the core and reserves its reply's position in the pipeline.
     pub(super) fn ask(
         &mut self,
         connection: &mut Connection,
@@ -357,21 +357,20 @@ impl RespFront {
 }
 
 impl Connection {
-    /// Keeps the words of the command that has just begun for the slow log, if the core answers it
-    /// without waiting for another client.
+    /// Keeps the arguments of the command just started for the slow log, unless the command blocks.
     pub(super) fn keep_words(&mut self, words: Vec<Bytes>, said: &Said) {
         if matches!(said, Said::Nothing) && !matches!(self.awaited, Some((_, Awaited::Element))) {
             self.pipeline.keep_words(words);
         }
     }
 
-    /// Keeps a command for EXEC.
+    /// Queues a command for EXEC.
     pub(super) fn queue(&mut self, row: &'static Row, argv: &[Bytes]) -> Reply {
         let transaction = &mut self.session.transaction;
         let queued = match row.family {
             Family::Data(_) => match parse_request_in(transaction.database(), argv) {
                 Ok(Parsed { request, .. }) if request.level_chosen => Queued::Known(Reply::error(
-                    "ERR a command between MULTI and EXEC has no level of its own",
+                    "ERR a command inside MULTI cannot choose its own consistency level; use CONSISTENCY before MULTI",
                 )),
                 Ok(Parsed { request, .. }) => Queued::Data(request.command),
                 Err(refusal) => Queued::Known(refusal),
@@ -381,23 +380,23 @@ impl Connection {
         transaction.queue(queued, argv)
     }
 
-    /// Keeps an answer that is known already, for EXEC.
+    /// Queues a reply that is already known for EXEC.
     pub(super) fn queue_known(&mut self, reply: Reply) -> Reply {
         self.session.transaction.queue(Queued::Known(reply), &[])
     }
 }
 
-/// Whether a command that never reaches the core, or only later, needs what earlier versions do not
-/// have. The end of a transaction is none: it answers what MULTI has made of it.
+/// Whether a command that reaches the core later, or never, needs a feature that earlier versions
+/// lack. EXEC and DISCARD do not: their reply depends on the result of MULTI.
 fn is_new(row: &Row) -> bool {
     row.name == "multi" || matches!(row.family, Family::Scripts | Family::Subscription)
 }
 
-/// The refusal of a command that earlier versions do not have, while a node of one is a member.
+/// The error for a command that earlier versions lack, while a member may still run one.
 pub(super) fn too_early(core: &Core) -> Option<Reply> {
     (core.directory().protocol() < Versions::TOGETHER).then(|| {
         Reply::error(
-            "TRYAGAIN some node still runs an earlier version, which does not have this, or was not heard since the upgrade; upgrade all nodes first (`quartet status` names their versions)",
+            "TRYAGAIN this command is unavailable: a node runs an earlier version or has been unreachable since the upgrade; upgrade all nodes (`quartet status` shows their versions)",
         )
     })
 }

@@ -1,5 +1,4 @@
-//! QUARTET FAULT: the reply takes its place in the pipeline, and comes when the nodes have
-//! answered.
+//! QUARTET FAULT. The reply keeps its position in the pipeline until the nodes have responded.
 
 use super::RespFront;
 use super::connection::Connection;
@@ -20,7 +19,7 @@ pub(super) const NAME: &str = "quartet|fault";
 pub(crate) type AskedFault = (ConnectionId, RequestId, FaultCommand);
 
 impl RespFront {
-    /// Takes the command; answers at once if it makes no sense.
+    /// Queues the command, or returns an error if it is invalid.
     pub(super) fn fault(
         &mut self,
         connection: &mut Connection,
@@ -46,7 +45,7 @@ impl RespFront {
         std::mem::take(&mut self.fault_commands)
     }
 
-    /// Takes the result of a fault command.
+    /// Stores the result of a fault command.
     pub(crate) fn answer_fault(
         &mut self,
         connection: ConnectionId,
@@ -72,7 +71,7 @@ fn error_reply(error: &FaultError) -> Reply {
     let word = match error.kind {
         FaultErrorKind::Invalid | FaultErrorKind::NotAllowed | FaultErrorKind::Partly => "ERR",
         FaultErrorKind::NotReady => "TRYAGAIN",
-        // As with writes: it may have been done, or may yet be.
+        // As with writes, it may have taken effect or may still do so.
         FaultErrorKind::Unanswered => "UNKNOWN",
     };
     Reply::error(format!("{word} {}", error.sentence))

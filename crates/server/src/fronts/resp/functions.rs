@@ -1,8 +1,9 @@
-//! Functions of stored libraries: FCALL and FUNCTION.
+//! Function libraries: FCALL and FUNCTION.
 //!
-//! Libraries are stored beside the scripts of SCRIPT LOAD, so every node finds them, after a
-//! restart too. For each function there is a script that runs it. FCALL reads that and becomes an
-//! EVAL. It reads it each time, because a library may have been replaced at another node.
+//! Libraries are stored with the scripts of SCRIPT LOAD, so they are available on every node and
+//! survive restarts. Each function has a script that runs it. FCALL reads that script and runs it
+//! as an EVAL. It reads it every time, because the library may have been replaced through another
+//! node.
 
 use super::RespFront;
 use super::connection::Connection;
@@ -25,7 +26,7 @@ use scripts::{Library, declared};
 const UNKNOWN: &str = "ERR Function not found";
 /// The hash with the text of each library.
 const LIBRARIES: &[u8] = b"libraries";
-/// The hash with a script for each function. Its first byte says whether the function may write.
+/// The hash with a script for each function. Its first byte is `w` if the function may write.
 const FUNCTIONS: &[u8] = b"functions";
 
 /// Changes both hashes together. The arguments are `flush`; `delete` and a library; or `load` or
@@ -69,12 +70,12 @@ end
 return library
 ";
 
-/// What FUNCTION LIST and FUNCTION STATS make of all libraries.
+/// Builds the reply of FUNCTION LIST or FUNCTION STATS from all libraries.
 #[derive(Debug)]
 pub(super) enum Listing {
-    /// Those whose names match, perhaps with their texts.
+    /// The libraries whose names match, optionally with their code.
     Libraries { pattern: Option<Bytes>, with_code: bool },
-    /// How many there are.
+    /// The numbers of libraries and functions.
     Statistics,
 }
 
@@ -131,14 +132,14 @@ fn described(library: &Library, code: Option<Bytes>) -> Reply {
 }
 
 fn on_libraries(read: HashRead) -> Command {
-    Command::Read { slot: Database::SCRIPTS.slot().expect("it lives in one slot"), read: Read::Hash(read) }
+    Command::Read { slot: Database::SCRIPTS.slot().expect("the script database has one slot"), read: Read::Hash(read) }
 }
 
 fn stored(key: &'static [u8]) -> Bytes {
     Database::SCRIPTS.stored(&Bytes::from_static(key))
 }
 
-/// A script on what is stored of scripts and libraries.
+/// A script that runs on the database of stored scripts and libraries.
 pub(super) fn on_scripts(source: &'static str, arguments: Vec<Bytes>) -> Command {
     Command::Script(Box::new(Script {
         source: Bytes::from_static(source.as_bytes()),
@@ -245,7 +246,7 @@ impl RespFront {
 }
 
 impl Connection {
-    /// The script of the function that the next command calls has come, or there is none.
+    /// Handles the result of reading the function that the next command calls.
     pub(super) fn found_function(&mut self, outcome: &Outcome) {
         self.found_stored(outcome, UNKNOWN);
     }

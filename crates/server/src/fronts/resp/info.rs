@@ -1,9 +1,9 @@
-//! INFO: this node and its counters, in the fields that Redis's clients and tools look for.
+//! INFO: this node's state and counters, in the fields that Redis clients and tools expect.
 //!
-//! Fields without a meaning here are left out, unless a widespread client waits for them or fails
-//! without them. Those have the value that Redis gives for something that is not there (no
-//! eviction, no Redis replicas, no fork, no RDB file). Everything else is measured, and about this
-//! node alone (`node::core::inspect::info_stats`).
+//! Fields that do not apply are omitted, unless a widely used client waits for them or fails
+//! without them. Those have the value that Redis reports for an unused feature (no eviction, no
+//! Redis replicas, no fork, no RDB file). All other fields are measured, and describe only this
+//! node (`node::core::inspect::info_stats`).
 
 use super::connection_commands::REDIS_VERSION;
 use super::context::Context;
@@ -33,7 +33,7 @@ const DEFAULT: [&str; 10] = [
     "keyspace",
 ];
 
-/// The text of the sections that are asked for.
+/// The text of the requested sections.
 pub(super) fn text(asked: &[Bytes], context: &Context<'_>) -> String {
     let asked: Vec<String> =
         asked.iter().map(|name| String::from_utf8_lossy(name).to_ascii_lowercase()).collect();
@@ -111,8 +111,7 @@ fn fields(section: &str, status: &Status, figures: &Figures, context: &Context<'
             let first = (main > 0).then(|| field("db0", keys));
             // The last one holds scripts.
             let numbered = numbered_keys.iter().zip(1..16).filter(|((keys, _), _)| *keys > 0);
-            // Clients read three figures. As in Redis, 0 stands for a mean that nobody has
-            // computed.
+            // Clients expect three fields. As in Redis, 0 means that the average was not computed.
             let others = numbered.map(|((keys, expires), number)| {
                 (DATABASES[number], format!("keys={keys},expires={expires},avg_ttl=0"))
             });
@@ -168,7 +167,7 @@ fn memory(status: &Status) -> Vec<Field> {
     ]
 }
 
-/// The field that counts the answers at this level.
+/// The field that counts the replies at this level.
 fn answers_at(level: Level) -> &'static str {
     match level {
         Level::Linearizable => "answers_linearizable",

@@ -1,8 +1,8 @@
-//! CONFIG SET notify-keyspace-events: the cluster's own setting, and not this node's.
+//! CONFIG SET notify-keyspace-events, which applies to the whole cluster.
 //!
-//! It goes to the directory, because the leader of any shard may be the one who tells an event. The
-//! client has its answer when every node that this one hears knows the setting. So it misses
-//! nothing that happens afterwards.
+//! The setting is stored in the cluster metadata, because any shard leader may publish a
+//! notification. The client gets its reply once every reachable node has the setting, so it misses
+//! no later event.
 
 use super::RespFront;
 use super::connection::{Awaited, Connection};
@@ -20,14 +20,14 @@ use proto::reply::Reply;
 use proto::time::{Mono, Now};
 use std::time::Duration;
 
-/// A client hears after so long that the directory did not take it.
+/// After this time the client gets `UNKNOWN`.
 const PATIENCE: Duration = Duration::from_secs(5);
-/// The leader of the directory may have changed: it is asked again so often.
+/// How often the change is proposed again, in case the metadata leader has changed.
 const ASK_AGAIN: Duration = Duration::from_millis(500);
 
 const LETTERS: &str = "ERR CONFIG SET failed (possibly related to argument 'notify-keyspace-events') - Invalid event class character. Use 'Ag$lshzxetdnKE'.";
 const LATE: &str =
-    "UNKNOWN the nodes have not all taken this in time, and may yet: ask with CONFIG GET, or set it again";
+    "UNKNOWN not all nodes applied the setting in time, but they may still do so; check with CONFIG GET, or set it again";
 
 /// A client that waits for its setting.
 #[derive(Debug)]
@@ -39,7 +39,7 @@ pub(super) struct AskedEvents {
     asked: Mono,
 }
 
-/// The value that the cluster has.
+/// The cluster's current value.
 pub(super) fn current(core: &Core) -> &str {
     core.directory().settings.get(SETTING).map_or("", String::as_str)
 }
@@ -50,8 +50,8 @@ pub(super) fn is_named(argv: &[Bytes]) -> bool {
 }
 
 impl RespFront {
-    /// CONFIG SET with this setting, and perhaps with others, which are set if this one makes
-    /// sense.
+    /// CONFIG SET that includes this setting. Other settings in the command are applied only if
+    /// this one is valid.
     pub(super) fn set_events(
         &mut self,
         connection: &mut Connection,
@@ -77,7 +77,7 @@ impl RespFront {
             Pending::new(connection.session.version, shape, asked.row, asked.bytes, asked.arrived);
         pending.is_silent = asked.is_silent;
         let request = connection.pipeline.push(pending);
-        // Nothing behind it begins before.
+        // Later commands do not start until it completes.
         connection.awaited = Some((request, Awaited::Element));
         let (id, until) = (connection.id, now.mono + PATIENCE);
         self.asked_events.push(AskedEvents { connection: id, request, value, until, asked: Mono::default() });
@@ -85,7 +85,7 @@ impl RespFront {
         Said::Nothing
     }
 
-    /// Answers those whose setting all nodes have.
+    /// Replies to clients whose setting has reached all nodes or timed out, and retries the rest.
     pub(super) fn look_at_events(&mut self, core: &mut Core, now: Now) {
         if self.asked_events.is_empty() {
             return;

@@ -1,7 +1,7 @@
-//! LATENCY: when commands of this node's clients took longer than `latency-monitor-threshold`.
+//! LATENCY: records when this node's commands took longer than `latency-monitor-threshold`.
 //!
-//! A command's time runs from its turn to its answer, as for SLOWLOG. Commands are the only event:
-//! what else Redis tells of (`fork`, `aof-write`, …) does not hold a node up here.
+//! Latency runs from a command's admission to its completion, as in SLOWLOG. `command` is the only
+//! event: Redis's other events (`fork`, `aof-write`, …) do not stall a node.
 
 use super::settings::Settings;
 use crate::clock;
@@ -11,7 +11,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 const EVENT: &str = "command";
-/// As many as Redis keeps. There is one a second at most.
+/// As in Redis. At most one spike is recorded per second.
 const MOST_SPIKES: usize = 160;
 
 /// The longest command of a second.
@@ -24,20 +24,20 @@ struct Spike {
 /// The latest spikes, oldest first.
 #[derive(Debug, Default)]
 pub(crate) struct Latency {
-    /// `None`: nothing is kept.
+    /// `None` disables recording.
     threshold: Option<Duration>,
     spikes: VecDeque<Spike>,
     longest_ms: u64,
 }
 
 impl Latency {
-    /// Follows `latency-monitor-threshold`.
+    /// Applies `latency-monitor-threshold`.
     pub(super) fn follow(&mut self, settings: &Settings) {
         let ms = u64::try_from(settings.number("latency-monitor-threshold")).unwrap_or(0);
         self.threshold = (ms > 0).then_some(Duration::from_millis(ms));
     }
 
-    /// A command was answered.
+    /// Records a completed command.
     pub(super) fn answered(&mut self, took: Duration) {
         if self.threshold.is_none_or(|least| took < least) {
             return;
@@ -56,7 +56,7 @@ impl Latency {
         }
     }
 
-    /// Takes over the spikes of another core.
+    /// Takes over the spikes of another worker.
     pub(super) fn collect(&mut self, other: &mut Latency) {
         let mut all: Vec<Spike> = self.spikes.drain(..).chain(other.spikes.drain(..)).collect();
         all.sort_by_key(|spike| spike.at_s);
@@ -82,7 +82,7 @@ impl Latency {
         Reply::Array(self.spikes.iter().filter(|_| is_kept).map(one).collect())
     }
 
-    /// LATENCY RESET [event…]: the answer is how many events were forgotten.
+    /// LATENCY RESET [event…]. Returns the number of events that were reset.
     pub(super) fn reset(&mut self, events: &[Bytes]) -> Reply {
         let is_meant =
             events.is_empty() || events.iter().any(|event| event.eq_ignore_ascii_case(EVENT.as_bytes()));
@@ -96,12 +96,12 @@ impl Latency {
     /// LATENCY DOCTOR.
     pub(super) fn doctor(&self) -> Reply {
         let text = match (self.threshold, self.spikes.len() as u64) {
-            (None, 0) => "Nothing is watched. CONFIG SET latency-monitor-threshold 100 notes commands that take 100 ms or longer.".to_owned(),
-            (_, 0) => "No command took as long as latency-monitor-threshold.".to_owned(),
+            (None, 0) => "Latency monitoring is disabled. CONFIG SET latency-monitor-threshold 100 records commands that take 100 ms or longer.".to_owned(),
+            (_, 0) => "No command has reached latency-monitor-threshold.".to_owned(),
             (_, count) => {
                 let mean_ms = self.spikes.iter().map(|spike| spike.took_ms).sum::<u64>() / count;
                 format!(
-                    "Commands were slow in {count} seconds: {mean_ms} ms on average, {} ms at most. SLOWLOG GET shows which; `quartet doctor` looks at disks, links and clocks.",
+                    "Latency spikes: {count} (average {mean_ms} ms, maximum {} ms). SLOWLOG GET shows the commands; `quartet doctor` checks disks, links and clocks.",
                     self.longest_ms
                 )
             }

@@ -1,9 +1,8 @@
-//! The sockets that Redis clients connect to: the node's own port, and one more for each
-//! `--level-port`.
+//! The listening sockets for Redis clients: the node's main port, and one for each `--level-port`.
 //!
-//! Some clients cannot name a level (a cache library, a dashboard). They connect to a port that
-//! stands for one, and their connection begins as if `CONSISTENCY` had been sent. Everything else
-//! is the same at every port. The slot map names the node's own port only.
+//! Level ports serve clients that cannot choose a level, such as a cache library or a dashboard.
+//! Their connections start as if `CONSISTENCY` had been sent; otherwise all ports behave the same.
+//! The slot map lists only the main port.
 
 use mio::net::{TcpListener, TcpStream};
 use mio::{Interest, Registry, Token};
@@ -20,7 +19,7 @@ pub(crate) struct Door {
     pub consistency: Consistency,
 }
 
-/// All of them. Their tokens follow each other from the first, in this order.
+/// All listeners. They have consecutive tokens, in this order.
 #[derive(Debug)]
 pub(super) struct Listeners {
     doors: Vec<Door>,
@@ -28,7 +27,7 @@ pub(super) struct Listeners {
 }
 
 impl Listeners {
-    /// Takes over listening sockets.
+    /// Takes ownership of the listeners and registers them.
     pub(super) fn new(
         mut doors: Vec<Door>,
         first_token: usize,
@@ -41,18 +40,18 @@ impl Listeners {
         Ok(Listeners { doors, may_accept })
     }
 
-    /// How many there were at the start.
+    /// The number of listeners, including closed ones.
     pub(super) fn count(&self) -> usize {
         self.may_accept.len()
     }
 
-    /// A client may wait at this one.
+    /// Marks one listener as ready.
     pub(super) fn ready(&mut self, at: usize) {
         self.may_accept[at] = true;
     }
 
-    /// Clients may wait at any of them. The sweep calls this, because no event announces the end of
-    /// a failure.
+    /// Marks all listeners as ready. The sweep calls this, because no event signals that an accept
+    /// error has cleared.
     pub(super) fn look_again(&mut self) {
         self.may_accept.fill(true);
     }
@@ -68,15 +67,15 @@ impl Listeners {
             while *may_accept {
                 match door.listener.accept() {
                     Ok((stream, remote)) => return Some((stream, remote, door.consistency)),
-                    // This client has gone again while it waited. Others may wait behind it.
+                    // This client disconnected while in the backlog. Others may follow it.
                     Err(error)
                         if matches!(error.kind(), ErrorKind::Interrupted | ErrorKind::ConnectionAborted) => {}
                     Err(error) => {
-                        // The next event or sweep tries again: a lack of descriptors is no reason
-                        // to spin.
+                        // The next event or sweep retries, to avoid spinning when out of file
+                        // descriptors.
                         *may_accept = false;
                         if error.kind() != ErrorKind::WouldBlock {
-                            tracing::warn!("cannot accept a client's connection: {error}");
+                            tracing::warn!("cannot accept a client connection: {error}");
                         }
                     }
                 }
@@ -85,7 +84,7 @@ impl Listeners {
         None
     }
 
-    /// No client is accepted from now on.
+    /// Stops accepting clients.
     pub(super) fn close(&mut self, registry: &Registry) {
         for mut door in self.doors.drain(..) {
             let _ = registry.deregister(&mut door.listener); // the socket closes when it is dropped

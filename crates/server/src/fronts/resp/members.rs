@@ -1,10 +1,10 @@
-//! QUARTET MEMBER, QUARTET PLAN and QUARTET SETTINGS: operators say which nodes are to leave, when
-//! replicas may move, and how many there are.
+//! QUARTET MEMBER, QUARTET PLAN and QUARTET SETTINGS: drain and remove nodes, pause replica moves,
+//! and change cluster settings.
 //!
-//! The reply `OK` says that the change is on its way to the directory, and warnings may follow on
-//! the same line. `QUARTET STATUS` shows when it is there. To say it twice does no harm.
+//! `OK` means that the change was submitted to the metadata group; warnings may follow on the same
+//! line. `QUARTET STATUS` shows when it has been applied. The commands are idempotent.
 //!
-//! Not here: the words and checks of orders (`fronts::orders`).
+//! `frontends::cluster_changes` parses and checks them.
 
 use super::context::Context;
 use crate::fronts::orders::{self, Rejected};
@@ -18,7 +18,7 @@ use node::io::Input;
 use proto::reply::Reply;
 use proto::time::Now;
 
-/// Checks an order, and passes it on to the directory.
+/// Checks a change and submits it to the metadata group.
 pub(super) fn order(argv: &[Bytes], context: &mut Context<'_>) -> Reply {
     let node = context.node();
     let accepted = match orders::check(argv, node.first().directory(), &node.first().situation()) {
@@ -45,7 +45,7 @@ pub(crate) fn settings(core: &Core) -> serde_json::Value {
     })
 }
 
-/// The replicas that move now or next, and what cannot move, in sentences.
+/// Descriptions of the current, planned and blocked replica moves.
 pub(super) fn plan(core: &Core) -> serde_json::Value {
     let next: Vec<String> = core.plan().into_iter().map(|planned| planned.why).collect();
     let directory = core.directory();
@@ -64,7 +64,7 @@ pub(crate) fn overview(node: &WholeNode<&Core>, now: Now) -> serde_json::Value {
     all
 }
 
-/// The changes of replicas that are under way, each in a sentence.
+/// One sentence for each replica move in progress.
 fn under_way(directory: &DirectoryState) -> Vec<String> {
     let nodes = |seats: &Seats| -> String {
         seats.iter().map(|replica| replica.node().to_string()).collect::<Vec<_>>().join(", ")
@@ -75,8 +75,8 @@ fn under_way(directory: &DirectoryState) -> Vec<String> {
     changing
         .map(|(group, now, next)| {
             let name =
-                group.shard().map_or_else(|| "The directory".to_owned(), |shard| format!("Shard {shard}"));
-            format!("{name} goes from nodes {} to {}.", nodes(now), nodes(next))
+                group.shard().map_or_else(|| "The metadata group".to_owned(), |shard| format!("Shard {shard}"));
+            format!("{name} is moving from nodes {} to {}.", nodes(now), nodes(next))
         })
         .collect()
 }

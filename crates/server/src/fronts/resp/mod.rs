@@ -1,30 +1,20 @@
-//! The Redis front: connections, RESP2 and RESP3, commands to the core, and answers back in order.
+//! The Redis frontend: accepts RESP2 and RESP3 connections, passes commands to the core and writes
+//! the replies in order.
 //!
-//! * `connection`: one client's socket and buffers. `pipeline`: its commands in flight.
-//!   `reply_buffer`: bytes on their way out. `answers`: turns outcomes into replies.
-//!   `corking`: replies that wait for those behind them. `blocked`: clients that disconnect while
-//!   a command blocks.
-//! * `listeners`: the ports, each with the level that its connections start with. `entrance`:
-//!   accepts and refuses clients. `early_clients`: those that come before there is a cluster.
-//! * `execution`: the way of one command. `transactions`, `scripts`: those that are more than one.
-//!   `subscribing`, `broadcast`, `tracking`: messages for clients.
-//! * `connection_commands`, `server_commands`, `info`, `settings`, `cluster`, `faults`: commands
-//!   that never reach the core. `context`, `rates`: the data that they read.
-//! * `siblings`, `buffers`: the fronts of the node's other cores.
-//! * `admin`: commands that other nodes answer, and those that they relay here.
-//! * `refused`: the effect of a refused command on those behind it.
-//! * `admission`: which commands may begin, and which have waited too long. `scheduling`: the order
-//!   of the connections' turns.
-//! * This file: answers on their way back, and the accounts by which slow and greedy clients cost
-//!   nobody else anything.
+//! * `admission`: accepts clients, and schedules which connection may start a command.
+//! * `connection`: one client's socket, buffers, session and commands in flight.
+//! * `execution`: dispatches one command.
+//! * `commands`: the commands that the frontend handles or translates itself.
+//! * `state`: settings, counters and other state that a worker's connections share.
+//! * `siblings`: cooperation with the frontends of the node's other workers.
+//! * This file: writes replies, and keeps the memory accounts that isolate slow or greedy clients.
 //!
 //! Invariants:
 //!
-//! * Answers of one connection leave in the order of its commands.
-//! * A connection that leaves too many replies unread is not read either, and is closed if it goes
-//!   on like that.
-//! * A connection that sends more than its share waits in line, and in its socket.
-//! * Above the node's budget, only small requests and one large one at a time go on.
+//! * A connection's replies are sent in the order of its commands.
+//! * A connection with too many unread replies is not read, and is closed if that persists.
+//! * A connection that sends more than its share is queued; its input waits in the socket.
+//! * Above the node's request budget, only small requests and one large request at a time proceed.
 //! * Nothing here blocks.
 
 mod admin;
@@ -116,23 +106,23 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-/// The low bits of a connection's id are its index in `connections`; the rest counts all
-/// connections ever made.
+/// The low bits of a connection ID are its index in `connections`; the high bits count all
+/// connections ever accepted.
 const PLACE_BITS: u32 = 14;
 const _: () = assert!(MAX_CONNECTIONS + FAREWELLS < (1 << PLACE_BITS) - 1);
-/// While the node's budget is used up, the front closes a connection whose large command is half
-/// received for longer than this.
+/// While the node's request budget is exhausted, a connection is closed if a large command stays
+/// incomplete for this long.
 const PARTIAL_PATIENCE: Duration = Duration::from_secs(10);
-/// The front closes a client that has taken no reply byte for so long.
+/// A client that reads no reply bytes for this long is closed.
 const UNREAD_PATIENCE: Duration = Duration::from_secs(120);
-/// The same for a client that goes on sending and has as many unread replies as it may.
+/// The same for a client that keeps sending while it is at its limit of unread replies.
 const STUCK_PATIENCE: Duration = Duration::from_secs(10);
-/// How long a stopping node still answers commands, to say that it is stopping.
+/// How long a stopping node still replies to new commands, with `STOPPING`.
 const LAST_WORDS: Duration = Duration::from_millis(200);
-const STOPPING: &str = "TRYAGAIN this node is stopping, and has done nothing; ask another one";
+const STOPPING: &str = "TRYAGAIN this node is stopping; nothing was applied; retry on another node";
 
-/// The connection id of the n-th request of a front that has no connections of its own (HTTP). It
-/// is never the id of a connection of this front.
+/// The connection ID for the n-th request of a frontend that keeps no connections in the core
+/// (HTTP). It never equals the ID of a Redis connection.
 pub(crate) fn foreign_connection(n: u64) -> ConnectionId {
     ConnectionId(n << PLACE_BITS | ((1 << PLACE_BITS) - 1))
 }
@@ -147,10 +137,10 @@ pub(crate) fn is_foreign(connection: ConnectionId) -> bool {
     connection.0 & ((1 << PLACE_BITS) - 1) == (1 << PLACE_BITS) - 1
 }
 
-/// A connection in a list: its index, and its id, because an index is used again.
+/// A connection's index and ID. The ID is needed because indexes are reused.
 type Ticket = (usize, ConnectionId);
 
-/// The connections of Redis clients that one core has.
+/// The Redis connections of one worker.
 #[derive(Debug)]
 pub(crate) struct RespFront {
     doors: Listeners,
@@ -159,39 +149,40 @@ pub(crate) struct RespFront {
     connections: Vec<Option<Box<Connection>>>,
     free: Vec<usize>,
     births: u64,
-    /// Connections that may have something to read, and had nothing in flight.
+    /// Connections that had nothing in flight and may have input.
     rested: VecDeque<Ticket>,
-    /// Other connections that may have something to read or to begin.
+    /// Other connections that may have input or a command to start.
     turns: VecDeque<Ticket>,
-    /// Connections with commands that wait for a place to begin.
+    /// Connections whose commands wait for admission.
     line: VecDeque<Ticket>,
     admission: Admission,
     dirty: Vec<usize>,
     corks: Corks,
     broadcasts: Broadcasts,
-    /// Set once the node takes no more commands: until then it says so.
+    /// Set once the node stops taking commands. Until this time it rejects them with `STOPPING`.
     drains_until: Option<Mono>,
     open: Arc<AtomicUsize>,
-    /// The one connection that may go on with a large command while the budget is used up.
+    /// The one connection that may continue a large command while the budget is exhausted.
     privileged: Option<usize>,
     last_sweep: Mono,
     tally: Tally,
     me: NodeId,
     layout: Layout,
-    /// What the fronts of other cores are to be told.
+    /// Outgoing messages for the frontends of other workers.
     notes: Vec<(CoreId, Note)>,
-    /// Connections whose next command is about all cores.
+    /// Connections whose next command needs all workers.
     parked: Vec<Ticket>,
-    /// Other cores with clients that watch all commands.
+    /// Other workers that have MONITOR clients.
     monitoring_cores: BTreeSet<CoreId>,
     shared: Shared,
-    /// Clients that wait until all nodes know which events about keys are told.
+    /// Clients that wait until all nodes have the new `notify-keyspace-events`.
     asked_events: Vec<AskedEvents>,
-    /// The places of connections whose messages wait behind a blocking command, and until when.
+    /// The indexes of connections whose messages are held behind a blocking command, and until
+    /// when.
     held_messages: BTreeMap<usize, Mono>,
-    /// Clients that watch the commands of others.
+    /// MONITOR clients.
     monitors: Vec<ConnectionId>,
-    /// Limits the log lines about refused clients.
+    /// Rate-limits log lines about rejected clients.
     throttle: Throttle,
     /// Fault commands that arrived since the last turn.
     fault_commands: Vec<AskedFault>,
@@ -200,7 +191,7 @@ pub(crate) struct RespFront {
 }
 
 impl RespFront {
-    /// Takes over listening sockets. `open` counts the connections of all fronts.
+    /// Takes ownership of the listeners. `open` counts the connections of all frontends.
     pub(crate) fn new(
         doors: Vec<Door>,
         first_token: usize,
@@ -244,17 +235,17 @@ impl RespFront {
         })
     }
 
-    /// What this node does, while somebody traces it.
+    /// The recorder for QUARTET TRACE.
     pub(crate) fn trace(&mut self) -> &mut Trace {
         &mut self.shared.trace
     }
 
-    /// What clients have asked of the core since the last call, beside data.
+    /// Takes the core inputs, other than data requests, that clients caused since the last call.
     pub(crate) fn orders(&mut self) -> Vec<Input> {
         std::mem::take(&mut self.shared.orders)
     }
 
-    /// Takes note of a readiness event.
+    /// Records a readiness event.
     pub(crate) fn ready(&mut self, token: usize, readiness: Readiness) {
         let Some(at) = token.checked_sub(self.first_connection_token) else {
             return self.doors.ready(token - self.first_token);
@@ -263,13 +254,12 @@ impl RespFront {
             connection.is_readable |= readiness.is_readable;
             connection.is_hung_up |= readiness.is_hung_up;
             if readiness.is_read_closed && !std::mem::replace(&mut connection.is_read_closed, true) {
-                // Not left to the connection's turn: a wake-up for it may arrive before that.
+                // Sent now, because a wake-up for the connection may arrive before its turn.
                 self.shared.orders.push(Input::StopWaiting { connection: connection.id });
             }
             if readiness.is_readable && !connection.is_queued {
                 connection.is_queued = true;
-                // A client that waited for its answer before it sent more comes before those that
-                // pipeline.
+                // Clients that do not pipeline have priority.
                 let list = if connection.is_at_rest() { &mut self.rested } else { &mut self.turns };
                 list.push_back((at, connection.id));
             }
@@ -280,7 +270,7 @@ impl RespFront {
         }
     }
 
-    /// Whether there is work that no event will announce.
+    /// Whether there is work that no readiness event will trigger.
     pub(crate) fn wants_a_turn(&self) -> bool {
         !self.turns.is_empty()
             || !self.rested.is_empty()
@@ -290,8 +280,7 @@ impl RespFront {
             || self.doors.want_a_turn()
     }
 
-    /// An answer of the core to one of this front's connections. The next [`RespFront::flush`]
-    /// writes it.
+    /// Stores the core's reply to a request. The next [`RespFront::flush`] writes it.
     pub(crate) fn answer(
         &mut self,
         connection: ConnectionId,
@@ -339,14 +328,14 @@ impl RespFront {
         self.shared.buffers.replies.exchange();
     }
 
-    /// No new connections from now on.
+    /// Closes the listeners.
     pub(crate) fn stop_accepting(&mut self, registry: &Registry) {
         self.doors.close(registry);
     }
 
-    /// No new commands from now on. For a moment each client that sends one is told to ask another
-    /// node; so it knows that nothing was done. Then every connection ends when its commands in
-    /// flight are answered and the answers are written.
+    /// Stops taking commands. For a short grace period, new commands get an error that tells the
+    /// client to retry on another node. After that, each connection closes once the replies to its
+    /// commands in flight are written.
     pub(crate) fn drain(&mut self, core: &mut Core, now: Now) {
         let until = *self.drains_until.get_or_insert(now.mono + LAST_WORDS);
         if now.mono < until {
@@ -360,7 +349,7 @@ impl RespFront {
         }
     }
 
-    /// Whether every client has got its answers.
+    /// Whether every client has received its replies.
     pub(crate) fn is_empty(&self) -> bool {
         self.connections
             .iter()
@@ -368,7 +357,7 @@ impl RespFront {
             .all(|connection| connection.leaving.is_some() && !connection.is_readable)
     }
 
-    /// Answers bytes that are no command, or too long a one.
+    /// Replies to malformed or oversized input.
     fn refuse(connection: &mut Connection, error: &ProtocolError, now: Now) {
         let is_silent = match error {
             ProtocolError::Broken(_) => {
@@ -393,13 +382,13 @@ impl RespFront {
         self.tally.count(table()[number].name, class, took);
     }
 
-    /// Adds what this front has counted to the metrics.
+    /// Adds this frontend's tally to the metrics.
     pub(crate) fn add_to_metrics(&mut self) {
         self.shared.metrics.add("resp", &std::mem::take(&mut self.tally));
     }
 
-    /// Counts an answer from the state by the level that it met. Commands that take no level are
-    /// left out.
+    /// Counts a reply by the consistency level that it achieved. Commands that take no level are
+    /// not counted.
     fn count_level(&mut self, number: usize, level: Option<Level>) {
         let row = &table()[number];
         if let Some(level) = level.filter(|_| row.takes_level() || matches!(row.family, Family::Wrapper)) {
@@ -408,7 +397,7 @@ impl RespFront {
         }
     }
 
-    /// Moves the next reply into the connection's buffer. Returns false if it is not there yet.
+    /// Moves the next reply into the connection's buffer. Returns false if it is not ready.
     fn buffer_reply(&mut self, connection: &mut Connection, now: Now) -> bool {
         let Some(left) = connection.pipeline.pop(&mut connection.out) else { return false };
         match left {
@@ -416,13 +405,13 @@ impl RespFront {
                 let took = now.mono - started;
                 self.count(row, class, took);
                 self.shared.slow_log.answered(connection, &table()[row], &words, answered - begun);
-                // A command that waits for an element has no words here.
+                // The arguments of blocking commands are not kept.
                 if !words.is_empty() {
                     self.shared.latency.answered(answered - begun);
                 }
                 if let Some(level) = level {
-                    // Without the wait in line: that shows how much clients ask for, and not
-                    // how long a command takes.
+                    // Excludes queueing time, which reflects the offered load and not the command's
+                    // cost.
                     self.admission.answered(row, level, now.mono - begun);
                 }
                 self.count_level(row, level);
@@ -441,7 +430,7 @@ impl RespFront {
         if self.corks.holds(connection, now.mono) || self.shared.copies.awaits_redirect(connection.id) {
             return;
         }
-        // Before the replies leave: the client may send on as soon as it has them.
+        // Sampled before the replies are written: the client may send more as soon as it has them.
         let received = connection.session.refused.is_unsent().then(|| connection.received());
         let n = connection.write(now.mono);
         if let Some(received) = received
@@ -454,7 +443,7 @@ impl RespFront {
         self.tally.output_bytes += n as u64;
     }
 
-    /// Puts a connection back after its turn, and queues its next turn if it needs one; or ends it.
+    /// Puts a connection back after its turn and queues the next turn if needed, or closes it.
     fn settle(
         &mut self,
         at: usize,
@@ -506,12 +495,12 @@ impl RespFront {
 
     fn end(&mut self, at: usize, core: &mut Core, now: Now, why: &str) {
         if let Some(connection) = self.connections[at].take() {
-            tracing::warn!("closed the client {}: {why}", connection.remote);
+            tracing::warn!("closed the connection of client {}: {why}", connection.remote);
             self.settle(at, connection, Err(Over::Gone), core, now);
         }
     }
 
-    /// Once a second: looks for everything that no event announces.
+    /// Runs once a second, for timeouts and other work that no event triggers.
     fn sweep(&mut self, core: &mut Core, now: Now) {
         self.doors.look_again();
         self.forget_monitors();
@@ -543,13 +532,13 @@ impl RespFront {
                     at,
                     core,
                     now,
-                    "its command came too slowly while the node's memory for requests was used up",
+                    "it sent a large command too slowly while the node's request buffers were full",
                 );
             } else if !connection.out.is_empty() && unread_for >= UNREAD_PATIENCE {
                 self.end(at, core, now, "it does not read its replies");
             } else if connection.is_stuck() && unread_for >= STUCK_PATIENCE {
                 let unread_bytes = connection.out.len_bytes();
-                let why = format!("it sends on and reads no replies, of which {unread_bytes} bytes wait");
+                let why = format!("it keeps sending without reading replies ({unread_bytes} bytes unread)");
                 self.end(at, core, now, &why);
             } else if (connection.may_read() || connection.has_commands() && !connection.is_in_line)
                 && !connection.is_queued

@@ -1,7 +1,7 @@
-//! MONITOR: shows a client every command that this node takes, a line each.
+//! MONITOR: streams every command that this node receives to a client, one per line.
 //!
-//! Commands about the node and those with a password are not shown, and long ones are cut. A client
-//! that reads too slowly is cut off, as subscribers are.
+//! Admin commands and commands that can contain a password are omitted, and long ones are
+//! truncated. A client that reads too slowly is disconnected, like a subscriber.
 
 use super::connection::Connection;
 use super::{Note, RespFront, place_of};
@@ -14,7 +14,7 @@ use proto::reply::Reply;
 use proto::time::Now;
 use std::fmt::Write;
 
-/// The node serves nobody while it writes a line.
+/// Limits on a line, because the worker serves no client while it formats one.
 const MOST_WORDS: usize = 128;
 const MOST_WORD_BYTES: usize = 1_024;
 
@@ -30,23 +30,23 @@ impl RespFront {
         Reply::OK
     }
 
-    /// The line about a command, if somebody watches and it may be shown.
+    /// The line for a command, if there is a MONITOR client and the command may be shown.
     pub(super) fn line(&self, connection: &Connection, row: &Row, argv: &[Bytes]) -> Option<String> {
         let is_hidden = || ["admin", "no_auth"].iter().any(|flag| row.flags.contains(flag));
         let is_watched = !self.monitors.is_empty() || !self.monitoring_cores.is_empty();
         (is_watched && !is_hidden()).then(|| line(connection, argv))
     }
 
-    /// Shows a line to those who watch.
+    /// Sends a line to all MONITOR clients.
     pub(super) fn show(&mut self, line: String, core: &mut Core, now: Now) {
         self.notes.extend(self.monitoring_cores.iter().map(|core| (*core, Note::Line(line.clone()))));
         self.show_here(line, core, now);
     }
 
-    /// The same for the clients of this core.
+    /// The same for the clients of this worker.
     pub(super) fn show_here(&mut self, line: String, core: &mut Core, now: Now) {
         let connections = &self.connections;
-        // The connection at work is not at its place.
+        // The calling connection is not in `connections` at the moment.
         let watches = |id: &&ConnectionId| {
             connections[place_of(**id)].as_ref().is_some_and(|connection| connection.session.is_monitor)
         };
@@ -54,7 +54,7 @@ impl RespFront {
         self.push(&watching, &Reply::Status(line), core, now);
     }
 
-    /// Forgets those who have gone, or have given up watching.
+    /// Removes clients that have disconnected or left MONITOR mode.
     pub(super) fn forget_monitors(&mut self) {
         let connections = &self.connections;
         let (me, had_some) = (self.layout.me, !self.monitors.is_empty());
@@ -81,17 +81,17 @@ fn line(connection: &Connection, argv: &[Bytes]) -> String {
         line.push_str(" \"");
         quote(&mut line, &word[..word.len().min(MOST_WORD_BYTES)]);
         if word.len() > MOST_WORD_BYTES {
-            write!(line, "... ({} more bytes)", word.len() - MOST_WORD_BYTES).expect("a string takes all");
+            write!(line, "... ({} more bytes)", word.len() - MOST_WORD_BYTES).expect("writing to a string cannot fail");
         }
         line.push('"');
     }
     if argv.len() > MOST_WORDS {
-        write!(line, " \"... ({} more arguments)\"", argv.len() - MOST_WORDS).expect("a string takes all");
+        write!(line, " \"... ({} more arguments)\"", argv.len() - MOST_WORDS).expect("writing to a string cannot fail");
     }
     line
 }
 
-/// Writes bytes as Redis does: what is no printable ASCII is escaped.
+/// Escapes bytes that are not printable ASCII, as Redis does.
 fn quote(line: &mut String, word: &[u8]) {
     for byte in word {
         match byte {
@@ -102,7 +102,7 @@ fn quote(line: &mut String, word: &[u8]) {
             7 => line.push_str("\\a"),
             8 => line.push_str("\\b"),
             b' '..=b'~' => line.push(char::from(*byte)),
-            _ => write!(line, "\\x{byte:02x}").expect("a string takes all"),
+            _ => write!(line, "\\x{byte:02x}").expect("writing to a string cannot fail"),
         }
     }
 }

@@ -1,8 +1,8 @@
-//! Values as Redis writes them: DUMP and RESTORE.
+//! DUMP and RESTORE: values in Redis's serialization format.
 //!
-//! DUMP reads a whole value, and the front translates it. RESTORE becomes a transaction of ordinary
-//! commands, so a value from elsewhere is checked like any other. A stream has state that no
-//! command sets, so it is built and checked in `restored_stream`, and written whole.
+//! DUMP reads a whole value, and the frontend encodes it. RESTORE becomes a transaction of ordinary
+//! commands, so an imported value is validated like any other. A stream has state that no command
+//! sets, so `restored_stream` builds and validates it, and it is written whole.
 
 use super::RespFront;
 use super::connection::Connection;
@@ -29,14 +29,14 @@ use storage::state::{Element, Entry, Stream, Value, decode_item};
 
 /// Entries of a stream that are packed together.
 const NODE_ENTRIES: usize = 100;
-/// Words in one of the commands that make a value.
+/// The maximum number of arguments in one of the commands that build a value.
 const MOST_WORDS: usize = 8_192;
 
-/// The answer to DUMP, from what the core answers.
+/// Converts the core's reply to that of DUMP.
 pub(super) fn dumped(reply: Reply) -> Reply {
     let mut items = match reply {
         Reply::Array(items) => items,
-        // The read is that of commands over several shards, and so is its limit.
+        // DUMP uses the read of cross-shard commands, and has its limit.
         Reply::Error(text) if text.starts_with("ERR these values are in several shards") => {
             return Reply::error(format!(
                 "ERR the value takes more than {MAX_COPIED_BYTES} bytes of memory, the limit of DUMP; copy it with `quartet export`"
@@ -48,7 +48,7 @@ pub(super) fn dumped(reply: Reply) -> Reply {
         Some(Reply::Array(mut parts)) => match parts.pop() {
             Some(Reply::Bulk(item)) => match decode_item(&item) {
                 Ok(item) => Reply::bulk(payload(&item.value)),
-                Err(error) => Reply::error(format!("ERR this value cannot be read: {error}")),
+                Err(error) => Reply::error(format!("ERR cannot decode the value: {error}")),
             },
             _ => Reply::Nil,
         },
@@ -58,12 +58,12 @@ pub(super) fn dumped(reply: Reply) -> Reply {
 
 const BUSY: &str = "BUSYKEY Target key name already exists.";
 
-/// The answer to RESTORE with a payload that is none, from the answer to EXISTS.
+/// The reply to RESTORE with an invalid payload, given the reply to EXISTS.
 pub(super) fn refused(refusal: Reply, found: &Reply) -> Reply {
     if *found == Reply::Int(0) { refusal } else { Reply::error(BUSY) }
 }
 
-/// The answer to RESTORE, from that of its transaction.
+/// The reply to RESTORE, given that of its transaction.
 pub(super) fn restored(reply: Reply) -> Reply {
     match reply {
         Reply::Nil | Reply::NilArray => Reply::error(BUSY),
@@ -159,12 +159,12 @@ fn of_stream(stream: &Stream) -> Payload {
     payload
 }
 
-/// Some entries of a stream. Those with the names of the first one have only their values.
+/// A listpack of stream entries. Entries with the same field names as the first store only values.
 fn packed(entries: &[&Entry]) -> Vec<u8> {
     let names = |entry: &Entry| entry.pieces().step_by(2).map(<[u8]>::to_vec).collect::<Vec<_>>();
     let (first, common) = (entries[0].id, names(entries[0]));
     let mut pack = Listpack::default();
-    // How many there are, and were deleted.
+    // The counts of entries, deleted entries and shared fields.
     [entries.len() as i64, 0, common.len() as i64].into_iter().for_each(|number| pack.number(number));
     common.iter().for_each(|name| pack.text(name));
     pack.number(0);
@@ -186,7 +186,7 @@ fn packed(entries: &[&Entry]) -> Vec<u8> {
     pack.end()
 }
 
-/// The commands that make a value, while it is being read.
+/// Collects the commands that build a value while its payload is decoded.
 struct Making<'a> {
     kind: Kind,
     key: &'a Bytes,
@@ -209,7 +209,7 @@ impl Making<'_> {
         if self.commands.last().is_none_or(|command| command.len() >= MOST_WORDS) {
             self.command(name, []);
         }
-        self.commands.last_mut().expect("there is one").extend(words);
+        self.commands.last_mut().expect("a command was just added").extend(words);
     }
 }
 
@@ -255,7 +255,7 @@ impl Elements for Making<'_> {
     }
 
     fn leave_packed(&mut self, _: u64) -> Result<(), Damaged> {
-        Err(Damaged("too much is packed into one string".to_owned()))
+        Err(Damaged("a packed collection is too large".to_owned()))
     }
 
     fn expiry(&mut self, field: Bytes, at_ms: u64) {
@@ -263,7 +263,7 @@ impl Elements for Making<'_> {
     }
 }
 
-/// The commands that make the value of a payload.
+/// The commands that build the value of a payload.
 fn commands(database: Database, key: &Bytes, payload: &[u8]) -> Result<Vec<Command>, Reply> {
     let (dialect, value) = rdb::open_payload(payload)
         .ok_or_else(|| Reply::error("ERR DUMP payload version or checksum are wrong"))?;
@@ -276,7 +276,7 @@ fn commands(database: Database, key: &Bytes, payload: &[u8]) -> Result<Vec<Comma
         Making { kind, key, commands: Vec::new(), expiries: Vec::new(), stream: RestoredStream::default() };
     match kind {
         Kind::Module | Kind::Array => {
-            return Err(bad(Damaged("Quartet does not support arrays or the types of modules".to_owned())));
+            return Err(bad(Damaged("Quartet does not support arrays or module types".to_owned())));
         }
         Kind::String => match input.string(MAX_VALUE_BYTES).map_err(bad)? {
             Text::Whole(content) => making.command("SET", [content]),
@@ -288,7 +288,7 @@ fn commands(database: Database, key: &Bytes, payload: &[u8]) -> Result<Vec<Comma
         return Err(none());
     }
     if kind == Kind::Stream {
-        // The parser of any command checks the key.
+        // Parsing any command validates the key.
         parse_in(database, &[word("TYPE"), key.clone()])?;
         let key = database.stored(key);
         let item = making.stream.encode(&key).map_err(bad)?;
@@ -315,7 +315,7 @@ fn restore(database: Database, argv: &[Bytes]) -> Result<Command, Reply> {
     let (key, ttl_ms, payload) = (&argv[1], parse_i64(&argv[2]), &argv[3]);
     let (mut replaces, mut is_absolute, mut words) = (false, false, argv[4..].iter());
     while let Some(option) = words.next() {
-        // How often and when a key was used is not kept here.
+        // Access time and frequency are not stored.
         match option.to_ascii_lowercase().as_slice() {
             b"replace" => replaces = true,
             b"absttl" => is_absolute = true,
@@ -335,7 +335,7 @@ fn restore(database: Database, argv: &[Bytes]) -> Result<Command, Reply> {
         let name = if is_absolute { "PEXPIREAT" } else { "PEXPIRE" };
         commands.push(parse_in(database, &[word(name), key.clone(), Bytes::from(ttl_ms.to_string())])?);
     }
-    // Whether the key was there earlier does not matter.
+    // The key must be absent now; its history does not matter.
     let absent = || Watch { key: database.stored(key), version: None, as_of: Timestamp(u64::MAX) };
     let watches = if replaces { Vec::new() } else { vec![absent()] };
     Ok(Command::Transaction { watches, commands })
@@ -362,7 +362,7 @@ impl RespFront {
         } else {
             match restore(database, argv) {
                 Ok(command) => Ok((command, Instead::Restored)),
-                // An error of a key that is there comes first.
+                // BUSYKEY takes precedence over an invalid payload.
                 Err(refusal) if is_about_payload(&refusal) && !replaces(argv) => {
                     let keys = vec![database.stored(&argv[1])];
                     Ok((Command::Exists { keys }, Instead::UnlessThere(refusal)))

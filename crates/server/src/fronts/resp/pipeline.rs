@@ -1,10 +1,10 @@
-//! The commands of one connection that are in flight, in the order in which they arrived. Answers
-//! leave in that order, whenever they come.
+//! The commands in flight on one connection, in arrival order. Replies are sent in that order,
+//! whenever they complete.
 //!
-//! Every command has a number from 1, which is its request id. The number of commands that may be
-//! in flight grows as answers come back, and falls when answers are long. So all expected answers
-//! together have about `MAX_CONNECTION_EXPECTED_BYTES` at most, whatever else the client has not
-//! read yet.
+//! Commands are numbered from 1; the number is the request ID. The window of commands in flight
+//! grows as replies arrive and shrinks when replies are large. The expected replies therefore total
+//! about `MAX_CONNECTION_EXPECTED_BYTES` at most, in addition to those that the client has not
+//! read.
 
 use super::answers::{ReplyShape, reply_to};
 use super::functions::Listing;
@@ -21,58 +21,58 @@ use proto::resp::Version;
 use proto::time::Mono;
 use std::collections::VecDeque;
 
-/// Small, because the length of a connection's answers is not known before the first has come.
+/// Small, because a connection's reply size is unknown until the first reply.
 const FIRST_WINDOW: usize = 4;
 
 /// One command in flight.
 #[derive(Debug)]
 pub(super) struct Pending {
-    /// The protocol version of the connection when the command came.
+    /// The connection's protocol version when the command arrived.
     pub version: Version,
-    /// The form in which the client wants the answer.
+    /// The reply format.
     pub shape: ReplyShape,
-    /// The client wants no reply (CLIENT REPLY OFF, SKIP).
+    /// The reply is suppressed (CLIENT REPLY OFF or SKIP).
     pub is_silent: bool,
     /// The command's length on the wire.
     pub request_bytes: usize,
     /// When it arrived.
     pub started: Mono,
-    /// When its turn came.
+    /// When it was submitted.
     pub begun: Mono,
     /// The row of the command table.
     pub row: usize,
-    /// The command's words, if the slow log may show them.
+    /// The command's arguments, if the slow log may need them.
     pub words: Vec<Bytes>,
-    /// What the client gets in place of the core's answer, or besides it.
+    /// How the core's reply is converted for the client.
     pub instead: Instead,
     answer: Option<Answer>,
     answered: Mono,
 }
 
-/// What a client gets in place of the core's answer, or besides it. An error stays as it is.
+/// Converts the core's reply to the one that the client receives. Errors pass through.
 #[derive(Debug, Default)]
 pub(super) enum Instead {
-    /// The core's answer alone.
+    /// No conversion.
     #[default]
-    Nothing,
-    /// This.
-    This(Reply),
-    /// These answers of the front itself too, at their places among those of a transaction.
-    With(Vec<(usize, Reply)>),
-    /// What DUMP answers for a value.
+    Unchanged,
+    /// Returns this reply instead.
+    Replace(Reply),
+    /// Inserts the frontend's own replies at these positions of a transaction's reply.
+    Insert(Vec<(usize, Reply)>),
+    /// Encodes the value as a DUMP payload.
     Dumped,
-    /// What RESTORE answers for its transaction.
+    /// Reduces a transaction's reply to that of RESTORE.
     Restored,
-    /// This refusal, unless the key is there.
+    /// Returns this error, or `BUSYKEY` if the key exists.
     UnlessThere(Reply),
-    /// What FUNCTION makes of all libraries.
+    /// Builds the reply of FUNCTION LIST or FUNCTION STATS from all libraries.
     Listing(Listing),
-    /// For each of several scripts 1 if it is known here, or if its text was found, and else 0.
+    /// SCRIPT EXISTS: 1 for each script that is cached here (`true`) or was found, else 0.
     Presence(Vec<bool>),
 }
 
 impl Instead {
-    fn of(self, reply: Reply) -> Reply {
+    fn apply(self, reply: Reply) -> Reply {
         match (self, reply) {
             (Instead::Dumped, reply) => payloads::dumped(reply),
             (_, reply) if reply.is_error() => reply,
@@ -102,7 +102,7 @@ enum Answer {
 }
 
 impl Pending {
-    /// A command that the core will answer.
+    /// A command that awaits the core's reply.
     pub(super) fn new(
         version: Version,
         shape: ReplyShape,
@@ -126,27 +126,27 @@ impl Pending {
     }
 }
 
-/// An answer that left the pipeline.
+/// A reply that was removed from the pipeline.
 #[derive(Debug)]
 pub(super) enum Left {
-    /// An answer of the core was written to the buffer.
+    /// A reply from the core was written to the buffer.
     Answered {
         /// The row of its command.
         row: usize,
-        /// The words of its command.
+        /// The arguments of its command.
         words: Vec<Bytes>,
         /// When it arrived.
         started: Mono,
-        /// When its turn came.
+        /// When it was submitted.
         begun: Mono,
-        /// When its answer came. It may have waited for earlier ones since.
+        /// When it completed. The reply may have waited for earlier ones since.
         answered: Mono,
         /// How it ended.
         class: OutcomeClass,
-        /// The level that was met, if it was answered from the state.
+        /// The level achieved, if it was served from the state.
         level: Option<Level>,
     },
-    /// A reply of the front itself was written.
+    /// A reply that the frontend produced was written to the buffer.
     Local,
 }
 
@@ -155,15 +155,15 @@ pub(super) enum Left {
 pub(super) struct Pipeline {
     waiting: VecDeque<Pending>,
     first: u64,
-    /// Commands that the core has not answered yet.
+    /// Commands that the core has not completed.
     pub unanswered: usize,
     /// Request bytes of the commands in flight.
     pub request_bytes: usize,
-    /// Reply bytes that have come and wait for an earlier answer.
+    /// Bytes of completed replies that wait for an earlier one.
     pub held_reply_bytes: usize,
-    /// A command was answered from the state since the last look, in its turn or not.
+    /// A command was served from the state, in or out of order, since this flag was cleared.
     pub is_served: bool,
-    /// When the command arrived whose reply was written last.
+    /// The arrival time of the command whose reply was written last.
     last_started: Option<Mono>,
     window: usize,
     usual_reply_bytes: usize,
@@ -191,24 +191,24 @@ impl Pipeline {
         self.waiting.is_empty()
     }
 
-    /// Whether the next command to be answered arrived together with the last that was.
+    /// Whether the next pending command arrived together with the last one that was replied to.
     pub(super) fn is_amid_arrival(&self) -> bool {
         self.waiting.front().is_some_and(|next| Some(next.started) == self.last_started)
     }
 
-    /// The command whose reply leaves next, with the protocol version of that reply.
+    /// The command whose reply is sent next, with the protocol version of that reply.
     pub(super) fn first(&self) -> Option<(RequestId, Version)> {
         self.waiting.front().map(|pending| (RequestId(self.first), pending.version))
     }
 
-    /// Whether another command may be taken.
+    /// Whether another command may start.
     pub(super) fn has_room(&self) -> bool {
         let expected = self.held_reply_bytes + self.waiting.len() * self.usual_reply_bytes;
         self.waiting.is_empty()
             || self.waiting.len() < self.window && expected < MAX_CONNECTION_EXPECTED_BYTES
     }
 
-    /// Takes a command that the core will answer; returns its number.
+    /// Appends a command that awaits the core's reply, and returns its request ID.
     pub(super) fn push(&mut self, pending: Pending) -> RequestId {
         self.request_bytes += pending.request_bytes;
         self.unanswered += 1;
@@ -216,14 +216,14 @@ impl Pipeline {
         RequestId(self.first + self.waiting.len() as u64 - 1)
     }
 
-    /// Notes the words of the command that was pushed last.
+    /// Keeps the arguments of the last command pushed.
     pub(super) fn keep_words(&mut self, words: Vec<Bytes>) {
         if let Some(pending) = self.waiting.back_mut().filter(|pending| pending.words.is_empty()) {
             pending.words = words;
         }
     }
 
-    /// The client gets no reply to this request.
+    /// Suppresses the reply to this request.
     pub(super) fn silence(&mut self, request: RequestId) {
         let at = request.0.checked_sub(self.first);
         if let Some(pending) = at.and_then(|at| self.waiting.get_mut(at as usize)) {
@@ -231,7 +231,7 @@ impl Pipeline {
         }
     }
 
-    /// Takes a reply of the front itself, which waits for its turn.
+    /// Appends a reply that the frontend produced.
     pub(super) fn push_reply(&mut self, reply: Reply, version: Version, started: Mono) {
         self.held_reply_bytes += reply.weight_bytes();
         let mut pending = Pending::new(version, ReplyShape::default(), 0, 0, started);
@@ -239,8 +239,8 @@ impl Pipeline {
         self.waiting.push_back(pending);
     }
 
-    /// Takes out the messages behind a command behind which no other has begun. `None` while it is
-    /// not the first, or is answered.
+    /// Removes the push messages queued behind `request`, the only command in flight. Returns
+    /// `None` if it is not first or has completed.
     pub(super) fn take_behind(&mut self, request: RequestId) -> Option<Vec<Reply>> {
         self.waiting.front().filter(|pending| self.first == request.0 && pending.answer.is_none())?;
         let mut messages = Vec::new();
@@ -253,7 +253,7 @@ impl Pipeline {
         Some(messages)
     }
 
-    /// Takes an answer. Returns false if no command waits for it.
+    /// Stores an outcome. Returns false if no command waits for it.
     pub(super) fn answer(
         &mut self,
         request: RequestId,
@@ -268,14 +268,14 @@ impl Pipeline {
         };
         if let Outcome::Done { reply, .. } = &mut outcome {
             let mut weight = reply.weight_bytes();
-            // Its values are shared so far. Encoding would copy each one as often as it occurs.
+            // Its values are still shared. Encoding would copy each one as often as it occurs.
             if weight > MAX_NODE_REPLY_BYTES {
                 *reply = Reply::too_large(MAX_NODE_REPLY_BYTES);
                 weight = reply.weight_bytes();
             }
             self.held_reply_bytes += weight;
             self.is_served = true;
-            // The estimate rises at once with a long answer, and falls slowly.
+            // The estimate rises at once with a large reply and decays slowly.
             self.usual_reply_bytes = weight.max(self.usual_reply_bytes - self.usual_reply_bytes / 8);
         }
         self.window = (self.window + 1).min(MAX_PIPELINE_DEPTH);
@@ -285,7 +285,7 @@ impl Pipeline {
         true
     }
 
-    /// Writes the next answer if it is there.
+    /// Moves the next reply to `out` if it is ready.
     pub(super) fn pop(&mut self, out: &mut ReplyBuffer) -> Option<Left> {
         let front = self.waiting.front_mut()?;
         let answer = front.answer.take()?;
@@ -305,7 +305,7 @@ impl Pipeline {
                 let level = matches!(outcome, Outcome::Done { .. }).then_some(achieved.level);
                 let (reply, class) = reply_to(outcome, &achieved, front.shape);
                 if !front.is_silent {
-                    let reply = std::mem::take(&mut front.instead).of(reply);
+                    let reply = std::mem::take(&mut front.instead).apply(reply);
                     out.push(&reply, front.version);
                 }
                 Left::Answered {
@@ -353,11 +353,11 @@ mod tests {
         pipeline.push_reply(Reply::Simple("PONG"), Version::Resp2, Mono(0));
         assert!(pipeline.answer(second, done(Reply::Int(2)), Achieved::default(), Mono(9)));
         assert!(pipeline.pop(&mut out).is_none());
-        assert_eq!(pipeline.unanswered, 1, "what waits for an earlier answer is not under way");
+        assert_eq!(pipeline.unanswered, 1, "a completed command is not in flight");
         assert!(pipeline.answer(first, done(Reply::Int(1)), Achieved::default(), Mono(9)));
         assert!(
             !pipeline.answer(first, done(Reply::Int(9)), Achieved::default(), Mono(9)),
-            "an answer comes once"
+            "a second outcome is ignored"
         );
         while pipeline.pop(&mut out).is_some() {}
         assert_eq!(text(&mut out), ":1\r\n:2\r\n+PONG\r\n");

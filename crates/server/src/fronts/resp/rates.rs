@@ -1,19 +1,18 @@
-//! How much happens in a second, measured between two looks that are about a second apart.
+//! Per-second rates, measured between two samples about a second apart.
 
 use proto::time::Mono;
 
-/// Totals that only rise, and how fast they rose lately.
+/// Monotonic totals and their recent rates.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Rates {
     looked_at: Mono,
     totals: [u64; 3],
-    /// Of each total, in one second.
+    /// The rate of each total.
     pub per_second: [f64; 3],
 }
 
 impl Rates {
-    /// Takes note of the totals at this moment. A total that was set to zero meanwhile counts from
-    /// zero.
+    /// Samples the totals. A total that was reset since the last sample counts from zero.
     pub(super) fn look(&mut self, now: Mono, totals: [u64; 3]) {
         let seconds = (now - self.looked_at).as_secs_f64();
         if seconds > 0.0 {

@@ -1,10 +1,10 @@
-//! QUARTET RECOVER: an operator declares a majority of a group's replicas permanently lost.
+//! QUARTET RECOVER: forced recovery of a group that has permanently lost its quorum.
 //!
-//! The reply `OK` says that the order is possible and on its way. QUARTET STATUS shows when it is
-//! done. Not here: which node has the most of a group, for which the command line asks them all.
+//! `OK` means that the request passed the checks and was submitted. QUARTET STATUS shows when it
+//! has completed. The command line, which queries all nodes, chooses the most up-to-date replica.
 //!
-//! Invariant: no order gives up a node that this node reaches, or that a node which it reaches
-//! still hears. What the operator's own machine reaches does not matter.
+//! Invariant: no request gives up a node that is reachable from this node, or from a node that this
+//! one reaches. Reachability from the operator's machine does not matter.
 
 use super::context::Context;
 use bytes::Bytes;
@@ -17,11 +17,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 const USAGE: &str = "ERR use QUARTET RECOVER SHARD shard node, QUARTET RECOVER DIRECTORY node [node …] with the lost nodes, or QUARTET RECOVER REMOVE node";
-/// A node that has just started has not heard all running members yet. They reconnect within a
-/// second.
+/// A node that has just started is not yet connected to all running members. They reconnect within
+/// a second.
 const LISTEN_FIRST: Duration = Duration::from_secs(3);
 
-/// The order that these words give, or why there is none.
+/// Parses and checks the command. Returns the input for the core, or an error reply.
 pub(super) fn order(argv: &[Bytes], context: &Context<'_>) -> Result<Input, Reply> {
     let node = context.node();
     let core = node.first();
@@ -104,13 +104,13 @@ fn judge(
 }
 
 fn too_early() -> Reply {
-    Reply::error("TRYAGAIN this node has just started, and does not know yet which nodes are lost")
+    Reply::error("TRYAGAIN this node has just started and cannot determine yet which nodes are lost; retry in a few seconds")
 }
 
 fn check_node_is_lost(node: NodeId, contacts: &BTreeMap<NodeId, Contact>) -> Result<(), Reply> {
     match contacts.get(&node) {
         Some(Contact::Reached) => {
-            Err(Reply::error(format!("ERR node {node} is not lost: the cluster reaches it")))
+            Err(Reply::error(format!("ERR node {node} is not lost: it is reachable from the cluster")))
         }
         Some(Contact::Unknown) => Err(too_early()),
         None => Ok(()),
@@ -126,10 +126,10 @@ fn check_quorum_is_lost(
     let known = || voters.iter().filter_map(|voter| contacts.get(&voter.node()));
     let reached = known().filter(|contact| **contact == Contact::Reached).count();
     if 2 * reached > voters.len() {
-        let name = group.shard().map_or_else(|| "the directory".to_owned(), |shard| format!("shard {shard}"));
+        let name = group.shard().map_or_else(|| "the metadata group".to_owned(), |shard| format!("shard {shard}"));
         let count = voters.len();
         return Err(Reply::error(format!(
-            "ERR {name} is not lost: the cluster reaches {reached} of its {count} replicas"
+            "ERR {name} is not lost: {reached} of its {count} voters are reachable"
         )));
     }
     if 2 * known().count() > voters.len() { Err(too_early()) } else { Ok(()) }
@@ -208,8 +208,8 @@ mod tests {
     fn a_node_that_another_member_hears_is_not_lost() {
         let mut all = members(["up", "silent", "up"]);
         all[2].hears = vec![(NodeId(2), 40)];
-        assert_eq!(reply(&all, false, "REMOVE 2"), "ERR node 2 is not lost: the cluster reaches it");
-        // The last report of a silent node proves nothing.
+        assert_eq!(reply(&all, false, "REMOVE 2"), "ERR node 2 is not lost: it is reachable from the cluster");
+        // The last report of an unreachable node proves nothing.
         all[2].state = "silent";
         assert_eq!(reply(&all, false, "REMOVE 2"), "OK");
     }

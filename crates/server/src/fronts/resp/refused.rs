@@ -1,16 +1,15 @@
-//! The lasting effect of refused commands, and the recognition of HTTP requests.
+//! The effect of a rejected command on later ones, and the detection of HTTP requests.
 //!
-//! `SELECT` changes what the next commands do, and clients send those along without waiting for an
-//! answer. So commands that were meant for another database are refused too. They are never carried
-//! out as if `SELECT` had not been sent.
+//! `SELECT` changes what later commands do, and clients pipeline those without waiting for its
+//! reply. If it fails, commands meant for the other database are rejected too. They never run as if
+//! `SELECT` had not been sent.
 //!
-//! `CONSISTENCY` and `SESSION RESUME` change the level or the session of the next commands. If one
-//! is refused, so are the commands that the node has already received when the refusal leaves:
-//! their client could not know of it. A client that reads the refusal and sends on wants the
-//! settings that it had.
+//! `CONSISTENCY` and `SESSION RESUME` change the level or session of later commands. If one fails,
+//! the node also rejects the commands that it received before it sent the error, because the client
+//! could not have known. A client that reads the error and continues keeps its previous settings.
 //!
-//! Other refused commands have no lasting effect. `SUBSCRIBE`, `MONITOR` and `CLIENT TRACKING` ask
-//! for messages, and without them the other commands do and answer the same.
+//! Other rejected commands have no lasting effect. `SUBSCRIBE`, `MONITOR` and `CLIENT TRACKING`
+//! only request messages; other commands behave the same without them.
 
 use bytes::Bytes;
 use proto::commands::{Family, Row};
@@ -26,8 +25,8 @@ pub(super) enum Setting {
 }
 
 impl Setting {
-    /// The setting that a command asks for. Its words decide, because `SESSION RESUME` without a
-    /// token has no row in the command table.
+    /// The setting that a command changes. Matches the arguments, because `SESSION RESUME` without
+    /// a token resolves to no row of the command table.
     pub(super) fn of(argv: &[Bytes]) -> Option<Setting> {
         let is = |at: usize, word: &str| {
             argv.get(at).is_some_and(|found| found.eq_ignore_ascii_case(word.as_bytes()))
@@ -40,16 +39,16 @@ impl Setting {
     }
 }
 
-/// The commands whose client did not know, when it sent them, that a setting was refused.
+/// The commands that a client sent before it could see that a setting was rejected.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Unaware {
-    /// They end at this byte of the client's stream, or before.
+    /// They end at or before this offset of the client's stream.
     until: u64,
-    /// The refusal has not left yet, so `until` is not known and has its highest value.
+    /// The error has not been sent yet, so `until` is unknown and set to its maximum.
     is_unsent: bool,
 }
 
-/// The refused commands of a connection that still have an effect.
+/// The rejected commands of a connection that still have an effect.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Refused {
     /// SELECT, until another one or RESET.
@@ -59,13 +58,13 @@ pub(super) struct Refused {
 }
 
 impl Refused {
-    /// SELECT was refused, or not.
+    /// Records whether a SELECT was rejected.
     pub(super) fn database(&mut self, is_refused: bool) {
         self.database = is_refused;
     }
 
-    /// The answer to a command that was meant for another database, level or session. The command
-    /// ends at this byte of the client's stream.
+    /// The error for a command that was meant for another database, level or session. `end` is the
+    /// offset in the client's stream at which the command ends.
     pub(super) fn command(&self, row: &Row, end: u64) -> Option<Reply> {
         self.in_database(row).or_else(|| self.relies(row, end))
     }
@@ -73,13 +72,13 @@ impl Refused {
     fn in_database(&self, row: &Row) -> Option<Reply> {
         (self.database && is_on_keys(row)).then(|| {
             Reply::error(
-                "ERR nothing was applied: this was sent behind a SELECT that was refused; select a database from 0 to 15 first (see docs/reference/redis-protocol.md)",
+                "ERR nothing was applied: this command follows a SELECT that failed; select a database from 0 to 15 first",
             )
         })
     }
 
-    /// A setting was given, or refused. `is_told`: the client gets the answer; otherwise a refusal
-    /// has its effect until the setting is given anew.
+    /// Records whether a setting was rejected. `sends_reply`: the client receives the reply;
+    /// otherwise a rejection has its effect until the setting is sent again.
     pub(super) fn setting(&mut self, setting: Setting, is_refused: bool, is_told: bool) {
         let unaware = match is_refused {
             true => Unaware { until: u64::MAX, is_unsent: is_told },
@@ -91,12 +90,12 @@ impl Refused {
         }
     }
 
-    /// Whether the refusal of a setting has not left yet.
+    /// Whether the error for a setting has not been sent yet.
     pub(super) fn is_unsent(&self) -> bool {
         self.consistency.is_unsent || self.session.is_unsent
     }
 
-    /// All replies have left. Before that, so many bytes had arrived from the client.
+    /// Records that all replies were sent, and that `received` bytes had arrived before that.
     pub(super) fn sent(&mut self, received: u64) {
         for unaware in [&mut self.consistency, &mut self.session] {
             if unaware.is_unsent {
@@ -119,7 +118,7 @@ impl Refused {
             return None;
         };
         Some(Reply::error(format!(
-            "ERR nothing was applied: this was sent behind a {word} that was refused; send that again as it should be, or RESET (see docs/reference/redis-protocol.md)"
+            "ERR nothing was applied: this command follows a {word} that failed; send a valid {word}, or RESET"
         )))
     }
 }
@@ -165,7 +164,7 @@ mod tests {
         assert!(!relies(&refused, "SET k v", 1));
     }
 
-    /// Whether a command that ends at this byte is refused for a setting.
+    /// Whether a command that ends at offset `end` is rejected because of a setting.
     fn relies(refused: &Refused, line: &str, end: u64) -> bool {
         refused.command(resolve(&argv(line)).expect("a command"), end).is_some()
     }
@@ -196,7 +195,7 @@ mod tests {
         for line in ["GET k", "SESSION TOKEN", "WAIT 1 1"] {
             assert!(relies(&refused, line, 200) && !relies(&refused, line, 201), "{line}");
         }
-        assert!(!relies(&refused, "SESSION RESUME t", 200), "it is given anew");
+        assert!(!relies(&refused, "SESSION RESUME t", 200), "it replaces the rejected setting");
         refused.setting(Setting::Session, false, true);
         assert!(!relies(&refused, "GET k", 200));
     }

@@ -1,7 +1,5 @@
-//! Bytes on their way to one client: small replies side by side in one buffer, long values by
-//! reference.
-//!
-//! A long value is not copied: the state and this buffer share it until it is written.
+//! The output buffer of one client. Small replies are copied into one buffer; large values are held
+//! by reference, so the state and this buffer share them until they are written.
 
 use crate::links::Outbox;
 use bytes::{Buf, Bytes, BytesMut};
@@ -25,7 +23,7 @@ pub(super) struct ReplyBuffer {
     shared_bytes: usize,
     /// Bytes of `chunks` that were ever written.
     written_bytes: u64,
-    /// Errors among the replies, until the front counts them.
+    /// Error replies since the frontend last counted them.
     pub errors: u64,
 }
 
@@ -77,7 +75,7 @@ impl ReplyBuffer {
         }
     }
 
-    /// Writes as much as the socket takes; returns how many bytes that were.
+    /// Writes as much as the socket accepts and returns the byte count.
     pub(super) fn write_to(&mut self, socket: &mut impl Write) -> io::Result<usize> {
         let mut written = 0;
         if !self.chunks.is_empty() {

@@ -1,16 +1,16 @@
-//! The order of the connections' turns: sockets are read, and commands begin, a few of each
-//! connection at a time.
+//! Fair scheduling of connections: reads sockets and starts a few commands per connection at a
+//! time.
 //!
-//! There are three lists:
+//! There are three queues:
 //!
-//! * `rested`: connections that had nothing in flight when bytes came from them.
-//! * `turns`: other connections that may have something to read, or to begin although they wait in
-//!   line.
-//! * `line`: connections with commands that found no place ([`super::admission`]), in the order in
-//!   which they came.
+//! * `idle_queue`: connections that had nothing in flight when input arrived.
+//! * `ready_queue`: other connections that may have input, or may start a command although they
+//!   wait for admission.
+//! * `admission_queue`: connections whose commands hit the concurrency limit
+//!   ([`Admission`](super::Admission)), in arrival order.
 //!
-//! Invariant: a connection with a whole command that has not begun is in one of them, or will be
-//! when its own answers have made room.
+//! Invariant: a connection with a complete command that has not started is in one of the queues, or
+//! will be once its own replies have made room.
 
 use super::admission::{self, COMMANDS_OF_THE_RESTED, COMMANDS_PER_TURN, COMMANDS_PER_VISIT};
 use super::connection::{Connection, Over, READ_PER_TURN_BYTES, SMALL_BYTES};
@@ -24,24 +24,23 @@ use std::time::Duration;
 
 const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The means of one turn.
+/// The resources of one turn of the event loop.
 struct Turn<'a> {
     core: &'a mut Core,
     now: Now,
     scratch: &'a mut [u8],
-    /// Commands of all connections that may still begin in it.
+    /// How many more commands may start in it.
     left: usize,
 }
 
 impl RespFront {
-    /// Accepts, reads, and steps the core with whole commands.
+    /// Accepts clients, reads their input and submits complete commands to the core.
     pub(crate) fn turn(&mut self, registry: &Registry, core: &mut Core, now: Now, scratch: &mut [u8]) {
         self.shared.backups.expire(now.mono);
         self.accept(registry, core, now.mono);
         self.look_at_events(core, now);
         self.admission.tick(!self.line.is_empty(), now.mono);
-        // Each of these connections usually sends one command. They are few commands in all, and
-        // have a share of their own.
+        // These connections usually send one command each, and have their own quota.
         let mut turn = Turn { core, now, scratch, left: COMMANDS_OF_THE_RESTED };
         for _ in 0..self.rested.len() {
             if turn.left == 0 {
@@ -70,7 +69,7 @@ impl RespFront {
         }
     }
 
-    /// The connection of a ticket, if it is still there.
+    /// Takes a connection out of `connections`, if it is still open.
     pub(super) fn take(&mut self, (at, id): Ticket) -> Option<Box<Connection>> {
         self.connections[at].take_if(|connection| connection.id == id)
     }
@@ -105,8 +104,7 @@ impl RespFront {
         self.settle(at, connection, result, turn.core, turn.now);
     }
 
-    /// Begins the commands that are there, and reads more, up to the connection's share of the
-    /// turn.
+    /// Starts buffered commands and reads more, up to the connection's share of the turn.
     fn pump(&mut self, at: usize, connection: &mut Connection, turn: &mut Turn<'_>) -> Result<(), Over> {
         let now = turn.now;
         if connection.leaving.is_some() {

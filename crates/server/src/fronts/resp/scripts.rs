@@ -1,10 +1,10 @@
 //! Stored scripts: EVALSHA and SCRIPT, and the part of FCALL that is the same as EVALSHA.
 //!
-//! A node knows the scripts that its clients have sent. Those of SCRIPT LOAD are also stored, as
-//! strings of a database that no client can select. So every node finds them, after a restart too.
+//! A node caches the scripts that its clients send. SCRIPT LOAD also stores a script as a string in
+//! a database that clients cannot select, so it is available on every node and survives restarts.
 //!
-//! A stored script is always read at the linearizable level, whatever level its call has: a script
-//! that was loaded at another node a moment ago must be found.
+//! A stored script is always read at the linearizable level, whatever the level of its call: a
+//! script that was just loaded through another node must be found.
 
 use super::connection::{Awaited, Connection, Head};
 use super::connection_commands::Said;
@@ -23,7 +23,7 @@ use proto::reply::Reply;
 use proto::time::Now;
 use std::collections::{HashMap, HashSet, VecDeque};
 
-/// Deletes the stored scripts, and leaves the libraries of functions.
+/// Deletes the stored scripts and keeps the function libraries.
 const FORGET: &str = r"
 for _, name in ipairs(redis.call('keys', '*')) do
   if #name == 40 then
@@ -36,7 +36,7 @@ const UNKNOWN: &str = "NOSCRIPT No matching script. Please use EVAL.";
 /// The length of a script's name.
 const SHA1_DIGITS: usize = 40;
 
-/// The scripts that this node knows. Beyond their limit the oldest are forgotten.
+/// The node's script cache. When it is full, the oldest scripts are evicted.
 #[derive(Debug, Default)]
 pub(crate) struct KnownScripts {
     by_name: HashMap<Bytes, Bytes>,
@@ -46,9 +46,9 @@ pub(crate) struct KnownScripts {
 }
 
 impl KnownScripts {
-    /// Keeps a script, by the name that `SCRIPT LOAD` answers.
+    /// Caches a script under its SHA-1.
     pub(super) fn keep_as(&mut self, name: Bytes, source: Bytes) {
-        // Two clients may have asked the store for the same one.
+        // Two clients may have read the same stored script.
         if self.by_name.contains_key(&name) {
             return;
         }
@@ -76,21 +76,21 @@ fn stored(name: &[u8]) -> Bytes {
 }
 
 fn on_scripts(write: Write) -> Command {
-    Command::Write { slot: Database::SCRIPTS.slot().expect("it lives in one slot"), write }
+    Command::Write { slot: Database::SCRIPTS.slot().expect("the script database has one slot"), write }
 }
 
 impl RespFront {
-    /// Keeps a script for the clients of all cores.
+    /// Caches a script for the clients of all workers.
     pub(super) fn keep_script(&mut self, source: &Bytes) {
         if !self.shared.scripts.sources.contains(source) {
-            // A copy: the text is a part of the buffer of its connection.
+            // Copied, because the source is a slice of the connection's read buffer.
             let (name, source) = (Bytes::from(scripts::name_of(source)), Bytes::copy_from_slice(source));
             self.note_to_all(|| Note::Script(name.clone(), source.clone()));
             self.shared.scripts.keep_as(name, source);
         }
     }
 
-    /// EVALSHA and FCALL: runs the script as EVAL does, after reading it if it is not known here.
+    /// EVALSHA and FCALL: runs the script as EVAL does, after reading it if it is not cached.
     pub(super) fn call_stored(
         &mut self,
         connection: &mut Connection,
@@ -126,7 +126,7 @@ impl RespFront {
         }
     }
 
-    /// Reads the script of a call. The command begins again when the reply has arrived.
+    /// Reads the script of a call. The command is executed again when the reply has arrived.
     fn read_stored(
         &mut self,
         connection: &mut Connection,
@@ -140,7 +140,7 @@ impl RespFront {
         let (command, awaited, counted_as) = if call.is_function {
             (functions::read(name), Awaited::Function, "function")
         } else {
-            let slot = Database::SCRIPTS.slot().expect("it lives in one slot");
+            let slot = Database::SCRIPTS.slot().expect("the script database has one slot");
             let read = Read::String(StringRead::Get { key: stored(name) });
             let name = Bytes::from(name.to_ascii_lowercase());
             (Command::Read { slot, read }, Awaited::Script { name }, "script")
@@ -197,7 +197,7 @@ impl RespFront {
                 let known =
                     names.iter().map(|name| self.shared.scripts.find(&name.to_ascii_lowercase()).is_some());
                 let known: Vec<bool> = known.collect();
-                let slot = Database::SCRIPTS.slot().expect("it lives in one slot");
+                let slot = Database::SCRIPTS.slot().expect("the script database has one slot");
                 let keys = names.iter().map(|name| stored(name)).collect();
                 let read = Read::String(StringRead::MGet { keys });
                 (Command::Read { slot, read }, Instead::Presence(known))
@@ -224,7 +224,7 @@ impl Connection {
         }
     }
 
-    /// Takes the result of reading the script of the next command, an EVALSHA.
+    /// Handles the result of reading the script for the next command, an EVALSHA.
     pub(super) fn found_script(&mut self, name: Bytes, outcome: &Outcome, scripts: &mut KnownScripts) {
         self.found_stored(outcome, UNKNOWN);
         if let Some(Ok(source)) = &self.stored_script {

@@ -14,7 +14,7 @@ use proto::commands::{
 use proto::reply::Reply;
 use std::time::Duration;
 
-/// Carries out a command of [`proto::commands::Family::Server`].
+/// Runs a command of [`proto::commands::Family::Server`].
 pub(super) fn run(row: &Row, argv: &[Bytes], context: &mut Context<'_>) -> Reply {
     let rest = argv.get(2..).unwrap_or_default();
     match row.name {
@@ -69,15 +69,14 @@ pub(super) fn run(row: &Row, argv: &[Bytes], context: &mut Context<'_>) -> Reply
         name => match name.split_once('|').map_or((name, "help"), |(container, sub)| (container, sub)) {
             (container, "help") => help(container),
             _ => Reply::error(format!(
-                "ERR not supported yet: {} (see docs/reference/redis-protocol.md)",
+                "ERR not supported yet: {} (see docs/guide/redis-compatibility.md)",
                 name.replace('|', " ")
             )),
         },
     }
 }
 
-/// Seconds since the Unix epoch, and microseconds in the present one.
-/// QUARTET TRACE: begins for so many seconds, or ends and answers with what was recorded.
+/// QUARTET TRACE: starts a trace of the given duration, or ends it and returns the recording.
 fn trace(argv: &[Bytes], context: &mut Context<'_>) -> Reply {
     const LONGEST_S: u64 = 600;
     let word = argv.get(2).map(|word| String::from_utf8_lossy(word).to_ascii_lowercase()).unwrap_or_default();
@@ -89,11 +88,12 @@ fn trace(argv: &[Bytes], context: &mut Context<'_>) -> Reply {
             Reply::OK
         }
         _ => Reply::error(format!(
-            "ERR use QUARTET TRACE seconds, with 1 to {LONGEST_S}, or QUARTET TRACE END"
+            "ERR use QUARTET TRACE seconds (1 to {LONGEST_S}) or QUARTET TRACE END"
         )),
     }
 }
 
+/// Seconds since the Unix epoch, and microseconds within the current second.
 fn time(wall_us: u64) -> Reply {
     let part = |number: u64| Reply::bulk(number.to_string());
     Reply::Array(vec![part(wall_us / 1_000_000), part(wall_us % 1_000_000)])
@@ -102,6 +102,6 @@ fn time(wall_us: u64) -> Reply {
 fn json(value: &impl serde::Serialize) -> Reply {
     match serde_json::to_vec(value) {
         Ok(text) => Reply::bulk(text),
-        Err(error) => Reply::error(format!("ERR the status cannot be written as JSON: {error}")),
+        Err(error) => Reply::error(format!("ERR cannot encode the reply as JSON: {error}")),
     }
 }

@@ -1,11 +1,11 @@
-//! CONFIG: settings by the names that Redis's clients and tools ask for.
+//! CONFIG GET and CONFIG SET, with the parameter names that Redis clients and tools use.
 //!
-//! * Most names are knobs of Redis without a meaning here. They can be set, keep their value until
-//!   the node stops, and change nothing. They begin with how this node really is.
-//! * Facts show how this node really is. To set them to anything else is refused, with the reason:
-//!   who asks for eviction or for events would otherwise wait for them in vain.
-//! * `script-budget` is shared with the interpreters of all cores of the node.
-//! * For all other names GET answers nothing and SET an error.
+//! * Most parameters are Redis tuning options that do not apply here. They can be set and keep
+//!   their value until the node stops, but have no effect. Their initial values describe this node.
+//! * Read-only parameters describe this node. Setting one to another value fails with a reason: a
+//!   client that asks for eviction must not assume that it is enabled.
+//! * `script-budget` is shared with the interpreters of all workers.
+//! * For any other name, GET returns nothing and SET returns an error.
 
 use super::tracking::MOST_KEYS;
 use bytes::Bytes;
@@ -18,7 +18,7 @@ use scripts::BudgetSetting;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// Knobs with the value that they begin with.
+/// The writable parameters, with their initial values.
 const KNOBS: &[(&str, &str)] = &[
     ("active-expire-effort", "1"),
     ("activedefrag", "no"),
@@ -80,34 +80,34 @@ const KNOBS: &[(&str, &str)] = &[
     ("zset-max-ziplist-entries", "128"),
     ("zset-max-ziplist-value", "64"),
 ];
-/// Knobs that do change something. After so many seconds an idle client is probed
-/// (`tcp-keepalive`), or closed (`timeout`).
+/// Durations that have an effect: after this many seconds, an idle client is probed
+/// (`tcp-keepalive`) or closed (`timeout`).
 const SPANS: [&str; 2] = ["tcp-keepalive", "timeout"];
-/// Those of the slow log (microseconds, with -1 for never, and a number of commands) and of LATENCY
-/// (milliseconds, with 0 for never), and the keys that CLIENT TRACKING remembers (0 for as many as
-/// a node can).
+/// Numbers that have an effect: the slow log's threshold (microseconds; -1 disables it) and length,
+/// LATENCY's threshold (milliseconds; 0 disables it), and the size of the tracking table (0 for the
+/// node's maximum).
 const NUMBERS: [&str; 4] =
     ["latency-monitor-threshold", "slowlog-log-slower-than", "slowlog-max-len", MOST_KEYS];
 const SCRIPT_BUDGET: &str = "script-budget";
 const MAX_VALUE_SHOWN_BYTES: usize = 1024;
 
-const AT_THE_START: &str = "this is set when the node is started (see quartet start --help)";
-const ON_DISK: &str = "every write is on the disks of a majority before it is answered";
+const AT_THE_START: &str = "this parameter can be set only at startup (see quartet start --help)";
+const ON_DISK: &str = "writes are always fsynced before they are acknowledged";
 
-/// Facts that are the same at every node, and why they cannot be set.
+/// Read-only parameters that are the same on every node, with the reason why they cannot be set.
 const FIXED: &[(&str, &str, &str)] = &[
     ("appendfsync", "always", ON_DISK),
     ("appendonly", "yes", ON_DISK),
-    ("cluster-enabled", "yes", "a node alone is a cluster of one"),
+    ("cluster-enabled", "yes", "cluster mode is always enabled, also on a single node"),
     ("databases", "16", "there are 16 databases, 0 to 15"),
     (
         "maxmemory-policy",
         "noeviction",
-        "nothing is evicted: at the memory limit, writes that need more are refused; give keys an expiry",
+        "eviction is not supported: at the memory limit, writes that need more memory are rejected; set an expiry on keys",
     ),
 ];
 
-/// A value that describes this node, and why it cannot be set.
+/// The value of a read-only parameter, and why it cannot be set.
 #[derive(Clone, Debug)]
 struct Fact {
     value: String,
@@ -123,7 +123,7 @@ pub(crate) struct Settings {
 }
 
 impl Settings {
-    /// `port` and `bind` as they are; `memory_limit_bytes` as `maxmemory`.
+    /// The initial settings. `memory_limit_bytes` is shown as `maxmemory`.
     pub(crate) fn new(
         bind: String,
         port: u16,
@@ -159,17 +159,17 @@ impl Settings {
         &self.script_budget
     }
 
-    /// A knob of `SPANS`: a span in seconds, 0 for never.
+    /// A parameter of `SPANS`. 0 means never.
     pub(crate) fn seconds(&self, name: &str) -> Duration {
-        Duration::from_secs(self.knobs[name].parse().unwrap_or(0)) // `set` lets only numbers in
+        Duration::from_secs(self.knobs[name].parse().unwrap_or(0)) // `set` accepts only numbers
     }
 
-    /// A knob of `SLOW_LOG`.
+    /// A parameter of `NUMBERS`.
     pub(super) fn number(&self, name: &str) -> i64 {
-        self.knobs[name].parse().unwrap_or(-1) // `set` lets only numbers in
+        self.knobs[name].parse().unwrap_or(-1) // `set` accepts only numbers
     }
 
-    /// Takes the value that the cluster has now of its own setting.
+    /// Stores the cluster's current value of `notify-keyspace-events`.
     pub(super) fn learn_events(&mut self, value: &str) {
         self.knobs.insert(key_events::SETTING, value.to_owned());
     }
@@ -305,7 +305,7 @@ mod tests {
         }
     }
 
-    /// The first release took each of these, and programs set them at their start.
+    /// The first release accepted each of these, and applications set them at startup.
     #[test]
     fn what_programs_set_at_their_start_is_taken_and_begins_with_the_truth() {
         let mut settings = Settings::new("127.0.0.1".into(), 7001, None, false, 10_000);

@@ -1,9 +1,8 @@
-//! The fronts of a node's other cores. To clients all of them are one server.
+//! Cooperation between the frontends of a node's workers, which clients see as one server.
 //!
-//! The first core's front accepts the clients and deals them out in turn. What one front has for
-//! the clients of another goes there as a [`Note`]. A command that is about the whole node is
-//! *parked* until the driver has borrowed all cores (`crate::cores`). Nothing behind it begins
-//! before.
+//! The first worker's frontend accepts clients and distributes them round-robin. A frontend reaches
+//! another's clients through a [`Note`]. A command on the whole node is *parked* until the driver
+//! has borrowed all workers (`crate::cores`); later commands of its connection wait.
 
 use super::connection::Connection;
 use super::entrance::Newcomer;
@@ -17,38 +16,37 @@ use proto::limits::MAX_NODE_REPLY_BYTES;
 use proto::reply::Reply;
 use proto::time::Now;
 
-/// Another core with its front, while its thread waits.
+/// Another worker's core and frontend, borrowed while its thread is paused.
 pub(crate) struct Sibling<'a> {
     pub core: &'a mut Core,
     pub front: &'a mut RespFront,
 }
 
-/// What one front tells another.
+/// A message from one worker's frontend to another's.
 #[derive(Debug)]
 pub(crate) enum Note {
-    /// A client for the receiver.
+    /// A new client for the receiver.
     Newcomer(Newcomer),
-    /// Whether clients of this core watch all commands.
+    /// Whether this worker has MONITOR clients.
     Monitors(CoreId, bool),
-    /// A command for those who watch.
+    /// A line for MONITOR clients.
     Line(String),
-    /// A client has sent a script: its name and its text.
+    /// A script to cache: its SHA-1 and source.
     Script(Bytes, Bytes),
     /// SCRIPT FLUSH.
     ForgetScripts,
-    /// A reader must drop its copies of these keys, and wants to hear that on a connection of the
-    /// receiver.
+    /// An invalidation for `reader`, whose REDIRECT target `to` belongs to the receiver.
     Invalidate { reader: ConnectionId, to: ConnectionId, keys: Reply },
-    /// That connection is gone.
+    /// The REDIRECT target has disconnected.
     RedirectBroken { reader: ConnectionId, to: ConnectionId },
     /// A reply to the reader waits until the receiver has written those messages.
     FlushRedirect { reader: ConnectionId, to: ConnectionId },
-    /// It has written them.
+    /// The invalidations were written.
     RedirectFlushed { reader: ConnectionId },
 }
 
 impl Note {
-    /// About how much memory it holds.
+    /// Its approximate memory use.
     pub(crate) fn weight_bytes(&self) -> usize {
         size_of::<Note>()
             + match self {
@@ -60,7 +58,7 @@ impl Note {
     }
 }
 
-/// Whether a command reads or changes what other cores have.
+/// Whether a command reads or changes the state of other workers.
 pub(super) fn is_about_all_cores(row: &Row) -> bool {
     match row.family {
         Family::Server => {
@@ -75,12 +73,12 @@ pub(super) fn is_about_all_cores(row: &Row) -> bool {
 }
 
 impl RespFront {
-    /// The core that has a connection.
+    /// The worker that serves a connection.
     pub(crate) fn core_of(&self, connection: ConnectionId) -> CoreId {
         self.layout.core_of_number(connection.0 >> PLACE_BITS)
     }
 
-    /// The notes for other fronts since the last call.
+    /// Takes the messages for other frontends since the last call.
     pub(crate) fn notes(&mut self) -> Vec<(CoreId, Note)> {
         std::mem::take(&mut self.notes)
     }
@@ -89,7 +87,7 @@ impl RespFront {
         self.notes.extend(self.layout.siblings().map(|core| (core, note())));
     }
 
-    /// Takes a note of another front.
+    /// Handles a message from another frontend.
     pub(crate) fn take_note(&mut self, note: Note, registry: &Registry, core: &mut Core, now: Now) {
         match note {
             Note::Newcomer(newcomer) => self.welcome(newcomer, registry, now.mono),
@@ -105,7 +103,7 @@ impl RespFront {
         }
     }
 
-    /// Whether this command must wait for the other cores.
+    /// Whether this command must wait for the other workers.
     pub(super) fn must_park(&self, connection: &Connection, row: &Row) -> bool {
         let transaction = &connection.session.transaction;
         !self.layout.is_alone()
@@ -116,7 +114,7 @@ impl RespFront {
             }
     }
 
-    /// Whether commands wait for all cores, or the node must find the client with most unread
+    /// Whether commands wait for all workers, or the node must find the client with the most unread
     /// replies.
     pub(crate) fn wants_all_cores(&self) -> bool {
         !self.parked.is_empty()
@@ -124,7 +122,7 @@ impl RespFront {
             || self.shared.buffers.replies.bytes() > MAX_NODE_REPLY_BYTES
     }
 
-    /// Closes the clients with most unread replies, until the node is within its budget.
+    /// Closes the clients with the most unread replies until the node is within its budget.
     pub(super) fn close_fattest(&mut self, core: &mut Core, others: &mut [Sibling<'_>], now: Now) {
         let mut all: Vec<_> = others
             .iter_mut()
@@ -143,7 +141,7 @@ impl RespFront {
                 place_of(id),
                 core,
                 now,
-                "it does not read its replies, and the node's memory for replies is used up",
+                "it does not read its replies, and the node's reply buffers are full",
             );
             front.count_broadcasts();
         }

@@ -1,9 +1,9 @@
-//! SLOWLOG: the commands of this node's clients that took long lately.
+//! SLOWLOG: recent slow commands of this node's clients.
 //!
-//! A command's time runs from its turn to its answer. So it has the agreement of a majority and
-//! their disks in it, and not the wait behind other commands. Commands that wait for an element are
-//! left out, and so are settings and passwords. What the front answers itself takes no time; it is
-//! only kept when everything is (`slowlog-log-slower-than 0`).
+//! A command's time runs from its admission to its completion. It includes replication and fsync,
+//! but not the wait behind other commands. Blocking commands, CONFIG SET and commands that can
+//! contain a password are omitted. Commands that the frontend handles itself count as taking no
+//! time, so they are logged only with `slowlog-log-slower-than 0`.
 
 use super::connection::Connection;
 use super::settings::Settings;
@@ -19,7 +19,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
-/// As Redis cuts them.
+/// The same truncation limits as in Redis.
 const MOST_WORDS: usize = 32;
 const MOST_WORD_BYTES: usize = 128;
 const ANSWERED_AT_ONCE: i64 = 10;
@@ -27,15 +27,15 @@ const ANSWERED_AT_ONCE: i64 = 10;
 /// The slow commands, newest first, as SLOWLOG GET shows them.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SlowLog {
-    /// `None`: nothing is kept.
+    /// `None` disables the log.
     slower_than: Option<Duration>,
     most: usize,
-    /// The next number, which the copies for other cores share.
+    /// The next entry ID, shared with the clones of other workers.
     ever: Arc<AtomicI64>,
     kept: VecDeque<SlowCommand>,
 }
 
-/// Under overload every command is slow. So keeping one takes no allocation and no formatting.
+/// Under overload every command is slow, so logging one must neither allocate nor format.
 #[derive(Clone, Debug)]
 struct SlowCommand {
     number: i64,
@@ -60,14 +60,14 @@ impl SlowCommand {
 }
 
 impl SlowLog {
-    /// An empty one.
+    /// An empty log.
     pub(crate) fn new(settings: &Settings) -> SlowLog {
         let mut log = SlowLog::default();
         log.follow(settings);
         log
     }
 
-    /// Follows `slowlog-log-slower-than` and `slowlog-max-len`.
+    /// Applies `slowlog-log-slower-than` and `slowlog-max-len`.
     pub(super) fn follow(&mut self, settings: &Settings) {
         self.slower_than =
             settings.number("slowlog-log-slower-than").try_into().map(Duration::from_micros).ok();
@@ -76,12 +76,12 @@ impl SlowLog {
         self.kept.truncate(self.most);
     }
 
-    /// Whether commands are kept that take no time.
+    /// Whether every command is logged.
     pub(super) fn keeps_all(&self) -> bool {
         self.slower_than == Some(Duration::ZERO)
     }
 
-    /// A command was answered.
+    /// Records a completed command.
     pub(super) fn answered(&mut self, connection: &Connection, row: &Row, words: &[Bytes], took: Duration) {
         if self.slower_than.is_none_or(|least| took < least) || words.is_empty() {
             return;
@@ -101,7 +101,7 @@ impl SlowLog {
         self.kept.truncate(self.most);
     }
 
-    /// Takes over the entries of another core.
+    /// Takes over the entries of another worker.
     pub(super) fn collect(&mut self, other: &mut SlowLog) {
         self.kept.append(&mut other.kept);
         self.kept.make_contiguous().sort_by_key(|slow| -slow.number);
@@ -137,12 +137,12 @@ impl SlowLog {
     }
 }
 
-/// The words of a command, cut. They are copies: a slice would keep the whole read buffer in
-/// memory.
+/// The truncated arguments of a command. They are copied, because a slice would keep the whole read
+/// buffer in memory.
 #[derive(Clone, Debug, Default)]
 struct CutWords {
     text: Vec<u8>,
-    /// The length that each had.
+    /// The original length of each argument.
     lengths: Vec<usize>,
     left_out: usize,
 }

@@ -1,8 +1,8 @@
-//! SUBSCRIBE and the like, and the messages for those who have subscribed.
+//! Pub/Sub: the subscription commands, and the delivery of messages to subscribers.
 //!
-//! The core knows who has subscribed, and hands out the messages. The front keeps what each client
-//! has subscribed to, for its counts and for the rule of RESP2: there a client with subscriptions
-//! can do little else, because its answers could not be told from messages.
+//! The core tracks subscribers and routes messages. The frontend keeps each client's subscriptions
+//! for the counts in replies, and to restrict RESP2 subscribers to a few commands, because their
+//! replies could not be distinguished from messages.
 
 use super::RespFront;
 use super::connection::{Awaited, Connection};
@@ -19,12 +19,12 @@ use proto::subscribers::Subscription;
 use proto::time::{Mono, Now};
 use std::time::Duration;
 
-/// So long does a message wait behind a command that waits for an element. If that command has
-/// caused it, the answer is about to come, and belongs before it.
+/// How long a message is held behind a blocking command. If that command caused the message, its
+/// reply is imminent and must be sent first.
 const BEHIND_ELEMENT: Duration = Duration::from_millis(100);
 
 impl RespFront {
-    /// SUBSCRIBE, UNSUBSCRIBE and their kin. Each channel has an answer of its own.
+    /// The subscribe and unsubscribe commands. Each channel gets its own reply.
     pub(super) fn subscribe(
         &mut self,
         connection: &mut Connection,
@@ -51,7 +51,7 @@ impl RespFront {
         }
         if is_on && connection.session.subscriptions.len() + named.len() > MAX_SUBSCRIPTIONS {
             return Said::Reply(Reply::error(format!(
-                "ERR a client has at most {MAX_SUBSCRIPTIONS} subscriptions; use a pattern"
+                "ERR a client can have at most {MAX_SUBSCRIPTIONS} subscriptions; use a pattern"
             )));
         }
         let version = connection.session.version;
@@ -74,7 +74,7 @@ impl RespFront {
         Said::Nothing
     }
 
-    /// Lets messages pass a command whose element may never come.
+    /// Lets held messages overtake a blocking command, which may never complete.
     pub(super) fn release_messages(&mut self, now: Mono) {
         self.held_messages.retain(|at, until| {
             let Some(Some(connection)) = self.connections.get_mut(*at) else { return false };
@@ -93,7 +93,7 @@ impl RespFront {
         });
     }
 
-    /// Hands a message to clients. One that reads too slowly is cut off.
+    /// Sends a message to clients, and disconnects those that read too slowly.
     pub(crate) fn push(&mut self, to: &[ConnectionId], message: &Reply, core: &mut Core, now: Now) {
         let mut broadcast = self.broadcasts.begin(message, to.len());
         for id in to {
@@ -120,13 +120,14 @@ impl RespFront {
             }
             if connection.reply_bytes() > MAX_SUBSCRIBER_UNREAD_BYTES {
                 let why = format!(
-                    "it has subscribed to messages and reads them too slowly: more than {MAX_SUBSCRIBER_UNREAD_BYTES} bytes wait"
+                    "it reads Pub/Sub messages too slowly (more than {MAX_SUBSCRIBER_UNREAD_BYTES} bytes unread)"
                 );
                 self.end(at, core, now, &why);
             } else if self.shared.buffers.replies.bytes() > MAX_NODE_REPLY_BYTES / 2
                 && let Some(mut connection) = self.connections[at].take()
             {
-                // One turn can bring any number of messages, so memory is not left to its end.
+                // One turn can deliver any number of messages, so memory must be freed before it
+                // ends.
                 self.write(&mut connection, now);
                 self.settle(at, connection, Ok(()), core, now);
             }
@@ -160,7 +161,7 @@ fn name(subscription: Subscription) -> Bytes {
     }
 }
 
-/// The refusal of a command that a subscriber cannot give in RESP2.
+/// The error for a command that a RESP2 subscriber may not send.
 pub(super) fn refusal(connection: &Connection, row: &Row) -> Option<Reply> {
     let is_allowed = row.name.ends_with("subscribe") || matches!(row.name, "ping" | "quit" | "reset");
     let is_bound =

@@ -1,7 +1,5 @@
-//! CLIENT TRACKING and its kin: messages for clients that keep copies of what they read.
-//!
-//! `copies` knows who has copies of what. Here are the commands, and the way of the messages: to
-//! the client itself, or to another connection of it.
+//! CLIENT TRACKING and related commands, and the delivery of invalidations to the client or its
+//! REDIRECT target. `state::client_cache` tracks who has cached which keys.
 //!
 //! The invalidations for a client's own write follow its reply directly, in the same buffer, as in
 //! Redis. With REDIRECT they are written to the target first, and the reply waits for that.
@@ -22,13 +20,13 @@ use proto::resp::Version;
 use proto::time::Now;
 use std::collections::BTreeSet;
 
-/// The channel on which clients of RESP2 get the messages of another connection.
+/// The channel on which RESP2 clients receive redirected invalidations.
 const CHANNEL: &str = "__redis__:invalidate";
-/// The setting that limits how many keys each core remembers.
+/// The setting that limits how many keys each worker tracks.
 pub(super) const MOST_KEYS: &str = "tracking-table-max-keys";
 
 impl RespFront {
-    /// A command about tracking. `None` if it is another one.
+    /// Runs a tracking command. Returns `None` for any other command.
     pub(super) fn tracking_command(
         &mut self,
         connection: &Connection,
@@ -69,7 +67,7 @@ impl RespFront {
         })
     }
 
-    /// Where a client's messages go: -1 if it gets none, 0 for itself.
+    /// The ID of a client's REDIRECT target: -1 if tracking is off, 0 if it is not redirected.
     fn redirected(&self, id: ConnectionId) -> i64 {
         let to = |mode: &Mode| mode.redirect.map_or(0, |to| i64::try_from(to.0).unwrap_or(i64::MAX));
         self.shared.copies.mode(id).map_or(-1, to)
@@ -175,7 +173,7 @@ impl RespFront {
         Ok(Reply::OK)
     }
 
-    /// A client is gone, or wants no more messages.
+    /// Disables tracking for a client.
     pub(super) fn stop_tracking(&mut self, id: ConnectionId) {
         if self.shared.copies.mode(id).is_some() {
             self.shared.copies.forget(id);
@@ -269,7 +267,7 @@ impl RespFront {
         }
     }
 
-    /// A reply on another core waits until the messages for this REDIRECT target are written.
+    /// Writes a REDIRECT target's invalidations, for which a reply on another worker waits.
     pub(super) fn flush_redirect(
         &mut self,
         reader: ConnectionId,
@@ -281,7 +279,7 @@ impl RespFront {
         self.notes.push((self.core_of(reader), Note::RedirectFlushed { reader }));
     }
 
-    /// The other core has written them, so the reply may leave.
+    /// The other worker has written them, so the reply may be sent.
     pub(super) fn redirect_flushed(&mut self, reader: ConnectionId, core: &mut Core, now: Now) {
         self.shared.copies.set_awaits_redirect(reader, false);
         self.write_now(reader, core, now);
@@ -294,7 +292,7 @@ impl RespFront {
         }
     }
 
-    /// Tells a reader that the connection for its messages is gone.
+    /// Notifies a tracking client that its REDIRECT target has disconnected.
     pub(super) fn redirect_broken(
         &mut self,
         reader: ConnectionId,
@@ -312,7 +310,7 @@ impl RespFront {
         }
     }
 
-    /// Sends one such message, to the connection that the reader has chosen.
+    /// Sends one invalidation for `reader` to the connection `to`.
     pub(super) fn invalidate(
         &mut self,
         reader: ConnectionId,
@@ -331,7 +329,8 @@ impl RespFront {
         let has_subscribed = reader.is_some_and(|reader| !reader.session.subscriptions.is_empty());
         let message = match self.speaks(to) {
             Some(Version::Resp3) => vec![Reply::bulk("invalidate"), keys],
-            // Otherwise it could not tell the message from an answer.
+            // A RESP2 client that has not subscribed could not distinguish the message from a
+            // reply.
             _ if has_subscribed => vec![Reply::bulk("message"), Reply::bulk(CHANNEL), keys],
             _ => return,
         };
@@ -352,7 +351,7 @@ fn keys_of(news: News) -> Reply {
     }
 }
 
-/// The prefixes of a client with these new ones, if none is the beginning of another.
+/// Adds prefixes to a client's set. Fails if one is a prefix of another.
 fn with_prefixes(mut known: BTreeSet<Bytes>, new: Vec<Bytes>) -> Result<BTreeSet<Bytes>, String> {
     let text = |prefix: &Bytes| String::from_utf8_lossy(prefix).into_owned();
     let new = if new.is_empty() { vec![Bytes::new()] } else { new };

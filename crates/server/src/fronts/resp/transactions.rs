@@ -1,8 +1,8 @@
-//! MULTI, EXEC, DISCARD, WATCH and UNWATCH: the front keeps the commands until EXEC, and the core
-//! gets all of them as one.
+//! MULTI, EXEC, DISCARD, WATCH and UNWATCH. The frontend queues commands until EXEC, then submits
+//! them to the core as one request.
 //!
-//! As in Redis, a command that cannot be queued breaks the transaction: EXEC then does nothing. A
-//! command with wrong options is queued, and has its error among the answers.
+//! As in Redis, a command that cannot be queued aborts the transaction, and EXEC applies nothing. A
+//! command with invalid options is queued, and its error is one of the replies.
 
 use super::connection::Connection;
 use super::connection_commands::Said;
@@ -24,11 +24,11 @@ use proto::time::Now;
 /// A command between MULTI and EXEC.
 #[derive(Debug)]
 pub(super) enum Queued {
-    /// For the core.
+    /// Runs in the core.
     Data(Command),
-    /// For the front itself, when EXEC comes.
+    /// Runs in the frontend, at EXEC.
     Own(&'static Row, Vec<Bytes>),
-    /// Its answer is known already: an error.
+    /// Its reply is already known.
     Known(Reply),
 }
 
@@ -46,12 +46,12 @@ struct Queue {
     commands: Vec<Queued>,
     bytes: usize,
     is_broken: bool,
-    /// SELECT counts for the commands behind it.
+    /// The database for the next queued command; a queued SELECT changes it.
     database: Database,
 }
 
 impl Transaction {
-    /// Whether such a command of the front itself waits for EXEC.
+    /// Whether a frontend command that matches the predicate is queued.
     pub(super) fn has_own(&self, is_such: fn(&Row) -> bool) -> bool {
         self.queue
             .iter()
@@ -59,36 +59,36 @@ impl Transaction {
             .any(|queued| matches!(queued, Queued::Own(row, _) if is_such(row)))
     }
 
-    /// Whether a command waits for EXEC.
+    /// Whether this command must be queued for EXEC.
     pub(super) fn keeps(&self, row: &Row) -> bool {
         let is_kept =
             !matches!(row.family, Family::Transaction) && !matches!(row.name, "watch" | "quit" | "reset");
         self.queue.is_some() && is_kept
     }
 
-    /// Whether MULTI has come, and EXEC has not.
+    /// Whether the connection is between MULTI and EXEC.
     pub(super) fn is_open(&self) -> bool {
         self.queue.is_some()
     }
 
-    /// How many commands wait; `None` outside of a transaction.
+    /// The number of queued commands; `None` outside a transaction.
     pub(super) fn waiting(&self) -> Option<usize> {
         self.queue.as_ref().map(|queue| queue.commands.len())
     }
 
-    /// Bytes of the commands that wait.
+    /// Bytes of the queued commands.
     pub(super) fn bytes(&self) -> usize {
         self.queue.as_ref().map_or(0, |queue| queue.bytes)
     }
 
-    /// MULTI, if it is one and none is open.
+    /// Opens a transaction if `is_multi` and none is open.
     pub(super) fn begin(&mut self, database: Database, is_multi: bool) {
         if is_multi && self.queue.is_none() {
             self.queue = Some(Queue { database, ..Queue::default() });
         }
     }
 
-    /// A command could not be queued.
+    /// Makes EXEC fail, because a command could not be queued.
     pub(super) fn breaks(&mut self) {
         if let Some(queue) = &mut self.queue {
             queue.is_broken = true;
@@ -100,16 +100,16 @@ impl Transaction {
         self.queue.as_ref().map_or(Database::MAIN, |queue| queue.database)
     }
 
-    /// Keeps a command. Returns the answer to its client.
+    /// Queues a command and returns its immediate reply.
     pub(super) fn queue(&mut self, queued: Queued, argv: &[Bytes]) -> Reply {
-        let Some(queue) = &mut self.queue else { return Reply::error("ERR no MULTI came") };
+        let Some(queue) = &mut self.queue else { return Reply::error("ERR cannot queue a command without MULTI") };
         queue.bytes += argv.iter().map(|word| word.len() + 32).sum::<usize>();
         let refusal = match &queued {
             _ if queue.bytes > MAX_COMMAND_BYTES => {
-                Some(format!("ERR a transaction has at most {MAX_COMMAND_BYTES} bytes"))
+                Some(format!("ERR a transaction can have at most {MAX_COMMAND_BYTES} bytes"))
             }
             _ if queue.commands.len() >= MAX_TRANSACTION_COMMANDS => {
-                Some(format!("ERR a transaction has at most {MAX_TRANSACTION_COMMANDS} commands"))
+                Some(format!("ERR a transaction can have at most {MAX_TRANSACTION_COMMANDS} commands"))
             }
             Queued::Own(row, _)
                 if row.flags.contains(&"admin")
@@ -136,7 +136,7 @@ impl Transaction {
         Reply::Simple("QUEUED")
     }
 
-    /// The versions of keys that the client wants to watch have arrived. Returns the answer for it.
+    /// Stores the versions that WATCH read. Returns the outcome for the client.
     pub(super) fn watch(&mut self, keys: Vec<Bytes>, outcome: Outcome) -> Outcome {
         let Outcome::Done { reply: Reply::Array(seen), certificate } = outcome else {
             self.is_watch_lost = true;

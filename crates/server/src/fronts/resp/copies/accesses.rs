@@ -33,7 +33,7 @@ pub(super) fn of(command: &Command) -> Vec<Access> {
             Step::Read(read) => of_read(read),
             step => written_by(step),
         },
-        // No client caches the result of a wait.
+        // Clients do not cache the results of blocking commands.
         Command::Blocking(blocking) => blocking.tries.iter().flat_map(|(_, step)| written_by(step)).collect(),
         // It may read all keys that it declares.
         Command::Script(script) => {

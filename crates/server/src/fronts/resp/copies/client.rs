@@ -1,11 +1,11 @@
-//! The cache of one tracking client, and the invalidations that it is due.
+//! The cache of one tracking client, and its pending invalidations.
 //!
 //! A request takes effect here when its reply leaves the pipeline, so in the order in which the
 //! client sees the replies. A write then invalidates the keys that it names, without waiting for
-//! the feed. Only the feed knows the keys that a script has written, so that reply waits for it.
+//! the feed. Only the feed reports the keys that a script wrote, so a script's reply waits for it.
 //!
-//! While a write is in flight, other invalidations are kept until its reply. Queued behind the
-//! pipeline, they would come after replies that the client reads with a stale cache.
+//! While a write is in flight, other invalidations are held until its reply. If they were queued
+//! behind the pipeline, the client would read earlier replies with a stale cache.
 
 use super::accesses::{self, Access};
 use super::{Commit, Feed, Mode, News, Readers, Readiness};
@@ -77,7 +77,7 @@ pub(super) struct Client {
     pub(super) mode: Mode,
     /// CLIENT CACHING for the next command.
     pub(super) caching: Option<bool>,
-    /// The connection that was to get the messages is gone.
+    /// The REDIRECT target has disconnected.
     pub(super) is_broken: bool,
     pub(super) awaits_redirect: bool,
     requests: BTreeMap<RequestId, Request>,
@@ -153,7 +153,8 @@ impl Client {
         request.answer = Some(Answer { as_of, level, commits, may_have_written });
     }
 
-    /// The commits of a script that may have made the cache stale, unknown to the feed.
+    /// The commits of a script that may have made the cache stale and that the feed has not
+    /// reported.
     fn unreported(&self, request: &Request, feed: &impl Feed) -> Vec<Commit> {
         let matters = !self.mode.skips_own
             && request.accesses.contains(&Access::Script)
@@ -225,7 +226,7 @@ impl Client {
         if writes || self.last_write.is_none() { self.take_news() } else { Vec::new() }
     }
 
-    /// A reply has shown the key as of these times. `None`: nothing is known about them.
+    /// Records that a reply showed the key as of these times. `None`: the times are unknown.
     fn read(&mut self, key: &Bytes, shown: Option<Cached>, level: Level, feed: &impl Feed) {
         // Without an entry, the key was evicted during the read.
         let Some(copy) = self.copies.get_mut(key) else { return self.invalidate(key) };

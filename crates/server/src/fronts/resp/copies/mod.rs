@@ -1,18 +1,18 @@
-//! Client-side caches (`CLIENT TRACKING`): which clients of this core have cached which keys, and
-//! which invalidations they are due.
+//! Client-side caching (`CLIENT TRACKING`): which clients of this worker have cached which keys,
+//! and their pending invalidations.
 //!
 //! A client that has read a key gets one message when the key changes, and no more until it reads
 //! the key again. In *broadcast* mode it gets one for every change of a key with one of its
 //! prefixes.
 //!
-//! Changes come from the core's *feed*, which may be behind or ahead of the replies. So timestamps
-//! decide: a reply shows the state as of some time, and a change has its commit timestamp. A
+//! Changes come from the core's *feed*, which may be behind or ahead of the replies. Timestamps
+//! order them: a reply shows the state as of some time, and a change has its commit timestamp. A
 //! client's own writes do not wait for the feed (`client`).
 //!
-//! Invariant: if a key changes after the state that a reply has shown, an invalidation follows that
+//! Invariant: if a key changes after the state that a reply showed, an invalidation follows that
 //! reply.
 //!
-//! Not here: the commands and the messages themselves (`tracking`).
+//! The commands and the delivery of messages are in `commands::tracking`.
 
 mod accesses;
 mod client;
@@ -32,25 +32,25 @@ use proto::slots::slot_of;
 use proto::time::Mono;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// How a client wants to be told.
+/// A client's tracking options.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Mode {
     /// Another connection gets the messages.
     pub redirect: Option<ConnectionId>,
     /// BCAST, with the prefixes.
     pub prefixes: Option<BTreeSet<Bytes>>,
-    /// OPTIN: only what follows CLIENT CACHING YES counts.
+    /// OPTIN: only reads after CLIENT CACHING YES are tracked.
     pub is_opt_in: bool,
-    /// OPTOUT: what follows CLIENT CACHING NO does not count.
+    /// OPTOUT: reads after CLIENT CACHING NO are not tracked.
     pub is_opt_out: bool,
-    /// NOLOOP: the client's own writes are no news.
+    /// NOLOOP: the client's own writes cause no invalidation.
     pub skips_own: bool,
 }
 
-/// What a client is told.
+/// An invalidation message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum News {
-    /// These keys have changed, by the names that clients know.
+    /// These keys have changed. The names have no database prefix.
     Keys(Vec<Bytes>),
     /// Any key may have changed.
     Everything,
@@ -59,7 +59,7 @@ pub(super) enum News {
 /// A shard and the commit timestamp of a write in it.
 pub(super) type Commit = (GroupId, Timestamp);
 
-/// Whether a reply may leave.
+/// Whether a reply may be sent.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Readiness {
     /// It may.
@@ -70,7 +70,7 @@ pub(super) enum Readiness {
     Needs(Vec<Commit>),
 }
 
-/// What this node knows of changes.
+/// The changes that this node has seen.
 pub(super) trait Feed {
     /// The shard of a stored key.
     fn shard_of(&self, key: &[u8]) -> GroupId;
@@ -113,33 +113,33 @@ impl Readers {
     }
 }
 
-/// See the module's description.
+/// The tracking table of one worker.
 #[derive(Debug, Default)]
 pub(crate) struct Copies {
     clients: BTreeMap<ConnectionId, Client>,
     readers: Readers,
-    /// Clients whose next reply waits for the feed or for another core.
+    /// Clients whose next reply waits for the feed or for another worker.
     delayed: BTreeSet<ConnectionId>,
 }
 
 impl Copies {
-    /// Whether no client wants to be told.
+    /// Whether no client has tracking enabled.
     pub(super) fn is_empty(&self) -> bool {
         self.clients.is_empty()
     }
 
-    /// A client wants to be told in this way from now on.
+    /// Enables tracking for a client, or changes its options.
     pub(super) fn track(&mut self, id: ConnectionId, mode: Mode) {
         let client = self.clients.entry(id).or_insert_with(|| Client::new(id));
         (client.mode, client.caching, client.is_broken) = (mode, None, false);
     }
 
-    /// How a client wants to be told.
+    /// A client's options, if it has tracking enabled.
     pub(super) fn mode(&self, id: ConnectionId) -> Option<&Mode> {
         self.clients.get(&id).map(|client| &client.mode)
     }
 
-    /// A client does not want to be told any more, or is gone.
+    /// Disables tracking for a client.
     pub(super) fn forget(&mut self, id: ConnectionId) {
         if let Some(client) = self.clients.remove(&id) {
             client.keys().for_each(|key| self.readers.remove(key, id));
@@ -154,29 +154,29 @@ impl Copies {
         }
     }
 
-    /// CLIENT CACHING as it stands for the next command.
+    /// The CLIENT CACHING flag for the next command.
     pub(super) fn caching(&self, id: ConnectionId) -> Option<bool> {
         self.clients.get(&id)?.caching
     }
 
-    /// The connection that was to get a client's messages is gone.
+    /// Records that a client's REDIRECT target has disconnected.
     pub(super) fn breaks(&mut self, id: ConnectionId) {
         if let Some(client) = self.clients.get_mut(&id) {
             client.is_broken = true;
         }
     }
 
-    /// Whether it is.
+    /// Whether a client's REDIRECT target has disconnected.
     pub(super) fn is_broken(&self, id: ConnectionId) -> bool {
         self.clients.get(&id).is_some_and(|client| client.is_broken)
     }
 
-    /// Whether a client's buffered replies wait until another core has written its invalidations.
+    /// Whether a client's buffered replies wait until another worker has written its invalidations.
     pub(super) fn awaits_redirect(&self, id: ConnectionId) -> bool {
         self.clients.get(&id).is_some_and(|client| client.awaits_redirect)
     }
 
-    /// That wait begins or ends.
+    /// Starts or ends that wait.
     pub(super) fn set_awaits_redirect(&mut self, id: ConnectionId, awaits: bool) {
         if let Some(client) = self.clients.get_mut(&id) {
             client.awaits_redirect = awaits;
@@ -184,7 +184,7 @@ impl Copies {
         }
     }
 
-    /// A client sends a command to the core.
+    /// Records a command that a client submits to the core.
     pub(super) fn asks(&mut self, id: ConnectionId, request: RequestId, command: &Command) {
         if let Some(client) = self.clients.get_mut(&id) {
             client.asks(request, command, &mut self.readers);
@@ -197,7 +197,7 @@ impl Copies {
         self.clients.get(&id).is_some_and(|client| client.tracks(request))
     }
 
-    /// The core has answered. The reply may still wait for earlier ones.
+    /// Records the core's outcome. The reply may still wait for earlier ones.
     pub(super) fn answered(
         &mut self,
         id: ConnectionId,
@@ -220,7 +220,7 @@ impl Copies {
         all.filter(|id| self.clients.get(id).is_some_and(may_reply)).collect()
     }
 
-    /// Whether the reply to this request may leave, once all earlier ones have.
+    /// Whether the reply to this request may be sent once all earlier ones have been.
     pub(super) fn readiness(
         &mut self,
         id: ConnectionId,
@@ -242,7 +242,7 @@ impl Copies {
         client.map_or_else(Vec::new, |client| client.replied(request, feed, &mut self.readers))
     }
 
-    /// The feed reports these changes.
+    /// Applies changes from the feed.
     pub(super) fn changed(&mut self, changes: &[Change]) {
         for Change { at, key, is_expiry } in changes {
             let Some(key) = key else {
@@ -280,7 +280,7 @@ impl Copies {
         }
     }
 
-    /// Clients, keys, copies, and prefixes, for INFO.
+    /// The numbers of clients, keys, cache entries and prefixes, for INFO.
     pub(super) fn counts(&self) -> [usize; 4] {
         let prefixes = self.clients.values().filter_map(|client| client.mode.prefixes.as_ref());
         let prefixes: BTreeSet<&Bytes> = prefixes.flatten().collect();

@@ -1,4 +1,4 @@
-//! Replies and changes in chosen orders, and the invalidations that follow.
+//! Tests of the invalidations for given interleavings of replies and changes.
 
 use super::*;
 use proto::commands::parse;
@@ -16,7 +16,7 @@ fn command(line: &str) -> Command {
     parse(&argv).expect(line)
 }
 
-/// A client sends a command, and its answer shows the state as of this time.
+/// Runs a read whose reply shows the state as of `as_of`, and returns the invalidations.
 fn does(copies: &mut Copies, id: ConnectionId, line: &str, as_of: u64) -> Vec<(ConnectionId, News)> {
     copies.asks(id, RequestId(as_of), &command(line));
     arrives(copies, id, as_of)
@@ -39,7 +39,7 @@ impl Feed for ReportedUpTo {
     }
 }
 
-/// The core answers the request with the number `as_of`. A write has committed at that time.
+/// Completes the request with ID `as_of`. A write commits at that time.
 fn answers(copies: &mut Copies, id: ConnectionId, as_of: u64, is_write: bool) {
     let certificate = Certificate { as_of: Timestamp(as_of), ..Certificate::default() };
     let commits = is_write.then_some((SHARD, Timestamp(as_of))).into_iter().collect();
@@ -88,7 +88,7 @@ fn who_has_read_a_key_is_told_once() {
     assert_eq!(does(&mut copies, BOB, "MGET a b", 11), []);
     assert_eq!(copies.counts(), [2, 2, 3, 0]);
     assert_eq!(reported(&mut copies, &[change("c", 12), change("a", 13)]), [of(ANN, "a"), of(BOB, "a")]);
-    assert_eq!(reported(&mut copies, &[change("a", 14)]), [], "nobody has it");
+    assert_eq!(reported(&mut copies, &[change("a", 14)]), [], "no client has cached it");
     copies.forget(BOB);
     assert_eq!(copies.counts(), [1, 0, 0, 0]);
 }
@@ -98,9 +98,9 @@ fn times_decide_what_is_news() {
     let mut copies = Copies::default();
     copies.track(ANN, Mode::default());
     does(&mut copies, ANN, "GET a", 10);
-    assert_eq!(reported(&mut copies, &[change("a", 10)]), [], "the answer has shown this");
+    assert_eq!(reported(&mut copies, &[change("a", 10)]), [], "the reply included this change");
     copies.asks(ANN, RequestId(20), &command("GET b"));
-    assert_eq!(reported(&mut copies, &[change("b", 21)]), [], "the answer comes first");
+    assert_eq!(reported(&mut copies, &[change("b", 21)]), [], "the reply is sent first");
     assert_eq!(arrives(&mut copies, ANN, 20), [of(ANN, "b")]);
     copies.asks(ANN, RequestId(30), &command("GET b"));
     assert_eq!(reported(&mut copies, &[change("b", 29)]), []);
@@ -108,7 +108,7 @@ fn times_decide_what_is_news() {
     assert_eq!(reported(&mut copies, &[change("b", 31)]), [of(ANN, "b")]);
 }
 
-/// The answer has the latest time of all its parts.
+/// The reply has the latest timestamp of its parts.
 #[test]
 fn what_is_read_in_several_slots_has_no_time_of_its_own() {
     let mut copies = Copies::default();
@@ -116,10 +116,10 @@ fn what_is_read_in_several_slots_has_no_time_of_its_own() {
     does(&mut copies, ANN, "MGET a b", 20);
     assert_eq!(reported(&mut copies, &[change("a", 15)]), [of(ANN, "a")]);
     does(&mut copies, ANN, "MGET {a}1 {a}2", 30);
-    assert_eq!(reported(&mut copies, &[change("{a}1", 25)]), [], "the answer has shown this");
+    assert_eq!(reported(&mut copies, &[change("{a}1", 25)]), [], "the reply included this change");
 }
 
-/// The client still has what it read before.
+/// The client still caches the earlier value.
 #[test]
 fn a_failed_read_drops_the_copy_that_was_there() {
     let mut copies = Copies::default();
@@ -162,7 +162,7 @@ fn own_writes_are_no_news_if_the_client_says_so() {
     copies.track(ANN, Mode { skips_own: true, ..Mode::default() });
     does(&mut copies, ANN, "MGET a b", 10);
     copies.asks(ANN, RequestId(11), &command("SET a 1"));
-    assert_eq!(reported(&mut copies, &[change("a", 11), change("b", 12)]), [], "whose writes are they?");
+    assert_eq!(reported(&mut copies, &[change("a", 11), change("b", 12)]), [], "the writer is not known yet");
     assert_eq!(commits(&mut copies, ANN, 11), [of(ANN, "b")]);
 }
 
