@@ -2,9 +2,8 @@
 //! nodes have responded (`crate::admin`). Also runs the commands that other nodes relay here.
 
 use super::connection::Connection;
-use super::connection_commands::Said;
 use super::context::Context;
-use super::execution::Asked;
+use super::dispatch::{Asked, Said};
 use super::pipeline::Pending;
 use super::{RespFront, Sibling, server_commands};
 use crate::admin::{Client, Request};

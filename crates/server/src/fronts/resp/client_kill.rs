@@ -1,7 +1,7 @@
 //! CLIENT KILL and CLIENT UNBLOCK, which act on other clients of this node.
 
 use super::connection::{Awaited, Connection};
-use super::connection_commands::Said;
+use super::dispatch::Said;
 use super::{RespFront, Sibling};
 use bytes::Bytes;
 use node::core::Core;

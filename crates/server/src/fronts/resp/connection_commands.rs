@@ -5,7 +5,7 @@
 
 use super::connection::{Connection, ReplyMode};
 use super::context::Context;
-use super::execution::too_early;
+use super::dispatch::{Said, too_early};
 use super::subscribing;
 use bytes::Bytes;
 use proto::commands::consistency::Consistency;
@@ -18,19 +18,6 @@ use proto::resp::{RequestDecoder, Version};
 /// The Redis version that this frontend reports. Some libraries enable `CLIENT TRACKING` only from
 /// 7.4.
 pub(super) const REDIS_VERSION: &str = proto::versions::REDIS_VERSION;
-
-/// What the frontend sends after it has dispatched a command.
-#[derive(Debug)]
-pub(super) enum Said {
-    /// Sends this reply.
-    Reply(Reply),
-    /// Sends this reply even if replies were suppressed.
-    ForcedReply(Reply),
-    /// Sends nothing now. The reply, if any, comes through the pipeline or was already written.
-    NoReply,
-    /// Sends this reply, then closes the connection.
-    ReplyAndClose(Reply),
-}
 
 /// Runs a command of [`proto::commands::Family::Connection`].
 pub(super) fn run(connection: &mut Connection, row: &Row, argv: &[Bytes], context: &Context<'_>) -> Said {

@@ -3,7 +3,7 @@
 
 use super::Sibling;
 use super::connection::{Awaited, Connection, Head, ReplyMode};
-use super::connection_commands::Said;
+use super::dispatch::{Asked, Said, too_early};
 use super::context::Context;
 use super::pipeline::{Instead, Pending};
 use super::refused::Setting;
@@ -20,22 +20,9 @@ use proto::command::{Command, Request};
 use proto::commands::{Family, Parsed, Row, StoredCall, parse_request_in, resolve, table};
 use proto::ids::RequestId;
 use proto::reply::Reply;
-use proto::time::{Mono, Now};
+use proto::time::Now;
 use proto::versions::Versions;
 use std::time::Duration;
-
-/// Metadata of the command being executed.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Asked {
-    /// Its row in the command table.
-    pub row: usize,
-    /// Its length on the wire.
-    pub bytes: usize,
-    /// When its last byte arrived.
-    pub arrived: Mono,
-    /// Whether its reply is suppressed (CLIENT REPLY).
-    pub is_silent: bool,
-}
 
 impl RespFront {
     /// Starts a command. `others` is empty unless the command was parked.
@@ -390,13 +377,4 @@ impl Connection {
 /// lack. EXEC and DISCARD do not: their reply depends on the result of MULTI.
 fn is_new(row: &Row) -> bool {
     row.name == "multi" || matches!(row.family, Family::Scripts | Family::Subscription)
-}
-
-/// The error for a command that earlier versions lack, while a member may still run one.
-pub(super) fn too_early(core: &Core) -> Option<Reply> {
-    (core.directory().protocol() < Versions::TOGETHER).then(|| {
-        Reply::error(
-            "TRYAGAIN this command is unavailable: a node runs an earlier version or has been unreachable since the upgrade; upgrade all nodes (`quartet status` shows their versions)",
-        )
-    })
 }

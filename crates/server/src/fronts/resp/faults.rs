@@ -2,7 +2,7 @@
 
 use super::RespFront;
 use super::connection::Connection;
-use super::execution::Asked;
+use super::dispatch::Asked;
 use super::pipeline::Pending;
 use crate::faults::{FaultCommand, FaultError, FaultErrorKind, FaultView, Report};
 use bytes::Bytes;

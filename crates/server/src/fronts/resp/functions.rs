@@ -7,8 +7,7 @@
 
 use super::RespFront;
 use super::connection::Connection;
-use super::connection_commands::Said;
-use super::execution::Asked;
+use super::dispatch::{Asked, Said};
 use super::pipeline::Instead;
 use bytes::Bytes;
 use node::core::Core;

@@ -6,8 +6,7 @@
 
 use super::RespFront;
 use super::connection::{Awaited, Connection};
-use super::connection_commands::Said;
-use super::execution::Asked;
+use super::dispatch::{Asked, Said};
 use super::pipeline::Pending;
 use bytes::Bytes;
 use directory::state::Change;

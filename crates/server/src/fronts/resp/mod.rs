@@ -31,6 +31,7 @@ mod connection_commands;
 mod context;
 mod copies;
 mod corking;
+mod dispatch;
 mod early_clients;
 mod entrance;
 mod execution;

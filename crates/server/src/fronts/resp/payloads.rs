@@ -6,8 +6,7 @@
 
 use super::RespFront;
 use super::connection::Connection;
-use super::connection_commands::Said;
-use super::execution::{Asked, too_early};
+use super::dispatch::{Asked, Said, too_early};
 use super::pipeline::Instead;
 use super::restored_stream::RestoredStream;
 use bytes::Bytes;

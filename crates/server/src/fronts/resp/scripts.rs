@@ -7,8 +7,7 @@
 //! script that was just loaded through another node must be found.
 
 use super::connection::{Awaited, Connection, Head};
-use super::connection_commands::Said;
-use super::execution::Asked;
+use super::dispatch::{Asked, Said};
 use super::pipeline::Instead;
 use super::{Note, RespFront, answers, functions, row_number};
 use bytes::Bytes;

@@ -6,7 +6,7 @@
 
 use super::RespFront;
 use super::connection::{Awaited, Connection};
-use super::connection_commands::Said;
+use super::dispatch::Said;
 use bytes::Bytes;
 use node::core::Core;
 use node::io::Input;

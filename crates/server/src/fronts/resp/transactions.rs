@@ -5,8 +5,7 @@
 //! command with invalid options is queued, and its error is one of the replies.
 
 use super::connection::Connection;
-use super::connection_commands::Said;
-use super::execution::Asked;
+use super::dispatch::{Asked, Said};
 use super::pipeline::Instead;
 use super::{RespFront, Sibling};
 use bytes::Bytes;
