@@ -25,7 +25,7 @@ OWN_PARTS = {
     "applying, on three nodes": r"storage/src/state|node/src/(state_machine|machine|apply|sessions|arbitration|types)",
     "encoding and decoding": r"/postcard-|/crc32c-|proto/src/(frame|peer|log_entry|encoding)",
     "the log's records": r"storage/src/log",
-    "the Redis front": r"server/src/(fronts/)?resp|proto/src/(resp|commands)",
+    "the Redis front": r"server/src/(front(end)?s/)?resp|proto/src/(resp|commands)",
     "coordinator, groups, outbox": r"node/src/",
     "the loop and the links": r"server/src/",
 }

@@ -40,7 +40,7 @@ pub(crate) fn places(cores: u8) -> usize {
     places
 }
 
-/// How many clients a limit has room for. HTTP may have a tenth more than that (`fronts::http`).
+/// How many clients a limit has room for. HTTP may have a tenth more than that (`frontends::http`).
 fn places_within(limit: u64, cores: u8) -> usize {
     let limit = usize::try_from(limit).unwrap_or(usize::MAX);
     let own = OWN + OF_SIBLING * usize::from(cores.saturating_sub(1));

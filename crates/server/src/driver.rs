@@ -22,7 +22,7 @@ use crate::body::{Body, LINKS, RESP, SIGNALS};
 use crate::cores::{OtherCores, Seat};
 use crate::disk_threads::DiskThreads;
 use crate::faults::{Asker, FaultCommand, PendingFaults};
-use crate::fronts::resp::{AskedFault, is_foreign};
+use crate::frontends::resp::{AskedFault, is_foreign};
 use crate::greeter::Greeter;
 use crate::links::LinkEvent;
 use crate::refusal::Refusal;

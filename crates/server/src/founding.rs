@@ -9,7 +9,7 @@
 use crate::body::{Body, LINKS, RESP};
 use crate::config::Config;
 use crate::disk::FolderDisk;
-use crate::fronts::resp::EarlyClients;
+use crate::frontends::resp::EarlyClients;
 use crate::links::{LinkEvent, Links};
 use crate::refusal::Refusal;
 use directory::Address;

@@ -3,7 +3,7 @@
 //! For the fuzz targets only: anything here may change at any time.
 
 use crate::faults::{FaultCommand, FaultMessage};
-use crate::fronts::http;
+use crate::frontends::http;
 use crate::links::handshake as shaking;
 use bytes::{Bytes, BytesMut};
 

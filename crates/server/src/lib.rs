@@ -1,9 +1,9 @@
 //! The driver of a node in the real world: it feeds the deterministic core and carries out its
 //! outputs.
 //!
-//! One thread (`driver`) runs the core with `mio`. It reads Redis connections (`fronts::resp`) and
+//! One thread (`driver`) runs the core with `mio`. It reads Redis connections (`frontends::resp`) and
 //! peer links (`links`), steps the core, drains it, and writes. Two threads wait for the disk
-//! (`disk_threads`, `disk`), one runs HTTP (`fronts::http`), one resolves names, and the
+//! (`disk_threads`, `disk`), one runs HTTP (`frontends::http`), one resolves names, and the
 //! `watchdog` notices slow turns. `run` puts a node together. `founding` runs until the node has a
 //! cluster. `preflight` and `left` keep a node from serving when it must not. `rebuild` empties a
 //! damaged folder.
@@ -31,7 +31,7 @@ pub mod doctor;
 mod driver;
 mod faults;
 mod founding;
-mod fronts;
+mod frontends;
 #[doc(hidden)]
 pub mod fuzz_entry;
 mod greeter;

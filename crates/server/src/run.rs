@@ -10,7 +10,7 @@ use crate::disk_threads::DiskThreads;
 use crate::driver::Driver;
 use crate::faults::FaultView;
 use crate::founding::{self, Bootstrap};
-use crate::fronts::resp::{
+use crate::frontends::resp::{
     Buffers, Copies, Door, KnownScripts, Latency, Rates, RespFront, Settings, Shared, SlowLog,
 };
 use crate::greeter::Greeter;

@@ -3,7 +3,7 @@
 //!
 //! A queue takes everything. While one is full, the other threads take no new work instead.
 
-use crate::fronts::resp::Note;
+use crate::frontends::resp::Note;
 use mio::Waker;
 use node::siblings::mail::Mail;
 use proto::ids::CoreId;

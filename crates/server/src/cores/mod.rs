@@ -14,7 +14,7 @@ mod seat;
 pub(crate) use seat::Seat;
 
 use crate::body::{Body, EVENTS_PER_POLL, RESP, SCRATCH_BYTES, WAKER};
-use crate::fronts::resp::RespFront;
+use crate::frontends::resp::RespFront;
 use crate::waiting::Waiting;
 use mailbox::{Mailbox, Post};
 use mio::{Events, Poll, Token, Waker};

@@ -3,7 +3,7 @@
 use super::mailbox::{Mailbox, Post};
 use crate::body::Body;
 use crate::clock::Clock;
-use crate::fronts::resp::{RespFront, Sibling};
+use crate::frontends::resp::{RespFront, Sibling};
 use crate::watchdog::Watched;
 use bytes::Bytes;
 use mio::Registry;

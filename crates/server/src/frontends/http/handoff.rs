@@ -3,8 +3,8 @@
 
 use crate::admin;
 use crate::faults::{Asker, FaultCommand, FaultError, FaultErrorKind, FaultView, Report, StatusWithFaults};
-use crate::fronts::orders::{self, Accepted, Rejected};
-use crate::fronts::resp::{class_of, foreign_connection, members};
+use crate::frontends::orders::{self, Accepted, Rejected};
+use crate::frontends::resp::{class_of, foreign_connection, members};
 use bytes::Bytes;
 use mio::Waker;
 use node::core::Core;

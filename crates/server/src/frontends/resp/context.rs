@@ -11,7 +11,7 @@ use super::settings::Settings;
 use super::slow_log::SlowLog;
 use super::{Buffers, Sibling};
 use crate::faults::FaultView;
-use crate::fronts::password::Password;
+use crate::frontends::password::Password;
 use crate::trace::Trace;
 use bytes::Bytes;
 use node::core::Core;

@@ -2,7 +2,7 @@
 //! password. The end-to-end tests cover responses from the state.
 
 use super::*;
-use crate::fronts::http::handoff::channel;
+use crate::frontends::http::handoff::channel;
 use observe::metrics::Metrics;
 use std::io::{Read, Write};
 use std::sync::atomic::AtomicUsize;

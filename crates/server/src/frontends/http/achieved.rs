@@ -3,7 +3,7 @@
 //!
 //! Other errors have none of them, so the client's session does not change.
 
-use crate::fronts::age::known_age_ms;
+use crate::frontends::age::known_age_ms;
 use axum::http::HeaderValue;
 use axum::response::Response;
 use proto::outcome::{Achieved, Certificate};

@@ -1,6 +1,6 @@
 //! Converts an outcome to a Redis reply: error codes, and the metadata of `WITH … META`.
 
-use crate::fronts::age::known_age_ms;
+use crate::frontends::age::known_age_ms;
 use observe::metrics::OutcomeClass;
 use proto::error::{ErrorKind, Failure};
 use proto::outcome::{Achieved, Certificate, Outcome};

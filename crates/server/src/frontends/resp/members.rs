@@ -7,7 +7,7 @@
 //! `frontends::cluster_changes` parses and checks them.
 
 use super::context::Context;
-use crate::fronts::orders::{self, Rejected};
+use crate::frontends::orders::{self, Rejected};
 use bytes::Bytes;
 use directory::moves;
 use directory::placement::Seats;

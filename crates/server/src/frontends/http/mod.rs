@@ -35,7 +35,7 @@ mod strangers;
 pub(crate) use handoff::{Calls, Handoff, channel};
 pub(crate) use listener::HttpThread;
 
-use crate::fronts::password::Password;
+use crate::frontends::password::Password;
 use crate::watchdog::Watchdog;
 use axum::Router;
 use axum::extract::{DefaultBodyLimit, Request, State};
