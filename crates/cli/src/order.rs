@@ -1,7 +1,7 @@
 //! Sends an operator's order to the cluster: checks it first, then repeats it until it has taken
 //! effect. An order may be lost with a leader, and repeating it does no harm.
 //!
-//! Not here: the checks themselves, which the node makes (`server::fronts::orders`).
+//! Not here: the checks themselves, which the node makes (`server::frontends::cluster_changes`).
 
 use crate::access::Access;
 use crate::arguments::Checks;

@@ -5,7 +5,7 @@
 //! costs a few hundred pointers; the memory of what changes afterwards counts double until the cut
 //! is let go.
 //!
-//! Not here: who reads it (`server::fronts::resp::backup`), and for how long it is kept
+//! Not here: who reads it (`server::frontends::resp::commands::backup`), and for how long it is kept
 //! (`core::disk::point_in_time`).
 
 use super::{Group, GroupContext};

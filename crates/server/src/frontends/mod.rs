@@ -3,6 +3,6 @@
 
 mod age;
 pub(crate) mod http;
-mod orders;
+mod cluster_changes;
 pub(crate) mod password;
 pub(crate) mod resp;

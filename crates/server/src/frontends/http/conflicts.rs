@@ -5,7 +5,7 @@
 //! read, and shows only resolved writes.
 
 use super::Front;
-use super::conditions::Options;
+use super::options::Options;
 use super::kvs::{ask, key_behind, unexpected};
 use super::parameters::{SaidInHeaders, SaidInQuery};
 use super::problem::Problem;

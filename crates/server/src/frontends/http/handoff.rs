@@ -3,7 +3,7 @@
 
 use crate::admin;
 use crate::faults::{Asker, FaultCommand, FaultError, FaultErrorKind, FaultView, Report, StatusWithFaults};
-use crate::frontends::orders::{self, Accepted, Rejected};
+use crate::frontends::cluster_changes::{self, Accepted, Rejected};
 use crate::frontends::resp::{class_of, foreign_connection, members};
 use bytes::Bytes;
 use mio::Waker;
@@ -198,7 +198,7 @@ impl Calls {
                 Call::Status { .. } | Call::Metrics { .. } | Call::Members { .. } => self.reports.push(call),
                 Call::Settings { answer } => drop(answer.send(members::settings(core).to_string())),
                 Call::Order { words, answer } => {
-                    let checked = orders::check(&words, core.directory(), &core.situation());
+                    let checked = cluster_changes::check(&words, core.directory(), &core.situation());
                     for change in checked.iter().flat_map(|accepted| &accepted.changes) {
                         core.step(now, Input::Change { change: change.clone() });
                     }

@@ -5,8 +5,8 @@
 //! must be the complete, unencoded value.
 
 use super::Front;
-use super::achieved::Told;
-use super::conditions::{KEY_IN_QUERY, Options};
+use super::response_headers::Told;
+use super::options::{KEY_IN_QUERY, Options};
 use super::parameters::{SaidInHeaders, SaidInQuery};
 use super::preconditions::Met;
 use super::problem::{CONTENT_CODING, Problem};

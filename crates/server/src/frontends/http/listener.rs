@@ -7,7 +7,7 @@
 
 use super::handoff::Handoff;
 use super::problem::Problem;
-use super::stillness::{Still, Stillness};
+use super::pause::{Still, Stillness};
 use super::{Settings, router};
 use crate::descriptors::FAREWELLS;
 use axum::http::StatusCode;

@@ -4,7 +4,7 @@
 use super::Front;
 use super::faults::{parse, read};
 use super::problem::Problem;
-use crate::frontends::orders::Rejected;
+use crate::frontends::cluster_changes::Rejected;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{StatusCode, header};

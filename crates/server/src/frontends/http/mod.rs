@@ -13,9 +13,9 @@
 //! * `problem`: errors as problem documents (RFC 9457) with stable codes.
 //! * `openapi`, `parameters`, `links`: `/openapi.json`.
 
-mod achieved;
+mod response_headers;
 mod admin;
-mod conditions;
+mod options;
 mod conflicts;
 mod doctor;
 mod faults;
@@ -23,14 +23,14 @@ mod handoff;
 mod kvs;
 mod listener;
 mod members;
-mod onward;
+mod links;
 mod openapi;
 mod parameters;
 mod preconditions;
 mod problem;
 mod settings;
-mod stillness;
-mod strangers;
+mod pause;
+mod cross_site;
 
 pub(crate) use handoff::{Calls, Handoff, channel};
 pub(crate) use listener::HttpThread;
@@ -130,7 +130,7 @@ async fn not_to_be_kept(mut response: Response) -> Response {
 /// Rejects requests that a browser sent for a page of another site.
 async fn no_strangers(State(front): State<Front>, request: Request, next: Next) -> Response {
     let is_open = front.is_local && front.password.is_none();
-    match strangers::refuse(request.method(), request.headers(), is_open) {
+    match cross_site::refuse(request.method(), request.headers(), is_open) {
         Ok(()) => next.run(request).await,
         Err(problem) => problem.into_response(),
     }
@@ -188,11 +188,11 @@ pub(crate) fn read_all(bytes: &[u8]) {
     }
     let _ = is_authorized(&Password::new(b"secret"), &headers);
     let _ = kvs::key_behind("/kvs/", &uri);
-    let _ = strangers::refuse(&axum::http::Method::POST, &headers, true);
-    if let Ok(options) = conditions::Options::read(&headers, &uri) {
+    let _ = cross_site::refuse(&axum::http::Method::POST, &headers, true);
+    if let Ok(options) = options::Options::read(&headers, &uri) {
         let _ = options.of_a_read();
         let _ = options.without_expiry();
-        assert_eq!(conditions::Options::read(&headers, &uri).ok(), Some(options));
+        assert_eq!(options::Options::read(&headers, &uri).ok(), Some(options));
     }
     faults::read_all(body);
 }

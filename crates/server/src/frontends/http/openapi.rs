@@ -1,6 +1,6 @@
 //! `/openapi.json`: the OpenAPI 3.1 document of the HTTP API, generated from the handlers.
 
-use super::{achieved, admin, conflicts, doctor, faults, kvs, members, onward, problem, settings};
+use super::{admin, conflicts, doctor, faults, kvs, links, members, problem, response_headers, settings};
 use axum::Json;
 use utoipa::OpenApi;
 use utoipa::openapi::RefOr;
@@ -47,7 +47,7 @@ impl utoipa::Modify for Told {
             for (status, response) in &mut operation.responses.responses {
                 let RefOr::T(response) = response else { continue };
                 if FROM_THE_STATE.contains(&status.as_str()) {
-                    for (name, meaning) in achieved::HEADERS {
+                    for (name, meaning) in response_headers::HEADERS {
                         let text = ObjectBuilder::new().schema_type(Type::String);
                         let header = HeaderBuilder::new().schema(text).description(Some(meaning));
                         response.headers.insert(name.to_owned(), header.build());
@@ -82,6 +82,6 @@ pub(super) async fn document() -> Json<serde_json::Value> {
 /// The document as it is served.
 pub(super) fn as_json() -> serde_json::Value {
     let mut document = serde_json::to_value(Document::openapi()).expect("texts and numbers are valid JSON");
-    onward::describe(&mut document);
+    links::describe(&mut document);
     document
 }

@@ -3,15 +3,14 @@
 
 use super::Sibling;
 use super::connection::{Awaited, Connection, Head, ReplyMode};
-use super::dispatch::{Asked, Said, too_early};
-use super::context::Context;
-use super::pipeline::{Instead, Pending};
-use super::refused::Setting;
-use super::transactions::Queued;
-use super::{
-    RespFront, STOPPING, admission, answers, class_of, cluster, connection_commands, faults, key_events,
-    refused, row_number, server_commands, subscribing,
-};
+use super::connection::dispatch::{Asked, Said, too_early};
+use super::state::context::Context;
+use super::connection::pipeline::{Instead, Pending};
+use super::connection::rejected::Setting;
+use super::commands::transactions::Queued;
+use super::{RespFront, STOPPING, admission, class_of, row_number};
+use super::connection::{replies, rejected};
+use super::commands::{cluster, connection_commands, faults, keyspace_notifications, server_commands, pubsub};
 use bytes::Bytes;
 use node::core::Core;
 use node::io::Input;
@@ -59,7 +58,7 @@ impl RespFront {
             connection.is_closing = !connection.has_commands();
             return;
         }
-        if refused::is_http(&head.argv) {
+        if rejected::is_http(&head.argv) {
             return self.turn_http_away(connection, now.mono);
         }
         let setting = Setting::of(&head.argv);
@@ -150,7 +149,7 @@ impl RespFront {
         let is_wrapper_in_multi =
             matches!(row.family, Family::Wrapper) && connection.session.transaction.is_open();
         if !is_wrapper_in_multi && let Some(call) = StoredCall::of(row, &head.argv) {
-            return match subscribing::refusal(connection, row) {
+            return match pubsub::refusal(connection, row) {
                 Some(refusal) => Said::Reply(refusal),
                 None => self.call_stored(connection, head, call, asked, core, now),
             };
@@ -159,7 +158,7 @@ impl RespFront {
             return Said::Reply(connection.queue(row, &head.argv));
         }
         let argv = &head.argv[..];
-        if let Some(refusal) = subscribing::refusal(connection, row) {
+        if let Some(refusal) = pubsub::refusal(connection, row) {
             return Said::Reply(refusal);
         }
         match row.family {
@@ -182,8 +181,8 @@ impl RespFront {
             Family::Server if row.name == faults::NAME => {
                 self.fault(connection, argv, asked, now).map_or(Said::Nothing, Said::Reply)
             }
-            Family::Server if super::admin::is_for_admin(row) => self.ask_admin(connection, argv, asked, now),
-            Family::Server if row.name == "config|set" && key_events::is_named(argv) => {
+            Family::Server if super::commands::admin::is_for_admin(row) => self.ask_admin(connection, argv, asked, now),
+            Family::Server if row.name == "config|set" && keyspace_notifications::is_named(argv) => {
                 self.set_events(connection, argv, asked, core, now)
             }
             Family::Connection if row.name == "client|kill" => {
@@ -328,7 +327,7 @@ impl RespFront {
             Ok(deadline_ms) => parsed.request.deadline_ms = deadline_ms,
             Err(failure) => {
                 self.count(asked.row, class_of(failure.kind), now.mono - asked.arrived);
-                return Err(answers::error_reply(&failure, shape.level_chosen));
+                return Err(replies::error_reply(&failure, shape.level_chosen));
             }
         }
         let version = connection.session.version;

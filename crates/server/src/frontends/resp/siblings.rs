@@ -5,7 +5,7 @@
 //! has borrowed all workers (`crate::cores`); later commands of its connection wait.
 
 use super::connection::Connection;
-use super::entrance::Newcomer;
+use super::admission::accept::Newcomer;
 use super::{KnownScripts, PLACE_BITS, RespFront, place_of};
 use bytes::Bytes;
 use mio::Registry;

@@ -1,0 +1,144 @@
+//! Accepts clients up to the connection limit and enables TCP keepalive. Further clients get an
+//! error.
+//!
+//! The limit is the node's maximum, or lower if the process may not open that many file descriptors
+//! ([`crate::descriptors`]).
+
+use crate::frontends::resp::connection::Connection;
+use crate::frontends::resp::{Note, PLACE_BITS, RespFront};
+use mio::net::TcpStream;
+use mio::{Interest, Registry, Token};
+use node::core::Core;
+use proto::commands::consistency::Consistency;
+use proto::ids::ConnectionId;
+use proto::reply::Reply;
+use proto::time::Mono;
+use std::io::Write;
+use std::net::SocketAddr;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+const ACCEPTS_PER_TURN: usize = 128;
+/// How long a client may take to close its side after its last reply.
+pub(crate) const FAREWELL: Duration = Duration::from_secs(5);
+/// This many clients beyond the limit are accepted briefly, to send them the error.
+pub(crate) const FAREWELLS: usize = crate::descriptors::FAREWELLS;
+const FULL: &str = "ERR max number of clients reached";
+
+/// An accepted client. It already counts as an open connection.
+#[derive(Debug)]
+pub(crate) struct Newcomer {
+    stream: TcpStream,
+    remote: SocketAddr,
+    consistency: Consistency,
+    /// Unique since the node started. Also encodes the worker that serves the client.
+    number: u64,
+    is_refused: bool,
+}
+
+impl RespFront {
+    pub(crate) fn accept(&mut self, registry: &Registry, core: &Core, now: Mono) {
+        for _ in 0..ACCEPTS_PER_TURN {
+            let Some((stream, remote, consistency)) = self.doors.accept() else { return };
+            self.admit(stream, remote, consistency, registry, core, now);
+        }
+    }
+
+    fn admit(
+        &mut self,
+        mut stream: TcpStream,
+        remote: SocketAddr,
+        consistency: Consistency,
+        registry: &Registry,
+        core: &Core,
+        now: Mono,
+    ) {
+        let (open, most) = (self.open.load(Ordering::Relaxed), self.shared.max_clients);
+        let is_full = open >= most;
+        if is_full {
+            self.shared.counts.connections_refused += 1;
+            self.shared.metrics.connections_refused.inc();
+            if let Some(others) = self.throttle.admit(now) {
+                tracing::warn!(
+                    "rejected client {remote} (and {others} earlier ones): the limit of {most} connections is reached"
+                );
+            }
+            if open >= most + FAREWELLS {
+                let _ = stream.write(format!("-{FULL}\r\n").as_bytes());
+                return;
+            }
+        }
+        self.open.fetch_add(1, Ordering::Relaxed);
+        let mut serving = self.layout.serving();
+        let next = serving.nth((self.births % serving.len() as u64) as usize);
+        let to = next.filter(|_| core.may_spread_clients()).unwrap_or_default();
+        self.births += 1;
+        let number = self.births * self.layout.count() as u64 + u64::from(to.0);
+        let newcomer = Newcomer { stream, remote, consistency, number, is_refused: is_full };
+        match to == self.layout.me {
+            true => self.welcome(newcomer, registry, now),
+            false => self.notes.push((to, Note::Newcomer(newcomer))),
+        }
+    }
+
+    /// Registers an accepted client as a connection of this frontend.
+    pub(crate) fn welcome(&mut self, newcomer: Newcomer, registry: &Registry, now: Mono) {
+        let Newcomer { mut stream, remote, consistency, number, is_refused } = newcomer;
+        let at = self.free.pop().unwrap_or_else(|| {
+            self.connections.push(None);
+            self.connections.len() - 1
+        });
+        let interest = Interest::READABLE | Interest::WRITABLE;
+        #[cfg(target_os = "linux")]
+        let interest = interest | Interest::PRIORITY; // for urgent data: see `readiness`
+        if registry.register(&mut stream, Token(self.first_connection_token + at), interest).is_err() {
+            self.free.push(at);
+            self.open.fetch_sub(1, Ordering::Relaxed);
+            return;
+        }
+        tune(&stream, self.shared.settings.seconds("tcp-keepalive"));
+
+        self.shared.metrics.connected_clients.inc();
+
+        let id = ConnectionId(number << PLACE_BITS | at as u64);
+        let is_authenticated = self.shared.password.is_none();
+        let mut connection = Connection::new(id, stream, remote, consistency, is_authenticated, now);
+        if is_refused {
+            connection.reply(Reply::error(FULL), connection.session.version, now);
+            connection.is_closing = true;
+            connection.is_dirty = true;
+            self.dirty.push(at);
+        } else {
+            self.shared.counts.connections_received += 1;
+            self.shared.metrics.connections_accepted.inc();
+            connection.is_queued = true;
+            self.turns.push_back((at, connection.id));
+        }
+        self.connections[at] = Some(Box::new(connection));
+    }
+
+    /// Closes a client that sends HTTP. It uses the wrong port, or is a browser that a web page
+    /// controls, so nothing that follows may run as a command.
+    pub(crate) fn turn_http_away(&mut self, connection: &mut Connection, now: Mono) {
+        connection.is_closing = true;
+        if let Some(others) = self.throttle.admit(now) {
+            tracing::warn!(
+                "closed the connection of client {} (and {others} earlier ones): it sent HTTP to the Redis port, possibly as a cross-protocol attack from a web page; nothing was applied; send HTTP requests to the HTTP port",
+                connection.remote
+            );
+        }
+    }
+}
+
+/// Sets `TCP_NODELAY` for small replies, and keepalive to detect dead clients. Options that the
+/// system lacks are skipped.
+fn tune(stream: &TcpStream, keepalive: Duration) {
+    let _ = stream.set_nodelay(true);
+    if keepalive.is_zero() {
+        return;
+    }
+    // As in Redis: after the configured idle time, three probes within the same time again.
+    let interval = (keepalive / 3).max(Duration::from_secs(1));
+    let command = socket2::TcpKeepalive::new().with_time(keepalive).with_interval(interval).with_retries(3);
+    let _ = socket2::SockRef::from(stream).set_tcp_keepalive(&command);
+}

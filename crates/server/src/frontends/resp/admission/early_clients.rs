@@ -1,0 +1,88 @@
+//! Clients that connect before the cluster is bootstrapped. Each gets `-LOADING` with the reason,
+//! and is closed as gracefully as any other connection.
+//!
+//! Their sockets are not polled, because the bootstrap loop runs several times a second anyway.
+
+use crate::frontends::resp::connection::Connection;
+use super::accept::{FAREWELL, FAREWELLS};
+use mio::net::TcpListener;
+use proto::commands::consistency::Consistency;
+use proto::ids::ConnectionId;
+use proto::reply::Reply;
+use proto::resp::Version;
+use proto::time::Mono;
+use std::collections::VecDeque;
+
+/// Clients that were sent the error and have not closed their side yet, oldest first.
+#[derive(Debug, Default)]
+pub(crate) struct EarlyClients(VecDeque<Connection>);
+
+impl EarlyClients {
+    /// Replies to new clients on these listeners, and discards the input of earlier ones.
+    pub(crate) fn turn<'a>(
+        &mut self,
+        doors: impl Iterator<Item = &'a TcpListener>,
+        why: &str,
+        now: Mono,
+        scratch: &mut [u8],
+    ) {
+        for door in doors {
+            while let Ok((stream, remote)) = door.accept() {
+                let settings = Consistency::default();
+                let mut client = Connection::new(ConnectionId(0), stream, remote, settings, true, now);
+                client.reply(Reply::error(format!("LOADING {why}")), Version::default(), now);
+                client.write(now); // an empty socket takes a short line at once
+                if client.take_leave(now) {
+                    if self.0.len() >= FAREWELLS {
+                        self.0.pop_front();
+                    }
+                    self.0.push_back(client);
+                }
+            }
+        }
+        self.0.retain_mut(|client| {
+            client.is_readable = true;
+            let is_patient = client.leaving.is_some_and(|since| now - since < FAREWELL);
+            client.read_away(scratch).is_ok() && is_patient
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::io::{Read, Write};
+    use std::net::TcpStream;
+    use std::time::Duration;
+
+    #[test]
+    fn a_client_that_sends_before_it_reads_gets_the_reason_and_a_clean_end() {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+        listener.set_nonblocking(true).expect("a socket");
+        let address = listener.local_addr().expect("an address");
+        let door = TcpListener::from_std(listener);
+        let (mut early, mut scratch) = (EarlyClients::default(), vec![0; 4096]);
+        let mut turn = |now| {
+            early.turn([&door].into_iter(), "it waits", now, &mut scratch);
+            std::thread::sleep(Duration::from_millis(1));
+            early.0.len()
+        };
+        let client = std::thread::spawn(move || {
+            let mut stream = TcpStream::connect(address).expect("it listens");
+            stream.write_all(&vec![b'x'; 1 << 20]).expect("all of it is taken");
+            let mut answer = String::new();
+            stream.read_to_string(&mut answer).expect("a clean end");
+            answer
+        });
+        while !client.is_finished() {
+            turn(Mono(0));
+        }
+        assert_eq!(client.join().expect("it ends"), "-LOADING it waits\r\n");
+        while turn(Mono(0)) > 0 {}
+
+        // A client that never closes its side is dropped after a timeout.
+        let _silent = TcpStream::connect(address).expect("it listens");
+        while turn(Mono(0)) == 0 {}
+        assert_eq!(turn(Mono(0) + FAREWELL), 0);
+    }
+}

@@ -1,0 +1,259 @@
+//! Admission control: which clients may connect, and which commands start now, wait, or are shed.
+//! It keeps an overloaded node working (`docs/internals/decisions/0041`).
+//!
+//! * `listeners`: the listening sockets. `accept`: accepts or rejects clients. `early_clients`:
+//!   clients that connect before the cluster is bootstrapped.
+//! * `scheduling`: the order in which connections are served.
+//! * This file: the concurrency limit and load shedding. The limits of a single connection are in
+//!   `connection::pipeline`.
+//!
+//! Rules:
+//!
+//! * A connection may always have one command in flight, so a client that does not pipeline never
+//!   waits behind those that do.
+//! * Beyond that, all connections share one *concurrency limit*. A connection that finds it reached
+//!   joins a queue, which is served round-robin, a few commands at a time.
+//! * A command's deadline does not run while it waits behind earlier commands of its connection, as
+//!   long as those are being served. A pipeline may therefore have any length.
+//! * If they are not being served, the later commands would fail the same way after another full
+//!   deadline. So a command is rejected with `TRYAGAIN` when its turn comes, if it has waited for
+//!   half of its deadline since the connection was last served from the state. Nothing was applied.
+//!   This is how the node sheds load.
+//! * The frontend reads ahead only up to a connection's share of `MAX_READ_AHEAD_BYTES`. The rest
+//!   stays in the socket, which applies backpressure to bulk senders.
+//!
+//! **The limit.** Excess commands in flight delay clients that do not pipeline, so the limit is
+//! only as high as needed to keep the cluster busy. By Little's law, that is the number of commands
+//! that would be in flight without queueing. It is computed from recent commands, each weighted
+//! with the unloaded latency of its kind. The limit is a small multiple of that number, with a
+//! floor that keeps WAL batches large enough to amortize the fsync.
+//!
+//! **Unloaded latency.** The minimum observed latency is used, and decays slowly. While commands
+//! are queued, the frontend periodically lowers the limit for one window (a *probe*) to measure it
+//! again.
+//!
+//! Each node counts for itself, including the commands that it forwards: all wait for the same
+//! leaders.
+
+pub(super) mod accept;
+pub(super) mod early_clients;
+pub(super) mod listeners;
+pub(super) mod scheduling;
+
+use proto::error::{ErrorKind, Failure};
+use proto::level::Level;
+use proto::limits::{
+    DEFAULT_DEADLINE_MS, MAX_COMMANDS_UNDER_WAY, MAX_CONNECTION_READ_AHEAD_BYTES, MAX_DEADLINE_MS,
+    MAX_READ_AHEAD_BYTES,
+};
+use proto::time::Mono;
+use std::time::Duration;
+
+/// Commands that one connection starts before the next is served.
+pub(crate) const COMMANDS_PER_VISIT: usize = 8;
+/// Commands that all pipelining connections start in one turn of the event loop.
+pub(crate) const COMMANDS_PER_TURN: usize = 64;
+/// The same for connections that had nothing in flight.
+pub(crate) const COMMANDS_OF_THE_RESTED: usize = 1_024;
+
+/// The lowest limit. Below it, batches are so small that throughput drops for every client.
+const FEWEST_PLACES: usize = 128;
+/// The limit during a probe.
+const QUIET_PLACES: usize = 16;
+/// The limit as a multiple of the commands that would be in flight without queueing.
+const GAIN: usize = 4;
+/// How often the limit is recomputed.
+const WINDOW: Duration = Duration::from_millis(100);
+/// While commands are queued, one window is a probe if there was none for this long.
+const BETWEEN_QUIET_MOMENTS: Duration = Duration::from_secs(10);
+/// The recorded latency of a kind may grow by 1/256 per window, or about 50% between probes.
+const FORGETFULNESS: u32 = 256;
+
+/// The latency of one kind of command.
+#[derive(Clone, Copy, Debug)]
+struct Kind {
+    /// The estimated unloaded latency.
+    alone: Duration,
+    /// The minimum latency in this window.
+    shortest: Duration,
+}
+
+const UNKNOWN: Kind = Kind { alone: Duration::MAX, shortest: Duration::MAX };
+
+/// How many commands are in flight, and how many may be.
+#[derive(Debug)]
+pub(crate) struct Admission {
+    places: usize,
+    under_way: usize,
+    /// By row and level.
+    kinds: Vec<[Kind; Level::ALL.len()]>,
+    window_began: Mono,
+    /// The total unloaded latency of the commands completed in this window.
+    volume: Duration,
+    /// Commands that would be in flight without queueing.
+    busy: usize,
+    /// The start of the last probe, or the end of the last window without queued commands.
+    last_quiet: Mono,
+}
+
+impl Admission {
+    /// `rows` is the size of the command table.
+    pub(crate) fn new(rows: usize) -> Admission {
+        Admission {
+            places: FEWEST_PLACES,
+            under_way: 0,
+            kinds: vec![[UNKNOWN; Level::ALL.len()]; rows],
+            window_began: Mono::default(),
+            volume: Duration::ZERO,
+            busy: 0,
+            last_quiet: Mono::default(),
+        }
+    }
+
+    /// Whether the number of commands in flight is below the limit.
+    pub(crate) fn has_room(&self) -> bool {
+        self.under_way < self.places
+    }
+
+    /// Whether a connection with `own` commands in flight, `counted` of them already accounted for,
+    /// may start another.
+    pub(crate) fn admits(&self, own: usize, counted: usize) -> bool {
+        own == 0 || self.under_way + own - counted < self.places
+    }
+
+    /// Updates a connection's commands in flight from `counted` to `own`.
+    pub(crate) fn count(&mut self, own: usize, counted: usize) {
+        self.under_way = self.under_way + own - counted;
+    }
+
+    /// Records the latency of a command that was served from the state.
+    pub(crate) fn answered(&mut self, row: usize, level: Level, took: Duration) {
+        let kind = &mut self.kinds[row][level as usize];
+        kind.shortest = kind.shortest.min(took);
+        // A kind that was never measured is assumed not to have queued.
+        self.volume += kind.alone.min(took);
+    }
+
+    /// Recomputes the limit if a window has passed. `has_queue`: commands wait for admission.
+    pub(crate) fn tick(&mut self, is_waited_for: bool, now: Mono) {
+        let elapsed = now - self.window_began;
+        if elapsed < WINDOW {
+            return;
+        }
+        self.window_began = now;
+        for kind in self.kinds.iter_mut().flatten().filter(|kind| kind.shortest < Duration::MAX) {
+            let higher = kind.alone.saturating_add(kind.alone / FORGETFULNESS);
+            kind.alone = std::mem::replace(&mut kind.shortest, Duration::MAX).min(higher);
+        }
+        let volume = std::mem::take(&mut self.volume);
+        let busy = usize::try_from(volume.as_nanos() / elapsed.as_nanos()).unwrap_or(MAX_COMMANDS_UNDER_WAY);
+        // The estimate rises at once and falls slowly.
+        self.busy = busy.max(self.busy - self.busy.div_ceil(8));
+        if !is_waited_for {
+            self.last_quiet = now; // nothing is queued, so no probe is needed
+        }
+        self.places = if now - self.last_quiet >= BETWEEN_QUIET_MOMENTS {
+            self.last_quiet = now;
+            QUIET_PLACES
+        } else {
+            self.busy.saturating_mul(GAIN).clamp(FEWEST_PLACES, MAX_COMMANDS_UNDER_WAY)
+        };
+    }
+}
+
+/// How far the frontend reads ahead on each connection, given their number.
+pub(crate) fn read_ahead_bytes(connections: usize) -> usize {
+    (MAX_READ_AHEAD_BYTES / connections.max(1)).min(MAX_CONNECTION_READ_AHEAD_BYTES)
+}
+
+/// The deadline that remains after a wait in which the connection was not served.
+///
+/// # Errors
+/// Rejects the command if half of the deadline has passed.
+pub(crate) fn after_waiting(deadline_ms: Option<u64>, waited: Duration) -> Result<Option<u64>, Failure> {
+    let waited_ms = u64::try_from(waited.as_millis()).unwrap_or(u64::MAX);
+    if waited_ms == 0 {
+        return Ok(deadline_ms);
+    }
+    let whole_ms = deadline_ms.unwrap_or(DEFAULT_DEADLINE_MS).min(MAX_DEADLINE_MS);
+    if waited >= Duration::from_millis(whole_ms) / 2 {
+        return Err(Failure::new(
+            ErrorKind::Retry,
+            "overloaded: this command was queued for half of its deadline and no earlier command completed; nothing was applied; retry later or pipeline fewer commands",
+        ));
+    }
+    Ok(Some(whole_ms - waited_ms))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MS: Duration = Duration::from_millis(1);
+    const STRONG: Level = Level::Linearizable;
+
+    /// Simulates `windows` windows in which `per_ms` commands complete per millisecond, each with
+    /// latency `took`.
+    fn windows(
+        admission: &mut Admission,
+        now: &mut Mono,
+        windows: usize,
+        per_ms: u32,
+        took: Duration,
+        is_waited_for: bool,
+    ) {
+        for _ in 0..windows * 100 {
+            *now = *now + MS;
+            (0..per_ms).for_each(|_| admission.answered(0, STRONG, took));
+            admission.tick(is_waited_for, *now);
+        }
+    }
+
+    #[test]
+    fn as_many_are_under_way_as_keep_the_cluster_busy_and_no_more() {
+        let (mut admission, mut now) = (Admission::new(1), Mono(0));
+        windows(&mut admission, &mut now, 1, 1, 10 * MS, false);
+        windows(&mut admission, &mut now, 5, 50, 90 * MS, true);
+        let expected = GAIN * 500;
+        let places = admission.places;
+        assert!(
+            (expected..expected + expected / 20).contains(&places),
+            "{places}: 50 per millisecond at an unloaded latency of 10 ms"
+        );
+        windows(&mut admission, &mut now, 50, 1, 90 * MS, true);
+        assert_eq!(admission.places, FEWEST_PLACES);
+    }
+
+    #[test]
+    fn a_quiet_moment_is_made_when_there_was_none_for_long_and_only_while_somebody_waits() {
+        let (mut admission, mut now) = (Admission::new(1), Mono(0));
+        windows(&mut admission, &mut now, 300, 1, MS, false);
+        assert_eq!(admission.places, FEWEST_PLACES);
+        let mut quiet = 0;
+        for _ in 0..300 {
+            windows(&mut admission, &mut now, 1, 1, MS, true);
+            quiet += usize::from(admission.places == QUIET_PLACES);
+        }
+        assert_eq!(quiet, 3, "every ten seconds of thirty");
+    }
+
+    #[test]
+    fn everybody_may_have_one_under_way_and_more_only_where_there_is_a_place() {
+        let mut admission = Admission { places: 3, ..Admission::new(1) };
+        assert!(admission.admits(1, 0));
+        admission.count(3, 0);
+        assert!(admission.admits(0, 0), "the first of another connection");
+        assert!(!admission.has_room() && !admission.admits(3, 3) && !admission.admits(1, 0));
+        admission.count(1, 3);
+        assert!(admission.has_room() && admission.admits(1, 1) && !admission.admits(3, 1), "two more fit");
+    }
+
+    #[test]
+    fn a_wait_shortens_the_deadline_and_half_of_it_is_too_much() {
+        assert_eq!(after_waiting(None, Duration::from_micros(900)), Ok(None));
+        assert_eq!(after_waiting(None, 300 * MS), Ok(Some(DEFAULT_DEADLINE_MS - 300)));
+        assert_eq!(after_waiting(Some(100), 49 * MS), Ok(Some(51)));
+        assert_eq!(after_waiting(Some(100), 50 * MS).map_err(|failure| failure.kind), Err(ErrorKind::Retry));
+        assert!(after_waiting(None, Duration::from_millis(DEFAULT_DEADLINE_MS / 2)).is_err());
+    }
+}

@@ -1,0 +1,167 @@
+//! Fair scheduling of connections: reads sockets and starts a few commands per connection at a
+//! time.
+//!
+//! There are three queues:
+//!
+//! * `idle_queue`: connections that had nothing in flight when input arrived.
+//! * `ready_queue`: other connections that may have input, or may start a command although they
+//!   wait for admission.
+//! * `admission_queue`: connections whose commands hit the concurrency limit
+//!   ([`Admission`](super::Admission)), in arrival order.
+//!
+//! Invariant: a connection with a complete command that has not started is in one of the queues, or
+//! will be once its own replies have made room.
+
+use super::{COMMANDS_OF_THE_RESTED, COMMANDS_PER_TURN, COMMANDS_PER_VISIT, read_ahead_bytes};
+use crate::frontends::resp::connection::{Connection, Over, READ_PER_TURN_BYTES, SMALL_BYTES};
+use crate::frontends::resp::{RespFront, Ticket};
+use mio::Registry;
+use node::core::Core;
+use proto::limits::MAX_NODE_REQUEST_BYTES;
+use proto::time::Now;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The resources of one turn of the event loop.
+struct Turn<'a> {
+    core: &'a mut Core,
+    now: Now,
+    scratch: &'a mut [u8],
+    /// How many more commands may start in it.
+    left: usize,
+}
+
+impl RespFront {
+    /// Accepts clients, reads their input and submits complete commands to the core.
+    pub(crate) fn turn(&mut self, registry: &Registry, core: &mut Core, now: Now, scratch: &mut [u8]) {
+        self.shared.backups.expire(now.mono);
+        self.accept(registry, core, now.mono);
+        self.look_at_events(core, now);
+        self.admission.tick(!self.line.is_empty(), now.mono);
+        // These connections usually send one command each, and have their own quota.
+        let mut turn = Turn { core, now, scratch, left: COMMANDS_OF_THE_RESTED };
+        for _ in 0..self.rested.len() {
+            if turn.left == 0 {
+                break;
+            }
+            let Some(ticket) = self.rested.pop_front() else { break };
+            self.visit_queued(ticket, &mut turn);
+        }
+        turn.left = COMMANDS_PER_TURN;
+        for _ in 0..self.turns.len() {
+            if turn.left == 0 {
+                break;
+            }
+            let Some(ticket) = self.turns.pop_front() else { break };
+            self.visit_queued(ticket, &mut turn);
+        }
+        for _ in 0..self.line.len() {
+            if turn.left == 0 || !self.admission.has_room() {
+                break;
+            }
+            self.visit_first_in_line(&mut turn);
+        }
+        if now.mono - self.last_sweep >= SWEEP_INTERVAL {
+            self.last_sweep = now.mono;
+            self.sweep(turn.core, now);
+        }
+    }
+
+    /// Takes a connection out of `connections`, if it is still open.
+    pub(crate) fn take(&mut self, (at, id): Ticket) -> Option<Box<Connection>> {
+        self.connections[at].take_if(|connection| connection.id == id)
+    }
+
+    fn visit_queued(&mut self, ticket: Ticket, turn: &mut Turn<'_>) {
+        if let Some(mut connection) = self.take(ticket) {
+            connection.is_queued = false;
+            self.visit(ticket.0, connection, turn);
+        }
+    }
+
+    fn visit_first_in_line(&mut self, turn: &mut Turn<'_>) {
+        let Some(ticket) = self.line.pop_front() else { return };
+        if let Some(mut connection) = self.take(ticket) {
+            connection.is_in_line = false;
+            self.visit(ticket.0, connection, turn);
+        }
+    }
+
+    /// A connection's turn.
+    fn visit(&mut self, at: usize, mut connection: Box<Connection>, turn: &mut Turn<'_>) {
+        let result = self.pump(at, &mut connection, turn);
+        connection.is_closing |= connection.has_ended && !connection.has_unbegun();
+        if !connection.out.is_empty() && !connection.is_dirty {
+            connection.is_dirty = true;
+            self.dirty.push(at);
+        }
+        if result.is_ok() && connection.has_commands() && !connection.is_in_line {
+            connection.is_in_line = true;
+            self.line.push_back((at, connection.id));
+        }
+        self.settle(at, connection, result, turn.core, turn.now);
+    }
+
+    /// Starts buffered commands and reads more, up to the connection's share of the turn.
+    fn pump(&mut self, at: usize, connection: &mut Connection, turn: &mut Turn<'_>) -> Result<(), Over> {
+        let now = turn.now;
+        if connection.leaving.is_some() {
+            return connection.read_away(turn.scratch);
+        }
+        let (mut read, mut quota) = (0, COMMANDS_PER_VISIT.min(turn.left));
+        loop {
+            while quota > 0 && connection.may_parse() {
+                match connection.parse(now.mono) {
+                    Ok(true)
+                        if self.admission.admits(connection.pipeline.unanswered, connection.accounted.2) =>
+                    {
+                        let head = connection.head.take().expect("just parsed");
+                        (quota, turn.left) = (quota - 1, turn.left - 1);
+                        self.execute(connection, head, turn.core, &mut [], now);
+                    }
+                    Ok(_) => break,
+                    Err(error) => Self::refuse(connection, &error, now),
+                }
+            }
+            if !self.reads_on(connection) || read >= READ_PER_TURN_BYTES {
+                return Ok(());
+            }
+            if connection.is_blocked() {
+                connection.has_overflowed = self.is_input_full(connection);
+                if connection.has_overflowed {
+                    return Ok(());
+                }
+            } else if self.shared.buffers.requests.bytes() + read > MAX_NODE_REQUEST_BYTES
+                && connection.request_bytes() > SMALL_BYTES
+            {
+                match self.privileged {
+                    None => self.privileged = Some(at),
+                    Some(other) if other != at => return Ok(()), // the sweep gives it another turn
+                    Some(_) => {}
+                }
+            }
+            match connection.read(turn.scratch, now.mono) {
+                0 if !connection.is_readable => return Ok(()),
+                0 => {
+                    connection.has_ended = true;
+                    return Ok(());
+                }
+                n => {
+                    read += n;
+                    self.shared.counts.input_bytes += n as u64;
+                    self.tally.input_bytes += n as u64;
+                }
+            }
+        }
+    }
+
+    /// Whether to read more from this connection.
+    pub(crate) fn reads_on(&self, connection: &Connection) -> bool {
+        let ahead = connection.input.len() + connection.head.as_ref().map_or(0, |head| head.bytes);
+        let may_be_ahead = read_ahead_bytes(self.open.load(Ordering::Relaxed));
+        connection.may_read()
+            && (ahead < may_be_ahead || !connection.has_unbegun() || connection.is_blocked())
+    }
+}

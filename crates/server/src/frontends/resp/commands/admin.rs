@@ -1,0 +1,88 @@
+//! QUARTET RELAY and QUARTET DOCTOR. The reply keeps its position in the pipeline until the other
+//! nodes have responded (`crate::admin`). Also runs the commands that other nodes relay here.
+
+use crate::frontends::resp::connection::Connection;
+use crate::frontends::resp::state::context::Context;
+use crate::frontends::resp::connection::dispatch::{Asked, Said};
+use crate::frontends::resp::connection::pipeline::Pending;
+use crate::frontends::resp::{RespFront, Sibling};
+use super::server_commands;
+use crate::admin::{Client, Request};
+use bytes::Bytes;
+use node::core::Core;
+use proto::commands::Row;
+use proto::ids::{ConnectionId, NodeId, RequestId};
+use proto::outcome::{Achieved, Certificate, Outcome};
+use proto::reply::Reply;
+use proto::time::{Mono, Now};
+
+/// Whether `crate::admin` handles this command.
+pub(crate) fn is_for_admin(row: &Row) -> bool {
+    matches!(row.name, "quartet|relay" | "quartet|doctor")
+}
+
+impl RespFront {
+    /// Queues such a command from an authenticated client.
+    pub(crate) fn ask_admin(
+        &mut self,
+        connection: &mut Connection,
+        argv: &[Bytes],
+        asked: Asked,
+        now: Now,
+    ) -> Said {
+        let request = match argv {
+            [_, _, node, words @ ..] => {
+                let Some(node) = std::str::from_utf8(node).ok().and_then(|node| node.parse().ok()) else {
+                    return Said::Reply(Reply::error(
+                        "ERR invalid node ID; use a number from QUARTET STATUS",
+                    ));
+                };
+                Request::Relay {
+                    to: NodeId(node),
+                    client: connection.remote.to_string(),
+                    words: words.to_vec(),
+                }
+            }
+            _ => Request::Doctor,
+        };
+        let shape = Connection::shape(false, false);
+        let mut pending = Pending::new(connection.session.version, shape, asked.row, asked.bytes, now.mono);
+        pending.is_silent = asked.is_silent;
+        self.admin_requests.push((Client::Resp(connection.id, connection.pipeline.push(pending)), request));
+        Said::Nothing
+    }
+
+    /// The requests since the last call.
+    pub(crate) fn admin_requests(&mut self) -> Vec<(Client, Request)> {
+        std::mem::take(&mut self.admin_requests)
+    }
+
+    /// Stores the reply to one of them.
+    pub(crate) fn answer_admin(
+        &mut self,
+        connection: ConnectionId,
+        request: RequestId,
+        reply: Reply,
+        now: Mono,
+    ) {
+        let outcome = Outcome::Done { reply, certificate: Certificate::default() };
+        self.answer(connection, request, outcome, Achieved::default(), now);
+    }
+
+    /// Runs a relayed command as if a local client had sent it.
+    pub(crate) fn run_relayed(
+        &mut self,
+        row: &Row,
+        argv: &[Bytes],
+        core: &Core,
+        others: &mut [Sibling<'_>],
+        now: Now,
+    ) -> Reply {
+        others.iter_mut().for_each(|other| self.shared.collect(&mut other.front.shared));
+        let mut context =
+            Context { now, core, connections: &self.connections, siblings: others, shared: &mut self.shared };
+        let reply = server_commands::run(row, argv, &mut context);
+        others.iter_mut().for_each(|other| other.front.shared.follow(&self.shared));
+        reply
+    }
+}

@@ -1,0 +1,219 @@
+//! QUARTET BACKUP: serves point-in-time snapshots of this node's shards, in the snapshot file
+//! format.
+//!
+//! The command line asks all nodes to retain the state as of the same timestamp, and reads each
+//! shard from one of them. Each read names its offset, so the reader can repeat a read whose reply
+//! was lost, or start over on another node.
+//!
+//! A backup is identified by its timestamp, so several can run at once. KEEP starts or renews one.
+//! Command lines of earlier versions start with BEGIN and send no timestamp afterwards: such
+//! commands refer to the latest BEGIN, which also ends the one before it.
+
+use crate::frontends::resp::state::context::Context;
+use bytes::{Bytes, BytesMut};
+use directory::state::PROTOCOL_SETTING;
+use node::group::point_in_time::{Cut, KeptState};
+use node::io::Input;
+use proto::hlc::Timestamp;
+use proto::ids::ShardId;
+use proto::limits::{BACKUP_LEASE_MS, MAX_BACKUPS};
+use proto::reply::Reply;
+use proto::time::Mono;
+use std::collections::BTreeMap;
+use std::fmt;
+use std::time::Duration;
+use storage::disk::DiskOp;
+use storage::snapshot::SnapshotWriter;
+
+/// How far in the future a backup's timestamp is, so that all nodes are notified in time.
+const LEAD: Duration = Duration::from_millis(500);
+/// The approximate size of one reply. The worker does nothing else while it encodes one.
+const ANSWER_BYTES: usize = 1024 * 1024;
+const USAGE: &str =
+    "ERR use QUARTET BACKUP KEEP [time], BEGIN [time], STATE [time], READ shard offset [time] or END [time]";
+const NOT_KEPT: &str =
+    "ERR this node has no snapshot for this backup: it restarted, or the backup was not renewed in time";
+
+/// The backups in progress on this node. The frontend that ran the latest command holds them all.
+#[derive(Debug, Default)]
+pub(crate) struct Backups {
+    leases: BTreeMap<Timestamp, Lease>,
+    /// The time of the latest BEGIN.
+    begun: Option<Timestamp>,
+}
+
+#[derive(Debug, Default)]
+struct Lease {
+    until: Mono,
+    reading: Option<Reading>,
+}
+
+/// The shard that is being read.
+struct Reading {
+    shard: ShardId,
+    writer: SnapshotWriter,
+    /// The latest chunk, with its offset in the file.
+    answer: (u64, Bytes),
+}
+
+impl fmt::Debug for Reading {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Reading").field("shard", &self.shard).finish_non_exhaustive()
+    }
+}
+
+impl Backups {
+    /// Takes over the backups of another worker's frontend.
+    pub(crate) fn collect(&mut self, other: &mut Backups) {
+        self.leases.append(&mut other.leases);
+        self.begun = self.begun.or(other.begun.take());
+    }
+
+    /// Forgets the backups that were not renewed. The cores release their states by themselves.
+    pub(crate) fn expire(&mut self, now: Mono) {
+        if !self.leases.is_empty() {
+            self.leases.retain(|_, lease| now < lease.until);
+        }
+    }
+}
+
+pub(crate) fn run(argv: &[Bytes], context: &mut Context<'_>) -> Reply {
+    let what = argv.get(2).map(|word| word.to_ascii_lowercase()).unwrap_or_default();
+    let numbers: Option<Vec<u64>> =
+        argv.iter().skip(3).map(|word| std::str::from_utf8(word).ok()?.parse().ok()).collect();
+    let begun = context.shared.backups.begun;
+    let named = |time: &[u64]| time.first().map(|at| Timestamp(*at));
+    let meant = |time: &[u64]| named(time).or(begun).unwrap_or_default();
+    match (&what[..], numbers.as_deref()) {
+        (b"keep", Some(time @ ([] | [_]))) => {
+            keep(named(time).unwrap_or_else(|| unused_time(context)), context)
+        }
+        (b"begin", Some(time @ ([] | [_]))) => {
+            let at = named(time).unwrap_or_else(|| unused_time(context));
+            if let Some(before) = context.shared.backups.begun.replace(at).filter(|before| *before != at) {
+                end(before, context);
+            }
+            keep(at, context)
+        }
+        (b"state", Some(time @ ([] | [_]))) => state(meant(time), context),
+        (b"read", Some([shard, offset, time @ ..])) if time.len() <= 1 => {
+            read(meant(time), ShardId(u32::try_from(*shard).unwrap_or(u32::MAX)), *offset, context)
+        }
+        (b"end", Some(time @ ([] | [_]))) => {
+            end(meant(time), context);
+            Reply::OK
+        }
+        _ => Reply::error(USAGE),
+    }
+}
+
+/// A time for a new backup. Backups are named by the millisecond, so each gets its own.
+fn unused_time(context: &Context<'_>) -> Timestamp {
+    let mut at = context.core.time_for_cut(LEAD);
+    while context.shared.backups.leases.contains_key(&at) {
+        at = Timestamp::from_wall_ms(at.wall_ms() + 1);
+    }
+    at
+}
+
+/// Starts or renews the backup as of this time, and returns the time.
+fn keep(at: Timestamp, context: &mut Context<'_>) -> Reply {
+    let leases = &mut context.shared.backups.leases;
+    if leases.len() >= MAX_BACKUPS && !leases.contains_key(&at) {
+        return Reply::error(format!(
+            "ERR {MAX_BACKUPS} backups are already in progress; try again when one has finished (an interrupted one counts for {} s)",
+            BACKUP_LEASE_MS / 1000
+        ));
+    }
+    leases.entry(at).or_default().until = context.now.mono + Duration::from_millis(BACKUP_LEASE_MS);
+    context.shared.orders.push(Input::Cut { at });
+    Reply::Int(i64::try_from(at.0).unwrap_or(i64::MAX))
+}
+
+fn end(at: Timestamp, context: &mut Context<'_>) {
+    context.shared.backups.leases.remove(&at);
+    context.shared.orders.push(Input::EndCut { at });
+}
+
+/// The state of this node's point-in-time snapshots, and the cluster settings.
+fn state(at: Timestamp, context: &Context<'_>) -> Reply {
+    let node = context.node();
+    let (directory_index, directory) = node.first().directory_copy();
+    let shards = directory.map.shards.iter().filter_map(|place| {
+        let cut = node.cut_of(place.shard, at)?;
+        let mut shown = serde_json::json!({
+            "shard": place.shard.0,
+            "first_slot": place.first_slot.0,
+            "last_slot": place.last_slot.0,
+            "at": at.0,
+            "state": match cut {
+                Cut::Wanted(_) => "waits",
+                Cut::Missed(_) => "missed",
+                Cut::Kept(_) => "kept",
+            },
+        });
+        if let Cut::Kept(kept) = cut {
+            shown["index"] = kept.point.index.0.into();
+            shown["keys"] = kept.content.keys().into();
+            shown["digest"] = format!("{:032x}", kept.content.digest()).into();
+            shown["left_out"] = node.of(place.shard.group()).left_out_of_cut(place.shard, at).into();
+        }
+        Some(shown)
+    });
+    let mut settings = directory.settings.clone();
+    settings.remove(PROTOCOL_SETTING);
+    let all = serde_json::json!({
+        "node": context.core.node().0,
+        "shards": shards.collect::<Vec<_>>(),
+        "undecided": node.undecided(),
+        "hints_left_out": node.cores().map(|core| core.hints_left_out_of_cut(at)).sum::<u64>(),
+        "replicas": directory.map.replication_factor,
+        "count": directory.map.shards.len(),
+        "settings": settings,
+        "directory_index": directory_index.0,
+    });
+    Reply::Bulk(Bytes::from(all.to_string()))
+}
+
+/// The chunk of a shard's file at `offset`; empty at the end. Reading renews the backup.
+fn read(at: Timestamp, shard: ShardId, offset: u64, context: &mut Context<'_>) -> Reply {
+    let node = context.node();
+    let (Some(Cut::Kept(kept)), Some(lease)) =
+        (node.cut_of(shard, at), context.shared.backups.leases.get_mut(&at))
+    else {
+        return Reply::error(NOT_KEPT);
+    };
+    lease.until = context.now.mono + Duration::from_millis(BACKUP_LEASE_MS);
+    context.shared.orders.push(Input::Cut { at });
+    let is_at_start =
+        lease.reading.as_ref().is_some_and(|reading| reading.shard == shard && reading.answer.0 == 0);
+    if offset == 0 && !is_at_start {
+        let KeptState { point, content, .. } = &**kept;
+        let (slots, tables) = (content.slots.clone(), content.tables.clone());
+        let writer = SnapshotWriter::new(shard.group(), point.clone(), slots, tables);
+        lease.reading = Some(Reading { shard, writer, answer: (0, Bytes::new()) });
+    }
+    let Some(reading) = lease.reading.as_mut().filter(|reading| reading.shard == shard) else {
+        return Reply::error("ERR another shard was read in the meantime; restart at offset 0");
+    };
+    let next = reading.answer.0 + reading.answer.1.len() as u64;
+    if offset == next {
+        reading.answer = (next, written(&mut reading.writer));
+    } else if offset != reading.answer.0 {
+        return Reply::error(format!(
+            "ERR this shard was read up to {next}; continue at that offset, or restart at offset 0"
+        ));
+    }
+    Reply::Bulk(reading.answer.1.clone())
+}
+
+/// The next bytes of the file.
+fn written(writer: &mut SnapshotWriter) -> Bytes {
+    let mut bytes = BytesMut::new();
+    for op in writer.next(ANSWER_BYTES).into_iter().flatten() {
+        if let DiskOp::Write { data, .. } = op {
+            bytes.extend_from_slice(&data);
+        }
+    }
+    bytes.freeze()
+}

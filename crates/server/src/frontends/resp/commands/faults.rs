@@ -1,0 +1,78 @@
+//! QUARTET FAULT. The reply keeps its position in the pipeline until the nodes have responded.
+
+use crate::frontends::resp::RespFront;
+use crate::frontends::resp::connection::Connection;
+use crate::frontends::resp::connection::dispatch::Asked;
+use crate::frontends::resp::connection::pipeline::Pending;
+use crate::faults::{FaultCommand, FaultError, FaultErrorKind, FaultView, Report};
+use bytes::Bytes;
+use proto::ids::{ConnectionId, RequestId};
+use proto::outcome::{Achieved, Certificate, Outcome};
+use proto::reply::Reply;
+use proto::time::{Mono, Now};
+use std::sync::Arc;
+
+/// The name of its row in the command table.
+pub(crate) const NAME: &str = "quartet|fault";
+
+/// A command for `crate::faults::PendingFaults`.
+pub(crate) type AskedFault = (ConnectionId, RequestId, FaultCommand);
+
+impl RespFront {
+    /// Queues the command, or returns an error if it is invalid.
+    pub(crate) fn fault(
+        &mut self,
+        connection: &mut Connection,
+        argv: &[Bytes],
+        asked: Asked,
+        now: Now,
+    ) -> Option<Reply> {
+        let command = match FaultCommand::from_words(&argv[2..]) {
+            Ok(command) => command,
+            Err(error) => return Some(error_reply(&error)),
+        };
+        let version = connection.session.version;
+        let shape = Connection::shape(false, false);
+        let mut pending = Pending::new(version, shape, asked.row, asked.bytes, now.mono);
+        pending.is_silent = asked.is_silent;
+        let request = connection.pipeline.push(pending);
+        self.fault_commands.push((connection.id, request, command));
+        None
+    }
+
+    /// Fault commands since the last call.
+    pub(crate) fn fault_commands(&mut self) -> Vec<AskedFault> {
+        std::mem::take(&mut self.fault_commands)
+    }
+
+    /// Stores the result of a fault command.
+    pub(crate) fn answer_fault(
+        &mut self,
+        connection: ConnectionId,
+        request: RequestId,
+        result: Result<Report, FaultError>,
+        now: Mono,
+    ) {
+        let reply = match result {
+            Ok(report) => Reply::bulk(serde_json::to_vec(&report).expect("texts and numbers are valid JSON")),
+            Err(error) => error_reply(&error),
+        };
+        let outcome = Outcome::Done { reply, certificate: Certificate::default() };
+        self.answer(connection, request, outcome, Achieved::default(), now);
+    }
+
+    /// Sets the faults that the status shows from now on.
+    pub(crate) fn show_faults(&mut self, view: Arc<FaultView>) {
+        self.shared.faults = view;
+    }
+}
+
+fn error_reply(error: &FaultError) -> Reply {
+    let word = match error.kind {
+        FaultErrorKind::Invalid | FaultErrorKind::NotAllowed | FaultErrorKind::Partly => "ERR",
+        FaultErrorKind::NotReady => "TRYAGAIN",
+        // As with writes, it may have taken effect or may still do so.
+        FaultErrorKind::Unanswered => "UNKNOWN",
+    };
+    Reply::error(format!("{word} {}", error.sentence))
+}

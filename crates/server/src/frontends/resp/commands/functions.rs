@@ -1,0 +1,252 @@
+//! Function libraries: FCALL and FUNCTION.
+//!
+//! Libraries are stored with the scripts of SCRIPT LOAD, so they are available on every node and
+//! survive restarts. Each function has a script that runs it. FCALL reads that script and runs it
+//! as an EVAL. It reads it every time, because the library may have been replaced through another
+//! node.
+
+use crate::frontends::resp::RespFront;
+use crate::frontends::resp::connection::Connection;
+use crate::frontends::resp::connection::dispatch::{Asked, Said};
+use crate::frontends::resp::connection::pipeline::Instead;
+use bytes::Bytes;
+use node::core::Core;
+use node::state_machine::types::glob;
+use proto::command::Command;
+use proto::commands::{Row, StoredCall, help};
+use proto::database::Database;
+use proto::ops::{HashRead, Read};
+use proto::outcome::Outcome;
+use proto::reply::Reply;
+use proto::script::Script;
+use proto::time::Now;
+use scripts::{Library, declared};
+
+const UNKNOWN: &str = "ERR Function not found";
+/// The hash with the text of each library.
+const LIBRARIES: &[u8] = b"libraries";
+/// The hash with a script for each function. Its first byte is `w` if the function may write.
+const FUNCTIONS: &[u8] = b"functions";
+
+/// Changes both hashes together. The arguments are `flush`; `delete` and a library; or `load` or
+/// `replace`, a library, its text, and for each function its name and its script.
+const CHANGE: &str = r"
+local action, library, text = ARGV[1], ARGV[2], ARGV[3]
+if action == 'flush' then
+  redis.call('del', 'libraries', 'functions', 'owners')
+  return redis.status_reply('OK')
+end
+local is_there = redis.call('hexists', 'libraries', library) == 1
+if action == 'delete' and not is_there then
+  return redis.error_reply('ERR Library not found')
+elseif action == 'load' and is_there then
+  return redis.error_reply('ERR Library \'' .. library .. '\' already exists')
+end
+for at = 4, #ARGV, 2 do
+  local owner = redis.call('hget', 'owners', ARGV[at])
+  if owner and owner ~= library then
+    return redis.error_reply('ERR Function ' .. ARGV[at] .. ' already exists')
+  end
+end
+if is_there then
+  local owners = redis.call('hgetall', 'owners')
+  for at = 1, #owners, 2 do
+    if owners[at + 1] == library then
+      redis.call('hdel', 'owners', owners[at])
+      redis.call('hdel', 'functions', owners[at])
+    end
+  end
+  redis.call('hdel', 'libraries', library)
+end
+if action == 'delete' then
+  return redis.status_reply('OK')
+end
+redis.call('hset', 'libraries', library, text)
+for at = 4, #ARGV, 2 do
+  redis.call('hset', 'functions', ARGV[at], ARGV[at + 1])
+  redis.call('hset', 'owners', ARGV[at], library)
+end
+return library
+";
+
+/// Builds the reply of FUNCTION LIST or FUNCTION STATS from all libraries.
+#[derive(Debug)]
+pub(crate) enum Listing {
+    /// The libraries whose names match, optionally with their code.
+    Libraries { pattern: Option<Bytes>, with_code: bool },
+    /// The numbers of libraries and functions.
+    Statistics,
+}
+
+impl Listing {
+    pub(crate) fn of(&self, stored: Reply) -> Reply {
+        let Reply::Map(stored) = stored else { return stored };
+        let text = |reply: Reply| if let Reply::Bulk(text) = reply { text } else { Bytes::new() };
+        let libraries = stored.into_iter().map(|(name, code)| (text(name), text(code)));
+        match self {
+            Listing::Statistics => {
+                let functions =
+                    libraries.map(|(_, code)| declared(&code).map_or(0, |found| found.functions.len()));
+                let functions: Vec<usize> = functions.collect();
+                let count = |count: usize| Reply::Int(count as i64);
+                let engine = Reply::Map(vec![
+                    (Reply::bulk("libraries_count"), count(functions.len())),
+                    (Reply::bulk("functions_count"), count(functions.iter().sum())),
+                ]);
+                Reply::Map(vec![
+                    (Reply::bulk("running_script"), Reply::Nil),
+                    (Reply::bulk("engines"), Reply::Map(vec![(Reply::bulk("LUA"), engine)])),
+                ])
+            }
+            Listing::Libraries { pattern, with_code } => {
+                let is_wanted =
+                    |name: &Bytes| pattern.as_ref().is_none_or(|pattern| glob::matches(pattern, name));
+                let wanted = libraries.filter(|(name, _)| is_wanted(name));
+                let found = wanted.filter_map(|(_, code)| Some((declared(&code).ok()?, code)));
+                Reply::Array(
+                    found.map(|(library, code)| described(&library, with_code.then_some(code))).collect(),
+                )
+            }
+        }
+    }
+}
+
+fn described(library: &Library, code: Option<Bytes>) -> Reply {
+    let functions = library.functions.iter().map(|function| {
+        let flags = function.flags.iter().map(|flag| Reply::bulk(flag.clone())).collect();
+        let description = function.description.clone().map_or(Reply::Nil, Reply::bulk);
+        Reply::Map(vec![
+            (Reply::bulk("name"), Reply::bulk(function.name.clone())),
+            (Reply::bulk("description"), description),
+            (Reply::bulk("flags"), Reply::Set(flags)),
+        ])
+    });
+    let mut words = vec![
+        (Reply::bulk("library_name"), Reply::bulk(library.name.clone())),
+        (Reply::bulk("engine"), Reply::bulk("LUA")),
+        (Reply::bulk("functions"), Reply::Array(functions.collect())),
+    ];
+    words.extend(code.map(|code| (Reply::bulk("library_code"), Reply::Bulk(code))));
+    Reply::Map(words)
+}
+
+fn on_libraries(read: HashRead) -> Command {
+    Command::Read { slot: Database::SCRIPTS.slot().expect("the script database has one slot"), read: Read::Hash(read) }
+}
+
+fn stored(key: &'static [u8]) -> Bytes {
+    Database::SCRIPTS.stored(&Bytes::from_static(key))
+}
+
+/// A script that runs on the database of stored scripts and libraries.
+pub(crate) fn on_scripts(source: &'static str, arguments: Vec<Bytes>) -> Command {
+    Command::Script(Box::new(Script {
+        source: Bytes::from_static(source.as_bytes()),
+        keys: Vec::new(),
+        arguments,
+        database: Database::SCRIPTS,
+        may_write: true,
+        seed: 0,
+    }))
+}
+
+/// FUNCTION LOAD [REPLACE] text
+fn load(argv: &[Bytes]) -> Result<Command, Reply> {
+    let (action, text) = match argv {
+        [_, _, text] => ("load", text),
+        [_, _, word, text] if word.eq_ignore_ascii_case(b"replace") => ("replace", text),
+        [_, _, word, ..] => {
+            let word = String::from_utf8_lossy(word);
+            return Err(Reply::error(format!("ERR Unknown option given: {word}")));
+        }
+        _ => return Err(Reply::error("ERR wrong number of arguments for 'function|load' command")),
+    };
+    let library = declared(text)?;
+    let mut arguments =
+        vec![Bytes::from(action), Bytes::from(library.name.clone()), Bytes::copy_from_slice(text)];
+    for function in &library.functions {
+        let first = if function.is_read_only() { b'r' } else { b'w' };
+        arguments.push(Bytes::from(function.name.clone()));
+        arguments.push(Bytes::from([&[first], &library.script_of(function)[..]].concat()));
+    }
+    Ok(on_scripts(CHANGE, arguments))
+}
+
+/// FUNCTION LIST [LIBRARYNAME pattern] [WITHCODE]
+fn list(words: &[Bytes]) -> Result<Listing, Reply> {
+    let (mut pattern, mut with_code, mut words) = (None, false, words.iter());
+    while let Some(word) = words.next() {
+        if word.eq_ignore_ascii_case(b"withcode") && !with_code {
+            with_code = true;
+        } else if word.eq_ignore_ascii_case(b"libraryname") && pattern.is_none() {
+            let given =
+                words.next().ok_or_else(|| Reply::error("ERR library name argument was not given"))?;
+            pattern = Some(given.clone());
+        } else {
+            let word = String::from_utf8_lossy(word);
+            return Err(Reply::error(format!("ERR Unknown argument {word}")));
+        }
+    }
+    Ok(Listing::Libraries { pattern, with_code })
+}
+
+/// The read that returns the stored form of a function.
+pub(crate) fn read(name: &Bytes) -> Command {
+    on_libraries(HashRead::Get { key: stored(FUNCTIONS), field: name.clone() })
+}
+
+/// The EVAL that runs a function, from its stored form.
+pub(crate) fn as_eval(call: StoredCall, argv: &[Bytes], function: &Bytes) -> Result<Vec<Bytes>, Reply> {
+    match function.first() {
+        Some(b'w') if call.is_read_only => {
+            Err(Reply::error("ERR Can not execute a script with write flag using *_ro command."))
+        }
+        Some(b'w') => Ok(call.as_eval(argv, function.slice(1..))),
+        Some(_) => Ok(call.read_only().as_eval(argv, function.slice(1..))),
+        None => Err(Reply::error(UNKNOWN)),
+    }
+}
+
+impl RespFront {
+    /// FUNCTION.
+    pub(crate) fn function_command(
+        &mut self,
+        connection: &mut Connection,
+        row: &Row,
+        argv: &[Bytes],
+        asked: Asked,
+        core: &mut Core,
+        now: Now,
+    ) -> Said {
+        let all = || on_libraries(HashRead::GetAll { key: stored(LIBRARIES) });
+        let change = |words: &[&[u8]]| {
+            Ok((
+                on_scripts(CHANGE, words.iter().map(|word| Bytes::copy_from_slice(word)).collect()),
+                Instead::Nothing,
+            ))
+        };
+        let planned = match row.name {
+            "function|load" => load(argv).map(|command| (command, Instead::Nothing)),
+            "function|delete" => change(&[b"delete", &argv[2]]),
+            "function|flush" => match &argv[2..] {
+                [] => change(&[b"flush"]),
+                [word] if word.eq_ignore_ascii_case(b"sync") || word.eq_ignore_ascii_case(b"async") => {
+                    change(&[b"flush"])
+                }
+                _ => Err(Reply::error("ERR FUNCTION FLUSH only supports SYNC|ASYNC option")),
+            },
+            "function|list" => list(&argv[2..]).map(|listing| (all(), Instead::Listing(listing))),
+            "function|stats" => Ok((all(), Instead::Listing(Listing::Statistics))),
+            "function|kill" => Err(Reply::error("NOTBUSY No scripts in execution right now.")),
+            _ => Err(help("function")),
+        };
+        self.ask_planned(connection, planned, asked, core, now)
+    }
+}
+
+impl Connection {
+    /// Handles the result of reading the function that the next command calls.
+    pub(crate) fn found_function(&mut self, outcome: &Outcome) {
+        self.found_stored(outcome, UNKNOWN);
+    }
+}

@@ -1,0 +1,230 @@
+//! INFO: this node's state and counters, in the fields that Redis clients and tools expect.
+//!
+//! Fields that do not apply are omitted, unless a widely used client waits for them or fails
+//! without them. Those have the value that Redis reports for an unused feature (no eviction, no
+//! Redis replicas, no fork, no RDB file). All other fields are measured, and describe only this
+//! node (`node::core::inspect::info_stats`).
+
+use super::connection_commands::REDIS_VERSION;
+use crate::frontends::resp::state::context::Context;
+use crate::clock;
+use crate::memory::{Resident, resident};
+use bytes::Bytes;
+use node::core::inspect::info_stats::Figures;
+use node::resources::status::Status;
+use proto::level::Level;
+use std::fmt::Write;
+
+const DATABASES: [&str; 16] = [
+    "db0", "db1", "db2", "db3", "db4", "db5", "db6", "db7", "db8", "db9", "db10", "db11", "db12", "db13",
+    "db14", "db15",
+];
+
+const DEFAULT: [&str; 10] = [
+    "server",
+    "clients",
+    "memory",
+    "persistence",
+    "stats",
+    "replication",
+    "cpu",
+    "modules",
+    "cluster",
+    "keyspace",
+];
+
+/// The text of the requested sections.
+pub(crate) fn text(asked: &[Bytes], context: &Context<'_>) -> String {
+    let asked: Vec<String> =
+        asked.iter().map(|name| String::from_utf8_lossy(name).to_ascii_lowercase()).collect();
+    let all = asked.is_empty()
+        || asked.iter().any(|name| ["all", "default", "everything"].contains(&name.as_str()));
+    let status = context.node().status(context.now);
+    let figures = context.node().figures(context.now);
+    let mut out = String::new();
+    for section in DEFAULT {
+        if all || asked.iter().any(|name| name == section) {
+            if !out.is_empty() {
+                out.push_str("\r\n");
+            }
+            let mut title = section.to_owned();
+            title[..1].make_ascii_uppercase();
+            let title = if section == "cpu" { "CPU" } else { &title };
+            let _ = write!(out, "# {title}\r\n");
+            for (name, value) in fields(section, &status, &figures, context) {
+                let _ = write!(out, "{name}:{value}\r\n");
+            }
+        }
+    }
+    out
+}
+
+type Field = (&'static str, String);
+
+fn field(name: &'static str, value: impl ToString) -> Field {
+    (name, value.to_string())
+}
+
+fn fields(section: &str, status: &Status, figures: &Figures, context: &Context<'_>) -> Vec<Field> {
+    match section {
+        "server" => server(status, context),
+        "clients" => vec![
+            field("connected_clients", context.others().count() + 1),
+            field("cluster_connections", figures.linked_nodes),
+            field("maxclients", context.shared.settings.value("maxclients")),
+            field("blocked_clients", figures.waiting_clients),
+            field("tracking_clients", tracking(context)[0]),
+        ],
+        "memory" => memory(status),
+        "persistence" => vec![
+            field("loading", 0),
+            field("async_loading", 0),
+            field("rdb_changes_since_last_save", 0),
+            field("rdb_bgsave_in_progress", 0),
+            field("rdb_last_bgsave_status", "ok"),
+            field("aof_enabled", 1),
+            field("aof_rewrite_in_progress", 0),
+            field("aof_rewrite_scheduled", 0),
+            field("aof_last_bgrewrite_status", "ok"),
+            field("aof_last_write_status", if status.disk == "out" { "err" } else { "ok" }),
+            field("aof_current_size", status.log.disk_bytes),
+        ],
+        "stats" => stats(figures, context),
+        "replication" => vec![
+            field("role", "master"),
+            field("connected_slaves", 0),
+            field("master_failover_state", "no-failover"),
+            field("master_replid", &context.shared.run_id),
+            field("master_repl_offset", applied(status)),
+            field("second_repl_offset", -1),
+            field("repl_backlog_active", 0),
+        ],
+        "cluster" => vec![field("cluster_enabled", 1)],
+        "keyspace" if status.keys > 0 => {
+            let Figures { expiring_keys, mean_ttl_ms, numbered_keys, .. } = figures;
+            let (numbered, expiring) = numbered_keys
+                .iter()
+                .fold((0, 0), |sum, (keys, expiring)| (sum.0 + *keys as u64, sum.1 + *expiring as u64));
+            let (main, expires) =
+                (status.keys.saturating_sub(numbered), expiring_keys.saturating_sub(expiring));
+            let keys = format!("keys={main},expires={expires},avg_ttl={mean_ttl_ms}");
+            let first = (main > 0).then(|| field("db0", keys));
+            // The last one holds scripts.
+            let numbered = numbered_keys.iter().zip(1..16).filter(|((keys, _), _)| *keys > 0);
+            // Clients expect three fields. As in Redis, 0 means that the average was not computed.
+            let others = numbered.map(|((keys, expires), number)| {
+                (DATABASES[number], format!("keys={keys},expires={expires},avg_ttl=0"))
+            });
+            first.into_iter().chain(others).collect()
+        }
+        "cpu" => cpu(),
+        _ => Vec::new(),
+    }
+}
+
+/// The nearest thing to a replication offset: how many entries this node has applied.
+fn applied(status: &Status) -> u64 {
+    status.shards.iter().filter_map(|shard| shard.local.as_ref()).map(|local| local.applied.0).sum()
+}
+
+fn server(status: &Status, context: &Context<'_>) -> Vec<Field> {
+    let uptime_seconds = (context.now.mono - context.shared.started).as_secs();
+    vec![
+        field("redis_version", REDIS_VERSION),
+        field("quartet_version", status.version),
+        field("quartet_cores", status.cores),
+        field("redis_git_sha1", "00000000"),
+        field("redis_git_dirty", 0),
+        field("redis_mode", "cluster"),
+        field("os", std::env::consts::OS),
+        field("arch_bits", usize::BITS),
+        field("process_id", std::process::id()),
+        field("run_id", &context.shared.run_id),
+        field("tcp_port", context.shared.listening.port()),
+        field("server_time_usec", clock::wall_us()),
+        field("uptime_in_seconds", uptime_seconds),
+        field("uptime_in_days", uptime_seconds / 86_400),
+        field("hz", context.shared.settings.value("hz")),
+    ]
+}
+
+fn memory(status: &Status) -> Vec<Field> {
+    let Resident { now_bytes: now, peak_bytes: peak } = resident();
+    let human = |bytes: u64| format!("{:.2}M", bytes as f64 / 1_048_576.0);
+    vec![
+        field("used_memory", now),
+        field("used_memory_human", human(now)),
+        field("used_memory_rss", now),
+        field("used_memory_peak", peak),
+        field("used_memory_peak_human", human(peak)),
+        field("used_memory_dataset", status.data_bytes),
+        field("used_memory_lua", 0),
+        field("maxmemory", status.memory_limit_bytes.unwrap_or(0)),
+        field("maxmemory_policy", "noeviction"),
+        field("mem_fragmentation_ratio", "1.00"),
+        field("mem_allocator", "mimalloc"),
+        field("lazyfree_pending_objects", 0),
+    ]
+}
+
+/// The field that counts the replies at this level.
+fn answers_at(level: Level) -> &'static str {
+    match level {
+        Level::Linearizable => "answers_linearizable",
+        Level::Sequential => "answers_sequential",
+        Level::Causal => "answers_causal",
+        Level::Eventual => "answers_eventual",
+    }
+}
+
+fn tracking(context: &Context<'_>) -> [usize; 4] {
+    std::array::from_fn(|at| context.fronts().map(|front| front.copies.counts()[at]).sum())
+}
+
+fn stats(figures: &Figures, context: &Context<'_>) -> Vec<Field> {
+    let shared = &*context.shared;
+    let before = &shared.figures_before;
+    let [commands, input_bytes, output_bytes] =
+        std::array::from_fn(|at| context.fronts().map(|front| front.rates.per_second[at]).sum::<f64>());
+    let counts = context.counts().with(shared.counts_before, u64::saturating_sub);
+    let kilobytes = |bytes: f64| format!("{:.2}", bytes / 1024.0);
+    let [_, tracked_keys, copies, prefixes] = tracking(context);
+    let mut fields = vec![
+        field("total_connections_received", counts.connections_received),
+        field("total_commands_processed", counts.commands_processed),
+    ];
+    fields.extend(Level::ALL.map(|level| field(answers_at(level), counts.answers_by_level[level as usize])));
+    fields.extend([
+        field("instantaneous_ops_per_sec", commands.round()),
+        field("instantaneous_input_kbps", kilobytes(input_bytes)),
+        field("instantaneous_output_kbps", kilobytes(output_bytes)),
+        field("total_net_input_bytes", counts.input_bytes),
+        field("total_net_output_bytes", counts.output_bytes),
+        field("rejected_connections", counts.connections_refused),
+        field("expired_keys", figures.expired_keys - before.expired_keys),
+        field("evicted_keys", 0),
+        field("keyspace_hits", figures.lookups.hits - before.lookups.hits),
+        field("keyspace_misses", figures.lookups.misses - before.lookups.misses),
+        field("pubsub_channels", figures.subscriptions.0),
+        field("pubsub_patterns", figures.subscriptions.1),
+        field("latest_fork_usec", 0),
+        field("tracking_total_keys", tracked_keys),
+        field("tracking_total_items", copies),
+        field("tracking_total_prefixes", prefixes),
+        field("unexpected_error_replies", 0),
+        field("total_error_replies", counts.error_replies),
+    ]);
+    fields
+}
+
+/// From `/proc`, in ticks. Linux counts 100 a second there for user programs.
+fn cpu() -> Vec<Field> {
+    let text = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
+    // The second field is the program's name in brackets, and may hold spaces.
+    let mut numbers = text.rsplit(')').next().unwrap_or_default().split_whitespace().skip(11);
+    let mut seconds = || numbers.next().and_then(|ticks| ticks.parse::<f64>().ok()).unwrap_or(0.0) / 100.0;
+    vec![
+        field("used_cpu_user", format!("{:.6}", seconds())),
+        field("used_cpu_sys", format!("{:.6}", seconds())),
+    ]
+}

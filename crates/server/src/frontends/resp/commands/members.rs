@@ -1,0 +1,82 @@
+//! QUARTET MEMBER, QUARTET PLAN and QUARTET SETTINGS: drain and remove nodes, pause replica moves,
+//! and change cluster settings.
+//!
+//! `OK` means that the change was submitted to the metadata group; warnings may follow on the same
+//! line. `QUARTET STATUS` shows when it has been applied. The commands are idempotent.
+//!
+//! `frontends::cluster_changes` parses and checks them.
+
+use crate::frontends::resp::state::context::Context;
+use crate::frontends::cluster_changes::{self, Rejected};
+use bytes::Bytes;
+use directory::moves;
+use directory::placement::Seats;
+use directory::state::DirectoryState;
+use node::core::Core;
+use node::core::inspect::whole_node::WholeNode;
+use node::io::Input;
+use proto::reply::Reply;
+use proto::time::Now;
+
+/// Checks a change and submits it to the metadata group.
+pub(crate) fn order(argv: &[Bytes], context: &mut Context<'_>) -> Reply {
+    let node = context.node();
+    let accepted = match cluster_changes::check(argv, node.first().directory(), &node.first().situation()) {
+        Ok(accepted) => accepted,
+        Err(Rejected::Invalid(why)) => return Reply::error(format!("ERR {why}")),
+        Err(Rejected::Unsafe(why)) => return Reply::error(format!("UNSAFE {why}")),
+        Err(Rejected::NeedsUpgrade(why)) => return Reply::error(format!("TRYAGAIN {why}")),
+    };
+    if accepted.is_dry_run {
+        return Reply::bulk(accepted.as_json().to_string());
+    }
+    context.shared.orders.extend(accepted.changes.into_iter().map(|change| Input::Change { change }));
+    match &accepted.warnings[..] {
+        [] => Reply::OK,
+        warnings => Reply::Status(format!("OK warning: {}", warnings.join("; warning: "))),
+    }
+}
+
+/// The cluster settings.
+pub(crate) fn settings(core: &Core) -> serde_json::Value {
+    serde_json::json!({
+        "replicas": core.directory().map.replication_factor,
+        "replace_after_ms": u64::try_from(core.replace_after().as_millis()).unwrap_or(u64::MAX),
+    })
+}
+
+/// Descriptions of the current, planned and blocked replica moves.
+pub(crate) fn plan(core: &Core) -> serde_json::Value {
+    let next: Vec<String> = core.plan().into_iter().map(|planned| planned.why).collect();
+    let directory = core.directory();
+    serde_json::json!({
+        "now": under_way(directory),
+        "next": next,
+        "blocked": moves::obstacles(directory, &core.situation()),
+        "paused": moves::is_paused(directory),
+    })
+}
+
+/// The same, with all members as this node sees them.
+pub(crate) fn overview(node: &WholeNode<&Core>, now: Now) -> serde_json::Value {
+    let mut all = plan(node.first());
+    all["nodes"] = serde_json::to_value(node.status(now).nodes).expect("texts and numbers are valid JSON");
+    all
+}
+
+/// One sentence for each replica move in progress.
+fn under_way(directory: &DirectoryState) -> Vec<String> {
+    let nodes = |seats: &Seats| -> String {
+        seats.iter().map(|replica| replica.node().to_string()).collect::<Vec<_>>().join(", ")
+    };
+    let groups = directory.membership.groups.iter();
+    let changing =
+        groups.filter_map(|(group, placement)| Some((group, &placement.now, placement.next.as_ref()?)));
+    changing
+        .map(|(group, now, next)| {
+            let name =
+                group.shard().map_or_else(|| "The metadata group".to_owned(), |shard| format!("Shard {shard}"));
+            format!("{name} is moving from nodes {} to {}.", nodes(now), nodes(next))
+        })
+        .collect()
+}

@@ -1,0 +1,27 @@
+//! The commands that the frontend handles itself, or translates before the core runs them.
+//! `execution` dispatches to these modules. Commands on keys are parsed in `proto::commands`.
+//!
+//! * Connections: `connection_commands`, `client_kill`, `tracking`, `monitor`.
+//! * The server: `server_commands`, `info`, `cluster`, `keyspace_notifications`.
+//! * Data: `transactions`, `scripts`, `functions`, `pubsub`, `dump_restore`, `restored_stream`.
+//! * QUARTET subcommands: `admin`, `backup`, `faults`, `members`, `recovery`.
+
+pub(super) mod admin;
+pub(super) mod backup;
+pub(super) mod client_kill;
+pub(super) mod cluster;
+pub(super) mod connection_commands;
+pub(super) mod dump_restore;
+pub(super) mod faults;
+pub(super) mod functions;
+pub(super) mod info;
+pub(super) mod keyspace_notifications;
+pub(crate) mod members;
+pub(super) mod monitor;
+pub(super) mod pubsub;
+pub(super) mod recovery;
+mod restored_stream;
+pub(super) mod scripts;
+pub(super) mod server_commands;
+pub(super) mod tracking;
+pub(super) mod transactions;

@@ -1,0 +1,120 @@
+//! MONITOR: streams every command that this node receives to a client, one per line.
+//!
+//! Admin commands and commands that can contain a password are omitted, and long ones are
+//! truncated. A client that reads too slowly is disconnected, like a subscriber.
+
+use crate::frontends::resp::connection::Connection;
+use crate::frontends::resp::{Note, RespFront, place_of};
+use crate::clock;
+use bytes::Bytes;
+use node::core::Core;
+use proto::commands::Row;
+use proto::ids::ConnectionId;
+use proto::reply::Reply;
+use proto::time::Now;
+use std::fmt::Write;
+
+/// Limits on a line, because the worker serves no client while it formats one.
+const MOST_WORDS: usize = 128;
+const MOST_WORD_BYTES: usize = 1_024;
+
+impl RespFront {
+    /// MONITOR.
+    pub(crate) fn monitor(&mut self, connection: &mut Connection) -> Reply {
+        connection.session.is_monitor = true;
+        if !self.monitors.contains(&connection.id) {
+            self.monitors.push(connection.id);
+            let me = self.layout.me;
+            self.note_to_all(|| Note::Monitors(me, true));
+        }
+        Reply::OK
+    }
+
+    /// The line for a command, if there is a MONITOR client and the command may be shown.
+    pub(crate) fn line(&self, connection: &Connection, row: &Row, argv: &[Bytes]) -> Option<String> {
+        let is_hidden = || ["admin", "no_auth"].iter().any(|flag| row.flags.contains(flag));
+        let is_watched = !self.monitors.is_empty() || !self.monitoring_cores.is_empty();
+        (is_watched && !is_hidden()).then(|| line(connection, argv))
+    }
+
+    /// Sends a line to all MONITOR clients.
+    pub(crate) fn show(&mut self, line: String, core: &mut Core, now: Now) {
+        self.notes.extend(self.monitoring_cores.iter().map(|core| (*core, Note::Line(line.clone()))));
+        self.show_here(line, core, now);
+    }
+
+    /// The same for the clients of this worker.
+    pub(crate) fn show_here(&mut self, line: String, core: &mut Core, now: Now) {
+        let connections = &self.connections;
+        // The calling connection is not in `connections` at the moment.
+        let watches = |id: &&ConnectionId| {
+            connections[place_of(**id)].as_ref().is_some_and(|connection| connection.session.is_monitor)
+        };
+        let watching: Vec<ConnectionId> = self.monitors.iter().filter(watches).copied().collect();
+        self.push(&watching, &Reply::Status(line), core, now);
+    }
+
+    /// Removes clients that have disconnected or left MONITOR mode.
+    pub(crate) fn forget_monitors(&mut self) {
+        let connections = &self.connections;
+        let (me, had_some) = (self.layout.me, !self.monitors.is_empty());
+        self.monitors.retain(|id| {
+            let connection = connections[place_of(*id)].as_ref();
+            connection.is_some_and(|connection| connection.id == *id && connection.session.is_monitor)
+        });
+        if had_some && self.monitors.is_empty() {
+            self.note_to_all(|| Note::Monitors(me, false));
+        }
+    }
+}
+
+fn line(connection: &Connection, argv: &[Bytes]) -> String {
+    let now_us = clock::wall_us();
+    let mut line = format!(
+        "{}.{:06} [{} {}]",
+        now_us / 1_000_000,
+        now_us % 1_000_000,
+        connection.session.database.number(),
+        connection.remote
+    );
+    for word in argv.iter().take(MOST_WORDS) {
+        line.push_str(" \"");
+        quote(&mut line, &word[..word.len().min(MOST_WORD_BYTES)]);
+        if word.len() > MOST_WORD_BYTES {
+            write!(line, "... ({} more bytes)", word.len() - MOST_WORD_BYTES).expect("writing to a string cannot fail");
+        }
+        line.push('"');
+    }
+    if argv.len() > MOST_WORDS {
+        write!(line, " \"... ({} more arguments)\"", argv.len() - MOST_WORDS).expect("writing to a string cannot fail");
+    }
+    line
+}
+
+/// Escapes bytes that are not printable ASCII, as Redis does.
+fn quote(line: &mut String, word: &[u8]) {
+    for byte in word {
+        match byte {
+            b'"' | b'\\' => line.extend(['\\', char::from(*byte)]),
+            b'\n' => line.push_str("\\n"),
+            b'\r' => line.push_str("\\r"),
+            b'\t' => line.push_str("\\t"),
+            7 => line.push_str("\\a"),
+            8 => line.push_str("\\b"),
+            b' '..=b'~' => line.push(char::from(*byte)),
+            _ => write!(line, "\\x{byte:02x}").expect("writing to a string cannot fail"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_command_stays_one_line_of_ascii_whatever_its_bytes_are() {
+        let mut line = String::new();
+        quote(&mut line, b"a \"b\"\\\r\n\t\x07\x08\x00\xff~");
+        assert_eq!(line, r#"a \"b\"\\\r\n\t\a\b\x00\xff~"#);
+    }
+}

@@ -1,0 +1,183 @@
+//! Pub/Sub: the subscription commands, and the delivery of messages to subscribers.
+//!
+//! The core tracks subscribers and routes messages. The frontend keeps each client's subscriptions
+//! for the counts in replies, and to restrict RESP2 subscribers to a few commands, because their
+//! replies could not be distinguished from messages.
+
+use crate::frontends::resp::{RespFront, place_of};
+use crate::frontends::resp::connection::{Awaited, Connection};
+use crate::frontends::resp::connection::dispatch::Said;
+use bytes::Bytes;
+use node::core::Core;
+use node::io::Input;
+use proto::commands::Row;
+use proto::ids::ConnectionId;
+use proto::limits::{MAX_NODE_REPLY_BYTES, MAX_SUBSCRIBER_UNREAD_BYTES, MAX_SUBSCRIPTIONS};
+use proto::reply::Reply;
+use proto::resp::Version;
+use proto::subscribers::Subscription;
+use proto::time::{Mono, Now};
+use std::time::Duration;
+
+/// How long a message is held behind a blocking command. If that command caused the message, its
+/// reply is imminent and must be sent first.
+const BEHIND_ELEMENT: Duration = Duration::from_millis(100);
+
+impl RespFront {
+    /// The subscribe and unsubscribe commands. Each channel gets its own reply.
+    pub(crate) fn subscribe(
+        &mut self,
+        connection: &mut Connection,
+        row: &Row,
+        argv: &[Bytes],
+        core: &mut Core,
+        now: Now,
+    ) -> Said {
+        let kind: fn(Bytes) -> Subscription = match row.name {
+            "psubscribe" | "punsubscribe" => Subscription::Pattern,
+            "ssubscribe" | "sunsubscribe" => Subscription::ShardChannel,
+            _ => Subscription::Channel,
+        };
+        let is_on = matches!(row.name, "subscribe" | "psubscribe" | "ssubscribe");
+        // A copy: a slice would keep the whole read buffer in memory.
+        let mut named: Vec<Subscription> =
+            argv[1..].iter().map(|name| kind(Bytes::copy_from_slice(name))).collect();
+        if named.is_empty() {
+            let all = connection.session.subscriptions.iter();
+            let is_kind = |subscription: &&Subscription| {
+                std::mem::discriminant(*subscription) == std::mem::discriminant(&kind(Bytes::new()))
+            };
+            named = all.filter(is_kind).cloned().collect();
+        }
+        if is_on && connection.session.subscriptions.len() + named.len() > MAX_SUBSCRIPTIONS {
+            return Said::Reply(Reply::error(format!(
+                "ERR a client can have at most {MAX_SUBSCRIPTIONS} subscriptions; use a pattern"
+            )));
+        }
+        let version = connection.session.version;
+        let is_none = named.is_empty();
+        for subscription in named {
+            let own = &mut connection.session.subscriptions;
+            let is_news = if is_on { own.insert(subscription.clone()) } else { own.remove(&subscription) };
+            if is_news {
+                let id = connection.id;
+                let subscription = subscription.clone();
+                core.step(now, Input::Subscribe { connection: id, subscription, is_on });
+            }
+            let reply = told(connection, row, Reply::Bulk(name(subscription)));
+            connection.reply(reply, version, now.mono);
+        }
+        if is_none {
+            let reply = told(connection, row, Reply::Nil);
+            connection.reply(reply, version, now.mono);
+        }
+        Said::Nothing
+    }
+
+    /// Lets held messages overtake a blocking command, which may never complete.
+    pub(crate) fn release_messages(&mut self, now: Mono) {
+        self.held_messages.retain(|at, until| {
+            let Some(Some(connection)) = self.connections.get_mut(*at) else { return false };
+            let Some((request, Awaited::Element)) = connection.awaited else { return false };
+            if now < *until {
+                return true;
+            }
+            let Some(messages) = connection.pipeline.take_behind(request) else { return true };
+            for message in messages {
+                connection.out.push(&message, connection.session.version);
+            }
+            if !std::mem::replace(&mut connection.is_dirty, true) {
+                self.dirty.push(*at);
+            }
+            false
+        });
+    }
+
+    /// Sends a message to clients, and disconnects those that read too slowly.
+    pub(crate) fn push(&mut self, to: &[ConnectionId], message: &Reply, core: &mut Core, now: Now) {
+        let mut broadcast = self.broadcasts.begin(message, to.len());
+        for id in to {
+            let at = place_of(*id);
+            let Some(Some(connection)) = self.connections.get_mut(at) else { continue };
+            if connection.id != *id {
+                continue;
+            }
+            let version = connection.session.version;
+            match &mut broadcast {
+                Some(broadcast) if connection.pipeline.is_empty() => {
+                    connection.out.push_shared(broadcast.encoded(version));
+                }
+                _ => connection.reply(message.clone(), version, now.mono),
+            }
+            let bytes = connection.own_reply_bytes();
+            self.shared.buffers.replies.count(bytes, std::mem::replace(&mut connection.accounted.1, bytes));
+            if let Some((_, Awaited::Element)) = connection.awaited {
+                self.held_messages.entry(at).or_insert(now.mono + BEHIND_ELEMENT);
+            }
+            if !connection.is_dirty {
+                connection.is_dirty = true;
+                self.dirty.push(at);
+            }
+            if connection.reply_bytes() > MAX_SUBSCRIBER_UNREAD_BYTES {
+                let why = format!(
+                    "it reads Pub/Sub messages too slowly (more than {MAX_SUBSCRIBER_UNREAD_BYTES} bytes unread)"
+                );
+                self.end(at, core, now, &why);
+            } else if self.shared.buffers.replies.bytes() > MAX_NODE_REPLY_BYTES / 2
+                && let Some(mut connection) = self.connections[at].take()
+            {
+                // One turn can deliver any number of messages, so memory must be freed before it
+                // ends.
+                self.write(&mut connection, now);
+                self.settle(at, connection, Ok(()), core, now);
+            }
+        }
+        drop(broadcast);
+        self.count_broadcasts();
+        if self.shared.buffers.replies.own_bytes > MAX_NODE_REPLY_BYTES {
+            self.close_fattest(core, &mut [], now);
+        }
+    }
+
+    /// Brings the shared messages up to date in the node's reply account.
+    pub(crate) fn count_broadcasts(&mut self) {
+        let (bytes, before_bytes) = self.broadcasts.recount();
+        self.shared.buffers.replies.count(bytes, before_bytes);
+    }
+}
+
+/// `[kind, channel, subscriptions]`
+fn told(connection: &Connection, row: &Row, name: Reply) -> Reply {
+    let is_shard = |subscription: &Subscription| matches!(subscription, Subscription::ShardChannel(_));
+    let counts_shards = matches!(row.name, "ssubscribe" | "sunsubscribe");
+    let own = connection.session.subscriptions.iter();
+    let count = own.filter(|subscription| is_shard(subscription) == counts_shards).count();
+    Reply::Push(vec![Reply::bulk(row.name), name, Reply::Int(count as i64)])
+}
+
+fn name(subscription: Subscription) -> Bytes {
+    match subscription {
+        Subscription::Channel(name) | Subscription::Pattern(name) | Subscription::ShardChannel(name) => name,
+    }
+}
+
+/// The error for a command that a RESP2 subscriber may not send.
+pub(crate) fn refusal(connection: &Connection, row: &Row) -> Option<Reply> {
+    let is_allowed = row.name.ends_with("subscribe") || matches!(row.name, "ping" | "quit" | "reset");
+    let is_bound =
+        connection.session.version == Version::Resp2 && !connection.session.subscriptions.is_empty();
+    (is_bound && !is_allowed).then(|| {
+        Reply::error(format!(
+            "ERR Can't execute '{}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context",
+            row.name.split('|').next().unwrap_or_default()
+        ))
+    })
+}
+
+/// PING of a subscriber in RESP2.
+pub(crate) fn ping(connection: &Connection, argv: &[Bytes]) -> Option<Reply> {
+    let is_bound =
+        connection.session.version == Version::Resp2 && !connection.session.subscriptions.is_empty();
+    let message = argv.get(1).map_or(Reply::bulk(""), |message| Reply::Bulk(Bytes::copy_from_slice(message)));
+    is_bound.then(|| Reply::Array(vec![Reply::bulk("pong"), message]))
+}

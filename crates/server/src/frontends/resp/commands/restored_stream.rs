@@ -1,0 +1,122 @@
+//! Builds the stream of a RESTORE payload.
+//!
+//! Ordinary commands cannot set the times of consumers, or make a deleted entry pending. So the
+//! stream is built here, with the checks that those commands would make.
+
+use bytes::Bytes;
+use proto::hlc::Timestamp;
+use proto::limits::{MAX_KEY_BYTES, MAX_RESTORED_STREAM_BYTES, MAX_VALUE_BYTES};
+use proto::stream_id::StreamId;
+use rdb::Damaged;
+use storage::state::{Blob, Collection, Entry, Group, Item, Stream, encode_item};
+
+/// An upper bound for the encoding of an entry, group, consumer or pending entry, without names.
+const PART_BYTES: usize = 48;
+/// Replies show counters as signed numbers.
+const MOST_COUNTED: u64 = i64::MAX.unsigned_abs();
+
+/// A stream while its payload is being read.
+#[derive(Debug, Default)]
+pub(crate) struct RestoredStream {
+    stream: Stream,
+    pub(crate) counters: Option<rdb::Counters>,
+    /// A payload is compressed, so its size says little about that of the stream.
+    bytes: usize,
+}
+
+fn require(holds: bool, otherwise: &str) -> Result<(), Damaged> {
+    if holds { Ok(()) } else { Err(Damaged(otherwise.to_owned())) }
+}
+
+impl RestoredStream {
+    fn count(&mut self, bytes: usize) -> Result<(), Damaged> {
+        self.bytes += PART_BYTES + bytes;
+        if self.bytes <= MAX_RESTORED_STREAM_BYTES {
+            return Ok(());
+        }
+        Err(Damaged(format!(
+            "the stream has more than {MAX_RESTORED_STREAM_BYTES} bytes; copy it with `quartet import`"
+        )))
+    }
+
+    pub(crate) fn add_entry(&mut self, id: StreamId, pieces: &[Bytes]) -> Result<(), Damaged> {
+        let bytes = pieces.iter().map(|piece| piece.len() + 4).sum();
+        require(bytes <= MAX_VALUE_BYTES, "an entry of the stream is too large")?;
+        require(id > self.stream.counters().last, "the entries of the stream are out of order")?;
+        self.count(bytes)?;
+        self.stream.add(Entry::new(id, pieces.chunks_exact(2).map(|pair| (&pair[0][..], &pair[1][..]))));
+        Ok(())
+    }
+
+    pub(crate) fn add_group(&mut self, read: rdb::Group) -> Result<(), Damaged> {
+        require(read.name.len() <= MAX_KEY_BYTES, "the name of a consumer group is too long")?;
+        require(self.stream.group(&read.name).is_none(), "two consumer groups have the same name")?;
+        self.count(read.name.len())?;
+        let mut group = Group::new(Blob::from(&read.name[..]), read.last, read.read);
+        for rdb::Consumer { name, seen_ms, active_ms, pending } in read.consumers {
+            require(name.len() <= MAX_KEY_BYTES, "the name of a consumer is too long")?;
+            require(group.consumer(&name).is_none(), "two consumers have the same name")?;
+            self.count(read.name.len() + name.len())?;
+            if let Some(active_ms) = active_ms {
+                group.note(&name, active_ms, true);
+            }
+            group.note(&name, seen_ms, false);
+            for entry in pending {
+                self.count(read.name.len() + name.len())?;
+                group.give(entry.id, &name, entry.delivered_ms, entry.deliveries.min(MOST_COUNTED));
+            }
+        }
+        self.stream.add_group(group);
+        Ok(())
+    }
+
+    /// The item for `KeyWrite::Restore`.
+    pub(crate) fn encode(mut self, key: &[u8]) -> Result<Bytes, Damaged> {
+        let mut counters = self.stream.counters();
+        if let Some(rdb::Counters { last, more }) = self.counters {
+            require(last >= counters.last, "the last ID of the stream is below its last entry")?;
+            counters.last = last;
+            if let Some((added, newest_deleted)) = more {
+                let is_possible = (counters.added..=MOST_COUNTED).contains(&added);
+                require(is_possible, "the count of added entries does not match the stream")?;
+                (counters.added, counters.newest_deleted) = (added, newest_deleted);
+            }
+        }
+        self.stream.set_counters(counters);
+        Ok(encode_item(key, &Item::new(self.stream.into_value(), Timestamp::ZERO, None)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_stream_that_commands_could_not_make_is_rejected() {
+        let id = |ms| StreamId { ms, number: 0 };
+        let pieces = [Bytes::from("f"), Bytes::from("v")];
+        let with_entry = || {
+            let mut stream = RestoredStream::default();
+            stream.add_entry(id(5), &pieces).unwrap();
+            stream
+        };
+        assert!(with_entry().add_entry(id(5), &pieces).is_err());
+        assert!(RestoredStream::default().add_entry(StreamId::ZERO, &pieces).is_err());
+        assert!(with_entry().add_entry(id(6), &["f".into(), vec![0; MAX_VALUE_BYTES].into()]).is_err());
+        let mut full = RestoredStream { bytes: MAX_RESTORED_STREAM_BYTES, ..with_entry() };
+        assert!(full.add_entry(id(6), &pieces).is_err());
+
+        for (last, added, is_valid) in [(5, 1, true), (4, 1, false), (5, 0, false), (5, u64::MAX, false)] {
+            let counters = Some(rdb::Counters { last: id(last), more: Some((added, StreamId::ZERO)) });
+            let encoded = RestoredStream { counters, ..with_entry() }.encode(b"k");
+            assert_eq!(encoded.is_ok(), is_valid, "{last} {added}");
+        }
+
+        let group = |name: Bytes, consumers| rdb::Group { name, last: id(5), read: None, consumers };
+        let mut stream = with_entry();
+        stream.add_group(group("g".into(), vec![])).unwrap();
+        assert!(stream.add_group(group("g".into(), vec![])).is_err());
+        assert!(stream.add_group(group("h".into(), vec![rdb::Consumer::default(); 2])).is_err());
+        assert!(stream.add_group(group(vec![0; MAX_KEY_BYTES + 1].into(), vec![])).is_err());
+    }
+}

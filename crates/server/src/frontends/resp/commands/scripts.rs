@@ -1,0 +1,249 @@
+//! Stored scripts: EVALSHA and SCRIPT, and the part of FCALL that is the same as EVALSHA.
+//!
+//! A node caches the scripts that its clients send. SCRIPT LOAD also stores a script as a string in
+//! a database that clients cannot select, so it is available on every node and survives restarts.
+//!
+//! A stored script is always read at the linearizable level, whatever the level of its call: a
+//! script that was just loaded through another node must be found.
+
+use crate::frontends::resp::connection::{Awaited, Connection, Head};
+use crate::frontends::resp::connection::dispatch::{Asked, Said};
+use crate::frontends::resp::connection::pipeline::Instead;
+use crate::frontends::resp::{Note, RespFront, row_number};
+use crate::frontends::resp::connection::replies;
+use super::functions;
+use bytes::Bytes;
+use node::core::Core;
+use proto::command::{Command, Request};
+use proto::commands::{Parsed, Row, StoredCall, help, lookup, parse_request, resolve};
+use proto::database::Database;
+use proto::limits::MAX_KNOWN_SCRIPT_BYTES;
+use proto::ops::{Condition, Read, SetExpiry, StringRead, StringWrite, Write};
+use proto::outcome::Outcome;
+use proto::reply::Reply;
+use proto::time::Now;
+use std::collections::{HashMap, HashSet, VecDeque};
+
+/// Deletes the stored scripts and keeps the function libraries.
+const FORGET: &str = r"
+for _, name in ipairs(redis.call('keys', '*')) do
+  if #name == 40 then
+    redis.call('del', name)
+  end
+end
+return redis.status_reply('OK')
+";
+const UNKNOWN: &str = "NOSCRIPT No matching script. Please use EVAL.";
+/// The length of a script's name.
+const SHA1_DIGITS: usize = 40;
+
+/// The node's script cache. When it is full, the oldest scripts are evicted.
+#[derive(Debug, Default)]
+pub(crate) struct KnownScripts {
+    by_name: HashMap<Bytes, Bytes>,
+    sources: HashSet<Bytes>,
+    order: VecDeque<Bytes>,
+    bytes: usize,
+}
+
+impl KnownScripts {
+    /// Caches a script under its SHA-1.
+    pub(crate) fn keep_as(&mut self, name: Bytes, source: Bytes) {
+        // Two clients may have read the same stored script.
+        if self.by_name.contains_key(&name) {
+            return;
+        }
+        self.bytes += source.len();
+        self.sources.insert(source.clone());
+        self.order.push_back(name.clone());
+        self.by_name.insert(name, source);
+        while self.bytes > MAX_KNOWN_SCRIPT_BYTES
+            && let Some(oldest) = self.order.pop_front()
+        {
+            if let Some(source) = self.by_name.remove(&oldest) {
+                self.bytes -= source.len();
+                self.sources.remove(&source);
+            }
+        }
+    }
+
+    fn find(&self, name: &[u8]) -> Option<&Bytes> {
+        self.by_name.get(name)
+    }
+}
+
+fn stored(name: &[u8]) -> Bytes {
+    Database::SCRIPTS.stored(&Bytes::from(name.to_ascii_lowercase()))
+}
+
+fn on_scripts(write: Write) -> Command {
+    Command::Write { slot: Database::SCRIPTS.slot().expect("the script database has one slot"), write }
+}
+
+impl RespFront {
+    /// Caches a script for the clients of all workers.
+    pub(crate) fn keep_script(&mut self, source: &Bytes) {
+        if !self.shared.scripts.sources.contains(source) {
+            // Copied, because the source is a slice of the connection's read buffer.
+            let (name, source) = (Bytes::from(scripts::name_of(source)), Bytes::copy_from_slice(source));
+            self.note_to_all(|| Note::Script(name.clone(), source.clone()));
+            self.shared.scripts.keep_as(name, source);
+        }
+    }
+
+    /// EVALSHA and FCALL: runs the script as EVAL does, after reading it if it is not cached.
+    pub(crate) fn call_stored(
+        &mut self,
+        connection: &mut Connection,
+        head: Head,
+        call: StoredCall,
+        asked: Asked,
+        core: &mut Core,
+        now: Now,
+    ) -> Said {
+        let (name, read) = (call.name(&head.argv), connection.stored_script.take());
+        let found = if call.is_function {
+            read.map(|function| functions::as_eval(call, &head.argv, &function?))
+        } else if name.len() == SHA1_DIGITS {
+            let source =
+                read.or_else(|| self.shared.scripts.find(&name.to_ascii_lowercase()).cloned().map(Ok));
+            source.map(|source| Ok(call.as_eval(&head.argv, source?)))
+        } else {
+            Some(Err(Reply::error(UNKNOWN)))
+        };
+        let is_in_multi = connection.session.transaction.is_open();
+        match found {
+            None => self.read_stored(connection, head, call, asked, core, now),
+            Some(Err(refusal)) if is_in_multi => Said::Reply(connection.queue_known(refusal)),
+            Some(Err(refusal)) => Said::Reply(refusal),
+            Some(Ok(eval)) if is_in_multi => {
+                Said::Reply(connection.queue(lookup(&eval[0]).expect("it is in the table"), &eval))
+            }
+            Some(Ok(eval)) => {
+                let said = self.data_command(connection, &eval, asked, core, now);
+                connection.keep_words(head.argv, &said);
+                said
+            }
+        }
+    }
+
+    /// Reads the script of a call. The command is executed again when the reply has arrived.
+    fn read_stored(
+        &mut self,
+        connection: &mut Connection,
+        head: Head,
+        call: StoredCall,
+        asked: Asked,
+        core: &mut Core,
+        now: Now,
+    ) -> Said {
+        let name = call.name(&head.argv);
+        let (command, awaited, counted_as) = if call.is_function {
+            (functions::read(name), Awaited::Function, "function")
+        } else {
+            let slot = Database::SCRIPTS.slot().expect("the script database has one slot");
+            let read = Read::String(StringRead::Get { key: stored(name) });
+            let name = Bytes::from(name.to_ascii_lowercase());
+            (Command::Read { slot, read }, Awaited::Script { name }, "script")
+        };
+        let (deadline_ms, level_chosen) = connection.deadline_and_choice(&head.argv);
+        let request = Request { deadline_ms, level_chosen, ..Request::new(command) };
+        // The metrics count the call itself once, when it runs.
+        let row = row_number(lookup(counted_as.as_bytes()).expect("it is in the table"));
+        let silent = Asked { row, is_silent: true, bytes: 0, ..asked };
+        match self.ask(connection, Parsed { request, meta: false }, silent, Instead::Nothing, core, now) {
+            Ok(request) => {
+                connection.head = Some(head);
+                connection.awaited = Some((request, awaited));
+                Said::Nothing
+            }
+            Err(refusal) => {
+                connection.session.transaction.breaks();
+                Said::Reply(refusal)
+            }
+        }
+    }
+
+    /// SCRIPT.
+    pub(crate) fn script_command(
+        &mut self,
+        connection: &mut Connection,
+        row: &Row,
+        argv: &[Bytes],
+        asked: Asked,
+        core: &mut Core,
+        now: Now,
+    ) -> Said {
+        let (command, instead) = match row.name {
+            "script|load" => {
+                let name = scripts::name_of(&argv[2]);
+                self.keep_script(&argv[2]);
+                let set = StringWrite::Set {
+                    key: stored(name.as_bytes()),
+                    value: argv[2].clone(),
+                    expiry: SetExpiry::Never,
+                    condition: Condition::Always,
+                    get: false,
+                    integer_reply: false,
+                };
+                (on_scripts(Write::String(set)), Instead::This(Reply::bulk(name)))
+            }
+            "script|flush" => {
+                self.shared.scripts = KnownScripts::default();
+                self.note_to_all(|| Note::ForgetScripts);
+                (functions::on_scripts(FORGET, Vec::new()), Instead::Nothing)
+            }
+            "script|exists" => {
+                let names = &argv[2..];
+                let known =
+                    names.iter().map(|name| self.shared.scripts.find(&name.to_ascii_lowercase()).is_some());
+                let known: Vec<bool> = known.collect();
+                let slot = Database::SCRIPTS.slot().expect("the script database has one slot");
+                let keys = names.iter().map(|name| stored(name)).collect();
+                let read = Read::String(StringRead::MGet { keys });
+                (Command::Read { slot, read }, Instead::Presence(known))
+            }
+            "script|kill" => return Said::Reply(Reply::error("NOTBUSY No scripts in execution right now.")),
+            _ => return Said::Reply(help("script")),
+        };
+        self.ask_planned(connection, Ok((command, instead)), asked, core, now)
+    }
+}
+
+impl Connection {
+    /// The deadline of a call of a stored script, and whether the client chose a level for it.
+    fn deadline_and_choice(&self, argv: &[Bytes]) -> (Option<u64>, bool) {
+        let call = resolve(argv).ok().and_then(|row| StoredCall::of(row, argv));
+        let consistency = &self.session.consistency;
+        match call.and_then(|call| parse_request(&call.as_eval(argv, Bytes::new())).ok()) {
+            Some(Parsed { mut request, .. }) => {
+                consistency.fill(&mut request);
+                (request.deadline_ms, request.level_chosen)
+            }
+            // The client gets the error about its arguments once the script is found.
+            None => (consistency.deadline_ms, consistency.ladder.is_some()),
+        }
+    }
+
+    /// Handles the result of reading the script for the next command, an EVALSHA.
+    pub(crate) fn found_script(&mut self, name: Bytes, outcome: &Outcome, scripts: &mut KnownScripts) {
+        self.found_stored(outcome, UNKNOWN);
+        if let Some(Ok(source)) = &self.stored_script {
+            scripts.keep_as(name, Bytes::copy_from_slice(source));
+        }
+    }
+
+    /// Keeps a script that was read for the next command, or the error for that command. A read
+    /// that failed does not show that the script is missing, so the client gets that failure.
+    pub(crate) fn found_stored(&mut self, outcome: &Outcome, missing: &'static str) {
+        let Some(head) = &self.head else { return };
+        match outcome {
+            Outcome::Done { reply: Reply::Bulk(script), .. } => self.stored_script = Some(Ok(script.clone())),
+            Outcome::Done { .. } => self.stored_script = Some(Err(Reply::error(missing))),
+            Outcome::Failed(failure) => {
+                let (_, level_chosen) = self.deadline_and_choice(&head.argv);
+                self.refusal = Some(replies::error_reply(failure, level_chosen));
+            }
+        }
+    }
+}

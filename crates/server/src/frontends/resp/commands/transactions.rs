@@ -1,0 +1,302 @@
+//! MULTI, EXEC, DISCARD, WATCH and UNWATCH. The frontend queues commands until EXEC, then submits
+//! them to the core as one request.
+//!
+//! As in Redis, a command that cannot be queued aborts the transaction, and EXEC applies nothing. A
+//! command with invalid options is queued, and its error is one of the replies.
+
+use crate::frontends::resp::connection::Connection;
+use crate::frontends::resp::connection::dispatch::{Asked, Said};
+use crate::frontends::resp::connection::pipeline::Instead;
+use crate::frontends::resp::{RespFront, Sibling};
+use bytes::Bytes;
+use node::core::Core;
+use proto::command::{Command, Request};
+use proto::commands::{Family, Parsed, Row};
+use proto::database::Database;
+use proto::hlc::Timestamp;
+use proto::limits::{MAX_COMMAND_BYTES, MAX_TRANSACTION_COMMANDS};
+use proto::ops::Watch;
+use proto::outcome::Outcome;
+use proto::reply::Reply;
+use proto::time::Now;
+
+/// A command between MULTI and EXEC.
+#[derive(Debug)]
+pub(crate) enum Queued {
+    /// Runs in the core.
+    Data(Command),
+    /// Runs in the frontend, at EXEC.
+    Own(&'static Row, Vec<Bytes>),
+    /// Its reply is already known.
+    Known(Reply),
+}
+
+/// The transaction of a connection, and the keys that it watches.
+#[derive(Debug, Default)]
+pub(crate) struct Transaction {
+    queue: Option<Queue>,
+    watches: Vec<Watch>,
+    /// The versions of a watched key could not be read.
+    is_watch_lost: bool,
+}
+
+#[derive(Debug, Default)]
+struct Queue {
+    commands: Vec<Queued>,
+    bytes: usize,
+    is_broken: bool,
+    /// The database for the next queued command; a queued SELECT changes it.
+    database: Database,
+}
+
+impl Transaction {
+    /// Whether a frontend command that matches the predicate is queued.
+    pub(crate) fn has_own(&self, is_such: fn(&Row) -> bool) -> bool {
+        self.queue
+            .iter()
+            .flat_map(|queue| &queue.commands)
+            .any(|queued| matches!(queued, Queued::Own(row, _) if is_such(row)))
+    }
+
+    /// Whether this command must be queued for EXEC.
+    pub(crate) fn keeps(&self, row: &Row) -> bool {
+        let is_kept =
+            !matches!(row.family, Family::Transaction) && !matches!(row.name, "watch" | "quit" | "reset");
+        self.queue.is_some() && is_kept
+    }
+
+    /// Whether the connection is between MULTI and EXEC.
+    pub(crate) fn is_open(&self) -> bool {
+        self.queue.is_some()
+    }
+
+    /// The number of queued commands; `None` outside a transaction.
+    pub(crate) fn waiting(&self) -> Option<usize> {
+        self.queue.as_ref().map(|queue| queue.commands.len())
+    }
+
+    /// Bytes of the queued commands.
+    pub(crate) fn bytes(&self) -> usize {
+        self.queue.as_ref().map_or(0, |queue| queue.bytes)
+    }
+
+    /// Opens a transaction if `is_multi` and none is open.
+    pub(crate) fn begin(&mut self, database: Database, is_multi: bool) {
+        if is_multi && self.queue.is_none() {
+            self.queue = Some(Queue { database, ..Queue::default() });
+        }
+    }
+
+    /// Makes EXEC fail, because a command could not be queued.
+    pub(crate) fn breaks(&mut self) {
+        if let Some(queue) = &mut self.queue {
+            queue.is_broken = true;
+        }
+    }
+
+    /// The database of the commands that come next.
+    pub(crate) fn database(&self) -> Database {
+        self.queue.as_ref().map_or(Database::MAIN, |queue| queue.database)
+    }
+
+    /// Queues a command and returns its immediate reply.
+    pub(crate) fn queue(&mut self, queued: Queued, argv: &[Bytes]) -> Reply {
+        let Some(queue) = &mut self.queue else { return Reply::error("ERR cannot queue a command without MULTI") };
+        queue.bytes += argv.iter().map(|word| word.len() + 32).sum::<usize>();
+        let refusal = match &queued {
+            _ if queue.bytes > MAX_COMMAND_BYTES => {
+                Some(format!("ERR a transaction can have at most {MAX_COMMAND_BYTES} bytes"))
+            }
+            _ if queue.commands.len() >= MAX_TRANSACTION_COMMANDS => {
+                Some(format!("ERR a transaction can have at most {MAX_TRANSACTION_COMMANDS} commands"))
+            }
+            Queued::Own(row, _)
+                if row.flags.contains(&"admin")
+                    || matches!(row.family, Family::Scripts | Family::Subscription | Family::Payload) =>
+            {
+                Some("ERR Command not allowed inside a transaction".to_owned())
+            }
+            Queued::Data(command)
+                if command.clone().into_step().is_none() && !matches!(command, Command::Script(_)) =>
+            {
+                Some("ERR Command not allowed inside a transaction".to_owned())
+            }
+            _ => None,
+        };
+        if let Some(refusal) = refusal {
+            queue.is_broken = true;
+            return Reply::error(refusal);
+        }
+        if let Queued::Own(Row { name: "select", .. }, argv) = &queued {
+            let number = proto::commands::number::parse_i64(&argv[1]);
+            queue.database = number.and_then(Database::selected).unwrap_or(queue.database);
+        }
+        queue.commands.push(queued);
+        Reply::Simple("QUEUED")
+    }
+
+    /// Stores the versions that WATCH read. Returns the outcome for the client.
+    pub(crate) fn watch(&mut self, keys: Vec<Bytes>, outcome: Outcome) -> Outcome {
+        let Outcome::Done { reply: Reply::Array(seen), certificate } = outcome else {
+            self.is_watch_lost = true;
+            return outcome;
+        };
+        let time = |reply: &Reply| match reply {
+            Reply::Int(time) => Some(Timestamp(*time as u64)),
+            _ => None,
+        };
+        for (key, seen) in keys.into_iter().zip(seen) {
+            if let Reply::Array(seen) = seen
+                && let [version, as_of] = &seen[..]
+                && !self.watches.iter().any(|watch| watch.key == key)
+            {
+                self.watches.push(Watch {
+                    key,
+                    version: time(version),
+                    as_of: time(as_of).unwrap_or_default(),
+                });
+            }
+        }
+        Outcome::Done { reply: Reply::OK, certificate }
+    }
+
+    fn unwatch(&mut self) {
+        (self.watches, self.is_watch_lost) = (Vec::new(), false);
+    }
+}
+
+impl RespFront {
+    /// MULTI, EXEC, DISCARD, UNWATCH.
+    pub(crate) fn transaction(
+        &mut self,
+        connection: &mut Connection,
+        row: &Row,
+        asked: Asked,
+        core: &mut Core,
+        others: &[Sibling<'_>],
+        now: Now,
+    ) -> Said {
+        let database = connection.session.database;
+        let transaction = &mut connection.session.transaction;
+        Said::Reply(match (row.name, transaction.is_open()) {
+            ("multi", true) => Reply::error("ERR MULTI calls can not be nested"),
+            ("multi", false) => {
+                transaction.begin(database, true);
+                Reply::OK
+            }
+            ("unwatch", true) => transaction.queue(Queued::Known(Reply::OK), &[]),
+            ("unwatch", false) => {
+                transaction.unwatch();
+                Reply::OK
+            }
+            ("discard", true) => {
+                *transaction = Transaction::default();
+                Reply::OK
+            }
+            ("exec", true) => return self.exec(connection, asked, core, others, now),
+            (name, _) => Reply::error(format!("ERR {} without MULTI", name.to_ascii_uppercase())),
+        })
+    }
+
+    fn exec(
+        &mut self,
+        connection: &mut Connection,
+        asked: Asked,
+        core: &mut Core,
+        others: &[Sibling<'_>],
+        now: Now,
+    ) -> Said {
+        let Transaction { queue, watches, is_watch_lost } =
+            std::mem::take(&mut connection.session.transaction);
+        let queue = queue.unwrap_or_default();
+        if queue.is_broken || is_watch_lost {
+            let why = if is_watch_lost { "WATCH failed" } else { "of previous errors" };
+            return Said::Reply(Reply::error(format!("EXECABORT Transaction discarded because {why}.")));
+        }
+        let (mut commands, mut known) = (Vec::new(), Vec::new());
+        for (queued, at) in queue.commands.into_iter().zip(0..) {
+            match queued {
+                Queued::Data(command) => commands.push(command),
+                Queued::Known(reply) => known.push((at, reply)),
+                Queued::Own(row, argv) => {
+                    let reply = match self.own_command(connection, row, &argv, core, others, now) {
+                        Said::Reply(reply) | Said::Aloud(reply) | Said::Last(reply) => reply,
+                        Said::Nothing => Reply::OK,
+                    };
+                    known.push((at, reply));
+                }
+            }
+        }
+        if commands.is_empty() && watches.is_empty() {
+            return Said::Reply(Reply::Array(known.into_iter().map(|(_, reply)| reply).collect()));
+        }
+        let mut request = Request::new(Command::Transaction { watches, commands });
+        connection.session.consistency.fill(&mut request);
+        let parsed = Parsed { request, meta: false };
+        match self.ask(connection, parsed, asked, Instead::With(known), core, now) {
+            Ok(_) => Said::Nothing,
+            Err(refusal) => Said::Reply(refusal),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proto::commands::{parse, resolve};
+    use proto::outcome::Certificate;
+
+    fn argv(line: &str) -> Vec<Bytes> {
+        line.split(' ').map(|word| Bytes::copy_from_slice(word.as_bytes())).collect()
+    }
+
+    fn queue(transaction: &mut Transaction, line: &str) -> bool {
+        let argv = argv(line);
+        let row = resolve(&argv).expect(line);
+        assert!(transaction.keeps(row), "{line}");
+        let queued = match parse(&argv) {
+            Ok(command) => Queued::Data(command),
+            Err(_) => Queued::Own(row, argv.clone()),
+        };
+        !transaction.queue(queued, &argv).is_error()
+    }
+
+    #[test]
+    fn everything_waits_for_exec_but_what_ends_the_transaction() {
+        let mut transaction = Transaction::default();
+        let row = |line: &str| resolve(&argv(line)).expect("a command");
+        assert!(!transaction.keeps(row("SET k v")));
+        transaction.begin(Database::MAIN, true);
+        for line in ["SET k v", "PING", "SELECT 3", "EVAL x 0", "INFO"] {
+            assert!(queue(&mut transaction, line), "{line}");
+        }
+        assert_eq!(
+            (transaction.waiting(), transaction.database()),
+            (Some(5), Database::selected(3).expect("3"))
+        );
+        for line in ["EXEC", "DISCARD", "MULTI", "WATCH k", "RESET", "QUIT"] {
+            assert!(!transaction.keeps(row(line)), "{line}");
+        }
+        assert!(!transaction.queue.as_ref().expect("open").is_broken);
+        for line in ["WAIT 1 1", "SESSION TOKEN", "SCRIPT FLUSH", "CONFIG GET x"] {
+            assert!(!queue(&mut transaction, line), "{line}");
+        }
+        assert!(transaction.queue.as_ref().expect("open").is_broken);
+    }
+
+    #[test]
+    fn a_key_is_watched_from_the_first_time_on() {
+        let mut transaction = Transaction::default();
+        let seen = |version, as_of| Reply::Array(vec![version, Reply::Int(as_of)]);
+        let done = |seen| Outcome::Done { reply: Reply::Array(seen), certificate: Certificate::default() };
+        let keys = || argv("a b");
+        transaction.watch(keys(), done(vec![seen(Reply::Int(5), 9), seen(Reply::Nil, 9)]));
+        let again = transaction.watch(keys(), done(vec![seen(Reply::Int(7), 12), seen(Reply::Int(8), 12)]));
+        assert!(matches!(again, Outcome::Done { reply, .. } if reply == Reply::OK));
+        let versions: Vec<_> = transaction.watches.iter().map(|watch| (watch.version, watch.as_of)).collect();
+        assert_eq!(versions, [(Some(Timestamp(5)), Timestamp(9)), (None, Timestamp(9))]);
+        let lost = Outcome::Failed(proto::error::Failure::unknown());
+        transaction.watch(keys(), lost);
+        assert!(transaction.is_watch_lost);
+    }
+}

@@ -1,0 +1,48 @@
+//! Accounts for the request and reply bytes that the clients of all workers hold, for the node's
+//! two budgets.
+//!
+//! Each frontend counts its own bytes and synchronizes with the others once per turn.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+/// Smaller changes are not published, so that threads rarely write to shared memory.
+const STEP_BYTES: usize = 256 * 1024;
+
+/// The accounts of one frontend. Clone a new one for each other frontend.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Buffers {
+    pub(crate) requests: Account,
+    pub(crate) replies: Account,
+}
+
+/// The bytes of one kind.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Account {
+    pub(crate) own_bytes: usize,
+    told_bytes: usize,
+    elsewhere_bytes: usize,
+    /// The sum of the bytes that all frontends have published.
+    sum: Arc<AtomicUsize>,
+}
+
+impl Account {
+    /// The bytes of the whole node.
+    pub(crate) fn bytes(&self) -> usize {
+        self.own_bytes + self.elsewhere_bytes
+    }
+
+    /// Updates a connection's share from `before_bytes` to `now_bytes`.
+    pub(crate) fn count(&mut self, now_bytes: usize, before_bytes: usize) {
+        self.own_bytes = self.own_bytes + now_bytes - before_bytes;
+    }
+
+    /// Publishes this frontend's bytes and reads those of the others.
+    pub(crate) fn exchange(&mut self) {
+        if self.own_bytes.abs_diff(self.told_bytes) >= STEP_BYTES {
+            self.sum.fetch_add(self.own_bytes.wrapping_sub(self.told_bytes), Ordering::Relaxed);
+            self.told_bytes = self.own_bytes;
+        }
+        self.elsewhere_bytes = self.sum.load(Ordering::Relaxed) - self.told_bytes;
+    }
+}

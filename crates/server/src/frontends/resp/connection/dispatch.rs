@@ -1,0 +1,41 @@
+//! The input and result types of command handlers, and the version check that several share.
+
+use node::core::Core;
+use proto::reply::Reply;
+use proto::time::Mono;
+use proto::versions::Versions;
+
+/// Metadata of the command being executed.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Asked {
+    /// Its row in the command table.
+    pub row: usize,
+    /// Its length on the wire.
+    pub bytes: usize,
+    /// When its last byte arrived.
+    pub arrived: Mono,
+    /// Whether its reply is suppressed (CLIENT REPLY).
+    pub is_silent: bool,
+}
+
+/// What the frontend sends after it has dispatched a command.
+#[derive(Debug)]
+pub(crate) enum Said {
+    /// Sends this reply.
+    Reply(Reply),
+    /// Sends this reply even if replies were suppressed.
+    ForcedReply(Reply),
+    /// Sends nothing now. The reply, if any, comes through the pipeline or was already written.
+    NoReply,
+    /// Sends this reply, then closes the connection.
+    ReplyAndClose(Reply),
+}
+
+/// The error for a command that earlier versions lack, while a member may still run one.
+pub(crate) fn too_early(core: &Core) -> Option<Reply> {
+    (core.directory().protocol() < Versions::TOGETHER).then(|| {
+        Reply::error(
+            "TRYAGAIN this command is unavailable: a node runs an earlier version or has been unreachable since the upgrade; upgrade all nodes (`quartet status` shows their versions)",
+        )
+    })
+}

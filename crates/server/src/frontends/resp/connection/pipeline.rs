@@ -1,0 +1,415 @@
+//! The commands in flight on one connection, in arrival order. Replies are sent in that order,
+//! whenever they complete.
+//!
+//! Commands are numbered from 1; the number is the request ID. The window of commands in flight
+//! grows as replies arrive and shrinks when replies are large. The expected replies therefore total
+//! about `MAX_CONNECTION_EXPECTED_BYTES` at most, in addition to those that the client has not
+//! read.
+
+use super::replies::{ReplyShape, reply_to};
+use crate::frontends::resp::commands::functions::Listing;
+use crate::frontends::resp::commands::dump_restore;
+use super::reply_buffer::ReplyBuffer;
+use bytes::Bytes;
+use observe::metrics::OutcomeClass;
+use proto::ids::RequestId;
+use proto::level::Level;
+use proto::limits::{MAX_CONNECTION_EXPECTED_BYTES, MAX_NODE_REPLY_BYTES, MAX_PIPELINE_DEPTH};
+use proto::outcome::{Achieved, Outcome};
+use proto::reply::Reply;
+use proto::resp::Version;
+use proto::time::Mono;
+use std::collections::VecDeque;
+
+/// Small, because a connection's reply size is unknown until the first reply.
+const FIRST_WINDOW: usize = 4;
+
+/// One command in flight.
+#[derive(Debug)]
+pub(crate) struct Pending {
+    /// The connection's protocol version when the command arrived.
+    pub version: Version,
+    /// The reply format.
+    pub shape: ReplyShape,
+    /// The reply is suppressed (CLIENT REPLY OFF or SKIP).
+    pub is_silent: bool,
+    /// The command's length on the wire.
+    pub request_bytes: usize,
+    /// When it arrived.
+    pub started: Mono,
+    /// When it was submitted.
+    pub begun: Mono,
+    /// The row of the command table.
+    pub row: usize,
+    /// The command's arguments, if the slow log may need them.
+    pub words: Vec<Bytes>,
+    /// How the core's reply is converted for the client.
+    pub instead: Instead,
+    answer: Option<Answer>,
+    answered: Mono,
+}
+
+/// Converts the core's reply to the one that the client receives. Errors pass through.
+#[derive(Debug, Default)]
+pub(crate) enum Instead {
+    /// No conversion.
+    #[default]
+    Unchanged,
+    /// Returns this reply instead.
+    Replace(Reply),
+    /// Inserts the frontend's own replies at these positions of a transaction's reply.
+    Insert(Vec<(usize, Reply)>),
+    /// Encodes the value as a DUMP payload.
+    Dumped,
+    /// Reduces a transaction's reply to that of RESTORE.
+    Restored,
+    /// Returns this error, or `BUSYKEY` if the key exists.
+    UnlessThere(Reply),
+    /// Builds the reply of FUNCTION LIST or FUNCTION STATS from all libraries.
+    Listing(Listing),
+    /// SCRIPT EXISTS: 1 for each script that is cached here (`true`) or was found, else 0.
+    Presence(Vec<bool>),
+}
+
+impl Instead {
+    fn apply(self, reply: Reply) -> Reply {
+        match (self, reply) {
+            (Instead::Dumped, reply) => dump_restore::dumped(reply),
+            (_, reply) if reply.is_error() => reply,
+            (Instead::This(reply), _) => reply,
+            (Instead::With(own), Reply::Array(mut replies)) => {
+                own.into_iter().for_each(|(at, reply)| replies.insert(at, reply));
+                Reply::Array(replies)
+            }
+            (Instead::Listing(listing), reply) => listing.of(reply),
+            (Instead::Restored, reply) => dump_restore::restored(reply),
+            (Instead::UnlessThere(refusal), found) => dump_restore::refused(refusal, &found),
+            (Instead::Presence(known), Reply::Array(found)) => {
+                let is_there = |(known, found): (bool, Reply)| known || found != Reply::Nil;
+                Reply::Array(
+                    known.into_iter().zip(found).map(|both| Reply::Int(is_there(both).into())).collect(),
+                )
+            }
+            (_, reply) => reply,
+        }
+    }
+}
+
+#[derive(Debug)]
+enum Answer {
+    Reply(Reply),
+    Outcome { outcome: Outcome, achieved: Achieved },
+}
+
+impl Pending {
+    /// A command that awaits the core's reply.
+    pub(crate) fn new(
+        version: Version,
+        shape: ReplyShape,
+        row: usize,
+        request_bytes: usize,
+        started: Mono,
+    ) -> Pending {
+        Pending {
+            version,
+            shape,
+            is_silent: false,
+            request_bytes,
+            started,
+            begun: started,
+            row,
+            words: Vec::new(),
+            instead: Instead::Nothing,
+            answer: None,
+            answered: started,
+        }
+    }
+}
+
+/// A reply that was removed from the pipeline.
+#[derive(Debug)]
+pub(crate) enum Left {
+    /// A reply from the core was written to the buffer.
+    Answered {
+        /// The row of its command.
+        row: usize,
+        /// The arguments of its command.
+        words: Vec<Bytes>,
+        /// When it arrived.
+        started: Mono,
+        /// When it was submitted.
+        begun: Mono,
+        /// When it completed. The reply may have waited for earlier ones since.
+        answered: Mono,
+        /// How it ended.
+        class: OutcomeClass,
+        /// The level achieved, if it was served from the state.
+        level: Option<Level>,
+    },
+    /// A reply that the frontend produced was written to the buffer.
+    Local,
+}
+
+/// All commands in flight of one connection.
+#[derive(Debug)]
+pub(crate) struct Pipeline {
+    waiting: VecDeque<Pending>,
+    first: u64,
+    /// Commands that the core has not completed.
+    pub unanswered: usize,
+    /// Request bytes of the commands in flight.
+    pub request_bytes: usize,
+    /// Bytes of completed replies that wait for an earlier one.
+    pub held_reply_bytes: usize,
+    /// A command was served from the state, in or out of order, since this flag was cleared.
+    pub is_served: bool,
+    /// The arrival time of the command whose reply was written last.
+    last_started: Option<Mono>,
+    window: usize,
+    usual_reply_bytes: usize,
+}
+
+impl Default for Pipeline {
+    fn default() -> Pipeline {
+        Pipeline {
+            waiting: VecDeque::new(),
+            first: 1,
+            unanswered: 0,
+            request_bytes: 0,
+            held_reply_bytes: 0,
+            is_served: false,
+            last_started: None,
+            window: FIRST_WINDOW,
+            usual_reply_bytes: 0,
+        }
+    }
+}
+
+impl Pipeline {
+    /// Whether nothing is in flight.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.waiting.is_empty()
+    }
+
+    /// Whether the next pending command arrived together with the last one that was replied to.
+    pub(crate) fn is_amid_arrival(&self) -> bool {
+        self.waiting.front().is_some_and(|next| Some(next.started) == self.last_started)
+    }
+
+    /// The command whose reply is sent next, with the protocol version of that reply.
+    pub(crate) fn first(&self) -> Option<(RequestId, Version)> {
+        self.waiting.front().map(|pending| (RequestId(self.first), pending.version))
+    }
+
+    /// Whether another command may start.
+    pub(crate) fn has_room(&self) -> bool {
+        let expected = self.held_reply_bytes + self.waiting.len() * self.usual_reply_bytes;
+        self.waiting.is_empty()
+            || self.waiting.len() < self.window && expected < MAX_CONNECTION_EXPECTED_BYTES
+    }
+
+    /// Appends a command that awaits the core's reply, and returns its request ID.
+    pub(crate) fn push(&mut self, pending: Pending) -> RequestId {
+        self.request_bytes += pending.request_bytes;
+        self.unanswered += 1;
+        self.waiting.push_back(pending);
+        RequestId(self.first + self.waiting.len() as u64 - 1)
+    }
+
+    /// Keeps the arguments of the last command pushed.
+    pub(crate) fn keep_words(&mut self, words: Vec<Bytes>) {
+        if let Some(pending) = self.waiting.back_mut().filter(|pending| pending.words.is_empty()) {
+            pending.words = words;
+        }
+    }
+
+    /// Suppresses the reply to this request.
+    pub(crate) fn silence(&mut self, request: RequestId) {
+        let at = request.0.checked_sub(self.first);
+        if let Some(pending) = at.and_then(|at| self.waiting.get_mut(at as usize)) {
+            pending.is_silent = true;
+        }
+    }
+
+    /// Appends a reply that the frontend produced.
+    pub(crate) fn push_reply(&mut self, reply: Reply, version: Version, started: Mono) {
+        self.held_reply_bytes += reply.weight_bytes();
+        let mut pending = Pending::new(version, ReplyShape::default(), 0, 0, started);
+        pending.answer = Some(Answer::Reply(reply));
+        self.waiting.push_back(pending);
+    }
+
+    /// Removes the push messages queued behind `request`, the only command in flight. Returns
+    /// `None` if it is not first or has completed.
+    pub(crate) fn take_behind(&mut self, request: RequestId) -> Option<Vec<Reply>> {
+        self.waiting.front().filter(|pending| self.first == request.0 && pending.answer.is_none())?;
+        let mut messages = Vec::new();
+        for pending in self.waiting.drain(1..) {
+            if let Some(Answer::Reply(message)) = pending.answer {
+                self.held_reply_bytes -= message.weight_bytes();
+                messages.push(message);
+            }
+        }
+        Some(messages)
+    }
+
+    /// Stores an outcome. Returns false if no command waits for it.
+    pub(crate) fn answer(
+        &mut self,
+        request: RequestId,
+        mut outcome: Outcome,
+        achieved: Achieved,
+        now: Mono,
+    ) -> bool {
+        let Some(at) = request.0.checked_sub(self.first) else { return false };
+        let Some(pending) = self.waiting.get_mut(at as usize).filter(|pending| pending.answer.is_none())
+        else {
+            return false;
+        };
+        if let Outcome::Done { reply, .. } = &mut outcome {
+            let mut weight = reply.weight_bytes();
+            // Its values are still shared. Encoding would copy each one as often as it occurs.
+            if weight > MAX_NODE_REPLY_BYTES {
+                *reply = Reply::too_large(MAX_NODE_REPLY_BYTES);
+                weight = reply.weight_bytes();
+            }
+            self.held_reply_bytes += weight;
+            self.is_served = true;
+            // The estimate rises at once with a large reply and decays slowly.
+            self.usual_reply_bytes = weight.max(self.usual_reply_bytes - self.usual_reply_bytes / 8);
+        }
+        self.window = (self.window + 1).min(MAX_PIPELINE_DEPTH);
+        pending.answer = Some(Answer::Outcome { outcome, achieved });
+        pending.answered = now;
+        self.unanswered -= 1;
+        true
+    }
+
+    /// Moves the next reply to `out` if it is ready.
+    pub(crate) fn pop(&mut self, out: &mut ReplyBuffer) -> Option<Left> {
+        let front = self.waiting.front_mut()?;
+        let answer = front.answer.take()?;
+        let weight = match &answer {
+            Answer::Reply(reply) | Answer::Outcome { outcome: Outcome::Done { reply, .. }, .. } => {
+                reply.weight_bytes()
+            }
+            Answer::Outcome { .. } => 0,
+        };
+        self.held_reply_bytes -= weight;
+        let left = match answer {
+            Answer::Reply(reply) => {
+                out.push(&reply, front.version);
+                Left::Local
+            }
+            Answer::Outcome { outcome, achieved } => {
+                let level = matches!(outcome, Outcome::Done { .. }).then_some(achieved.level);
+                let (reply, class) = reply_to(outcome, &achieved, front.shape);
+                if !front.is_silent {
+                    let reply = std::mem::take(&mut front.instead).apply(reply);
+                    out.push(&reply, front.version);
+                }
+                Left::Answered {
+                    row: front.row,
+                    words: std::mem::take(&mut front.words),
+                    started: front.started,
+                    begun: front.begun,
+                    answered: front.answered,
+                    class,
+                    level,
+                }
+            }
+        };
+        self.request_bytes -= front.request_bytes;
+        self.last_started = Some(front.started);
+        self.first += 1;
+        self.waiting.pop_front();
+        Some(left)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proto::outcome::Certificate;
+
+    fn done(reply: Reply) -> Outcome {
+        Outcome::Done { reply, certificate: Certificate::default() }
+    }
+
+    fn asked(pipeline: &mut Pipeline) -> RequestId {
+        pipeline.push(Pending::new(Version::Resp2, ReplyShape::default(), 0, 10, Mono(0)))
+    }
+
+    fn text(out: &mut ReplyBuffer) -> String {
+        let mut bytes = Vec::new();
+        out.write_to(&mut bytes).expect("written");
+        String::from_utf8(bytes).expect("text")
+    }
+
+    #[test]
+    fn answers_leave_in_the_order_of_their_commands() {
+        let (mut pipeline, mut out) = (Pipeline::default(), ReplyBuffer::default());
+        let (first, second) = (asked(&mut pipeline), asked(&mut pipeline));
+        pipeline.push_reply(Reply::Simple("PONG"), Version::Resp2, Mono(0));
+        assert!(pipeline.answer(second, done(Reply::Int(2)), Achieved::default(), Mono(9)));
+        assert!(pipeline.pop(&mut out).is_none());
+        assert_eq!(pipeline.unanswered, 1, "a completed command is not in flight");
+        assert!(pipeline.answer(first, done(Reply::Int(1)), Achieved::default(), Mono(9)));
+        assert!(
+            !pipeline.answer(first, done(Reply::Int(9)), Achieved::default(), Mono(9)),
+            "a second outcome is ignored"
+        );
+        while pipeline.pop(&mut out).is_some() {}
+        assert_eq!(text(&mut out), ":1\r\n:2\r\n+PONG\r\n");
+        assert!(pipeline.is_empty() && pipeline.request_bytes == 0 && pipeline.held_reply_bytes == 0);
+        assert_eq!(pipeline.unanswered, 0);
+    }
+
+    #[test]
+    fn an_answer_tells_when_its_command_came_and_when_its_turn_did() {
+        let (mut pipeline, mut out) = (Pipeline::default(), ReplyBuffer::default());
+        let mut pending = Pending::new(Version::Resp2, ReplyShape::default(), 0, 10, Mono(3));
+        assert_eq!(pending.begun, Mono(3));
+        pending.begun = Mono(8);
+        let request = pipeline.push(pending);
+        pipeline.answer(request, done(Reply::Int(1)), Achieved::default(), Mono(9));
+        let left = pipeline.pop(&mut out);
+        assert!(matches!(left, Some(Left::Answered { started: Mono(3), begun: Mono(8), .. })));
+    }
+
+    #[test]
+    fn a_reply_above_the_limit_of_the_node_is_never_encoded() {
+        let (mut pipeline, mut out) = (Pipeline::default(), ReplyBuffer::default());
+        let request = asked(&mut pipeline);
+        let values = vec![Reply::bulk(vec![0; 1 << 20]); MAX_NODE_REPLY_BYTES >> 20];
+        pipeline.answer(request, done(Reply::Array(values)), Achieved::default(), Mono(9));
+        pipeline.pop(&mut out);
+        assert!(out.len_bytes() < 1_000 && text(&mut out).contains("reply is larger"));
+        assert_eq!(pipeline.held_reply_bytes, 0);
+    }
+
+    #[test]
+    fn long_answers_make_the_window_small_and_short_ones_let_it_grow() {
+        let (mut pipeline, mut out) = (Pipeline::default(), ReplyBuffer::default());
+        for _ in 0..2 * MAX_PIPELINE_DEPTH {
+            let request = asked(&mut pipeline);
+            pipeline.answer(request, done(Reply::OK), Achieved::default(), Mono(9));
+            pipeline.pop(&mut out);
+        }
+        let mut taken = 0;
+        while pipeline.has_room() {
+            asked(&mut pipeline);
+            taken += 1;
+        }
+        assert_eq!(taken, MAX_PIPELINE_DEPTH);
+        let long = Bytes::from(vec![0; MAX_CONNECTION_EXPECTED_BYTES / 2]);
+        let mut fresh = Pipeline::default();
+        let request = asked(&mut fresh);
+        fresh.answer(request, done(Reply::Bulk(long)), Achieved::default(), Mono(9));
+        fresh.pop(&mut out);
+        assert!(fresh.has_room());
+        asked(&mut fresh);
+        asked(&mut fresh);
+        assert!(!fresh.has_room());
+    }
+}

@@ -1,0 +1,290 @@
+//! Client-side caching (`CLIENT TRACKING`): which clients of this worker have cached which keys,
+//! and their pending invalidations.
+//!
+//! A client that has read a key gets one message when the key changes, and no more until it reads
+//! the key again. In *broadcast* mode it gets one for every change of a key with one of its
+//! prefixes.
+//!
+//! Changes come from the core's *feed*, which may be behind or ahead of the replies. Timestamps
+//! order them: a reply shows the state as of some time, and a change has its commit timestamp. A
+//! client's own writes do not wait for the feed (`client`).
+//!
+//! Invariant: if a key changes after the state that a reply showed, an invalidation follows that
+//! reply.
+//!
+//! The commands and the delivery of messages are in `commands::tracking`.
+
+mod accesses;
+mod client;
+#[cfg(test)]
+mod tests;
+
+use bytes::Bytes;
+use client::Client;
+use node::core::Core;
+use proto::changed_keys::Change;
+use proto::command::Command;
+use proto::database::Database;
+use proto::hlc::Timestamp;
+use proto::ids::{ConnectionId, GroupId, RequestId};
+use proto::outcome::{Achieved, Outcome};
+use proto::slots::slot_of;
+use proto::time::Mono;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A client's tracking options.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Mode {
+    /// Another connection gets the messages.
+    pub redirect: Option<ConnectionId>,
+    /// BCAST, with the prefixes.
+    pub prefixes: Option<BTreeSet<Bytes>>,
+    /// OPTIN: only reads after CLIENT CACHING YES are tracked.
+    pub is_opt_in: bool,
+    /// OPTOUT: reads after CLIENT CACHING NO are not tracked.
+    pub is_opt_out: bool,
+    /// NOLOOP: the client's own writes cause no invalidation.
+    pub skips_own: bool,
+}
+
+/// An invalidation message.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum News {
+    /// These keys have changed. The names have no database prefix.
+    Keys(Vec<Bytes>),
+    /// Any key may have changed.
+    Everything,
+}
+
+/// A shard and the commit timestamp of a write in it.
+pub(crate) type Commit = (GroupId, Timestamp);
+
+/// Whether a reply may be sent.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Readiness {
+    /// It may.
+    Ready,
+    /// It has not arrived, or still waits for the feed.
+    Waits,
+    /// It begins to wait until the feed has reached these commits.
+    Needs(Vec<Commit>),
+}
+
+/// The changes that this node has seen.
+pub(crate) trait Feed {
+    /// The shard of a stored key.
+    fn shard_of(&self, key: &[u8]) -> GroupId;
+    /// Whether the key is known to have changed after this time.
+    fn has_changed_since(&self, key: &[u8], since: Timestamp) -> bool;
+    /// Whether the feed has reported all changes of the shard up to this commit.
+    fn has_reached(&self, commit: Commit) -> bool;
+}
+
+impl Feed for Core {
+    fn shard_of(&self, key: &[u8]) -> GroupId {
+        self.routing().shard_of(slot_of(key)).group()
+    }
+
+    fn has_changed_since(&self, key: &[u8], since: Timestamp) -> bool {
+        Core::has_changed_since(self, key, since)
+    }
+
+    fn has_reached(&self, (group, at): Commit) -> bool {
+        self.knows_changes(group, at)
+    }
+}
+
+/// For each stored key, the clients that have cached it or are reading it.
+#[derive(Debug, Default)]
+struct Readers(BTreeMap<Bytes, BTreeSet<ConnectionId>>);
+
+impl Readers {
+    fn add(&mut self, key: &Bytes, id: ConnectionId) {
+        self.0.entry(key.clone()).or_default().insert(id);
+    }
+
+    fn remove(&mut self, key: &Bytes, id: ConnectionId) {
+        if let Some(ids) = self.0.get_mut(key) {
+            ids.remove(&id);
+            if ids.is_empty() {
+                self.0.remove(key);
+            }
+        }
+    }
+}
+
+/// The tracking table of one worker.
+#[derive(Debug, Default)]
+pub(crate) struct Copies {
+    clients: BTreeMap<ConnectionId, Client>,
+    readers: Readers,
+    /// Clients whose next reply waits for the feed or for another worker.
+    delayed: BTreeSet<ConnectionId>,
+}
+
+impl Copies {
+    /// Whether no client has tracking enabled.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.clients.is_empty()
+    }
+
+    /// Enables tracking for a client, or changes its options.
+    pub(crate) fn track(&mut self, id: ConnectionId, mode: Mode) {
+        let client = self.clients.entry(id).or_insert_with(|| Client::new(id));
+        (client.mode, client.caching, client.is_broken) = (mode, None, false);
+    }
+
+    /// A client's options, if it has tracking enabled.
+    pub(crate) fn mode(&self, id: ConnectionId) -> Option<&Mode> {
+        self.clients.get(&id).map(|client| &client.mode)
+    }
+
+    /// Disables tracking for a client.
+    pub(crate) fn forget(&mut self, id: ConnectionId) {
+        if let Some(client) = self.clients.remove(&id) {
+            client.keys().for_each(|key| self.readers.remove(key, id));
+            self.delayed.remove(&id);
+        }
+    }
+
+    /// CLIENT CACHING.
+    pub(crate) fn set_caching(&mut self, id: ConnectionId, is_on: bool) {
+        if let Some(client) = self.clients.get_mut(&id) {
+            client.caching = Some(is_on);
+        }
+    }
+
+    /// The CLIENT CACHING flag for the next command.
+    pub(crate) fn caching(&self, id: ConnectionId) -> Option<bool> {
+        self.clients.get(&id)?.caching
+    }
+
+    /// Records that a client's REDIRECT target has disconnected.
+    pub(crate) fn breaks(&mut self, id: ConnectionId) {
+        if let Some(client) = self.clients.get_mut(&id) {
+            client.is_broken = true;
+        }
+    }
+
+    /// Whether a client's REDIRECT target has disconnected.
+    pub(crate) fn is_broken(&self, id: ConnectionId) -> bool {
+        self.clients.get(&id).is_some_and(|client| client.is_broken)
+    }
+
+    /// Whether a client's buffered replies wait until another worker has written its invalidations.
+    pub(crate) fn awaits_redirect(&self, id: ConnectionId) -> bool {
+        self.clients.get(&id).is_some_and(|client| client.awaits_redirect)
+    }
+
+    /// Starts or ends that wait.
+    pub(crate) fn set_awaits_redirect(&mut self, id: ConnectionId, awaits: bool) {
+        if let Some(client) = self.clients.get_mut(&id) {
+            client.awaits_redirect = awaits;
+            self.delayed.insert(id);
+        }
+    }
+
+    /// Records a command that a client submits to the core.
+    pub(crate) fn asks(&mut self, id: ConnectionId, request: RequestId, command: &Command) {
+        if let Some(client) = self.clients.get_mut(&id) {
+            client.asks(request, command, &mut self.readers);
+        }
+    }
+
+    /// Whether this request reads or writes keys for a tracking client. Its reply must then go
+    /// through `readiness` and `replied`.
+    pub(crate) fn tracks(&self, id: ConnectionId, request: RequestId) -> bool {
+        self.clients.get(&id).is_some_and(|client| client.tracks(request))
+    }
+
+    /// Records the core's outcome. The reply may still wait for earlier ones.
+    pub(crate) fn answered(
+        &mut self,
+        id: ConnectionId,
+        request: RequestId,
+        outcome: &Outcome,
+        achieved: &Achieved,
+    ) {
+        if let Some(client) = self.clients.get_mut(&id) {
+            client.answered(request, outcome, achieved);
+        }
+    }
+
+    /// The clients that may have such a reply to send, among these and those that were delayed.
+    pub(crate) fn with_replies(
+        &mut self,
+        active: impl Iterator<Item = ConnectionId>,
+    ) -> BTreeSet<ConnectionId> {
+        let may_reply = |client: &Client| client.has_requests() && !client.awaits_redirect;
+        let all = active.chain(std::mem::take(&mut self.delayed));
+        all.filter(|id| self.clients.get(id).is_some_and(may_reply)).collect()
+    }
+
+    /// Whether the reply to this request may be sent once all earlier ones have been.
+    pub(crate) fn readiness(
+        &mut self,
+        id: ConnectionId,
+        request: RequestId,
+        feed: &impl Feed,
+        now: Mono,
+    ) -> Readiness {
+        let Some(client) = self.clients.get_mut(&id) else { return Readiness::Ready };
+        let readiness = client.readiness(request, feed, now);
+        if readiness != Readiness::Ready && client.is_answered(request) {
+            self.delayed.insert(id);
+        }
+        readiness
+    }
+
+    /// The reply has left the pipeline. Returns the invalidations that follow it.
+    pub(crate) fn replied(&mut self, id: ConnectionId, request: RequestId, feed: &impl Feed) -> Vec<News> {
+        let client = self.clients.get_mut(&id);
+        client.map_or_else(Vec::new, |client| client.replied(request, feed, &mut self.readers))
+    }
+
+    /// Applies changes from the feed.
+    pub(crate) fn changed(&mut self, changes: &[Change]) {
+        for Change { at, key, is_expiry } in changes {
+            let Some(key) = key else {
+                self.clients.values_mut().for_each(|client| client.all_changed(*at, &mut self.readers));
+                continue;
+            };
+            if Database::of(key) == Database::SCRIPTS {
+                continue;
+            }
+            self.clients.values_mut().for_each(|client| client.broadcast(key, *at, *is_expiry));
+            for id in self.readers.0.get(key).cloned().unwrap_or_default() {
+                let client = self.clients.get_mut(&id).expect("it has read the key");
+                client.changed(key, *at, *is_expiry, &mut self.readers);
+            }
+        }
+    }
+
+    /// Takes the invalidations that need not wait for the reply to a write.
+    pub(crate) fn take_due(&mut self, feed: &impl Feed) -> Vec<(ConnectionId, News)> {
+        let mut due = Vec::new();
+        for (id, client) in &mut self.clients {
+            due.extend(client.take_due(feed).into_iter().map(|news| (*id, news)));
+        }
+        due
+    }
+
+    /// Invalidates keys until no more than `most` are left.
+    pub(crate) fn shrink(&mut self, most: usize) {
+        while self.readers.0.len() > most
+            && let Some((key, ids)) = self.readers.0.pop_first()
+        {
+            for id in ids {
+                self.clients.get_mut(&id).expect("it has read the key").evict(&key);
+            }
+        }
+    }
+
+    /// The numbers of clients, keys, cache entries and prefixes, for INFO.
+    pub(crate) fn counts(&self) -> [usize; 4] {
+        let prefixes = self.clients.values().filter_map(|client| client.mode.prefixes.as_ref());
+        let prefixes: BTreeSet<&Bytes> = prefixes.flatten().collect();
+        let copies = self.readers.0.values().map(BTreeSet::len).sum();
+        [self.clients.len(), self.readers.0.len(), copies, prefixes.len()]
+    }
+}

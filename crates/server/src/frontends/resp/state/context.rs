@@ -1,0 +1,170 @@
+//! The state available to command handlers: the node, the clock, the settings and the other
+//! connections.
+
+use crate::frontends::resp::commands::backup::Backups;
+use crate::frontends::resp::connection::Connection;
+use super::client_cache::Copies;
+use super::latency::Latency;
+use super::rates::Rates;
+use crate::frontends::resp::commands::scripts::KnownScripts;
+use super::settings::Settings;
+use super::slow_log::SlowLog;
+use crate::frontends::resp::{Buffers, Sibling};
+use crate::faults::FaultView;
+use crate::frontends::password::Password;
+use crate::trace::Trace;
+use bytes::Bytes;
+use node::core::Core;
+use node::core::inspect::info_stats::Figures;
+use node::core::inspect::whole_node::WholeNode;
+use node::io::Input;
+use observe::metrics::Metrics;
+use proto::level::Level;
+use proto::reply::Reply;
+use proto::time::{Mono, Now};
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+/// The counters of INFO, since the start.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Counts {
+    pub commands_processed: u64,
+    pub connections_received: u64,
+    pub connections_refused: u64,
+    pub input_bytes: u64,
+    pub output_bytes: u64,
+    pub error_replies: u64,
+    /// Replies served from the state, by the level achieved.
+    pub answers_by_level: [u64; Level::ALL.len()],
+}
+
+impl Counts {
+    /// Combines each counter with its counterpart in `other`.
+    pub(crate) fn with(self, other: Counts, both: fn(u64, u64) -> u64) -> Counts {
+        Counts {
+            commands_processed: both(self.commands_processed, other.commands_processed),
+            connections_received: both(self.connections_received, other.connections_received),
+            connections_refused: both(self.connections_refused, other.connections_refused),
+            input_bytes: both(self.input_bytes, other.input_bytes),
+            output_bytes: both(self.output_bytes, other.output_bytes),
+            error_replies: both(self.error_replies, other.error_replies),
+            answers_by_level: std::array::from_fn(|at| {
+                both(self.answers_by_level[at], other.answers_by_level[at])
+            }),
+        }
+    }
+}
+
+/// Shared by all connections of one worker.
+#[derive(Debug)]
+pub(crate) struct Shared {
+    /// The password of all clients, if there is one.
+    pub password: Option<Password>,
+    /// CONFIG.
+    pub settings: Settings,
+    /// The maximum number of clients, across all frontends.
+    pub max_clients: usize,
+    /// The counters.
+    pub metrics: Arc<Metrics>,
+    /// When the frontend started.
+    pub started: Mono,
+    /// Random for each start, like Redis's `run_id`.
+    pub run_id: String,
+    /// The address of the node's own port.
+    pub listening: SocketAddr,
+    /// This frontend's counters.
+    pub counts: Counts,
+    /// The totals of all frontends at the last CONFIG RESETSTAT.
+    pub counts_before: Counts,
+    /// The bytes that clients hold.
+    pub buffers: Buffers,
+    /// Commands, input bytes and output bytes per second.
+    pub rates: Rates,
+    /// The core's counters as they were at CONFIG RESETSTAT.
+    pub figures_before: Figures,
+    /// This node's faults as its status shows them.
+    pub faults: Arc<FaultView>,
+    /// The script cache.
+    pub scripts: KnownScripts,
+    /// SLOWLOG.
+    pub slow_log: SlowLog,
+    /// LATENCY.
+    pub latency: Latency,
+    /// CLIENT TRACKING.
+    pub copies: Copies,
+    /// The recorder for QUARTET TRACE.
+    pub trace: Trace,
+    /// The backups in progress.
+    pub backups: Backups,
+    /// Core inputs, other than data requests, that clients caused since the last turn.
+    pub orders: Vec<Input>,
+}
+
+impl Shared {
+    /// CONFIG SET, for settings that are local to this node.
+    pub(crate) fn set(&mut self, pairs: &[Bytes]) -> Reply {
+        let reply = self.settings.set(pairs);
+        self.slow_log.follow(&self.settings);
+        self.latency.follow(&self.settings);
+        reply
+    }
+
+    /// Takes over another worker's part of the node-wide state, before a command on all workers.
+    pub(crate) fn collect(&mut self, other: &mut Shared) {
+        self.slow_log.collect(&mut other.slow_log);
+        self.latency.collect(&mut other.latency);
+        self.trace.collect(&mut other.trace);
+        self.backups.collect(&mut other.backups);
+    }
+
+    /// Copies the settings that such a command changed on another worker.
+    pub(crate) fn follow(&mut self, other: &Shared) {
+        self.settings.clone_from(&other.settings);
+        self.slow_log.follow(&self.settings);
+        self.latency.follow(&self.settings);
+        self.trace.follow(&other.trace);
+        (self.counts_before, self.figures_before) = (other.counts_before, other.figures_before);
+    }
+}
+
+/// The context of one command.
+pub(crate) struct Context<'a> {
+    /// Both clocks.
+    pub now: Now,
+    /// The core of this connection.
+    pub core: &'a Core,
+    /// The worker's connections. The entry of the calling connection is empty.
+    pub connections: &'a [Option<Box<Connection>>],
+    /// The other workers, if the command needs them (`siblings`).
+    pub siblings: &'a [Sibling<'a>],
+    /// Shared by all connections.
+    pub shared: &'a mut Shared,
+}
+
+impl<'a> Context<'a> {
+    /// All cores.
+    pub(crate) fn node(&self) -> WholeNode<&'a Core> {
+        let mut cores: Vec<&Core> = self.siblings.iter().map(|other| &*other.core).collect();
+        cores.insert(self.core.layout().me.index(), self.core);
+        WholeNode(cores)
+    }
+
+    /// The shared state of every worker's frontend.
+    pub(crate) fn fronts(&self) -> impl Iterator<Item = &Shared> {
+        self.siblings.iter().map(|other| &other.front.shared).chain([&*self.shared])
+    }
+
+    /// The sums of their counters.
+    pub(crate) fn counts(&self) -> Counts {
+        self.fronts().fold(Counts::default(), |sum, front| sum.with(front.counts, u64::saturating_add))
+    }
+
+    /// All other clients of the node.
+    pub(crate) fn others(&self) -> impl Iterator<Item = &Connection> {
+        self.siblings
+            .iter()
+            .flat_map(|other| &other.front.connections)
+            .chain(self.connections)
+            .filter_map(Option::as_deref)
+    }
+}

@@ -1,0 +1,13 @@
+//! The state that the connections of one worker share.
+//!
+//! * `context`: `Shared`, which holds all of it, and the `Context` that command handlers receive.
+//! * `settings`: the parameters of CONFIG.
+//! * `slow_log`, `latency`, `rates`: the records behind SLOWLOG, LATENCY and the rates in INFO.
+//! * `client_cache`: the tracking table for client-side caching.
+
+pub(super) mod client_cache;
+pub(super) mod context;
+pub(super) mod latency;
+pub(super) mod rates;
+pub(super) mod settings;
+pub(super) mod slow_log;

@@ -1,0 +1,195 @@
+//! SLOWLOG: recent slow commands of this node's clients.
+//!
+//! A command's time runs from its admission to its completion. It includes replication and fsync,
+//! but not the wait behind other commands. Blocking commands, CONFIG SET and commands that can
+//! contain a password are omitted. Commands that the frontend handles itself count as taking no
+//! time, so they are logged only with `slowlog-log-slower-than 0`.
+
+use crate::frontends::resp::connection::Connection;
+use super::settings::Settings;
+use crate::clock;
+use bytes::Bytes;
+use proto::commands::Row;
+use proto::commands::number::parse_i64;
+use proto::limits::MAX_SLOW_COMMANDS;
+use proto::reply::Reply;
+use std::collections::VecDeque;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::time::Duration;
+
+/// The same truncation limits as in Redis.
+const MOST_WORDS: usize = 32;
+const MOST_WORD_BYTES: usize = 128;
+const ANSWERED_AT_ONCE: i64 = 10;
+
+/// The slow commands, newest first, as SLOWLOG GET shows them.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct SlowLog {
+    /// `None` disables the log.
+    slower_than: Option<Duration>,
+    most: usize,
+    /// The next entry ID, shared with the clones of other workers.
+    ever: Arc<AtomicI64>,
+    kept: VecDeque<SlowCommand>,
+}
+
+/// Under overload every command is slow, so logging one must neither allocate nor format.
+#[derive(Clone, Debug)]
+struct SlowCommand {
+    number: i64,
+    at_s: i64,
+    took: Duration,
+    words: CutWords,
+    remote: SocketAddr,
+    name: Bytes,
+}
+
+impl SlowCommand {
+    fn shown(&self) -> Reply {
+        Reply::Array(vec![
+            Reply::Int(self.number),
+            Reply::Int(self.at_s),
+            Reply::Int(self.took.as_micros() as i64),
+            Reply::Array(self.words.shown()),
+            Reply::bulk(self.remote.to_string()),
+            Reply::Bulk(self.name.clone()),
+        ])
+    }
+}
+
+impl SlowLog {
+    /// An empty log.
+    pub(crate) fn new(settings: &Settings) -> SlowLog {
+        let mut log = SlowLog::default();
+        log.follow(settings);
+        log
+    }
+
+    /// Applies `slowlog-log-slower-than` and `slowlog-max-len`.
+    pub(crate) fn follow(&mut self, settings: &Settings) {
+        self.slower_than =
+            settings.number("slowlog-log-slower-than").try_into().map(Duration::from_micros).ok();
+        let most = usize::try_from(settings.number("slowlog-max-len")).unwrap_or(usize::MAX);
+        self.most = most.min(MAX_SLOW_COMMANDS);
+        self.kept.truncate(self.most);
+    }
+
+    /// Whether every command is logged.
+    pub(crate) fn keeps_all(&self) -> bool {
+        self.slower_than == Some(Duration::ZERO)
+    }
+
+    /// Records a completed command.
+    pub(crate) fn answered(&mut self, connection: &Connection, row: &Row, words: &[Bytes], took: Duration) {
+        if self.slower_than.is_none_or(|least| took < least) || words.is_empty() {
+            return;
+        }
+        if row.flags.contains(&"no_auth") || row.name == "config|set" {
+            return;
+        }
+        let oldest = if self.kept.len() >= self.most { self.kept.pop_back() } else { None };
+        self.kept.push_front(SlowCommand {
+            number: self.ever.fetch_add(1, Ordering::Relaxed),
+            at_s: (clock::wall_us() / 1_000_000) as i64,
+            took,
+            words: oldest.map(|oldest| oldest.words).unwrap_or_default().refilled(words),
+            remote: connection.remote,
+            name: connection.session.name.clone(),
+        });
+        self.kept.truncate(self.most);
+    }
+
+    /// Takes over the entries of another worker.
+    pub(crate) fn collect(&mut self, other: &mut SlowLog) {
+        self.kept.append(&mut other.kept);
+        self.kept.make_contiguous().sort_by_key(|slow| -slow.number);
+        self.kept.truncate(self.most);
+    }
+
+    /// SLOWLOG LEN.
+    pub(crate) fn len(&self) -> Reply {
+        Reply::Int(self.kept.len() as i64)
+    }
+
+    /// SLOWLOG RESET.
+    pub(crate) fn reset(&mut self) -> Reply {
+        self.kept.clear();
+        Reply::OK
+    }
+
+    /// SLOWLOG GET [count]
+    pub(crate) fn get(&self, count: Option<&Bytes>) -> Reply {
+        let count = match count.map(|count| parse_i64(count)) {
+            None => ANSWERED_AT_ONCE,
+            Some(Some(-1)) => i64::MAX,
+            Some(Some(count @ 0..)) => count,
+            Some(_) => return Reply::error("ERR count should be greater than or equal to -1"),
+        };
+        Reply::Array(
+            self.kept
+                .iter()
+                .take(usize::try_from(count).unwrap_or(usize::MAX))
+                .map(SlowCommand::shown)
+                .collect(),
+        )
+    }
+}
+
+/// The truncated arguments of a command. They are copied, because a slice would keep the whole read
+/// buffer in memory.
+#[derive(Clone, Debug, Default)]
+struct CutWords {
+    text: Vec<u8>,
+    /// The original length of each argument.
+    lengths: Vec<usize>,
+    left_out: usize,
+}
+
+impl CutWords {
+    fn refilled(mut self, words: &[Bytes]) -> CutWords {
+        let whole = if words.len() > MOST_WORDS { MOST_WORDS - 1 } else { words.len() };
+        self.text.clear();
+        self.lengths.clear();
+        for word in &words[..whole] {
+            self.text.extend_from_slice(&word[..word.len().min(MOST_WORD_BYTES)]);
+            self.lengths.push(word.len());
+        }
+        CutWords { left_out: words.len() - whole, ..self }
+    }
+
+    fn shown(&self) -> Vec<Reply> {
+        let (mut shown, mut text) = (Vec::new(), self.text.iter().copied());
+        for &length in &self.lengths {
+            let mut word: Vec<u8> = text.by_ref().take(length.min(MOST_WORD_BYTES)).collect();
+            if length > MOST_WORD_BYTES {
+                word.extend(format!("... ({} more bytes)", length - MOST_WORD_BYTES).bytes());
+            }
+            shown.push(Reply::Bulk(word.into()));
+        }
+        if self.left_out > 0 {
+            shown.push(Reply::bulk(format!("... ({} more arguments)", self.left_out)));
+        }
+        shown
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn shown(words: &[Bytes]) -> Vec<Reply> {
+        CutWords::default().refilled(&[Bytes::from("of an older command")]).refilled(words).shown()
+    }
+
+    #[test]
+    fn long_commands_are_cut() {
+        let words = |count: usize| vec![Bytes::from_static(b"w"); count];
+        assert_eq!(shown(&words(32)).len(), 32);
+        assert_eq!(shown(&words(33)).len(), 32);
+        assert_eq!(shown(&words(33))[31], Reply::bulk("... (2 more arguments)"));
+        let long = Bytes::from(vec![b'x'; 130]);
+        assert_eq!(shown(&[long])[0], Reply::bulk(format!("{}... (2 more bytes)", "x".repeat(128))));
+    }
+}
