@@ -196,7 +196,7 @@ mod tests {
     use proto::ids::{NodeId, Term};
 
     #[test]
-    fn groups_are_named_as_people_name_them() {
+    fn groups_are_named_by_shard_number() {
         let (level, text) = describe(&Event::LeaderElected { group: GroupId(4), term: Term(7) });
         assert_eq!((level, text.as_str()), (Level::DEBUG, "became leader of shard 3 in term 7"));
         let (_, text) = describe(&Event::TransferBegun { group: GroupId::DIRECTORY, to: NodeId(2) });
@@ -204,13 +204,13 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_clock_is_told_by_the_name_of_its_node() {
-        let judged = |is_own, ahead_ms| {
+    fn a_wrong_clock_message_names_its_node() {
+        let message = |is_own, ahead_ms| {
             describe(&Event::ClockJudged { node: NodeId(3), is_own, is_wrong: true, ahead_ms }).1
         };
         assert!(
-            judged(false, 3_600_000).starts_with("the clock of node 3 is 3600.0 s ahead of the majority's")
+            message(false, 3_600_000).starts_with("the clock of node 3 is 3600.0 s ahead of the majority's")
         );
-        assert!(judged(true, -1_500).starts_with("this machine's clock is 1.5 s behind the majority's"));
+        assert!(message(true, -1_500).starts_with("this machine's clock is 1.5 s behind the majority's"));
     }
 }

@@ -33,7 +33,7 @@ pub fn to_stderr() {
     let begun = tracing_subscriber::registry().with(lines).with(targets).try_init();
     if begun.is_ok() && chosen.is_none() {
         tracing::warn!(
-            "ignoring invalid {LOG_VARIABLE} '{text}'; use a level, or levels per module such as server=debug,info"
+            "{LOG_VARIABLE} is '{text}', which is invalid and ignored; use a level, or levels per module such as server=debug,info"
         );
     }
 }
@@ -63,7 +63,7 @@ mod tests {
     use tracing::Level;
 
     #[test]
-    fn levels_are_chosen_for_all_or_for_parts() {
+    fn filters_apply_globally_or_per_module() {
         let logs =
             |text: &str, target: &str, level| chosen(text).map(|chosen| chosen.would_enable(target, &level));
         assert_eq!(logs("", "server::run", Level::INFO), Some(true));

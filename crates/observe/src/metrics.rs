@@ -330,7 +330,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_counted_is_shown() {
+    fn recorded_values_appear_in_the_scrape() {
         let metrics = Metrics::new();
         let (mut resp, mut http) = (Tally::default(), Tally::default());
         resp.count("set", OutcomeClass::Ok, Duration::from_micros(70));

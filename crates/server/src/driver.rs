@@ -22,7 +22,7 @@ use crate::body::{Body, LINKS, RESP, SIGNALS};
 use crate::cores::{OtherCores, Seat};
 use crate::disk_threads::DiskThreads;
 use crate::faults::{Asker, FaultCommand, PendingFaults};
-use crate::frontends::resp::{AskedFault, is_foreign};
+use crate::frontends::resp::{FaultRequest, is_foreign};
 use crate::greeter::Greeter;
 use crate::links::LinkEvent;
 use crate::refusal::Refusal;
@@ -95,7 +95,7 @@ pub(crate) struct Driver {
     /// Fault commands in flight.
     desk: PendingFaults,
     /// Those that clients of other cores have just given.
-    asked_elsewhere: Vec<AskedFault>,
+    asked_elsewhere: Vec<FaultRequest>,
     /// Relayed commands and health checks in flight.
     admin: Admin,
     unready: Unready,
@@ -199,7 +199,7 @@ impl Driver {
     /// How long the loop may sleep.
     fn rest(&self) -> Duration {
         let now = self.body.clock.mono();
-        let has_clients = self.seat.resp.wants_a_turn() && !self.is_settling(now);
+        let has_clients = self.seat.resp.has_pending_work() && !self.is_settling(now);
         if has_clients || self.body.links.wants_a_turn() {
             return Duration::ZERO;
         }
@@ -321,7 +321,7 @@ impl Driver {
         for output in outputs {
             match output {
                 Output::Answer { connection, outcome, achieved, .. } if is_foreign(connection) => {
-                    self.body.calls.answer(&mut self.seat.core, connection, (outcome, achieved), clock.now());
+                    self.body.calls.complete(&mut self.seat.core, connection, (outcome, achieved), clock.now());
                 }
                 Output::Answer { .. }
                 | Output::Changed { .. }
@@ -363,7 +363,7 @@ impl Driver {
     /// Answers the commands and calls that are about the whole node.
     fn speak_for_all_cores(&mut self) -> Result<(), Refusal> {
         let is_wanted = self.seat.is_wanted || self.admin.wants_a_turn(self.body.clock.mono());
-        if !(is_wanted || self.seat.resp.wants_all_cores() || self.body.calls.want_all_cores()) {
+        if !(is_wanted || self.seat.resp.needs_all_workers() || self.body.calls.needs_all_workers()) {
             return Ok(());
         }
         let mut lent = self.others.borrow(&self.seat);
@@ -452,7 +452,7 @@ impl Driver {
                 Asker::Resp(connection, request) => {
                     let core = self.seat.resp.core_of(connection).index();
                     self.with_all(|seats, _| {
-                        seats[core].resp.answer_fault(connection, request, ended.result, now);
+                        seats[core].resp.complete_fault(connection, request, ended.result, now);
                         seats[core].flush();
                     });
                 }
@@ -470,7 +470,7 @@ impl Driver {
         tracing::warn!("fault: this node stands still for {} ms", span.as_millis());
         let begun = self.body.clock.mono();
         let seats = self.others.borrow(&self.seat);
-        let _still = self.body.http.stand_still();
+        let _still = self.body.http.pause();
         let mut signals = 0;
         while signals == 0 && self.body.clock.mono() - begun < span {
             std::thread::sleep(PAUSE_GLANCE.min(span));

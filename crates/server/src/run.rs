@@ -11,7 +11,7 @@ use crate::driver::Driver;
 use crate::faults::FaultView;
 use crate::founding::{self, Bootstrap};
 use crate::frontends::resp::{
-    Buffers, Copies, Door, KnownScripts, Latency, Rates, RespFront, Settings, Shared, SlowLog,
+    Buffers, ClientCaches, Listener, ScriptCache, Latency, Rates, RespFrontend, Settings, Shared, SlowLog,
 };
 use crate::greeter::Greeter;
 use crate::left;
@@ -220,7 +220,7 @@ fn with_fronts(
     mut cores: Vec<Core>,
     config: &Config,
     body: &mut Body,
-) -> std::io::Result<Vec<(Core, RespFront)>> {
+) -> std::io::Result<Vec<(Core, RespFrontend)>> {
     let listener = body.resp_listener.take().expect("the front is made once");
     let run_id: [u8; 20] = crate::random::bytes();
     let settings = Settings::new(
@@ -241,7 +241,7 @@ fn with_fronts(
         slow_log: slow_log.clone(),
         buffers: buffers.clone(),
         latency: Latency::default(),
-        copies: Copies::default(),
+        client_caches: ClientCaches::default(),
         settings: settings.clone(),
         max_clients: body.max_clients,
         metrics: body.metrics.clone(),
@@ -253,21 +253,21 @@ fn with_fronts(
         rates: Rates::default(),
         figures_before: Figures::default(),
         faults: Arc::new(FaultView::default()),
-        scripts: KnownScripts::default(),
+        scripts: ScriptCache::default(),
         trace: Trace::default(),
         backups: Default::default(),
-        orders: Vec::new(),
+        core_inputs: Vec::new(),
     };
-    let mut doors = vec![Door { listener, consistency: Consistency::default() }];
+    let mut doors = vec![Listener { listener, consistency: Consistency::default() }];
     for (ladder, listener) in body.level_listeners.drain(..) {
-        doors.push(Door {
+        doors.push(Listener {
             listener,
             consistency: Consistency { ladder: Some(ladder), ..Consistency::default() },
         });
     }
     let with_front = |core| {
         let doors = std::mem::take(&mut doors);
-        let front = RespFront::new(doors, RESP, body.poll.registry(), &core, body.open.clone(), shared())?;
+        let front = RespFrontend::new(doors, RESP, body.poll.registry(), &core, body.open.clone(), shared())?;
         Ok((core, front))
     };
     cores.into_iter().map(with_front).collect()

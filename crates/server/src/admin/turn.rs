@@ -50,7 +50,7 @@ impl Host for Seats<'_, '_> {
         match client {
             Client::Resp(connection, request) => {
                 let core = self.seats[0].resp.core_of(connection).index();
-                self.seats[core].resp.answer_admin(connection, request, reply, self.now.mono);
+                self.seats[core].resp.complete_admin(connection, request, reply, self.now.mono);
             }
             // If the receiver is gone, the client has disconnected.
             Client::Http(answer) => drop(answer.send(reply)),

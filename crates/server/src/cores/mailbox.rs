@@ -3,7 +3,7 @@
 //!
 //! A queue takes everything. While one is full, the other threads take no new work instead.
 
-use crate::frontends::resp::Note;
+use crate::frontends::resp::SiblingMessage;
 use mio::Waker;
 use node::siblings::mail::Mail;
 use proto::ids::CoreId;
@@ -17,7 +17,7 @@ pub(crate) enum Post {
     /// From core to core.
     Mail(Mail),
     /// From front to front.
-    Note(Note),
+    Note(SiblingMessage),
     /// From the first thread: lend your seat. To the first thread: borrow all seats.
     Lend,
 }

@@ -14,7 +14,7 @@ mod seat;
 pub(crate) use seat::Seat;
 
 use crate::body::{Body, EVENTS_PER_POLL, RESP, SCRATCH_BYTES, WAKER};
-use crate::frontends::resp::RespFront;
+use crate::frontends::resp::RespFrontend;
 use crate::waiting::Waiting;
 use mailbox::{Mailbox, Post};
 use mio::{Events, Poll, Token, Waker};
@@ -46,7 +46,7 @@ pub(crate) struct OtherCores {
 
 impl OtherCores {
     /// Starts them, and returns the seat of the first core.
-    pub(crate) fn start(cores: Vec<(Core, RespFront)>, body: &Body) -> io::Result<(Seat, OtherCores)> {
+    pub(crate) fn start(cores: Vec<(Core, RespFrontend)>, body: &Body) -> io::Result<(Seat, OtherCores)> {
         let polls = cores[1..].iter().map(|_| Poll::new()).collect::<io::Result<Vec<Poll>>>()?;
         let mut wakers = vec![body.waker.clone()];
         for poll in &polls {
@@ -97,7 +97,7 @@ fn serve(mut seat: Seat, mut poll: Poll, loan: &Loan) -> Option<()> {
     seat.watched.attach();
     loop {
         let rest =
-            if seat.resp.wants_a_turn() { Duration::ZERO } else { seat.next_deadline() - seat.clock.mono() };
+            if seat.resp.has_pending_work() { Duration::ZERO } else { seat.next_deadline() - seat.clock.mono() };
         waiting.wait(&mut poll, &mut events, rest).expect("waiting for the network");
         seat.watched.begin_turn();
         for event in events.iter().filter(|event| event.token().0 >= RESP) {
@@ -116,7 +116,7 @@ fn serve(mut seat: Seat, mut poll: Poll, loan: &Loan) -> Option<()> {
             loan.give.send(seat).ok()?;
             seat = loan.take.recv().ok()?;
         }
-        if seat.resp.wants_all_cores() {
+        if seat.resp.needs_all_workers() {
             seat.mailbox.send(CoreId::FIRST, Post::Lend);
         }
     }

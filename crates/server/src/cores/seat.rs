@@ -3,7 +3,7 @@
 use super::mailbox::{Mailbox, Post};
 use crate::body::Body;
 use crate::clock::Clock;
-use crate::frontends::resp::{RespFront, Sibling};
+use crate::frontends::resp::{RespFrontend, Sibling};
 use crate::watchdog::Watched;
 use bytes::Bytes;
 use mio::Registry;
@@ -18,7 +18,7 @@ use std::mem::ManuallyDrop;
 pub(crate) struct Seat {
     /// Never dropped: the process ends with it, and to free a large state takes seconds.
     pub core: ManuallyDrop<Core>,
-    pub resp: RespFront,
+    pub resp: RespFrontend,
     /// Whether a `Post::Lend` has come.
     pub is_wanted: bool,
     pub mailbox: Mailbox,
@@ -30,7 +30,7 @@ pub(crate) struct Seat {
 impl Seat {
     pub(super) fn new(
         core: Core,
-        resp: RespFront,
+        resp: RespFrontend,
         mailbox: Mailbox,
         registry: Registry,
         body: &Body,
@@ -53,7 +53,7 @@ impl Seat {
         for post in self.mailbox.take() {
             match post {
                 Post::Mail(mail) => self.core.step(now, Input::Mail(mail)),
-                Post::Note(note) => self.resp.take_note(note, &self.registry, &mut self.core, now),
+                Post::Note(note) => self.resp.receive_message(note, &self.registry, &mut self.core, now),
                 Post::Lend => self.is_wanted = true,
             }
         }
@@ -74,7 +74,7 @@ impl Seat {
     }
 
     fn step_orders(&mut self, now: Now) {
-        self.resp.orders().into_iter().for_each(|order| self.core.step(now, order));
+        self.resp.take_core_inputs().into_iter().for_each(|order| self.core.step(now, order));
     }
 
     /// Runs the commands of all these seats that are about the whole node.
@@ -83,7 +83,7 @@ impl Seat {
             let (before, [seat, after @ ..]) = seats.split_at_mut(at) else { return };
             let others = before.iter_mut().chain(after);
             let mut others: Vec<_> =
-                others.map(|Seat { core, resp, .. }| Sibling { core, front: resp }).collect();
+                others.map(|Seat { core, resp, .. }| Sibling { core, frontend: resp }).collect();
             seat.resp.run_parked(&mut seat.core, &mut others, now);
             seat.step_orders(now);
         }
@@ -93,7 +93,7 @@ impl Seat {
     pub(crate) fn run_relayed(seats: &mut [&mut Seat], row: &Row, argv: &[Bytes], now: Now) -> Reply {
         let (seat, others) = seats.split_first_mut().expect("a node has a core");
         let mut others: Vec<_> =
-            others.iter_mut().map(|Seat { core, resp, .. }| Sibling { core, front: resp }).collect();
+            others.iter_mut().map(|Seat { core, resp, .. }| Sibling { core, frontend: resp }).collect();
         let reply = seat.resp.run_relayed(row, argv, &seat.core, &mut others, now);
         seat.step_orders(now);
         reply
@@ -117,7 +117,7 @@ impl Seat {
     pub(crate) fn deliver(&mut self, output: Output, now: Mono) {
         match output {
             Output::Answer { connection, request, outcome, achieved } => {
-                self.resp.answer(connection, request, outcome, achieved, now);
+                self.resp.complete(connection, request, outcome, achieved, now);
             }
             Output::Changed { changes } => self.resp.changed(&changes),
             Output::Push { to, message } => self.resp.push(&to, &message, &mut self.core, self.clock.now()),
@@ -128,7 +128,7 @@ impl Seat {
 
     /// Writes the replies. Notes leave first, so whatever a client does next finds them delivered.
     pub(crate) fn flush(&mut self) {
-        for (to, note) in self.resp.notes() {
+        for (to, note) in self.resp.take_messages() {
             self.mailbox.send(to, Post::Note(note));
         }
         self.resp.flush(&mut self.core, self.clock.now());

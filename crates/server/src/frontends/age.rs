@@ -20,7 +20,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_age_since_1970_is_none() {
+    fn an_age_since_1970_is_unknown() {
         let known = |age_ms| known_age_ms(&Achieved { age_ms, ..Achieved::default() });
         assert_eq!(known(0), Some(0), "a confirmed read");
         assert_eq!(known(3_600_000), Some(3_600_000), "no write for an hour");

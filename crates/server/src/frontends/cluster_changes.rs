@@ -124,14 +124,14 @@ mod tests {
 
     /// Checks `line` against a cluster of three nodes, of which the third is unreachable.
     fn checked(line: &str, protocol: u8) -> Result<Accepted, Rejected> {
-        let founder = |id: u16| {
+        let member = |id: u16| {
             let at = |port| Address::new("127.0.0.1", port);
             Founder { id: u128::from(id), peer: at(id), resp: at(id + 100), http: at(id + 200) }
         };
         let set = FoundingSet {
             cluster: ClusterId([1; 16]),
             token_key: [2; 32],
-            members: (1..=3).map(founder).collect(),
+            members: (1..=3).map(member).collect(),
             replicas: 3,
             shards: 2,
         };
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn words_become_changes_and_impossible_ones_are_rejected_with_a_reason() {
+    fn arguments_are_parsed_and_invalid_changes_are_rejected() {
         let node = NodeId(3);
         assert_eq!(changes("QUARTET MEMBER DRAIN 3"), [Change::Drain { node, drains: true }]);
         assert_eq!(changes("QUARTET MEMBER keep 3"), [Change::Drain { node, drains: false }]);
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unsafe_order_passes_only_when_forced_and_a_dry_run_changes_nothing() {
+    fn an_unsafe_change_needs_force_and_a_dry_run_changes_nothing() {
         for order in ["QUARTET MEMBER DRAIN 2", "QUARTET MEMBER REMOVE 2 FORCE"] {
             for line in [order.to_owned(), format!("{order} DRYRUN")] {
                 let answer = checked(&line, Versions::OURS.newest);

@@ -40,14 +40,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_password_is_the_password() {
+    fn only_the_exact_password_matches() {
         let password = Password::new(b"open sesame");
         assert!(password.is(b"open sesame"));
         assert!(!password.is(b"open sesamf") && !password.is(b"") && !password.is(b"open sesame "));
     }
 
     #[test]
-    fn a_line_end_behind_it_does_not_count() {
+    fn trailing_line_breaks_are_ignored() {
         let password = Password::new(b"open sesame");
         assert!(password.is(b"open sesame\n") && password.is(b"open sesame\r\n"));
         assert!(!password.is(b"open\nsesame") && !password.is(b"\nopen sesame") && !password.is(b"\n"));

@@ -2,7 +2,7 @@
 //!
 //! Liveness and readiness need no password: probes have none, and the responses reveal no data.
 
-use super::Front;
+use super::AppState;
 use super::handoff::Scope;
 use super::problem::Problem;
 use axum::extract::State;
@@ -17,8 +17,8 @@ const JSON: [(header::HeaderName, &str); 1] = [(header::CONTENT_TYPE, "applicati
     (status = 200, description = "The node is alive", body = String),
     (status = 503, description = "A worker thread is stuck; code `stuck`", body = Problem, content_type = "application/problem+json"),
 ))]
-pub(super) async fn healthz(State(front): State<Front>) -> Response {
-    if !front.watchdog.is_stuck() {
+pub(super) async fn healthz(State(app): State<AppState>) -> Response {
+    if !app.watchdog.is_stuck() {
         return "ok\n".into_response();
     }
     let why =
@@ -34,7 +34,7 @@ pub(super) async fn healthz(State(front): State<Front>) -> Response {
     (status = 200, description = "The node is ready. If its clock is wrong, a second line has a warning", body = String),
     (status = 503, description = "The node is not ready; code `not_ready`", body = Problem, content_type = "application/problem+json"),
 ))]
-pub(super) async fn readyz(State(front): State<Front>, uri: Uri) -> Response {
+pub(super) async fn readyz(State(app): State<AppState>, uri: Uri) -> Response {
     let mut scopes =
         uri.query().unwrap_or_default().split('&').filter_map(|pair| pair.strip_prefix("scope="));
     let scope = match (scopes.next(), scopes.next()) {
@@ -45,7 +45,7 @@ pub(super) async fn readyz(State(front): State<Front>, uri: Uri) -> Response {
                 .into_response();
         }
     };
-    match front.handoff.ready(scope).await {
+    match app.handoff.ready(scope).await {
         Ok(remark) => format!("ready\n{remark}").into_response(),
         Err(why) => Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not_ready", why).into_response(),
     }
@@ -57,8 +57,8 @@ pub(super) async fn readyz(State(front): State<Front>, uri: Uri) -> Response {
     (status = 401, description = "The password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
     (status = 503, description = "The cluster is not bootstrapped yet; code `not_ready`", body = Problem, content_type = "application/problem+json"),
 ))]
-pub(super) async fn status(State(front): State<Front>) -> Response {
-    match front.handoff.status().await {
+pub(super) async fn status(State(app): State<AppState>) -> Response {
+    match app.handoff.status().await {
         Some(json) => (JSON, json).into_response(),
         None => Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not_ready", "the cluster is not bootstrapped yet")
             .into_response(),
@@ -70,8 +70,8 @@ pub(super) async fn status(State(front): State<Front>) -> Response {
     (status = 200, description = "OpenMetrics text", body = String, content_type = "application/openmetrics-text"),
     (status = 401, description = "The password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
 ))]
-pub(super) async fn metrics(State(front): State<Front>) -> Response {
-    match front.handoff.metrics().await {
+pub(super) async fn metrics(State(app): State<AppState>) -> Response {
+    match app.handoff.metrics().await {
         Some(text) => {
             let kind = "application/openmetrics-text; version=1.0.0; charset=utf-8";
             ([(header::CONTENT_TYPE, kind)], text).into_response()

@@ -4,10 +4,10 @@
 //! `/kvs/a/conflicts` is the key `a/conflicts`. It takes the levels, sessions and headers of a
 //! read, and shows only resolved writes.
 
-use super::Front;
+use super::AppState;
 use super::options::Options;
-use super::kvs::{ask, key_behind, unexpected};
-use super::parameters::{SaidInHeaders, SaidInQuery};
+use super::kvs::{submit, key_after, unexpected};
+use super::parameters::{HeaderOptions, QueryOptions};
 use super::problem::Problem;
 use axum::Json;
 use axum::extract::State;
@@ -43,7 +43,7 @@ pub(super) struct Conflict {
     /// The same in milliseconds since the Unix epoch
     taken_ms: u64,
     /// What superseded the write
-    superseded_by: ByWhat,
+    superseded_by: SupersededBy,
     /// The timestamp at which the write was resolved
     decided: String,
     /// The same in milliseconds since the Unix epoch
@@ -54,7 +54,7 @@ pub(super) struct Conflict {
 #[derive(ToSchema)]
 #[schema(as = ByWhat)]
 #[allow(dead_code)] // schema only
-pub(super) struct ByWhat {
+pub(super) struct SupersededBy {
     /// `strong write`: a concurrent strong write. `newer write`: a newer tentative write. `floor`:
     /// the write was based on a state older than the retained deletions. `value`: the command fails
     /// on the value that the key had when the write was resolved
@@ -69,8 +69,8 @@ pub(super) struct ByWhat {
 #[utoipa::path(get, path = "/conflicts/{key}", operation_id = "get_conflicts", tag = "kvs",
     params(
         ("key" = String, Path, description = "The key, percent-encoded. For the keys . and .. use /conflicts/?key=.."),
-        SaidInHeaders,
-        SaidInQuery,
+        HeaderOptions,
+        QueryOptions,
     ),
     responses(
         (status = 200, description = "The superseded writes; the list may be empty", body = Conflicts, content_type = "application/json"),
@@ -79,21 +79,21 @@ pub(super) struct ByWhat {
         (status = 503, description = "No replica could serve the request in time; code `no_quorum`, `behind` or `busy`", body = Problem, content_type = "application/problem+json"),
     ))]
 pub(super) async fn get(
-    State(front): State<Front>,
+    State(app): State<AppState>,
     headers: HeaderMap,
     uri: Uri,
 ) -> Result<Response, Problem> {
-    let key = key_behind("/conflicts/", &uri)?;
+    let key = key_after("/conflicts/", &uri)?;
     let options = Options::read(&headers, &uri)?;
-    options.of_a_read()?;
+    options.for_read()?;
     if !options.preconditions.are_none() {
         return Err(Problem::bad_request("unknown_parameter", "If-Match and If-None-Match apply only to /kvs"));
     }
     let read = Read::Key(KeyRead::Conflicts { key: key.clone() });
     let command = Command::Read { slot: slot_of(&key), read };
-    let (reply, told) = ask(&front, "conflicts", command, &options).await?;
+    let (reply, meta) = submit(&app, "conflicts", command, &options).await?;
     let Some(conflicts) = Superseded::read(&reply) else { return Err(unexpected(reply)) };
     let key = String::from_utf8_lossy(&key).into_owned();
     // The certificate has the version of the key, not of this list, so the response has no ETag.
-    Ok(told.add_to(Json(Conflicts { key, conflicts }).into_response(), false))
+    Ok(meta.add_to(Json(Conflicts { key, conflicts }).into_response(), false))
 }

@@ -19,15 +19,15 @@ use std::net::IpAddr;
 
 /// Rejects a request that a browser sent for a page of another origin. `is_open`: the node listens
 /// on loopback and has no password.
-pub(super) fn refuse(method: &Method, headers: &HeaderMap, is_open: bool) -> Result<(), Problem> {
+pub(super) fn check(method: &Method, headers: &HeaderMap, is_open: bool) -> Result<(), Problem> {
     if method.is_safe() {
         return Ok(());
     }
-    let said = |name: &str| {
+    let header_value = |name: &str| {
         let value = headers.get(name)?;
         Some(String::from_utf8_lossy(value.as_bytes()).trim().to_ascii_lowercase())
     };
-    let refused = |what: &str| {
+    let rejected = |what: &str| {
         Problem::new(
             StatusCode::FORBIDDEN,
             "cross_site",
@@ -36,24 +36,24 @@ pub(super) fn refuse(method: &Method, headers: &HeaderMap, is_open: bool) -> Res
             ),
         )
     };
-    let site = said("sec-fetch-site");
+    let site = header_value("sec-fetch-site");
     if site.as_deref().is_some_and(|site| !matches!(site, "same-origin" | "none")) {
-        return Err(refused("a page of another site"));
+        return Err(rejected("a page of another site"));
     }
-    if let Some(origin) = said("origin") {
-        let host = said("host").unwrap_or_default();
+    if let Some(origin) = header_value("origin") {
+        let host = header_value("host").unwrap_or_default();
         // Behind a proxy, `Host` may differ from the origin, so `Sec-Fetch-Site` takes precedence.
         if site.is_none() && authority_of(&origin) != Some(host.as_str()) {
-            return Err(refused("a page of another site"));
+            return Err(rejected("a page of another site"));
         }
-        if is_open && !is_of_this_machine(&host) {
-            return Err(refused("a page whose host is neither localhost nor an IP address"));
+        if is_open && !is_ip_or_localhost(&host) {
+            return Err(rejected("a page whose host is neither localhost nor an IP address"));
         }
     }
     // A form can send these two types without a preflight. It can also send
     // `x-www-form-urlencoded`, but that is curl's default, and all browsers send `Origin` with such
     // a form.
-    let kind = said(header::CONTENT_TYPE.as_str()).unwrap_or_default();
+    let kind = header_value(header::CONTENT_TYPE.as_str()).unwrap_or_default();
     let kind = kind.split(';').next().unwrap_or_default().trim_end();
     if matches!(kind, "text/plain" | "multipart/form-data") {
         return Err(Problem::new(
@@ -71,7 +71,7 @@ fn authority_of(origin: &str) -> Option<&str> {
 }
 
 /// Whether a `Host` is an address or `localhost`.
-fn is_of_this_machine(host: &str) -> bool {
+fn is_ip_or_localhost(host: &str) -> bool {
     let name = match host.strip_prefix('[') {
         Some(rest) => rest.split(']').next().unwrap_or_default(),
         None => host.rsplit_once(':').map_or(host, |(name, _)| name),
@@ -84,48 +84,48 @@ fn is_of_this_machine(host: &str) -> bool {
 mod tests {
     use super::*;
 
-    fn answer(is_open: bool, headers: &[(&'static str, &'static str)]) -> Result<(), &'static str> {
+    fn outcome(is_open: bool, headers: &[(&'static str, &'static str)]) -> Result<(), &'static str> {
         let mut map = HeaderMap::new();
         for (name, value) in headers {
             map.insert(*name, header::HeaderValue::from_static(value));
         }
-        refuse(&Method::POST, &map, is_open).map_err(|problem| problem.code)
+        check(&Method::POST, &map, is_open).map_err(|problem| problem.code)
     }
 
     #[test]
-    fn programs_are_let_through_and_other_peoples_pages_are_not() {
+    fn programs_are_allowed_and_cross_site_pages_are_rejected() {
         const HOST: (&str, &str) = ("host", "127.0.0.1:7101");
-        assert_eq!(answer(true, &[HOST]), Ok(()));
-        assert_eq!(answer(true, &[HOST, ("content-type", "application/x-www-form-urlencoded")]), Ok(()));
-        assert_eq!(answer(true, &[HOST, ("content-type", "application/json; charset=utf-8")]), Ok(()));
+        assert_eq!(outcome(true, &[HOST]), Ok(()));
+        assert_eq!(outcome(true, &[HOST, ("content-type", "application/x-www-form-urlencoded")]), Ok(()));
+        assert_eq!(outcome(true, &[HOST, ("content-type", "application/json; charset=utf-8")]), Ok(()));
         for kind in ["text/plain", "Text/Plain; charset=UTF-8", "multipart/form-data; boundary=x"] {
-            assert_eq!(answer(true, &[HOST, ("content-type", kind)]), Err("not_json"), "{kind}");
+            assert_eq!(outcome(true, &[HOST, ("content-type", kind)]), Err("not_json"), "{kind}");
         }
         for site in ["cross-site", "same-site"] {
-            assert_eq!(answer(true, &[HOST, ("sec-fetch-site", site)]), Err("cross_site"), "{site}");
+            assert_eq!(outcome(true, &[HOST, ("sec-fetch-site", site)]), Err("cross_site"), "{site}");
         }
         for origin in ["http://evil.example", "null", "http://127.0.0.1:3000", "http://127.0.0.1"] {
-            assert_eq!(answer(true, &[HOST, ("origin", origin)]), Err("cross_site"), "{origin}");
+            assert_eq!(outcome(true, &[HOST, ("origin", origin)]), Err("cross_site"), "{origin}");
         }
         // The node's own page.
-        assert_eq!(answer(true, &[HOST, ("origin", "http://127.0.0.1:7101")]), Ok(()));
-        assert_eq!(answer(true, &[HOST, ("sec-fetch-site", "same-origin")]), Ok(()));
+        assert_eq!(outcome(true, &[HOST, ("origin", "http://127.0.0.1:7101")]), Ok(()));
+        assert_eq!(outcome(true, &[HOST, ("sec-fetch-site", "same-origin")]), Ok(()));
         let evil = HeaderMap::from_iter([(header::ORIGIN, header::HeaderValue::from_static("null"))]);
-        assert!(refuse(&Method::GET, &evil, true).is_ok());
+        assert!(check(&Method::GET, &evil, true).is_ok());
     }
 
     #[test]
-    fn a_page_with_a_name_of_its_own_is_a_stranger_on_a_node_that_is_open_to_this_machine() {
+    fn dns_rebinding_is_rejected_on_loopback_without_a_password() {
         let page = |host: &'static str, origin: &'static str| [("host", host), ("origin", origin)];
         let rebound = page("evil.example:7101", "http://evil.example:7101");
-        assert_eq!(answer(true, &rebound), Err("cross_site"));
-        assert_eq!(answer(false, &rebound), Ok(()));
+        assert_eq!(outcome(true, &rebound), Err("cross_site"));
+        assert_eq!(outcome(false, &rebound), Ok(()));
         for (host, origin) in [
             ("localhost:7101", "http://localhost:7101"),
             ("db.localhost:7101", "http://db.localhost:7101"),
             ("[::1]:7101", "http://[::1]:7101"),
         ] {
-            assert_eq!(answer(true, &page(host, origin)), Ok(()), "{host}");
+            assert_eq!(outcome(true, &page(host, origin)), Ok(()), "{host}");
         }
     }
 }

@@ -1,7 +1,7 @@
 //! `/admin/doctor`: the health checks of the whole cluster. QUARTET DOCTOR is the same for Redis
 //! clients.
 
-use super::Front;
+use super::AppState;
 use super::problem::Problem;
 use crate::doctor::Report;
 use axum::extract::State;
@@ -16,8 +16,8 @@ use proto::reply::Reply;
     (status = 401, description = "The password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
     (status = 503, description = "The node is starting or stopping, or too many clients wait for a check; code `not_ready`", body = Problem, content_type = "application/problem+json"),
 ))]
-pub(super) async fn doctor(State(front): State<Front>) -> Response {
-    let why = match front.handoff.doctor().await {
+pub(super) async fn doctor(State(app): State<AppState>) -> Response {
+    let why = match app.handoff.doctor().await {
         Some(Reply::Bulk(json)) => {
             return ([(header::CONTENT_TYPE, "application/json")], json).into_response();
         }

@@ -1,6 +1,6 @@
 //! `/admin/faults`: lists, injects and heals partitions, link delays and pauses.
 
-use super::Front;
+use super::AppState;
 use super::problem::Problem;
 use crate::faults::{FaultCommand, FaultError, FaultErrorKind, Report};
 use axum::body::{Body, to_bytes};
@@ -49,8 +49,8 @@ pub(super) struct Healing {
     (status = 403, description = "The node was started without --allow-faults; code `faults_not_allowed`", body = Problem, content_type = "application/problem+json"),
     (status = 503, description = "The node is not ready; code `not_ready`", body = Problem, content_type = "application/problem+json"),
 ))]
-pub(super) async fn list(State(front): State<Front>) -> Result<Response, Problem> {
-    carry_out(&front, FaultCommand::List).await
+pub(super) async fn list(State(app): State<AppState>) -> Result<Response, Problem> {
+    run(&app, FaultCommand::List).await
 }
 
 /// Injects a fault. Returns when every affected node has applied it.
@@ -63,11 +63,11 @@ pub(super) async fn list(State(front): State<Front>) -> Result<Response, Problem
     (status = 503, description = "The node is not ready; code `not_ready`", body = Problem, content_type = "application/problem+json"),
     (status = 504, description = "A node did not respond and may still apply the change; code `unknown`", body = Problem, content_type = "application/problem+json"),
 ))]
-pub(super) async fn make(State(front): State<Front>, body: Body) -> Result<Response, Problem> {
+pub(super) async fn make(State(app): State<AppState>, body: Body) -> Result<Response, Problem> {
     let body = read(body).await?;
     let NewFault { fault, nodes, span, ms } = parse(&body, EXAMPLE)?;
     let nodes: Vec<_> = nodes.into_iter().map(NodeId).collect();
-    carry_out(&front, FaultCommand::new(&fault, &nodes, span.as_deref(), ms).map_err(problem)?).await
+    run(&app, FaultCommand::new(&fault, &nodes, span.as_deref(), ms).map_err(problem)?).await
 }
 
 /// Heals all faults, or the link between two nodes.
@@ -80,7 +80,7 @@ pub(super) async fn make(State(front): State<Front>, body: Body) -> Result<Respo
     (status = 503, description = "The node is not ready; code `not_ready`", body = Problem, content_type = "application/problem+json"),
     (status = 504, description = "A node did not respond and may still apply the change; code `unknown`", body = Problem, content_type = "application/problem+json"),
 ))]
-pub(super) async fn heal(State(front): State<Front>, uri: Uri, body: Body) -> Result<Response, Problem> {
+pub(super) async fn heal(State(app): State<AppState>, uri: Uri, body: Body) -> Result<Response, Problem> {
     if uri.query().is_some_and(|query| !query.is_empty()) {
         // Otherwise a mistaken `?nodes=1,2` would heal everything.
         return Err(Problem::bad_request(
@@ -91,7 +91,7 @@ pub(super) async fn heal(State(front): State<Front>, uri: Uri, body: Body) -> Re
     let body = read(body).await?;
     let healing: Option<Healing> = if body.is_empty() { None } else { parse(&body, EXAMPLE)? };
     let nodes: Vec<_> = healing.into_iter().flat_map(|healing| healing.nodes).map(NodeId).collect();
-    carry_out(&front, FaultCommand::new("heal", &nodes, None, None).map_err(problem)?).await
+    run(&app, FaultCommand::new("heal", &nodes, None, None).map_err(problem)?).await
 }
 
 pub(super) async fn read(body: Body) -> Result<axum::body::Bytes, Problem> {
@@ -122,8 +122,8 @@ pub(super) fn parse<'a, T: Deserialize<'a>>(body: &'a [u8], example: &str) -> Re
     serde_json::from_slice(body).map_err(|error| bad(&error))
 }
 
-async fn carry_out(front: &Front, command: FaultCommand) -> Result<Response, Problem> {
-    let report = front.handoff.fault(command).await.map_err(problem)?;
+async fn run(app: &AppState, command: FaultCommand) -> Result<Response, Problem> {
+    let report = app.handoff.fault(command).await.map_err(problem)?;
     let json = serde_json::to_string(&report).expect("texts and numbers are valid JSON");
     Ok(([(header::CONTENT_TYPE, "application/json")], json).into_response())
 }
@@ -154,7 +154,7 @@ mod tests {
 
     /// Found by schemathesis.
     #[test]
-    fn a_list_is_no_fault_and_heals_nothing() {
+    fn an_array_body_is_rejected() {
         assert!(parse::<Healing>(b" []", "").is_err() && parse::<Option<Healing>>(b"[[1,2]]", "").is_err());
         assert!(parse::<NewFault>(b"[\"cut\",[1,2]]", "").is_err());
         assert_eq!(

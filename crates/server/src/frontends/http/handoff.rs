@@ -28,19 +28,19 @@ use tokio::sync::oneshot;
 const MAX_CALLS: usize = MAX_CONNECTIONS;
 
 /// How a request ended, and what it achieved.
-pub(crate) type Answer = (Outcome, Achieved);
+pub(crate) type Completion = (Outcome, Achieved);
 
 #[allow(clippy::large_enum_variant)] // nearly all are of the large kind
 enum Call {
-    Data { name: &'static str, request: Request, answer: oneshot::Sender<Answer> },
-    Status { answer: oneshot::Sender<Option<String>> },
-    Ready { scope: Scope, answer: oneshot::Sender<Result<&'static str, String>> },
-    Metrics { answer: oneshot::Sender<String> },
-    Members { answer: oneshot::Sender<Option<String>> },
-    Settings { answer: oneshot::Sender<String> },
-    Order { words: Vec<Bytes>, answer: oneshot::Sender<Result<Accepted, Rejected>> },
-    Fault { command: FaultCommand, answer: oneshot::Sender<Result<Report, FaultError>> },
-    Doctor { answer: oneshot::Sender<Reply> },
+    Data { name: &'static str, request: Request, responder: oneshot::Sender<Completion> },
+    Status { responder: oneshot::Sender<Option<String>> },
+    Ready { scope: Scope, responder: oneshot::Sender<Result<&'static str, String>> },
+    Metrics { responder: oneshot::Sender<String> },
+    Members { responder: oneshot::Sender<Option<String>> },
+    Settings { responder: oneshot::Sender<String> },
+    Order { words: Vec<Bytes>, responder: oneshot::Sender<Result<Accepted, Rejected>> },
+    Fault { command: FaultCommand, responder: oneshot::Sender<Result<Report, FaultError>> },
+    Doctor { responder: oneshot::Sender<Reply> },
 }
 
 /// What a readiness probe asks about.
@@ -67,10 +67,10 @@ pub(crate) struct Handoff {
 /// The core's end.
 pub(crate) struct Calls {
     calls: Receiver<Call>,
-    under_way: HashMap<ConnectionId, UnderWay>,
+    in_flight: HashMap<ConnectionId, InFlight>,
     /// Calls that need the replicas of all workers.
     reports: Vec<Call>,
-    births: u64,
+    request_count: u64,
     metrics: Arc<Metrics>,
     tally: Tally,
     fault_commands: Vec<(Asker, FaultCommand)>,
@@ -80,10 +80,10 @@ pub(crate) struct Calls {
     is_stopping: bool,
 }
 
-struct UnderWay {
+struct InFlight {
     name: &'static str,
     started: Mono,
-    answer: oneshot::Sender<Answer>,
+    responder: oneshot::Sender<Completion>,
 }
 
 /// Both ends.
@@ -91,9 +91,9 @@ pub(crate) fn channel(waker: Arc<Waker>, metrics: Arc<Metrics>) -> (Handoff, Cal
     let (sender, receiver) = sync_channel(MAX_CALLS);
     let calls = Calls {
         calls: receiver,
-        under_way: HashMap::new(),
+        in_flight: HashMap::new(),
         reports: Vec::new(),
-        births: 0,
+        request_count: 0,
         metrics,
         tally: Tally::default(),
         fault_commands: Vec::new(),
@@ -105,63 +105,63 @@ pub(crate) fn channel(waker: Arc<Waker>, metrics: Arc<Metrics>) -> (Handoff, Cal
     (Handoff { calls: sender, waker }, calls)
 }
 
-fn failed(kind: ErrorKind, why: &str) -> Answer {
+fn failed(kind: ErrorKind, why: &str) -> Completion {
     (Outcome::Failed(Failure::new(kind, why)), Achieved::default())
 }
 
 impl Handoff {
     async fn call<T>(&self, make: impl FnOnce(oneshot::Sender<T>) -> Call) -> Option<T> {
-        let (answer, waiting) = oneshot::channel();
-        self.calls.try_send(make(answer)).ok()?;
+        let (responder, waiting) = oneshot::channel();
+        self.calls.try_send(make(responder)).ok()?;
         self.waker.wake().ok()?;
         waiting.await.ok()
     }
 
     /// Hands a request to the core. `name` is its label in the metrics.
-    pub(crate) async fn data(&self, name: &'static str, request: Request) -> Answer {
-        let answer = self.call(|answer| Call::Data { name, request, answer }).await;
-        answer.unwrap_or_else(|| failed(ErrorKind::Closed, "the node is stopping; retry on another node"))
+    pub(crate) async fn data(&self, name: &'static str, request: Request) -> Completion {
+        let responder = self.call(|responder| Call::Data { name, request, responder }).await;
+        responder.unwrap_or_else(|| failed(ErrorKind::Closed, "the node is stopping; retry on another node"))
     }
 
     /// The node's status as JSON; `None` while it has none.
     pub(crate) async fn status(&self) -> Option<String> {
-        self.call(|answer| Call::Status { answer }).await.flatten()
+        self.call(|responder| Call::Status { responder }).await.flatten()
     }
 
     /// Whether the node is ready: `Ok` with a warning (often empty), or `Err` with the reason.
     pub(crate) async fn ready(&self, scope: Scope) -> Result<&'static str, String> {
-        self.call(|answer| Call::Ready { scope, answer }).await.unwrap_or_else(|| Err(STOPPING.to_owned()))
+        self.call(|responder| Call::Ready { scope, responder }).await.unwrap_or_else(|| Err(STOPPING.to_owned()))
     }
 
     /// All metrics as text.
     pub(crate) async fn metrics(&self) -> Option<String> {
-        self.call(|answer| Call::Metrics { answer }).await
+        self.call(|responder| Call::Metrics { responder }).await
     }
 
     /// The members and replica moves as JSON; `None` while there is no cluster.
     pub(crate) async fn members(&self) -> Option<String> {
-        self.call(|answer| Call::Members { answer }).await.flatten()
+        self.call(|responder| Call::Members { responder }).await.flatten()
     }
 
     /// The cluster settings as JSON; `None` while there is no cluster.
     pub(crate) async fn settings(&self) -> Option<String> {
-        self.call(|answer| Call::Settings { answer }).await
+        self.call(|responder| Call::Settings { responder }).await
     }
 
     /// Requests a cluster change, given as the arguments of the Redis command. `None` while the
     /// node is starting or stopping.
     pub(crate) async fn order(&self, words: Vec<Bytes>) -> Option<Result<Accepted, Rejected>> {
-        self.call(|answer| Call::Order { words, answer }).await
+        self.call(|responder| Call::Order { words, responder }).await
     }
 
     /// The reply to QUARTET DOCTOR. `None` while there is no cluster.
     pub(crate) async fn doctor(&self) -> Option<Reply> {
-        self.call(|answer| Call::Doctor { answer }).await
+        self.call(|responder| Call::Doctor { responder }).await
     }
 
     /// Runs a fault command.
     pub(crate) async fn fault(&self, command: FaultCommand) -> Result<Report, FaultError> {
-        self.call(|answer| Call::Fault { command, answer }).await.unwrap_or_else(|| {
+        self.call(|responder| Call::Fault { command, responder }).await.unwrap_or_else(|| {
             Err(FaultError::new(FaultErrorKind::NotReady, "the node is stopping; retry on another node"))
         })
     }
@@ -173,18 +173,18 @@ impl Calls {
         self.has_been_ready = self.has_been_ready || core.is_ready();
         while let Ok(call) = self.calls.try_recv() {
             match call {
-                Call::Data { name, request, answer } => {
-                    self.births += 1;
-                    let connection = foreign_connection(self.births);
-                    self.under_way.insert(connection, UnderWay { name, started: now.mono, answer });
+                Call::Data { name, request, responder } => {
+                    self.request_count += 1;
+                    let connection = foreign_connection(self.request_count);
+                    self.in_flight.insert(connection, InFlight { name, started: now.mono, responder });
                     core.step(now, Input::Request { connection, request: RequestId(1), body: request });
                 }
-                Call::Ready { answer, .. } if self.is_stopping => drop(answer.send(Err(STOPPING.to_owned()))),
-                Call::Ready { scope: Scope::Node, answer } if self.has_been_ready => {
-                    drop(answer.send(Ok("")))
+                Call::Ready { responder, .. } if self.is_stopping => drop(responder.send(Err(STOPPING.to_owned()))),
+                Call::Ready { scope: Scope::Node, responder } if self.has_been_ready => {
+                    drop(responder.send(Ok("")))
                 }
                 // A closed receiver means that the client has disconnected.
-                Call::Ready { answer, .. } => drop(answer.send(if core.is_ready() {
+                Call::Ready { responder, .. } => drop(responder.send(if core.is_ready() {
                     Ok(if core.clock_ahead_ms().is_some() { CLOCK_IS_WRONG } else { "" })
                 } else if core.taking_over() > 0 {
                     Err(format!(
@@ -196,17 +196,17 @@ impl Calls {
                         .to_owned())
                 })),
                 Call::Status { .. } | Call::Metrics { .. } | Call::Members { .. } => self.reports.push(call),
-                Call::Settings { answer } => drop(answer.send(members::settings(core).to_string())),
-                Call::Order { words, answer } => {
+                Call::Settings { responder } => drop(responder.send(members::settings(core).to_string())),
+                Call::Order { words, responder } => {
                     let checked = cluster_changes::check(&words, core.directory(), &core.situation());
                     for change in checked.iter().flat_map(|accepted| &accepted.changes) {
                         core.step(now, Input::Change { change: change.clone() });
                     }
-                    drop(answer.send(checked));
+                    drop(responder.send(checked));
                 }
-                Call::Fault { command, answer } => self.fault_commands.push((Asker::Http(answer), command)),
-                Call::Doctor { answer } => {
-                    self.admin_requests.push((admin::Client::Http(answer), admin::Request::Doctor))
+                Call::Fault { command, responder } => self.fault_commands.push((Asker::Http(responder), command)),
+                Call::Doctor { responder } => {
+                    self.admin_requests.push((admin::Client::Http(responder), admin::Request::Doctor))
                 }
             }
         }
@@ -218,7 +218,7 @@ impl Calls {
     }
 
     /// Whether calls wait for [`Calls::report`] or [`Calls::admin_requests`].
-    pub(crate) fn want_all_cores(&self) -> bool {
+    pub(crate) fn needs_all_workers(&self) -> bool {
         !self.reports.is_empty() || !self.admin_requests.is_empty()
     }
 
@@ -226,12 +226,12 @@ impl Calls {
     pub(crate) fn report(&mut self, node: &WholeNode<&Core>, now: Now) {
         for call in std::mem::take(&mut self.reports) {
             match call {
-                Call::Status { answer } => {
+                Call::Status { responder } => {
                     let status = StatusWithFaults { status: &node.status(now), faults: &self.faults };
-                    drop(answer.send(serde_json::to_string(&status).ok()));
+                    drop(responder.send(serde_json::to_string(&status).ok()));
                 }
-                Call::Metrics { answer } => drop(answer.send(self.text(node, now))),
-                Call::Members { answer } => drop(answer.send(Some(members::overview(node, now).to_string()))),
+                Call::Metrics { responder } => drop(responder.send(self.text(node, now))),
+                Call::Members { responder } => drop(responder.send(Some(members::overview(node, now).to_string()))),
                 _ => unreachable!("`turn` handles the other calls"),
             }
         }
@@ -241,30 +241,30 @@ impl Calls {
     pub(crate) fn turn_without_core(&mut self, why: &str) {
         while let Ok(call) = self.calls.try_recv() {
             match call {
-                Call::Data { answer, .. } => {
-                    drop(answer.send(failed(ErrorKind::NoQuorum, why)));
+                Call::Data { responder, .. } => {
+                    drop(responder.send(failed(ErrorKind::NoQuorum, why)));
                 }
-                Call::Status { answer } | Call::Members { answer } => drop(answer.send(None)),
+                Call::Status { responder } | Call::Members { responder } => drop(responder.send(None)),
                 Call::Order { .. } | Call::Settings { .. } => {} // dropping the sender means "not ready"
-                Call::Ready { answer, .. } => drop(answer.send(Err(why.to_owned()))),
-                Call::Metrics { answer } => drop(answer.send(self.metrics.text())),
-                Call::Doctor { answer } => drop(answer),
-                Call::Fault { answer, .. } => {
-                    drop(answer.send(Err(FaultError::new(FaultErrorKind::NotReady, why))));
+                Call::Ready { responder, .. } => drop(responder.send(Err(why.to_owned()))),
+                Call::Metrics { responder } => drop(responder.send(self.metrics.text())),
+                Call::Doctor { responder } => drop(responder),
+                Call::Fault { responder, .. } => {
+                    drop(responder.send(Err(FaultError::new(FaultErrorKind::NotReady, why))));
                 }
             }
         }
     }
 
     /// Forwards the core's reply to the HTTP thread.
-    pub(crate) fn answer(
+    pub(crate) fn complete(
         &mut self,
         core: &mut Core,
         connection: ConnectionId,
-        (outcome, achieved): Answer,
+        (outcome, achieved): Completion,
         now: Now,
     ) {
-        let Some(call) = self.under_way.remove(&connection) else { return };
+        let Some(call) = self.in_flight.remove(&connection) else { return };
         let class = match &outcome {
             Outcome::Done { reply, .. } if reply.is_error() => OutcomeClass::Error,
             Outcome::Done { .. } => OutcomeClass::Ok,
@@ -274,7 +274,7 @@ impl Calls {
         if matches!(outcome, Outcome::Done { .. }) {
             self.tally.answered(achieved.level);
         }
-        drop(call.answer.send((outcome, achieved)));
+        drop(call.responder.send((outcome, achieved)));
         core.step(now, Input::ConnectionClosed { connection });
     }
 
@@ -295,7 +295,7 @@ impl Calls {
 
     /// Whether no data request waits for the core.
     pub(crate) fn is_empty(&self) -> bool {
-        self.under_way.is_empty()
+        self.in_flight.is_empty()
     }
 
     /// Updates the metrics that come from the node's status, and encodes all metrics.

@@ -4,10 +4,10 @@
 //! normalize the path segments `.` and `..`, so `/kvs/?key=` takes the key from the query. A body
 //! must be the complete, unencoded value.
 
-use super::Front;
-use super::response_headers::Told;
+use super::AppState;
+use super::response_headers::ResponseMeta;
 use super::options::{KEY_IN_QUERY, Options};
-use super::parameters::{SaidInHeaders, SaidInQuery};
+use super::parameters::{HeaderOptions, QueryOptions};
 use super::preconditions::Met;
 use super::problem::{CONTENT_CODING, Problem};
 use axum::body::{Body, to_bytes};
@@ -31,8 +31,8 @@ pub(super) const BODY_TIMEOUT: Duration = Duration::from_secs(30);
 #[utoipa::path(get, path = "/kvs/{key}", operation_id = "get_key", tag = "kvs",
     params(
         ("key" = String, Path, description = "The key, percent-encoded. Browsers normalize the path segments . and .., so for those keys use /kvs/?key=.."),
-        SaidInHeaders,
-        SaidInQuery,
+        HeaderOptions,
+        QueryOptions,
         ("If-Match" = Option<String>, Header, description = "Return 412 if the value has none of these versions"),
         ("If-None-Match" = Option<String>, Header, description = "Return 304 if the value still has this version"),
     ),
@@ -47,18 +47,18 @@ pub(super) const BODY_TIMEOUT: Duration = Duration::from_secs(30);
         (status = 503, description = "No replica could serve the request in time; code `no_quorum`, `behind` or `busy`", body = Problem, content_type = "application/problem+json"),
     ))]
 pub(super) async fn get(
-    State(front): State<Front>,
+    State(app): State<AppState>,
     headers: HeaderMap,
     uri: Uri,
 ) -> Result<Response, Problem> {
-    let key = key_behind("/kvs/", &uri)?;
+    let key = key_after("/kvs/", &uri)?;
     let options = Options::read(&headers, &uri)?;
-    options.of_a_read()?;
+    options.for_read()?;
     let read = Read::String(StringRead::Get { key: key.clone() });
-    let (reply, told) = ask(&front, "get", Command::Read { slot: slot_of(&key), read }, &options).await?;
+    let (reply, meta) = submit(&app, "get", Command::Read { slot: slot_of(&key), read }, &options).await?;
     let is_there = matches!(reply, Reply::Bulk(_));
     let response = match reply {
-        Reply::Bulk(value) => match options.preconditions.of_a_read(told.certificate.version) {
+        Reply::Bulk(value) => match options.preconditions.for_read(meta.certificate.version) {
             Met::Yes => ([(header::CONTENT_TYPE, "application/octet-stream")], value).into_response(),
             Met::Failed => precondition_failed().into_response(),
             Met::NotModified => StatusCode::NOT_MODIFIED.into_response(),
@@ -66,7 +66,7 @@ pub(super) async fn get(
         Reply::Nil => not_found().into_response(),
         other => unexpected(other).into_response(),
     };
-    Ok(told.add_to(response, is_there))
+    Ok(meta.add_to(response, is_there))
 }
 
 /// Writes a value.
@@ -74,8 +74,8 @@ pub(super) async fn get(
     params(
         ("key" = String, Path, description = "The key, percent-encoded. Browsers normalize the path segments . and .., so for those keys use /kvs/?key=.."),
         ("ttl" = Option<String>, Query, description = "Time to live: a number of seconds, or a duration such as 500ms, 10s, 5m, 2h"),
-        SaidInHeaders,
-        SaidInQuery,
+        HeaderOptions,
+        QueryOptions,
         ("If-Match" = Option<String>, Header, description = "Write only if the value has this version, or if the key exists (*)"),
         ("If-None-Match" = Option<String>, Header, description = "Write only if the key does not exist (*), or has a different version"),
     ),
@@ -94,18 +94,18 @@ pub(super) async fn get(
         (status = 507, description = "The memory limit is reached, code `out_of_memory`; or the disk is nearly full, code `disk_full`", body = Problem, content_type = "application/problem+json"),
     ))]
 pub(super) async fn put(
-    State(front): State<Front>,
+    State(app): State<AppState>,
     headers: HeaderMap,
     uri: Uri,
     body: Body,
 ) -> Result<Response, Problem> {
-    let key = key_behind("/kvs/", &uri)?;
+    let key = key_after("/kvs/", &uri)?;
     let options = Options::read(&headers, &uri)?;
-    is_whole_and_plain(&headers)?;
-    let (value, _held) = read_body(&front, &headers, body).await?;
-    let (expiry, condition) = (options.expiry, options.preconditions.of_a_put());
+    check_complete_and_unencoded(&headers)?;
+    let (value, _held) = read_body(&app, &headers, body).await?;
+    let (expiry, condition) = (options.expiry, options.preconditions.for_put());
     let write = Write::String(StringWrite::Put { key: key.clone(), value, expiry, condition });
-    let (reply, told) = ask(&front, "put", Command::Write { slot: slot_of(&key), write }, &options).await?;
+    let (reply, meta) = submit(&app, "put", Command::Write { slot: slot_of(&key), write }, &options).await?;
     let response = match reply {
         Reply::Int(1) => StatusCode::CREATED.into_response(),
         Reply::Int(_) => StatusCode::OK.into_response(),
@@ -113,15 +113,15 @@ pub(super) async fn put(
         other => unexpected(other).into_response(),
     };
     let is_there = response.status().is_success();
-    Ok(told.add_to(response, is_there))
+    Ok(meta.add_to(response, is_there))
 }
 
 /// Deletes a key.
 #[utoipa::path(delete, path = "/kvs/{key}", operation_id = "delete_key", tag = "kvs",
     params(
         ("key" = String, Path, description = "The key, percent-encoded. Browsers normalize the path segments . and .., so for those keys use /kvs/?key=.."),
-        SaidInHeaders,
-        SaidInQuery,
+        HeaderOptions,
+        QueryOptions,
         ("If-Match" = Option<String>, Header, description = "Delete only if the value has this version"),
     ),
     responses(
@@ -135,28 +135,28 @@ pub(super) async fn put(
         (status = 504, description = "The write may or may not have been applied; code `unknown`", body = Problem, content_type = "application/problem+json"),
     ))]
 pub(super) async fn delete(
-    State(front): State<Front>,
+    State(app): State<AppState>,
     headers: HeaderMap,
     uri: Uri,
 ) -> Result<Response, Problem> {
-    let key = key_behind("/kvs/", &uri)?;
+    let key = key_after("/kvs/", &uri)?;
     let options = Options::read(&headers, &uri)?;
     options.without_expiry()?;
     let write =
-        Write::Key(KeyWrite::Delete { key: key.clone(), condition: options.preconditions.of_a_delete() });
-    let (reply, told) =
-        ask(&front, "delete", Command::Write { slot: slot_of(&key), write }, &options).await?;
+        Write::Key(KeyWrite::Delete { key: key.clone(), condition: options.preconditions.for_delete() });
+    let (reply, meta) =
+        submit(&app, "delete", Command::Write { slot: slot_of(&key), write }, &options).await?;
     let response = match reply {
         Reply::Int(1) => StatusCode::OK.into_response(),
         Reply::Int(_) => not_found().into_response(),
         Reply::Nil => precondition_failed().into_response(),
         other => unexpected(other).into_response(),
     };
-    Ok(told.add_to(response, false))
+    Ok(meta.add_to(response, false))
 }
 
 /// The key of a request: the path after `beginning`, or the query parameter `key` if that is empty.
-pub(super) fn key_behind(beginning: &str, uri: &Uri) -> Result<Bytes, Problem> {
+pub(super) fn key_after(beginning: &str, uri: &Uri) -> Result<Bytes, Problem> {
     let path = uri.path().strip_prefix(beginning).unwrap_or_default();
     let key: Vec<u8> = if path.is_empty() {
         let pairs = uri.query().unwrap_or_default().split('&').filter_map(|pair| pair.split_once('='));
@@ -183,7 +183,7 @@ pub(super) fn key_behind(beginning: &str, uri: &Uri) -> Result<Bytes, Problem> {
 }
 
 /// Rejects a partial or encoded body, which would otherwise be stored as if it were the value.
-fn is_whole_and_plain(headers: &HeaderMap) -> Result<(), Problem> {
+fn check_complete_and_unencoded(headers: &HeaderMap) -> Result<(), Problem> {
     if headers.contains_key(header::CONTENT_RANGE) {
         return Err(Problem::bad_request(
             "partial_value",
@@ -207,7 +207,7 @@ fn is_whole_and_plain(headers: &HeaderMap) -> Result<(), Problem> {
 
 /// Reads the value, and returns it with its share of the frontend's body budget.
 async fn read_body(
-    front: &Front,
+    app: &AppState,
     headers: &HeaderMap,
     body: Body,
 ) -> Result<(Bytes, tokio::sync::OwnedSemaphorePermit), Problem> {
@@ -234,7 +234,7 @@ async fn read_body(
             "too many uploads are in progress; retry later",
         )
     };
-    let permit = tokio::time::timeout(BODY_TIMEOUT, front.bodies.clone().acquire_many_owned(kib)).await;
+    let permit = tokio::time::timeout(BODY_TIMEOUT, app.bodies.clone().acquire_many_owned(kib)).await;
     let permit = permit.map_err(|_| busy())?.map_err(|_| busy())?;
     let value =
         tokio::time::timeout(BODY_TIMEOUT, to_bytes(body, MAX_VALUE_BYTES)).await.map_err(|_| slow())?;
@@ -247,14 +247,14 @@ async fn read_body(
 }
 
 /// Submits a command to the core and waits for the reply.
-pub(super) async fn ask(
-    front: &Front,
+pub(super) async fn submit(
+    app: &AppState,
     name: &'static str,
     command: Command,
     options: &Options,
-) -> Result<(Reply, Told), Problem> {
-    match front.handoff.data(name, options.request(command, front.ladder)).await {
-        (Outcome::Done { reply, certificate }, achieved) => Ok((reply, Told { certificate, achieved })),
+) -> Result<(Reply, ResponseMeta), Problem> {
+    match app.handoff.data(name, options.request(command, app.ladder)).await {
+        (Outcome::Done { reply, certificate }, achieved) => Ok((reply, ResponseMeta { certificate, achieved })),
         (Outcome::Failed(failure), _) => Err(Problem::from_failure(&failure)),
     }
 }

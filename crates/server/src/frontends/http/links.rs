@@ -14,41 +14,41 @@ use serde_json::{Map, Value, json};
 const ETAG: &str = "$response.header.ETag";
 
 /// An operation, a status, and the links of that response.
-const LINKS: &[(&str, &str, &[Onward])] = &[
+const LINKS: &[(&str, &str, &[Link])] = &[
     ("put_key", "200", WRITTEN),
     ("put_key", "201", WRITTEN),
-    ("put_key", "412", &[Onward { name: "ReadIt", operation: "get_key", version_in: None }]),
+    ("put_key", "412", &[Link { name: "ReadIt", operation: "get_key", version_in: None }]),
     (
         "get_key",
         "200",
         &[
-            Onward { name: "IsItStillSo", operation: "get_key", version_in: Some("If-None-Match") },
-            Onward { name: "WriteOverIt", operation: "put_key", version_in: Some("If-Match") },
-            Onward { name: "DeleteIt", operation: "delete_key", version_in: Some("If-Match") },
-            Onward { name: "WhatLost", operation: "get_conflicts", version_in: None },
+            Link { name: "IsItStillSo", operation: "get_key", version_in: Some("If-None-Match") },
+            Link { name: "WriteOverIt", operation: "put_key", version_in: Some("If-Match") },
+            Link { name: "DeleteIt", operation: "delete_key", version_in: Some("If-Match") },
+            Link { name: "WhatLost", operation: "get_conflicts", version_in: None },
         ],
     ),
-    ("get_key", "404", &[Onward { name: "WriteIt", operation: "put_key", version_in: None }]),
+    ("get_key", "404", &[Link { name: "WriteIt", operation: "put_key", version_in: None }]),
     (
         "delete_key",
         "200",
         &[
-            Onward { name: "ReadIt", operation: "get_key", version_in: None },
-            Onward { name: "DeleteItAgain", operation: "delete_key", version_in: None },
-            Onward { name: "WriteItAgain", operation: "put_key", version_in: None },
+            Link { name: "ReadIt", operation: "get_key", version_in: None },
+            Link { name: "DeleteItAgain", operation: "delete_key", version_in: None },
+            Link { name: "WriteItAgain", operation: "put_key", version_in: None },
         ],
     ),
 ];
 
-const WRITTEN: &[Onward] = &[
-    Onward { name: "ReadIt", operation: "get_key", version_in: None },
-    Onward { name: "WriteOverIt", operation: "put_key", version_in: Some("If-Match") },
-    Onward { name: "DeleteIt", operation: "delete_key", version_in: Some("If-Match") },
-    Onward { name: "WhatLost", operation: "get_conflicts", version_in: None },
+const WRITTEN: &[Link] = &[
+    Link { name: "ReadIt", operation: "get_key", version_in: None },
+    Link { name: "WriteOverIt", operation: "put_key", version_in: Some("If-Match") },
+    Link { name: "DeleteIt", operation: "delete_key", version_in: Some("If-Match") },
+    Link { name: "WhatLost", operation: "get_conflicts", version_in: None },
 ];
 
 /// A follow-up request.
-struct Onward {
+struct Link {
     name: &'static str,
     operation: &'static str,
     /// The request header that takes the response's version.
@@ -63,13 +63,13 @@ pub(super) fn describe(document: &mut Value) {
         let operations = paths.filter_map(Value::as_object_mut).flat_map(Map::values_mut);
         for operation in operations.filter(of_operation) {
             let Some(response) = operation["responses"].get_mut(*status) else { continue };
-            response["links"] = links.iter().map(|onward| (onward.name.to_owned(), onward.link())).collect();
+            response["links"] = links.iter().map(|link| (link.name.to_owned(), link.to_json())).collect();
         }
     }
 }
 
-impl Onward {
-    fn link(&self) -> Value {
+impl Link {
+    fn to_json(&self) -> Value {
         let mut parameters = json!({ "path.key": "$request.path.key" });
         if let Some(header) = self.version_in {
             parameters[format!("header.{header}")] = json!(ETAG);

@@ -7,7 +7,7 @@
 
 use super::handoff::Handoff;
 use super::problem::Problem;
-use super::pause::{Still, Stillness};
+use super::pause::{PauseGuard, PauseControl};
 use super::{Settings, router};
 use crate::descriptors::FAREWELLS;
 use axum::http::StatusCode;
@@ -29,14 +29,14 @@ use tokio::sync::watch;
 const HEAD_TIMEOUT: Duration = Duration::from_secs(75);
 /// HTTP may use a tenth of the connection limit, even when Redis clients have reached that limit,
 /// so that monitoring keeps working.
-const SHARE: usize = 10;
+const LIMIT_DIVISOR: usize = 10;
 const GRACE: Duration = Duration::from_secs(2);
 
 /// The thread on which HTTP runs.
 pub(crate) struct HttpThread {
     stop: watch::Sender<bool>,
     thread: Option<JoinHandle<()>>,
-    stillness: Arc<Stillness>,
+    pause: Arc<PauseControl>,
 }
 
 impl HttpThread {
@@ -55,18 +55,18 @@ impl HttpThread {
         let (stop, stopping) = watch::channel(false);
         let is_local = listener.local_addr()?.ip().is_loopback();
         let app = router(handoff, settings, is_local);
-        let stillness = Arc::new(Stillness::default());
-        let still = stillness.clone();
+        let pause = Arc::new(PauseControl::default());
+        let control = pause.clone();
         let thread = std::thread::Builder::new().name("quartet-http".into()).spawn(move || {
             runtime.block_on(async move {
-                tokio::spawn(still.hold());
+                tokio::spawn(control.hold());
                 match TcpListener::from_std(listener) {
-                    Ok(listener) => serve(listener, app, open, max_clients / SHARE, metrics, stopping).await,
+                    Ok(listener) => serve(listener, app, open, max_clients / LIMIT_DIVISOR, metrics, stopping).await,
                     Err(error) => tracing::error!("cannot start the HTTP server: {error}"),
                 }
             });
         })?;
-        Ok(HttpThread { stop, thread: Some(thread), stillness })
+        Ok(HttpThread { stop, thread: Some(thread), pause })
     }
 
     /// Accepts no new connections; open ones end after the request in flight.
@@ -75,8 +75,8 @@ impl HttpThread {
     }
 
     /// Pauses HTTP until the guard is dropped.
-    pub(crate) fn stand_still(&self) -> Still {
-        self.stillness.begin()
+    pub(crate) fn pause(&self) -> PauseGuard {
+        self.pause.begin()
     }
 
     /// Waits for the thread to exit. Open connections get two seconds to finish.
@@ -111,20 +111,20 @@ impl Drop for Counted {
 }
 
 /// Sends a 503 response, and waits briefly for the client to read it.
-async fn turn_away(stream: TcpStream) {
+async fn reject_connection(stream: TcpStream) {
     let problem = Problem::new(
         StatusCode::SERVICE_UNAVAILABLE,
         "too_many_connections",
         "this node's limit of HTTP connections is reached; retry later or use another node",
     );
     let body = serde_json::to_string(&problem).expect("texts and numbers are valid JSON");
-    let answer = format!(
+    let response = format!(
         "HTTP/1.1 503 Service Unavailable\r\nContent-Type: application/problem+json\r\nRetry-After: 1\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{body}",
         body.len()
     );
-    let tell = async {
+    let respond = async {
         stream.writable().await?;
-        stream.try_write(answer.as_bytes())?; // an empty socket takes a few hundred bytes at once
+        stream.try_write(response.as_bytes())?; // an empty socket takes a few hundred bytes at once
         socket2::SockRef::from(&stream).shutdown(Shutdown::Write)?;
         loop {
             stream.readable().await?;
@@ -135,14 +135,14 @@ async fn turn_away(stream: TcpStream) {
             }
         }
     };
-    let _ = tokio::time::timeout(GRACE, tell).await; // a client that does not read is not waited for
+    let _ = tokio::time::timeout(GRACE, respond).await; // a client that does not read is not waited for
 }
 
 async fn serve(
     listener: TcpListener,
     app: axum::Router,
     open: Arc<AtomicUsize>,
-    places: usize,
+    limit: usize,
     metrics: Arc<Metrics>,
     mut stopping: watch::Receiver<bool>,
 ) {
@@ -161,10 +161,10 @@ async fn serve(
                 continue;
             }
         };
-        if connections.len() >= places {
+        if connections.len() >= limit {
             metrics.connections_refused.inc();
-            if connections.len() < places + FAREWELLS {
-                connections.spawn(turn_away(stream));
+            if connections.len() < limit + FAREWELLS {
+                connections.spawn(reject_connection(stream));
             }
             continue;
         }

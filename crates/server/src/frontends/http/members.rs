@@ -1,7 +1,7 @@
 //! `/admin/members`: lists members and replica moves; drains or removes a node, or sets its zone.
 //! QUARTET MEMBER and QUARTET PLAN do the same for Redis clients.
 
-use super::Front;
+use super::AppState;
 use super::faults::{parse, read};
 use super::problem::Problem;
 use crate::frontends::cluster_changes::Rejected;
@@ -40,8 +40,8 @@ pub(super) struct NewMember {
     (status = 401, description = "The password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
     (status = 503, description = "The node is starting or stopping; code `not_ready`", body = Problem, content_type = "application/problem+json"),
 ))]
-pub(super) async fn members(State(front): State<Front>) -> Response {
-    match front.handoff.members().await {
+pub(super) async fn members(State(app): State<AppState>) -> Response {
+    match app.handoff.members().await {
         Some(json) => ([(header::CONTENT_TYPE, "application/json")], json).into_response(),
         None => not_ready().into_response(),
     }
@@ -58,15 +58,15 @@ pub(super) async fn members(State(front): State<Front>) -> Response {
     (status = 415, description = "The Content-Type is text/plain or multipart/form-data; code `not_json`", body = Problem, content_type = "application/problem+json"),
     (status = 503, description = "The node is starting or stopping; code `not_ready`", body = Problem, content_type = "application/problem+json"),
 ))]
-pub(super) async fn order_member(State(front): State<Front>, body: Body) -> Result<Response, Problem> {
+pub(super) async fn order_member(State(app): State<AppState>, body: Body) -> Result<Response, Problem> {
     let body = read(body).await?;
-    let asked: NewMember = parse(&body, "{\"node\":3,\"order\":\"drain\"}")?;
-    order(&front, words(&asked)?, asked.allow_unsafe, asked.dry_run).await
+    let change: NewMember = parse(&body, "{\"node\":3,\"order\":\"drain\"}")?;
+    order(&app, words(&change)?, change.allow_unsafe, change.dry_run).await
 }
 
 /// Requests the same change as `QUARTET` with these arguments.
 pub(super) async fn order(
-    front: &Front,
+    app: &AppState,
     mut words: Vec<String>,
     allow_unsafe: bool,
     dry_run: bool,
@@ -74,7 +74,7 @@ pub(super) async fn order(
     words.insert(0, "QUARTET".to_owned());
     words.extend(allow_unsafe.then(|| "UNSAFE".to_owned()));
     words.extend(dry_run.then(|| "DRYRUN".to_owned()));
-    let checked = front.handoff.order(words.into_iter().map(Bytes::from).collect()).await;
+    let checked = app.handoff.order(words.into_iter().map(Bytes::from).collect()).await;
     let accepted = checked.ok_or_else(not_ready)?.map_err(|rejected| match rejected {
         Rejected::Invalid(why) => Problem::bad_request("bad_order", why),
         Rejected::Unsafe(why) => {
@@ -119,22 +119,22 @@ fn words(NewMember { node, order, zone, allow_unsafe, dry_run }: &NewMember) -> 
 mod tests {
     use super::*;
 
-    fn said(body: &str) -> Result<String, String> {
+    fn command_for(body: &str) -> Result<String, String> {
         let order = parse::<NewMember>(body.as_bytes(), "an example").map_err(|problem| problem.detail)?;
         let words = words(&order).map_err(|problem| problem.detail)?;
         Ok(format!("QUARTET {}", words.join(" ")))
     }
 
     #[test]
-    fn orders_become_commands_and_others_are_refused_with_a_reason() {
-        assert_eq!(said(r#"{"node":3,"order":"drain"}"#).as_deref(), Ok("QUARTET MEMBER DRAIN 3"));
-        assert_eq!(said(r#"{"node":3,"order":"give-up"}"#).as_deref(), Ok("QUARTET MEMBER REMOVE 3 FORCE"));
+    fn valid_changes_become_commands_and_others_are_rejected() {
+        assert_eq!(command_for(r#"{"node":3,"order":"drain"}"#).as_deref(), Ok("QUARTET MEMBER DRAIN 3"));
+        assert_eq!(command_for(r#"{"node":3,"order":"give-up"}"#).as_deref(), Ok("QUARTET MEMBER REMOVE 3 FORCE"));
         assert_eq!(
-            said(r#"{"node":3,"order":"zone","zone":"Rack 7"}"#).as_deref(),
+            command_for(r#"{"node":3,"order":"zone","zone":"Rack 7"}"#).as_deref(),
             Ok("QUARTET MEMBER ZONE 3 Rack 7")
         );
-        assert!(said(r#"{"node":3,"order":"zone"}"#).unwrap_err().contains("`zone` is required"));
-        assert!(said(r#"{"node":3,"order":"expel"}"#).unwrap_err().contains("give-up"));
-        assert!(said(r#"{"node":"3","order":"drain"}"#).unwrap_err().contains("an example"));
+        assert!(command_for(r#"{"node":3,"order":"zone"}"#).unwrap_err().contains("`zone` is required"));
+        assert!(command_for(r#"{"node":3,"order":"expel"}"#).unwrap_err().contains("give-up"));
+        assert!(command_for(r#"{"node":"3","order":"drain"}"#).unwrap_err().contains("an example"));
     }
 }

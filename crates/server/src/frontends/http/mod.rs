@@ -65,7 +65,7 @@ pub(crate) struct Settings {
 
 /// Shared by all handlers.
 #[derive(Clone)]
-struct Front {
+struct AppState {
     handoff: Handoff,
     password: Option<Password>,
     ladder: Ladder,
@@ -79,14 +79,14 @@ struct Front {
 fn router(handoff: Handoff, settings: Settings, is_local: bool) -> Router {
     let Settings { password, ladder, watchdog } = settings;
     let bodies = Arc::new(Semaphore::new(BODY_BUDGET_KIB));
-    let front = Front { handoff, password, ladder, watchdog, is_local, bodies };
+    let app = AppState { handoff, password, ladder, watchdog, is_local, bodies };
     let admin = Router::new()
         .route("/admin/status", get(admin::status))
         .route("/admin/doctor", get(doctor::doctor))
         .route("/admin/members", get(members::members).post(members::order_member))
         .route("/admin/settings", get(settings::settings).post(settings::change_settings))
         .route("/admin/faults", get(faults::list).post(faults::make).delete(faults::heal))
-        .route_layer(from_fn_with_state(front.clone(), no_strangers));
+        .route_layer(from_fn_with_state(app.clone(), reject_cross_site));
     let guarded = Router::new()
         .route("/kvs/{*key}", get(kvs::get).put(kvs::put).delete(kvs::delete))
         .route("/kvs/", get(kvs::get).put(kvs::put).delete(kvs::delete))
@@ -94,20 +94,20 @@ fn router(handoff: Handoff, settings: Settings, is_local: bool) -> Router {
         .route("/conflicts/", get(conflicts::get))
         .merge(admin)
         .route("/metrics", get(admin::metrics))
-        .route_layer(from_fn_with_state(front.clone(), guard));
+        .route_layer(from_fn_with_state(app.clone(), require_password));
     Router::new()
         .route("/healthz", get(admin::healthz))
         .route("/readyz", get(admin::readyz))
         .route("/openapi.json", get(openapi::document))
         .merge(guarded)
-        .fallback(nothing_here)
+        .fallback(unknown_path)
         .method_not_allowed_fallback(wrong_method)
         .layer(DefaultBodyLimit::disable()) // `kvs` reads bodies itself, within its own limit
-        .layer(map_response(not_to_be_kept))
-        .with_state(front)
+        .layer(map_response(forbid_caching))
+        .with_state(app)
 }
 
-async fn nothing_here() -> Problem {
+async fn unknown_path() -> Problem {
     Problem::new(StatusCode::NOT_FOUND, "no_such_page", "unknown path; see /openapi.json")
 }
 
@@ -122,23 +122,23 @@ async fn wrong_method() -> Problem {
 /// Forbids caching. A response depends on the time and on the request's level, session and
 /// staleness, and its session token belongs to one client. (`no-cache` with `Vary` would allow
 /// storing responses, but each revalidation costs as much as the response itself.)
-async fn not_to_be_kept(mut response: Response) -> Response {
+async fn forbid_caching(mut response: Response) -> Response {
     response.headers_mut().insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
     response
 }
 
 /// Rejects requests that a browser sent for a page of another site.
-async fn no_strangers(State(front): State<Front>, request: Request, next: Next) -> Response {
-    let is_open = front.is_local && front.password.is_none();
-    match cross_site::refuse(request.method(), request.headers(), is_open) {
+async fn reject_cross_site(State(app): State<AppState>, request: Request, next: Next) -> Response {
+    let is_open = app.is_local && app.password.is_none();
+    match cross_site::check(request.method(), request.headers(), is_open) {
         Ok(()) => next.run(request).await,
         Err(problem) => problem.into_response(),
     }
 }
 
 /// Rejects requests without the password, if one is set.
-async fn guard(State(front): State<Front>, request: Request, next: Next) -> Response {
-    match &front.password {
+async fn require_password(State(app): State<AppState>, request: Request, next: Next) -> Response {
+    match &app.password {
         Some(password) if !is_authorized(password, request.headers()) => {
             let mut response = Problem::new(
                 StatusCode::UNAUTHORIZED,
@@ -187,10 +187,10 @@ pub(crate) fn read_all(bytes: &[u8]) {
         }
     }
     let _ = is_authorized(&Password::new(b"secret"), &headers);
-    let _ = kvs::key_behind("/kvs/", &uri);
-    let _ = cross_site::refuse(&axum::http::Method::POST, &headers, true);
+    let _ = kvs::key_after("/kvs/", &uri);
+    let _ = cross_site::check(&axum::http::Method::POST, &headers, true);
     if let Ok(options) = options::Options::read(&headers, &uri) {
-        let _ = options.of_a_read();
+        let _ = options.for_read();
         let _ = options.without_expiry();
         assert_eq!(options::Options::read(&headers, &uri).ok(), Some(options));
     }

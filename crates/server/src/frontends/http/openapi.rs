@@ -13,9 +13,9 @@ use utoipa::openapi::security::{Http, HttpAuthScheme, SecurityScheme};
 #[openapi(
     info(title = "Quartet", description = "A distributed key-value store. Each request can choose its consistency level: linearizable (the default), sequential, causal or eventual."),
     paths(kvs::get, kvs::put, kvs::delete, conflicts::get, admin::healthz, admin::readyz, admin::status, doctor::doctor, admin::metrics, faults::list, faults::make, faults::heal, members::members, members::order_member, settings::settings, settings::change_settings, document),
-    components(schemas(problem::Problem, conflicts::Conflict, conflicts::ByWhat)),
+    components(schemas(problem::Problem, conflicts::Conflict, conflicts::SupersededBy)),
     security((), ("password" = [])),
-    modifiers(&Password, &Told)
+    modifiers(&Password, &ResponseHeaders)
 )]
 pub(super) struct Document;
 
@@ -31,9 +31,9 @@ impl utoipa::Modify for Password {
 }
 
 /// Adds the headers of responses from the state (`response_headers`).
-struct Told;
+struct ResponseHeaders;
 
-impl utoipa::Modify for Told {
+impl utoipa::Modify for ResponseHeaders {
     fn modify(&self, document: &mut utoipa::openapi::OpenApi) {
         const FROM_THE_STATE: [&str; 5] = ["200", "201", "304", "404", "412"];
         let of_keys = document
@@ -43,7 +43,7 @@ impl utoipa::Modify for Told {
             .filter(|(path, _)| path.ends_with("/{key}"))
             .flat_map(|(_, path)| [&mut path.get, &mut path.put, &mut path.delete].into_iter().flatten());
         for operation in of_keys {
-            bytes_are_bytes(operation);
+            describe_as_binary(operation);
             for (status, response) in &mut operation.responses.responses {
                 let RefOr::T(response) = response else { continue };
                 if FROM_THE_STATE.contains(&status.as_str()) {
@@ -59,14 +59,14 @@ impl utoipa::Modify for Told {
 }
 
 /// Describes values as binary strings. The handler's type would make them arrays of numbers.
-fn bytes_are_bytes(operation: &mut Operation) {
+fn describe_as_binary(operation: &mut Operation) {
     const BYTES: &str = "application/octet-stream";
     let bodies = operation.request_body.iter_mut().filter_map(|body| body.content.get_mut(BYTES));
-    let answers = operation.responses.responses.values_mut().filter_map(|response| match response {
+    let responses = operation.responses.responses.values_mut().filter_map(|response| match response {
         RefOr::T(response) => response.content.get_mut(BYTES),
         RefOr::Ref(_) => None,
     });
-    for content in bodies.chain(answers) {
+    for content in bodies.chain(responses) {
         let format = SchemaFormat::KnownFormat(KnownFormat::Binary);
         content.schema =
             Some(ObjectBuilder::new().schema_type(Type::String).format(Some(format)).build().into());

@@ -53,7 +53,7 @@ fn names_key_in_query(uri: &Uri) -> bool {
     matches!(uri.path(), "/kvs/" | "/conflicts/")
 }
 
-const TWINS: [(&str, &str); 9] = [
+const OPTION_NAMES: [(&str, &str); 9] = [
     ("consistency", "consistency"),
     ("session", "session"),
     ("max-staleness", "max_staleness"),
@@ -68,8 +68,8 @@ const TWINS: [(&str, &str); 9] = [
 impl Options {
     /// From a request's headers and query.
     pub(super) fn read(headers: &HeaderMap, uri: &Uri) -> Result<Options, Problem> {
-        let mut said: [Option<String>; TWINS.len()] = Default::default();
-        for (place, (header, _)) in said.iter_mut().zip(TWINS) {
+        let mut given: [Option<String>; OPTION_NAMES.len()] = Default::default();
+        for (place, (header, _)) in given.iter_mut().zip(OPTION_NAMES) {
             if header == "ttl" {
                 continue; // only a query parameter
             }
@@ -84,13 +84,13 @@ impl Options {
                 *place = Some(texts.collect::<Result<Vec<_>, _>>()?.join(", ").trim().to_owned());
             }
         }
-        let mut seen_in_query = [false; TWINS.len()];
+        let mut seen_in_query = [false; OPTION_NAMES.len()];
         for pair in uri.query().unwrap_or_default().split('&').filter(|pair| !pair.is_empty()) {
             let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
             if name == KEY_IN_QUERY && names_key_in_query(uri) {
                 continue; // `kvs` reads it
             }
-            let Some(at) = TWINS.iter().position(|(_, twin)| *twin == name) else {
+            let Some(at) = OPTION_NAMES.iter().position(|(_, parameter)| *parameter == name) else {
                 let shown: String = name.chars().take(64).collect();
                 return Err(Problem::bad_request(
                     "unknown_parameter",
@@ -105,17 +105,17 @@ impl Options {
                 .map_err(|_| Problem::bad_request("bad_parameter", format!("{name} is not valid UTF-8")))?;
             let value = value.trim().to_owned();
             if std::mem::replace(&mut seen_in_query[at], true)
-                || said[at].as_ref().is_some_and(|said| *said != value)
+                || given[at].as_ref().is_some_and(|given| *given != value)
             {
                 return Err(Problem::bad_request(
                     "contradiction",
                     format!("{name} is repeated in the query or differs from its header; specify it once"),
                 ));
             }
-            said[at] = Some(value);
+            given[at] = Some(value);
         }
         let [consistency, session, max_staleness, deadline, acks, number, if_match, if_none_match, ttl] =
-            said;
+            given;
         let waiting = |what, text: Option<String>| {
             text.map(|text| span(what, &text, None, MAX_DEADLINE_MS)).transpose()
         };
@@ -125,7 +125,7 @@ impl Options {
             max_staleness_ms: waiting("Max-Staleness", max_staleness)?,
             deadline_ms: waiting("Deadline", deadline)?,
             acks: acks.map(|text| nodes(&text)).transpose()?,
-            client: number.map(numbered).transpose()?,
+            client: number.map(idempotency_key).transpose()?,
             preconditions: Preconditions::read(if_match.as_deref(), if_none_match.as_deref())?,
             expiry: match ttl {
                 None => SetExpiry::Never,
@@ -136,13 +136,13 @@ impl Options {
 
     /// Builds the request for a command. `node_default` is the ladder for requests that choose no
     /// level.
-    pub(super) fn request(&self, command: Command, of_the_node: Ladder) -> Request {
+    pub(super) fn request(&self, command: Command, node_default: Ladder) -> Request {
         // Steps that the command does not support are skipped. If none is left, a client that chose
         // no level gets the default ladder instead of an error.
-        let has_a_rung = of_the_node.rungs().iter().any(|rung| command.has(rung.level));
+        let has_a_step = node_default.rungs().iter().any(|step| command.has(step.level));
         Request {
             command,
-            ladder: self.ladder.unwrap_or(if has_a_rung { of_the_node } else { Ladder::default() }),
+            ladder: self.ladder.unwrap_or(if has_a_step { node_default } else { Ladder::default() }),
             max_staleness_ms: self.max_staleness_ms,
             session: self.session.clone(),
             wants_token: true,
@@ -154,7 +154,7 @@ impl Options {
     }
 
     /// Rejects options that apply only to writes.
-    pub(super) fn of_a_read(&self) -> Result<(), Problem> {
+    pub(super) fn for_read(&self) -> Result<(), Problem> {
         self.without_expiry()?;
         match self.client {
             None => Ok(()),
@@ -188,7 +188,7 @@ fn nodes(text: &str) -> Result<u8, Problem> {
 
 /// Parses `client:number` or a quoted string. A string identifies a single write, and is treated as
 /// request 1 of a client with that name.
-fn numbered(text: String) -> Result<ClientNumber, Problem> {
+fn idempotency_key(text: String) -> Result<ClientNumber, Problem> {
     let text = Bytes::from(text);
     if is_quoted(&text) && text.len() <= MAX_CLIENT_NAME_BYTES {
         return Ok(ClientNumber { client: text, number: 1 });
@@ -250,7 +250,7 @@ mod tests {
 
     #[test]
     fn conditions_come_from_headers_or_query_but_not_both_ways() {
-        let of = |headers: &[_], uri| read(headers, uri).map(|options| options.preconditions.of_a_put());
+        let of = |headers: &[_], uri| read(headers, uri).map(|options| options.preconditions.for_put());
         let any = |versions: &[u64]| Condition::AnyVersion(versions.iter().map(|v| Timestamp(*v)).collect());
         assert_eq!(of(&[], "/kvs/k"), Ok(Condition::Always));
         assert_eq!(of(&[("if-match", "*")], "/kvs/k"), Ok(Condition::Present));
@@ -261,13 +261,13 @@ mod tests {
         let mut strange = HeaderMap::new();
         strange.insert("if-match", HeaderValue::from_bytes(b"\"\xFF\"").expect("a value"));
         let read = Options::read(&strange, &Uri::from_static("/k")).expect("a tag like any other");
-        assert_eq!(read.preconditions.of_a_put(), any(&[]));
+        assert_eq!(read.preconditions.for_put(), any(&[]));
     }
 
     #[test]
     fn weak_levels_and_acks_are_read() {
-        let asked = read(&[("consistency", "linearizable;50ms, causal")], "/k?acks=2").expect("good");
-        let request = asked.request(Command::DbSize, Ladder::default());
+        let parsed = read(&[("consistency", "linearizable;50ms, causal")], "/k?acks=2").expect("good");
+        let request = parsed.request(Command::DbSize, Ladder::default());
         assert_eq!(
             (request.ladder.to_string().as_str(), request.acks),
             ("linearizable;50ms, causal", Some(2))
@@ -278,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn spans_have_units_and_bounds() {
+    fn durations_have_units_and_bounds() {
         assert_eq!(read(&[], "/k?ttl=10").map(|o| o.expiry), Ok(SetExpiry::AfterMs(10_000)));
         assert_eq!(read(&[], "/k?ttl=500ms").map(|o| o.expiry), Ok(SetExpiry::AfterMs(500)));
         assert_eq!(read(&[("deadline", "200ms")], "/k").map(|o| o.deadline_ms), Ok(Some(200)));
@@ -305,19 +305,19 @@ mod tests {
     }
 
     #[test]
-    fn a_level_and_a_session_have_twins() {
+    fn headers_and_query_parameters_are_equivalent() {
         let of = |options: Options| options.request(Command::DbSize, Ladder::default());
-        let said = of(read(&[("consistency", "linearizable;50ms, sequential"), ("session", "abc")], "/k")
+        let given = of(read(&[("consistency", "linearizable;50ms, sequential"), ("session", "abc")], "/k")
             .expect("good"));
-        let asked =
+        let parsed =
             of(read(&[], "/k?consistency=linearizable;50ms,%20sequential&session=abc").expect("good"));
-        assert_eq!(said, asked);
+        assert_eq!(given, parsed);
         // As forms and most libraries write it.
         let plus = read(&[], "/k?consistency=linearizable%3B50ms%2C+sequential&session=abc").expect("good");
-        assert_eq!(said, of(plus));
-        assert_eq!(said.ladder.to_string(), "linearizable;50ms, sequential");
-        assert_eq!(said.session, InSession::Token("abc".into()));
-        assert!(said.level_chosen && said.wants_token);
+        assert_eq!(given, of(plus));
+        assert_eq!(given.ladder.to_string(), "linearizable;50ms, sequential");
+        assert_eq!(given.session, InSession::Token("abc".into()));
+        assert!(given.level_chosen && given.wants_token);
         assert!(!of(read(&[], "/k").expect("good")).level_chosen);
         let stale = |headers: &[_], uri| read(headers, uri).map(|options| options.max_staleness_ms);
         assert_eq!(stale(&[("max-staleness", "2s")], "/k"), Ok(Some(2_000)));
@@ -326,11 +326,11 @@ mod tests {
         let number =
             read(&[], "/k?idempotency_key=me:7").map(|options| options.client.map(|client| client.number));
         assert_eq!(number, Ok(Some(7)));
-        assert!(read(&[("idempotency-key", "me:7")], "/k").expect("good").of_a_read().is_err());
+        assert!(read(&[("idempotency-key", "me:7")], "/k").expect("good").for_read().is_err());
     }
 
     #[test]
-    fn a_string_in_quotes_numbers_one_write() {
+    fn a_quoted_idempotency_key_identifies_one_write() {
         let of = |text: &'static str| {
             read(&[("idempotency-key", text)], "/k").map(|options| options.client.expect("it was given"))
         };
@@ -349,18 +349,18 @@ mod tests {
 
     #[test]
     fn a_node_may_have_a_ladder_for_requests_that_name_no_level() {
-        let of_the_node = Ladder::parse(b"causal, eventual").expect("a ladder");
+        let node_default = Ladder::parse(b"causal, eventual").expect("a ladder");
         let key = Bytes::from("k");
         let delete = |condition| Command::Write {
             slot: proto::slots::slot_of(&key),
             write: Write::Key(KeyWrite::Delete { key: key.clone(), condition }),
         };
-        let asked = |options: Options, condition| options.request(delete(condition), of_the_node).ladder;
+        let parsed = |options: Options, condition| options.request(delete(condition), node_default).ladder;
         let plain = || read(&[], "/k").expect("good");
-        assert_eq!(asked(plain(), Condition::Always), of_the_node);
+        assert_eq!(parsed(plain(), Condition::Always), node_default);
         // A write with a condition has no level below sequential.
-        assert_eq!(asked(plain(), Condition::Absent), Ladder::default());
+        assert_eq!(parsed(plain(), Condition::Absent), Ladder::default());
         let chosen = read(&[("consistency", "eventual")], "/k").expect("good");
-        assert_eq!(asked(chosen, Condition::Absent).to_string(), "eventual");
+        assert_eq!(parsed(chosen, Condition::Absent).to_string(), "eventual");
     }
 }

@@ -6,7 +6,7 @@ use utoipa::IntoParams;
 #[derive(IntoParams)]
 #[into_params(parameter_in = Header)]
 #[allow(dead_code, clippy::doc_markdown)] // schema only
-pub(super) struct SaidInHeaders {
+pub(super) struct HeaderOptions {
     /// The consistency level, such as `causal`, or a ladder of levels to try in order, such as
     /// `linearizable;50ms, causal`. The default is the node's default level, which is linearizable
     /// unless configured otherwise
@@ -36,7 +36,7 @@ pub(super) struct SaidInHeaders {
 #[derive(IntoParams)]
 #[into_params(parameter_in = Query)]
 #[allow(dead_code)] // schema only
-pub(super) struct SaidInQuery {
+pub(super) struct QueryOptions {
     /// Same as the Consistency header. Different values in both are an error
     consistency: Option<String>,
     /// Same as the Session header

@@ -55,7 +55,7 @@ impl Preconditions {
     }
 
     /// For a read that found a value of this version.
-    pub(super) fn of_a_read(&self, version: Timestamp) -> Met {
+    pub(super) fn for_read(&self, version: Timestamp) -> Met {
         let names = |tags: &Tags| match tags {
             Tags::Any => true,
             Tags::Versions(versions) => versions.contains(&version),
@@ -70,7 +70,7 @@ impl Preconditions {
     }
 
     /// For a PUT.
-    pub(super) fn of_a_put(&self) -> Condition {
+    pub(super) fn for_put(&self) -> Condition {
         match (&self.if_match, &self.if_none_match) {
             (None, None) => Condition::Always,
             (Some(Tags::Any), None) => Condition::Present,
@@ -89,7 +89,7 @@ impl Preconditions {
     }
 
     /// For a DELETE.
-    pub(super) fn of_a_delete(&self) -> Condition {
+    pub(super) fn for_delete(&self) -> Condition {
         let among = |versions| Condition::Version { if_absent: true, among: true, versions };
         match (&self.if_match, &self.if_none_match) {
             (None, None) => Condition::Always,
@@ -167,15 +167,15 @@ mod tests {
     }
 
     #[test]
-    fn a_list_is_read_as_its_grammar_has_it() {
+    fn tag_lists_follow_the_rfc_grammar() {
         let of = |text: &str| tags("If-Match", text, false).map_err(|problem| problem.code);
         let found = |found: &[u64]| Ok(Tags::Versions(versions(found)));
         assert_eq!(of(" * "), Ok(Tags::Any));
         assert_eq!(of("\"7\",\"8\""), found(&[7, 8]));
         assert_eq!(of(", ,\"7\" ,, \"8\","), found(&[7, 8]));
-        for nobodys in ["\"\"", "\"a,7\"", "\"a, \"", "\"07\"", "\"+7\"", "W/\"7\"", "\"*\"", "\"é\"", "x"] {
-            assert_eq!(of(nobodys), found(&[]), "{nobodys}");
-            assert_eq!(of(&format!("{nobodys}, \"9\"")), found(&[9]), "{nobodys}");
+        for unmatched in ["\"\"", "\"a,7\"", "\"a, \"", "\"07\"", "\"+7\"", "W/\"7\"", "\"*\"", "\"é\"", "x"] {
+            assert_eq!(of(unmatched), found(&[]), "{unmatched}");
+            assert_eq!(of(&format!("{unmatched}, \"9\"")), found(&[9]), "{unmatched}");
         }
         assert_eq!(of("7, 8"), found(&[7, 8]));
         assert_eq!(tags("If-None-Match", "W/\"7\"", true), Ok(Tags::Versions(versions(&[7]))));
@@ -185,8 +185,8 @@ mod tests {
     }
 
     #[test]
-    fn of_a_read_if_match_is_asked_first() {
-        let at = |conditions: &Preconditions, version| conditions.of_a_read(Timestamp(version));
+    fn a_read_evaluates_if_match_first() {
+        let at = |conditions: &Preconditions, version| conditions.for_read(Timestamp(version));
         assert_eq!(at(&both(None, None), 7), Met::Yes);
         assert_eq!(at(&both(Some("\"7\""), Some("\"8\"")), 7), Met::Yes);
         assert_eq!(at(&both(Some("\"7\""), Some("\"7\"")), 7), Met::NotModified);
@@ -195,19 +195,19 @@ mod tests {
     }
 
     #[test]
-    fn of_a_write_both_must_hold() {
+    fn a_write_needs_both_preconditions() {
         let seven = both(Some("\"7\", \"8\""), Some("\"8\""));
-        assert_eq!(seven.of_a_put(), Condition::AnyVersion(versions(&[7])));
+        assert_eq!(seven.for_put(), Condition::AnyVersion(versions(&[7])));
         let other = both(Some("*"), Some("\"8\""));
         let but_eight = Condition::Version { if_absent: false, among: false, versions: versions(&[8]) };
-        assert_eq!(other.of_a_put(), but_eight);
-        assert_eq!(both(Some("*"), Some("*")).of_a_put(), Condition::AnyVersion(vec![]));
+        assert_eq!(other.for_put(), but_eight);
+        assert_eq!(both(Some("*"), Some("*")).for_put(), Condition::AnyVersion(vec![]));
         // An absent key is absent, whatever the conditions.
         let only_seven = Condition::Version { if_absent: true, among: true, versions: versions(&[7]) };
-        assert_eq!(seven.of_a_delete(), only_seven);
-        assert_eq!(other.of_a_delete(), Condition::NoVersion(versions(&[8])));
-        assert_eq!(both(Some("\"7\""), None).of_a_delete(), only_seven);
-        assert_eq!(both(Some("*"), None).of_a_delete(), Condition::NoVersion(vec![]));
-        assert_eq!(both(None, Some("*")).of_a_delete(), Condition::Absent);
+        assert_eq!(seven.for_delete(), only_seven);
+        assert_eq!(other.for_delete(), Condition::NoVersion(versions(&[8])));
+        assert_eq!(both(Some("\"7\""), None).for_delete(), only_seven);
+        assert_eq!(both(Some("*"), None).for_delete(), Condition::NoVersion(vec![]));
+        assert_eq!(both(None, Some("*")).for_delete(), Condition::Absent);
     }
 }

@@ -42,12 +42,12 @@ pub(super) const HEADERS: [(&str, &str); 10] = [
 
 /// The metadata of a response from the state.
 #[derive(Debug)]
-pub(super) struct Told {
+pub(super) struct ResponseMeta {
     pub certificate: Certificate,
     pub achieved: Achieved,
 }
 
-impl Told {
+impl ResponseMeta {
     /// Adds the headers to a response. `has_version`: a value exists, and the certificate has its
     /// version.
     pub(super) fn add_to(&self, mut response: Response, has_version: bool) -> Response {

@@ -1,6 +1,6 @@
 //! `/admin/settings`: shows and changes the cluster settings, as QUARTET SETTINGS does.
 
-use super::Front;
+use super::AppState;
 use super::faults::{parse, read};
 use super::members::{not_ready, order};
 use super::problem::Problem;
@@ -36,8 +36,8 @@ pub(super) struct NewSettings {
     (status = 401, description = "The password is missing or wrong; code `unauthorized`", body = Problem, content_type = "application/problem+json"),
     (status = 503, description = "The node is starting or stopping; code `not_ready`", body = Problem, content_type = "application/problem+json"),
 ))]
-pub(super) async fn settings(State(front): State<Front>) -> Result<Response, Problem> {
-    let json = front.handoff.settings().await.ok_or_else(not_ready)?;
+pub(super) async fn settings(State(app): State<AppState>) -> Result<Response, Problem> {
+    let json = app.handoff.settings().await.ok_or_else(not_ready)?;
     Ok(([(header::CONTENT_TYPE, "application/json")], json).into_response())
 }
 
@@ -52,7 +52,7 @@ pub(super) async fn settings(State(front): State<Front>) -> Result<Response, Pro
     (status = 415, description = "The Content-Type is text/plain or multipart/form-data; code `not_json`", body = Problem, content_type = "application/problem+json"),
     (status = 503, description = "The node is starting or stopping (code `not_ready`), or some nodes run an earlier version (code `needs_upgrade`)", body = Problem, content_type = "application/problem+json"),
 ))]
-pub(super) async fn change_settings(State(front): State<Front>, body: Body) -> Result<Response, Problem> {
+pub(super) async fn change_settings(State(app): State<AppState>, body: Body) -> Result<Response, Problem> {
     let body = read(body).await?;
     let NewSettings { replicas, replace_after_ms, allow_unsafe, dry_run } = parse(&body, "{\"replicas\":5}")?;
     let mut words = vec!["SETTINGS".to_owned()];
@@ -61,5 +61,5 @@ pub(super) async fn change_settings(State(front): State<Front>, body: Body) -> R
     if words.len() == 1 {
         return Err(Problem::bad_request("bad_order", "set `replicas`, `replace_after_ms`, or both"));
     }
-    order(&front, words, allow_unsafe, dry_run).await
+    order(&app, words, allow_unsafe, dry_run).await
 }

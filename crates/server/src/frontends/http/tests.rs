@@ -27,12 +27,12 @@ fn basic_credentials_are_checked() {
 
 /// Sends a request to a frontend without a core, where every data request fails because the cluster
 /// is not bootstrapped.
-fn talk(request: &'static str, password: Option<&str>) -> String {
-    talk_to_one_of(1_000, request, password)
+fn send(request: &'static str, password: Option<&str>) -> String {
+    send_with_limit(1_000, request, password)
 }
 
 /// The same, with a connection limit.
-fn talk_to_one_of(places: usize, request: &'static str, password: Option<&str>) -> String {
+fn send_with_limit(limit: usize, request: &'static str, password: Option<&str>) -> String {
     let poll = mio::Poll::new().expect("a poll");
     let waker = Arc::new(mio::Waker::new(poll.registry(), mio::Token(0)).expect("a waker"));
     let metrics = Arc::new(Metrics::new());
@@ -42,38 +42,38 @@ fn talk_to_one_of(places: usize, request: &'static str, password: Option<&str>) 
     let password = password.map(|password| Password::new(password.as_bytes()));
     let settings = Settings { password, ..Settings::default() };
     let thread =
-        HttpThread::start(listener, handoff, settings, Arc::new(AtomicUsize::new(0)), places, metrics)
+        HttpThread::start(listener, handoff, settings, Arc::new(AtomicUsize::new(0)), limit, metrics)
             .expect("started");
     let client = std::thread::spawn(move || {
         let mut stream = std::net::TcpStream::connect(at).expect("connected");
         // A frontend that rejects a long body responds and closes before all of it is sent. Then
         // writing fails, and so does reading after the response.
-        let _refused = stream.write_all(request.as_bytes());
+        let _ignored = stream.write_all(request.as_bytes());
         // Many clients half-close after their request and wait for the response.
-        let _refused = stream.shutdown(std::net::Shutdown::Write);
-        let mut answer = Vec::new();
-        let _refused = stream.read_to_end(&mut answer);
-        String::from_utf8(answer).expect("text")
+        let _ignored = stream.shutdown(std::net::Shutdown::Write);
+        let mut response = Vec::new();
+        let _ignored = stream.read_to_end(&mut response);
+        String::from_utf8(response).expect("text")
     });
     while !client.is_finished() {
         calls.turn_without_core("the cluster is not bootstrapped yet");
         std::thread::sleep(std::time::Duration::from_millis(1));
     }
-    let answer = client.join().expect("answered");
+    let response = client.join().expect("answered");
     thread.join();
-    answer
+    response
 }
 
-fn ask(line: &str, extra: &str) -> String {
+fn request_for(line: &str, extra: &str) -> String {
     let request = format!("{line} HTTP/1.1\r\nHost: h\r\nConnection: close\r\n{extra}\r\n");
-    let answer = talk(request.leak(), None);
-    assert!(answer.to_ascii_lowercase().contains("\r\ncache-control: no-store\r\n"), "{answer}");
-    is_described(line, &answer);
-    answer
+    let response = send(request.leak(), None);
+    assert!(response.to_ascii_lowercase().contains("\r\ncache-control: no-store\r\n"), "{response}");
+    is_described(line, &response);
+    response
 }
 
 /// Checks that `/openapi.json` describes the response.
-fn is_described(line: &str, answer: &str) {
+fn is_described(line: &str, response: &str) {
     let (method, path) = line.split_once(' ').expect("a method and a path");
     let path = path.split('?').next().unwrap_or_default();
     let begins = |beginning: &&str| path.starts_with(*beginning) && path.len() > beginning.len();
@@ -83,76 +83,76 @@ fn is_described(line: &str, answer: &str) {
         .map_or_else(|| path.to_owned(), |beginning| format!("{beginning}{{key}}"));
     let document = openapi::as_json();
     let operation = &document["paths"][&path][method.to_ascii_lowercase()];
-    let status = answer.split(' ').nth(1).expect("a status");
+    let status = response.split(' ').nth(1).expect("a status");
     assert!(operation.is_null() || operation["responses"][status].is_object(), "{line}: {status}");
 }
 
 #[test]
 fn errors_are_problem_documents_with_codes() {
-    let code = |answer: &str, status: &str, code: &str| {
-        assert!(answer.starts_with(&format!("HTTP/1.1 {status} ")), "{answer}");
+    let code = |response: &str, status: &str, code: &str| {
+        assert!(response.starts_with(&format!("HTTP/1.1 {status} ")), "{response}");
         assert!(
-            answer.contains("application/problem+json") && answer.contains(&format!("\"code\":\"{code}\"")),
-            "{answer}"
+            response.contains("application/problem+json") && response.contains(&format!("\"code\":\"{code}\"")),
+            "{response}"
         );
     };
-    code(&ask("GET /nowhere", ""), "404", "no_such_page");
-    code(&ask("POST /kvs/k", ""), "405", "method_not_allowed");
-    code(&ask("GET /kvs/", ""), "400", "no_key");
-    code(&ask("GET /conflicts/", ""), "400", "no_key");
-    code(&ask("PUT /conflicts/k", ""), "405", "method_not_allowed");
-    code(&ask("GET /conflicts/k?if_match=1", ""), "400", "unknown_parameter");
-    code(&ask("GET /conflicts/k?consistency=strong", ""), "400", "level");
-    code(&ask("GET /conflicts/k", ""), "503", "no_quorum");
-    code(&ask("GET /kvs/k?x=1", ""), "400", "unknown_parameter");
-    code(&ask("GET /kvs/k?key=k", ""), "400", "unknown_parameter");
-    code(&ask("GET /kvs/?key=a&key=b", ""), "400", "contradiction");
-    code(&ask("GET /kvs/?key=..", ""), "503", "no_quorum");
-    code(&ask("DELETE /conflicts/?key=..", ""), "405", "method_not_allowed");
-    code(&ask("GET /kvs/k?consistency=strong", ""), "400", "level");
-    code(&ask("GET /kvs/k", "Consistency: quorum\r\n"), "400", "level");
-    code(&ask("PUT /kvs/k", "Content-Length: 8388609\r\n"), "413", "value_too_long");
-    let answer = ask("GET /kvs/k", "");
-    code(&answer, "503", "no_quorum");
-    assert!(answer.to_ascii_lowercase().contains("retry-after: 1"));
-    code(&ask("GET /readyz", ""), "503", "not_ready");
-    code(&ask("GET /readyz?scope=node", ""), "503", "not_ready");
-    code(&ask("GET /readyz?scope=pod", ""), "400", "bad_parameter");
-    assert!(ask("GET /healthz", "").starts_with("HTTP/1.1 200 "));
+    code(&request_for("GET /nowhere", ""), "404", "no_such_page");
+    code(&request_for("POST /kvs/k", ""), "405", "method_not_allowed");
+    code(&request_for("GET /kvs/", ""), "400", "no_key");
+    code(&request_for("GET /conflicts/", ""), "400", "no_key");
+    code(&request_for("PUT /conflicts/k", ""), "405", "method_not_allowed");
+    code(&request_for("GET /conflicts/k?if_match=1", ""), "400", "unknown_parameter");
+    code(&request_for("GET /conflicts/k?consistency=strong", ""), "400", "level");
+    code(&request_for("GET /conflicts/k", ""), "503", "no_quorum");
+    code(&request_for("GET /kvs/k?x=1", ""), "400", "unknown_parameter");
+    code(&request_for("GET /kvs/k?key=k", ""), "400", "unknown_parameter");
+    code(&request_for("GET /kvs/?key=a&key=b", ""), "400", "contradiction");
+    code(&request_for("GET /kvs/?key=..", ""), "503", "no_quorum");
+    code(&request_for("DELETE /conflicts/?key=..", ""), "405", "method_not_allowed");
+    code(&request_for("GET /kvs/k?consistency=strong", ""), "400", "level");
+    code(&request_for("GET /kvs/k", "Consistency: quorum\r\n"), "400", "level");
+    code(&request_for("PUT /kvs/k", "Content-Length: 8388609\r\n"), "413", "value_too_long");
+    let response = request_for("GET /kvs/k", "");
+    code(&response, "503", "no_quorum");
+    assert!(response.to_ascii_lowercase().contains("retry-after: 1"));
+    code(&request_for("GET /readyz", ""), "503", "not_ready");
+    code(&request_for("GET /readyz?scope=node", ""), "503", "not_ready");
+    code(&request_for("GET /readyz?scope=pod", ""), "400", "bad_parameter");
+    assert!(request_for("GET /healthz", "").starts_with("HTTP/1.1 200 "));
 }
 
 #[test]
-fn without_a_place_a_client_is_told_so() {
-    let answer = talk_to_one_of(0, "GET /healthz HTTP/1.1\r\nHost: h\r\n\r\n", None);
+fn a_client_over_the_connection_limit_gets_503() {
+    let response = send_with_limit(0, "GET /healthz HTTP/1.1\r\nHost: h\r\n\r\n", None);
     assert!(
-        answer.starts_with("HTTP/1.1 503 ") && answer.contains("\"code\":\"too_many_connections\""),
-        "{answer}"
+        response.starts_with("HTTP/1.1 503 ") && response.contains("\"code\":\"too_many_connections\""),
+        "{response}"
     );
 }
 
 #[test]
-fn a_part_of_a_value_and_a_coded_one_are_refused_in_words() {
-    let put = |extra: &str| ask("PUT /kvs/k", &format!("Content-Length: 0\r\n{extra}\r\n"));
+fn partial_and_encoded_values_are_rejected() {
+    let put = |extra: &str| request_for("PUT /kvs/k", &format!("Content-Length: 0\r\n{extra}\r\n"));
     let part = put("Content-Range: bytes 5-10/11");
     assert!(part.starts_with("HTTP/1.1 400 ") && part.contains("\"partial_value\""), "{part}");
     for coded in ["Content-Encoding: gzip", "Content-Encoding: identity, br"] {
-        let answer = put(coded);
-        assert!(answer.starts_with("HTTP/1.1 415 ") && answer.contains("\"content_coding\""), "{answer}");
-        assert!(answer.to_ascii_lowercase().contains("accept-encoding: identity"), "{answer}");
+        let response = put(coded);
+        assert!(response.starts_with("HTTP/1.1 415 ") && response.contains("\"content_coding\""), "{response}");
+        assert!(response.to_ascii_lowercase().contains("accept-encoding: identity"), "{response}");
     }
     assert!(put("Content-Encoding: Identity").starts_with("HTTP/1.1 503 "));
 }
 
 #[test]
-fn no_page_of_a_stranger_makes_a_fault() {
+fn a_cross_site_page_cannot_inject_a_fault() {
     const HEAL: &str = "Content-Length: 2\r\n";
     let post = |extra: &str| {
         let head = format!(
             "POST /admin/faults HTTP/1.1\r\nHost: 127.0.0.1:7101\r\nConnection: close\r\n{HEAL}{extra}\r\n{{}}"
         );
-        let answer = talk(head.leak(), None);
-        is_described("POST /admin/faults", &answer);
-        answer
+        let response = send(head.leak(), None);
+        is_described("POST /admin/faults", &response);
+        response
     };
     let stranger = post("Origin: http://evil.example\r\nContent-Type: text/plain\r\n");
     assert!(stranger.starts_with("HTTP/1.1 403 ") && stranger.contains("\"cross_site\""), "{stranger}");
@@ -160,23 +160,23 @@ fn no_page_of_a_stranger_makes_a_fault() {
     // curl's default content type is accepted. This request fails because of its body.
     let curl = post("Content-Type: application/x-www-form-urlencoded\r\n");
     assert!(curl.contains("\"bad_body\""), "{curl}");
-    assert!(ask("GET /admin/status", "Origin: http://evil.example\r\n").starts_with("HTTP/1.1 503 "));
+    assert!(request_for("GET /admin/status", "Origin: http://evil.example\r\n").starts_with("HTTP/1.1 503 "));
 }
 
 #[test]
-fn a_chunked_body_beyond_the_limit_is_refused() {
+fn a_chunked_body_beyond_the_limit_is_rejected() {
     let request: &'static str = format!(
         "PUT /kvs/k HTTP/1.1\r\nHost: h\r\nConnection: close\r\nTransfer-Encoding: chunked\r\n\r\n900000\r\n{}\r\n0\r\n\r\n",
         "x".repeat(0x0090_0000)
     )
     .leak();
-    assert!(talk(request, None).contains("value_too_long"));
+    assert!(send(request, None).contains("value_too_long"));
 }
 
 #[test]
 fn the_password_guards_data_and_status_but_not_health() {
     let get = |path: &str| -> String {
-        talk(format!("GET {path} HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n").leak(), Some("secret"))
+        send(format!("GET {path} HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n").leak(), Some("secret"))
     };
     for path in [
         "/kvs/k",
@@ -188,10 +188,10 @@ fn the_password_guards_data_and_status_but_not_health() {
         "/admin/faults",
         "/metrics",
     ] {
-        let answer = get(path);
+        let response = get(path);
         assert!(
-            answer.starts_with("HTTP/1.1 401 ")
-                && answer.to_ascii_lowercase().contains("www-authenticate: basic")
+            response.starts_with("HTTP/1.1 401 ")
+                && response.to_ascii_lowercase().contains("www-authenticate: basic")
         );
     }
     assert!(get("/healthz").starts_with("HTTP/1.1 200 "));
@@ -209,29 +209,29 @@ fn the_password_guards_data_and_status_but_not_health() {
     ] {
         assert!(document.contains(&format!("\"{path}\"")), "{path} is not described");
     }
-    for said in ["Max-Staleness", "max_staleness", "Idempotency-Key", "Age-Max", "Served-By"] {
-        assert!(document.contains(&format!("\"{said}\"")), "{said} is not described");
+    for name in ["Max-Staleness", "max_staleness", "Idempotency-Key", "Age-Max", "Served-By"] {
+        assert!(document.contains(&format!("\"{name}\"")), "{name} is not described");
     }
 }
 
 #[test]
-fn a_conflict_is_described_as_it_is_told() {
+fn the_conflict_schema_matches_the_response() {
     use proto::superseded::{FIELDS, FIELDS_OF_BY};
     let document = openapi::as_json();
     for (schema, fields) in [("Conflict", &FIELDS[..]), ("ByWhat", &FIELDS_OF_BY)] {
         let described = document["components"]["schemas"][schema]["properties"].as_object();
         let mut described: Vec<&str> = described.expect(schema).keys().map(|name| &**name).collect();
-        let mut told = fields.to_vec();
+        let mut actual = fields.to_vec();
         described.sort_unstable();
-        told.sort_unstable();
-        assert_eq!(described, told);
+        actual.sort_unstable();
+        assert_eq!(described, actual);
     }
-    let told = &document["paths"]["/conflicts/{key}"]["get"]["responses"]["200"]["headers"];
-    assert!(told["Served-By"].is_object() && told["Consistency"].is_object(), "{told}");
+    let actual = &document["paths"]["/conflicts/{key}"]["get"]["responses"]["200"]["headers"];
+    assert!(actual["Served-By"].is_object() && actual["Consistency"].is_object(), "{actual}");
 }
 
 #[test]
-fn every_link_leads_to_an_operation_that_takes_what_it_brings() {
+fn every_link_names_an_existing_operation_and_parameters() {
     let document = openapi::as_json();
     let mut operations = std::collections::BTreeMap::new();
     for path in document["paths"].as_object().expect("paths").values() {

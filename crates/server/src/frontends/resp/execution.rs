@@ -2,13 +2,13 @@
 //! the frontend.
 
 use super::Sibling;
-use super::connection::{Awaited, Connection, Head, ReplyMode};
-use super::connection::dispatch::{Asked, Said, too_early};
+use super::connection::{Awaited, Connection, ParsedCommand, ReplyMode};
+use super::connection::dispatch::{CommandMeta, Dispatch, upgrade_required};
 use super::state::context::Context;
-use super::connection::pipeline::{Instead, Pending};
+use super::connection::pipeline::{ReplyTransform, Pending};
 use super::connection::rejected::Setting;
 use super::commands::transactions::Queued;
-use super::{RespFront, STOPPING, admission, class_of, row_number};
+use super::{RespFrontend, STOPPING, admission, class_of, row_number};
 use super::connection::{replies, rejected};
 use super::commands::{cluster, connection_commands, faults, keyspace_notifications, server_commands, pubsub};
 use bytes::Bytes;
@@ -23,12 +23,12 @@ use proto::time::Now;
 use proto::versions::Versions;
 use std::time::Duration;
 
-impl RespFront {
+impl RespFrontend {
     /// Starts a command. `others` is empty unless the command was parked.
     pub(super) fn execute(
         &mut self,
         connection: &mut Connection,
-        head: Head,
+        head: ParsedCommand,
         core: &mut Core,
         others: &mut [Sibling<'_>],
         now: Now,
@@ -36,7 +36,7 @@ impl RespFront {
         let row = resolve(&head.argv);
         if others.is_empty() && row.as_ref().is_ok_and(|row| self.must_park(connection, row)) {
             (connection.head, connection.is_parked) = (Some(head), true);
-            return self.parked.push((super::place_of(connection.id), connection.id));
+            return self.parked.push((super::index_of(connection.id), connection.id));
         }
         if std::mem::take(&mut connection.wants_new_session) {
             // RESET preceded this command, and all earlier commands have completed, so the core may
@@ -59,50 +59,50 @@ impl RespFront {
             return;
         }
         if rejected::is_http(&head.argv) {
-            return self.turn_http_away(connection, now.mono);
+            return self.reject_http(connection, now.mono);
         }
         let setting = Setting::of(&head.argv);
-        let mut is_aloud = false;
+        let mut is_forced = false;
         let reply = match row {
-            Err(refusal) => {
-                connection.session.transaction.breaks();
-                Some(refusal)
+            Err(rejection) => {
+                connection.session.transaction.abort();
+                Some(rejection)
             }
             Ok(row) => {
-                let asked = Asked {
+                let meta = CommandMeta {
                     row: row_number(row),
                     bytes: head.bytes,
                     arrived: head.arrived,
                     is_silent: is_silent(connection),
                 };
-                connection.last_row = asked.row;
+                connection.last_row = meta.row;
                 if !connection.session.is_authenticated && !row.flags.contains(&"no_auth") {
                     Some(Reply::error("NOAUTH Authentication required."))
-                } else if let Some(refusal) = connection.session.refused.command(row, connection.taken) {
-                    connection.session.transaction.breaks();
-                    Some(refusal)
+                } else if let Some(rejection) = connection.session.rejections.command(row, connection.taken) {
+                    connection.session.transaction.abort();
+                    Some(rejection)
                 } else {
-                    let line = self.line(connection, row, &head.argv);
+                    let line = self.monitor_line(connection, row, &head.argv);
                     let words = self.shared.slow_log.keeps_all().then(|| head.argv.clone());
-                    let said = self.carry_out(connection, head, asked, core, others, now);
+                    let dispatch = self.dispatch_command(connection, head, meta, core, others, now);
                     // A command that was put back will be executed again.
                     if skipped && connection.head.is_some() {
                         connection.session.replies = ReplyMode::SkipNext;
                     }
                     if let Some(line) = line.filter(|_| connection.head.is_none()) {
-                        self.show(line, core, now);
+                        self.send_to_monitors(line, core, now);
                     }
-                    if let (Some(words), false) = (words, matches!(said, Said::Nothing)) {
-                        self.shared.slow_log.answered(connection, row, &words, Duration::ZERO);
+                    if let (Some(words), false) = (words, matches!(dispatch, Dispatch::NoReply)) {
+                        self.shared.slow_log.record(connection, row, &words, Duration::ZERO);
                     }
-                    match said {
-                        Said::Reply(reply) => Some(reply),
-                        Said::Aloud(reply) => {
-                            is_aloud = true;
+                    match dispatch {
+                        Dispatch::Reply(reply) => Some(reply),
+                        Dispatch::ForcedReply(reply) => {
+                            is_forced = true;
                             Some(reply)
                         }
-                        Said::Nothing => None,
-                        Said::Last(reply) => {
+                        Dispatch::NoReply => None,
+                        Dispatch::ReplyAndClose(reply) => {
                             connection.is_closing = true;
                             Some(reply)
                         }
@@ -111,79 +111,79 @@ impl RespFront {
             }
         };
         if let Some(reply) = reply {
-            let is_told = is_aloud || !is_silent(connection);
+            let sends_reply = is_forced || !is_silent(connection);
             if let Some(setting) = setting {
-                connection.session.refused.setting(setting, reply.is_error(), is_told);
+                connection.session.rejections.setting(setting, reply.is_error(), sends_reply);
             }
-            if is_told {
+            if sends_reply {
                 // HELLO's reply uses the protocol version that it selected.
                 connection.reply(reply, connection.session.version, now.mono);
             }
         }
     }
 
-    fn carry_out(
+    fn dispatch_command(
         &mut self,
         connection: &mut Connection,
-        head: Head,
-        asked: Asked,
+        head: ParsedCommand,
+        meta: CommandMeta,
         core: &mut Core,
         others: &mut [Sibling<'_>],
         now: Now,
-    ) -> Said {
-        let row = &table()[asked.row];
+    ) -> Dispatch {
+        let row = &table()[meta.row];
         if is_new(row)
-            && let Some(refusal) = too_early(core)
+            && let Some(rejection) = upgrade_required(core)
         {
             // Commands pipelined after a rejected MULTI must not run outside a transaction.
             connection.session.transaction.begin(connection.session.database, row.name == "multi");
-            connection.session.transaction.breaks();
-            return Said::Reply(refusal);
+            connection.session.transaction.abort();
+            return Dispatch::Reply(rejection);
         }
-        if let Some(refusal) = connection.refusal.take() {
+        if let Some(rejection) = connection.rejection.take() {
             // EXEC must not apply the other commands without this one.
-            connection.session.transaction.breaks();
-            return Said::Reply(refusal);
+            connection.session.transaction.abort();
+            return Dispatch::Reply(rejection);
         }
         // WITH is not allowed in a transaction, so its script is not looked up.
         let is_wrapper_in_multi =
             matches!(row.family, Family::Wrapper) && connection.session.transaction.is_open();
         if !is_wrapper_in_multi && let Some(call) = StoredCall::of(row, &head.argv) {
-            return match pubsub::refusal(connection, row) {
-                Some(refusal) => Said::Reply(refusal),
-                None => self.call_stored(connection, head, call, asked, core, now),
+            return match pubsub::restriction_error(connection, row) {
+                Some(rejection) => Dispatch::Reply(rejection),
+                None => self.call_stored(connection, head, call, meta, core, now),
             };
         }
-        if connection.session.transaction.keeps(row) {
-            return Said::Reply(connection.queue(row, &head.argv));
+        if connection.session.transaction.must_queue(row) {
+            return Dispatch::Reply(connection.queue(row, &head.argv));
         }
         let argv = &head.argv[..];
-        if let Some(refusal) = pubsub::refusal(connection, row) {
-            return Said::Reply(refusal);
+        if let Some(rejection) = pubsub::restriction_error(connection, row) {
+            return Dispatch::Reply(rejection);
         }
         match row.family {
             Family::Data(_) | Family::Wrapper => {
-                let said = self.data_command(connection, argv, asked, core, now);
-                connection.keep_words(head.argv, &said);
-                said
+                let dispatch = self.data_command(connection, argv, meta, core, now);
+                connection.keep_arguments(head.argv, &dispatch);
+                dispatch
             }
             Family::Transaction => {
-                let said = self.transaction(connection, row, asked, core, others, now);
-                connection.keep_words(head.argv, &said);
-                said
+                let dispatch = self.transaction(connection, row, meta, core, others, now);
+                connection.keep_arguments(head.argv, &dispatch);
+                dispatch
             }
             Family::Scripts if row.name.starts_with("function") => {
-                self.function_command(connection, row, argv, asked, core, now)
+                self.function_command(connection, row, argv, meta, core, now)
             }
-            Family::Scripts => self.script_command(connection, row, argv, asked, core, now),
-            Family::Payload => self.payload_command(connection, row, argv, asked, core, now),
+            Family::Scripts => self.script_command(connection, row, argv, meta, core, now),
+            Family::Payload => self.payload_command(connection, row, argv, meta, core, now),
             Family::Subscription => self.subscribe(connection, row, argv, core, now),
             Family::Server if row.name == faults::NAME => {
-                self.fault(connection, argv, asked, now).map_or(Said::Nothing, Said::Reply)
+                self.fault(connection, argv, meta, now).map_or(Dispatch::NoReply, Dispatch::Reply)
             }
-            Family::Server if super::commands::admin::is_for_admin(row) => self.ask_admin(connection, argv, asked, now),
+            Family::Server if super::commands::admin::is_for_admin(row) => self.submit_admin(connection, argv, meta, now),
             Family::Server if row.name == "config|set" && keyspace_notifications::is_named(argv) => {
-                self.set_events(connection, argv, asked, core, now)
+                self.set_events(connection, argv, meta, core, now)
             }
             Family::Connection if row.name == "client|kill" => {
                 self.client_kill(connection, argv, core, others, now)
@@ -191,15 +191,15 @@ impl RespFront {
             Family::Connection if row.name == "client|unblock" => {
                 self.client_unblock(argv, core, others, now)
             }
-            Family::Server if row.name == "monitor" => Said::Reply(self.monitor(connection)),
+            Family::Server if row.name == "monitor" => Dispatch::Reply(self.monitor(connection)),
             Family::Connection | Family::Server | Family::Cluster => {
-                self.own_command(connection, row, argv, core, others, now)
+                self.run_local(connection, row, argv, core, others, now)
             }
         }
     }
 
     /// Runs a command that the frontend handles without the core.
-    pub(super) fn own_command(
+    pub(super) fn run_local(
         &mut self,
         connection: &mut Connection,
         row: &'static Row,
@@ -207,9 +207,9 @@ impl RespFront {
         core: &Core,
         others: &[Sibling<'_>],
         now: Now,
-    ) -> Said {
+    ) -> Dispatch {
         if let Some(reply) = self.tracking_command(connection, row, argv, others) {
-            return Said::Reply(reply);
+            return Dispatch::Reply(reply);
         }
         if row.name == "reset" {
             self.stop_tracking(connection.id);
@@ -218,8 +218,8 @@ impl RespFront {
             Context { now, core, connections: &self.connections, siblings: others, shared: &mut self.shared };
         match row.family {
             Family::Connection => connection_commands::run(connection, row, argv, &context),
-            Family::Cluster => Said::Reply(cluster::run(row, argv, &context, self.me)),
-            _ => Said::Reply(server_commands::run(row, argv, &mut context)),
+            Family::Cluster => Dispatch::Reply(cluster::run(row, argv, &context, self.me)),
+            _ => Dispatch::Reply(server_commands::run(row, argv, &mut context)),
         }
     }
 
@@ -228,43 +228,43 @@ impl RespFront {
         &mut self,
         connection: &mut Connection,
         argv: &[Bytes],
-        asked: Asked,
+        meta: CommandMeta,
         core: &mut Core,
         now: Now,
-    ) -> Said {
+    ) -> Dispatch {
         let mut parsed = match parse_request_in(connection.session.database, argv) {
             Ok(parsed) => parsed,
-            Err(refusal) => {
-                self.count(asked.row, OutcomeClass::Error, Duration::ZERO);
-                return Said::Reply(refusal);
+            Err(rejection) => {
+                self.count(meta.row, OutcomeClass::Error, Duration::ZERO);
+                return Dispatch::Reply(rejection);
             }
         };
         if parsed.request.command.protocol() > Versions::FIRST
-            && let Some(refusal) = too_early(core)
+            && let Some(rejection) = upgrade_required(core)
         {
             match &mut parsed.request.command {
                 // Only database 0 exists before the upgrade.
                 command @ Command::FlushMain => *command = Command::FlushAll,
-                _ => return Said::Reply(refusal),
+                _ => return Dispatch::Reply(rejection),
             }
         }
         let awaited = match &parsed.request.command {
             Command::Watch { .. } if connection.session.transaction.is_open() => {
-                return Said::Reply(Reply::error("ERR WATCH inside MULTI is not allowed"));
+                return Dispatch::Reply(Reply::error("ERR WATCH inside MULTI is not allowed"));
             }
             Command::Watch { keys } => {
-                return match self.ask_own(connection, parsed.request.command.clone(), asked, core, now) {
+                return match self.submit_linearizable(connection, parsed.request.command.clone(), meta, core, now) {
                     Ok(request) => {
                         connection.awaited = Some((request, Awaited::Versions { keys: keys.clone() }));
-                        Said::Nothing
+                        Dispatch::NoReply
                     }
-                    Err(refusal) => Said::Reply(refusal),
+                    Err(rejection) => Dispatch::Reply(rejection),
                 };
             }
             // Later commands do not start until it completes.
             Command::Blocking(blocking) if blocking.timeout_ms == Some(0) => Some(Awaited::Attempt),
             Command::Blocking(_) => Some(Awaited::Element),
-            Command::SessionResume { .. } => Some(Awaited::Session { is_told: !asked.is_silent }),
+            Command::SessionResume { .. } => Some(Awaited::Session { sends_reply: !meta.is_silent }),
             Command::Script(script) => {
                 self.keep_script(&script.source);
                 None
@@ -273,69 +273,69 @@ impl RespFront {
         };
         connection.session.consistency.fill(&mut parsed.request);
         self.shared.trace.asked(connection.trace_number(), argv);
-        match self.ask(connection, parsed, asked, Instead::Nothing, core, now) {
+        match self.submit(connection, parsed, meta, ReplyTransform::Unchanged, core, now) {
             Ok(request) => {
                 connection.awaited = awaited.map(|awaited| (request, awaited));
-                Said::Nothing
+                Dispatch::NoReply
             }
-            Err(refusal) => Said::Reply(refusal),
+            Err(rejection) => Dispatch::Reply(rejection),
         }
     }
 
     /// Submits a command at the linearizable level, ignoring the connection's level.
-    pub(super) fn ask_own(
+    pub(super) fn submit_linearizable(
         &mut self,
         connection: &mut Connection,
         command: Command,
-        asked: Asked,
+        meta: CommandMeta,
         core: &mut Core,
         now: Now,
     ) -> Result<RequestId, Reply> {
         let parsed = Parsed { request: Request::new(command), meta: false };
-        self.ask(connection, parsed, asked, Instead::Nothing, core, now)
+        self.submit(connection, parsed, meta, ReplyTransform::Unchanged, core, now)
     }
 
     /// Submits the core command that a frontend command was translated to, or returns the error.
-    pub(super) fn ask_planned(
+    pub(super) fn submit_planned(
         &mut self,
         connection: &mut Connection,
-        planned: Result<(Command, Instead), Reply>,
-        asked: Asked,
+        planned: Result<(Command, ReplyTransform), Reply>,
+        meta: CommandMeta,
         core: &mut Core,
         now: Now,
-    ) -> Said {
-        let asked = planned.and_then(|(command, instead)| {
+    ) -> Dispatch {
+        let submitted = planned.and_then(|(command, transform)| {
             let parsed = Parsed { request: Request::new(command), meta: false };
-            self.ask(connection, parsed, asked, instead, core, now)
+            self.submit(connection, parsed, meta, transform, core, now)
         });
-        asked.map_or_else(Said::Reply, |_| Said::Nothing)
+        submitted.map_or_else(Dispatch::Reply, |_| Dispatch::NoReply)
     }
 
     /// Submits a request to the core and reserves its reply's position in the pipeline.
-    pub(super) fn ask(
+    pub(super) fn submit(
         &mut self,
         connection: &mut Connection,
         mut parsed: Parsed,
-        asked: Asked,
-        instead: Instead,
+        meta: CommandMeta,
+        transform: ReplyTransform,
         core: &mut Core,
         now: Now,
     ) -> Result<RequestId, Reply> {
         let shape = Connection::shape(parsed.meta, parsed.request.level_chosen);
-        let waited = connection.waited(asked.arrived, now.mono);
+        let waited = connection.waited(meta.arrived, now.mono);
         match admission::after_waiting(parsed.request.deadline_ms, waited) {
             Ok(deadline_ms) => parsed.request.deadline_ms = deadline_ms,
             Err(failure) => {
-                self.count(asked.row, class_of(failure.kind), now.mono - asked.arrived);
+                self.count(meta.row, class_of(failure.kind), now.mono - meta.arrived);
                 return Err(replies::error_reply(&failure, shape.level_chosen));
             }
         }
         let version = connection.session.version;
-        let mut pending = Pending::new(version, shape, asked.row, asked.bytes, asked.arrived);
-        (pending.begun, pending.is_silent, pending.instead) = (now.mono, asked.is_silent, instead);
+        let mut pending = Pending::new(version, shape, meta.row, meta.bytes, meta.arrived);
+        (pending.begun, pending.is_silent, pending.transform) = (now.mono, meta.is_silent, transform);
         let request = connection.pipeline.push(pending);
-        if !self.shared.copies.is_empty() {
-            self.shared.copies.asks(connection.id, request, &parsed.request.command);
+        if !self.shared.client_caches.is_empty() {
+            self.shared.client_caches.submitted(connection.id, request, &parsed.request.command);
         }
         core.step(now, Input::Request { connection: connection.id, request, body: parsed.request });
         Ok(request)
@@ -344,9 +344,9 @@ impl RespFront {
 
 impl Connection {
     /// Keeps the arguments of the command just started for the slow log, unless the command blocks.
-    pub(super) fn keep_words(&mut self, words: Vec<Bytes>, said: &Said) {
-        if matches!(said, Said::Nothing) && !matches!(self.awaited, Some((_, Awaited::Element))) {
-            self.pipeline.keep_words(words);
+    pub(super) fn keep_arguments(&mut self, words: Vec<Bytes>, dispatch: &Dispatch) {
+        if matches!(dispatch, Dispatch::NoReply) && !matches!(self.awaited, Some((_, Awaited::Element))) {
+            self.pipeline.keep_arguments(words);
         }
     }
 
@@ -359,7 +359,7 @@ impl Connection {
                     "ERR a command inside MULTI cannot choose its own consistency level; use CONSISTENCY before MULTI",
                 )),
                 Ok(Parsed { request, .. }) => Queued::Data(request.command),
-                Err(refusal) => Queued::Known(refusal),
+                Err(rejection) => Queued::Known(rejection),
             },
             _ => Queued::Own(row, argv.to_vec()),
         };

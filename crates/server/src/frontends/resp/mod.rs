@@ -27,16 +27,16 @@ mod state;
 pub(crate) use connection::replies::class_of;
 pub(crate) use connection::buffers::Buffers;
 pub(crate) use state::context::Shared;
-pub(crate) use state::client_cache::Copies;
+pub(crate) use state::client_cache::ClientCaches;
 pub(crate) use admission::early_clients::EarlyClients;
 pub(crate) use commands::members;
-pub(crate) use commands::faults::AskedFault;
+pub(crate) use commands::faults::FaultRequest;
 pub(crate) use state::latency::Latency;
-pub(crate) use admission::listeners::Door;
+pub(crate) use admission::listeners::Listener;
 pub(crate) use state::rates::Rates;
-pub(crate) use commands::scripts::KnownScripts;
+pub(crate) use commands::scripts::ScriptCache;
 pub(crate) use state::settings::Settings;
-pub(crate) use siblings::{Note, Sibling};
+pub(crate) use siblings::{SiblingMessage, Sibling};
 pub(crate) use state::slow_log::SlowLog;
 
 use crate::links::Throttle;
@@ -44,10 +44,10 @@ use crate::readiness::Readiness;
 use crate::trace::Trace;
 use admission::Admission;
 use connection::broadcast::Broadcasts;
-use connection::{Connection, Over, ReplyMode, SMALL_BYTES};
+use connection::{Connection, ConnectionEnd, ReplyMode, SMALL_BYTES};
 use connection::corking::Corks;
-use admission::accept::{FAREWELL, FAREWELLS};
-use commands::keyspace_notifications::AskedEvents;
+use admission::accept::{LINGER_TIMEOUT, MAX_LINGERING};
+use commands::keyspace_notifications::PendingSetting;
 use admission::listeners::Listeners;
 use mio::Registry;
 use node::core::Core;
@@ -55,7 +55,7 @@ use node::io::Input;
 use node::siblings::Layout;
 use observe::metrics::OutcomeClass;
 use observe::tally::Tally;
-use connection::pipeline::Left;
+use connection::pipeline::Popped;
 use proto::commands::{Family, Row, table};
 use proto::ids::{ConnectionId, CoreId, NodeId, RequestId};
 use proto::level::Level;
@@ -74,53 +74,53 @@ use std::time::Duration;
 
 /// The low bits of a connection ID are its index in `connections`; the high bits count all
 /// connections ever accepted.
-const PLACE_BITS: u32 = 14;
-const _: () = assert!(MAX_CONNECTIONS + FAREWELLS < (1 << PLACE_BITS) - 1);
+const INDEX_BITS: u32 = 14;
+const _: () = assert!(MAX_CONNECTIONS + MAX_LINGERING < (1 << INDEX_BITS) - 1);
 /// While the node's request budget is exhausted, a connection is closed if a large command stays
 /// incomplete for this long.
-const PARTIAL_PATIENCE: Duration = Duration::from_secs(10);
+const PARTIAL_COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
 /// A client that reads no reply bytes for this long is closed.
-const UNREAD_PATIENCE: Duration = Duration::from_secs(120);
+const UNREAD_TIMEOUT: Duration = Duration::from_secs(120);
 /// The same for a client that keeps sending while it is at its limit of unread replies.
-const STUCK_PATIENCE: Duration = Duration::from_secs(10);
+const STUCK_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a stopping node still replies to new commands, with `STOPPING`.
-const LAST_WORDS: Duration = Duration::from_millis(200);
+const DRAIN_GRACE: Duration = Duration::from_millis(200);
 const STOPPING: &str = "TRYAGAIN this node is stopping; nothing was applied; retry on another node";
 
 /// The connection ID for the n-th request of a frontend that keeps no connections in the core
 /// (HTTP). It never equals the ID of a Redis connection.
 pub(crate) fn foreign_connection(n: u64) -> ConnectionId {
-    ConnectionId(n << PLACE_BITS | ((1 << PLACE_BITS) - 1))
+    ConnectionId(n << INDEX_BITS | ((1 << INDEX_BITS) - 1))
 }
 
 /// The index of a connection in `connections`.
-fn place_of(connection: ConnectionId) -> usize {
-    (connection.0 & ((1 << PLACE_BITS) - 1)) as usize
+fn index_of(connection: ConnectionId) -> usize {
+    (connection.0 & ((1 << INDEX_BITS) - 1)) as usize
 }
 
 /// Whether [`foreign_connection`] made this id.
 pub(crate) fn is_foreign(connection: ConnectionId) -> bool {
-    connection.0 & ((1 << PLACE_BITS) - 1) == (1 << PLACE_BITS) - 1
+    connection.0 & ((1 << INDEX_BITS) - 1) == (1 << INDEX_BITS) - 1
 }
 
 /// A connection's index and ID. The ID is needed because indexes are reused.
-type Ticket = (usize, ConnectionId);
+type ConnectionRef = (usize, ConnectionId);
 
 /// The Redis connections of one worker.
 #[derive(Debug)]
-pub(crate) struct RespFront {
-    doors: Listeners,
+pub(crate) struct RespFrontend {
+    listeners: Listeners,
     first_token: usize,
     first_connection_token: usize,
     connections: Vec<Option<Box<Connection>>>,
     free: Vec<usize>,
-    births: u64,
+    accepted_count: u64,
     /// Connections that had nothing in flight and may have input.
-    rested: VecDeque<Ticket>,
+    idle_queue: VecDeque<ConnectionRef>,
     /// Other connections that may have input or a command to start.
-    turns: VecDeque<Ticket>,
+    ready_queue: VecDeque<ConnectionRef>,
     /// Connections whose commands wait for admission.
-    line: VecDeque<Ticket>,
+    admission_queue: VecDeque<ConnectionRef>,
     admission: Admission,
     dirty: Vec<usize>,
     corks: Corks,
@@ -135,14 +135,14 @@ pub(crate) struct RespFront {
     me: NodeId,
     layout: Layout,
     /// Outgoing messages for the frontends of other workers.
-    notes: Vec<(CoreId, Note)>,
+    outgoing: Vec<(CoreId, SiblingMessage)>,
     /// Connections whose next command needs all workers.
-    parked: Vec<Ticket>,
+    parked: Vec<ConnectionRef>,
     /// Other workers that have MONITOR clients.
     monitoring_cores: BTreeSet<CoreId>,
     shared: Shared,
     /// Clients that wait until all nodes have the new `notify-keyspace-events`.
-    asked_events: Vec<AskedEvents>,
+    pending_settings: Vec<PendingSetting>,
     /// The indexes of connections whose messages are held behind a blocking command, and until
     /// when.
     held_messages: BTreeMap<usize, Mono>,
@@ -151,32 +151,32 @@ pub(crate) struct RespFront {
     /// Rate-limits log lines about rejected clients.
     throttle: Throttle,
     /// Fault commands that arrived since the last turn.
-    fault_commands: Vec<AskedFault>,
+    fault_commands: Vec<FaultRequest>,
     /// Requests that involve other nodes, since the last turn.
     admin_requests: Vec<(crate::admin::Client, crate::admin::Request)>,
 }
 
-impl RespFront {
+impl RespFrontend {
     /// Takes ownership of the listeners. `open` counts the connections of all frontends.
     pub(crate) fn new(
-        doors: Vec<Door>,
+        listeners: Vec<Listener>,
         first_token: usize,
         registry: &Registry,
         core: &Core,
         open: Arc<AtomicUsize>,
         shared: Shared,
-    ) -> io::Result<RespFront> {
-        let doors = Listeners::new(doors, first_token, registry)?;
-        Ok(RespFront {
-            first_connection_token: first_token + doors.count(),
-            doors,
+    ) -> io::Result<RespFrontend> {
+        let listeners = Listeners::new(listeners, first_token, registry)?;
+        Ok(RespFrontend {
+            first_connection_token: first_token + listeners.count(),
+            listeners,
             first_token,
             connections: Vec::new(),
             free: Vec::new(),
-            births: 0,
-            rested: VecDeque::new(),
-            turns: VecDeque::new(),
-            line: VecDeque::new(),
+            accepted_count: 0,
+            idle_queue: VecDeque::new(),
+            ready_queue: VecDeque::new(),
+            admission_queue: VecDeque::new(),
             admission: Admission::new(table().len()),
             dirty: Vec::new(),
             corks: Corks::default(),
@@ -188,11 +188,11 @@ impl RespFront {
             tally: Tally::default(),
             me: core.node(),
             layout: core.layout(),
-            notes: Vec::new(),
+            outgoing: Vec::new(),
             parked: Vec::new(),
             monitoring_cores: BTreeSet::new(),
             shared,
-            asked_events: Vec::new(),
+            pending_settings: Vec::new(),
             held_messages: BTreeMap::new(),
             monitors: Vec::new(),
             throttle: Throttle::default(),
@@ -207,26 +207,26 @@ impl RespFront {
     }
 
     /// Takes the core inputs, other than data requests, that clients caused since the last call.
-    pub(crate) fn orders(&mut self) -> Vec<Input> {
-        std::mem::take(&mut self.shared.orders)
+    pub(crate) fn take_core_inputs(&mut self) -> Vec<Input> {
+        std::mem::take(&mut self.shared.core_inputs)
     }
 
     /// Records a readiness event.
     pub(crate) fn ready(&mut self, token: usize, readiness: Readiness) {
         let Some(at) = token.checked_sub(self.first_connection_token) else {
-            return self.doors.ready(token - self.first_token);
+            return self.listeners.ready(token - self.first_token);
         };
         if let Some(Some(connection)) = self.connections.get_mut(at) {
             connection.is_readable |= readiness.is_readable;
             connection.is_hung_up |= readiness.is_hung_up;
             if readiness.is_read_closed && !std::mem::replace(&mut connection.is_read_closed, true) {
                 // Sent now, because a wake-up for the connection may arrive before its turn.
-                self.shared.orders.push(Input::StopWaiting { connection: connection.id });
+                self.shared.core_inputs.push(Input::StopWaiting { connection: connection.id });
             }
             if readiness.is_readable && !connection.is_queued {
                 connection.is_queued = true;
                 // Clients that do not pipeline have priority.
-                let list = if connection.is_at_rest() { &mut self.rested } else { &mut self.turns };
+                let list = if connection.is_idle() { &mut self.idle_queue } else { &mut self.ready_queue };
                 list.push_back((at, connection.id));
             }
             if readiness.is_writable && !connection.out.is_empty() && !connection.is_dirty {
@@ -237,17 +237,17 @@ impl RespFront {
     }
 
     /// Whether there is work that no readiness event will trigger.
-    pub(crate) fn wants_a_turn(&self) -> bool {
-        !self.turns.is_empty()
-            || !self.rested.is_empty()
-            || !self.line.is_empty() && self.admission.has_room()
+    pub(crate) fn has_pending_work(&self) -> bool {
+        !self.ready_queue.is_empty()
+            || !self.idle_queue.is_empty()
+            || !self.admission_queue.is_empty() && self.admission.has_room()
             || !self.dirty.is_empty()
-            || !self.notes.is_empty()
-            || self.doors.want_a_turn()
+            || !self.outgoing.is_empty()
+            || self.listeners.has_pending_work()
     }
 
-    /// Stores the core's reply to a request. The next [`RespFront::flush`] writes it.
-    pub(crate) fn answer(
+    /// Stores the core's reply to a request. The next [`RespFrontend::flush`] writes it.
+    pub(crate) fn complete(
         &mut self,
         connection: ConnectionId,
         request: RequestId,
@@ -255,17 +255,17 @@ impl RespFront {
         achieved: Achieved,
         now: Mono,
     ) {
-        let at = place_of(connection);
+        let at = index_of(connection);
         let Some(Some(found)) = self.connections.get_mut(at) else { return };
         if found.id != connection {
             return;
         }
-        self.shared.trace.answered(connection.0 >> PLACE_BITS, &outcome);
-        if !self.shared.copies.is_empty() {
-            self.shared.copies.answered(connection, request, &outcome, &achieved);
+        self.shared.trace.answered(connection.0 >> INDEX_BITS, &outcome);
+        if !self.shared.client_caches.is_empty() {
+            self.shared.client_caches.completed(connection, request, &outcome, &achieved);
         }
         let outcome = found.arrived(request, outcome, &mut self.shared.scripts);
-        if found.pipeline.answer(request, outcome, achieved, now) && !found.is_dirty {
+        if found.pipeline.complete(request, outcome, achieved, now) && !found.is_dirty {
             found.is_dirty = true;
             self.dirty.push(at);
         }
@@ -273,7 +273,7 @@ impl RespFront {
 
     /// Writes every reply that is ready, with one call for each connection.
     pub(crate) fn flush(&mut self, core: &mut Core, now: Now) {
-        self.look_at_copies(core, now);
+        self.flush_invalidations(core, now);
         self.release_messages(now.mono);
         self.uncork_due(now.mono);
         let mut dirty = std::mem::take(&mut self.dirty);
@@ -288,22 +288,22 @@ impl RespFront {
         }
         self.count_broadcasts();
         if self.shared.buffers.replies.own_bytes > MAX_NODE_REPLY_BYTES {
-            self.close_fattest(core, &mut [], now);
+            self.close_slowest_readers(core, &mut [], now);
         }
-        self.shared.buffers.requests.exchange();
-        self.shared.buffers.replies.exchange();
+        self.shared.buffers.requests.synchronize();
+        self.shared.buffers.replies.synchronize();
     }
 
     /// Closes the listeners.
     pub(crate) fn stop_accepting(&mut self, registry: &Registry) {
-        self.doors.close(registry);
+        self.listeners.close(registry);
     }
 
     /// Stops taking commands. For a short grace period, new commands get an error that tells the
     /// client to retry on another node. After that, each connection closes once the replies to its
     /// commands in flight are written.
     pub(crate) fn drain(&mut self, core: &mut Core, now: Now) {
-        let until = *self.drains_until.get_or_insert(now.mono + LAST_WORDS);
+        let until = *self.drains_until.get_or_insert(now.mono + DRAIN_GRACE);
         if now.mono < until {
             return;
         }
@@ -320,11 +320,11 @@ impl RespFront {
         self.connections
             .iter()
             .flatten()
-            .all(|connection| connection.leaving.is_some() && !connection.is_readable)
+            .all(|connection| connection.lingering_since.is_some() && !connection.is_readable)
     }
 
     /// Replies to malformed or oversized input.
-    fn refuse(connection: &mut Connection, error: &ProtocolError, now: Now) {
+    fn reject_input(connection: &mut Connection, error: &ProtocolError, now: Now) {
         let is_silent = match error {
             ProtocolError::Broken(_) => {
                 connection.is_closing = true;
@@ -367,22 +367,22 @@ impl RespFront {
     fn buffer_reply(&mut self, connection: &mut Connection, now: Now) -> bool {
         let Some(left) = connection.pipeline.pop(&mut connection.out) else { return false };
         match left {
-            Left::Answered { row, words, started, begun, answered, class, level } => {
+            Popped::Answered { row, words, started, begun, answered, class, level } => {
                 let took = now.mono - started;
                 self.count(row, class, took);
-                self.shared.slow_log.answered(connection, &table()[row], &words, answered - begun);
+                self.shared.slow_log.record(connection, &table()[row], &words, answered - begun);
                 // The arguments of blocking commands are not kept.
                 if !words.is_empty() {
-                    self.shared.latency.answered(answered - begun);
+                    self.shared.latency.record(answered - begun);
                 }
                 if let Some(level) = level {
                     // Excludes queueing time, which reflects the offered load and not the command's
                     // cost.
-                    self.admission.answered(row, level, now.mono - begun);
+                    self.admission.record(row, level, now.mono - begun);
                 }
                 self.count_level(row, level);
             }
-            Left::Local => {}
+            Popped::Local => {}
         }
         true
     }
@@ -393,17 +393,17 @@ impl RespFront {
         }
         self.buffer_untracked_replies(connection, now);
         self.shared.counts.error_replies += std::mem::take(&mut connection.out.errors);
-        if self.corks.holds(connection, now.mono) || self.shared.copies.awaits_redirect(connection.id) {
+        if self.corks.holds(connection, now.mono) || self.shared.client_caches.awaits_redirect(connection.id) {
             return;
         }
         // Sampled before the replies are written: the client may send more as soon as it has them.
-        let received = connection.session.refused.is_unsent().then(|| connection.received());
+        let received = connection.session.rejections.is_unsent().then(|| connection.received());
         let n = connection.write(now.mono);
         if let Some(received) = received
             && connection.pipeline.is_empty()
             && connection.out.is_empty()
         {
-            connection.session.refused.sent(received);
+            connection.session.rejections.sent(received);
         }
         self.shared.counts.output_bytes += n as u64;
         self.tally.output_bytes += n as u64;
@@ -414,15 +414,15 @@ impl RespFront {
         &mut self,
         at: usize,
         mut connection: Box<Connection>,
-        result: Result<(), Over>,
+        result: Result<(), ConnectionEnd>,
         core: &mut Core,
         now: Now,
     ) {
-        let is_over = result.is_err() || connection.is_finished() && !connection.take_leave(now.mono);
+        let is_over = result.is_err() || connection.is_finished() && !connection.begin_linger(now.mono);
         let held = if is_over {
             (0, 0, 0)
         } else {
-            (connection.request_bytes(), connection.own_reply_bytes(), connection.pipeline.unanswered)
+            (connection.request_bytes(), connection.own_reply_bytes(), connection.pipeline.in_flight)
         };
         self.shared.buffers.requests.count(held.0, connection.accounted.0);
         self.shared.buffers.replies.count(held.1, connection.accounted.1);
@@ -446,71 +446,71 @@ impl RespFront {
             && self.shared.buffers.requests.bytes() > MAX_NODE_REQUEST_BYTES
             && self.privileged.is_some_and(|other| other != at);
         let may_begin =
-            connection.has_commands() && (!connection.is_in_line || connection.pipeline.unanswered == 0);
-        connection.look_whether_held_up(now.mono);
-        let may_read = match connection.leaving {
+            connection.has_commands() && (!connection.awaits_admission || connection.pipeline.in_flight == 0);
+        connection.update_stalled(now.mono);
+        let may_read = match connection.lingering_since {
             Some(_) => connection.is_readable,
-            None => self.reads_on(&connection) && !waits_for_budget,
+            None => self.should_read(&connection) && !waits_for_budget,
         };
         if (may_begin || may_read) && !connection.is_queued {
             connection.is_queued = true;
-            self.turns.push_back((at, connection.id));
+            self.ready_queue.push_back((at, connection.id));
         }
         self.connections[at] = Some(connection);
     }
 
-    fn end(&mut self, at: usize, core: &mut Core, now: Now, why: &str) {
+    fn disconnect(&mut self, at: usize, core: &mut Core, now: Now, why: &str) {
         if let Some(connection) = self.connections[at].take() {
             tracing::warn!("closed the connection of client {}: {why}", connection.remote);
-            self.settle(at, connection, Err(Over::Gone), core, now);
+            self.settle(at, connection, Err(ConnectionEnd::Closed), core, now);
         }
     }
 
     /// Runs once a second, for timeouts and other work that no event triggers.
     fn sweep(&mut self, core: &mut Core, now: Now) {
-        self.doors.look_again();
+        self.listeners.retry_all();
         self.forget_monitors();
         let shared = &mut self.shared;
         let totals =
             [shared.counts.commands_processed, shared.counts.input_bytes, shared.counts.output_bytes];
-        shared.rates.look(now.mono, totals);
+        shared.rates.sample(now.mono, totals);
         let is_full = self.shared.buffers.requests.bytes() > MAX_NODE_REQUEST_BYTES;
-        let longest_rest = self.shared.settings.seconds("timeout");
+        let idle_timeout = self.shared.settings.seconds("timeout");
         let allowance = self.unread_allowance();
         for at in 0..self.connections.len() {
             let Some(connection) = &mut self.connections[at] else { continue };
             let is_large = connection.partial_bytes + connection.input.len() > SMALL_BYTES;
             let unread_for = now.mono - connection.last_written;
             connection.unread_allowance = allowance;
-            if let Some(since) = connection.leaving {
-                if now.mono - since >= FAREWELL
+            if let Some(since) = connection.lingering_since {
+                if now.mono - since >= LINGER_TIMEOUT
                     && let Some(connection) = self.connections[at].take()
                 {
-                    self.settle(at, connection, Err(Over::Gone), core, now);
+                    self.settle(at, connection, Err(ConnectionEnd::Closed), core, now);
                 }
-            } else if !longest_rest.is_zero() && connection.idle_for(now.mono) >= longest_rest {
+            } else if !idle_timeout.is_zero() && connection.idle_for(now.mono) >= idle_timeout {
                 connection.is_closing = true;
                 if let Some(connection) = self.connections[at].take() {
                     self.settle(at, connection, Ok(()), core, now);
                 }
-            } else if is_full && is_large && now.mono - connection.partial_since >= PARTIAL_PATIENCE {
-                self.end(
+            } else if is_full && is_large && now.mono - connection.partial_since >= PARTIAL_COMMAND_TIMEOUT {
+                self.disconnect(
                     at,
                     core,
                     now,
                     "it sent a large command too slowly while the node's request buffers were full",
                 );
-            } else if !connection.out.is_empty() && unread_for >= UNREAD_PATIENCE {
-                self.end(at, core, now, "it does not read its replies");
-            } else if connection.is_stuck() && unread_for >= STUCK_PATIENCE {
+            } else if !connection.out.is_empty() && unread_for >= UNREAD_TIMEOUT {
+                self.disconnect(at, core, now, "it does not read its replies");
+            } else if connection.is_stuck() && unread_for >= STUCK_TIMEOUT {
                 let unread_bytes = connection.out.len_bytes();
                 let why = format!("it keeps sending without reading replies ({unread_bytes} bytes unread)");
-                self.end(at, core, now, &why);
-            } else if (connection.may_read() || connection.has_commands() && !connection.is_in_line)
+                self.disconnect(at, core, now, &why);
+            } else if (connection.may_read() || connection.has_commands() && !connection.awaits_admission)
                 && !connection.is_queued
             {
                 connection.is_queued = true;
-                self.turns.push_back((at, connection.id));
+                self.ready_queue.push_back((at, connection.id));
             }
         }
     }

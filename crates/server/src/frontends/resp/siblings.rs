@@ -1,12 +1,12 @@
 //! Cooperation between the frontends of a node's workers, which clients see as one server.
 //!
 //! The first worker's frontend accepts clients and distributes them round-robin. A frontend reaches
-//! another's clients through a [`Note`]. A command on the whole node is *parked* until the driver
+//! another's clients through a [`SiblingMessage`]. A command on the whole node is *parked* until the driver
 //! has borrowed all workers (`crate::cores`); later commands of its connection wait.
 
 use super::connection::Connection;
-use super::admission::accept::Newcomer;
-use super::{KnownScripts, PLACE_BITS, RespFront, place_of};
+use super::admission::accept::AcceptedClient;
+use super::{ScriptCache, INDEX_BITS, RespFrontend, index_of};
 use bytes::Bytes;
 use mio::Registry;
 use node::core::Core;
@@ -19,14 +19,14 @@ use proto::time::Now;
 /// Another worker's core and frontend, borrowed while its thread is paused.
 pub(crate) struct Sibling<'a> {
     pub core: &'a mut Core,
-    pub front: &'a mut RespFront,
+    pub frontend: &'a mut RespFrontend,
 }
 
 /// A message from one worker's frontend to another's.
 #[derive(Debug)]
-pub(crate) enum Note {
+pub(crate) enum SiblingMessage {
     /// A new client for the receiver.
-    Newcomer(Newcomer),
+    AcceptedClient(AcceptedClient),
     /// Whether this worker has MONITOR clients.
     Monitors(CoreId, bool),
     /// A line for MONITOR clients.
@@ -45,21 +45,21 @@ pub(crate) enum Note {
     RedirectFlushed { reader: ConnectionId },
 }
 
-impl Note {
+impl SiblingMessage {
     /// Its approximate memory use.
     pub(crate) fn weight_bytes(&self) -> usize {
-        size_of::<Note>()
+        size_of::<SiblingMessage>()
             + match self {
-                Note::Line(line) => line.len(),
-                Note::Script(_, source) => source.len(),
-                Note::Invalidate { keys, .. } => keys.weight_bytes(),
+                SiblingMessage::Line(line) => line.len(),
+                SiblingMessage::Script(_, source) => source.len(),
+                SiblingMessage::Invalidate { keys, .. } => keys.weight_bytes(),
                 _ => 0,
             }
     }
 }
 
 /// Whether a command reads or changes the state of other workers.
-pub(super) fn is_about_all_cores(row: &Row) -> bool {
+pub(super) fn needs_other_workers(row: &Row) -> bool {
     match row.family {
         Family::Server => {
             !row.name.starts_with("command") && !matches!(row.name, "time" | "role" | "config|get")
@@ -72,34 +72,34 @@ pub(super) fn is_about_all_cores(row: &Row) -> bool {
     }
 }
 
-impl RespFront {
+impl RespFrontend {
     /// The worker that serves a connection.
     pub(crate) fn core_of(&self, connection: ConnectionId) -> CoreId {
-        self.layout.core_of_number(connection.0 >> PLACE_BITS)
+        self.layout.core_of_number(connection.0 >> INDEX_BITS)
     }
 
     /// Takes the messages for other frontends since the last call.
-    pub(crate) fn notes(&mut self) -> Vec<(CoreId, Note)> {
-        std::mem::take(&mut self.notes)
+    pub(crate) fn take_messages(&mut self) -> Vec<(CoreId, SiblingMessage)> {
+        std::mem::take(&mut self.outgoing)
     }
 
-    pub(super) fn note_to_all(&mut self, note: impl Fn() -> Note) {
-        self.notes.extend(self.layout.siblings().map(|core| (core, note())));
+    pub(super) fn send_to_siblings(&mut self, note: impl Fn() -> SiblingMessage) {
+        self.outgoing.extend(self.layout.siblings().map(|core| (core, note())));
     }
 
     /// Handles a message from another frontend.
-    pub(crate) fn take_note(&mut self, note: Note, registry: &Registry, core: &mut Core, now: Now) {
+    pub(crate) fn receive_message(&mut self, note: SiblingMessage, registry: &Registry, core: &mut Core, now: Now) {
         match note {
-            Note::Newcomer(newcomer) => self.welcome(newcomer, registry, now.mono),
-            Note::Monitors(at, true) => drop(self.monitoring_cores.insert(at)),
-            Note::Monitors(at, false) => drop(self.monitoring_cores.remove(&at)),
-            Note::Line(line) => self.show_here(line, core, now),
-            Note::Script(name, source) => self.shared.scripts.keep_as(name, source),
-            Note::ForgetScripts => self.shared.scripts = KnownScripts::default(),
-            Note::Invalidate { reader, to, keys } => self.invalidate(reader, to, keys, core, now),
-            Note::RedirectBroken { reader, to } => self.redirect_broken(reader, to, core, now),
-            Note::FlushRedirect { reader, to } => self.flush_redirect(reader, to, core, now),
-            Note::RedirectFlushed { reader } => self.redirect_flushed(reader, core, now),
+            SiblingMessage::AcceptedClient(accepted) => self.add_connection(accepted, registry, now.mono),
+            SiblingMessage::Monitors(at, true) => drop(self.monitoring_cores.insert(at)),
+            SiblingMessage::Monitors(at, false) => drop(self.monitoring_cores.remove(&at)),
+            SiblingMessage::Line(line) => self.send_to_local_monitors(line, core, now),
+            SiblingMessage::Script(name, source) => self.shared.scripts.keep_as(name, source),
+            SiblingMessage::ForgetScripts => self.shared.scripts = ScriptCache::default(),
+            SiblingMessage::Invalidate { reader, to, keys } => self.invalidate(reader, to, keys, core, now),
+            SiblingMessage::RedirectBroken { reader, to } => self.redirect_broken(reader, to, core, now),
+            SiblingMessage::FlushRedirect { reader, to } => self.flush_redirect(reader, to, core, now),
+            SiblingMessage::RedirectFlushed { reader } => self.redirect_flushed(reader, core, now),
         }
     }
 
@@ -109,63 +109,63 @@ impl RespFront {
         !self.layout.is_alone()
             && connection.session.is_authenticated
             && match transaction.is_open() {
-                true => row.name == "exec" && transaction.has_own(is_about_all_cores),
-                false => is_about_all_cores(row),
+                true => row.name == "exec" && transaction.has_own(needs_other_workers),
+                false => needs_other_workers(row),
             }
     }
 
     /// Whether commands wait for all workers, or the node must find the client with the most unread
     /// replies.
-    pub(crate) fn wants_all_cores(&self) -> bool {
+    pub(crate) fn needs_all_workers(&self) -> bool {
         !self.parked.is_empty()
             || !self.admin_requests.is_empty()
             || self.shared.buffers.replies.bytes() > MAX_NODE_REPLY_BYTES
     }
 
     /// Closes the clients with the most unread replies until the node is within its budget.
-    pub(super) fn close_fattest(&mut self, core: &mut Core, others: &mut [Sibling<'_>], now: Now) {
+    pub(super) fn close_slowest_readers(&mut self, core: &mut Core, others: &mut [Sibling<'_>], now: Now) {
         let mut all: Vec<_> = others
             .iter_mut()
-            .map(|other| (&mut *other.front, &mut *other.core))
+            .map(|other| (&mut *other.frontend, &mut *other.core))
             .chain([(self, core)])
             .collect();
-        while all.iter().map(|(front, _)| front.shared.buffers.replies.own_bytes).sum::<usize>()
+        while all.iter().map(|(frontend, _)| frontend.shared.buffers.replies.own_bytes).sum::<usize>()
             > MAX_NODE_REPLY_BYTES
         {
-            let clients = all.iter().enumerate().flat_map(|(of, (front, _))| {
-                front.connections.iter().flatten().map(move |client| (client.reply_bytes(), of, client.id))
+            let clients = all.iter().enumerate().flat_map(|(of, (frontend, _))| {
+                frontend.connections.iter().flatten().map(move |client| (client.reply_bytes(), of, client.id))
             });
             let Some((_, of, id)) = clients.max() else { return };
-            let (front, core) = &mut all[of];
-            front.end(
-                place_of(id),
+            let (frontend, core) = &mut all[of];
+            frontend.disconnect(
+                index_of(id),
                 core,
                 now,
                 "it does not read its replies, and the node's reply buffers are full",
             );
-            front.count_broadcasts();
+            frontend.count_broadcasts();
         }
     }
 
     /// Runs the parked commands.
     pub(crate) fn run_parked(&mut self, core: &mut Core, others: &mut [Sibling<'_>], now: Now) {
-        self.close_fattest(core, others, now);
+        self.close_slowest_readers(core, others, now);
         if self.parked.is_empty() {
             return;
         }
-        others.iter_mut().for_each(|other| self.shared.collect(&mut other.front.shared));
+        others.iter_mut().for_each(|other| self.shared.collect(&mut other.frontend.shared));
         for ticket @ (at, _) in std::mem::take(&mut self.parked) {
             let Some(mut connection) = self.take(ticket) else { continue };
             connection.is_parked = false;
             if let Some(head) = connection.head.take() {
                 self.execute(&mut connection, head, core, others, now);
             }
-            connection.is_closing |= connection.has_ended && !connection.has_unbegun();
+            connection.is_closing |= connection.has_ended && !connection.has_unstarted();
             if !std::mem::replace(&mut connection.is_dirty, true) {
                 self.dirty.push(at);
             }
             self.settle(at, connection, Ok(()), core, now);
         }
-        others.iter_mut().for_each(|other| other.front.shared.follow(&self.shared));
+        others.iter_mut().for_each(|other| other.frontend.shared.follow(&self.shared));
     }
 }

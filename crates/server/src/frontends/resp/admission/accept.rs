@@ -5,7 +5,7 @@
 //! ([`crate::descriptors`]).
 
 use crate::frontends::resp::connection::Connection;
-use crate::frontends::resp::{Note, PLACE_BITS, RespFront};
+use crate::frontends::resp::{SiblingMessage, INDEX_BITS, RespFrontend};
 use mio::net::TcpStream;
 use mio::{Interest, Registry, Token};
 use node::core::Core;
@@ -20,26 +20,26 @@ use std::time::Duration;
 
 const ACCEPTS_PER_TURN: usize = 128;
 /// How long a client may take to close its side after its last reply.
-pub(crate) const FAREWELL: Duration = Duration::from_secs(5);
+pub(crate) const LINGER_TIMEOUT: Duration = Duration::from_secs(5);
 /// This many clients beyond the limit are accepted briefly, to send them the error.
-pub(crate) const FAREWELLS: usize = crate::descriptors::FAREWELLS;
+pub(crate) const MAX_LINGERING: usize = crate::descriptors::FAREWELLS;
 const FULL: &str = "ERR max number of clients reached";
 
 /// An accepted client. It already counts as an open connection.
 #[derive(Debug)]
-pub(crate) struct Newcomer {
+pub(crate) struct AcceptedClient {
     stream: TcpStream,
     remote: SocketAddr,
     consistency: Consistency,
     /// Unique since the node started. Also encodes the worker that serves the client.
     number: u64,
-    is_refused: bool,
+    is_rejected: bool,
 }
 
-impl RespFront {
+impl RespFrontend {
     pub(crate) fn accept(&mut self, registry: &Registry, core: &Core, now: Mono) {
         for _ in 0..ACCEPTS_PER_TURN {
-            let Some((stream, remote, consistency)) = self.doors.accept() else { return };
+            let Some((stream, remote, consistency)) = self.listeners.accept() else { return };
             self.admit(stream, remote, consistency, registry, core, now);
         }
     }
@@ -63,27 +63,27 @@ impl RespFront {
                     "rejected client {remote} (and {others} earlier ones): the limit of {most} connections is reached"
                 );
             }
-            if open >= most + FAREWELLS {
+            if open >= most + MAX_LINGERING {
                 let _ = stream.write(format!("-{FULL}\r\n").as_bytes());
                 return;
             }
         }
         self.open.fetch_add(1, Ordering::Relaxed);
         let mut serving = self.layout.serving();
-        let next = serving.nth((self.births % serving.len() as u64) as usize);
+        let next = serving.nth((self.accepted_count % serving.len() as u64) as usize);
         let to = next.filter(|_| core.may_spread_clients()).unwrap_or_default();
-        self.births += 1;
-        let number = self.births * self.layout.count() as u64 + u64::from(to.0);
-        let newcomer = Newcomer { stream, remote, consistency, number, is_refused: is_full };
+        self.accepted_count += 1;
+        let number = self.accepted_count * self.layout.count() as u64 + u64::from(to.0);
+        let accepted = AcceptedClient { stream, remote, consistency, number, is_rejected: is_full };
         match to == self.layout.me {
-            true => self.welcome(newcomer, registry, now),
-            false => self.notes.push((to, Note::Newcomer(newcomer))),
+            true => self.add_connection(accepted, registry, now),
+            false => self.outgoing.push((to, SiblingMessage::AcceptedClient(accepted))),
         }
     }
 
     /// Registers an accepted client as a connection of this frontend.
-    pub(crate) fn welcome(&mut self, newcomer: Newcomer, registry: &Registry, now: Mono) {
-        let Newcomer { mut stream, remote, consistency, number, is_refused } = newcomer;
+    pub(crate) fn add_connection(&mut self, accepted: AcceptedClient, registry: &Registry, now: Mono) {
+        let AcceptedClient { mut stream, remote, consistency, number, is_rejected } = accepted;
         let at = self.free.pop().unwrap_or_else(|| {
             self.connections.push(None);
             self.connections.len() - 1
@@ -100,10 +100,10 @@ impl RespFront {
 
         self.shared.metrics.connected_clients.inc();
 
-        let id = ConnectionId(number << PLACE_BITS | at as u64);
+        let id = ConnectionId(number << INDEX_BITS | at as u64);
         let is_authenticated = self.shared.password.is_none();
         let mut connection = Connection::new(id, stream, remote, consistency, is_authenticated, now);
-        if is_refused {
+        if is_rejected {
             connection.reply(Reply::error(FULL), connection.session.version, now);
             connection.is_closing = true;
             connection.is_dirty = true;
@@ -112,14 +112,14 @@ impl RespFront {
             self.shared.counts.connections_received += 1;
             self.shared.metrics.connections_accepted.inc();
             connection.is_queued = true;
-            self.turns.push_back((at, connection.id));
+            self.ready_queue.push_back((at, connection.id));
         }
         self.connections[at] = Some(Box::new(connection));
     }
 
     /// Closes a client that sends HTTP. It uses the wrong port, or is a browser that a web page
     /// controls, so nothing that follows may run as a command.
-    pub(crate) fn turn_http_away(&mut self, connection: &mut Connection, now: Mono) {
+    pub(crate) fn reject_http(&mut self, connection: &mut Connection, now: Mono) {
         connection.is_closing = true;
         if let Some(others) = self.throttle.admit(now) {
             tracing::warn!(

@@ -4,7 +4,7 @@
 //! Their sockets are not polled, because the bootstrap loop runs several times a second anyway.
 
 use crate::frontends::resp::connection::Connection;
-use super::accept::{FAREWELL, FAREWELLS};
+use super::accept::{LINGER_TIMEOUT, MAX_LINGERING};
 use mio::net::TcpListener;
 use proto::commands::consistency::Consistency;
 use proto::ids::ConnectionId;
@@ -21,19 +21,19 @@ impl EarlyClients {
     /// Replies to new clients on these listeners, and discards the input of earlier ones.
     pub(crate) fn turn<'a>(
         &mut self,
-        doors: impl Iterator<Item = &'a TcpListener>,
+        listeners: impl Iterator<Item = &'a TcpListener>,
         why: &str,
         now: Mono,
         scratch: &mut [u8],
     ) {
-        for door in doors {
-            while let Ok((stream, remote)) = door.accept() {
+        for port in listeners {
+            while let Ok((stream, remote)) = port.accept() {
                 let settings = Consistency::default();
                 let mut client = Connection::new(ConnectionId(0), stream, remote, settings, true, now);
                 client.reply(Reply::error(format!("LOADING {why}")), Version::default(), now);
                 client.write(now); // an empty socket takes a short line at once
-                if client.take_leave(now) {
-                    if self.0.len() >= FAREWELLS {
+                if client.begin_linger(now) {
+                    if self.0.len() >= MAX_LINGERING {
                         self.0.pop_front();
                     }
                     self.0.push_back(client);
@@ -42,8 +42,8 @@ impl EarlyClients {
         }
         self.0.retain_mut(|client| {
             client.is_readable = true;
-            let is_patient = client.leaving.is_some_and(|since| now - since < FAREWELL);
-            client.read_away(scratch).is_ok() && is_patient
+            let is_lingering = client.lingering_since.is_some_and(|since| now - since < LINGER_TIMEOUT);
+            client.discard_input(scratch).is_ok() && is_lingering
         });
     }
 }
@@ -60,10 +60,10 @@ mod tests {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
         listener.set_nonblocking(true).expect("a socket");
         let address = listener.local_addr().expect("an address");
-        let door = TcpListener::from_std(listener);
+        let port = TcpListener::from_std(listener);
         let (mut early, mut scratch) = (EarlyClients::default(), vec![0; 4096]);
         let mut turn = |now| {
-            early.turn([&door].into_iter(), "it waits", now, &mut scratch);
+            early.turn([&port].into_iter(), "it waits", now, &mut scratch);
             std::thread::sleep(Duration::from_millis(1));
             early.0.len()
         };
@@ -83,6 +83,6 @@ mod tests {
         // A client that never closes its side is dropped after a timeout.
         let _silent = TcpStream::connect(address).expect("it listens");
         while turn(Mono(0)) == 0 {}
-        assert_eq!(turn(Mono(0) + FAREWELL), 0);
+        assert_eq!(turn(Mono(0) + LINGER_TIMEOUT), 0);
     }
 }

@@ -12,7 +12,7 @@ use std::net::SocketAddr;
 
 /// One listening socket.
 #[derive(Debug)]
-pub(crate) struct Door {
+pub(crate) struct Listener {
     /// The socket.
     pub listener: TcpListener,
     /// The settings that its connections start with.
@@ -22,22 +22,22 @@ pub(crate) struct Door {
 /// All listeners. They have consecutive tokens, in this order.
 #[derive(Debug)]
 pub(crate) struct Listeners {
-    doors: Vec<Door>,
+    listeners: Vec<Listener>,
     may_accept: Vec<bool>,
 }
 
 impl Listeners {
     /// Takes ownership of the listeners and registers them.
     pub(crate) fn new(
-        mut doors: Vec<Door>,
+        mut listeners: Vec<Listener>,
         first_token: usize,
         registry: &Registry,
     ) -> io::Result<Listeners> {
-        for (at, door) in doors.iter_mut().enumerate() {
-            registry.register(&mut door.listener, Token(first_token + at), Interest::READABLE)?;
+        for (at, port) in listeners.iter_mut().enumerate() {
+            registry.register(&mut port.listener, Token(first_token + at), Interest::READABLE)?;
         }
-        let may_accept = vec![true; doors.len()];
-        Ok(Listeners { doors, may_accept })
+        let may_accept = vec![true; listeners.len()];
+        Ok(Listeners { listeners, may_accept })
     }
 
     /// The number of listeners, including closed ones.
@@ -52,21 +52,21 @@ impl Listeners {
 
     /// Marks all listeners as ready. The sweep calls this, because no event signals that an accept
     /// error has cleared.
-    pub(crate) fn look_again(&mut self) {
+    pub(crate) fn retry_all(&mut self) {
         self.may_accept.fill(true);
     }
 
     /// Whether a client may wait to be accepted.
-    pub(crate) fn want_a_turn(&self) -> bool {
-        !self.doors.is_empty() && self.may_accept.contains(&true)
+    pub(crate) fn has_pending_work(&self) -> bool {
+        !self.listeners.is_empty() && self.may_accept.contains(&true)
     }
 
     /// Accepts one client.
     pub(crate) fn accept(&mut self) -> Option<(TcpStream, SocketAddr, Consistency)> {
-        for (door, may_accept) in self.doors.iter().zip(&mut self.may_accept) {
+        for (port, may_accept) in self.listeners.iter().zip(&mut self.may_accept) {
             while *may_accept {
-                match door.listener.accept() {
-                    Ok((stream, remote)) => return Some((stream, remote, door.consistency)),
+                match port.listener.accept() {
+                    Ok((stream, remote)) => return Some((stream, remote, port.consistency)),
                     // This client disconnected while in the backlog. Others may follow it.
                     Err(error)
                         if matches!(error.kind(), ErrorKind::Interrupted | ErrorKind::ConnectionAborted) => {}
@@ -86,8 +86,8 @@ impl Listeners {
 
     /// Stops accepting clients.
     pub(crate) fn close(&mut self, registry: &Registry) {
-        for mut door in self.doors.drain(..) {
-            let _ = registry.deregister(&mut door.listener); // the socket closes when it is dropped
+        for mut port in self.listeners.drain(..) {
+            let _ = registry.deregister(&mut port.listener); // the socket closes when it is dropped
         }
     }
 }

@@ -54,109 +54,109 @@ pub(crate) const COMMANDS_PER_VISIT: usize = 8;
 /// Commands that all pipelining connections start in one turn of the event loop.
 pub(crate) const COMMANDS_PER_TURN: usize = 64;
 /// The same for connections that had nothing in flight.
-pub(crate) const COMMANDS_OF_THE_RESTED: usize = 1_024;
+pub(crate) const IDLE_COMMANDS_PER_TURN: usize = 1_024;
 
 /// The lowest limit. Below it, batches are so small that throughput drops for every client.
-const FEWEST_PLACES: usize = 128;
+const MIN_LIMIT: usize = 128;
 /// The limit during a probe.
-const QUIET_PLACES: usize = 16;
+const PROBE_LIMIT: usize = 16;
 /// The limit as a multiple of the commands that would be in flight without queueing.
 const GAIN: usize = 4;
 /// How often the limit is recomputed.
 const WINDOW: Duration = Duration::from_millis(100);
 /// While commands are queued, one window is a probe if there was none for this long.
-const BETWEEN_QUIET_MOMENTS: Duration = Duration::from_secs(10);
+const PROBE_INTERVAL: Duration = Duration::from_secs(10);
 /// The recorded latency of a kind may grow by 1/256 per window, or about 50% between probes.
-const FORGETFULNESS: u32 = 256;
+const DECAY_DIVISOR: u32 = 256;
 
 /// The latency of one kind of command.
 #[derive(Clone, Copy, Debug)]
-struct Kind {
+struct KindLatency {
     /// The estimated unloaded latency.
-    alone: Duration,
+    unloaded: Duration,
     /// The minimum latency in this window.
     shortest: Duration,
 }
 
-const UNKNOWN: Kind = Kind { alone: Duration::MAX, shortest: Duration::MAX };
+const UNKNOWN: KindLatency = KindLatency { unloaded: Duration::MAX, shortest: Duration::MAX };
 
 /// How many commands are in flight, and how many may be.
 #[derive(Debug)]
 pub(crate) struct Admission {
-    places: usize,
-    under_way: usize,
+    limit: usize,
+    in_flight: usize,
     /// By row and level.
-    kinds: Vec<[Kind; Level::ALL.len()]>,
+    kinds: Vec<[KindLatency; Level::ALL.len()]>,
     window_began: Mono,
     /// The total unloaded latency of the commands completed in this window.
     volume: Duration,
     /// Commands that would be in flight without queueing.
     busy: usize,
     /// The start of the last probe, or the end of the last window without queued commands.
-    last_quiet: Mono,
+    last_probe: Mono,
 }
 
 impl Admission {
     /// `rows` is the size of the command table.
     pub(crate) fn new(rows: usize) -> Admission {
         Admission {
-            places: FEWEST_PLACES,
-            under_way: 0,
+            limit: MIN_LIMIT,
+            in_flight: 0,
             kinds: vec![[UNKNOWN; Level::ALL.len()]; rows],
             window_began: Mono::default(),
             volume: Duration::ZERO,
             busy: 0,
-            last_quiet: Mono::default(),
+            last_probe: Mono::default(),
         }
     }
 
     /// Whether the number of commands in flight is below the limit.
     pub(crate) fn has_room(&self) -> bool {
-        self.under_way < self.places
+        self.in_flight < self.limit
     }
 
     /// Whether a connection with `own` commands in flight, `counted` of them already accounted for,
     /// may start another.
     pub(crate) fn admits(&self, own: usize, counted: usize) -> bool {
-        own == 0 || self.under_way + own - counted < self.places
+        own == 0 || self.in_flight + own - counted < self.limit
     }
 
     /// Updates a connection's commands in flight from `counted` to `own`.
     pub(crate) fn count(&mut self, own: usize, counted: usize) {
-        self.under_way = self.under_way + own - counted;
+        self.in_flight = self.in_flight + own - counted;
     }
 
     /// Records the latency of a command that was served from the state.
-    pub(crate) fn answered(&mut self, row: usize, level: Level, took: Duration) {
+    pub(crate) fn record(&mut self, row: usize, level: Level, took: Duration) {
         let kind = &mut self.kinds[row][level as usize];
         kind.shortest = kind.shortest.min(took);
         // A kind that was never measured is assumed not to have queued.
-        self.volume += kind.alone.min(took);
+        self.volume += kind.unloaded.min(took);
     }
 
     /// Recomputes the limit if a window has passed. `has_queue`: commands wait for admission.
-    pub(crate) fn tick(&mut self, is_waited_for: bool, now: Mono) {
+    pub(crate) fn tick(&mut self, has_queue: bool, now: Mono) {
         let elapsed = now - self.window_began;
         if elapsed < WINDOW {
             return;
         }
         self.window_began = now;
         for kind in self.kinds.iter_mut().flatten().filter(|kind| kind.shortest < Duration::MAX) {
-            let higher = kind.alone.saturating_add(kind.alone / FORGETFULNESS);
-            kind.alone = std::mem::replace(&mut kind.shortest, Duration::MAX).min(higher);
+            let higher = kind.unloaded.saturating_add(kind.unloaded / DECAY_DIVISOR);
+            kind.unloaded = std::mem::replace(&mut kind.shortest, Duration::MAX).min(higher);
         }
         let volume = std::mem::take(&mut self.volume);
         let busy = usize::try_from(volume.as_nanos() / elapsed.as_nanos()).unwrap_or(MAX_COMMANDS_UNDER_WAY);
         // The estimate rises at once and falls slowly.
         self.busy = busy.max(self.busy - self.busy.div_ceil(8));
-        if !is_waited_for {
-            self.last_quiet = now; // nothing is queued, so no probe is needed
+        if !has_queue {
+            self.last_probe = now; // nothing is queued, so no probe is needed
         }
-        self.places = if now - self.last_quiet >= BETWEEN_QUIET_MOMENTS {
-            self.last_quiet = now;
-            QUIET_PLACES
+        self.limit = if now - self.last_probe >= PROBE_INTERVAL {
+            self.last_probe = now;
+            PROBE_LIMIT
         } else {
-            self.busy.saturating_mul(GAIN).clamp(FEWEST_PLACES, MAX_COMMANDS_UNDER_WAY)
+            self.busy.saturating_mul(GAIN).clamp(MIN_LIMIT, MAX_COMMANDS_UNDER_WAY)
         };
     }
 }
@@ -200,46 +200,46 @@ mod tests {
         windows: usize,
         per_ms: u32,
         took: Duration,
-        is_waited_for: bool,
+        has_queue: bool,
     ) {
         for _ in 0..windows * 100 {
             *now = *now + MS;
-            (0..per_ms).for_each(|_| admission.answered(0, STRONG, took));
-            admission.tick(is_waited_for, *now);
+            (0..per_ms).for_each(|_| admission.record(0, STRONG, took));
+            admission.tick(has_queue, *now);
         }
     }
 
     #[test]
-    fn as_many_are_under_way_as_keep_the_cluster_busy_and_no_more() {
+    fn the_limit_follows_throughput_and_unloaded_latency() {
         let (mut admission, mut now) = (Admission::new(1), Mono(0));
         windows(&mut admission, &mut now, 1, 1, 10 * MS, false);
         windows(&mut admission, &mut now, 5, 50, 90 * MS, true);
         let expected = GAIN * 500;
-        let places = admission.places;
+        let limit = admission.limit;
         assert!(
-            (expected..expected + expected / 20).contains(&places),
-            "{places}: 50 per millisecond at an unloaded latency of 10 ms"
+            (expected..expected + expected / 20).contains(&limit),
+            "{limit}: 50 per millisecond at an unloaded latency of 10 ms"
         );
         windows(&mut admission, &mut now, 50, 1, 90 * MS, true);
-        assert_eq!(admission.places, FEWEST_PLACES);
+        assert_eq!(admission.limit, MIN_LIMIT);
     }
 
     #[test]
-    fn a_quiet_moment_is_made_when_there_was_none_for_long_and_only_while_somebody_waits() {
+    fn probes_run_periodically_and_only_while_commands_are_queued() {
         let (mut admission, mut now) = (Admission::new(1), Mono(0));
         windows(&mut admission, &mut now, 300, 1, MS, false);
-        assert_eq!(admission.places, FEWEST_PLACES);
-        let mut quiet = 0;
+        assert_eq!(admission.limit, MIN_LIMIT);
+        let mut probes = 0;
         for _ in 0..300 {
             windows(&mut admission, &mut now, 1, 1, MS, true);
-            quiet += usize::from(admission.places == QUIET_PLACES);
+            probes += usize::from(admission.limit == PROBE_LIMIT);
         }
-        assert_eq!(quiet, 3, "every ten seconds of thirty");
+        assert_eq!(probes, 3, "every ten seconds of thirty");
     }
 
     #[test]
-    fn everybody_may_have_one_under_way_and_more_only_where_there_is_a_place() {
-        let mut admission = Admission { places: 3, ..Admission::new(1) };
+    fn a_first_command_is_always_admitted_and_more_only_below_the_limit() {
+        let mut admission = Admission { limit: 3, ..Admission::new(1) };
         assert!(admission.admits(1, 0));
         admission.count(3, 0);
         assert!(admission.admits(0, 0), "the first of another connection");

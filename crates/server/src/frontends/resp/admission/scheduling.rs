@@ -12,9 +12,9 @@
 //! Invariant: a connection with a complete command that has not started is in one of the queues, or
 //! will be once its own replies have made room.
 
-use super::{COMMANDS_OF_THE_RESTED, COMMANDS_PER_TURN, COMMANDS_PER_VISIT, read_ahead_bytes};
-use crate::frontends::resp::connection::{Connection, Over, READ_PER_TURN_BYTES, SMALL_BYTES};
-use crate::frontends::resp::{RespFront, Ticket};
+use super::{IDLE_COMMANDS_PER_TURN, COMMANDS_PER_TURN, COMMANDS_PER_VISIT, read_ahead_bytes};
+use crate::frontends::resp::connection::{Connection, ConnectionEnd, READ_PER_TURN_BYTES, SMALL_BYTES};
+use crate::frontends::resp::{RespFrontend, ConnectionRef};
 use mio::Registry;
 use node::core::Core;
 use proto::limits::MAX_NODE_REQUEST_BYTES;
@@ -33,35 +33,35 @@ struct Turn<'a> {
     left: usize,
 }
 
-impl RespFront {
+impl RespFrontend {
     /// Accepts clients, reads their input and submits complete commands to the core.
     pub(crate) fn turn(&mut self, registry: &Registry, core: &mut Core, now: Now, scratch: &mut [u8]) {
         self.shared.backups.expire(now.mono);
         self.accept(registry, core, now.mono);
-        self.look_at_events(core, now);
-        self.admission.tick(!self.line.is_empty(), now.mono);
+        self.poll_pending_settings(core, now);
+        self.admission.tick(!self.admission_queue.is_empty(), now.mono);
         // These connections usually send one command each, and have their own quota.
-        let mut turn = Turn { core, now, scratch, left: COMMANDS_OF_THE_RESTED };
-        for _ in 0..self.rested.len() {
+        let mut turn = Turn { core, now, scratch, left: IDLE_COMMANDS_PER_TURN };
+        for _ in 0..self.idle_queue.len() {
             if turn.left == 0 {
                 break;
             }
-            let Some(ticket) = self.rested.pop_front() else { break };
+            let Some(ticket) = self.idle_queue.pop_front() else { break };
             self.visit_queued(ticket, &mut turn);
         }
         turn.left = COMMANDS_PER_TURN;
-        for _ in 0..self.turns.len() {
+        for _ in 0..self.ready_queue.len() {
             if turn.left == 0 {
                 break;
             }
-            let Some(ticket) = self.turns.pop_front() else { break };
+            let Some(ticket) = self.ready_queue.pop_front() else { break };
             self.visit_queued(ticket, &mut turn);
         }
-        for _ in 0..self.line.len() {
+        for _ in 0..self.admission_queue.len() {
             if turn.left == 0 || !self.admission.has_room() {
                 break;
             }
-            self.visit_first_in_line(&mut turn);
+            self.visit_admission_queue(&mut turn);
         }
         if now.mono - self.last_sweep >= SWEEP_INTERVAL {
             self.last_sweep = now.mono;
@@ -70,21 +70,21 @@ impl RespFront {
     }
 
     /// Takes a connection out of `connections`, if it is still open.
-    pub(crate) fn take(&mut self, (at, id): Ticket) -> Option<Box<Connection>> {
+    pub(crate) fn take(&mut self, (at, id): ConnectionRef) -> Option<Box<Connection>> {
         self.connections[at].take_if(|connection| connection.id == id)
     }
 
-    fn visit_queued(&mut self, ticket: Ticket, turn: &mut Turn<'_>) {
+    fn visit_queued(&mut self, ticket: ConnectionRef, turn: &mut Turn<'_>) {
         if let Some(mut connection) = self.take(ticket) {
             connection.is_queued = false;
             self.visit(ticket.0, connection, turn);
         }
     }
 
-    fn visit_first_in_line(&mut self, turn: &mut Turn<'_>) {
-        let Some(ticket) = self.line.pop_front() else { return };
+    fn visit_admission_queue(&mut self, turn: &mut Turn<'_>) {
+        let Some(ticket) = self.admission_queue.pop_front() else { return };
         if let Some(mut connection) = self.take(ticket) {
-            connection.is_in_line = false;
+            connection.awaits_admission = false;
             self.visit(ticket.0, connection, turn);
         }
     }
@@ -92,40 +92,40 @@ impl RespFront {
     /// A connection's turn.
     fn visit(&mut self, at: usize, mut connection: Box<Connection>, turn: &mut Turn<'_>) {
         let result = self.pump(at, &mut connection, turn);
-        connection.is_closing |= connection.has_ended && !connection.has_unbegun();
+        connection.is_closing |= connection.has_ended && !connection.has_unstarted();
         if !connection.out.is_empty() && !connection.is_dirty {
             connection.is_dirty = true;
             self.dirty.push(at);
         }
-        if result.is_ok() && connection.has_commands() && !connection.is_in_line {
-            connection.is_in_line = true;
-            self.line.push_back((at, connection.id));
+        if result.is_ok() && connection.has_commands() && !connection.awaits_admission {
+            connection.awaits_admission = true;
+            self.admission_queue.push_back((at, connection.id));
         }
         self.settle(at, connection, result, turn.core, turn.now);
     }
 
     /// Starts buffered commands and reads more, up to the connection's share of the turn.
-    fn pump(&mut self, at: usize, connection: &mut Connection, turn: &mut Turn<'_>) -> Result<(), Over> {
+    fn pump(&mut self, at: usize, connection: &mut Connection, turn: &mut Turn<'_>) -> Result<(), ConnectionEnd> {
         let now = turn.now;
-        if connection.leaving.is_some() {
-            return connection.read_away(turn.scratch);
+        if connection.lingering_since.is_some() {
+            return connection.discard_input(turn.scratch);
         }
         let (mut read, mut quota) = (0, COMMANDS_PER_VISIT.min(turn.left));
         loop {
             while quota > 0 && connection.may_parse() {
                 match connection.parse(now.mono) {
                     Ok(true)
-                        if self.admission.admits(connection.pipeline.unanswered, connection.accounted.2) =>
+                        if self.admission.admits(connection.pipeline.in_flight, connection.accounted.2) =>
                     {
                         let head = connection.head.take().expect("just parsed");
                         (quota, turn.left) = (quota - 1, turn.left - 1);
                         self.execute(connection, head, turn.core, &mut [], now);
                     }
                     Ok(_) => break,
-                    Err(error) => Self::refuse(connection, &error, now),
+                    Err(error) => Self::reject_input(connection, &error, now),
                 }
             }
-            if !self.reads_on(connection) || read >= READ_PER_TURN_BYTES {
+            if !self.should_read(connection) || read >= READ_PER_TURN_BYTES {
                 return Ok(());
             }
             if connection.is_blocked() {
@@ -158,10 +158,10 @@ impl RespFront {
     }
 
     /// Whether to read more from this connection.
-    pub(crate) fn reads_on(&self, connection: &Connection) -> bool {
+    pub(crate) fn should_read(&self, connection: &Connection) -> bool {
         let ahead = connection.input.len() + connection.head.as_ref().map_or(0, |head| head.bytes);
         let may_be_ahead = read_ahead_bytes(self.open.load(Ordering::Relaxed));
         connection.may_read()
-            && (ahead < may_be_ahead || !connection.has_unbegun() || connection.is_blocked())
+            && (ahead < may_be_ahead || !connection.has_unstarted() || connection.is_blocked())
     }
 }

@@ -3,9 +3,9 @@
 
 use crate::frontends::resp::connection::Connection;
 use crate::frontends::resp::state::context::Context;
-use crate::frontends::resp::connection::dispatch::{Asked, Said};
+use crate::frontends::resp::connection::dispatch::{CommandMeta, Dispatch};
 use crate::frontends::resp::connection::pipeline::Pending;
-use crate::frontends::resp::{RespFront, Sibling};
+use crate::frontends::resp::{RespFrontend, Sibling};
 use super::server_commands;
 use crate::admin::{Client, Request};
 use bytes::Bytes;
@@ -21,19 +21,19 @@ pub(crate) fn is_for_admin(row: &Row) -> bool {
     matches!(row.name, "quartet|relay" | "quartet|doctor")
 }
 
-impl RespFront {
+impl RespFrontend {
     /// Queues such a command from an authenticated client.
-    pub(crate) fn ask_admin(
+    pub(crate) fn submit_admin(
         &mut self,
         connection: &mut Connection,
         argv: &[Bytes],
-        asked: Asked,
+        meta: CommandMeta,
         now: Now,
-    ) -> Said {
+    ) -> Dispatch {
         let request = match argv {
             [_, _, node, words @ ..] => {
                 let Some(node) = std::str::from_utf8(node).ok().and_then(|node| node.parse().ok()) else {
-                    return Said::Reply(Reply::error(
+                    return Dispatch::Reply(Reply::error(
                         "ERR invalid node ID; use a number from QUARTET STATUS",
                     ));
                 };
@@ -46,10 +46,10 @@ impl RespFront {
             _ => Request::Doctor,
         };
         let shape = Connection::shape(false, false);
-        let mut pending = Pending::new(connection.session.version, shape, asked.row, asked.bytes, now.mono);
-        pending.is_silent = asked.is_silent;
+        let mut pending = Pending::new(connection.session.version, shape, meta.row, meta.bytes, now.mono);
+        pending.is_silent = meta.is_silent;
         self.admin_requests.push((Client::Resp(connection.id, connection.pipeline.push(pending)), request));
-        Said::Nothing
+        Dispatch::NoReply
     }
 
     /// The requests since the last call.
@@ -58,7 +58,7 @@ impl RespFront {
     }
 
     /// Stores the reply to one of them.
-    pub(crate) fn answer_admin(
+    pub(crate) fn complete_admin(
         &mut self,
         connection: ConnectionId,
         request: RequestId,
@@ -66,7 +66,7 @@ impl RespFront {
         now: Mono,
     ) {
         let outcome = Outcome::Done { reply, certificate: Certificate::default() };
-        self.answer(connection, request, outcome, Achieved::default(), now);
+        self.complete(connection, request, outcome, Achieved::default(), now);
     }
 
     /// Runs a relayed command as if a local client had sent it.
@@ -78,11 +78,11 @@ impl RespFront {
         others: &mut [Sibling<'_>],
         now: Now,
     ) -> Reply {
-        others.iter_mut().for_each(|other| self.shared.collect(&mut other.front.shared));
+        others.iter_mut().for_each(|other| self.shared.collect(&mut other.frontend.shared));
         let mut context =
             Context { now, core, connections: &self.connections, siblings: others, shared: &mut self.shared };
         let reply = server_commands::run(row, argv, &mut context);
-        others.iter_mut().for_each(|other| other.front.shared.follow(&self.shared));
+        others.iter_mut().for_each(|other| other.frontend.shared.follow(&self.shared));
         reply
     }
 }

@@ -26,9 +26,9 @@ use storage::disk::DiskOp;
 use storage::snapshot::SnapshotWriter;
 
 /// How far in the future a backup's timestamp is, so that all nodes are notified in time.
-const LEAD: Duration = Duration::from_millis(500);
+const LEAD_TIME: Duration = Duration::from_millis(500);
 /// The approximate size of one reply. The worker does nothing else while it encodes one.
-const ANSWER_BYTES: usize = 1024 * 1024;
+const CHUNK_BYTES: usize = 1024 * 1024;
 const USAGE: &str =
     "ERR use QUARTET BACKUP KEEP [time], BEGIN [time], STATE [time], READ shard offset [time] or END [time]";
 const NOT_KEPT: &str =
@@ -53,7 +53,7 @@ struct Reading {
     shard: ShardId,
     writer: SnapshotWriter,
     /// The latest chunk, with its offset in the file.
-    answer: (u64, Bytes),
+    chunk: (u64, Bytes),
 }
 
 impl fmt::Debug for Reading {
@@ -109,7 +109,7 @@ pub(crate) fn run(argv: &[Bytes], context: &mut Context<'_>) -> Reply {
 
 /// A time for a new backup. Backups are named by the millisecond, so each gets its own.
 fn unused_time(context: &Context<'_>) -> Timestamp {
-    let mut at = context.core.time_for_cut(LEAD);
+    let mut at = context.core.time_for_cut(LEAD_TIME);
     while context.shared.backups.leases.contains_key(&at) {
         at = Timestamp::from_wall_ms(at.wall_ms() + 1);
     }
@@ -126,13 +126,13 @@ fn keep(at: Timestamp, context: &mut Context<'_>) -> Reply {
         ));
     }
     leases.entry(at).or_default().until = context.now.mono + Duration::from_millis(BACKUP_LEASE_MS);
-    context.shared.orders.push(Input::Cut { at });
+    context.shared.core_inputs.push(Input::Cut { at });
     Reply::Int(i64::try_from(at.0).unwrap_or(i64::MAX))
 }
 
 fn end(at: Timestamp, context: &mut Context<'_>) {
     context.shared.backups.leases.remove(&at);
-    context.shared.orders.push(Input::EndCut { at });
+    context.shared.core_inputs.push(Input::EndCut { at });
 }
 
 /// The state of this node's point-in-time snapshots, and the cluster settings.
@@ -184,33 +184,33 @@ fn read(at: Timestamp, shard: ShardId, offset: u64, context: &mut Context<'_>) -
         return Reply::error(NOT_KEPT);
     };
     lease.until = context.now.mono + Duration::from_millis(BACKUP_LEASE_MS);
-    context.shared.orders.push(Input::Cut { at });
+    context.shared.core_inputs.push(Input::Cut { at });
     let is_at_start =
-        lease.reading.as_ref().is_some_and(|reading| reading.shard == shard && reading.answer.0 == 0);
+        lease.reading.as_ref().is_some_and(|reading| reading.shard == shard && reading.chunk.0 == 0);
     if offset == 0 && !is_at_start {
         let KeptState { point, content, .. } = &**kept;
         let (slots, tables) = (content.slots.clone(), content.tables.clone());
         let writer = SnapshotWriter::new(shard.group(), point.clone(), slots, tables);
-        lease.reading = Some(Reading { shard, writer, answer: (0, Bytes::new()) });
+        lease.reading = Some(Reading { shard, writer, chunk: (0, Bytes::new()) });
     }
     let Some(reading) = lease.reading.as_mut().filter(|reading| reading.shard == shard) else {
         return Reply::error("ERR another shard was read in the meantime; restart at offset 0");
     };
-    let next = reading.answer.0 + reading.answer.1.len() as u64;
+    let next = reading.chunk.0 + reading.chunk.1.len() as u64;
     if offset == next {
-        reading.answer = (next, written(&mut reading.writer));
-    } else if offset != reading.answer.0 {
+        reading.chunk = (next, written(&mut reading.writer));
+    } else if offset != reading.chunk.0 {
         return Reply::error(format!(
             "ERR this shard was read up to {next}; continue at that offset, or restart at offset 0"
         ));
     }
-    Reply::Bulk(reading.answer.1.clone())
+    Reply::Bulk(reading.chunk.1.clone())
 }
 
 /// The next bytes of the file.
 fn written(writer: &mut SnapshotWriter) -> Bytes {
     let mut bytes = BytesMut::new();
-    for op in writer.next(ANSWER_BYTES).into_iter().flatten() {
+    for op in writer.next(CHUNK_BYTES).into_iter().flatten() {
         if let DiskOp::Write { data, .. } = op {
             bytes.extend_from_slice(&data);
         }

@@ -5,7 +5,7 @@
 
 use crate::frontends::resp::connection::{Connection, ReplyMode, Session};
 use crate::frontends::resp::state::context::Context;
-use crate::frontends::resp::connection::dispatch::{Said, too_early};
+use crate::frontends::resp::connection::dispatch::{Dispatch, upgrade_required};
 use super::pubsub;
 use bytes::Bytes;
 use proto::commands::consistency::Consistency;
@@ -20,17 +20,17 @@ use proto::resp::{RequestDecoder, Version};
 pub(crate) const REDIS_VERSION: &str = proto::versions::REDIS_VERSION;
 
 /// Runs a command of [`proto::commands::Family::Connection`].
-pub(crate) fn run(connection: &mut Connection, row: &Row, argv: &[Bytes], context: &Context<'_>) -> Said {
-    Said::Reply(match row.name {
+pub(crate) fn run(connection: &mut Connection, row: &Row, argv: &[Bytes], context: &Context<'_>) -> Dispatch {
+    Dispatch::Reply(match row.name {
         "auth" => auth(connection, argv, context),
         "hello" => hello(connection, argv, context),
         "ping" => pubsub::ping(connection, argv).unwrap_or_else(|| ping(argv)),
         "echo" => Reply::Bulk(copy(&argv[1])),
-        "quit" => return Said::Last(Reply::OK),
+        "quit" => return Dispatch::ReplyAndClose(Reply::OK),
         "reset" => {
             connection.session = Session {
                 is_authenticated: context.shared.password.is_none(),
-                consistency: connection.door,
+                consistency: connection.port_consistency,
                 ..Default::default()
             };
             connection.wants_new_session = true;
@@ -69,15 +69,15 @@ pub(crate) fn run(connection: &mut Connection, row: &Row, argv: &[Bytes], contex
 /// client may have pipelined them.
 fn select(connection: &mut Connection, number: &[u8], context: &Context<'_>) -> Reply {
     let database = parse_i64(number).map(Database::selected);
-    let early = || too_early(context.core).filter(|_| database != Some(Some(Database::MAIN)));
-    let refusal = match database {
+    let early = || upgrade_required(context.core).filter(|_| database != Some(Some(Database::MAIN)));
+    let rejection = match database {
         None => Some(Reply::error("ERR value is not an integer or out of range")),
         Some(None) => Some(Reply::error("ERR DB index is out of range")),
         Some(Some(_)) => early(),
     };
-    connection.session.refused.database(refusal.is_some());
+    connection.session.rejections.database(rejection.is_some());
     connection.session.database = database.flatten().unwrap_or(connection.session.database);
-    refusal.unwrap_or(Reply::OK)
+    rejection.unwrap_or(Reply::OK)
 }
 
 /// Sets the connection's default level and options. Without arguments, returns them in the syntax
@@ -91,7 +91,7 @@ fn consistency(connection: &mut Connection, arguments: &[Bytes]) -> Reply {
             connection.session.consistency = consistency;
             Reply::OK
         }
-        Err(refusal) => refusal,
+        Err(rejection) => rejection,
     }
 }
 
@@ -143,7 +143,7 @@ fn auth(connection: &mut Connection, argv: &[Bytes], context: &Context<'_>) -> R
         [_, user, password] => (&user[..], password),
         _ => return Reply::error("ERR syntax error"),
     };
-    authenticate(connection, user, password, context).map_or_else(|refusal| refusal, |()| Reply::OK)
+    authenticate(connection, user, password, context).map_or_else(|rejection| rejection, |()| Reply::OK)
 }
 
 fn hello(connection: &mut Connection, argv: &[Bytes], context: &Context<'_>) -> Reply {
@@ -172,9 +172,9 @@ fn hello(connection: &mut Connection, argv: &[Bytes], context: &Context<'_>) -> 
         }
     }
     if let Some((user, password)) = credentials
-        && let Err(refusal) = authenticate(connection, user, password, context)
+        && let Err(rejection) = authenticate(connection, user, password, context)
     {
-        return refusal;
+        return rejection;
     }
     if !connection.session.is_authenticated {
         return Reply::error(
@@ -259,7 +259,7 @@ fn client_list(connection: &Connection, argv: &[Bytes], context: &Context<'_>) -
         _ => return Reply::error("ERR syntax error"),
     }
     let mut text = String::new();
-    for client in context.others().filter(|other| other.leaving.is_none()).chain([connection]) {
+    for client in context.others().filter(|other| other.lingering_since.is_none()).chain([connection]) {
         if wanted.as_ref().is_none_or(|wanted| wanted.contains(&client.id.0)) {
             text.push_str(&client.describe(now));
             text.push('\n');
@@ -274,19 +274,19 @@ fn without_effect(mode: &Bytes) -> Reply {
     if is(mode, "ON") || is(mode, "OFF") { Reply::OK } else { Reply::error("ERR syntax error") }
 }
 
-fn client_reply(connection: &mut Connection, mode: &Bytes) -> Said {
+fn client_reply(connection: &mut Connection, mode: &Bytes) -> Dispatch {
     if is(mode, "ON") {
         connection.session.replies = ReplyMode::On;
-        Said::Aloud(Reply::OK)
+        Dispatch::ForcedReply(Reply::OK)
     } else if is(mode, "OFF") {
         connection.session.replies = ReplyMode::Off;
-        Said::Nothing
+        Dispatch::NoReply
     } else if is(mode, "SKIP") {
         if connection.session.replies == ReplyMode::On {
             connection.session.replies = ReplyMode::SkipNext;
         }
-        Said::Nothing
+        Dispatch::NoReply
     } else {
-        Said::Reply(Reply::error("ERR syntax error"))
+        Dispatch::Reply(Reply::error("ERR syntax error"))
     }
 }

@@ -4,10 +4,10 @@
 //! commands, so an imported value is validated like any other. A stream has state that no command
 //! sets, so `restored_stream` builds and validates it, and it is written whole.
 
-use crate::frontends::resp::RespFront;
+use crate::frontends::resp::RespFrontend;
 use crate::frontends::resp::connection::Connection;
-use crate::frontends::resp::connection::dispatch::{Asked, Said, too_early};
-use crate::frontends::resp::connection::pipeline::Instead;
+use crate::frontends::resp::connection::dispatch::{CommandMeta, Dispatch, upgrade_required};
+use crate::frontends::resp::connection::pipeline::ReplyTransform;
 use super::restored_stream::RestoredStream;
 use bytes::Bytes;
 use node::core::Core;
@@ -29,7 +29,7 @@ use storage::state::{Element, Entry, Stream, Value, decode_item};
 /// Entries of a stream that are packed together.
 const NODE_ENTRIES: usize = 100;
 /// The maximum number of arguments in one of the commands that build a value.
-const MOST_WORDS: usize = 8_192;
+const MAX_ARGUMENTS: usize = 8_192;
 
 /// Converts the core's reply to that of DUMP.
 pub(crate) fn dumped(reply: Reply) -> Reply {
@@ -58,8 +58,8 @@ pub(crate) fn dumped(reply: Reply) -> Reply {
 const BUSY: &str = "BUSYKEY Target key name already exists.";
 
 /// The reply to RESTORE with an invalid payload, given the reply to EXISTS.
-pub(crate) fn refused(refusal: Reply, found: &Reply) -> Reply {
-    if *found == Reply::Int(0) { refusal } else { Reply::error(BUSY) }
+pub(crate) fn invalid_payload_reply(rejection: Reply, found: &Reply) -> Reply {
+    if *found == Reply::Int(0) { rejection } else { Reply::error(BUSY) }
 }
 
 /// The reply to RESTORE, given that of its transaction.
@@ -186,7 +186,7 @@ fn packed(entries: &[&Entry]) -> Vec<u8> {
 }
 
 /// Collects the commands that build a value while its payload is decoded.
-struct Making<'a> {
+struct ValueBuilder<'a> {
     kind: Kind,
     key: &'a Bytes,
     commands: Vec<Vec<Bytes>>,
@@ -199,20 +199,20 @@ fn word(text: &'static str) -> Bytes {
     Bytes::from_static(text.as_bytes())
 }
 
-impl Making<'_> {
+impl ValueBuilder<'_> {
     fn command(&mut self, name: &'static str, words: impl IntoIterator<Item = Bytes>) {
         self.commands.push([word(name), self.key.clone()].into_iter().chain(words).collect());
     }
 
     fn more(&mut self, name: &'static str, words: impl IntoIterator<Item = Bytes>) {
-        if self.commands.last().is_none_or(|command| command.len() >= MOST_WORDS) {
+        if self.commands.last().is_none_or(|command| command.len() >= MAX_ARGUMENTS) {
             self.command(name, []);
         }
         self.commands.last_mut().expect("a command was just added").extend(words);
     }
 }
 
-impl Elements for Making<'_> {
+impl Elements for ValueBuilder<'_> {
     type Error = Damaged;
 
     fn has_pairs(&self) -> bool {
@@ -271,42 +271,42 @@ fn commands(database: Database, key: &Bytes, payload: &[u8]) -> Result<Vec<Comma
     let (&byte, rest) = value.split_first().ok_or_else(none)?;
     let mut input = Input::new(rest);
     let kind = dialect.kind_of(byte).ok_or_else(none)?;
-    let mut making =
-        Making { kind, key, commands: Vec::new(), expiries: Vec::new(), stream: RestoredStream::default() };
+    let mut builder =
+        ValueBuilder { kind, key, commands: Vec::new(), expiries: Vec::new(), stream: RestoredStream::default() };
     match kind {
         Kind::Module | Kind::Array => {
             return Err(bad(Damaged("Quartet does not support arrays or module types".to_owned())));
         }
         Kind::String => match input.string(MAX_VALUE_BYTES).map_err(bad)? {
-            Text::Whole(content) => making.command("SET", [content]),
+            Text::Whole(content) => builder.command("SET", [content]),
             Text::TooLong(_) => return Err(none()),
         },
-        _ => rdb::read(&mut input, byte, &mut making).map_err(bad)?,
+        _ => rdb::read(&mut input, byte, &mut builder).map_err(bad)?,
     }
-    if (making.commands.is_empty() && kind != Kind::Stream) || input.byte().is_ok() {
+    if (builder.commands.is_empty() && kind != Kind::Stream) || input.byte().is_ok() {
         return Err(none());
     }
     if kind == Kind::Stream {
         // Parsing any command validates the key.
         parse_in(database, &[word("TYPE"), key.clone()])?;
         let key = database.stored(key);
-        let item = making.stream.encode(&key).map_err(bad)?;
+        let item = builder.stream.encode(&key).map_err(bad)?;
         let slot = slot_of(&key);
         return Ok(vec![Command::Write { slot, write: Write::Key(KeyWrite::Restore { key, item }) }]);
     }
-    for (field, at_ms) in std::mem::take(&mut making.expiries) {
+    for (field, at_ms) in std::mem::take(&mut builder.expiries) {
         let at_ms = Bytes::from(at_ms.min(MAX_FIELD_EXPIRY_MS).to_string());
-        making.command("HPEXPIREAT", [at_ms, word("FIELDS"), word("1"), field]);
+        builder.command("HPEXPIREAT", [at_ms, word("FIELDS"), word("1"), field]);
     }
-    making.commands.iter().map(|argv| parse_in(database, argv)).collect()
+    builder.commands.iter().map(|argv| parse_in(database, argv)).collect()
 }
 
 fn replaces(argv: &[Bytes]) -> bool {
     argv[4..].iter().any(|word| word.eq_ignore_ascii_case(b"replace"))
 }
 
-fn is_about_payload(refusal: &Reply) -> bool {
-    matches!(refusal, Reply::Error(text) if text.starts_with("ERR DUMP") || text.starts_with("ERR Bad"))
+fn is_about_payload(rejection: &Reply) -> bool {
+    matches!(rejection, Reply::Error(text) if text.starts_with("ERR DUMP") || text.starts_with("ERR Bad"))
 }
 
 /// RESTORE key ttl payload [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]
@@ -340,35 +340,35 @@ fn restore(database: Database, argv: &[Bytes]) -> Result<Command, Reply> {
     Ok(Command::Transaction { watches, commands })
 }
 
-impl RespFront {
+impl RespFrontend {
     /// DUMP and RESTORE.
     pub(crate) fn payload_command(
         &mut self,
         connection: &mut Connection,
         row: &Row,
         argv: &[Bytes],
-        asked: Asked,
+        meta: CommandMeta,
         core: &mut Core,
         now: Now,
-    ) -> Said {
-        if let Some(refusal) = too_early(core) {
-            return Said::Reply(refusal);
+    ) -> Dispatch {
+        if let Some(rejection) = upgrade_required(core) {
+            return Dispatch::Reply(rejection);
         }
         let database = connection.session.database;
         let planned = if row.name == "dump" {
             let keys = vec![database.stored(&argv[1])];
-            Ok((Command::Items { keys, part: ItemPart::Whole }, Instead::Dumped))
+            Ok((Command::Items { keys, part: ItemPart::Whole }, ReplyTransform::Dumped))
         } else {
             match restore(database, argv) {
-                Ok(command) => Ok((command, Instead::Restored)),
+                Ok(command) => Ok((command, ReplyTransform::Restored)),
                 // BUSYKEY takes precedence over an invalid payload.
-                Err(refusal) if is_about_payload(&refusal) && !replaces(argv) => {
+                Err(rejection) if is_about_payload(&rejection) && !replaces(argv) => {
                     let keys = vec![database.stored(&argv[1])];
-                    Ok((Command::Exists { keys }, Instead::UnlessThere(refusal)))
+                    Ok((Command::Exists { keys }, ReplyTransform::ErrorUnlessExists(rejection)))
                 }
-                Err(refusal) => Err(refusal),
+                Err(rejection) => Err(rejection),
             }
         };
-        self.ask_planned(connection, planned, asked, core, now)
+        self.submit_planned(connection, planned, meta, core, now)
     }
 }

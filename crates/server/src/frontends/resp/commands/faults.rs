@@ -1,8 +1,8 @@
 //! QUARTET FAULT. The reply keeps its position in the pipeline until the nodes have responded.
 
-use crate::frontends::resp::RespFront;
+use crate::frontends::resp::RespFrontend;
 use crate::frontends::resp::connection::Connection;
-use crate::frontends::resp::connection::dispatch::Asked;
+use crate::frontends::resp::connection::dispatch::CommandMeta;
 use crate::frontends::resp::connection::pipeline::Pending;
 use crate::faults::{FaultCommand, FaultError, FaultErrorKind, FaultView, Report};
 use bytes::Bytes;
@@ -16,15 +16,15 @@ use std::sync::Arc;
 pub(crate) const NAME: &str = "quartet|fault";
 
 /// A command for `crate::faults::PendingFaults`.
-pub(crate) type AskedFault = (ConnectionId, RequestId, FaultCommand);
+pub(crate) type FaultRequest = (ConnectionId, RequestId, FaultCommand);
 
-impl RespFront {
+impl RespFrontend {
     /// Queues the command, or returns an error if it is invalid.
     pub(crate) fn fault(
         &mut self,
         connection: &mut Connection,
         argv: &[Bytes],
-        asked: Asked,
+        meta: CommandMeta,
         now: Now,
     ) -> Option<Reply> {
         let command = match FaultCommand::from_words(&argv[2..]) {
@@ -33,20 +33,20 @@ impl RespFront {
         };
         let version = connection.session.version;
         let shape = Connection::shape(false, false);
-        let mut pending = Pending::new(version, shape, asked.row, asked.bytes, now.mono);
-        pending.is_silent = asked.is_silent;
+        let mut pending = Pending::new(version, shape, meta.row, meta.bytes, now.mono);
+        pending.is_silent = meta.is_silent;
         let request = connection.pipeline.push(pending);
         self.fault_commands.push((connection.id, request, command));
         None
     }
 
     /// Fault commands since the last call.
-    pub(crate) fn fault_commands(&mut self) -> Vec<AskedFault> {
+    pub(crate) fn fault_commands(&mut self) -> Vec<FaultRequest> {
         std::mem::take(&mut self.fault_commands)
     }
 
     /// Stores the result of a fault command.
-    pub(crate) fn answer_fault(
+    pub(crate) fn complete_fault(
         &mut self,
         connection: ConnectionId,
         request: RequestId,
@@ -58,7 +58,7 @@ impl RespFront {
             Err(error) => error_reply(&error),
         };
         let outcome = Outcome::Done { reply, certificate: Certificate::default() };
-        self.answer(connection, request, outcome, Achieved::default(), now);
+        self.complete(connection, request, outcome, Achieved::default(), now);
     }
 
     /// Sets the faults that the status shows from now on.

@@ -5,10 +5,10 @@
 //! as an EVAL. It reads it every time, because the library may have been replaced through another
 //! node.
 
-use crate::frontends::resp::RespFront;
+use crate::frontends::resp::RespFrontend;
 use crate::frontends::resp::connection::Connection;
-use crate::frontends::resp::connection::dispatch::{Asked, Said};
-use crate::frontends::resp::connection::pipeline::Instead;
+use crate::frontends::resp::connection::dispatch::{CommandMeta, Dispatch};
+use crate::frontends::resp::connection::pipeline::ReplyTransform;
 use bytes::Bytes;
 use node::core::Core;
 use node::state_machine::types::glob;
@@ -207,26 +207,26 @@ pub(crate) fn as_eval(call: StoredCall, argv: &[Bytes], function: &Bytes) -> Res
     }
 }
 
-impl RespFront {
+impl RespFrontend {
     /// FUNCTION.
     pub(crate) fn function_command(
         &mut self,
         connection: &mut Connection,
         row: &Row,
         argv: &[Bytes],
-        asked: Asked,
+        meta: CommandMeta,
         core: &mut Core,
         now: Now,
-    ) -> Said {
+    ) -> Dispatch {
         let all = || on_libraries(HashRead::GetAll { key: stored(LIBRARIES) });
         let change = |words: &[&[u8]]| {
             Ok((
                 on_scripts(CHANGE, words.iter().map(|word| Bytes::copy_from_slice(word)).collect()),
-                Instead::Nothing,
+                ReplyTransform::Unchanged,
             ))
         };
         let planned = match row.name {
-            "function|load" => load(argv).map(|command| (command, Instead::Nothing)),
+            "function|load" => load(argv).map(|command| (command, ReplyTransform::Unchanged)),
             "function|delete" => change(&[b"delete", &argv[2]]),
             "function|flush" => match &argv[2..] {
                 [] => change(&[b"flush"]),
@@ -235,12 +235,12 @@ impl RespFront {
                 }
                 _ => Err(Reply::error("ERR FUNCTION FLUSH only supports SYNC|ASYNC option")),
             },
-            "function|list" => list(&argv[2..]).map(|listing| (all(), Instead::Listing(listing))),
-            "function|stats" => Ok((all(), Instead::Listing(Listing::Statistics))),
+            "function|list" => list(&argv[2..]).map(|listing| (all(), ReplyTransform::Listing(listing))),
+            "function|stats" => Ok((all(), ReplyTransform::Listing(Listing::Statistics))),
             "function|kill" => Err(Reply::error("NOTBUSY No scripts in execution right now.")),
             _ => Err(help("function")),
         };
-        self.ask_planned(connection, planned, asked, core, now)
+        self.submit_planned(connection, planned, meta, core, now)
     }
 }
 

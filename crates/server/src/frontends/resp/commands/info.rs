@@ -34,16 +34,16 @@ const DEFAULT: [&str; 10] = [
 ];
 
 /// The text of the requested sections.
-pub(crate) fn text(asked: &[Bytes], context: &Context<'_>) -> String {
-    let asked: Vec<String> =
-        asked.iter().map(|name| String::from_utf8_lossy(name).to_ascii_lowercase()).collect();
-    let all = asked.is_empty()
-        || asked.iter().any(|name| ["all", "default", "everything"].contains(&name.as_str()));
+pub(crate) fn text(sections: &[Bytes], context: &Context<'_>) -> String {
+    let sections: Vec<String> =
+        sections.iter().map(|name| String::from_utf8_lossy(name).to_ascii_lowercase()).collect();
+    let all = sections.is_empty()
+        || sections.iter().any(|name| ["all", "default", "everything"].contains(&name.as_str()));
     let status = context.node().status(context.now);
     let figures = context.node().figures(context.now);
     let mut out = String::new();
     for section in DEFAULT {
-        if all || asked.iter().any(|name| name == section) {
+        if all || sections.iter().any(|name| name == section) {
             if !out.is_empty() {
                 out.push_str("\r\n");
             }
@@ -178,17 +178,17 @@ fn answers_at(level: Level) -> &'static str {
 }
 
 fn tracking(context: &Context<'_>) -> [usize; 4] {
-    std::array::from_fn(|at| context.fronts().map(|front| front.copies.counts()[at]).sum())
+    std::array::from_fn(|at| context.frontends().map(|frontend| frontend.client_caches.counts()[at]).sum())
 }
 
 fn stats(figures: &Figures, context: &Context<'_>) -> Vec<Field> {
     let shared = &*context.shared;
     let before = &shared.figures_before;
     let [commands, input_bytes, output_bytes] =
-        std::array::from_fn(|at| context.fronts().map(|front| front.rates.per_second[at]).sum::<f64>());
+        std::array::from_fn(|at| context.frontends().map(|frontend| frontend.rates.per_second[at]).sum::<f64>());
     let counts = context.counts().with(shared.counts_before, u64::saturating_sub);
     let kilobytes = |bytes: f64| format!("{:.2}", bytes / 1024.0);
-    let [_, tracked_keys, copies, prefixes] = tracking(context);
+    let [_, tracked_keys, entries, prefixes] = tracking(context);
     let mut fields = vec![
         field("total_connections_received", counts.connections_received),
         field("total_commands_processed", counts.commands_processed),
@@ -209,7 +209,7 @@ fn stats(figures: &Figures, context: &Context<'_>) -> Vec<Field> {
         field("pubsub_patterns", figures.subscriptions.1),
         field("latest_fork_usec", 0),
         field("tracking_total_keys", tracked_keys),
-        field("tracking_total_items", copies),
+        field("tracking_total_items", entries),
         field("tracking_total_prefixes", prefixes),
         field("unexpected_error_replies", 0),
         field("total_error_replies", counts.error_replies),

@@ -19,7 +19,7 @@ use proto::reply::Reply;
 use proto::time::Now;
 
 /// Checks a change and submits it to the metadata group.
-pub(crate) fn order(argv: &[Bytes], context: &mut Context<'_>) -> Reply {
+pub(crate) fn change(argv: &[Bytes], context: &mut Context<'_>) -> Reply {
     let node = context.node();
     let accepted = match cluster_changes::check(argv, node.first().directory(), &node.first().situation()) {
         Ok(accepted) => accepted,
@@ -30,7 +30,7 @@ pub(crate) fn order(argv: &[Bytes], context: &mut Context<'_>) -> Reply {
     if accepted.is_dry_run {
         return Reply::bulk(accepted.as_json().to_string());
     }
-    context.shared.orders.extend(accepted.changes.into_iter().map(|change| Input::Change { change }));
+    context.shared.core_inputs.extend(accepted.changes.into_iter().map(|change| Input::Change { change }));
     match &accepted.warnings[..] {
         [] => Reply::OK,
         warnings => Reply::Status(format!("OK warning: {}", warnings.join("; warning: "))),
@@ -50,7 +50,7 @@ pub(crate) fn plan(core: &Core) -> serde_json::Value {
     let next: Vec<String> = core.plan().into_iter().map(|planned| planned.why).collect();
     let directory = core.directory();
     serde_json::json!({
-        "now": under_way(directory),
+        "now": moves_in_progress(directory),
         "next": next,
         "blocked": moves::obstacles(directory, &core.situation()),
         "paused": moves::is_paused(directory),
@@ -65,7 +65,7 @@ pub(crate) fn overview(node: &WholeNode<&Core>, now: Now) -> serde_json::Value {
 }
 
 /// One sentence for each replica move in progress.
-fn under_way(directory: &DirectoryState) -> Vec<String> {
+fn moves_in_progress(directory: &DirectoryState) -> Vec<String> {
     let nodes = |seats: &Seats| -> String {
         seats.iter().map(|replica| replica.node().to_string()).collect::<Vec<_>>().join(", ")
     };

@@ -4,7 +4,7 @@
 //! truncated. A client that reads too slowly is disconnected, like a subscriber.
 
 use crate::frontends::resp::connection::Connection;
-use crate::frontends::resp::{Note, RespFront, place_of};
+use crate::frontends::resp::{SiblingMessage, RespFrontend, index_of};
 use crate::clock;
 use bytes::Bytes;
 use node::core::Core;
@@ -15,40 +15,40 @@ use proto::time::Now;
 use std::fmt::Write;
 
 /// Limits on a line, because the worker serves no client while it formats one.
-const MOST_WORDS: usize = 128;
-const MOST_WORD_BYTES: usize = 1_024;
+const MAX_ARGUMENTS: usize = 128;
+const MAX_ARGUMENT_BYTES: usize = 1_024;
 
-impl RespFront {
+impl RespFrontend {
     /// MONITOR.
     pub(crate) fn monitor(&mut self, connection: &mut Connection) -> Reply {
         connection.session.is_monitor = true;
         if !self.monitors.contains(&connection.id) {
             self.monitors.push(connection.id);
             let me = self.layout.me;
-            self.note_to_all(|| Note::Monitors(me, true));
+            self.send_to_siblings(|| SiblingMessage::Monitors(me, true));
         }
         Reply::OK
     }
 
     /// The line for a command, if there is a MONITOR client and the command may be shown.
-    pub(crate) fn line(&self, connection: &Connection, row: &Row, argv: &[Bytes]) -> Option<String> {
+    pub(crate) fn monitor_line(&self, connection: &Connection, row: &Row, argv: &[Bytes]) -> Option<String> {
         let is_hidden = || ["admin", "no_auth"].iter().any(|flag| row.flags.contains(flag));
         let is_watched = !self.monitors.is_empty() || !self.monitoring_cores.is_empty();
         (is_watched && !is_hidden()).then(|| line(connection, argv))
     }
 
     /// Sends a line to all MONITOR clients.
-    pub(crate) fn show(&mut self, line: String, core: &mut Core, now: Now) {
-        self.notes.extend(self.monitoring_cores.iter().map(|core| (*core, Note::Line(line.clone()))));
-        self.show_here(line, core, now);
+    pub(crate) fn send_to_monitors(&mut self, line: String, core: &mut Core, now: Now) {
+        self.outgoing.extend(self.monitoring_cores.iter().map(|core| (*core, SiblingMessage::Line(line.clone()))));
+        self.send_to_local_monitors(line, core, now);
     }
 
     /// The same for the clients of this worker.
-    pub(crate) fn show_here(&mut self, line: String, core: &mut Core, now: Now) {
+    pub(crate) fn send_to_local_monitors(&mut self, line: String, core: &mut Core, now: Now) {
         let connections = &self.connections;
         // The calling connection is not in `connections` at the moment.
         let watches = |id: &&ConnectionId| {
-            connections[place_of(**id)].as_ref().is_some_and(|connection| connection.session.is_monitor)
+            connections[index_of(**id)].as_ref().is_some_and(|connection| connection.session.is_monitor)
         };
         let watching: Vec<ConnectionId> = self.monitors.iter().filter(watches).copied().collect();
         self.push(&watching, &Reply::Status(line), core, now);
@@ -59,11 +59,11 @@ impl RespFront {
         let connections = &self.connections;
         let (me, had_some) = (self.layout.me, !self.monitors.is_empty());
         self.monitors.retain(|id| {
-            let connection = connections[place_of(*id)].as_ref();
+            let connection = connections[index_of(*id)].as_ref();
             connection.is_some_and(|connection| connection.id == *id && connection.session.is_monitor)
         });
         if had_some && self.monitors.is_empty() {
-            self.note_to_all(|| Note::Monitors(me, false));
+            self.send_to_siblings(|| SiblingMessage::Monitors(me, false));
         }
     }
 }
@@ -77,16 +77,16 @@ fn line(connection: &Connection, argv: &[Bytes]) -> String {
         connection.session.database.number(),
         connection.remote
     );
-    for word in argv.iter().take(MOST_WORDS) {
+    for word in argv.iter().take(MAX_ARGUMENTS) {
         line.push_str(" \"");
-        quote(&mut line, &word[..word.len().min(MOST_WORD_BYTES)]);
-        if word.len() > MOST_WORD_BYTES {
-            write!(line, "... ({} more bytes)", word.len() - MOST_WORD_BYTES).expect("writing to a string cannot fail");
+        quote(&mut line, &word[..word.len().min(MAX_ARGUMENT_BYTES)]);
+        if word.len() > MAX_ARGUMENT_BYTES {
+            write!(line, "... ({} more bytes)", word.len() - MAX_ARGUMENT_BYTES).expect("writing to a string cannot fail");
         }
         line.push('"');
     }
-    if argv.len() > MOST_WORDS {
-        write!(line, " \"... ({} more arguments)\"", argv.len() - MOST_WORDS).expect("writing to a string cannot fail");
+    if argv.len() > MAX_ARGUMENTS {
+        write!(line, " \"... ({} more arguments)\"", argv.len() - MAX_ARGUMENTS).expect("writing to a string cannot fail");
     }
     line
 }

@@ -4,9 +4,9 @@
 //! for the counts in replies, and to restrict RESP2 subscribers to a few commands, because their
 //! replies could not be distinguished from messages.
 
-use crate::frontends::resp::{RespFront, place_of};
+use crate::frontends::resp::{RespFrontend, index_of};
 use crate::frontends::resp::connection::{Awaited, Connection};
-use crate::frontends::resp::connection::dispatch::Said;
+use crate::frontends::resp::connection::dispatch::Dispatch;
 use bytes::Bytes;
 use node::core::Core;
 use node::io::Input;
@@ -21,9 +21,9 @@ use std::time::Duration;
 
 /// How long a message is held behind a blocking command. If that command caused the message, its
 /// reply is imminent and must be sent first.
-const BEHIND_ELEMENT: Duration = Duration::from_millis(100);
+const MESSAGE_HOLD_TIMEOUT: Duration = Duration::from_millis(100);
 
-impl RespFront {
+impl RespFrontend {
     /// The subscribe and unsubscribe commands. Each channel gets its own reply.
     pub(crate) fn subscribe(
         &mut self,
@@ -32,7 +32,7 @@ impl RespFront {
         argv: &[Bytes],
         core: &mut Core,
         now: Now,
-    ) -> Said {
+    ) -> Dispatch {
         let kind: fn(Bytes) -> Subscription = match row.name {
             "psubscribe" | "punsubscribe" => Subscription::Pattern,
             "ssubscribe" | "sunsubscribe" => Subscription::ShardChannel,
@@ -50,7 +50,7 @@ impl RespFront {
             named = all.filter(is_kind).cloned().collect();
         }
         if is_on && connection.session.subscriptions.len() + named.len() > MAX_SUBSCRIPTIONS {
-            return Said::Reply(Reply::error(format!(
+            return Dispatch::Reply(Reply::error(format!(
                 "ERR a client can have at most {MAX_SUBSCRIPTIONS} subscriptions; use a pattern"
             )));
         }
@@ -58,20 +58,20 @@ impl RespFront {
         let is_none = named.is_empty();
         for subscription in named {
             let own = &mut connection.session.subscriptions;
-            let is_news = if is_on { own.insert(subscription.clone()) } else { own.remove(&subscription) };
-            if is_news {
+            let has_changed = if is_on { own.insert(subscription.clone()) } else { own.remove(&subscription) };
+            if has_changed {
                 let id = connection.id;
                 let subscription = subscription.clone();
                 core.step(now, Input::Subscribe { connection: id, subscription, is_on });
             }
-            let reply = told(connection, row, Reply::Bulk(name(subscription)));
+            let reply = confirmation(connection, row, Reply::Bulk(name(subscription)));
             connection.reply(reply, version, now.mono);
         }
         if is_none {
-            let reply = told(connection, row, Reply::Nil);
+            let reply = confirmation(connection, row, Reply::Nil);
             connection.reply(reply, version, now.mono);
         }
-        Said::Nothing
+        Dispatch::NoReply
     }
 
     /// Lets held messages overtake a blocking command, which may never complete.
@@ -97,7 +97,7 @@ impl RespFront {
     pub(crate) fn push(&mut self, to: &[ConnectionId], message: &Reply, core: &mut Core, now: Now) {
         let mut broadcast = self.broadcasts.begin(message, to.len());
         for id in to {
-            let at = place_of(*id);
+            let at = index_of(*id);
             let Some(Some(connection)) = self.connections.get_mut(at) else { continue };
             if connection.id != *id {
                 continue;
@@ -112,7 +112,7 @@ impl RespFront {
             let bytes = connection.own_reply_bytes();
             self.shared.buffers.replies.count(bytes, std::mem::replace(&mut connection.accounted.1, bytes));
             if let Some((_, Awaited::Element)) = connection.awaited {
-                self.held_messages.entry(at).or_insert(now.mono + BEHIND_ELEMENT);
+                self.held_messages.entry(at).or_insert(now.mono + MESSAGE_HOLD_TIMEOUT);
             }
             if !connection.is_dirty {
                 connection.is_dirty = true;
@@ -122,7 +122,7 @@ impl RespFront {
                 let why = format!(
                     "it reads Pub/Sub messages too slowly (more than {MAX_SUBSCRIBER_UNREAD_BYTES} bytes unread)"
                 );
-                self.end(at, core, now, &why);
+                self.disconnect(at, core, now, &why);
             } else if self.shared.buffers.replies.bytes() > MAX_NODE_REPLY_BYTES / 2
                 && let Some(mut connection) = self.connections[at].take()
             {
@@ -135,7 +135,7 @@ impl RespFront {
         drop(broadcast);
         self.count_broadcasts();
         if self.shared.buffers.replies.own_bytes > MAX_NODE_REPLY_BYTES {
-            self.close_fattest(core, &mut [], now);
+            self.close_slowest_readers(core, &mut [], now);
         }
     }
 
@@ -147,7 +147,7 @@ impl RespFront {
 }
 
 /// `[kind, channel, subscriptions]`
-fn told(connection: &Connection, row: &Row, name: Reply) -> Reply {
+fn confirmation(connection: &Connection, row: &Row, name: Reply) -> Reply {
     let is_shard = |subscription: &Subscription| matches!(subscription, Subscription::ShardChannel(_));
     let counts_shards = matches!(row.name, "ssubscribe" | "sunsubscribe");
     let own = connection.session.subscriptions.iter();
@@ -162,7 +162,7 @@ fn name(subscription: Subscription) -> Bytes {
 }
 
 /// The error for a command that a RESP2 subscriber may not send.
-pub(crate) fn refusal(connection: &Connection, row: &Row) -> Option<Reply> {
+pub(crate) fn restriction_error(connection: &Connection, row: &Row) -> Option<Reply> {
     let is_allowed = row.name.ends_with("subscribe") || matches!(row.name, "ping" | "quit" | "reset");
     let is_bound =
         connection.session.version == Version::Resp2 && !connection.session.subscriptions.is_empty();

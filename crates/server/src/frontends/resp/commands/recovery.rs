@@ -19,35 +19,35 @@ use std::time::Duration;
 const USAGE: &str = "ERR use QUARTET RECOVER SHARD shard node, QUARTET RECOVER DIRECTORY node [node …] with the lost nodes, or QUARTET RECOVER REMOVE node";
 /// A node that has just started is not yet connected to all running members. They reconnect within
 /// a second.
-const LISTEN_FIRST: Duration = Duration::from_secs(3);
+const STARTUP_GRACE: Duration = Duration::from_secs(3);
 
 /// Parses and checks the command. Returns the input for the core, or an error reply.
-pub(crate) fn order(argv: &[Bytes], context: &Context<'_>) -> Result<Input, Reply> {
+pub(crate) fn parse_and_check(argv: &[Bytes], context: &Context<'_>) -> Result<Input, Reply> {
     let node = context.node();
     let core = node.first();
-    let is_starting = context.now.mono - context.shared.started < LISTEN_FIRST;
+    let is_starting = context.now.mono - context.shared.started < STARTUP_GRACE;
     let members = core.status(context.now).nodes;
-    judge(argv, core.directory(), &contacts(&members, is_starting))
+    check(argv, core.directory(), &contacts(&members, is_starting))
 }
 
 /// What is known about a member that does not count as lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Contact {
-    Reached,
+    Reachable,
     /// This node has not run for long enough to tell.
     Unknown,
 }
 
 fn contacts(members: &[NodeStatus], is_starting: bool) -> BTreeMap<NodeId, Contact> {
-    let answers = |member: &&NodeStatus| matches!(member.state, "up" | "stopping");
-    let is_heard = |node: NodeId| {
+    let is_up = |member: &&NodeStatus| matches!(member.state, "up" | "stopping");
+    let is_reachable = |node: NodeId| {
         members
             .iter()
-            .filter(answers)
+            .filter(is_up)
             .any(|other| other.id == node || other.hears.iter().any(|(id, _)| *id == node))
     };
     let contact = |member: &NodeStatus| match member {
-        _ if is_heard(member.id) => Some((member.id, Contact::Reached)),
+        _ if is_reachable(member.id) => Some((member.id, Contact::Reachable)),
         NodeStatus { state: "never heard", leaving: "no" | "drains", .. } if is_starting => {
             Some((member.id, Contact::Unknown))
         }
@@ -56,7 +56,7 @@ fn contacts(members: &[NodeStatus], is_starting: bool) -> BTreeMap<NodeId, Conta
     members.iter().filter_map(contact).collect()
 }
 
-fn judge(
+fn check(
     argv: &[Bytes],
     directory: &DirectoryState,
     contacts: &BTreeMap<NodeId, Contact>,
@@ -103,16 +103,16 @@ fn judge(
     }
 }
 
-fn too_early() -> Reply {
+fn still_starting() -> Reply {
     Reply::error("TRYAGAIN this node has just started and cannot determine yet which nodes are lost; retry in a few seconds")
 }
 
 fn check_node_is_lost(node: NodeId, contacts: &BTreeMap<NodeId, Contact>) -> Result<(), Reply> {
     match contacts.get(&node) {
-        Some(Contact::Reached) => {
+        Some(Contact::Reachable) => {
             Err(Reply::error(format!("ERR node {node} is not lost: it is reachable from the cluster")))
         }
-        Some(Contact::Unknown) => Err(too_early()),
+        Some(Contact::Unknown) => Err(still_starting()),
         None => Ok(()),
     }
 }
@@ -124,7 +124,7 @@ fn check_quorum_is_lost(
 ) -> Result<(), Reply> {
     let voters = &directory.membership.groups[&group].now.voters;
     let known = || voters.iter().filter_map(|voter| contacts.get(&voter.node()));
-    let reached = known().filter(|contact| **contact == Contact::Reached).count();
+    let reached = known().filter(|contact| **contact == Contact::Reachable).count();
     if 2 * reached > voters.len() {
         let name = group.shard().map_or_else(|| "the metadata group".to_owned(), |shard| format!("shard {shard}"));
         let count = voters.len();
@@ -132,7 +132,7 @@ fn check_quorum_is_lost(
             "ERR {name} is not lost: {reached} of its {count} voters are reachable"
         )));
     }
-    if 2 * known().count() > voters.len() { Err(too_early()) } else { Ok(()) }
+    if 2 * known().count() > voters.len() { Err(still_starting()) } else { Ok(()) }
 }
 
 #[cfg(test)]
@@ -166,36 +166,36 @@ mod tests {
     }
 
     /// `OK`, or the error.
-    fn reply(members: &[NodeStatus], is_starting: bool, order: &str) -> String {
-        let founder = |id: u16| {
+    fn reply(members: &[NodeStatus], is_starting: bool, arguments: &str) -> String {
+        let member = |id: u16| {
             let at = |port| Address::new("127.0.0.1", port);
             Founder { id: u128::from(id), peer: at(id), resp: at(id + 100), http: at(id + 200) }
         };
-        let founders = (1..=3).map(founder).collect();
+        let members = (1..=3).map(member).collect();
         let set = FoundingSet {
             cluster: ClusterId([1; 16]),
             token_key: [2; 32],
-            members: founders,
+            members,
             replicas: 3,
             shards: 2,
         };
         let argv: Vec<Bytes> =
-            format!("QUARTET RECOVER {order}").split(' ').map(|word| word.to_owned().into()).collect();
-        match judge(&argv, &DirectoryState::genesis(&set), &contacts(members, is_starting)) {
+            format!("QUARTET RECOVER {arguments}").split(' ').map(|word| word.to_owned().into()).collect();
+        match check(&argv, &DirectoryState::genesis(&set), &contacts(members, is_starting)) {
             Ok(_) => "OK".to_owned(),
             Err(Reply::Error(text)) => text,
             Err(other) => panic!("{other:?}"),
         }
     }
 
-    const ORDERS: [&str; 3] = ["SHARD 0 1", "DIRECTORY 2 3", "REMOVE 2"];
+    const REQUESTS: [&str; 3] = ["SHARD 0 1", "DIRECTORY 2 3", "REMOVE 2"];
 
     #[test]
-    fn only_a_lost_majority_is_recovered() {
-        for order in ORDERS {
-            assert_eq!(reply(&members(["up", "silent", "never heard"]), false, order), "OK");
+    fn recovery_requires_quorum_loss() {
+        for arguments in REQUESTS {
+            assert_eq!(reply(&members(["up", "silent", "never heard"]), false, arguments), "OK");
             for states in [["up", "up", "up"], ["up", "stopping", "silent"]] {
-                assert!(reply(&members(states), false, order).contains("is not lost"), "{order} {states:?}");
+                assert!(reply(&members(states), false, arguments).contains("is not lost"), "{arguments} {states:?}");
             }
         }
         assert!(reply(&members(["up", "silent", "up"]), false, "REMOVE 2").contains("use `quartet remove`"));
@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_another_member_hears_is_not_lost() {
+    fn a_node_reachable_from_another_member_is_not_lost() {
         let mut all = members(["up", "silent", "up"]);
         all[2].hears = vec![(NodeId(2), 40)];
         assert_eq!(reply(&all, false, "REMOVE 2"), "ERR node 2 is not lost: it is reachable from the cluster");
@@ -215,10 +215,10 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_has_just_started_listens_first() {
+    fn a_node_that_has_just_started_rejects_recovery() {
         let mut all = members(["up", "never heard", "never heard"]);
-        for order in ORDERS {
-            assert!(reply(&all, true, order).starts_with("TRYAGAIN "), "{order}");
+        for arguments in REQUESTS {
+            assert!(reply(&all, true, arguments).starts_with("TRYAGAIN "), "{arguments}");
         }
         // Recovery restarts the node after it has removed the lost ones.
         (all[1].leaving, all[2].leaving) = ("removed", "removed");

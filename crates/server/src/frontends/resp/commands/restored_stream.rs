@@ -13,7 +13,7 @@ use storage::state::{Blob, Collection, Entry, Group, Item, Stream, encode_item};
 /// An upper bound for the encoding of an entry, group, consumer or pending entry, without names.
 const PART_BYTES: usize = 48;
 /// Replies show counters as signed numbers.
-const MOST_COUNTED: u64 = i64::MAX.unsigned_abs();
+const MAX_COUNTER: u64 = i64::MAX.unsigned_abs();
 
 /// A stream while its payload is being read.
 #[derive(Debug, Default)]
@@ -63,7 +63,7 @@ impl RestoredStream {
             group.note(&name, seen_ms, false);
             for entry in pending {
                 self.count(read.name.len() + name.len())?;
-                group.give(entry.id, &name, entry.delivered_ms, entry.deliveries.min(MOST_COUNTED));
+                group.give(entry.id, &name, entry.delivered_ms, entry.deliveries.min(MAX_COUNTER));
             }
         }
         self.stream.add_group(group);
@@ -77,7 +77,7 @@ impl RestoredStream {
             require(last >= counters.last, "the last ID of the stream is below its last entry")?;
             counters.last = last;
             if let Some((added, newest_deleted)) = more {
-                let is_possible = (counters.added..=MOST_COUNTED).contains(&added);
+                let is_possible = (counters.added..=MAX_COUNTER).contains(&added);
                 require(is_possible, "the count of added entries does not match the stream")?;
                 (counters.added, counters.newest_deleted) = (added, newest_deleted);
             }

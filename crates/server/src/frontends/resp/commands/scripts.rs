@@ -6,10 +6,10 @@
 //! A stored script is always read at the linearizable level, whatever the level of its call: a
 //! script that was just loaded through another node must be found.
 
-use crate::frontends::resp::connection::{Awaited, Connection, Head};
-use crate::frontends::resp::connection::dispatch::{Asked, Said};
-use crate::frontends::resp::connection::pipeline::Instead;
-use crate::frontends::resp::{Note, RespFront, row_number};
+use crate::frontends::resp::connection::{Awaited, Connection, ParsedCommand};
+use crate::frontends::resp::connection::dispatch::{CommandMeta, Dispatch};
+use crate::frontends::resp::connection::pipeline::ReplyTransform;
+use crate::frontends::resp::{SiblingMessage, RespFrontend, row_number};
 use crate::frontends::resp::connection::replies;
 use super::functions;
 use bytes::Bytes;
@@ -39,14 +39,14 @@ const SHA1_DIGITS: usize = 40;
 
 /// The node's script cache. When it is full, the oldest scripts are evicted.
 #[derive(Debug, Default)]
-pub(crate) struct KnownScripts {
+pub(crate) struct ScriptCache {
     by_name: HashMap<Bytes, Bytes>,
     sources: HashSet<Bytes>,
     order: VecDeque<Bytes>,
     bytes: usize,
 }
 
-impl KnownScripts {
+impl ScriptCache {
     /// Caches a script under its SHA-1.
     pub(crate) fn keep_as(&mut self, name: Bytes, source: Bytes) {
         // Two clients may have read the same stored script.
@@ -80,13 +80,13 @@ fn on_scripts(write: Write) -> Command {
     Command::Write { slot: Database::SCRIPTS.slot().expect("the script database has one slot"), write }
 }
 
-impl RespFront {
+impl RespFrontend {
     /// Caches a script for the clients of all workers.
     pub(crate) fn keep_script(&mut self, source: &Bytes) {
         if !self.shared.scripts.sources.contains(source) {
             // Copied, because the source is a slice of the connection's read buffer.
             let (name, source) = (Bytes::from(scripts::name_of(source)), Bytes::copy_from_slice(source));
-            self.note_to_all(|| Note::Script(name.clone(), source.clone()));
+            self.send_to_siblings(|| SiblingMessage::Script(name.clone(), source.clone()));
             self.shared.scripts.keep_as(name, source);
         }
     }
@@ -95,12 +95,12 @@ impl RespFront {
     pub(crate) fn call_stored(
         &mut self,
         connection: &mut Connection,
-        head: Head,
+        head: ParsedCommand,
         call: StoredCall,
-        asked: Asked,
+        meta: CommandMeta,
         core: &mut Core,
         now: Now,
-    ) -> Said {
+    ) -> Dispatch {
         let (name, read) = (call.name(&head.argv), connection.stored_script.take());
         let found = if call.is_function {
             read.map(|function| functions::as_eval(call, &head.argv, &function?))
@@ -113,16 +113,16 @@ impl RespFront {
         };
         let is_in_multi = connection.session.transaction.is_open();
         match found {
-            None => self.read_stored(connection, head, call, asked, core, now),
-            Some(Err(refusal)) if is_in_multi => Said::Reply(connection.queue_known(refusal)),
-            Some(Err(refusal)) => Said::Reply(refusal),
+            None => self.read_stored(connection, head, call, meta, core, now),
+            Some(Err(rejection)) if is_in_multi => Dispatch::Reply(connection.queue_known(rejection)),
+            Some(Err(rejection)) => Dispatch::Reply(rejection),
             Some(Ok(eval)) if is_in_multi => {
-                Said::Reply(connection.queue(lookup(&eval[0]).expect("it is in the table"), &eval))
+                Dispatch::Reply(connection.queue(lookup(&eval[0]).expect("it is in the table"), &eval))
             }
             Some(Ok(eval)) => {
-                let said = self.data_command(connection, &eval, asked, core, now);
-                connection.keep_words(head.argv, &said);
-                said
+                let dispatch = self.data_command(connection, &eval, meta, core, now);
+                connection.keep_arguments(head.argv, &dispatch);
+                dispatch
             }
         }
     }
@@ -131,12 +131,12 @@ impl RespFront {
     fn read_stored(
         &mut self,
         connection: &mut Connection,
-        head: Head,
+        head: ParsedCommand,
         call: StoredCall,
-        asked: Asked,
+        meta: CommandMeta,
         core: &mut Core,
         now: Now,
-    ) -> Said {
+    ) -> Dispatch {
         let name = call.name(&head.argv);
         let (command, awaited, counted_as) = if call.is_function {
             (functions::read(name), Awaited::Function, "function")
@@ -150,16 +150,16 @@ impl RespFront {
         let request = Request { deadline_ms, level_chosen, ..Request::new(command) };
         // The metrics count the call itself once, when it runs.
         let row = row_number(lookup(counted_as.as_bytes()).expect("it is in the table"));
-        let silent = Asked { row, is_silent: true, bytes: 0, ..asked };
-        match self.ask(connection, Parsed { request, meta: false }, silent, Instead::Nothing, core, now) {
+        let silent = CommandMeta { row, is_silent: true, bytes: 0, ..meta };
+        match self.submit(connection, Parsed { request, meta: false }, silent, ReplyTransform::Unchanged, core, now) {
             Ok(request) => {
                 connection.head = Some(head);
                 connection.awaited = Some((request, awaited));
-                Said::Nothing
+                Dispatch::NoReply
             }
-            Err(refusal) => {
-                connection.session.transaction.breaks();
-                Said::Reply(refusal)
+            Err(rejection) => {
+                connection.session.transaction.abort();
+                Dispatch::Reply(rejection)
             }
         }
     }
@@ -170,11 +170,11 @@ impl RespFront {
         connection: &mut Connection,
         row: &Row,
         argv: &[Bytes],
-        asked: Asked,
+        meta: CommandMeta,
         core: &mut Core,
         now: Now,
-    ) -> Said {
-        let (command, instead) = match row.name {
+    ) -> Dispatch {
+        let (command, transform) = match row.name {
             "script|load" => {
                 let name = scripts::name_of(&argv[2]);
                 self.keep_script(&argv[2]);
@@ -186,12 +186,12 @@ impl RespFront {
                     get: false,
                     integer_reply: false,
                 };
-                (on_scripts(Write::String(set)), Instead::This(Reply::bulk(name)))
+                (on_scripts(Write::String(set)), ReplyTransform::Replace(Reply::bulk(name)))
             }
             "script|flush" => {
-                self.shared.scripts = KnownScripts::default();
-                self.note_to_all(|| Note::ForgetScripts);
-                (functions::on_scripts(FORGET, Vec::new()), Instead::Nothing)
+                self.shared.scripts = ScriptCache::default();
+                self.send_to_siblings(|| SiblingMessage::ForgetScripts);
+                (functions::on_scripts(FORGET, Vec::new()), ReplyTransform::Unchanged)
             }
             "script|exists" => {
                 let names = &argv[2..];
@@ -201,12 +201,12 @@ impl RespFront {
                 let slot = Database::SCRIPTS.slot().expect("the script database has one slot");
                 let keys = names.iter().map(|name| stored(name)).collect();
                 let read = Read::String(StringRead::MGet { keys });
-                (Command::Read { slot, read }, Instead::Presence(known))
+                (Command::Read { slot, read }, ReplyTransform::ScriptExists(known))
             }
-            "script|kill" => return Said::Reply(Reply::error("NOTBUSY No scripts in execution right now.")),
-            _ => return Said::Reply(help("script")),
+            "script|kill" => return Dispatch::Reply(Reply::error("NOTBUSY No scripts in execution right now.")),
+            _ => return Dispatch::Reply(help("script")),
         };
-        self.ask_planned(connection, Ok((command, instead)), asked, core, now)
+        self.submit_planned(connection, Ok((command, transform)), meta, core, now)
     }
 }
 
@@ -226,7 +226,7 @@ impl Connection {
     }
 
     /// Handles the result of reading the script for the next command, an EVALSHA.
-    pub(crate) fn found_script(&mut self, name: Bytes, outcome: &Outcome, scripts: &mut KnownScripts) {
+    pub(crate) fn found_script(&mut self, name: Bytes, outcome: &Outcome, scripts: &mut ScriptCache) {
         self.found_stored(outcome, UNKNOWN);
         if let Some(Ok(source)) = &self.stored_script {
             scripts.keep_as(name, Bytes::copy_from_slice(source));
@@ -242,7 +242,7 @@ impl Connection {
             Outcome::Done { .. } => self.stored_script = Some(Err(Reply::error(missing))),
             Outcome::Failed(failure) => {
                 let (_, level_chosen) = self.deadline_and_choice(&head.argv);
-                self.refusal = Some(replies::error_reply(failure, level_chosen));
+                self.rejection = Some(replies::error_reply(failure, level_chosen));
             }
         }
     }

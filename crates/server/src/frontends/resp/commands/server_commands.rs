@@ -26,7 +26,7 @@ pub(crate) fn run(row: &Row, argv: &[Bytes], context: &mut Context<'_>) -> Reply
         "command|getkeys" => command_getkeys(rest),
         "command|getkeysandflags" => command_getkeysandflags(rest),
         "config|get" => {
-            context.shared.settings.learn_events(keyspace_notifications::current(context.core));
+            context.shared.settings.set_keyspace_events(keyspace_notifications::current(context.core));
             context.shared.settings.get(rest)
         }
         "config|set" => context.shared.set(rest),
@@ -54,13 +54,13 @@ pub(crate) fn run(row: &Row, argv: &[Bytes], context: &mut Context<'_>) -> Reply
         "quartet|backup" => backup::run(argv, context),
         "quartet|trace" => trace(argv, context),
         "quartet|settings" if argv.len() == 2 => json(&members::settings(context.node().first())),
-        "quartet|member" | "quartet|plan" | "quartet|settings" => members::order(argv, context),
-        "quartet|recover" => match recovery::order(argv, context) {
-            Ok(order) => {
-                context.shared.orders.push(order);
+        "quartet|member" | "quartet|plan" | "quartet|settings" => members::change(argv, context),
+        "quartet|recover" => match recovery::parse_and_check(argv, context) {
+            Ok(input) => {
+                context.shared.core_inputs.push(input);
                 Reply::OK
             }
-            Err(refusal) => refusal,
+            Err(rejection) => rejection,
         },
         "quartet|where" => match argv.get(2) {
             Some(key) => json(&context.node().where_key(key)),

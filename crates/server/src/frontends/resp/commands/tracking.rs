@@ -1,12 +1,12 @@
 //! CLIENT TRACKING and related commands, and the delivery of invalidations to the client or its
-//! REDIRECT target. `state::client_cache` tracks who has cached which keys.
+//! REDIRECT target. `state::client_cache` tracks the cached keys.
 //!
 //! The invalidations for a client's own write follow its reply directly, in the same buffer, as in
 //! Redis. With REDIRECT they are written to the target first, and the reply waits for that.
 
 use crate::frontends::resp::connection::Connection;
-use crate::frontends::resp::state::client_cache::{Mode, News, Readiness};
-use crate::frontends::resp::{Note, RespFront, Sibling, place_of};
+use crate::frontends::resp::state::client_cache::{Mode, Invalidation, Readiness};
+use crate::frontends::resp::{SiblingMessage, RespFrontend, Sibling, index_of};
 use bytes::Bytes;
 use node::core::Core;
 use node::io::Input;
@@ -23,9 +23,9 @@ use std::collections::BTreeSet;
 /// The channel on which RESP2 clients receive redirected invalidations.
 const CHANNEL: &str = "__redis__:invalidate";
 /// The setting that limits how many keys each worker tracks.
-pub(crate) const MOST_KEYS: &str = "tracking-table-max-keys";
+pub(crate) const MAX_KEYS_SETTING: &str = "tracking-table-max-keys";
 
-impl RespFront {
+impl RespFrontend {
     /// Runs a tracking command. Returns `None` for any other command.
     pub(crate) fn tracking_command(
         &mut self,
@@ -35,7 +35,7 @@ impl RespFront {
         others: &[Sibling<'_>],
     ) -> Option<Reply> {
         let id = connection.id;
-        let copies = &mut self.shared.copies;
+        let client_caches = &mut self.shared.client_caches;
         Some(match row.name {
             "client|tracking" => self.track(connection, argv, others).unwrap_or_else(Reply::error),
             "client|caching" => {
@@ -44,7 +44,7 @@ impl RespFront {
                     b"no" => false,
                     _ => return Some(Reply::error("ERR syntax error")),
                 };
-                let refusal = match copies.mode(id) {
+                let rejection = match client_caches.mode(id) {
                     Some(mode) if mode.is_opt_in && !is_on => {
                         "ERR CLIENT CACHING NO is only valid when tracking is enabled in OPTOUT mode."
                     }
@@ -52,14 +52,14 @@ impl RespFront {
                         "ERR CLIENT CACHING YES is only valid when tracking is enabled in OPTIN mode."
                     }
                     Some(mode) if mode.is_opt_in || mode.is_opt_out => {
-                        copies.set_caching(id, is_on);
+                        client_caches.set_caching(id, is_on);
                         return Some(Reply::OK);
                     }
                     _ => {
                         "ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled"
                     }
                 };
-                Reply::error(refusal)
+                Reply::error(rejection)
             }
             "client|getredir" => Reply::Int(self.redirected(id)),
             "client|trackinginfo" => self.tracking_info(id),
@@ -70,12 +70,12 @@ impl RespFront {
     /// The ID of a client's REDIRECT target: -1 if tracking is off, 0 if it is not redirected.
     fn redirected(&self, id: ConnectionId) -> i64 {
         let to = |mode: &Mode| mode.redirect.map_or(0, |to| i64::try_from(to.0).unwrap_or(i64::MAX));
-        self.shared.copies.mode(id).map_or(-1, to)
+        self.shared.client_caches.mode(id).map_or(-1, to)
     }
 
     fn tracking_info(&self, id: ConnectionId) -> Reply {
-        let copies = &self.shared.copies;
-        let (mode, caching) = (copies.mode(id).cloned(), copies.caching(id));
+        let client_caches = &self.shared.client_caches;
+        let (mode, caching) = (client_caches.mode(id).cloned(), client_caches.caching(id));
         let is_on = mode.is_some();
         let mode = mode.unwrap_or_default();
         let flags = [
@@ -87,7 +87,7 @@ impl RespFront {
             ("optout", mode.is_opt_out),
             ("caching-no", mode.is_opt_out && caching == Some(false)),
             ("noloop", mode.skips_own),
-            ("broken_redirect", copies.is_broken(id)),
+            ("broken_redirect", client_caches.is_broken(id)),
         ];
         let flags = flags.into_iter().filter(|(_, is_set)| *is_set).map(|(flag, _)| Reply::bulk(flag));
         let prefixes = mode.prefixes.into_iter().flatten().map(Reply::Bulk);
@@ -118,7 +118,7 @@ impl RespFront {
                 }
                 if id != connection.id
                     && !self.is_connected(id)
-                    && !others.iter().any(|other| other.front.is_connected(id))
+                    && !others.iter().any(|other| other.frontend.is_connected(id))
                 {
                     return Err("ERR The client ID you want redirect to does not exist".to_owned());
                 }
@@ -144,7 +144,7 @@ impl RespFront {
         if !is(&argv[2], "ON") {
             return Err(syntax());
         }
-        let known = self.shared.copies.mode(connection.id);
+        let known = self.shared.client_caches.mode(connection.id);
         if !prefixes.is_empty() && !is_broadcast {
             return Err("ERR PREFIX option requires BCAST mode to be enabled".to_owned());
         }
@@ -166,70 +166,70 @@ impl RespFront {
             let known = known.and_then(|known| known.prefixes.clone()).unwrap_or_default();
             mode.prefixes = Some(with_prefixes(known, prefixes)?);
         }
-        if self.shared.copies.is_empty() {
-            self.shared.orders.push(Input::FollowChanges { is_on: true });
+        if self.shared.client_caches.is_empty() {
+            self.shared.core_inputs.push(Input::FollowChanges { is_on: true });
         }
-        self.shared.copies.track(connection.id, mode);
+        self.shared.client_caches.track(connection.id, mode);
         Ok(Reply::OK)
     }
 
     /// Disables tracking for a client.
     pub(crate) fn stop_tracking(&mut self, id: ConnectionId) {
-        if self.shared.copies.mode(id).is_some() {
-            self.shared.copies.forget(id);
+        if self.shared.client_caches.mode(id).is_some() {
+            self.shared.client_caches.forget(id);
             // A reply may have waited for invalidations.
-            self.dirty.push(place_of(id));
-            if self.shared.copies.is_empty() {
-                self.shared.orders.push(Input::FollowChanges { is_on: false });
+            self.dirty.push(index_of(id));
+            if self.shared.client_caches.is_empty() {
+                self.shared.core_inputs.push(Input::FollowChanges { is_on: false });
             }
         }
     }
 
     fn is_connected(&self, id: ConnectionId) -> bool {
-        let known = self.connections.get(place_of(id)).and_then(Option::as_deref);
-        known.is_some_and(|other| other.id == id && other.leaving.is_none() && !other.is_closing)
+        let known = self.connections.get(index_of(id)).and_then(Option::as_deref);
+        known.is_some_and(|other| other.id == id && other.lingering_since.is_none() && !other.is_closing)
     }
 
     /// Keys have changed. The next flush sends the invalidations.
     pub(crate) fn changed(&mut self, changes: &[Change]) {
-        self.shared.copies.changed(changes);
+        self.shared.client_caches.changed(changes);
     }
 
     /// Buffers the replies that affect client-side caches, and sends all invalidations that are
     /// due.
-    pub(crate) fn look_at_copies(&mut self, core: &mut Core, now: Now) {
-        if self.shared.copies.is_empty() {
+    pub(crate) fn flush_invalidations(&mut self, core: &mut Core, now: Now) {
+        if self.shared.client_caches.is_empty() {
             return;
         }
         let dirty = self.dirty.iter().filter_map(|at| Some(self.connections[*at].as_ref()?.id));
-        for id in self.shared.copies.with_replies(dirty) {
+        for id in self.shared.client_caches.with_replies(dirty) {
             self.buffer_tracked_replies(id, core, now);
         }
-        let wanted = usize::try_from(self.shared.settings.number(MOST_KEYS)).ok().filter(|most| *most > 0);
-        self.shared.copies.shrink(wanted.map_or(MAX_TRACKED_KEYS, |most| most.min(MAX_TRACKED_KEYS)));
-        for (id, news) in self.shared.copies.take_due(core) {
-            let redirect = self.shared.copies.mode(id).and_then(|mode| mode.redirect);
-            self.invalidate(id, redirect.unwrap_or(id), keys_of(news), core, now);
+        let wanted = usize::try_from(self.shared.settings.number(MAX_KEYS_SETTING)).ok().filter(|most| *most > 0);
+        self.shared.client_caches.shrink(wanted.map_or(MAX_TRACKED_KEYS, |most| most.min(MAX_TRACKED_KEYS)));
+        for (id, invalidation) in self.shared.client_caches.take_due(core) {
+            let redirect = self.shared.client_caches.mode(id).and_then(|mode| mode.redirect);
+            self.invalidate(id, redirect.unwrap_or(id), keys_of(invalidation), core, now);
         }
     }
 
     /// Buffers the replies that are ready, up to the first that affects the client's cache.
     pub(crate) fn buffer_untracked_replies(&mut self, connection: &mut Connection, now: Now) {
         while let Some((request, _)) = connection.pipeline.first()
-            && !self.shared.copies.tracks(connection.id, request)
+            && !self.shared.client_caches.tracks(connection.id, request)
             && self.buffer_reply(connection, now)
         {}
     }
 
     /// Buffers all replies that are ready, each followed by its invalidations.
     fn buffer_tracked_replies(&mut self, id: ConnectionId, core: &mut Core, now: Now) {
-        let at = place_of(id);
+        let at = index_of(id);
         let Some(mut connection) = self.take((at, id)) else { return };
-        let redirect = self.shared.copies.mode(id).and_then(|mode| mode.redirect).filter(|to| *to != id);
+        let redirect = self.shared.client_caches.mode(id).and_then(|mode| mode.redirect).filter(|to| *to != id);
         let mut redirected = Vec::new();
         self.buffer_untracked_replies(&mut connection, now);
         while let Some((request, version)) = connection.pipeline.first() {
-            match self.shared.copies.readiness(id, request, core, now.mono) {
+            match self.shared.client_caches.readiness(id, request, core, now.mono) {
                 Readiness::Ready => {}
                 Readiness::Waits => break,
                 Readiness::Needs(commits) => {
@@ -242,7 +242,7 @@ impl RespFront {
             if !self.buffer_reply(&mut connection, now) {
                 break;
             }
-            for keys in self.shared.copies.replied(id, request, core).into_iter().map(keys_of) {
+            for keys in self.shared.client_caches.replied(id, request, core).into_iter().map(keys_of) {
                 match (redirect, version) {
                     (Some(_), _) => redirected.push(keys),
                     (None, Version::Resp3) => {
@@ -262,8 +262,8 @@ impl RespFront {
         if self.core_of(to) == self.layout.me {
             self.write_now(to, core, now);
         } else {
-            self.shared.copies.set_awaits_redirect(id, true);
-            self.notes.push((self.core_of(to), Note::FlushRedirect { reader: id, to }));
+            self.shared.client_caches.set_awaits_redirect(id, true);
+            self.outgoing.push((self.core_of(to), SiblingMessage::FlushRedirect { reader: id, to }));
         }
     }
 
@@ -276,19 +276,19 @@ impl RespFront {
         now: Now,
     ) {
         self.write_now(to, core, now);
-        self.notes.push((self.core_of(reader), Note::RedirectFlushed { reader }));
+        self.outgoing.push((self.core_of(reader), SiblingMessage::RedirectFlushed { reader }));
     }
 
     /// The other worker has written them, so the reply may be sent.
     pub(crate) fn redirect_flushed(&mut self, reader: ConnectionId, core: &mut Core, now: Now) {
-        self.shared.copies.set_awaits_redirect(reader, false);
+        self.shared.client_caches.set_awaits_redirect(reader, false);
         self.write_now(reader, core, now);
     }
 
     fn write_now(&mut self, id: ConnectionId, core: &mut Core, now: Now) {
-        if let Some(mut connection) = self.take((place_of(id), id)) {
+        if let Some(mut connection) = self.take((index_of(id), id)) {
             self.write(&mut connection, now);
-            self.settle(place_of(id), connection, Ok(()), core, now);
+            self.settle(index_of(id), connection, Ok(()), core, now);
         }
     }
 
@@ -301,11 +301,11 @@ impl RespFront {
         now: Now,
     ) {
         if self.core_of(reader) != self.layout.me {
-            return self.notes.push((self.core_of(reader), Note::RedirectBroken { reader, to }));
+            return self.outgoing.push((self.core_of(reader), SiblingMessage::RedirectBroken { reader, to }));
         }
-        self.shared.copies.breaks(reader);
+        self.shared.client_caches.set_broken(reader);
         let to = Reply::Int(i64::try_from(to.0).unwrap_or(i64::MAX));
-        if self.speaks(reader) == Some(Version::Resp3) {
+        if self.version_of(reader) == Some(Version::Resp3) {
             self.push(&[reader], &Reply::Push(vec![Reply::bulk("tracking-redir-broken"), to]), core, now);
         }
     }
@@ -320,14 +320,14 @@ impl RespFront {
         now: Now,
     ) {
         if self.core_of(to) != self.layout.me {
-            return self.notes.push((self.core_of(to), Note::Invalidate { reader, to, keys }));
+            return self.outgoing.push((self.core_of(to), SiblingMessage::Invalidate { reader, to, keys }));
         }
         if !self.is_connected(to) {
             return self.redirect_broken(reader, to, core, now);
         }
-        let reader = self.connections[place_of(to)].as_deref();
+        let reader = self.connections[index_of(to)].as_deref();
         let has_subscribed = reader.is_some_and(|reader| !reader.session.subscriptions.is_empty());
-        let message = match self.speaks(to) {
+        let message = match self.version_of(to) {
             Some(Version::Resp3) => vec![Reply::bulk("invalidate"), keys],
             // A RESP2 client that has not subscribed could not distinguish the message from a
             // reply.
@@ -337,17 +337,17 @@ impl RespFront {
         self.push(&[to], &Reply::Push(message), core, now);
     }
 
-    fn speaks(&self, id: ConnectionId) -> Option<Version> {
-        let known = self.connections.get(place_of(id)).and_then(Option::as_deref);
+    fn version_of(&self, id: ConnectionId) -> Option<Version> {
+        let known = self.connections.get(index_of(id)).and_then(Option::as_deref);
         known.filter(|connection| connection.id == id).map(|connection| connection.session.version)
     }
 }
 
 /// The keys of an invalidation message.
-fn keys_of(news: News) -> Reply {
-    match news {
-        News::Keys(keys) => Reply::Array(keys.into_iter().map(Reply::Bulk).collect()),
-        News::Everything => Reply::NilArray,
+fn keys_of(invalidation: Invalidation) -> Reply {
+    match invalidation {
+        Invalidation::Keys(keys) => Reply::Array(keys.into_iter().map(Reply::Bulk).collect()),
+        Invalidation::Everything => Reply::NilArray,
     }
 }
 

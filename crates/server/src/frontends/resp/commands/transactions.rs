@@ -5,9 +5,9 @@
 //! command with invalid options is queued, and its error is one of the replies.
 
 use crate::frontends::resp::connection::Connection;
-use crate::frontends::resp::connection::dispatch::{Asked, Said};
-use crate::frontends::resp::connection::pipeline::Instead;
-use crate::frontends::resp::{RespFront, Sibling};
+use crate::frontends::resp::connection::dispatch::{CommandMeta, Dispatch};
+use crate::frontends::resp::connection::pipeline::ReplyTransform;
+use crate::frontends::resp::{RespFrontend, Sibling};
 use bytes::Bytes;
 use node::core::Core;
 use proto::command::{Command, Request};
@@ -59,7 +59,7 @@ impl Transaction {
     }
 
     /// Whether this command must be queued for EXEC.
-    pub(crate) fn keeps(&self, row: &Row) -> bool {
+    pub(crate) fn must_queue(&self, row: &Row) -> bool {
         let is_kept =
             !matches!(row.family, Family::Transaction) && !matches!(row.name, "watch" | "quit" | "reset");
         self.queue.is_some() && is_kept
@@ -88,7 +88,7 @@ impl Transaction {
     }
 
     /// Makes EXEC fail, because a command could not be queued.
-    pub(crate) fn breaks(&mut self) {
+    pub(crate) fn abort(&mut self) {
         if let Some(queue) = &mut self.queue {
             queue.is_broken = true;
         }
@@ -103,7 +103,7 @@ impl Transaction {
     pub(crate) fn queue(&mut self, queued: Queued, argv: &[Bytes]) -> Reply {
         let Some(queue) = &mut self.queue else { return Reply::error("ERR cannot queue a command without MULTI") };
         queue.bytes += argv.iter().map(|word| word.len() + 32).sum::<usize>();
-        let refusal = match &queued {
+        let rejection = match &queued {
             _ if queue.bytes > MAX_COMMAND_BYTES => {
                 Some(format!("ERR a transaction can have at most {MAX_COMMAND_BYTES} bytes"))
             }
@@ -123,9 +123,9 @@ impl Transaction {
             }
             _ => None,
         };
-        if let Some(refusal) = refusal {
+        if let Some(rejection) = rejection {
             queue.is_broken = true;
-            return Reply::error(refusal);
+            return Reply::error(rejection);
         }
         if let Queued::Own(Row { name: "select", .. }, argv) = &queued {
             let number = proto::commands::number::parse_i64(&argv[1]);
@@ -165,20 +165,20 @@ impl Transaction {
     }
 }
 
-impl RespFront {
+impl RespFrontend {
     /// MULTI, EXEC, DISCARD, UNWATCH.
     pub(crate) fn transaction(
         &mut self,
         connection: &mut Connection,
         row: &Row,
-        asked: Asked,
+        meta: CommandMeta,
         core: &mut Core,
         others: &[Sibling<'_>],
         now: Now,
-    ) -> Said {
+    ) -> Dispatch {
         let database = connection.session.database;
         let transaction = &mut connection.session.transaction;
-        Said::Reply(match (row.name, transaction.is_open()) {
+        Dispatch::Reply(match (row.name, transaction.is_open()) {
             ("multi", true) => Reply::error("ERR MULTI calls can not be nested"),
             ("multi", false) => {
                 transaction.begin(database, true);
@@ -193,7 +193,7 @@ impl RespFront {
                 *transaction = Transaction::default();
                 Reply::OK
             }
-            ("exec", true) => return self.exec(connection, asked, core, others, now),
+            ("exec", true) => return self.exec(connection, meta, core, others, now),
             (name, _) => Reply::error(format!("ERR {} without MULTI", name.to_ascii_uppercase())),
         })
     }
@@ -201,17 +201,17 @@ impl RespFront {
     fn exec(
         &mut self,
         connection: &mut Connection,
-        asked: Asked,
+        meta: CommandMeta,
         core: &mut Core,
         others: &[Sibling<'_>],
         now: Now,
-    ) -> Said {
+    ) -> Dispatch {
         let Transaction { queue, watches, is_watch_lost } =
             std::mem::take(&mut connection.session.transaction);
         let queue = queue.unwrap_or_default();
         if queue.is_broken || is_watch_lost {
             let why = if is_watch_lost { "WATCH failed" } else { "of previous errors" };
-            return Said::Reply(Reply::error(format!("EXECABORT Transaction discarded because {why}.")));
+            return Dispatch::Reply(Reply::error(format!("EXECABORT Transaction discarded because {why}.")));
         }
         let (mut commands, mut known) = (Vec::new(), Vec::new());
         for (queued, at) in queue.commands.into_iter().zip(0..) {
@@ -219,23 +219,23 @@ impl RespFront {
                 Queued::Data(command) => commands.push(command),
                 Queued::Known(reply) => known.push((at, reply)),
                 Queued::Own(row, argv) => {
-                    let reply = match self.own_command(connection, row, &argv, core, others, now) {
-                        Said::Reply(reply) | Said::Aloud(reply) | Said::Last(reply) => reply,
-                        Said::Nothing => Reply::OK,
+                    let reply = match self.run_local(connection, row, &argv, core, others, now) {
+                        Dispatch::Reply(reply) | Dispatch::ForcedReply(reply) | Dispatch::ReplyAndClose(reply) => reply,
+                        Dispatch::NoReply => Reply::OK,
                     };
                     known.push((at, reply));
                 }
             }
         }
         if commands.is_empty() && watches.is_empty() {
-            return Said::Reply(Reply::Array(known.into_iter().map(|(_, reply)| reply).collect()));
+            return Dispatch::Reply(Reply::Array(known.into_iter().map(|(_, reply)| reply).collect()));
         }
         let mut request = Request::new(Command::Transaction { watches, commands });
         connection.session.consistency.fill(&mut request);
         let parsed = Parsed { request, meta: false };
-        match self.ask(connection, parsed, asked, Instead::With(known), core, now) {
-            Ok(_) => Said::Nothing,
-            Err(refusal) => Said::Reply(refusal),
+        match self.submit(connection, parsed, meta, ReplyTransform::Insert(known), core, now) {
+            Ok(_) => Dispatch::NoReply,
+            Err(rejection) => Dispatch::Reply(rejection),
         }
     }
 }
@@ -253,7 +253,7 @@ mod tests {
     fn queue(transaction: &mut Transaction, line: &str) -> bool {
         let argv = argv(line);
         let row = resolve(&argv).expect(line);
-        assert!(transaction.keeps(row), "{line}");
+        assert!(transaction.must_queue(row), "{line}");
         let queued = match parse(&argv) {
             Ok(command) => Queued::Data(command),
             Err(_) => Queued::Own(row, argv.clone()),
@@ -262,10 +262,10 @@ mod tests {
     }
 
     #[test]
-    fn everything_waits_for_exec_but_what_ends_the_transaction() {
+    fn all_commands_are_queued_except_transaction_control() {
         let mut transaction = Transaction::default();
         let row = |line: &str| resolve(&argv(line)).expect("a command");
-        assert!(!transaction.keeps(row("SET k v")));
+        assert!(!transaction.must_queue(row("SET k v")));
         transaction.begin(Database::MAIN, true);
         for line in ["SET k v", "PING", "SELECT 3", "EVAL x 0", "INFO"] {
             assert!(queue(&mut transaction, line), "{line}");
@@ -275,7 +275,7 @@ mod tests {
             (Some(5), Database::selected(3).expect("3"))
         );
         for line in ["EXEC", "DISCARD", "MULTI", "WATCH k", "RESET", "QUIT"] {
-            assert!(!transaction.keeps(row(line)), "{line}");
+            assert!(!transaction.must_queue(row(line)), "{line}");
         }
         assert!(!transaction.queue.as_ref().expect("open").is_broken);
         for line in ["WAIT 1 1", "SESSION TOKEN", "SCRIPT FLUSH", "CONFIG GET x"] {

@@ -7,7 +7,7 @@
 //! TCP delivers the end of a stream only after all data before it. So the node keeps reading from a
 //! blocked client. If that input exceeds its limit, the command ends with an error.
 
-use crate::frontends::resp::RespFront;
+use crate::frontends::resp::RespFrontend;
 use super::{Awaited, Connection, SMALL_BYTES};
 use bytes::BytesMut;
 use node::core::Core;
@@ -52,7 +52,7 @@ impl Connection {
     }
 }
 
-impl RespFront {
+impl RespFrontend {
     /// Whether the node can buffer no more input behind this connection's blocking command.
     pub(crate) fn is_input_full(&self, connection: &Connection) -> bool {
         let bytes = connection.input.len();
@@ -62,7 +62,7 @@ impl RespFront {
 
     /// Notifies the core if this connection's commands in flight must stop blocking.
     pub(crate) fn stop_waits(connection: &Connection, core: &mut Core, now: Now) {
-        if (connection.is_disconnected() || connection.has_overflowed) && connection.pipeline.unanswered > 0 {
+        if (connection.is_disconnected() || connection.has_overflowed) && connection.pipeline.in_flight > 0 {
             core.step(now, Input::StopWaiting { connection: connection.id });
         }
     }

@@ -20,8 +20,8 @@ pub(crate) struct Buffers {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Account {
     pub(crate) own_bytes: usize,
-    told_bytes: usize,
-    elsewhere_bytes: usize,
+    published_bytes: usize,
+    other_bytes: usize,
     /// The sum of the bytes that all frontends have published.
     sum: Arc<AtomicUsize>,
 }
@@ -29,7 +29,7 @@ pub(crate) struct Account {
 impl Account {
     /// The bytes of the whole node.
     pub(crate) fn bytes(&self) -> usize {
-        self.own_bytes + self.elsewhere_bytes
+        self.own_bytes + self.other_bytes
     }
 
     /// Updates a connection's share from `before_bytes` to `now_bytes`.
@@ -38,11 +38,11 @@ impl Account {
     }
 
     /// Publishes this frontend's bytes and reads those of the others.
-    pub(crate) fn exchange(&mut self) {
-        if self.own_bytes.abs_diff(self.told_bytes) >= STEP_BYTES {
-            self.sum.fetch_add(self.own_bytes.wrapping_sub(self.told_bytes), Ordering::Relaxed);
-            self.told_bytes = self.own_bytes;
+    pub(crate) fn synchronize(&mut self) {
+        if self.own_bytes.abs_diff(self.published_bytes) >= STEP_BYTES {
+            self.sum.fetch_add(self.own_bytes.wrapping_sub(self.published_bytes), Ordering::Relaxed);
+            self.published_bytes = self.own_bytes;
         }
-        self.elsewhere_bytes = self.sum.load(Ordering::Relaxed) - self.told_bytes;
+        self.other_bytes = self.sum.load(Ordering::Relaxed) - self.published_bytes;
     }
 }

@@ -5,33 +5,33 @@
 //! command per reply send small packets too.
 //!
 //! Invariant: a reply waits only for a command that arrived with its own, and for at most
-//! `LONGEST_CORK`. A client that does not pipeline never waits here.
+//! `MAX_CORK_DELAY`. A client that does not pipeline never waits here.
 //!
 //! `pipeline` keeps the replies in order.
 
 use super::Connection;
-use crate::frontends::resp::{RespFront, Ticket, place_of};
+use crate::frontends::resp::{RespFrontend, ConnectionRef, index_of};
 use proto::limits::MAX_CORKED_BYTES;
 use proto::time::Mono;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// About the time of a durable write on a busy node.
-const LONGEST_CORK: Duration = Duration::from_millis(2);
+const MAX_CORK_DELAY: Duration = Duration::from_millis(2);
 
 /// The corked connections, each with its deadline.
 #[derive(Debug, Default)]
-pub(crate) struct Corks(BTreeSet<(Mono, Ticket)>);
+pub(crate) struct Corks(BTreeSet<(Mono, ConnectionRef)>);
 
 impl Corks {
     /// Whether this connection's buffered replies should wait for more.
     pub(crate) fn holds(&mut self, connection: &mut Connection, now: Mono) -> bool {
-        let until = connection.corked_until.unwrap_or(now + LONGEST_CORK);
-        let holds = (connection.pipeline.is_amid_arrival()
+        let until = connection.corked_until.unwrap_or(now + MAX_CORK_DELAY);
+        let holds = (connection.pipeline.is_mid_batch()
             || connection.pipeline.is_empty() && connection.has_commands())
             && (1..MAX_CORKED_BYTES).contains(&connection.out.len_bytes())
             && now < until;
-        let cork = (until, (place_of(connection.id), connection.id));
+        let cork = (until, (index_of(connection.id), connection.id));
         match (connection.corked_until.is_some(), holds) {
             (false, true) => drop(self.0.insert(cork)),
             (true, false) => drop(self.0.remove(&cork)),
@@ -42,7 +42,7 @@ impl Corks {
     }
 }
 
-impl RespFront {
+impl RespFrontend {
     /// When the frontend next needs a flush.
     pub(crate) fn next_deadline(&self) -> Option<Mono> {
         self.corks.0.first().map(|(until, _)| *until)
@@ -72,7 +72,7 @@ mod tests {
     use proto::resp::Version;
 
     /// A connection whose commands arrived at these times.
-    fn asked(arrivals: &[Mono]) -> Connection {
+    fn connection_with(arrivals: &[Mono]) -> Connection {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
         let address = listener.local_addr().expect("its address");
         let stream = mio::net::TcpStream::connect(address).expect("it listens");
@@ -84,36 +84,36 @@ mod tests {
         connection
     }
 
-    fn answer(connection: &mut Connection, request: u64, reply: Reply) {
+    fn complete(connection: &mut Connection, request: u64, reply: Reply) {
         let outcome = Outcome::Done { reply, certificate: Certificate::default() };
-        assert!(connection.pipeline.answer(RequestId(request), outcome, Achieved::default(), Mono(0)));
+        assert!(connection.pipeline.complete(RequestId(request), outcome, Achieved::default(), Mono(0)));
         assert!(connection.pipeline.pop(&mut connection.out).is_some());
     }
 
     #[test]
     fn replies_wait_for_the_last_command_that_came_with_them_and_for_no_later_one() {
-        let (mut corks, mut connection) = (Corks::default(), asked(&[Mono(1), Mono(1), Mono(2)]));
-        answer(&mut connection, 1, Reply::OK);
+        let (mut corks, mut connection) = (Corks::default(), connection_with(&[Mono(1), Mono(1), Mono(2)]));
+        complete(&mut connection, 1, Reply::OK);
         assert!(corks.holds(&mut connection, Mono(5)));
-        answer(&mut connection, 2, Reply::OK);
+        complete(&mut connection, 2, Reply::OK);
         assert!(!corks.holds(&mut connection, Mono(6)));
         assert!(corks.0.is_empty());
     }
 
     #[test]
     fn the_wait_counts_from_the_first_reply() {
-        let (mut corks, mut connection) = (Corks::default(), asked(&[Mono(1); 3]));
-        answer(&mut connection, 1, Reply::OK);
+        let (mut corks, mut connection) = (Corks::default(), connection_with(&[Mono(1); 3]));
+        complete(&mut connection, 1, Reply::OK);
         assert!(corks.holds(&mut connection, Mono(5)));
-        answer(&mut connection, 2, Reply::OK);
-        assert!(corks.holds(&mut connection, Mono(4) + LONGEST_CORK));
-        assert!(!corks.holds(&mut connection, Mono(5) + LONGEST_CORK));
+        complete(&mut connection, 2, Reply::OK);
+        assert!(corks.holds(&mut connection, Mono(4) + MAX_CORK_DELAY));
+        assert!(!corks.holds(&mut connection, Mono(5) + MAX_CORK_DELAY));
     }
 
     #[test]
     fn many_bytes_do_not_wait() {
-        let mut connection = asked(&[Mono(1); 2]);
-        answer(&mut connection, 1, Reply::Bulk(vec![0; MAX_CORKED_BYTES].into()));
+        let mut connection = connection_with(&[Mono(1); 2]);
+        complete(&mut connection, 1, Reply::Bulk(vec![0; MAX_CORKED_BYTES].into()));
         assert!(!Corks::default().holds(&mut connection, Mono(5)));
     }
 }

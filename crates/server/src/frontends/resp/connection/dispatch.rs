@@ -7,7 +7,7 @@ use proto::versions::Versions;
 
 /// Metadata of the command being executed.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Asked {
+pub(crate) struct CommandMeta {
     /// Its row in the command table.
     pub row: usize,
     /// Its length on the wire.
@@ -20,7 +20,7 @@ pub(crate) struct Asked {
 
 /// What the frontend sends after it has dispatched a command.
 #[derive(Debug)]
-pub(crate) enum Said {
+pub(crate) enum Dispatch {
     /// Sends this reply.
     Reply(Reply),
     /// Sends this reply even if replies were suppressed.
@@ -32,7 +32,7 @@ pub(crate) enum Said {
 }
 
 /// The error for a command that earlier versions lack, while a member may still run one.
-pub(crate) fn too_early(core: &Core) -> Option<Reply> {
+pub(crate) fn upgrade_required(core: &Core) -> Option<Reply> {
     (core.directory().protocol() < Versions::TOGETHER).then(|| {
         Reply::error(
             "TRYAGAIN this command is unavailable: a node runs an earlier version or has been unreachable since the upgrade; upgrade all nodes (`quartet status` shows their versions)",

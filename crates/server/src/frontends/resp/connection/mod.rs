@@ -1,4 +1,4 @@
-//! One client connection: its socket, buffers and session. `RespFront` owns the connections.
+//! One client connection: its socket, buffers and session. `RespFrontend` owns the connections.
 //!
 //! * This file: reads, parses and writes, and tracks the connection's memory use.
 //! * `dispatch`: the types that command handlers take and return.
@@ -21,9 +21,9 @@ pub(super) mod reply_buffer;
 
 use replies::ReplyShape;
 use pipeline::Pipeline;
-use rejected::{Refused, Setting};
+use rejected::{Rejections, Setting};
 use reply_buffer::ReplyBuffer;
-use super::commands::scripts::KnownScripts;
+use super::commands::scripts::ScriptCache;
 use super::commands::transactions::Transaction;
 use bytes::{Bytes, BytesMut};
 use mio::net::TcpStream;
@@ -79,7 +79,7 @@ pub(crate) struct Session {
     /// CONSISTENCY, or the settings of its port.
     pub consistency: Consistency,
     /// Rejected commands that still affect later ones.
-    pub refused: Refused,
+    pub rejections: Rejections,
     /// SELECT.
     pub database: Database,
     /// MULTI and WATCH.
@@ -96,7 +96,7 @@ pub(crate) enum Awaited {
     /// SESSION RESUME, which determines whether later commands may run in that session.
     Session {
         /// Whether the client receives the reply.
-        is_told: bool,
+        sends_reply: bool,
     },
     /// WATCH, which returns the versions that EXEC compares.
     Versions {
@@ -118,14 +118,14 @@ pub(crate) enum Awaited {
 
 /// Why a connection ended.
 #[derive(Debug)]
-pub(crate) enum Over {
+pub(crate) enum ConnectionEnd {
     /// Both sides are closed, or the frontend stopped waiting for the client to close its side.
-    Gone,
+    Closed,
 }
 
 /// A command that was parsed but has not started.
 #[derive(Debug)]
-pub(crate) struct Head {
+pub(crate) struct ParsedCommand {
     /// Its arguments.
     pub argv: Vec<Bytes>,
     /// Its length on the wire.
@@ -142,7 +142,7 @@ pub(crate) struct Connection {
     pub remote: SocketAddr,
     pub session: Session,
     /// The port's default level, which RESET restores.
-    pub door: Consistency,
+    pub port_consistency: Consistency,
     /// Set by RESET. The next command starts a new session in the core, after all earlier commands
     /// have completed.
     pub wants_new_session: bool,
@@ -151,7 +151,7 @@ pub(crate) struct Connection {
     /// The stored script or function that the next command calls, or the error that it is missing.
     pub stored_script: Option<Result<Bytes, Reply>>,
     /// The error for the next command, which was rejected before it could start.
-    pub refusal: Option<Reply>,
+    pub rejection: Option<Reply>,
     pub decoder: RequestDecoder,
     pub input: BytesMut,
     /// Total bytes that the decoder has consumed. A parsed command that has not started ends at
@@ -178,9 +178,9 @@ pub(crate) struct Connection {
     /// Nothing more is read. The connection closes when all replies are written.
     pub is_closing: bool,
     /// When the last reply was written and our side was shut down. Further input is discarded.
-    pub leaving: Option<Mono>,
+    pub lingering_since: Option<Mono>,
     /// The next command, if it was parsed but has not started.
-    pub head: Option<Head>,
+    pub head: Option<ParsedCommand>,
     /// When the bytes of the input arrived: pairs of a number of bytes and a time.
     arrivals: VecDeque<(usize, Mono)>,
     /// `head` waits for the other workers.
@@ -188,7 +188,7 @@ pub(crate) struct Connection {
     /// It is queued for a turn.
     pub is_queued: bool,
     /// It is in the admission queue.
-    pub is_in_line: bool,
+    pub awaits_admission: bool,
     /// It is in the list of connections to flush.
     pub is_dirty: bool,
     /// Until when its replies may be held for later ones.
@@ -203,8 +203,8 @@ pub(crate) struct Connection {
     pub accounted: (usize, usize, usize),
     /// When one of its own limits last delayed its next command: the pipeline window, unread
     /// replies, or a RESET.
-    held_up: Mono,
-    is_held_up: bool,
+    stalled_at: Mono,
+    is_stalled: bool,
     /// When one of its commands was last served from the state.
     pub served: Mono,
     /// The frontend stops reading from it at this many unread reply bytes.
@@ -212,7 +212,7 @@ pub(crate) struct Connection {
     pub opened: Mono,
     pub last_command: Mono,
     /// When it last sent bytes.
-    pub last_heard: Mono,
+    pub last_read: Mono,
     pub last_row: usize,
     /// When it last accepted reply bytes, or had none pending.
     pub last_written: Mono,
@@ -224,7 +224,7 @@ impl Connection {
         id: ConnectionId,
         stream: TcpStream,
         remote: SocketAddr,
-        door: Consistency,
+        port_consistency: Consistency,
         is_authenticated: bool,
         now: Mono,
     ) -> Connection {
@@ -232,12 +232,12 @@ impl Connection {
             id,
             stream,
             remote,
-            session: Session { is_authenticated, consistency: door, ..Session::default() },
-            door,
+            session: Session { is_authenticated, consistency: port_consistency, ..Session::default() },
+            port_consistency,
             wants_new_session: false,
             awaited: None,
             stored_script: None,
-            refusal: None,
+            rejection: None,
             decoder: if is_authenticated {
                 RequestDecoder::default()
             } else {
@@ -254,25 +254,25 @@ impl Connection {
             has_ended: false,
             is_gone: false,
             is_closing: false,
-            leaving: None,
+            lingering_since: None,
             head: None,
             arrivals: VecDeque::new(),
             is_parked: false,
             is_queued: false,
-            is_in_line: false,
+            awaits_admission: false,
             is_dirty: false,
             corked_until: None,
             is_starved: true,
             partial_bytes: 0,
             partial_since: now,
             accounted: (0, 0, 0),
-            held_up: now,
-            is_held_up: false,
+            stalled_at: now,
+            is_stalled: false,
             served: now,
             unread_allowance: MAX_CONNECTION_UNREAD_BYTES,
             opened: now,
             last_command: now,
-            last_heard: now,
+            last_read: now,
             last_row: 0,
             last_written: now,
         }
@@ -319,7 +319,7 @@ impl Connection {
     pub(crate) fn is_stuck(&self) -> bool {
         !self.has_ended
             && self.out.len_bytes() >= self.unread_allowance
-            && (self.is_readable || self.has_unbegun())
+            && (self.is_readable || self.has_unstarted())
     }
 
     /// Parses the next command unless one is already parsed. Returns false if more input is needed.
@@ -345,7 +345,7 @@ impl Connection {
         match decoded {
             Ok(Some(argv)) => {
                 let bytes = std::mem::take(&mut self.partial_bytes);
-                self.head = Some(Head { argv, bytes, arrived });
+                self.head = Some(ParsedCommand { argv, bytes, arrived });
                 Ok(true)
             }
             Ok(None) => {
@@ -380,32 +380,32 @@ impl Connection {
     }
 
     /// Whether the input holds a command, or part of one, that has not started.
-    pub(crate) fn has_unbegun(&self) -> bool {
+    pub(crate) fn has_unstarted(&self) -> bool {
         self.head.is_some() || !self.input.is_empty() && !self.is_starved
     }
 
     /// Whether no command waits or is in flight.
-    pub(crate) fn is_at_rest(&self) -> bool {
-        !self.has_unbegun() && self.pipeline.is_empty()
+    pub(crate) fn is_idle(&self) -> bool {
+        !self.has_unstarted() && self.pipeline.is_empty()
     }
 
     /// Updates the time at which one of its own limits last delayed it.
-    pub(crate) fn look_whether_held_up(&mut self, now: Mono) {
-        if self.is_held_up {
-            self.held_up = now;
+    pub(crate) fn update_stalled(&mut self, now: Mono) {
+        if self.is_stalled {
+            self.stalled_at = now;
         }
-        self.is_held_up = !self.may_parse();
+        self.is_stalled = !self.may_parse();
     }
 
     /// How long a command has waited without progress on its connection. Excludes the time up to
     /// the last delay by its own limits, and up to the last earlier command that was served.
     pub(crate) fn waited(&self, arrived: Mono, now: Mono) -> Duration {
-        now - arrived.max(self.held_up).max(self.served)
+        now - arrived.max(self.stalled_at).max(self.served)
     }
 
     /// Whether a buffered command could start now.
     pub(crate) fn has_commands(&self) -> bool {
-        self.has_unbegun() && self.may_parse()
+        self.has_unstarted() && self.may_parse()
     }
 
     /// Reads once and returns the number of bytes. 0 with `is_readable` still set means EOF.
@@ -414,7 +414,7 @@ impl Connection {
             match self.stream.read(scratch) {
                 Ok(0) => return 0,
                 Ok(n) => {
-                    self.last_heard = now;
+                    self.last_read = now;
                     self.is_starved = false;
                     self.input.extend_from_slice(&scratch[..n]);
                     let is_blocked = self.is_blocked(); // waiting time does not count while blocked
@@ -448,13 +448,13 @@ impl Connection {
     /// Shuts down our side after the last reply, and returns whether the client has yet to close
     /// its side. Closing a socket with unread or incoming data would make TCP discard replies that
     /// the client has not read.
-    pub(crate) fn take_leave(&mut self, now: Mono) -> bool {
+    pub(crate) fn begin_linger(&mut self, now: Mono) -> bool {
         if self.has_ended || self.is_gone {
             return false;
         }
-        if self.leaving.is_none() {
+        if self.lingering_since.is_none() {
             let _ = self.stream.shutdown(Shutdown::Write); // fails only if the client is gone, and then reading shows it
-            self.leaving = Some(now);
+            self.lingering_since = Some(now);
             self.is_readable = true;
             (self.input, self.head, self.partial_bytes) = (BytesMut::new(), None, 0);
             self.decoder = RequestDecoder::default();
@@ -463,15 +463,15 @@ impl Connection {
     }
 
     /// Discards input after the shutdown, up to the connection's share of the turn.
-    pub(crate) fn read_away(&mut self, scratch: &mut [u8]) -> Result<(), Over> {
+    pub(crate) fn discard_input(&mut self, scratch: &mut [u8]) -> Result<(), ConnectionEnd> {
         let mut read = 0;
         while self.is_readable && read < READ_PER_TURN_BYTES {
             match self.stream.read(scratch) {
-                Ok(0) => return Err(Over::Gone),
+                Ok(0) => return Err(ConnectionEnd::Closed),
                 Ok(n) => read += n,
                 Err(error) if error.kind() == ErrorKind::WouldBlock => self.is_readable = false,
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
-                Err(_) => return Err(Over::Gone),
+                Err(_) => return Err(ConnectionEnd::Closed),
             }
         }
         Ok(())
@@ -489,15 +489,15 @@ impl Connection {
         &mut self,
         request: RequestId,
         outcome: Outcome,
-        scripts: &mut KnownScripts,
+        scripts: &mut ScriptCache,
     ) -> Outcome {
         let Some((_, awaited)) = self.awaited.take_if(|(awaited, _)| *awaited == request) else {
             return outcome;
         };
         match awaited {
-            Awaited::Session { is_told } => {
+            Awaited::Session { sends_reply } => {
                 let is_given = matches!(&outcome, Outcome::Done { reply, .. } if !reply.is_error());
-                self.session.refused.setting(Setting::Session, !is_given, is_told);
+                self.session.rejections.setting(Setting::Session, !is_given, sends_reply);
             }
             Awaited::Attempt => {}
             Awaited::Element => return self.unblocked(request, outcome),
@@ -510,12 +510,12 @@ impl Connection {
 
     /// The number of this connection in a trace.
     pub(crate) fn trace_number(&self) -> u64 {
-        self.id.0 >> super::PLACE_BITS
+        self.id.0 >> super::INDEX_BITS
     }
 
     /// How long no byte went in either direction, while nothing was in flight.
     pub(crate) fn idle_for(&self, now: Mono) -> Duration {
-        if self.is_at_rest() { now - self.last_heard.max(self.last_written) } else { Duration::ZERO }
+        if self.is_idle() { now - self.last_read.max(self.last_written) } else { Duration::ZERO }
     }
 
     /// Appends a reply that the frontend produced, after the replies still pending.

@@ -44,14 +44,14 @@ pub(crate) struct Pending {
     /// The command's arguments, if the slow log may need them.
     pub words: Vec<Bytes>,
     /// How the core's reply is converted for the client.
-    pub instead: Instead,
+    pub transform: ReplyTransform,
     answer: Option<Answer>,
     answered: Mono,
 }
 
 /// Converts the core's reply to the one that the client receives. Errors pass through.
 #[derive(Debug, Default)]
-pub(crate) enum Instead {
+pub(crate) enum ReplyTransform {
     /// No conversion.
     #[default]
     Unchanged,
@@ -64,27 +64,27 @@ pub(crate) enum Instead {
     /// Reduces a transaction's reply to that of RESTORE.
     Restored,
     /// Returns this error, or `BUSYKEY` if the key exists.
-    UnlessThere(Reply),
+    ErrorUnlessExists(Reply),
     /// Builds the reply of FUNCTION LIST or FUNCTION STATS from all libraries.
     Listing(Listing),
     /// SCRIPT EXISTS: 1 for each script that is cached here (`true`) or was found, else 0.
-    Presence(Vec<bool>),
+    ScriptExists(Vec<bool>),
 }
 
-impl Instead {
+impl ReplyTransform {
     fn apply(self, reply: Reply) -> Reply {
         match (self, reply) {
-            (Instead::Dumped, reply) => dump_restore::dumped(reply),
+            (ReplyTransform::Dumped, reply) => dump_restore::dumped(reply),
             (_, reply) if reply.is_error() => reply,
-            (Instead::This(reply), _) => reply,
-            (Instead::With(own), Reply::Array(mut replies)) => {
+            (ReplyTransform::Replace(reply), _) => reply,
+            (ReplyTransform::Insert(own), Reply::Array(mut replies)) => {
                 own.into_iter().for_each(|(at, reply)| replies.insert(at, reply));
                 Reply::Array(replies)
             }
-            (Instead::Listing(listing), reply) => listing.of(reply),
-            (Instead::Restored, reply) => dump_restore::restored(reply),
-            (Instead::UnlessThere(refusal), found) => dump_restore::refused(refusal, &found),
-            (Instead::Presence(known), Reply::Array(found)) => {
+            (ReplyTransform::Listing(listing), reply) => listing.of(reply),
+            (ReplyTransform::Restored, reply) => dump_restore::restored(reply),
+            (ReplyTransform::ErrorUnlessExists(rejection), found) => dump_restore::invalid_payload_reply(rejection, &found),
+            (ReplyTransform::ScriptExists(known), Reply::Array(found)) => {
                 let is_there = |(known, found): (bool, Reply)| known || found != Reply::Nil;
                 Reply::Array(
                     known.into_iter().zip(found).map(|both| Reply::Int(is_there(both).into())).collect(),
@@ -119,7 +119,7 @@ impl Pending {
             begun: started,
             row,
             words: Vec::new(),
-            instead: Instead::Nothing,
+            transform: ReplyTransform::Unchanged,
             answer: None,
             answered: started,
         }
@@ -128,7 +128,7 @@ impl Pending {
 
 /// A reply that was removed from the pipeline.
 #[derive(Debug)]
-pub(crate) enum Left {
+pub(crate) enum Popped {
     /// A reply from the core was written to the buffer.
     Answered {
         /// The row of its command.
@@ -156,7 +156,7 @@ pub(crate) struct Pipeline {
     waiting: VecDeque<Pending>,
     first: u64,
     /// Commands that the core has not completed.
-    pub unanswered: usize,
+    pub in_flight: usize,
     /// Request bytes of the commands in flight.
     pub request_bytes: usize,
     /// Bytes of completed replies that wait for an earlier one.
@@ -174,7 +174,7 @@ impl Default for Pipeline {
         Pipeline {
             waiting: VecDeque::new(),
             first: 1,
-            unanswered: 0,
+            in_flight: 0,
             request_bytes: 0,
             held_reply_bytes: 0,
             is_served: false,
@@ -192,7 +192,7 @@ impl Pipeline {
     }
 
     /// Whether the next pending command arrived together with the last one that was replied to.
-    pub(crate) fn is_amid_arrival(&self) -> bool {
+    pub(crate) fn is_mid_batch(&self) -> bool {
         self.waiting.front().is_some_and(|next| Some(next.started) == self.last_started)
     }
 
@@ -211,13 +211,13 @@ impl Pipeline {
     /// Appends a command that awaits the core's reply, and returns its request ID.
     pub(crate) fn push(&mut self, pending: Pending) -> RequestId {
         self.request_bytes += pending.request_bytes;
-        self.unanswered += 1;
+        self.in_flight += 1;
         self.waiting.push_back(pending);
         RequestId(self.first + self.waiting.len() as u64 - 1)
     }
 
     /// Keeps the arguments of the last command pushed.
-    pub(crate) fn keep_words(&mut self, words: Vec<Bytes>) {
+    pub(crate) fn keep_arguments(&mut self, words: Vec<Bytes>) {
         if let Some(pending) = self.waiting.back_mut().filter(|pending| pending.words.is_empty()) {
             pending.words = words;
         }
@@ -254,7 +254,7 @@ impl Pipeline {
     }
 
     /// Stores an outcome. Returns false if no command waits for it.
-    pub(crate) fn answer(
+    pub(crate) fn complete(
         &mut self,
         request: RequestId,
         mut outcome: Outcome,
@@ -281,12 +281,12 @@ impl Pipeline {
         self.window = (self.window + 1).min(MAX_PIPELINE_DEPTH);
         pending.answer = Some(Answer::Outcome { outcome, achieved });
         pending.answered = now;
-        self.unanswered -= 1;
+        self.in_flight -= 1;
         true
     }
 
     /// Moves the next reply to `out` if it is ready.
-    pub(crate) fn pop(&mut self, out: &mut ReplyBuffer) -> Option<Left> {
+    pub(crate) fn pop(&mut self, out: &mut ReplyBuffer) -> Option<Popped> {
         let front = self.waiting.front_mut()?;
         let answer = front.answer.take()?;
         let weight = match &answer {
@@ -299,16 +299,16 @@ impl Pipeline {
         let left = match answer {
             Answer::Reply(reply) => {
                 out.push(&reply, front.version);
-                Left::Local
+                Popped::Local
             }
             Answer::Outcome { outcome, achieved } => {
                 let level = matches!(outcome, Outcome::Done { .. }).then_some(achieved.level);
                 let (reply, class) = reply_to(outcome, &achieved, front.shape);
                 if !front.is_silent {
-                    let reply = std::mem::take(&mut front.instead).apply(reply);
+                    let reply = std::mem::take(&mut front.transform).apply(reply);
                     out.push(&reply, front.version);
                 }
-                Left::Answered {
+                Popped::Answered {
                     row: front.row,
                     words: std::mem::take(&mut front.words),
                     started: front.started,
@@ -336,7 +336,7 @@ mod tests {
         Outcome::Done { reply, certificate: Certificate::default() }
     }
 
-    fn asked(pipeline: &mut Pipeline) -> RequestId {
+    fn push_request(pipeline: &mut Pipeline) -> RequestId {
         pipeline.push(Pending::new(Version::Resp2, ReplyShape::default(), 0, 10, Mono(0)))
     }
 
@@ -347,69 +347,69 @@ mod tests {
     }
 
     #[test]
-    fn answers_leave_in_the_order_of_their_commands() {
+    fn replies_are_sent_in_command_order() {
         let (mut pipeline, mut out) = (Pipeline::default(), ReplyBuffer::default());
-        let (first, second) = (asked(&mut pipeline), asked(&mut pipeline));
+        let (first, second) = (push_request(&mut pipeline), push_request(&mut pipeline));
         pipeline.push_reply(Reply::Simple("PONG"), Version::Resp2, Mono(0));
-        assert!(pipeline.answer(second, done(Reply::Int(2)), Achieved::default(), Mono(9)));
+        assert!(pipeline.complete(second, done(Reply::Int(2)), Achieved::default(), Mono(9)));
         assert!(pipeline.pop(&mut out).is_none());
-        assert_eq!(pipeline.unanswered, 1, "a completed command is not in flight");
-        assert!(pipeline.answer(first, done(Reply::Int(1)), Achieved::default(), Mono(9)));
+        assert_eq!(pipeline.in_flight, 1, "a completed command is not in flight");
+        assert!(pipeline.complete(first, done(Reply::Int(1)), Achieved::default(), Mono(9)));
         assert!(
-            !pipeline.answer(first, done(Reply::Int(9)), Achieved::default(), Mono(9)),
+            !pipeline.complete(first, done(Reply::Int(9)), Achieved::default(), Mono(9)),
             "a second outcome is ignored"
         );
         while pipeline.pop(&mut out).is_some() {}
         assert_eq!(text(&mut out), ":1\r\n:2\r\n+PONG\r\n");
         assert!(pipeline.is_empty() && pipeline.request_bytes == 0 && pipeline.held_reply_bytes == 0);
-        assert_eq!(pipeline.unanswered, 0);
+        assert_eq!(pipeline.in_flight, 0);
     }
 
     #[test]
-    fn an_answer_tells_when_its_command_came_and_when_its_turn_did() {
+    fn a_reply_reports_arrival_and_start_times() {
         let (mut pipeline, mut out) = (Pipeline::default(), ReplyBuffer::default());
         let mut pending = Pending::new(Version::Resp2, ReplyShape::default(), 0, 10, Mono(3));
         assert_eq!(pending.begun, Mono(3));
         pending.begun = Mono(8);
         let request = pipeline.push(pending);
-        pipeline.answer(request, done(Reply::Int(1)), Achieved::default(), Mono(9));
+        pipeline.complete(request, done(Reply::Int(1)), Achieved::default(), Mono(9));
         let left = pipeline.pop(&mut out);
-        assert!(matches!(left, Some(Left::Answered { started: Mono(3), begun: Mono(8), .. })));
+        assert!(matches!(left, Some(Popped::Answered { started: Mono(3), begun: Mono(8), .. })));
     }
 
     #[test]
     fn a_reply_above_the_limit_of_the_node_is_never_encoded() {
         let (mut pipeline, mut out) = (Pipeline::default(), ReplyBuffer::default());
-        let request = asked(&mut pipeline);
+        let request = push_request(&mut pipeline);
         let values = vec![Reply::bulk(vec![0; 1 << 20]); MAX_NODE_REPLY_BYTES >> 20];
-        pipeline.answer(request, done(Reply::Array(values)), Achieved::default(), Mono(9));
+        pipeline.complete(request, done(Reply::Array(values)), Achieved::default(), Mono(9));
         pipeline.pop(&mut out);
         assert!(out.len_bytes() < 1_000 && text(&mut out).contains("reply is larger"));
         assert_eq!(pipeline.held_reply_bytes, 0);
     }
 
     #[test]
-    fn long_answers_make_the_window_small_and_short_ones_let_it_grow() {
+    fn the_window_shrinks_with_large_replies_and_grows_with_small_ones() {
         let (mut pipeline, mut out) = (Pipeline::default(), ReplyBuffer::default());
         for _ in 0..2 * MAX_PIPELINE_DEPTH {
-            let request = asked(&mut pipeline);
-            pipeline.answer(request, done(Reply::OK), Achieved::default(), Mono(9));
+            let request = push_request(&mut pipeline);
+            pipeline.complete(request, done(Reply::OK), Achieved::default(), Mono(9));
             pipeline.pop(&mut out);
         }
         let mut taken = 0;
         while pipeline.has_room() {
-            asked(&mut pipeline);
+            push_request(&mut pipeline);
             taken += 1;
         }
         assert_eq!(taken, MAX_PIPELINE_DEPTH);
         let long = Bytes::from(vec![0; MAX_CONNECTION_EXPECTED_BYTES / 2]);
         let mut fresh = Pipeline::default();
-        let request = asked(&mut fresh);
-        fresh.answer(request, done(Reply::Bulk(long)), Achieved::default(), Mono(9));
+        let request = push_request(&mut fresh);
+        fresh.complete(request, done(Reply::Bulk(long)), Achieved::default(), Mono(9));
         fresh.pop(&mut out);
         assert!(fresh.has_room());
-        asked(&mut fresh);
-        asked(&mut fresh);
+        push_request(&mut fresh);
+        push_request(&mut fresh);
         assert!(!fresh.has_room());
     }
 }

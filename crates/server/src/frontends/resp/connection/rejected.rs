@@ -41,7 +41,7 @@ impl Setting {
 
 /// The commands that a client sent before it could see that a setting was rejected.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct Unaware {
+struct AffectedRange {
     /// They end at or before this offset of the client's stream.
     until: u64,
     /// The error has not been sent yet, so `until` is unknown and set to its maximum.
@@ -50,17 +50,17 @@ struct Unaware {
 
 /// The rejected commands of a connection that still have an effect.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Refused {
+pub(crate) struct Rejections {
     /// SELECT, until another one or RESET.
     database: bool,
-    consistency: Unaware,
-    session: Unaware,
+    consistency: AffectedRange,
+    session: AffectedRange,
 }
 
-impl Refused {
+impl Rejections {
     /// Records whether a SELECT was rejected.
-    pub(crate) fn database(&mut self, is_refused: bool) {
-        self.database = is_refused;
+    pub(crate) fn database(&mut self, is_rejected: bool) {
+        self.database = is_rejected;
     }
 
     /// The error for a command that was meant for another database, level or session. `end` is the
@@ -79,14 +79,14 @@ impl Refused {
 
     /// Records whether a setting was rejected. `sends_reply`: the client receives the reply;
     /// otherwise a rejection has its effect until the setting is sent again.
-    pub(crate) fn setting(&mut self, setting: Setting, is_refused: bool, is_told: bool) {
-        let unaware = match is_refused {
-            true => Unaware { until: u64::MAX, is_unsent: is_told },
-            false => Unaware::default(),
+    pub(crate) fn setting(&mut self, setting: Setting, is_rejected: bool, sends_reply: bool) {
+        let affected = match is_rejected {
+            true => AffectedRange { until: u64::MAX, is_unsent: sends_reply },
+            false => AffectedRange::default(),
         };
         match setting {
-            Setting::Consistency => self.consistency = unaware,
-            Setting::Session => self.session = unaware,
+            Setting::Consistency => self.consistency = affected,
+            Setting::Session => self.session = affected,
         }
     }
 
@@ -97,9 +97,9 @@ impl Refused {
 
     /// Records that all replies were sent, and that `received` bytes had arrived before that.
     pub(crate) fn sent(&mut self, received: u64) {
-        for unaware in [&mut self.consistency, &mut self.session] {
-            if unaware.is_unsent {
-                *unaware = Unaware { until: received, is_unsent: false };
+        for affected in [&mut self.consistency, &mut self.session] {
+            if affected.is_unsent {
+                *affected = AffectedRange { until: received, is_unsent: false };
             }
         }
     }
@@ -151,61 +151,61 @@ mod tests {
     }
 
     #[test]
-    fn what_was_meant_for_another_database_is_not_done_in_this_one() {
-        let mut refused = Refused::default();
-        refused.database(true);
+    fn commands_after_a_failed_select_are_rejected() {
+        let mut rejections = Rejections::default();
+        rejections.database(true);
         for line in ["SET k v", "FLUSHDB", "GET@causal k", "WITH k causal DO GET k", "WATCH k", "EVAL x 0"] {
-            assert!(relies(&refused, line, 1), "{line}");
+            assert!(relies(&rejections, line, 1), "{line}");
         }
         for line in ["PING", "CLIENT ID", "INFO", "SELECT 0", "MULTI"] {
-            assert!(!relies(&refused, line, 1), "{line}");
+            assert!(!relies(&rejections, line, 1), "{line}");
         }
-        refused.database(false);
-        assert!(!relies(&refused, "SET k v", 1));
+        rejections.database(false);
+        assert!(!relies(&rejections, "SET k v", 1));
     }
 
     /// Whether a command that ends at offset `end` is rejected because of a setting.
-    fn relies(refused: &Refused, line: &str, end: u64) -> bool {
-        refused.command(resolve(&argv(line)).expect("a command"), end).is_some()
+    fn relies(rejections: &Rejections, line: &str, end: u64) -> bool {
+        rejections.command(resolve(&argv(line)).expect("a command"), end).is_some()
     }
 
     #[test]
-    fn a_refused_setting_reaches_the_commands_that_were_sent_without_knowing() {
+    fn commands_pipelined_after_a_failed_setting_are_rejected() {
         let of = |line| Setting::of(&argv(line));
         assert_eq!(of("consistency causal"), Some(Setting::Consistency));
         assert_eq!(of("session resume"), Some(Setting::Session), "the token is missing");
         assert_eq!((of("CONSISTENCY"), of("SESSION TOKEN"), of("GET session")), (None, None, None));
 
-        let mut refused = Refused::default();
-        assert!(!refused.is_unsent() && !relies(&refused, "GET k", 1));
-        refused.setting(Setting::Consistency, true, true);
-        assert!(refused.is_unsent() && relies(&refused, "GET k", 1_000));
-        refused.sent(100);
-        assert!(!refused.is_unsent());
+        let mut rejections = Rejections::default();
+        assert!(!rejections.is_unsent() && !relies(&rejections, "GET k", 1));
+        rejections.setting(Setting::Consistency, true, true);
+        assert!(rejections.is_unsent() && relies(&rejections, "GET k", 1_000));
+        rejections.sent(100);
+        assert!(!rejections.is_unsent());
         for line in ["SET k v", "GET@causal k", "WITH k causal DO GET k", "DBSIZE"] {
-            assert!(relies(&refused, line, 100), "{line}");
-            assert!(!relies(&refused, line, 101), "{line} came later");
+            assert!(relies(&rejections, line, 100), "{line}");
+            assert!(!relies(&rejections, line, 101), "{line} came later");
         }
         for line in ["PING", "SESSION TOKEN", "SESSION RESUME t", "WAIT 1 1", "RESET", "INFO"] {
-            assert!(!relies(&refused, line, 100), "{line}");
+            assert!(!relies(&rejections, line, 100), "{line}");
         }
-        refused.setting(Setting::Session, true, true);
-        refused.setting(Setting::Consistency, false, true);
-        refused.sent(200);
+        rejections.setting(Setting::Session, true, true);
+        rejections.setting(Setting::Consistency, false, true);
+        rejections.sent(200);
         for line in ["GET k", "SESSION TOKEN", "WAIT 1 1"] {
-            assert!(relies(&refused, line, 200) && !relies(&refused, line, 201), "{line}");
+            assert!(relies(&rejections, line, 200) && !relies(&rejections, line, 201), "{line}");
         }
-        assert!(!relies(&refused, "SESSION RESUME t", 200), "it replaces the rejected setting");
-        refused.setting(Setting::Session, false, true);
-        assert!(!relies(&refused, "GET k", 200));
+        assert!(!relies(&rejections, "SESSION RESUME t", 200), "it replaces the rejected setting");
+        rejections.setting(Setting::Session, false, true);
+        assert!(!relies(&rejections, "GET k", 200));
     }
 
     #[test]
-    fn a_client_that_wants_no_replies_never_knows() {
-        let mut refused = Refused::default();
-        refused.setting(Setting::Consistency, true, false);
-        assert!(!refused.is_unsent());
-        refused.sent(10);
-        assert!(relies(&refused, "SET k v", 1_000_000));
+    fn a_failed_setting_persists_while_replies_are_off() {
+        let mut rejections = Rejections::default();
+        rejections.setting(Setting::Consistency, true, false);
+        assert!(!rejections.is_unsent());
+        rejections.sent(10);
+        assert!(relies(&rejections, "SET k v", 1_000_000));
     }
 }

@@ -87,7 +87,7 @@ mod tests {
     use proto::tentative::{Dot, Dots, Origin};
 
     #[test]
-    fn each_kind_of_failure_has_the_word_that_clients_know() {
+    fn each_failure_kind_has_its_error_code() {
         let word = |kind, level_chosen| {
             let shape = ReplyShape { meta: true, level_chosen };
             let (reply, _) =
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_achieved_is_told_only_when_asked_for() {
+    fn metadata_is_returned_only_on_request() {
         let done = || Outcome::Done { reply: Reply::OK, certificate: Certificate::default() };
         let achieved = Achieved {
             level: Level::Causal,
@@ -124,16 +124,16 @@ mod tests {
         let (reply, _) = reply_to(done(), &achieved, ReplyShape { meta: true, level_chosen: true });
         let Reply::Array(parts) = reply else { panic!("no pair") };
         let Reply::Map(meta) = &parts[1] else { panic!("no map") };
-        let told = |name: &'static str| {
+        let field = |name: &'static str| {
             meta.iter().find(|(key, _)| *key == Reply::bulk(name)).map(|(_, value)| value)
         };
         assert_eq!(parts[0], Reply::OK);
-        assert_eq!(told("level"), Some(&Reply::bulk("causal")));
-        assert_eq!(told("token"), Some(&Reply::bulk("t")));
-        assert_eq!(told("age_ms"), Some(&Reply::Int(7)));
-        assert_eq!(told("state"), Some(&Reply::bulk("tentative")));
-        assert_eq!(told("dot"), Some(&Reply::bulk("n2.0.1:5")));
-        assert_eq!(told("dots"), Some(&Reply::Array(vec![Reply::bulk("n2.0.1:5")])));
+        assert_eq!(field("level"), Some(&Reply::bulk("causal")));
+        assert_eq!(field("token"), Some(&Reply::bulk("t")));
+        assert_eq!(field("age_ms"), Some(&Reply::Int(7)));
+        assert_eq!(field("state"), Some(&Reply::bulk("tentative")));
+        assert_eq!(field("dot"), Some(&Reply::bulk("n2.0.1:5")));
+        assert_eq!(field("dots"), Some(&Reply::Array(vec![Reply::bulk("n2.0.1:5")])));
     }
 
     #[test]

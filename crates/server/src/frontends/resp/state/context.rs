@@ -3,10 +3,10 @@
 
 use crate::frontends::resp::commands::backup::Backups;
 use crate::frontends::resp::connection::Connection;
-use super::client_cache::Copies;
+use super::client_cache::ClientCaches;
 use super::latency::Latency;
 use super::rates::Rates;
-use crate::frontends::resp::commands::scripts::KnownScripts;
+use crate::frontends::resp::commands::scripts::ScriptCache;
 use super::settings::Settings;
 use super::slow_log::SlowLog;
 use crate::frontends::resp::{Buffers, Sibling};
@@ -85,19 +85,19 @@ pub(crate) struct Shared {
     /// This node's faults as its status shows them.
     pub faults: Arc<FaultView>,
     /// The script cache.
-    pub scripts: KnownScripts,
+    pub scripts: ScriptCache,
     /// SLOWLOG.
     pub slow_log: SlowLog,
     /// LATENCY.
     pub latency: Latency,
     /// CLIENT TRACKING.
-    pub copies: Copies,
+    pub client_caches: ClientCaches,
     /// The recorder for QUARTET TRACE.
     pub trace: Trace,
     /// The backups in progress.
     pub backups: Backups,
     /// Core inputs, other than data requests, that clients caused since the last turn.
-    pub orders: Vec<Input>,
+    pub core_inputs: Vec<Input>,
 }
 
 impl Shared {
@@ -150,20 +150,20 @@ impl<'a> Context<'a> {
     }
 
     /// The shared state of every worker's frontend.
-    pub(crate) fn fronts(&self) -> impl Iterator<Item = &Shared> {
-        self.siblings.iter().map(|other| &other.front.shared).chain([&*self.shared])
+    pub(crate) fn frontends(&self) -> impl Iterator<Item = &Shared> {
+        self.siblings.iter().map(|other| &other.frontend.shared).chain([&*self.shared])
     }
 
     /// The sums of their counters.
     pub(crate) fn counts(&self) -> Counts {
-        self.fronts().fold(Counts::default(), |sum, front| sum.with(front.counts, u64::saturating_add))
+        self.frontends().fold(Counts::default(), |sum, frontend| sum.with(frontend.counts, u64::saturating_add))
     }
 
     /// All other clients of the node.
     pub(crate) fn others(&self) -> impl Iterator<Item = &Connection> {
         self.siblings
             .iter()
-            .flat_map(|other| &other.front.connections)
+            .flat_map(|other| &other.frontend.connections)
             .chain(self.connections)
             .filter_map(Option::as_deref)
     }

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 const EVENT: &str = "command";
 /// As in Redis. At most one spike is recorded per second.
-const MOST_SPIKES: usize = 160;
+const MAX_SPIKES: usize = 160;
 
 /// The longest command of a second.
 #[derive(Clone, Copy, Debug)]
@@ -38,7 +38,7 @@ impl Latency {
     }
 
     /// Records a completed command.
-    pub(crate) fn answered(&mut self, took: Duration) {
+    pub(crate) fn record(&mut self, took: Duration) {
         if self.threshold.is_none_or(|least| took < least) {
             return;
         }
@@ -51,7 +51,7 @@ impl Latency {
             Some(last) if last.at_s == spike.at_s => last.took_ms = last.took_ms.max(spike.took_ms),
             _ => self.spikes.push_back(spike),
         }
-        if self.spikes.len() > MOST_SPIKES {
+        if self.spikes.len() > MAX_SPIKES {
             self.spikes.pop_front();
         }
     }
@@ -115,7 +115,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_second_has_one_spike_and_old_ones_go() {
+    fn one_spike_is_kept_per_second_and_old_ones_are_dropped() {
         let mut latency = Latency::default();
         for (at_s, took_ms) in [(1, 30), (1, 50), (1, 40), (2, 20)] {
             latency.note(Spike { at_s, took_ms });
@@ -123,9 +123,9 @@ mod tests {
         let pair = |at, ms| Reply::Array(vec![Reply::Int(at), Reply::Int(ms)]);
         assert_eq!(latency.history(b"command"), Reply::Array(vec![pair(1, 50), pair(2, 20)]));
         assert_eq!(latency.history(b"fork"), Reply::Array(Vec::new()));
-        (3..3 + MOST_SPIKES as u64).for_each(|at_s| latency.note(Spike { at_s, took_ms: 1 }));
+        (3..3 + MAX_SPIKES as u64).for_each(|at_s| latency.note(Spike { at_s, took_ms: 1 }));
         let Reply::Array(kept) = latency.history(b"COMMAND") else { panic!() };
-        assert_eq!((kept.len(), &kept[0]), (MOST_SPIKES, &pair(3, 1)));
+        assert_eq!((kept.len(), &kept[0]), (MAX_SPIKES, &pair(3, 1)));
         assert_eq!(
             [latency.reset(&[Bytes::from("fork")]), latency.reset(&[])],
             [Reply::Int(0), Reply::Int(1)]

@@ -5,7 +5,7 @@ use proto::time::Mono;
 /// Monotonic totals and their recent rates.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Rates {
-    looked_at: Mono,
+    sampled_at: Mono,
     totals: [u64; 3],
     /// The rate of each total.
     pub per_second: [f64; 3],
@@ -13,8 +13,8 @@ pub(crate) struct Rates {
 
 impl Rates {
     /// Samples the totals. A total that was reset since the last sample counts from zero.
-    pub(crate) fn look(&mut self, now: Mono, totals: [u64; 3]) {
-        let seconds = (now - self.looked_at).as_secs_f64();
+    pub(crate) fn sample(&mut self, now: Mono, totals: [u64; 3]) {
+        let seconds = (now - self.sampled_at).as_secs_f64();
         if seconds > 0.0 {
             let rate = |at: usize| {
                 let before = if totals[at] >= self.totals[at] { self.totals[at] } else { 0 };
@@ -22,7 +22,7 @@ impl Rates {
             };
             self.per_second = [rate(0), rate(1), rate(2)];
         }
-        (self.looked_at, self.totals) = (now, totals);
+        (self.sampled_at, self.totals) = (now, totals);
     }
 }
 
@@ -31,15 +31,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_rate_is_what_came_since_the_last_look() {
+    fn rates_cover_the_interval_since_the_last_sample() {
         let second = |n: u64| Mono(n * 1_000_000_000);
         let mut rates = Rates::default();
-        rates.look(second(10), [50, 0, 0]);
-        rates.look(second(12), [150, 8, 0]);
+        rates.sample(second(10), [50, 0, 0]);
+        rates.sample(second(12), [150, 8, 0]);
         assert_eq!(rates.per_second, [50.0, 4.0, 0.0]);
-        rates.look(second(13), [30, 8, 0]);
+        rates.sample(second(13), [30, 8, 0]);
         assert_eq!(rates.per_second, [30.0, 0.0, 0.0], "the totals were reset");
-        rates.look(second(14), [30, 8, 0]);
+        rates.sample(second(14), [30, 8, 0]);
         assert_eq!(rates.per_second, [0.0; 3], "nothing happened");
     }
 }

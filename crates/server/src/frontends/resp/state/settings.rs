@@ -7,7 +7,7 @@
 //! * `script-budget` is shared with the interpreters of all workers.
 //! * For any other name, GET returns nothing and SET returns an error.
 
-use crate::frontends::resp::commands::tracking::MOST_KEYS;
+use crate::frontends::resp::commands::tracking::MAX_KEYS_SETTING;
 use bytes::Bytes;
 use node::state_machine::types::glob;
 use proto::commands::number::parse_i64;
@@ -19,7 +19,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The writable parameters, with their initial values.
-const KNOBS: &[(&str, &str)] = &[
+const WRITABLE: &[(&str, &str)] = &[
     ("active-expire-effort", "1"),
     ("activedefrag", "no"),
     ("activerehashing", "yes"),
@@ -74,7 +74,7 @@ const KNOBS: &[(&str, &str)] = &[
     ("stream-node-max-entries", "100"),
     ("tcp-keepalive", "300"),
     ("timeout", "0"),
-    (MOST_KEYS, "1000000"),
+    (MAX_KEYS_SETTING, "1000000"),
     ("zset-max-listpack-entries", "128"),
     ("zset-max-listpack-value", "64"),
     ("zset-max-ziplist-entries", "128"),
@@ -82,22 +82,22 @@ const KNOBS: &[(&str, &str)] = &[
 ];
 /// Durations that have an effect: after this many seconds, an idle client is probed
 /// (`tcp-keepalive`) or closed (`timeout`).
-const SPANS: [&str; 2] = ["tcp-keepalive", "timeout"];
+const DURATIONS: [&str; 2] = ["tcp-keepalive", "timeout"];
 /// Numbers that have an effect: the slow log's threshold (microseconds; -1 disables it) and length,
 /// LATENCY's threshold (milliseconds; 0 disables it), and the size of the tracking table (0 for the
 /// node's maximum).
 const NUMBERS: [&str; 4] =
-    ["latency-monitor-threshold", "slowlog-log-slower-than", "slowlog-max-len", MOST_KEYS];
+    ["latency-monitor-threshold", "slowlog-log-slower-than", "slowlog-max-len", MAX_KEYS_SETTING];
 const SCRIPT_BUDGET: &str = "script-budget";
 const MAX_VALUE_SHOWN_BYTES: usize = 1024;
 
-const AT_THE_START: &str = "this parameter can be set only at startup (see quartet start --help)";
-const ON_DISK: &str = "writes are always fsynced before they are acknowledged";
+const STARTUP_ONLY: &str = "this parameter can be set only at startup (see quartet start --help)";
+const ALWAYS_DURABLE: &str = "writes are always fsynced before they are acknowledged";
 
 /// Read-only parameters that are the same on every node, with the reason why they cannot be set.
 const FIXED: &[(&str, &str, &str)] = &[
-    ("appendfsync", "always", ON_DISK),
-    ("appendonly", "yes", ON_DISK),
+    ("appendfsync", "always", ALWAYS_DURABLE),
+    ("appendonly", "yes", ALWAYS_DURABLE),
     ("cluster-enabled", "yes", "cluster mode is always enabled, also on a single node"),
     ("databases", "16", "there are 16 databases, 0 to 15"),
     (
@@ -109,7 +109,7 @@ const FIXED: &[(&str, &str, &str)] = &[
 
 /// The value of a read-only parameter, and why it cannot be set.
 #[derive(Clone, Debug)]
-struct Fact {
+struct ReadOnly {
     value: String,
     why: &'static str,
 }
@@ -117,8 +117,8 @@ struct Fact {
 /// All settings of a node as CONFIG shows them.
 #[derive(Clone, Debug)]
 pub(crate) struct Settings {
-    knobs: BTreeMap<&'static str, String>,
-    facts: BTreeMap<&'static str, Fact>,
+    writable: BTreeMap<&'static str, String>,
+    read_only: BTreeMap<&'static str, ReadOnly>,
     script_budget: BudgetSetting,
 }
 
@@ -131,24 +131,24 @@ impl Settings {
         has_password: bool,
         max_clients: usize,
     ) -> Settings {
-        let facts = [
-            ("bind", bind, AT_THE_START),
-            ("maxclients", max_clients.to_string(), AT_THE_START),
-            ("maxmemory", memory_limit_bytes.unwrap_or(0).to_string(), AT_THE_START),
-            ("port", port.to_string(), AT_THE_START),
+        let read_only = [
+            ("bind", bind, STARTUP_ONLY),
+            ("maxclients", max_clients.to_string(), STARTUP_ONLY),
+            ("maxmemory", memory_limit_bytes.unwrap_or(0).to_string(), STARTUP_ONLY),
+            ("port", port.to_string(), STARTUP_ONLY),
             // Clients may see that there is a password, but not the password.
-            ("requirepass", if has_password { "(set)" } else { "" }.to_owned(), AT_THE_START),
+            ("requirepass", if has_password { "(set)" } else { "" }.to_owned(), STARTUP_ONLY),
         ];
         let fixed = FIXED.iter().map(|(name, value, why)| (*name, (*value).to_owned(), *why));
         let limits =
             [("client-query-buffer-limit", MAX_COMMAND_BYTES), ("proto-max-bulk-len", MAX_VALUE_BYTES)];
         let limits = limits.map(|(name, bytes)| (name, bytes.to_string()));
         Settings {
-            knobs: KNOBS.iter().map(|(name, value)| (*name, (*value).to_owned())).chain(limits).collect(),
-            facts: facts
+            writable: WRITABLE.iter().map(|(name, value)| (*name, (*value).to_owned())).chain(limits).collect(),
+            read_only: read_only
                 .into_iter()
                 .chain(fixed)
-                .map(|(name, value, why)| (name, Fact { value, why }))
+                .map(|(name, value, why)| (name, ReadOnly { value, why }))
                 .collect(),
             script_budget: BudgetSetting::default(),
         }
@@ -159,33 +159,33 @@ impl Settings {
         &self.script_budget
     }
 
-    /// A parameter of `SPANS`. 0 means never.
+    /// A parameter of `DURATIONS`. 0 means never.
     pub(crate) fn seconds(&self, name: &str) -> Duration {
-        Duration::from_secs(self.knobs[name].parse().unwrap_or(0)) // `set` accepts only numbers
+        Duration::from_secs(self.writable[name].parse().unwrap_or(0)) // `set` accepts only numbers
     }
 
     /// A parameter of `NUMBERS`.
     pub(crate) fn number(&self, name: &str) -> i64 {
-        self.knobs[name].parse().unwrap_or(-1) // `set` accepts only numbers
+        self.writable[name].parse().unwrap_or(-1) // `set` accepts only numbers
     }
 
     /// Stores the cluster's current value of `notify-keyspace-events`.
-    pub(crate) fn learn_events(&mut self, value: &str) {
-        self.knobs.insert(keyspace_notifications::SETTING, value.to_owned());
+    pub(crate) fn set_keyspace_events(&mut self, value: &str) {
+        self.writable.insert(keyspace_notifications::SETTING, value.to_owned());
     }
 
     /// One setting; empty if there is none of this name.
     pub(crate) fn value(&self, name: &str) -> &str {
-        let fact = self.facts.get(name).map(|fact| &fact.value);
-        fact.or_else(|| self.knobs.get(name)).map_or("", String::as_str)
+        let fact = self.read_only.get(name).map(|fact| &fact.value);
+        fact.or_else(|| self.writable.get(name)).map_or("", String::as_str)
     }
 
     /// CONFIG GET pattern…
     pub(crate) fn get(&self, patterns: &[Bytes]) -> Reply {
-        let knobs = self.knobs.iter().map(|(name, value)| (*name, value));
-        let facts = self.facts.iter().map(|(name, fact)| (*name, &fact.value));
+        let writable = self.writable.iter().map(|(name, value)| (*name, value));
+        let read_only = self.read_only.iter().map(|(name, fact)| (*name, &fact.value));
         let budget = self.script_budget.get().to_string();
-        let all: BTreeMap<&str, &String> = knobs.chain(facts).chain([(SCRIPT_BUDGET, &budget)]).collect();
+        let all: BTreeMap<&str, &String> = writable.chain(read_only).chain([(SCRIPT_BUDGET, &budget)]).collect();
         let wanted = |name: &str| {
             patterns.iter().any(|pattern| glob::matches(&pattern.to_ascii_lowercase(), name.as_bytes()))
         };
@@ -215,7 +215,7 @@ impl Settings {
                 }
                 continue;
             }
-            if let Some(Fact { value, why }) = self.facts.get(name.as_str()) {
+            if let Some(ReadOnly { value, why }) = self.read_only.get(name.as_str()) {
                 // Some tools set a value that already holds: that succeeds.
                 if value.as_bytes().eq_ignore_ascii_case(&pair[1]) {
                     continue;
@@ -224,13 +224,13 @@ impl Settings {
                     "ERR CONFIG SET failed (possibly related to argument '{name}') - {why}"
                 ));
             }
-            let Some((known, _)) = self.knobs.get_key_value(name.as_str()) else {
+            let Some((known, _)) = self.writable.get_key_value(name.as_str()) else {
                 let shown: String = name.chars().take(64).collect();
                 return Reply::error(format!(
                     "ERR Unknown option or number of arguments for CONFIG SET - '{shown}'"
                 ));
             };
-            if SPANS.contains(known)
+            if DURATIONS.contains(known)
                 && !parse_i64(&pair[1]).is_some_and(|n| (0..=i64::from(i32::MAX)).contains(&n))
             {
                 return Reply::error(format!(
@@ -245,7 +245,7 @@ impl Settings {
             let value = &pair[1][..pair[1].len().min(MAX_VALUE_SHOWN_BYTES)];
             changes.push((*known, String::from_utf8_lossy(value).into_owned()));
         }
-        self.knobs.extend(changes);
+        self.writable.extend(changes);
         if let Some(units) = budget {
             self.script_budget.set(units);
         }
@@ -262,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn knobs_keep_what_they_are_set_to_and_facts_do_not_change() {
+    fn only_writable_parameters_change() {
         let mut settings = Settings::new("127.0.0.1".into(), 7001, None, true, 10_000);
         assert_eq!(settings.set(&words(&["HZ", "50", "save", "900 1"])), Reply::OK);
         assert_eq!(settings.get(&words(&["hz"])), Reply::Map(vec![(Reply::bulk("hz"), Reply::bulk("50"))]));
@@ -276,9 +276,9 @@ mod tests {
     }
 
     #[test]
-    fn spans_are_kept_to_and_must_be_numbers() {
+    fn durations_are_applied_and_must_be_numbers() {
         let mut settings = Settings::new("127.0.0.1".into(), 7001, None, false, 10_000);
-        let seconds = |settings: &Settings| SPANS.map(|name| settings.seconds(name).as_secs());
+        let seconds = |settings: &Settings| DURATIONS.map(|name| settings.seconds(name).as_secs());
         assert_eq!(seconds(&settings), [300, 0]);
         assert_eq!(settings.set(&words(&["timeout", "7", "tcp-keepalive", "0"])), Reply::OK);
         assert_eq!(seconds(&settings), [0, 7]);
@@ -289,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fact_is_refused_unless_it_is_so() {
+    fn a_read_only_parameter_accepts_only_its_current_value() {
         let mut settings = Settings::new("127.0.0.1".into(), 7001, None, false, 10_000);
         for (name, value) in [
             ("databases", "32"),
@@ -298,8 +298,8 @@ mod tests {
             ("maxmemory", "1"),
         ] {
             let before = settings.value(name).to_owned();
-            let refused = settings.set(&words(&["hz", "77", name, value]));
-            assert!(refused.is_error(), "{name}");
+            let reply = settings.set(&words(&["hz", "77", name, value]));
+            assert!(reply.is_error(), "{name}");
             assert_eq!((settings.value(name), settings.value("hz")), (before.as_str(), "10"));
             assert_eq!(settings.set(&words(&[name, &before])), Reply::OK);
         }
@@ -307,7 +307,7 @@ mod tests {
 
     /// The first release accepted each of these, and applications set them at startup.
     #[test]
-    fn what_programs_set_at_their_start_is_taken_and_begins_with_the_truth() {
+    fn common_startup_parameters_are_writable_and_start_with_actual_values() {
         let mut settings = Settings::new("127.0.0.1".into(), 7001, None, false, 10_000);
         for (name, truth, value) in [
             ("client-query-buffer-limit", "33554432", "1073741824"),
@@ -325,9 +325,9 @@ mod tests {
 
     #[test]
     fn each_name_is_there_once_and_in_lower_case() {
-        assert!(KNOBS.is_sorted_by(|a, b| a.0 < b.0) && FIXED.is_sorted_by(|a, b| a.0 < b.0));
+        assert!(WRITABLE.is_sorted_by(|a, b| a.0 < b.0) && FIXED.is_sorted_by(|a, b| a.0 < b.0));
         let settings = Settings::new(String::new(), 1, None, false, 10_000);
-        assert!(settings.knobs.keys().all(|name| !settings.facts.contains_key(name)));
-        assert!(settings.knobs.keys().chain(settings.facts.keys()).all(|name| *name == name.to_lowercase()));
+        assert!(settings.writable.keys().all(|name| !settings.read_only.contains_key(name)));
+        assert!(settings.writable.keys().chain(settings.read_only.keys()).all(|name| *name == name.to_lowercase()));
     }
 }

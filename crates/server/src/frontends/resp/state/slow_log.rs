@@ -20,19 +20,19 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 /// The same truncation limits as in Redis.
-const MOST_WORDS: usize = 32;
-const MOST_WORD_BYTES: usize = 128;
-const ANSWERED_AT_ONCE: i64 = 10;
+const MAX_ARGUMENTS: usize = 32;
+const MAX_ARGUMENT_BYTES: usize = 128;
+const DEFAULT_GET_COUNT: i64 = 10;
 
 /// The slow commands, newest first, as SLOWLOG GET shows them.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SlowLog {
     /// `None` disables the log.
     slower_than: Option<Duration>,
-    most: usize,
+    max_len: usize,
     /// The next entry ID, shared with the clones of other workers.
-    ever: Arc<AtomicI64>,
-    kept: VecDeque<SlowCommand>,
+    next_id: Arc<AtomicI64>,
+    entries: VecDeque<SlowCommand>,
 }
 
 /// Under overload every command is slow, so logging one must neither allocate nor format.
@@ -41,7 +41,7 @@ struct SlowCommand {
     number: i64,
     at_s: i64,
     took: Duration,
-    words: CutWords,
+    words: TruncatedArguments,
     remote: SocketAddr,
     name: Bytes,
 }
@@ -71,9 +71,9 @@ impl SlowLog {
     pub(crate) fn follow(&mut self, settings: &Settings) {
         self.slower_than =
             settings.number("slowlog-log-slower-than").try_into().map(Duration::from_micros).ok();
-        let most = usize::try_from(settings.number("slowlog-max-len")).unwrap_or(usize::MAX);
-        self.most = most.min(MAX_SLOW_COMMANDS);
-        self.kept.truncate(self.most);
+        let max_len = usize::try_from(settings.number("slowlog-max-len")).unwrap_or(usize::MAX);
+        self.max_len = max_len.min(MAX_SLOW_COMMANDS);
+        self.entries.truncate(self.max_len);
     }
 
     /// Whether every command is logged.
@@ -82,53 +82,53 @@ impl SlowLog {
     }
 
     /// Records a completed command.
-    pub(crate) fn answered(&mut self, connection: &Connection, row: &Row, words: &[Bytes], took: Duration) {
+    pub(crate) fn record(&mut self, connection: &Connection, row: &Row, words: &[Bytes], took: Duration) {
         if self.slower_than.is_none_or(|least| took < least) || words.is_empty() {
             return;
         }
         if row.flags.contains(&"no_auth") || row.name == "config|set" {
             return;
         }
-        let oldest = if self.kept.len() >= self.most { self.kept.pop_back() } else { None };
-        self.kept.push_front(SlowCommand {
-            number: self.ever.fetch_add(1, Ordering::Relaxed),
+        let oldest = if self.entries.len() >= self.max_len { self.entries.pop_back() } else { None };
+        self.entries.push_front(SlowCommand {
+            number: self.next_id.fetch_add(1, Ordering::Relaxed),
             at_s: (clock::wall_us() / 1_000_000) as i64,
             took,
             words: oldest.map(|oldest| oldest.words).unwrap_or_default().refilled(words),
             remote: connection.remote,
             name: connection.session.name.clone(),
         });
-        self.kept.truncate(self.most);
+        self.entries.truncate(self.max_len);
     }
 
     /// Takes over the entries of another worker.
     pub(crate) fn collect(&mut self, other: &mut SlowLog) {
-        self.kept.append(&mut other.kept);
-        self.kept.make_contiguous().sort_by_key(|slow| -slow.number);
-        self.kept.truncate(self.most);
+        self.entries.append(&mut other.entries);
+        self.entries.make_contiguous().sort_by_key(|slow| -slow.number);
+        self.entries.truncate(self.max_len);
     }
 
     /// SLOWLOG LEN.
     pub(crate) fn len(&self) -> Reply {
-        Reply::Int(self.kept.len() as i64)
+        Reply::Int(self.entries.len() as i64)
     }
 
     /// SLOWLOG RESET.
     pub(crate) fn reset(&mut self) -> Reply {
-        self.kept.clear();
+        self.entries.clear();
         Reply::OK
     }
 
     /// SLOWLOG GET [count]
     pub(crate) fn get(&self, count: Option<&Bytes>) -> Reply {
         let count = match count.map(|count| parse_i64(count)) {
-            None => ANSWERED_AT_ONCE,
+            None => DEFAULT_GET_COUNT,
             Some(Some(-1)) => i64::MAX,
             Some(Some(count @ 0..)) => count,
             Some(_) => return Reply::error("ERR count should be greater than or equal to -1"),
         };
         Reply::Array(
-            self.kept
+            self.entries
                 .iter()
                 .take(usize::try_from(count).unwrap_or(usize::MAX))
                 .map(SlowCommand::shown)
@@ -140,36 +140,36 @@ impl SlowLog {
 /// The truncated arguments of a command. They are copied, because a slice would keep the whole read
 /// buffer in memory.
 #[derive(Clone, Debug, Default)]
-struct CutWords {
+struct TruncatedArguments {
     text: Vec<u8>,
     /// The original length of each argument.
     lengths: Vec<usize>,
-    left_out: usize,
+    omitted: usize,
 }
 
-impl CutWords {
-    fn refilled(mut self, words: &[Bytes]) -> CutWords {
-        let whole = if words.len() > MOST_WORDS { MOST_WORDS - 1 } else { words.len() };
+impl TruncatedArguments {
+    fn refilled(mut self, words: &[Bytes]) -> TruncatedArguments {
+        let whole = if words.len() > MAX_ARGUMENTS { MAX_ARGUMENTS - 1 } else { words.len() };
         self.text.clear();
         self.lengths.clear();
         for word in &words[..whole] {
-            self.text.extend_from_slice(&word[..word.len().min(MOST_WORD_BYTES)]);
+            self.text.extend_from_slice(&word[..word.len().min(MAX_ARGUMENT_BYTES)]);
             self.lengths.push(word.len());
         }
-        CutWords { left_out: words.len() - whole, ..self }
+        TruncatedArguments { omitted: words.len() - whole, ..self }
     }
 
     fn shown(&self) -> Vec<Reply> {
         let (mut shown, mut text) = (Vec::new(), self.text.iter().copied());
         for &length in &self.lengths {
-            let mut word: Vec<u8> = text.by_ref().take(length.min(MOST_WORD_BYTES)).collect();
-            if length > MOST_WORD_BYTES {
-                word.extend(format!("... ({} more bytes)", length - MOST_WORD_BYTES).bytes());
+            let mut word: Vec<u8> = text.by_ref().take(length.min(MAX_ARGUMENT_BYTES)).collect();
+            if length > MAX_ARGUMENT_BYTES {
+                word.extend(format!("... ({} more bytes)", length - MAX_ARGUMENT_BYTES).bytes());
             }
             shown.push(Reply::Bulk(word.into()));
         }
-        if self.left_out > 0 {
-            shown.push(Reply::bulk(format!("... ({} more arguments)", self.left_out)));
+        if self.omitted > 0 {
+            shown.push(Reply::bulk(format!("... ({} more arguments)", self.omitted)));
         }
         shown
     }
@@ -180,11 +180,11 @@ mod tests {
     use super::*;
 
     fn shown(words: &[Bytes]) -> Vec<Reply> {
-        CutWords::default().refilled(&[Bytes::from("of an older command")]).refilled(words).shown()
+        TruncatedArguments::default().refilled(&[Bytes::from("of an older command")]).refilled(words).shown()
     }
 
     #[test]
-    fn long_commands_are_cut() {
+    fn long_commands_are_truncated() {
         let words = |count: usize| vec![Bytes::from_static(b"w"); count];
         assert_eq!(shown(&words(32)).len(), 32);
         assert_eq!(shown(&words(33)).len(), 32);

@@ -8,7 +8,7 @@
 //! behind the pipeline, the client would read earlier replies with a stale cache.
 
 use super::accesses::{self, Access};
-use super::{Commit, Feed, Mode, News, Readers, Readiness};
+use super::{Commit, Feed, Mode, Invalidation, Readers, Readiness};
 use bytes::Bytes;
 use proto::command::Command;
 use proto::database::plain;
@@ -30,12 +30,12 @@ const FEED_TIMEOUT: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 struct Request {
     accesses: Vec<Access>,
-    answer: Option<Answer>,
+    completion: Option<Completion>,
     waits_since: Option<Mono>,
 }
 
 #[derive(Debug)]
-struct Answer {
+struct Completion {
     /// The time of the state that the reply shows. `None` if the request has failed.
     as_of: Option<Timestamp>,
     level: Level,
@@ -54,7 +54,7 @@ struct Cached {
 
 /// A key that the client has cached or is reading.
 #[derive(Debug, Default)]
-struct Copy {
+struct CacheEntry {
     cached: Option<Cached>,
     reads_in_flight: usize,
     /// The changes during those reads, each with whether NOLOOP may hide it.
@@ -83,7 +83,7 @@ pub(super) struct Client {
     requests: BTreeMap<RequestId, Request>,
     /// The last write in flight. Blocking commands do not count, because they may never end.
     last_write: Option<RequestId>,
-    copies: BTreeMap<Bytes, Copy>,
+    entries: BTreeMap<Bytes, CacheEntry>,
     /// The stored names of the keys to invalidate.
     invalid: Vec<Bytes>,
     is_all_invalid: bool,
@@ -102,7 +102,7 @@ impl Client {
     }
 
     pub(super) fn keys(&self) -> impl Iterator<Item = &Bytes> {
-        self.copies.keys()
+        self.entries.keys()
     }
 
     pub(super) fn has_requests(&self) -> bool {
@@ -113,11 +113,11 @@ impl Client {
         self.requests.contains_key(&request)
     }
 
-    pub(super) fn is_answered(&self, request: RequestId) -> bool {
-        self.requests.get(&request).is_some_and(|request| request.answer.is_some())
+    pub(super) fn is_complete(&self, request: RequestId) -> bool {
+        self.requests.get(&request).is_some_and(|request| request.completion.is_some())
     }
 
-    pub(super) fn asks(&mut self, request: RequestId, command: &Command, readers: &mut Readers) {
+    pub(super) fn submitted(&mut self, request: RequestId, command: &Command, readers: &mut Readers) {
         let caching = self.caching.take();
         let Mode { is_opt_in, is_opt_out, .. } = self.mode;
         let caches = (!is_opt_in || caching == Some(true)) && (!is_opt_out || caching != Some(false));
@@ -127,7 +127,7 @@ impl Client {
             match access {
                 Access::Read(_) if self.mode.prefixes.is_some() => {}
                 Access::Read(key) => {
-                    self.copies.entry(key.clone()).or_default().reads_in_flight += 1;
+                    self.entries.entry(key.clone()).or_default().reads_in_flight += 1;
                     readers.add(key, self.id);
                 }
                 _ if matches!(command, Command::Blocking(_)) => {}
@@ -135,11 +135,11 @@ impl Client {
             }
         }
         if !accesses.is_empty() {
-            self.requests.insert(request, Request { accesses, answer: None, waits_since: None });
+            self.requests.insert(request, Request { accesses, completion: None, waits_since: None });
         }
     }
 
-    pub(super) fn answered(&mut self, request: RequestId, outcome: &Outcome, achieved: &Achieved) {
+    pub(super) fn completed(&mut self, request: RequestId, outcome: &Outcome, achieved: &Achieved) {
         let Some(request) = self.requests.get_mut(&request) else { return };
         let (as_of, may_have_written) = match outcome {
             Outcome::Done { certificate, .. } => (Some(certificate.as_of), achieved.level.is_weak()),
@@ -150,7 +150,7 @@ impl Client {
             self.own.extend(&commits);
             self.own.drain(..self.own.len().saturating_sub(MAX_TRACKED_OWN_WRITES));
         }
-        request.answer = Some(Answer { as_of, level, commits, may_have_written });
+        request.completion = Some(Completion { as_of, level, commits, may_have_written });
     }
 
     /// The commits of a script that may have made the cache stale and that the feed has not
@@ -158,8 +158,8 @@ impl Client {
     fn unreported(&self, request: &Request, feed: &impl Feed) -> Vec<Commit> {
         let matters = !self.mode.skips_own
             && request.accesses.contains(&Access::Script)
-            && (self.mode.prefixes.is_some() || self.copies.values().any(|copy| copy.cached.is_some()));
-        let commits = request.answer.iter().filter(|_| matters).flat_map(|answer| &answer.commits);
+            && (self.mode.prefixes.is_some() || self.entries.values().any(|entry| entry.cached.is_some()));
+        let commits = request.completion.iter().filter(|_| matters).flat_map(|completion| &completion.commits);
         commits.copied().filter(|commit| !feed.has_reached(*commit)).collect()
     }
 
@@ -167,7 +167,7 @@ impl Client {
         let Some(request) = self.requests.get(&id) else { return Readiness::Ready };
         let unreported = self.unreported(request, feed);
         match request.waits_since {
-            _ if request.answer.is_none() => Readiness::Waits,
+            _ if request.completion.is_none() => Readiness::Waits,
             _ if unreported.is_empty() => Readiness::Ready,
             Some(since) if now - since >= FEED_TIMEOUT => Readiness::Ready,
             Some(_) => Readiness::Waits,
@@ -178,9 +178,9 @@ impl Client {
         }
     }
 
-    pub(super) fn replied(&mut self, id: RequestId, feed: &impl Feed, readers: &mut Readers) -> Vec<News> {
+    pub(super) fn replied(&mut self, id: RequestId, feed: &impl Feed, readers: &mut Readers) -> Vec<Invalidation> {
         let Some(request) = self.requests.remove(&id) else { return Vec::new() };
-        let Some(answer) = &request.answer else { return Vec::new() };
+        let Some(completion) = &request.completion else { return Vec::new() };
         if !self.unreported(&request, feed).is_empty() {
             self.flush(readers);
         }
@@ -191,54 +191,54 @@ impl Client {
         let is_one_slot = slots.next().is_none_or(|first| slots.all(|slot| slot == first));
         let commit_of = |key: &Bytes| {
             let shard = feed.shard_of(key);
-            answer.commits.iter().copied().filter(|(group, _)| *group == shard).max()
+            completion.commits.iter().copied().filter(|(group, _)| *group == shard).max()
         };
         for access in &request.accesses {
             match access {
                 Access::Read(_) if self.mode.prefixes.is_some() => self.is_empty = false,
                 Access::Read(key) => {
-                    let shown = match (answer.as_of, commit_of(key)) {
+                    let shown = match (completion.as_of, commit_of(key)) {
                         (None, _) => None,
                         (Some(_), Some((_, at))) => Some(Cached { oldest: at, newest: at }),
                         (Some(at), None) if is_one_slot => Some(Cached { oldest: at, newest: at }),
                         // The reply has the time of its newest part. It shows all that was
                         // committed before the request, so only later changes matter.
-                        (Some(newest), None) => (answer.level == Level::Linearizable)
+                        (Some(newest), None) => (completion.level == Level::Linearizable)
                             .then_some(Cached { oldest: Timestamp::ZERO, newest }),
                     };
-                    self.read(key, shown, answer.level, feed);
+                    self.read(key, shown, completion.level, feed);
                     self.release(key, readers);
                 }
                 Access::Write(key) => {
                     let commit = commit_of(key);
-                    if !self.mode.skips_own && (commit.is_some() || answer.may_have_written) {
+                    if !self.mode.skips_own && (commit.is_some() || completion.may_have_written) {
                         self.wrote(key, commit, feed);
                         self.release(key, readers);
                     }
                 }
-                Access::Flush if !answer.commits.is_empty() || answer.may_have_written => self.flush(readers),
+                Access::Flush if !completion.commits.is_empty() || completion.may_have_written => self.flush(readers),
                 Access::Flush | Access::Script => {}
             }
         }
         self.last_write.take_if(|last| *last == id);
         self.attribute(Some(id), feed);
         let writes = request.accesses.iter().any(|access| !matches!(access, Access::Read(_)));
-        if writes || self.last_write.is_none() { self.take_news() } else { Vec::new() }
+        if writes || self.last_write.is_none() { self.take_invalidations() } else { Vec::new() }
     }
 
     /// Records that a reply showed the key as of these times. `None`: the times are unknown.
     fn read(&mut self, key: &Bytes, shown: Option<Cached>, level: Level, feed: &impl Feed) {
         // Without an entry, the key was evicted during the read.
-        let Some(copy) = self.copies.get_mut(key) else { return self.invalidate(key) };
-        copy.reads_in_flight = copy.reads_in_flight.saturating_sub(1);
+        let Some(entry) = self.entries.get_mut(key) else { return self.invalidate(key) };
+        entry.reads_in_flight = entry.reads_in_flight.saturating_sub(1);
         let Some(shown) = shown else {
-            copy.cached = None;
+            entry.cached = None;
             return self.invalidate(key);
         };
-        let Cached { oldest, newest } = copy.cached.unwrap_or(shown);
-        copy.cached = Some(Cached { oldest: oldest.min(shown.oldest), newest: newest.max(shown.newest) });
-        copy.changes.retain(|(at, _)| *at > shown.oldest);
-        let mut missed = copy.changes.clone();
+        let Cached { oldest, newest } = entry.cached.unwrap_or(shown);
+        entry.cached = Some(Cached { oldest: oldest.min(shown.oldest), newest: newest.max(shown.newest) });
+        entry.changes.retain(|(at, _)| *at > shown.oldest);
+        let mut missed = entry.changes.clone();
         // The read may also be older than a change that the feed has not reported to it: a weak
         // read, or one that began together with the tracking.
         let is_explained = !missed.is_empty() && level == Level::Linearizable;
@@ -250,7 +250,7 @@ impl Client {
 
     /// The client has written this key.
     fn wrote(&mut self, key: &Bytes, commit: Option<Commit>, feed: &impl Feed) {
-        if self.copies.get_mut(key).is_some_and(|copy| copy.cached.take().is_some()) {
+        if self.entries.get_mut(key).is_some_and(|entry| entry.cached.take().is_some()) {
             self.invalidate(key);
         }
         if self.prefix_of(key).is_some() && !commit.is_some_and(|commit| feed.has_reached(commit)) {
@@ -266,15 +266,15 @@ impl Client {
     /// Invalidates the whole cache.
     fn flush(&mut self, readers: &mut Readers) {
         (self.is_all_invalid, self.is_empty) = (true, true);
-        self.copies.values_mut().for_each(|copy| copy.cached = None);
+        self.entries.values_mut().for_each(|entry| entry.cached = None);
         self.release_all(readers);
     }
 
     /// The feed reports a change of a key that the client has cached or is reading.
     pub(super) fn changed(&mut self, key: &Bytes, at: Timestamp, is_expiry: bool, readers: &mut Readers) {
         let may_be_own = self.mode.skips_own && !is_expiry;
-        if let Some(copy) = self.copies.get_mut(key) {
-            copy.note(at, may_be_own);
+        if let Some(entry) = self.entries.get_mut(key) {
+            entry.note(at, may_be_own);
         }
         self.outdate(key, at, may_be_own);
         self.release(key, readers);
@@ -282,11 +282,11 @@ impl Client {
 
     /// Invalidates the cached key if it is older than this change.
     fn outdate(&mut self, key: &Bytes, at: Timestamp, may_be_own: bool) {
-        let Some(copy) = self.copies.get_mut(key) else { return };
-        let Some(cached) = copy.cached.take_if(|cached| cached.oldest < at) else { return };
+        let Some(entry) = self.entries.get_mut(key) else { return };
+        let Some(cached) = entry.cached.take_if(|cached| cached.oldest < at) else { return };
         // If NOLOOP hides the change, the client keeps what it has read since.
         if may_be_own && cached.newest >= at {
-            copy.cached = Some(Cached { oldest: at, ..cached });
+            entry.cached = Some(Cached { oldest: at, ..cached });
         }
         self.report(key, at, may_be_own);
     }
@@ -301,9 +301,9 @@ impl Client {
 
     /// The feed reports that any key may have changed at this time.
     pub(super) fn all_changed(&mut self, at: Timestamp, readers: &mut Readers) {
-        for copy in self.copies.values_mut() {
-            copy.note(at, false);
-            self.is_all_invalid |= copy.cached.take_if(|cached| cached.oldest < at).is_some();
+        for entry in self.entries.values_mut() {
+            entry.note(at, false);
+            self.is_all_invalid |= entry.cached.take_if(|cached| cached.oldest < at).is_some();
         }
         self.is_all_invalid |= self.mode.prefixes.is_some() && !std::mem::replace(&mut self.is_empty, true);
         self.release_all(readers);
@@ -311,7 +311,7 @@ impl Client {
 
     /// The key was removed from the tracking table.
     pub(super) fn evict(&mut self, key: &Bytes) {
-        if self.copies.remove(key).is_some_and(|copy| copy.cached.is_some()) {
+        if self.entries.remove(key).is_some_and(|entry| entry.cached.is_some()) {
             self.invalidate(key);
         }
     }
@@ -345,18 +345,18 @@ impl Client {
 
     /// Stops tracking a key that is neither cached nor being read.
     fn release(&mut self, key: &Bytes, readers: &mut Readers) {
-        match self.copies.get_mut(key) {
-            Some(Copy { cached: None, reads_in_flight: 0, .. }) => {
-                self.copies.remove(key);
+        match self.entries.get_mut(key) {
+            Some(CacheEntry { cached: None, reads_in_flight: 0, .. }) => {
+                self.entries.remove(key);
                 readers.remove(key, self.id);
             }
-            Some(Copy { reads_in_flight: 0, changes, .. }) => *changes = Vec::new(),
+            Some(CacheEntry { reads_in_flight: 0, changes, .. }) => *changes = Vec::new(),
             _ => {}
         }
     }
 
     fn release_all(&mut self, readers: &mut Readers) {
-        let unused = self.copies.extract_if(.., |_, copy| copy.cached.is_none() && copy.reads_in_flight == 0);
+        let unused = self.entries.extract_if(.., |_, entry| entry.cached.is_none() && entry.reads_in_flight == 0);
         unused.for_each(|(key, _)| readers.remove(&key, self.id));
     }
 
@@ -365,33 +365,33 @@ impl Client {
     }
 
     /// Takes the invalidations, unless they wait for the reply to a write.
-    pub(super) fn take_due(&mut self, feed: &impl Feed) -> Vec<News> {
+    pub(super) fn take_due(&mut self, feed: &impl Feed) -> Vec<Invalidation> {
         if self.last_write.is_some() {
             return Vec::new();
         }
         self.attribute(None, feed);
-        self.take_news()
+        self.take_invalidations()
     }
 
     /// One message for each key, or in broadcast mode for each prefix.
-    fn take_news(&mut self) -> Vec<News> {
+    fn take_invalidations(&mut self) -> Vec<Invalidation> {
         let mut keys = std::mem::take(&mut self.invalid);
         if std::mem::take(&mut self.is_all_invalid) {
-            return vec![News::Everything];
+            return vec![Invalidation::Everything];
         }
         let mut seen = BTreeSet::new();
         keys.retain(|key| seen.insert(key.clone()));
         let name = |key: &Bytes| key.slice_ref(plain(key));
         if self.mode.prefixes.is_none() || self.mode.skips_own {
-            return keys.iter().map(|key| News::Keys(vec![name(key)])).collect();
+            return keys.iter().map(|key| Invalidation::Keys(vec![name(key)])).collect();
         }
         let mut by_prefix: BTreeMap<_, Vec<Bytes>> = BTreeMap::new();
         keys.iter().for_each(|key| by_prefix.entry(self.prefix_of(key)).or_default().push(name(key)));
-        by_prefix.into_values().map(News::Keys).collect()
+        by_prefix.into_values().map(Invalidation::Keys).collect()
     }
 }
 
-impl Copy {
+impl CacheEntry {
     /// Keeps a change for the reads in flight. The newest one is enough, unless NOLOOP may hide it.
     fn note(&mut self, at: Timestamp, may_be_own: bool) {
         if self.reads_in_flight == 0 {

@@ -49,7 +49,7 @@ pub(crate) struct Mode {
 
 /// An invalidation message.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum News {
+pub(crate) enum Invalidation {
     /// These keys have changed. The names have no database prefix.
     Keys(Vec<Bytes>),
     /// Any key may have changed.
@@ -115,14 +115,14 @@ impl Readers {
 
 /// The tracking table of one worker.
 #[derive(Debug, Default)]
-pub(crate) struct Copies {
+pub(crate) struct ClientCaches {
     clients: BTreeMap<ConnectionId, Client>,
     readers: Readers,
     /// Clients whose next reply waits for the feed or for another worker.
     delayed: BTreeSet<ConnectionId>,
 }
 
-impl Copies {
+impl ClientCaches {
     /// Whether no client has tracking enabled.
     pub(crate) fn is_empty(&self) -> bool {
         self.clients.is_empty()
@@ -160,7 +160,7 @@ impl Copies {
     }
 
     /// Records that a client's REDIRECT target has disconnected.
-    pub(crate) fn breaks(&mut self, id: ConnectionId) {
+    pub(crate) fn set_broken(&mut self, id: ConnectionId) {
         if let Some(client) = self.clients.get_mut(&id) {
             client.is_broken = true;
         }
@@ -185,9 +185,9 @@ impl Copies {
     }
 
     /// Records a command that a client submits to the core.
-    pub(crate) fn asks(&mut self, id: ConnectionId, request: RequestId, command: &Command) {
+    pub(crate) fn submitted(&mut self, id: ConnectionId, request: RequestId, command: &Command) {
         if let Some(client) = self.clients.get_mut(&id) {
-            client.asks(request, command, &mut self.readers);
+            client.submitted(request, command, &mut self.readers);
         }
     }
 
@@ -198,7 +198,7 @@ impl Copies {
     }
 
     /// Records the core's outcome. The reply may still wait for earlier ones.
-    pub(crate) fn answered(
+    pub(crate) fn completed(
         &mut self,
         id: ConnectionId,
         request: RequestId,
@@ -206,7 +206,7 @@ impl Copies {
         achieved: &Achieved,
     ) {
         if let Some(client) = self.clients.get_mut(&id) {
-            client.answered(request, outcome, achieved);
+            client.completed(request, outcome, achieved);
         }
     }
 
@@ -230,14 +230,14 @@ impl Copies {
     ) -> Readiness {
         let Some(client) = self.clients.get_mut(&id) else { return Readiness::Ready };
         let readiness = client.readiness(request, feed, now);
-        if readiness != Readiness::Ready && client.is_answered(request) {
+        if readiness != Readiness::Ready && client.is_complete(request) {
             self.delayed.insert(id);
         }
         readiness
     }
 
     /// The reply has left the pipeline. Returns the invalidations that follow it.
-    pub(crate) fn replied(&mut self, id: ConnectionId, request: RequestId, feed: &impl Feed) -> Vec<News> {
+    pub(crate) fn replied(&mut self, id: ConnectionId, request: RequestId, feed: &impl Feed) -> Vec<Invalidation> {
         let client = self.clients.get_mut(&id);
         client.map_or_else(Vec::new, |client| client.replied(request, feed, &mut self.readers))
     }
@@ -261,10 +261,10 @@ impl Copies {
     }
 
     /// Takes the invalidations that need not wait for the reply to a write.
-    pub(crate) fn take_due(&mut self, feed: &impl Feed) -> Vec<(ConnectionId, News)> {
+    pub(crate) fn take_due(&mut self, feed: &impl Feed) -> Vec<(ConnectionId, Invalidation)> {
         let mut due = Vec::new();
         for (id, client) in &mut self.clients {
-            due.extend(client.take_due(feed).into_iter().map(|news| (*id, news)));
+            due.extend(client.take_due(feed).into_iter().map(|invalidation| (*id, invalidation)));
         }
         due
     }
@@ -284,7 +284,7 @@ impl Copies {
     pub(crate) fn counts(&self) -> [usize; 4] {
         let prefixes = self.clients.values().filter_map(|client| client.mode.prefixes.as_ref());
         let prefixes: BTreeSet<&Bytes> = prefixes.flatten().collect();
-        let copies = self.readers.0.values().map(BTreeSet::len).sum();
-        [self.clients.len(), self.readers.0.len(), copies, prefixes.len()]
+        let entries = self.readers.0.values().map(BTreeSet::len).sum();
+        [self.clients.len(), self.readers.0.len(), entries, prefixes.len()]
     }
 }
