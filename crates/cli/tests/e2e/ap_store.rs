@@ -1,6 +1,6 @@
-//! A store that asks its primary and falls back to its own copy: plain HTTP requests to nodes with
-//! the ladder `linearizable, eventual` (`docs/guide/examples/ap-store.md`), while the primary's side is
-//! cut off.
+//! A store that prefers its primary and falls back to the local replica: plain HTTP requests to
+//! nodes with the ladder `linearizable, eventual` (`docs/guide/examples/ap-store.md`), while the
+//! primary is isolated.
 
 use crate::support::PATIENCE;
 use crate::support::harness::TestCluster;
@@ -11,7 +11,7 @@ use std::time::Instant;
 
 /// The option of all nodes.
 const LADDER: [&str; 2] = ["--http-level", "linearizable;300ms, eventual"];
-/// The header of a request that takes no weaker answer.
+/// The header of a request that accepts no weaker level.
 const STRICTLY: [(&str, &str); 1] = [("Consistency", "linearizable")];
 /// A deadline that outlasts elections and stalls. The first level of the ladder keeps its 300 ms.
 const DEADLINE: (&str, &str) = ("Deadline", "40s");
@@ -35,7 +35,7 @@ fn uses_the_majority(cluster: &TestCluster, node: u64) {
     }
 }
 
-/// Demands status, value and level of an answer.
+/// The status, value, level and state of a response.
 #[track_caller]
 fn labelled(response: &Response) -> (u16, String, String, String) {
     let header = |name| response.header(name).unwrap_or_else(|| panic!("no {name}: {response:?}")).to_owned();
@@ -47,7 +47,7 @@ fn seen(status: u16, value: &str, level: &str, state: &str) -> (u16, String, Str
     (status, value.to_owned(), level.to_owned(), state.to_owned())
 }
 
-/// Waits until all nodes give the same linearizable answer for this key.
+/// Waits until all nodes return this value for a linearizable read.
 fn settles(cluster: &TestCluster, key: &str, value: Option<&str>) {
     let end = Instant::now() + PATIENCE;
     for node in 1..=3 {
@@ -62,7 +62,7 @@ fn settles(cluster: &TestCluster, key: &str, value: Option<&str>) {
             }
             assert!(
                 Instant::now() < end,
-                "node {node}: {key} is no {value:?}: {} {}",
+                "node {node}: {key} is not {value:?}: {} {}",
                 read.status,
                 read.text()
             );
@@ -78,7 +78,7 @@ fn ap_store_every_node_answers_with_the_primary_gone_and_nothing_taken_is_lost()
         let wrote = ask_patiently(&cluster, 1, "PUT", key, "old");
         assert_eq!((wrote.status, wrote.header("consistency")), (201, Some("linearizable")));
     }
-    // Every node has the value, and labels its answer so.
+    // Every node has the value.
     for node in 1..=3 {
         for key in ["kept", "deleted", "deleted:late"] {
             let sequential = [("Consistency", "sequential"), ("Max-Staleness", "1ms"), DEADLINE];
@@ -90,7 +90,7 @@ fn ap_store_every_node_answers_with_the_primary_gone_and_nothing_taken_is_lost()
     let primary = cluster.leader_of("kept");
     let (one, other) = (primary % 3 + 1, (primary + 1) % 3 + 1);
 
-    // The primary is cut off. The others have a majority, elect a leader, and go on.
+    // The primary is isolated. The others have a quorum, elect a leader and keep serving.
     isolate(&mut cluster, primary);
     for node in [one, other] {
         uses_the_majority(&cluster, node);
@@ -108,17 +108,17 @@ fn ap_store_every_node_answers_with_the_primary_gone_and_nothing_taken_is_lost()
         labelled(&ask_patiently(&cluster, other, "GET", "deleted", "")),
         seen(404, "", "linearizable", "committed")
     );
-    // Both answers are right. A node that cannot have the new value returns its own, with the label
-    // that it may be old.
+    // Both responses are correct. A node that cannot have the new value returns its own, labelled
+    // as possibly stale.
     assert_eq!(
         labelled(&ask(&cluster, primary, "GET", "deleted", "")),
         seen(200, "old", "eventual", "committed")
     );
-    // The primary's side takes a write too.
+    // The isolated primary accepts a write too.
     let wrote = ask(&cluster, primary, "PUT", "by:primary", "p");
     assert_eq!(labelled(&wrote).2, "eventual", "{}", wrote.text());
 
-    // Now no node has a majority, and all nodes answer.
+    // Now no node has a quorum, and all nodes still respond.
     let link = [one.to_string(), other.to_string()];
     fault(&cluster, one, &["cut", &link[0], &link[1]]);
     is_alone(&mut cluster, one);
@@ -140,8 +140,7 @@ fn ap_store_every_node_answers_with_the_primary_gone_and_nothing_taken_is_lost()
             seen(200, "here", "eventual", "tentative")
         );
     }
-    // A request for the newest value, or with a condition, gets the answer that there is no
-    // majority.
+    // A linearizable or conditional request fails for lack of a quorum.
     let strictly = request(&cluster.node(one).http, "GET", "/kvs/kept", &STRICTLY, b"");
     assert_eq!(strictly.status, 503, "{}", strictly.text());
     let only_new = [("If-None-Match", "*")];

@@ -1,5 +1,5 @@
-//! Backups of a cluster that serves: they are of one moment, they are checked, and new clusters of
-//! any size begin with them.
+//! Backups of a running cluster: they are point-in-time consistent, can be verified, and restore to
+//! clusters of any size.
 
 use crate::support::PATIENCE;
 use crate::support::grown::{Grown, votes};
@@ -16,7 +16,7 @@ fn restore(from: &Path, data: &Path) -> Output {
     run(Command::new(QUARTET).arg("restore").arg(from).arg("--data").arg(data), b"")
 }
 
-/// The folder that a backup has printed.
+/// The directory that a backup command printed.
 fn made(output: &Output) -> PathBuf {
     expect_exit(output, 0);
     PathBuf::from(stdout(output).trim_end())
@@ -30,15 +30,15 @@ fn number(client: &Client, key: &str) -> i64 {
     }
 }
 
-/// Sends the same numbered write to the node at this address.
+/// Sends the same idempotent write to the node at this address.
 fn numbered(address: &str) -> Reply {
     let words: [&[u8]; 8] =
         [b"WITH", b"numbered", b"linearizable", b"ID", b"shop:1", b"DO", b"INCR", b"numbered"];
-    Connection::open(address, None, PATIENCE).expect("it answers").call(&words, PATIENCE).expect("an answer")
+    Connection::open(address, None, PATIENCE).expect("a reply").call(&words, PATIENCE).expect("a reply")
 }
 
-/// Each writer raises its first counter and then its second one, which is in another shard. In any
-/// one moment the first is ahead by one or by nothing.
+/// Each writer increments its first counter and then its second, which is in another shard. At any
+/// point in time the first is ahead by one or zero.
 fn is_of_one_moment(client: &Client) -> i64 {
     let pairs = (0..PAIRS).map(|writer| {
         let (first, second) =
@@ -65,7 +65,7 @@ fn a_backup_under_load_is_of_one_moment_and_a_new_cluster_of_any_size_begins_wit
     still.iter().for_each(|words| drop(client.execute(words).expect("written")));
     assert_eq!(numbered(&cluster.node(1).resp), Reply::Int(1));
     let backups = cluster.folder.path().join("backups");
-    let to = backups.to_str().expect("a path in letters").to_owned();
+    let to = backups.to_str().expect("a UTF-8 path").to_owned();
     let (stop, done) = (AtomicBool::new(false), AtomicU64::new(0));
     let (first, second) = std::thread::scope(|scope| {
         for writer in 0..PAIRS {
@@ -119,7 +119,7 @@ fn a_backup_under_load_is_of_one_moment_and_a_new_cluster_of_any_size_begins_wit
     assert_eq!(numbered(&new.address(0, 0)), Reply::Int(1), "it was applied before");
     assert_eq!(client.execute(&["INCR@causal", "numbered"]), Ok(Reply::Int(2)));
     let _others = [new.join(1, 0), new.join(2, 0)];
-    new.until(0, "three votes", |status| votes(status, 3));
+    new.until(0, "three voters", |status| votes(status, 3));
     drop(node);
     assert_eq!(client.execute(&["INCR", "numbered"]), Ok(Reply::Int(3)));
     // The same data in another number of shards.
@@ -146,10 +146,10 @@ fn a_flipped_byte_in_a_backup_is_named_and_nothing_is_taken_from_it() {
     let client = cluster.client();
     (0..100).for_each(|key| drop(client.execute(&["SET", &format!("k{key}"), "v"]).expect("written")));
     let backups = cluster.folder.path().join("backups");
-    let backup = made(&cluster.quartet(&["backup", backups.to_str().expect("a path in letters")]));
+    let backup = made(&cluster.quartet(&["backup", backups.to_str().expect("a UTF-8 path")]));
     let file = backup.join(
         std::fs::read_dir(&backup)
-            .expect("a folder")
+            .expect("a directory")
             .flatten()
             .filter_map(|entry| entry.file_name().into_string().ok())
             .find(|name| name.starts_with("snapshot-"))
@@ -160,7 +160,7 @@ fn a_flipped_byte_in_a_backup_is_named_and_nothing_is_taken_from_it() {
     bytes[middle] ^= 1;
     std::fs::write(&file, bytes).expect("it can be written");
     let name = file.file_name().and_then(|name| name.to_str()).expect("a name");
-    let verified = cluster.quartet(&["backup", backups.to_str().expect("a path in letters"), "--verify"]);
+    let verified = cluster.quartet(&["backup", backups.to_str().expect("a UTF-8 path"), "--verify"]);
     expect_exit(&verified, 3);
     assert!(stderr(&verified).contains(name), "{}", stderr(&verified));
     let data = cluster.folder.path().join("restored");

@@ -257,7 +257,7 @@ fn a_restore_fills_an_existing_directory_in_place() {
     let inode = || volume.metadata().expect("it exists").ino();
     let before = inode();
     symlink(&volume, cluster.data(0)).expect("linked");
-    // What a killed restore leaves.
+    // The marker that a killed restore leaves.
     std::fs::write(volume.join("restoring"), "").expect("written");
     let port = cluster.address(0, 0).rsplit_once(':').expect("a port").1.parse().expect("a number");
     let mut start = crate::support::single::start(&cluster.data(0), port, &[]);

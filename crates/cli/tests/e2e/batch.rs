@@ -5,11 +5,11 @@ use serde_json::Value;
 use std::path::PathBuf;
 use std::process::{Command, Output};
 
-/// Writes a file of lines into the cluster's folder.
+/// Writes a file into the cluster's directory.
 fn file(cluster: &TestCluster, name: &str, lines: &str) -> String {
     let path: PathBuf = cluster.folder.path().join(name);
     std::fs::write(&path, lines).expect("a file");
-    path.to_str().expect("a path that is text").to_owned()
+    path.to_str().expect("a UTF-8 path").to_owned()
 }
 
 fn objects(output: &Output) -> Vec<Value> {
@@ -36,7 +36,7 @@ fn run_sends_all_files_at_once_each_at_its_node_and_reports_by_level() {
         .collect();
     let mut words = vec!["run", "--json"];
     words.extend(names.iter().map(String::as_str));
-    words.extend(["1, 1, single ::: here", "1, 2, single", "--each", "4, 2, nobody:wrote:this"]);
+    words.extend(["1, 1, single ::: here", "1, 2, single", "--each", "4, 2, never:written"]);
     let output = cluster.quartet(&words);
     expect_exit(&output, 0);
     let objects = objects(&output);
@@ -52,7 +52,7 @@ fn run_sends_all_files_at_once_each_at_its_node_and_reports_by_level() {
         }
         let values: Vec<&Value> = mine.iter().map(|object| &object["value"]).collect();
         assert_eq!(values[..4], ["one", "one", "three", "three"], "a session reads its own writes");
-        assert_eq!((&mine[6]["op"], values[6]), (&"get".into(), &Value::Null), "absent is an answer");
+        assert_eq!((&mine[6]["op"], values[6]), (&"get".into(), &Value::Null), "a missing key is not an error");
         assert_eq!(mine[0]["version"], mine[1]["version"], "what was written is what was read");
     }
     let single = of(objects, "command line");
@@ -93,14 +93,14 @@ fn run_names_malformed_lines_and_failures_and_sends_the_rest() {
     assert_eq!((&mine[4]["value"], &mine[4]["ok"]), (&"1".into(), &true.into()), "the rest runs on");
     assert_eq!(all.last().expect("a report")["report"]["malformed"]["count"], 3);
 
-    // For a person there are the same results, a log, and a table.
+    // The text output has the same results, a log and a table.
     let output = cluster.quartet(&["run", &name]);
     expect_exit(&output, 2);
     let text = stdout(&output);
     assert!(text.contains(&format!("{name}:2  malformed: ")), "{text}");
     assert!(text.contains("in the order in which they were sent") && text.contains("FAILURES"), "{text}");
 
-    // If the data refuses one request, only that line fails.
+    // If one request fails on its data, only that line fails.
     cluster.client().execute(&["SADD", "set", "member"]).expect("written");
     let output = cluster.quartet(&["run", "--json", "1, 2, set", "1, 2, k"]);
     expect_exit(&output, 3);
@@ -122,13 +122,13 @@ fn deletes_waits_and_records(cluster: &TestCluster) {
     let lines = "\u{feff}1;1;k ::: new\r1;2;k\r1;3;k\rsleep 200ms\r1;3;k\r1;2;k\r;;\r";
     let name = file(cluster, "sheet.csv", lines);
     let history = cluster.folder.path().join("seen.jsonl");
-    let history = history.to_str().expect("a path that is text");
+    let history = history.to_str().expect("a UTF-8 path");
     let output = cluster.quartet(&["run", "--json", "--record", history, "1, 2, k", &name, &name]);
     expect_exit(&output, 0);
     let all = objects(&output);
     assert!(
         all.iter().any(|object| object["name"] == format!("{name}#2")),
-        "clients are told apart: {all:?}"
+        "clients have distinct names: {all:?}"
     );
     assert_eq!(of(&all, &name).iter().filter(|object| object["op"] == "delete").count(), 4);
     let output = run(Command::new(QUARTET).args(["check", history]), b"");

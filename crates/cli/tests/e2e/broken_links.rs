@@ -1,10 +1,10 @@
-//! Broken links between nodes that live. Every connected majority goes on, for the clients of all
-//! nodes, because nodes relay frames around the broken links.
+//! Broken links between running nodes. A connected majority keeps serving the clients of all nodes,
+//! because nodes relay frames around the broken links.
 //!
-//! One test cuts inside the processes (`quartet fault cut`), which anybody can do. The other gives
-//! each node a host whose network is silent where it is cut. Both show only that writes go on while
-//! the links are cut, and that the clients saw a linearizable history.
-//! `crates/sim/tests/partitions.rs` and `benches/partitions.sh` measure how long writes pause.
+//! Some tests cut links inside the processes (`quartet fault cut`), which needs no privileges. The
+//! last gives each node a host whose network drops packets silently. All show only that writes
+//! continue while links are cut, and that the history is linearizable.
+//! `crates/sim/tests/partitions.rs` and the partition benchmark measure how long writes pause.
 
 use crate::support::PATIENCE;
 use crate::support::harness::TestCluster;
@@ -27,7 +27,7 @@ const SHAPES: [(&str, Kept); 4] = [
     ("two halves and a bridge", |a, b| a == 3 || b == 3 || (a < 3) == (b < 3)),
 ];
 
-/// Waits until each node takes a write to each of several keys, which lie in different shards.
+/// Waits until each node accepts writes to several keys in different shards.
 fn all_nodes_write(cluster: &TestCluster, ids: &[u64], round: &str) {
     for &id in ids {
         let end = Instant::now() + PATIENCE;
@@ -49,7 +49,7 @@ fn all_nodes_write(cluster: &TestCluster, ids: &[u64], round: &str) {
     }
 }
 
-/// Waits until a node sends the frames for another one through a third, or no longer does.
+/// Waits until a node does, or no longer does, relay its frames for `to` through a third node.
 fn relays(cluster: &mut TestCluster, from: u64, to: u64, wanted: bool) {
     let trouble = |cluster: &Cluster| {
         let view = match cluster.view(from) {
@@ -68,7 +68,7 @@ fn relays(cluster: &mut TestCluster, from: u64, to: u64, wanted: bool) {
 fn links_cut_inside_the_processes_are_relayed_around_and_taken_again_when_they_heal() {
     let mut cluster = TestCluster::start(3);
     let client = cluster.client();
-    let load = Load::start(&client, "mended");
+    let load = Load::start(&client, "relayed");
     load.goes_on(200);
     fault(&cluster, 2, &["cut", "1", "3"]);
     relays(&mut cluster, 1, 3, true);
@@ -134,7 +134,7 @@ fn hosts_whose_links_are_silent_go_on_in_every_connected_shape_and_one_way() {
         all_nodes_write(&cluster, &[1, 2, 3, 4, 5], name);
         load.goes_on(200);
         hosts.heal();
-        assert!(hosts.reaches(a, &cluster.node(b).resp), "{name}: the link is mended");
+        assert!(hosts.reaches(a, &cluster.node(b).resp), "{name}: the link is restored");
         cluster.serves();
     }
     hosts.cut_one_way(1, 2);

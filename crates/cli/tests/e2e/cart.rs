@@ -1,5 +1,5 @@
-//! The shopping cart at `causal`: as a set and as a list, from call to call, over a partition, and
-//! many sessions at once.
+//! The shopping cart at `causal`: as a set and as a list, across invocations, across a partition,
+//! and with many concurrent sessions.
 
 use crate::support::PATIENCE;
 use crate::support::grown::{Grown, votes};
@@ -12,7 +12,7 @@ use std::process::{Command, Output};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-/// A cart in a session at one node. The session moves on only if that node does not answer.
+/// A cart in a session on one node. The session fails over only if that node does not respond.
 fn cart(cluster: &TestCluster, name: &str, shape: Shape, node: u64, session: &str) -> Cart {
     Cart::of(name, shape, pinned(cluster, node, session))
 }
@@ -51,7 +51,8 @@ fn settles(cluster: &TestCluster, name: &str, shape: Shape, expected: &[&str]) {
 }
 
 /// Waits until this cart is committed on each node, and a new session depends on nothing tentative.
-/// A node that is cut off sooner may answer `BEHIND` (`docs/guide/consistency.md`, honest limits).
+/// A node that is isolated earlier may return `BEHIND` (`docs/guide/consistency.md`, honest
+/// limits).
 fn rests(cluster: &TestCluster, name: &str, shape: Shape) {
     /// The length of a token without dots.
     const WITHOUT_DOTS: usize = 46;
@@ -60,10 +61,10 @@ fn rests(cluster: &TestCluster, name: &str, shape: Shape) {
         let mut look = cart(cluster, name, shape, node, &format!("rests-{node}"));
         look.items().expect("read");
         while look.session().token().is_none_or(|token| token.len() > WITHOUT_DOTS) {
-            assert!(Instant::now() < end, "node {node} does not hear what is decided");
+            assert!(Instant::now() < end, "node {node} still has unresolved writes");
             look.items().expect("read");
         }
-        // The replica becomes as new as the session.
+        // The replica catches up with the session.
         look.items().expect("read");
     }
 }
@@ -97,7 +98,7 @@ fn cart_goes_on_from_call_to_call_and_shows_its_own_puts_at_any_node() {
         assert!(stdout(&say(1, &["get"], "")).ends_with("  pears\n"));
         expect_exit(&say(2, &["finalize"], ""), 0);
         assert_eq!(stdout(&say(3, &["get"], "")), "");
-        // One order on each line.
+        // One command per line.
         let output = say(1, &[], "put bread\n\nput milk\nremove bread\nget\n");
         expect_exit(&output, 0);
         assert!(stdout(&output).ends_with("  milk\n"), "{}", stdout(&output));
@@ -125,8 +126,8 @@ fn cart_goes_on_from_a_session_that_is_named_and_from_the_one_that_was_kept() {
     expect_exit(&output, 0);
     let meta: serde_json::Value = serde_json::from_str(&stderr(&output)).expect("one line of JSON");
     let token = meta["session"].as_str().expect("a token");
-    // No node has all that both sessions have seen. The tea is on one side of the cut, and the
-    // other write on the other side.
+    // No node has everything that both sessions have seen: the tea and the other write are on
+    // different sides of the partition.
     let output = say(&cluster, 1, &["--session", token, "--deadline", "3000", "get"]);
     expect_exit(&output, 5);
     assert_eq!(stdout(&output), "", "an empty cart would be wrong");
@@ -143,7 +144,7 @@ fn cart_edits_on_both_sides_of_a_cut_merge_nothing_added_is_lost_and_nothing_rem
     for shape in [Shape::Set, Shape::List] {
         let mut left = cart(&cluster, "both", shape, 1, "left-before");
         for item in ["apples", "bread", "milk"] {
-            left.put(item).expect("taken");
+            left.put(item).expect("accepted");
         }
         settles(&cluster, "both", shape, &["apples", "bread", "milk"]);
     }
@@ -155,14 +156,14 @@ fn cart_edits_on_both_sides_of_a_cut_merge_nothing_added_is_lost_and_nothing_rem
         let mut left = cart_that_stays(&cluster, "both", shape, 1, &format!("left-{shape:?}"));
         let mut right = cart_that_stays(&cluster, "both", shape, 3, &format!("right-{shape:?}"));
         assert_eq!(names(&right.items().expect("the other side answers, too")), ["apples", "bread", "milk"]);
-        left.put("pears").expect("taken");
-        assert!(left.remove("apples").expect("taken"));
-        right.put("plums").expect("taken");
-        assert!(right.remove("bread").expect("taken"));
+        left.put("pears").expect("accepted");
+        assert!(left.remove("apples").expect("accepted"));
+        right.put("plums").expect("accepted");
+        assert!(right.remove("bread").expect("accepted"));
         // One side removes an item that the other side puts again. The first has not seen the new
         // entry, so it stays.
-        assert!(left.remove("milk").expect("taken"));
-        right.put("milk").expect("taken");
+        assert!(left.remove("milk").expect("accepted"));
+        right.put("milk").expect("accepted");
         assert_eq!(names(&left.items().expect("read")), ["bread", "pears"]);
         assert_eq!(names(&right.items().expect("read")), ["apples", "milk", "plums"]);
     }
@@ -170,9 +171,9 @@ fn cart_edits_on_both_sides_of_a_cut_merge_nothing_added_is_lost_and_nothing_rem
     for shape in [Shape::Set, Shape::List] {
         settles(&cluster, "both", shape, &["milk", "pears", "plums"]);
     }
-    // A node ends and comes back, and the session goes on at the next one.
+    // A node is killed, and the session continues on the next one.
     let mut moving = cart(&cluster, "both", Shape::Set, 2, "moving");
-    moving.put("tea").expect("taken");
+    moving.put("tea").expect("accepted");
     moving.items().expect("read");
     cluster.kill(2);
     moving.put("salt").expect("taken at another node");
@@ -188,8 +189,7 @@ fn cart_1500_clients_that_finalize_after_each_request_never_ask_the_directory() 
     const CLIENTS: usize = 1_500;
     const THREADS: usize = 20;
     let cluster = TestCluster::start(3);
-    // The directory is a consensus group of its own. Its log index counts its changes, and nothing
-    // else moves it.
+    // The metadata group is a separate Raft group. Only metadata changes advance its log index.
     let directory = |node| -> (u64, u64) {
         let status = crate::support::web::get(&cluster.node(node).http, "/admin/status").json();
         let group = &status["directory"];
@@ -205,7 +205,7 @@ fn cart_1500_clients_that_finalize_after_each_request_never_ask_the_directory() 
             if seen == again && seen.iter().all(|one| *one == seen[0]) {
                 return seen;
             }
-            assert!(Instant::now() < end, "the directory does not come to rest: {seen:?}, then {again:?}");
+            assert!(Instant::now() < end, "the metadata group does not settle: {seen:?}, then {again:?}");
         }
     };
     let before = at_rest();
@@ -217,7 +217,7 @@ fn cart_1500_clients_that_finalize_after_each_request_never_ask_the_directory() 
                     let shape = if client % 2 == 0 { Shape::Set } else { Shape::List };
                     let name = format!("client-{client}");
                     let mut cart = cart(cluster, &name, shape, client as u64 % 3 + 1, &name);
-                    cart.put("apples").expect("taken");
+                    cart.put("apples").expect("accepted");
                     cart.finalize().expect("erased");
                     assert_eq!(cart.items().expect("read"), []);
                 }
@@ -226,7 +226,7 @@ fn cart_1500_clients_that_finalize_after_each_request_never_ask_the_directory() 
     });
     let after = at_rest();
     for (node, (before, after)) in before.into_iter().zip(after).enumerate() {
-        // A new leader begins with one entry. Clients add none.
+        // A new leader appends one entry. Clients add none.
         assert!(after.0 - before.0 <= after.1 - before.1, "node {}: {before:?}, then {after:?}", node + 1);
     }
     erased_everywhere(&cluster);
@@ -241,7 +241,7 @@ fn cart_nodes_are_added_and_one_loses_its_disk_while_1500_clients_shop() {
     let _first = cluster.spawn(0, &["--shards", "8"]);
     let mut second = Some(cluster.join(1, 0));
     let _third = cluster.join(2, 0);
-    cluster.until(0, "three votes", |status| votes(status, 3));
+    cluster.until(0, "three voters", |status| votes(status, 3));
     let done = AtomicUsize::new(0);
     let shopper = |client: usize| {
         let place = |node: u16| Place { node: u64::from(node) + 1, address: cluster.address(node, 0) };
@@ -256,8 +256,8 @@ fn cart_nodes_are_added_and_one_loses_its_disk_while_1500_clients_shop() {
             scope.spawn(move || {
                 for client in (thread..CLIENTS).step_by(THREADS) {
                     let mut cart = shopper(client);
-                    cart.put("apples").expect("taken");
-                    cart.put("pears").expect("taken");
+                    cart.put("apples").expect("accepted");
+                    cart.put("pears").expect("accepted");
                     assert_eq!(names(&cart.items().expect("read")), ["apples", "pears"]);
                     cart.remove("apples").expect("removed");
                     done.fetch_add(1, Ordering::Relaxed);
@@ -275,8 +275,7 @@ fn cart_nodes_are_added_and_one_loses_its_disk_while_1500_clients_shop() {
         after(2);
         let _fifth = cluster.join(4, 2);
         after(3);
-        // Its companions have everything: what was put lately is on its way to them within
-        // milliseconds.
+        // Recent writes reach the other replicas within milliseconds.
         cluster.until(1, "nothing that only it has", |status| status["undecided"] == 0);
         drop(second.take());
         expect_exit(&run(Command::new(QUARTET).arg("rebuild").arg(cluster.data(1)), b""), 0);

@@ -1,7 +1,7 @@
 //! `CLIENT TRACKING`: a client's own write invalidates its cache before any later reply.
 //!
-//! With four nodes of two cores each, the keys of a test lie in shards that the
-//! client's node leads, follows, or has no replica of, on the client's core or on the other one.
+//! With four nodes of two workers each, a test's keys are in shards that the client's node leads,
+//! follows, or has no replica of, on the client's worker or on the other one.
 
 use crate::support::PATIENCE;
 use crate::support::harness::TestCluster;
@@ -25,7 +25,7 @@ impl Client {
 
     fn next(&mut self) -> String {
         let mut line = String::new();
-        self.0.read_line(&mut line).expect("it answers");
+        self.0.read_line(&mut line).expect("a reply");
         let (kind, rest) = line.trim_end().split_at(1);
         let mut words = |count: usize| (0..count).map(|_| self.next()).collect::<Vec<_>>().join(" ");
         match (kind, rest.parse::<usize>()) {
@@ -34,7 +34,7 @@ impl Client {
             (">", Ok(count)) => format!(">{}", words(count)),
             ("$" | "=", Ok(bytes)) => {
                 let mut text = vec![0; bytes + 2];
-                self.0.read_exact(&mut text).expect("it answers");
+                self.0.read_exact(&mut text).expect("a reply");
                 String::from_utf8_lossy(&text[..bytes]).into_owned()
             }
             ("-", _) => panic!("{line}"),
@@ -131,7 +131,7 @@ fn own_writes_invalidate_the_cache_in_time() {
             assert!(client.invalidated_by(flush).contains("nil"), "{flush}");
         }
     }
-    // Clients are dealt to the cores in turn, so one target shares the writer's core.
+    // Clients are assigned to workers round-robin, so one target shares the writer's worker.
     let mut targets = [(); 2].map(|()| Client::open(&cluster, 1));
     let mut client = Client::open(&cluster, 1);
     for (nth, target) in targets.iter_mut().enumerate() {
@@ -149,7 +149,7 @@ fn own_writes_invalidate_the_cache_in_time() {
 #[ignore = "ci: starts processes"]
 fn the_invalidation_follows_its_write_directly_and_noloop_suppresses_it() {
     let mut cluster = cluster(3);
-    // A change of leader may cause additional invalidations.
+    // A failover may cause additional invalidations.
     cluster.leads_evenly();
     let mut client = Client::open(&cluster, 1);
     client.pipeline("CLIENT TRACKING ON");

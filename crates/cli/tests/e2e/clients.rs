@@ -1,5 +1,5 @@
-//! Clients of other projects: the `redis` crate, plain and as a cluster client. And the project's
-//! own client, with its examples.
+//! Client libraries: the `redis` crate, standalone and as a cluster client, and Quartet's own
+//! client with its examples.
 
 use crate::support::PATIENCE;
 use crate::support::harness::TestCluster;
@@ -94,7 +94,7 @@ fn less_common_commands_answer_as_redis_does() {
     let bulk = |text: &str| redis::Value::BulkString(text.into());
     assert_eq!(say("SET k Hello EX 100 GET"), redis::Value::Nil);
     assert_eq!(say("SET k World KEEPTTL IFEQ Hello"), redis::Value::Okay);
-    assert_eq!(say("SET k Nobody IFEQ Hello"), redis::Value::Nil);
+    assert_eq!(say("SET k Never IFEQ Hello"), redis::Value::Nil);
     assert_eq!(say("EXPIRE k 200 GT"), int(1));
     assert_eq!(say("EXPIRE k 100 GT"), int(0));
     assert_eq!(say("SETRANGE k 1 ELSH"), int(5));
@@ -135,7 +135,7 @@ fn less_common_commands_answer_as_redis_does() {
         words.for_each(|word| {
             command.arg(word);
         });
-        // Some answer with an error, as Redis does. None breaks the connection.
+        // Some return an error, as in Redis. None breaks the connection.
         let _answer: RedisResult<redis::Value> = command.query(&mut connection);
     }
     let later: RedisResult<redis::Value> =
@@ -144,8 +144,8 @@ fn less_common_commands_answer_as_redis_does() {
     assert!(error.contains("docs/reference/redis-protocol.md"), "{error}");
 }
 
-/// `printf … | nc`: if the end of the stream arrives together with the last bytes, no second event
-/// announces it. The node is paused meanwhile, so that they do arrive together.
+/// `printf … | nc`: if EOF arrives together with the last bytes, no second event signals it. The
+/// node is paused so that they do arrive together.
 #[test]
 #[ignore = "ci: starts processes"]
 fn a_client_that_says_everything_at_once_and_no_more_is_answered_and_let_go() {
@@ -180,7 +180,7 @@ fn a_numbered_write_that_is_sent_again_through_another_node_is_applied_once() {
     let numbered = |id: u64, number: &str| {
         let options = Options { deadline: PATIENCE, ..Options::default() };
         let client = Client::connect(&[&cluster.node(id).resp], options).expect("a client");
-        client.execute(&["WITH", "n", "linearizable", "ID", number, "DO", "INCR", "n"]).expect("an answer")
+        client.execute(&["WITH", "n", "linearizable", "ID", number, "DO", "INCR", "n"]).expect("a reply")
     };
     for id in [1, 2, 3, 1] {
         assert_eq!(numbered(id, "me:1"), Reply::Int(1));
@@ -189,7 +189,7 @@ fn a_numbered_write_that_is_sent_again_through_another_node_is_applied_once() {
     assert_eq!(numbered(3, "you:1"), Reply::Int(3));
 }
 
-/// The shard keeps 64 answers for each name. It may have applied an older number long ago.
+/// A shard keeps 64 replies per client name. It may have applied an older request ID long ago.
 #[test]
 #[ignore = "ci: starts processes"]
 fn a_write_whose_number_is_forgotten_has_an_unknown_outcome() {

@@ -23,7 +23,7 @@ fn data_commands_print_data_and_end_with_their_codes() {
     assert_eq!(stdout(&output), "");
     let output = cluster.quartet(&["get", "k"]);
     expect_exit(&output, 0);
-    assert_eq!(stdout(&output), "one", "bytes as they are: no newline where nobody reads");
+    assert_eq!(stdout(&output), "one", "no newline is added when stdout is not a terminal");
 
     // A value of any bytes goes in through stdin and comes out unchanged.
     let bytes: Vec<u8> = (0..=255).cycle().take(100_000).collect();
@@ -66,7 +66,7 @@ fn data_commands_print_data_and_end_with_their_codes() {
     expect_exit(&cluster.quartet_with_input(&["put", "huge", "-"], &huge), 2);
 }
 
-/// Several keys, prefixes and patterns, and keys that are no text.
+/// Several keys, prefixes and patterns, and keys that are not UTF-8.
 fn several_keys(cluster: &TestCluster) {
     let odd = OsStr::from_bytes(b"user:\xff*");
     let quartet = |arguments: &[&OsStr]| {
@@ -147,11 +147,11 @@ fn status_and_where_speak_to_people_and_to_programs() {
     let mut replicas: Vec<u64> = serde_json::from_value(json["replicas"].clone()).expect("ids");
     replicas.sort_unstable();
     assert_eq!(replicas, [1, 2, 3]);
-    // A reader that takes JSON numbers for floating point loses digits of the one, but not of the
-    // other.
+    // A reader that parses JSON numbers as floats loses digits of `version`, but not of
+    // `version_text`.
     assert_eq!(json["local"]["version_text"], json["local"]["version"].to_string());
 
-    // `--watch` goes on until it is ended. It ends with success when its reader closes the pipe.
+    // `--watch` runs until it is stopped. It exits with 0 when its reader closes the pipe.
     let mut watch = Command::new(QUARTET)
         .args(["status", "--watch", "--json", "--at", &cluster.node(2).resp])
         .stdout(Stdio::piped())
@@ -215,7 +215,7 @@ fn a_password_is_asked_for_and_comes_from_a_file_or_the_environment() {
     }
     let file = cluster.folder.path().join("password");
     std::fs::write(&file, "\u{feff}sesame\r\n").expect("a file");
-    let file = file.to_str().expect("a path that is text");
+    let file = file.to_str().expect("a UTF-8 path");
     expect_exit(&cluster.quartet(&["put", "k", "v", "--requirepass-file", file]), 0);
     let mut command = Command::new(QUARTET);
     command.args(["get", "k", "--at", &cluster.node(1).resp]).env("QUARTET_REQUIREPASS", "sesame");
@@ -223,7 +223,7 @@ fn a_password_is_asked_for_and_comes_from_a_file_or_the_environment() {
     expect_exit(&run(command.env("QUARTET_REQUIREPASS", "wrong"), b""), 2);
     expect_exit(&cluster.quartet(&["get", "k", "--requirepass-file", "/does/not/exist"]), 2);
 
-    // The HTTP front requires the password too.
+    // The HTTP frontend requires the password too.
     let at = &cluster.node(1).http;
     assert_eq!(get(at, "/kvs/k").status, 401);
     let basic = [("Authorization", "Basic ZGVmYXVsdDpzZXNhbWU=")];
@@ -232,7 +232,7 @@ fn a_password_is_asked_for_and_comes_from_a_file_or_the_environment() {
 
 #[test]
 fn check_judges_a_file() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
+    let folder = tempfile::tempdir().expect("a temporary directory");
     let check = |name: &str, lines: &str| {
         let path = folder.path().join(name);
         std::fs::write(&path, lines).expect("a file");

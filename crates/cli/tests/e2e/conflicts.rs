@@ -1,5 +1,5 @@
-//! The conflict log through every front. A partition makes a real conflict, and the Redis protocol,
-//! HTTP and the command line all return it alike.
+//! The conflict log. A partition causes a real conflict, and the Redis protocol, HTTP and the
+//! command line all report it identically.
 
 use crate::support::PATIENCE;
 use crate::support::harness::{TestCluster, expect_exit, stderr, stdout};
@@ -11,7 +11,7 @@ use proto::superseded::Superseded;
 use serde_json::Value;
 use std::time::{Duration, Instant};
 
-/// Writes over HTTP. Returns the name of the operation if it is tentative.
+/// Writes over HTTP. Returns the write's dot if it is tentative.
 fn put(cluster: &TestCluster, node: u64, path: &str, level: &str, value: &str) -> Option<String> {
     let said = [("Consistency", level), ("Deadline", "30s")];
     let put = request(&cluster.node(node).http, "PUT", path, &said, value.as_bytes());
@@ -19,7 +19,7 @@ fn put(cluster: &TestCluster, node: u64, path: &str, level: &str, value: &str) -
     put.header("dot").map(str::to_owned)
 }
 
-/// Waits until a node's answer for a key is committed.
+/// Waits until a node returns a key as committed.
 fn is_decided(cluster: &TestCluster, node: u64, path: &str) {
     let end = Instant::now() + PATIENCE;
     let state = || {
@@ -27,7 +27,7 @@ fn is_decided(cluster: &TestCluster, node: u64, path: &str) {
         read.header("state").map(str::to_owned)
     };
     while state().as_deref() != Some("committed") {
-        assert!(Instant::now() < end, "{path} stays undecided");
+        assert!(Instant::now() < end, "{path} stays unresolved");
     }
 }
 
@@ -40,7 +40,7 @@ fn told(cluster: &TestCluster, path: &str) -> Response {
         if told.json()["conflicts"].as_array().is_some_and(|all| !all.is_empty()) {
             return told;
         }
-        assert!(Instant::now() < end, "no conflict is told of {path}");
+        assert!(Instant::now() < end, "no conflict is reported for {path}");
     }
 }
 
@@ -53,7 +53,7 @@ fn number(value: &Value) -> u64 {
 fn conflicts_of_a_real_cut_are_told_alike_by_every_front() {
     let mut cluster = TestCluster::start(3);
     isolate(&mut cluster, 3);
-    // The key has slashes in it, and the last one stands before the word of the route.
+    // The key contains a slash, followed by the name of the route.
     let lost = put(&cluster, 3, "/kvs/lock/conflicts", "causal", "mine").expect("tentative");
     let version =
         request(&cluster.node(1).http, "PUT", "/kvs/lock/conflicts", &[("Deadline", "30s")], b"theirs");
@@ -99,7 +99,7 @@ fn conflicts_of_a_real_cut_are_told_alike_by_every_front() {
     assert_eq!((&by["what"], &by["operation"]), (&"newer write".into(), &newer.into()));
 
     // The Redis protocol and the command line return the same, at every level once it is there.
-    let mut redis = Connection::open(&cluster.node(2).resp, None, PATIENCE).expect("the node answers");
+    let mut redis = Connection::open(&cluster.node(2).resp, None, PATIENCE).expect("a reply");
     let reply = redis.call(&[b"CONFLICTS", b"lock/conflicts"], PATIENCE).expect("a reply");
     let all = Superseded::read(&reply).unwrap_or_else(|| panic!("{reply:?}"));
     assert_eq!(serde_json::to_value(&all).expect("JSON"), document["conflicts"]);
@@ -138,7 +138,7 @@ fn conflicts_are_read_at_the_levels_and_in_the_session_that_were_asked_for() {
     assert_eq!(stdout(&output), "");
     assert!(stderr(&output).contains("nothing of \"k\""), "{}", stderr(&output));
     expect_exit(&cluster.quartet(&["conflicts", "k", "--consistency", "strong"]), 2);
-    let mut redis = Connection::open(&cluster.node(1).resp, None, PATIENCE).expect("the node answers");
+    let mut redis = Connection::open(&cluster.node(1).resp, None, PATIENCE).expect("a reply");
     let reply = redis.call(&[b"CONFLICTS@causal", b"k"], PATIENCE).expect("a reply");
     assert_eq!(reply, Reply::Array(Vec::new()));
 }

@@ -1,5 +1,5 @@
-//! The number of nodes that have a write: `WAIT` on a connection, `--acks` on the command line. The
-//! promised copies exist, also beside a cut.
+//! Replication acknowledgements: `WAIT` on a connection and `--acks` on the command line. The
+//! reported replicas have the write, also during a partition.
 
 use crate::support::PATIENCE;
 use crate::support::harness::{TestCluster, expect_exit, stderr, stdout};
@@ -17,7 +17,7 @@ struct Talk(Connection);
 
 impl Talk {
     fn to(cluster: &TestCluster, node: u64) -> Talk {
-        Talk(Connection::open(&cluster.node(node).resp, None, PATIENCE).expect("the node answers"))
+        Talk(Connection::open(&cluster.node(node).resp, None, PATIENCE).expect("a reply"))
     }
 
     fn say(&mut self, line: &str) -> Reply {
@@ -25,7 +25,7 @@ impl Talk {
         self.0.call(&words, PATIENCE).expect("a reply")
     }
 
-    /// The answer to `WAIT`, and how long it took.
+    /// The reply to `WAIT`, and how long it took.
     fn wait(&mut self, nodes: u64, ms: u64) -> (i64, Duration) {
         let begin = Instant::now();
         match self.say(&format!("WAIT {nodes} {ms}")) {
@@ -110,7 +110,7 @@ fn acks_can_be_asked_for_on_the_command_line() {
     }
     expect_exit(&cluster.quartet(&["get", "k"]), 1);
 
-    // Beside a cut, only one side can hold two copies.
+    // During a partition, only one side can reach two replicas.
     isolate(&mut cluster, 3);
     let sent = ["run", "--json", "--pin", "--deadline", "3000", "--each", "3, 1, side ::: v"];
     let results = |output: &std::process::Output| -> Vec<(u64, bool)> {

@@ -1,7 +1,8 @@
-//! Nodes with several cores: to clients each is one server, and its folder does not depend on them.
+//! Nodes with several workers: clients see one server, and the data directory does not depend on
+//! the number of workers.
 //!
-//! A node deals its clients out in turn, so connections that are made in a row are at different
-//! cores. All other tests run with several cores too if `QUARTET_CORES` says so, as in the soak.
+//! A node assigns clients round-robin, so consecutive connections go to different workers. All
+//! other tests also run with several workers if `QUARTET_CORES` is set, as in the soak.
 
 use crate::support::PATIENCE;
 use crate::support::grown::{Grown, votes};
@@ -29,13 +30,13 @@ impl Plain {
 
     fn reply(&mut self) -> String {
         let mut line = String::new();
-        self.0.read_line(&mut line).expect("it answers");
+        self.0.read_line(&mut line).expect("a reply");
         let Some((kind, rest)) = line.trim_end().split_at_checked(1) else { return "closed".to_owned() };
         match (kind, rest.parse::<usize>()) {
             ("*", Ok(count)) => (0..count).map(|_| self.reply()).collect::<Vec<_>>().join(" "),
             ("$", Ok(bytes)) => {
                 let mut text = vec![0; bytes + 2];
-                self.0.read_exact(&mut text).expect("it answers");
+                self.0.read_exact(&mut text).expect("a reply");
                 String::from_utf8_lossy(&text[..bytes]).into_owned()
             }
             _ => rest.to_owned(),
@@ -57,7 +58,7 @@ impl Plain {
     }
 }
 
-/// One node with a client at each of its three cores.
+/// One node with a client on each of its three workers.
 fn three_cores(flags: &[&str]) -> (TestCluster, [Plain; 3]) {
     let cluster = TestCluster::start_with(1, |plan| {
         plan.flags.extend(["--cores", "3"].iter().chain(flags).map(Into::into))
@@ -162,7 +163,7 @@ fn messages_reach_the_clients_of_other_cores() {
 fn a_pipeline_keeps_its_order_at_shards_of_other_cores() {
     let (_cluster, [mut client, ..]) = three_cores(&[]);
     for key in 0..30 {
-        // The first read of a shard finds no lease, so the other core sends it back.
+        // The first read of a shard finds no lease, so the other worker sends it back.
         client.send(&format!("GET k{key}\r\nGET@eventual k{key}\r\nINCR k{key}\r\nGET k{key}"));
         assert_eq!([(); 4].map(|()| client.reply()), ["-1", "-1", "1", "1"]);
     }
@@ -215,7 +216,7 @@ fn nodes_come_back_from_kills_with_other_numbers_of_cores() {
         });
     }
     load.goes_on(300);
-    // Now no other node can refill what a start has lost.
+    // All nodes restart, so no peer can replace data that a restart loses.
     drop(nodes);
     let _nodes = [spawn(0, "3"), spawn(1, "2"), spawn(2, "4")];
     grown.until(0, "the return of all", |status| votes(status, 3) && status["ready"] == true);

@@ -1,5 +1,5 @@
-//! Kills and pauses under load. No acknowledged write is lost, no read is wrong, and the recorded
-//! history passes the judges.
+//! Kills and pauses under load. No acknowledged write is lost, and the recorded history is
+//! linearizable.
 
 use crate::support::PATIENCE;
 use crate::support::harness::{QUARTET, TestCluster, expect_exit, run};
@@ -77,7 +77,7 @@ fn a_leader_that_was_paused_for_three_election_timeouts_answers_nothing_stale() 
             if view.leads().iter().all(|&(id, shards)| id != leader || shards == 0) {
                 break;
             }
-            assert!(Instant::now() < end, "nobody takes over from node {leader}");
+            assert!(Instant::now() < end, "no node takes over from node {leader}");
             std::thread::sleep(Duration::from_millis(50));
         }
         load.goes_on(A_WHILE);

@@ -60,7 +60,7 @@ impl Dev {
 
 impl Drop for Dev {
     fn drop(&mut self) {
-        // The nodes end with `dev`.
+        // The nodes exit with `dev`.
         let _ended = self.process.kill();
         let _ended = self.process.wait();
     }
@@ -96,7 +96,7 @@ fn all_end(pids: &[Pid]) {
 #[test]
 #[ignore = "ci: starts processes"]
 fn dev_describes_its_cluster_in_one_line_stops_cleanly_and_keeps_the_data() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
+    let folder = tempfile::tempdir().expect("a temporary directory");
     let data = folder.path().join("cluster");
     let ports = Ports::take();
     let port = ports.base.to_string();
@@ -116,7 +116,7 @@ fn dev_describes_its_cluster_in_one_line_stops_cleanly_and_keeps_the_data() {
     assert_eq!(nodes.len(), 3);
     assert!(client(&description).set("kept", "through restarts", &SetOptions::new()).expect("a write"));
 
-    // While it runs, its ports and its folder are taken.
+    // While it runs, its ports and its directory are in use.
     let output = run(&mut command(&folder.path().join("other"), &["--json", "--port", &port]), b"");
     expect_exit(&output, 2);
     assert!(stderr(&output).contains("port"), "{}", stderr(&output));
@@ -126,7 +126,7 @@ fn dev_describes_its_cluster_in_one_line_stops_cleanly_and_keeps_the_data() {
     assert!(dev.stdout.next().is_none(), "one line and no more");
     all_end(&pids(&description));
 
-    // The folder does not hold a cluster with this number of nodes, or at this port.
+    // The existing cluster has a different number of nodes, and a different port.
     for arguments in [["--nodes", "5"], ["--port", "29999"]] {
         let output = run(&mut command(&data, &arguments), b"");
         expect_exit(&output, 2);
@@ -147,7 +147,7 @@ fn dev_describes_its_cluster_in_one_line_stops_cleanly_and_keeps_the_data() {
 #[ignore = "ci: starts processes"]
 fn a_cluster_of_one_and_one_of_seven_serve() {
     for nodes in ["1", "7"] {
-        let folder = tempfile::tempdir().expect("a temporary folder");
+        let folder = tempfile::tempdir().expect("a temporary directory");
         let ports = Ports::take();
         let mut dev =
             Dev::start(folder.path(), &["--json", "--nodes", nodes, "--port", &ports.base.to_string()]);
@@ -162,16 +162,16 @@ fn a_cluster_of_one_and_one_of_seven_serve() {
 #[test]
 #[ignore = "ci: starts processes"]
 fn nodes_end_with_a_dev_that_is_killed() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
+    let folder = tempfile::tempdir().expect("a temporary directory");
     let ports = Ports::take();
     let mut dev = Dev::start(folder.path(), &["--json", "--port", &ports.base.to_string()]);
     let description = dev.description();
-    // One node is paused. It must end all the same.
+    // A paused node must exit too.
     kill_process(pids(&description)[1], Signal::STOP).expect("it runs");
     dev.signal(Signal::KILL);
     dev.ends();
-    // The next `dev` waits for the nodes that are still ending, and does not take them for other
-    // processes.
+    // The next `dev` waits for the nodes that are still exiting, and does not mistake them for
+    // unrelated processes.
     let again = Dev::start(folder.path(), &["--json"]).description();
     assert_eq!(again["cluster"], description["cluster"]);
     assert_eq!(again["nodes"].as_array().map(Vec::len), Some(3));
@@ -181,7 +181,7 @@ fn nodes_end_with_a_dev_that_is_killed() {
 #[test]
 #[ignore = "ci: starts processes"]
 fn dev_tells_of_a_dead_node_and_how_to_start_it_again_and_goes_on() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
+    let folder = tempfile::tempdir().expect("a temporary directory");
     let ports = Ports::take();
     let mut dev = Dev::start(folder.path(), &["--json", "--port", &ports.base.to_string()]);
     let description = dev.description();
@@ -210,8 +210,8 @@ fn dev_tells_of_a_dead_node_and_how_to_start_it_again_and_goes_on() {
         }
         assert!(Instant::now() < end, "the line does not start the node");
     }
-    // A node that was started by hand outlives a `dev` that is killed. The next `dev` goes on
-    // beside it, and ends it with the others.
+    // A manually started node outlives a killed `dev`. The next `dev` runs alongside it, and stops
+    // it with the others.
     dev.signal(Signal::KILL);
     dev.ends();
     let mut dev = Dev::start(folder.path(), &["--json"]);
@@ -224,7 +224,7 @@ fn dev_tells_of_a_dead_node_and_how_to_start_it_again_and_goes_on() {
 
     // `dev` names a node that cannot start, with the remedy, and the two others serve.
     let damaged = folder.path().join("node-1");
-    for file in std::fs::read_dir(&damaged).expect("a folder").map(|file| file.expect("a file").path()) {
+    for file in std::fs::read_dir(&damaged).expect("a directory").map(|file| file.expect("a file").path()) {
         if file.extension().is_some_and(|extension| extension == "seg") {
             std::fs::remove_file(file).expect("removed");
         }
@@ -240,7 +240,7 @@ fn dev_tells_of_a_dead_node_and_how_to_start_it_again_and_goes_on() {
 #[test]
 #[ignore = "ci: starts processes"]
 fn dev_prints_the_lines_to_paste_next() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
+    let folder = tempfile::tempdir().expect("a temporary directory");
     let ports = Ports::take();
     let mut dev = Dev::start(folder.path(), &["--nodes", "1", "--port", &ports.base.to_string()]);
     let lines: Vec<String> = dev.stdout.by_ref().take(4).map(|line| line.expect("a line")).collect();
@@ -257,7 +257,7 @@ fn dev_prints_the_lines_to_paste_next() {
 #[test]
 #[ignore = "ci: starts processes"]
 fn dev_in_the_background_serves_when_the_command_returns_and_ends_when_it_is_told() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
+    let folder = tempfile::tempdir().expect("a temporary directory");
     let data = folder.path().join("cluster");
     let ports = Ports::take();
     let port = ports.base.to_string();
@@ -271,7 +271,7 @@ fn dev_in_the_background_serves_when_the_command_returns_and_ends_when_it_is_tol
         0,
     );
 
-    // A second call starts no second cluster, and another cluster in the folder is refused.
+    // A second call starts no second cluster, and a foreground `dev` in the directory fails.
     let output = dev(&["--detach"]);
     expect_exit(&output, 0);
     assert!(stderr(&output).contains("runs already"), "{}", stderr(&output));

@@ -24,7 +24,7 @@ fn the_command_the_route_and_the_metric_report_real_faults() {
     let _first = cluster.spawn(0, &["--shards", "2", "--zone", "a", "--memory-limit", "1m"]);
     let second = cluster.spawn(1, &["--join", &join, "--zone", "a"]);
     let third = cluster.spawn(2, &["--join", &join, "--zone", "b", "--requirepass-file", password]);
-    cluster.until(0, "three votes", |status| votes(status, 3));
+    cluster.until(0, "three voters", |status| votes(status, 3));
 
     let expected = ["password_missing", "shard_zone_risk", "metadata_zone_risk"];
     until("the route reports them", || {

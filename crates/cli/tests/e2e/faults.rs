@@ -1,5 +1,4 @@
-//! Faults that anyone can make: partitions by `quartet fault` on real processes, as a user sees
-//! them.
+//! Fault injection with `quartet fault` on real processes, as a user sees it.
 
 use crate::support::PATIENCE;
 use crate::support::harness::{QUARTET, TestCluster, expect_exit, run, stderr, stdout};
@@ -29,7 +28,7 @@ fn say(cluster: &TestCluster, at: u64, words: &[&str]) -> Reply {
     let words: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
     let mut connection =
         Connection::open(&cluster.node(at).resp, None, PATIENCE).expect("clients reach every node");
-    connection.call(&words, PATIENCE).expect("it answers")
+    connection.call(&words, PATIENCE).expect("a reply")
 }
 
 #[track_caller]
@@ -50,7 +49,7 @@ fn hears(cluster: &mut TestCluster, node: u64, other: u64, wanted: bool) {
         let is_heard = own.hears.iter().any(|(heard, _)| *heard == other);
         (is_heard != wanted).then(|| format!("node {node} hears {:?}", own.hears))
     };
-    cluster.wait_until(PATIENCE, trouble).expect("who hears whom follows the faults");
+    cluster.wait_until(PATIENCE, trouble).expect("reachability follows the faults");
 }
 
 #[test]
@@ -63,13 +62,13 @@ fn fault_an_isolated_leader_answers_nothing_stale_while_the_others_go_on() {
     let isolated = leader.to_string();
     expect_exit(&fault(&cluster, one, &["isolate", &isolated]), 0);
 
-    // The cut is complete when the command has ended: not one more read succeeds.
+    // The partition is in effect when the command returns: no further read succeeds.
     let read = ["WITH", "k", "linearizable", "DEADLINE", "500", "DO", "GET", "k"];
     expect_error(&say(&cluster, leader, &read), &["NOQUORUM"]);
-    // The others elect a leader and go on.
+    // The others elect a leader and keep serving.
     let end = Instant::now() + PATIENCE;
     while say(&cluster, one, &["SET", "k", "new"]) != Reply::OK {
-        assert!(Instant::now() < end, "the majority does not go on");
+        assert!(Instant::now() < end, "the majority does not accept writes");
     }
     assert_eq!(say(&cluster, other, &["GET", "k"]), Reply::bulk("new"));
     for _ in 0..3 {
@@ -115,8 +114,8 @@ fn fault_partial_partitions_under_load_give_no_wrong_answer() {
     load.goes_on(A_WHILE);
     for (words, (deaf, lost)) in [(["cut", "1", "2"], (2, 1)), (["oneway", "2", "3"], (3, 2))] {
         expect_exit(&fault(&cluster, 3, &words), 0);
-        // The cut lasts long enough for elections. `broken_links` shows that all nodes go on
-        // meanwhile.
+        // The partition lasts long enough for elections. `broken_links` shows that all nodes keep
+        // serving meanwhile.
         hears(&mut cluster, deaf, lost, false);
         std::thread::sleep(Duration::from_secs(2));
         expect_exit(&fault(&cluster, 2, &["heal", words[1], words[2]]), 0);
@@ -142,7 +141,7 @@ fn fault_a_paused_node_answers_nothing_and_goes_on_by_itself() {
     let silence = waiting.read(&mut [0; 1]).expect_err("no answer");
     assert!(matches!(silence.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut), "{silence}");
     assert!(Connection::open(&cluster.node(2).resp, None, Duration::from_millis(500)).is_err());
-    // The paused node cannot take `heal`, so the outcome is unknown, and the command reports that.
+    // The paused node cannot process `heal`, so the command reports an unknown outcome.
     let output = fault(&cluster, 3, &["heal"]);
     if begun.elapsed() < Duration::from_secs(6) {
         expect_exit(&output, 4);
@@ -155,7 +154,7 @@ fn fault_a_paused_node_answers_nothing_and_goes_on_by_itself() {
     cluster.serves();
     expect_exit(&fault(&cluster, 2, &["heal"]), 0);
 
-    // A node can be asked to pause itself, and answers before it does. A stop ends the pause.
+    // A node that is asked to pause itself replies first. A stop ends the pause.
     expect_exit(&fault(&cluster, 2, &["pause", "2", "--for", "60s"]), 0);
     let begun = Instant::now();
     cluster.stop(2).expect("it stops");
@@ -163,7 +162,7 @@ fn fault_a_paused_node_answers_nothing_and_goes_on_by_itself() {
     // The command does not wait for a node that is down, and such a node cannot be paused.
     expect_exit(&fault(&cluster, 1, &["cut", "1", "2"]), 0);
     expect_exit(&fault(&cluster, 1, &["pause", "2"]), 2);
-    // Where neither end of a link runs, the command is refused, and no node has it on record.
+    // If neither end of a link is running, the command fails and no node records the fault.
     cluster.kill(3);
     for words in [&["cut", "2", "3"][..], &["isolate", "3"], &["delay", "10", "2", "3"]] {
         let output = fault(&cluster, 1, words);
@@ -219,7 +218,7 @@ fn fault_a_cut_survives_the_restart_of_one_end_and_http_says_the_same() {
         );
     }
 
-    // The command line refuses the same words, and none of them did anything.
+    // The command line rejects the same faults, and none of them has an effect.
     for words in [
         &["cut", "1"][..],
         &["cut", "1", "9"],
@@ -251,7 +250,7 @@ fn quickest(cluster: &TestCluster, at: u64, words: &[&str]) -> Duration {
     let mut connection = Connection::open(&cluster.node(at).resp, None, PATIENCE).expect("it listens");
     let times = (0..20).map(|_| {
         let begun = Instant::now();
-        assert_eq!(connection.call(&words, PATIENCE).expect("it answers"), Reply::OK);
+        assert_eq!(connection.call(&words, PATIENCE).expect("a reply"), Reply::OK);
         begun.elapsed()
     });
     times.min().expect("there are some")
@@ -276,8 +275,8 @@ fn fault_slow_links_cost_each_round_between_nodes_and_nothing_where_none_is_made
     let key = led_elsewhere(&cluster, 1);
     let (strong, weak) = (["SET", &key, "v"], ["SET@eventual", &key, "v"]);
     expect_exit(&fault(&cluster, 2, &["delay", "30"]), 0);
-    // The frames go to the leader, to a majority and back, and to the node that was asked: four
-    // ways. A tentative write needs none.
+    // Four hops: to the leader, to a majority, back, and to the client's node. A tentative write
+    // needs none.
     let slow = quickest(&cluster, 1, &strong);
     assert!(slow >= Duration::from_millis(4 * 30), "{slow:?}");
     let tentative = quickest(&cluster, 1, &weak);
@@ -331,7 +330,7 @@ fn fault_slow_links_cost_each_round_between_nodes_and_nothing_where_none_is_made
     assert_eq!(made.json()["delays"], serde_json::json!([{"nodes": [1, 3], "ms": 10}]), "{}", made.text());
 }
 
-/// A node by itself. It ends with the test.
+/// A single node. It is killed when dropped.
 struct Alone(Child);
 
 impl Drop for Alone {
@@ -345,7 +344,7 @@ impl Drop for Alone {
 #[test]
 #[ignore = "ci: starts processes"]
 fn fault_is_refused_by_nodes_that_were_not_started_for_it_and_asks_for_the_password() {
-    let (folder, ports) = (tempfile::tempdir().expect("a temporary folder"), Ports::take());
+    let (folder, ports) = (tempfile::tempdir().expect("a temporary directory"), Ports::take());
     let resp = format!("127.0.0.1:{}", ports.base);
     let http = format!("127.0.0.1:{}", ports.base + 100);
     let [resp_port, http_port, peer_port] = [0, 100, 200].map(|more| (ports.base + more).to_string());

@@ -1,4 +1,4 @@
-//! `quartet start` without `dev`: founding, restarts, and refusals.
+//! `quartet start` without `dev`: bootstrap, restarts, signals and startup errors.
 
 use crate::hurt::slow_syncs;
 use crate::support::PATIENCE;
@@ -19,7 +19,7 @@ use std::time::{Duration, Instant};
 #[test]
 #[ignore = "ci: starts processes"]
 fn three_nodes_that_know_one_address_found_a_cluster_and_come_back_without_it() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
+    let folder = tempfile::tempdir().expect("a temporary directory");
     let ports = Ports::take();
     let join = format!("127.0.0.1:{}", ports.base + 200);
     let found = ["--join", &join, "--bootstrap-expect", "3", "--shards", "4"];
@@ -53,7 +53,7 @@ fn three_nodes_that_know_one_address_found_a_cluster_and_come_back_without_it() 
 #[test]
 #[ignore = "ci: starts processes"]
 fn two_of_three_founders_found_nothing() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
+    let folder = tempfile::tempdir().expect("a temporary directory");
     let ports = Ports::take();
     let join = format!("127.0.0.1:{},127.0.0.1:{}", ports.base + 200, ports.base + 201);
     let found = ["--join", &join, "--bootstrap-expect", "3"];
@@ -68,7 +68,7 @@ fn two_of_three_founders_found_nothing() {
     client.set("k", "v", &SetOptions::new()).expect_err("there is no cluster yet");
     // A client that sends before it reads gets the reason too, and no broken connection.
     let mut early = TcpStream::connect(("127.0.0.1", ports.base)).expect("it listens");
-    early.write_all(&b"PING\r\n".repeat(10_000)).expect("all of it is taken");
+    early.write_all(&b"PING\r\n".repeat(10_000)).expect("sent");
     let mut answer = String::new();
     early.read_to_string(&mut answer).expect("a clean end");
     assert!(answer.starts_with("-LOADING ") && answer.ends_with("\r\n"), "{answer}");
@@ -90,21 +90,21 @@ fn a_used_port_a_used_folder_and_a_folder_of_another_cluster_are_refused_with_a_
     assert!(refused(&mut start(&elsewhere, port, &[])).contains(&port.to_string()), "the port is named");
     assert!(
         refused(&mut start(&node.data, free.base, &[])).contains("another node is using"),
-        "the folder is in use"
+        "the directory is in use"
     );
     let damaged = cluster.folder.path().join("file");
-    std::fs::write(&damaged, "no folder").expect("a file");
+    std::fs::write(&damaged, "not a directory").expect("a file");
     assert!(refused(&mut start(&damaged, free.base, &[])).contains("--data"));
     assert!(refused(&mut start(&elsewhere, free.base, &["--advertise", "0.0.0.0"])).contains("--advertise"));
     assert!(refused(&mut start(&elsewhere, free.base, &["--advertise", "h:1"])).contains("without a port"));
 }
 
-/// SIGHUP comes from a terminal that closes, and the others from tools that ask for new log files.
-/// The log itself may have no reader any more.
+/// A closing terminal sends SIGHUP, and log rotation tools send the others. The log may have lost
+/// its reader.
 #[test]
 #[ignore = "ci: starts processes"]
 fn a_node_outlives_signals_that_ask_for_nothing_and_the_reader_of_its_log() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
+    let folder = tempfile::tempdir().expect("a temporary directory");
     let ports = Ports::take();
     let data = folder.path().join("data");
     let mut command = start(&data, ports.base, &[]);
@@ -123,8 +123,8 @@ fn a_node_outlives_signals_that_ask_for_nothing_and_the_reader_of_its_log() {
     kill_process(pid, Signal::TERM).expect("it runs");
     assert!(node.0.wait().expect("it ends").success());
 
-    // The node is started again as a member of three. Its folder has other settings, and a warning
-    // names the options.
+    // The node restarts as one of three initial members. Its data directory has other settings, so
+    // a warning names the options.
     let join = format!("127.0.0.1:{}", ports.base + 201);
     let mut command = start(&data, ports.base, &["--join", &join, "--bootstrap-expect", "3"]);
     let mut node = Node(command.stderr(Stdio::piped()).spawn().expect("it starts"));
@@ -132,7 +132,7 @@ fn a_node_outlives_signals_that_ask_for_nothing_and_the_reader_of_its_log() {
     assert!(log.any(|line| line.contains("--join and --bootstrap-expect 3 have no effect")));
 }
 
-/// Waits for the end of a process that got a signal, and demands that it calls that success.
+/// Waits for a signalled process to exit, and asserts that it succeeded.
 fn ends_well(node: &mut Node) {
     let end = Instant::now() + PATIENCE;
     let status = loop {
@@ -148,7 +148,7 @@ fn ends_well(node: &mut Node) {
 #[test]
 #[ignore = "ci: starts processes"]
 fn signals_end_a_node_whose_disk_hangs_and_nothing_that_was_answered_is_lost() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
+    let folder = tempfile::tempdir().expect("a temporary directory");
     let library = slow_syncs(folder.path());
     let (ports, data, hangs) = (Ports::take(), folder.path().join("data"), folder.path().join("hangs"));
     let spawn = || {
@@ -159,17 +159,17 @@ fn signals_end_a_node_whose_disk_hangs_and_nothing_that_was_answered_is_lost() {
     let mut node = spawn();
     let client = client(ports.base);
     client.set("kept", "v", &SetOptions::new()).expect("a write");
-    // The first writes to a file take another way to the disk than all later ones.
+    // The first writes to a file take a different path to the disk than later ones.
     for _ in 0..200 {
         client.set("other", "v", &SetOptions::new()).expect("a write");
     }
     std::fs::write(&hangs, "").expect("a file");
     let mut stream = TcpStream::connect(("127.0.0.1", ports.base)).expect("it listens");
     stream.write_all(b"SET unanswered v\r\n").expect("it reads");
-    // The node has that write when it answers another client.
+    // The node has read that write once it replies to another client.
     let at = format!("127.0.0.1:{}", ports.base);
     let ping = Connection::open(&at, None, PATIENCE).and_then(|mut other| other.call(&[b"PING"], PATIENCE));
-    ping.expect("an answer");
+    ping.expect("a reply");
 
     let mut log = BufReader::new(node.0.stderr.take().expect("it is piped")).lines().map_while(Result::ok);
     kill_process(Pid::from_child(&node.0), Signal::TERM).expect("it runs");
@@ -180,8 +180,8 @@ fn signals_end_a_node_whose_disk_hangs_and_nothing_that_was_answered_is_lost() {
     let answer = BufReader::new(stream).lines().next().and_then(Result::ok);
     assert_ne!(answer.as_deref(), Some("+OK"), "it is not durable");
 
-    // A node that cannot even start ends at the first signal. It answers here as soon as it takes
-    // signals.
+    // A node that hangs during startup exits at the first signal. It serves HTTP as soon as it
+    // handles signals.
     let mut node = spawn();
     let http = format!("127.0.0.1:{}", ports.base + 100);
     let end = Instant::now() + PATIENCE;
@@ -216,7 +216,7 @@ fn an_old_copy_of_a_folder_is_refused() {
     let output = run(start(&copy, port, &[]).stderr(Stdio::piped()), b"");
     expect_exit(&output, 2);
     assert!(stderr(&output).contains("old copy"), "{}", stderr(&output));
-    // The cluster still takes the right folder.
+    // The cluster still accepts the current data directory.
     cluster.restart(3).expect("it starts");
     cluster.serves();
 }
@@ -236,7 +236,7 @@ fn nodes_that_share_a_secret_form_a_cluster_and_one_without_it_is_not_let_in() {
     });
     let _stranger =
         Node(start(&node.data, port, &[]).env("QUARTET_CLUSTER_SECRET", "wrong").spawn().expect("it starts"));
-    // The node tries to connect and gets no answer. To the others node 3 stays away.
+    // The node's connections are not accepted, so the others still see node 3 as down.
     let end = Instant::now() + Duration::from_secs(3);
     while Instant::now() < end {
         let view = cluster.view(1).expect("a status");

@@ -1,7 +1,7 @@
-//! A full disk with real processes. Growth is refused early and by name, reads and deletes go on,
-//! and writes go on by themselves when there is space again.
+//! A full disk with real processes. Writes that add data fail early with `DISKFULL`, reads and
+//! deletes continue, and writes resume automatically when space is freed.
 //!
-//! The cluster is on a small file system in memory, which the test fills. This needs root.
+//! The cluster is on a small tmpfs, which the test fills. This needs root.
 
 use crate::support::PATIENCE;
 use crate::support::disks::SmallDisk;
@@ -10,7 +10,7 @@ use client::SetOptions;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-/// Whether the status of every node has this word for the disk that they share.
+/// Whether every node reports this state for the disk that they share.
 fn all_say(cluster: &TestCluster, word: &str) -> bool {
     (1..=3).all(|id| {
         let output =
@@ -32,7 +32,7 @@ fn disk_is(cluster: &TestCluster, word: &str) {
 #[test]
 #[ignore = "soak: needs root"]
 fn a_full_disk_refuses_growth_by_name_and_goes_on_by_itself() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
+    let folder = tempfile::tempdir().expect("a temporary directory");
     let disk = SmallDisk::make(folder.path().join("disk"), 512);
     let data = disk.0.join("cluster");
     let mut cluster = TestCluster::start_with(3, |plan| plan.data = data);
@@ -44,8 +44,8 @@ fn a_full_disk_refuses_growth_by_name_and_goes_on_by_itself() {
     let filled = Command::new("fallocate").args(["-l", "440m"]).arg(&ballast).status();
     assert!(filled.is_ok_and(|filled| filled.success()), "the ballast is there");
     disk_is(&cluster, "low");
-    // Deletions go on until half of the log's segment is used and there is no room for the next.
-    // Long names make that soon.
+    // Deletes continue until half of the WAL segment is used and there is no room for the next.
+    // Long key names get there quickly.
     let mut number = 0;
     while !all_say(&cluster, "out") {
         assert!(number < 5_000, "{number} deletions have not filled the log");
@@ -59,7 +59,7 @@ fn a_full_disk_refuses_growth_by_name_and_goes_on_by_itself() {
     }
     let error = client.del("kept").expect_err("nothing can be written");
     assert!(error.to_string().contains("DISKFULL"), "{error}");
-    assert_eq!(client.get("kept").expect("reads go on").expect("it is there").as_ref(), b"value");
+    assert_eq!(client.get("kept").expect("reads continue").expect("it is there").as_ref(), b"value");
     std::fs::File::options()
         .write(true)
         .open(&ballast)
@@ -70,11 +70,11 @@ fn a_full_disk_refuses_growth_by_name_and_goes_on_by_itself() {
     assert!(error.to_string().contains("DISKFULL"), "{error}");
     let refused = cluster.quartet(&["put", "grows", "value"]);
     assert_eq!(refused.status.code(), Some(3), "{refused:?}");
-    assert_eq!(client.get("kept").expect("reads go on").expect("it is there").as_ref(), b"value");
-    assert!(client.del("kept").expect("deletions go on"));
+    assert_eq!(client.get("kept").expect("reads continue").expect("it is there").as_ref(), b"value");
+    assert!(client.del("kept").expect("deletions continue"));
     std::fs::remove_file(&ballast).expect("space returns");
     disk_is(&cluster, "ok");
     assert!(client.set("grows", "value", &options).expect("there is space"));
-    assert!(cluster.deaths().is_empty(), "nobody ended itself");
+    assert!(cluster.deaths().is_empty(), "no node has exited");
     drop(cluster);
 }

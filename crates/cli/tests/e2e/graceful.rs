@@ -1,4 +1,4 @@
-//! A node that is stopped first hands its leaderships over, so clients see no failed operation.
+//! A stopping node first transfers its leaderships, so clients see no failed operation.
 
 use crate::support::harness::TestCluster;
 use crate::support::workload::Load;

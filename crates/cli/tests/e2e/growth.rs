@@ -1,6 +1,6 @@
 //! A cluster grows from one node to ten and shrinks to three, under a load at all levels whose
-//! history is judged. In each step one node is killed and another one is cut off. It prints the
-//! table of `docs/reference/benchmarks.md`.
+//! history is checked. In each step one node is killed and another is isolated. Prints the table of
+//! `docs/reference/benchmarks.md`.
 
 use crate::support::grown::{Grown, votes};
 use crate::support::harness::{expect_exit, stdout};
@@ -17,7 +17,7 @@ const SHARDS: u64 = 32;
 const DATA_MIB: u64 = 128;
 const FAULTS: &str = "--allow-faults";
 
-/// The bytes of replicas that these nodes have been sent since they started.
+/// The snapshot bytes that these nodes have received since they started.
 fn received(cluster: &Grown, nodes: Range<u16>) -> u64 {
     let of = |node| {
         let metrics = request(&cluster.address(node, 100), "GET", "/metrics", &[], b"");
@@ -28,13 +28,13 @@ fn received(cluster: &Grown, nodes: Range<u16>) -> u64 {
     nodes.map(of).sum()
 }
 
-/// The fewest replicas that must be filled, so that all nodes have about as many.
+/// The minimum number of replica moves that balances the nodes.
 fn fewest(before: u64, after: u64) -> u64 {
     before.abs_diff(after) * (3 * SHARDS / before.max(after))
 }
 
-/// Answers a second, their 99th percentile, the longest that a client went without one, and how
-/// many operations had none.
+/// Replies per second, their p99 latency, the longest gap between a client's replies, and the
+/// number of failed operations.
 fn felt(records: &[Record], span: &Range<Duration>) -> String {
     let (mut took_ns, mut last, mut gap_ns, mut failed) = (Vec::new(), BTreeMap::new(), 0, 0);
     for record in records.iter().filter(|record| span.contains(&Duration::from_nanos(record.invoke_ns))) {
@@ -72,7 +72,7 @@ fn soak_a_cluster_grows_to_ten_nodes_and_shrinks_under_fire() {
         })
     };
     let settles = || {
-        cluster.until(0, "three copies", |status| {
+        cluster.until(0, "three replicas", |status| {
             votes(status, 3) && quartet("plan").contains("where it should be")
         })
     };
@@ -86,7 +86,7 @@ fn soak_a_cluster_grows_to_ten_nodes_and_shrinks_under_fire() {
     let mut rows = Vec::new();
     for (before, after) in SIZES.into_iter().zip(SIZES.into_iter().skip(1)) {
         let (begun, counted) = (load.birth.elapsed(), received(&cluster, 0..before));
-        // The plan moves less if it knows of all nodes that come or go.
+        // The planner moves less if it sees all joining and leaving nodes at once.
         quartet("plan --pause");
         for node in before..after {
             nodes.insert(node, cluster.spawn(node, &[FAULTS, "--join", &cluster.address(0, 200)]));
@@ -95,7 +95,7 @@ fn soak_a_cluster_grows_to_ten_nodes_and_shrinks_under_fire() {
         (after..before).for_each(|node| drop(quartet(&format!("drain {} --no-wait", node + 1))));
         quartet("plan --resume");
         if before == 1 {
-            settles(); // a single copy survives no kill
+            settles(); // a single replica survives no kill
         }
         load.goes_on(200);
         let of_first = received(&cluster, 0..1);
@@ -128,5 +128,5 @@ fn soak_a_cluster_grows_to_ten_nodes_and_shrinks_under_fire() {
     for (moves, span, at_rest) in rows {
         eprintln!("| {moves} | {} | {} |", felt(&records, &span), at_rest["ops_per_s"]);
     }
-    eprintln!("{} operations were judged", records.len());
+    eprintln!("{} operations were checked", records.len());
 }

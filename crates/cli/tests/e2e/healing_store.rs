@@ -1,4 +1,4 @@
-//! A store whose nodes find each other and replace the one that coordinates them, drawn step by
+//! A store whose nodes discover each other and replace a failed coordinator, with a trace of each
 //! step (`docs/guide/examples/healing-store.md`).
 
 use crate::support::grown::{Grown, votes};
@@ -6,7 +6,7 @@ use crate::support::harness::{QUARTET, expect_exit, run, stdout};
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
 
-/// What a client does meanwhile.
+/// The client's requests during the failover.
 const SCRIPT: &str = "\
 linearizable, set, color ::: red
 sleep 500ms
@@ -35,7 +35,7 @@ fn healing_store_the_coordinator_dies_another_is_agreed_on_and_the_trace_shows_i
     }
     let status = cluster.quartet(0, &["status", "--json"]);
     let status: serde_json::Value = serde_json::from_slice(&status.stdout).expect("JSON");
-    let coordinator = status["directory"]["leader"].as_u64().expect("somebody coordinates") as u16 - 1;
+    let coordinator = status["directory"]["leader"].as_u64().expect("a metadata leader") as u16 - 1;
     let asked = (coordinator + 1) % 4;
     let script = cluster.folder.path().join("script.txt");
     std::fs::write(&script, SCRIPT).expect("a file");
@@ -63,7 +63,7 @@ fn healing_store_the_coordinator_dies_another_is_agreed_on_and_the_trace_shows_i
             log.lines().take(60).collect::<Vec<_>>().join("\n")
         );
     }
-    // The dead node is removed, and its replicas are made again on the others.
+    // The dead node is removed, and its replicas are rebuilt on the others.
     expect_exit(&cluster.quartet(asked, &["remove", &(coordinator + 1).to_string(), "--force"]), 0);
     cluster.until(asked, "three whole nodes", |status| {
         votes(status, 3) && status["nodes"].as_array().is_some_and(|nodes| nodes.len() == 3)

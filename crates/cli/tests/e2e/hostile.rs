@@ -72,9 +72,9 @@ const HTTP: [&[u8]; 4] = [
 /// The bytes of a loopback peer without a cluster: the two messages of a handshake, then an empty
 /// frame.
 fn peer_messages() -> Vec<u8> {
-    // A nonce, the purpose "founding", no cluster, no node, no start, no wanted node, no secret.
+    // A nonce, the purpose "bootstrap", and no cluster, node, incarnation, target node or secret.
     let hello = [&[7; 32][..], &[1, 0, 0, 0, 0, 0]].concat();
-    // No proof, no refusal.
+    // No proof, no rejection.
     let verdict = [0, 0];
     let mut bytes = Vec::new();
     for (kind, payload) in [(1, &hello[..]), (2, &verdict[..])] {
@@ -191,9 +191,8 @@ fn announced_bytes_are_not_reserved_and_replies_nobody_reads_are_bounded() {
         most = most.max(cluster.resident_bytes(1));
     }
     let grown = most.saturating_sub(before);
-    // What the replies may take together. The clients asked for 200 times as much; the rest waits
-    // in the sockets. Replies of a shard that node 1 leads share one value and take next to
-    // nothing.
+    // The limit for all replies. The clients requested 200 times as much; the rest waits in the
+    // sockets. Replies from a shard that node 1 leads share one value and use almost no memory.
     assert!(grown < MAX_NODE_REPLY_BYTES as u64, "node 1 grew by {} MiB", grown / MIB);
     assert!(cluster.deaths().is_empty(), "a node died");
     drop((announcing, pipelining));

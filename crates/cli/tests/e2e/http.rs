@@ -1,4 +1,4 @@
-//! The HTTP front, call by call, as `docs/reference/http.md` and `/openapi.json` describe it.
+//! The HTTP frontend, as `docs/reference/http.md` and `/openapi.json` describe it.
 
 use crate::support::PATIENCE;
 use crate::support::harness::TestCluster;
@@ -8,7 +8,7 @@ use std::time::Instant;
 #[test]
 fn keys_are_put_got_and_deleted_under_conditions() {
     let cluster = TestCluster::start(3);
-    // Every node answers requests for every key.
+    // Every node serves every key.
     let at: Vec<&str> = cluster.ids().into_iter().map(|id| &*cluster.node(id).http).collect();
     assert_eq!(get(at[0], "/kvs/k").status, 404);
     let put = request(at[1], "PUT", "/kvs/k", &[], b"one");

@@ -1,8 +1,8 @@
-//! Faults of the real world on real processes, two at once, under a load at all four levels. Its
-//! history must pass every judge.
+//! Real faults on real processes, two at a time, under a load at all four levels. The history must
+//! pass every checker.
 //!
-//! Each test shows that its fault is really there: a link does not connect, a process does not
-//! answer, a clock has another date. It also shows that operations succeed before and after the
+//! Each test verifies that its fault is active: a link does not connect, a process does not
+//! respond, a clock shows another time. It also shows that operations succeed before and after the
 //! fault, and during it where a majority is connected.
 
 use crate::support::PATIENCE;
@@ -37,7 +37,7 @@ pub(crate) fn on_hosts(hosts: &Hosts) -> TestCluster {
     })
 }
 
-/// Whether a node answers a ping in time.
+/// Whether a node replies to a ping in time.
 pub(crate) fn answers(cluster: &TestCluster, id: u64) -> bool {
     let limit = Duration::from_millis(300);
     let address = &cluster.node(id).resp;
@@ -80,8 +80,8 @@ fn hurt_a_node_stands_still_while_another_is_isolated_in_one_direction() {
             hosts.cut_one_way(mute, other);
         }
         cluster.pause(paused);
-        assert!(!answers(&cluster, paused), "it stands still");
-        assert!(!hosts.reaches(mute, &cluster.node(paused % 5 + 2).resp), "nothing it says arrives");
+        assert!(!answers(&cluster, paused), "it is paused");
+        assert!(!hosts.reaches(mute, &cluster.node(paused % 5 + 2).resp), "nothing that it sends arrives");
         load.goes_on(A_WHILE);
         std::thread::sleep(Duration::from_secs(2)); // longer than any election, so the paused node's leases are old
         cluster.resume(paused);
@@ -141,7 +141,7 @@ fn hurt_a_cut_of_a_minute_heals_and_everybody_is_reached_again_soon() {
             let silent = view.nodes.iter().find(|node| node.state != "up");
             silent.map(|node| format!("node 1 sees node {} as {}", node.id, node.state))
         })
-        .expect("all are heard");
+        .expect("all nodes are reachable");
     assert!(healed.elapsed() < Duration::from_secs(30), "only after {:?}", healed.elapsed());
     load.goes_on(A_WHILE);
     load.finish_and_judge();
@@ -156,15 +156,15 @@ fn libfaketime() -> Option<PathBuf> {
 /// Sets the wall clock of one node to this many seconds from the true time.
 fn set_clock(file: &Path, seconds: i64) {
     let fresh = file.with_extension("new");
-    std::fs::write(&fresh, format!("{seconds:+}s\n")).expect("the folder can be written");
-    std::fs::rename(fresh, file).expect("the folder can be written");
+    std::fs::write(&fresh, format!("{seconds:+}s\n")).expect("a writable directory");
+    std::fs::rename(fresh, file).expect("a writable directory");
 }
 
 #[test]
 #[ignore = "soak: needs libfaketime"]
 fn hurt_wall_clocks_jump_back_and_forth_while_a_node_is_killed() {
     let library = libfaketime().expect("this test needs the Debian package libfaketime");
-    let folder = tempfile::tempdir().expect("a temporary folder");
+    let folder = tempfile::tempdir().expect("a temporary directory");
     let clock = |id: u64| folder.path().join(format!("clock-{id}"));
     (1..=3).for_each(|id| set_clock(&clock(id), 0));
     let host = |id: u64| Host {
@@ -185,7 +185,7 @@ fn hurt_wall_clocks_jump_back_and_forth_while_a_node_is_killed() {
         let words: Vec<&[u8]> = command.split(' ').map(str::as_bytes).collect();
         Connection::open(&cluster.node(id).resp, None, PATIENCE)
             .and_then(|mut connection| connection.call(&words, PATIENCE))
-            .expect("it answers")
+            .expect("a reply")
     };
     for key in 0..64 {
         assert!(!ask(&cluster, 1, &format!("SET session{key} here EX 1800")).is_error());
@@ -199,8 +199,8 @@ fn hurt_wall_clocks_jump_back_and_forth_while_a_node_is_killed() {
         assert!((off - seconds).abs() <= 2, "node {id}'s clock is off by {off} s and not {seconds}");
         cluster.kill(victim);
         cluster.restart(victim).expect("it starts");
-        // The node whose clock is hours ahead stamps no log entry with that time. So sessions go
-        // on, and locks expire when they should.
+        // The node whose clock is hours ahead stamps no log entry with that time, so session keys
+        // survive and locks expire on time.
         ask(&cluster, id, "SET lock me PX 300");
         let alive = (0..64).filter(|key| ask(&cluster, id, &format!("EXISTS session{key}")) == Reply::Int(1));
         assert_eq!(alive.count(), 64, "while node {id}'s clock is off by {seconds} s");
@@ -213,16 +213,15 @@ fn hurt_wall_clocks_jump_back_and_forth_while_a_node_is_killed() {
     load.finish_and_judge();
 }
 
-/// The wall clock of a node, in seconds since 1970. Each answer of its HTTP front has a date.
+/// The wall clock of a node, in seconds since 1970, from the `Date` header of an HTTP response.
 fn wall_clock_of(cluster: &TestCluster, id: u64) -> u64 {
     let answer = get(&cluster.node(id).http, "/healthz");
-    let date = answer.header("date").expect("HTTP servers say when they answer");
+    let date = answer.header("date").expect("a Date header");
     let seconds = Command::new("date").args(["-u", "+%s", "-d", date]).output().expect("date runs");
     String::from_utf8_lossy(&seconds.stdout).trim().parse().expect("seconds")
 }
 
-/// A library that makes each sync of one process slow, or hang. It is built here, from the source
-/// beside this file.
+/// Builds a preload library that makes each fsync of a process slow, or hang.
 pub(crate) fn slow_syncs(folder: &Path) -> PathBuf {
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/e2e/support/slow_sync.c");
     let library = folder.join("slow_sync.so");
@@ -240,7 +239,7 @@ pub(crate) fn slow_syncs(folder: &Path) -> PathBuf {
 #[test]
 #[ignore = "soak: slow"]
 fn hurt_one_disk_is_slow_while_half_open_connections_pile_up_at_another_node() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
+    let folder = tempfile::tempdir().expect("a temporary directory");
     let library = slow_syncs(folder.path());
     let counted = folder.path().join("slowed");
     let host = |id: u64| Host {
@@ -276,7 +275,7 @@ fn hurt_one_disk_is_slow_while_half_open_connections_pile_up_at_another_node() {
     cluster.serves();
     let mut slowed = String::new();
     std::fs::File::open(&counted).and_then(|mut file| file.read_to_string(&mut slowed)).expect("it counted");
-    assert!(slowed.len() > 5, "hardly a sync was slowed: {}", slowed.len());
+    assert!(slowed.len() > 5, "too few fsyncs were slowed: {}", slowed.len());
     load.goes_on(A_WHILE);
     load.finish_and_judge();
 }

@@ -1,5 +1,5 @@
-//! Like `hurt`, with faults of disks and of clients: no power, no space, floods, and clients that
-//! read nothing, each together with another fault.
+//! Like `chaos`, with disk and client faults: power failure, a full disk, floods, and clients that
+//! do not read, each combined with another fault.
 
 use crate::hurt::{A_WHILE, answers, on_hosts, start};
 use crate::support::PATIENCE;
@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 #[test]
 #[ignore = "soak: needs root and xfs_io"]
 fn hurt_all_nodes_lose_power_while_one_of_them_stands_still() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
+    let folder = tempfile::tempdir().expect("a temporary directory");
     let power = PowerLine::make(folder.path());
     let data = power.mount.join("cluster");
     let mut cluster = TestCluster::start_with(3, |plan| plan.data = data);
@@ -26,7 +26,7 @@ fn hurt_all_nodes_lose_power_while_one_of_them_stands_still() {
     load.goes_on(A_WHILE);
     for still in [2, 3] {
         cluster.pause(still);
-        assert!(!answers(&cluster, still), "it stands still");
+        assert!(!answers(&cluster, still), "it is paused");
         load.goes_on(A_WHILE);
         power.cut();
         cluster.kill_all(&[1, 2, 3]);
@@ -43,12 +43,12 @@ fn hurt_all_nodes_lose_power_while_one_of_them_stands_still() {
     drop(cluster);
 }
 
-/// The word for a node's disk in its status.
+/// The state of a node's disk in its status.
 fn disk_of(cluster: &TestCluster, id: u64) -> String {
     let output = run(Command::new(QUARTET).args(["status", "--json", "--at", &cluster.node(id).resp]), b"");
     let text = String::from_utf8_lossy(&output.stdout).replace(' ', "");
     let word = text.split("\"disk\":\"").nth(1).and_then(|rest| rest.split('"').next());
-    word.unwrap_or_else(|| panic!("no word about the disk: {text}")).to_owned()
+    word.unwrap_or_else(|| panic!("no disk state: {text}")).to_owned()
 }
 
 fn disk_is(cluster: &TestCluster, id: u64, wanted: &str) {
@@ -62,7 +62,7 @@ fn disk_is(cluster: &TestCluster, id: u64, wanted: &str) {
 #[test]
 #[ignore = "soak: needs root"]
 fn hurt_one_disk_is_full_while_readers_take_nothing_and_another_node_is_killed() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
+    let folder = tempfile::tempdir().expect("a temporary directory");
     let data = folder.path().join("cluster");
     let disk = SmallDisk::make(data.join("node-2"), 512);
     let mut cluster = TestCluster::start_with(3, |plan| plan.data = data);
@@ -90,28 +90,27 @@ fn hurt_one_disk_is_full_while_readers_take_nothing_and_another_node_is_killed()
     cluster.restart(1).expect("it starts");
     load.goes_on(A_WHILE);
     assert_eq!(disk_of(&cluster, 2), "low", "all the while");
-    // Now they read, and each answer is whole.
+    // Now they read, and each reply is complete.
     let whole = [&b"$1048576\r\n"[..], &vec![b'x'; 1 << 20], b"\r\n"].concat();
     for mut stream in takes_nothing {
         let mut answers = vec![0; 5 * whole.len()];
         stream.read_exact(&mut answers).expect("five answers");
-        assert!(answers.chunks(whole.len()).all(|answer| answer == whole), "refused, or not whole");
+        assert!(answers.chunks(whole.len()).all(|answer| answer == whole), "an error, or an incomplete reply");
     }
     std::fs::remove_file(&ballast).expect("space returns");
     disk_is(&cluster, 2, "ok");
     cluster.serves();
     load.goes_on(A_WHILE);
     load.finish_and_judge();
-    assert!(cluster.deaths().is_empty(), "nobody ended itself");
+    assert!(cluster.deaths().is_empty(), "no node has exited");
     drop(cluster);
     drop(disk);
 }
 
-/// The commands of one connection that are under way at once.
+/// The maximum number of commands in flight on one connection.
 const MOST_AHEAD: u64 = 10_000;
 
-/// Clients that send far more commands than a node can carry out, and read the answers as they
-/// come.
+/// Clients that send far more commands than a node can run, and read the replies as they arrive.
 struct Flood {
     stop: Arc<AtomicBool>,
     threads: Vec<JoinHandle<u64>>,
@@ -157,8 +156,7 @@ impl Flood {
         Flood { stop, threads }
     }
 
-    /// Stops the flood. Returns how many commands all connections together were ahead of their
-    /// answers, each at its worst moment.
+    /// Stops the flood. Returns the sum of each connection's peak number of commands in flight.
     fn stop(self) -> u64 {
         self.stop.store(true, Ordering::Relaxed);
         self.threads.into_iter().map(|thread| thread.join().expect("a flooder panicked")).sum()

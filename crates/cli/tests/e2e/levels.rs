@@ -1,5 +1,5 @@
-//! Levels and sessions through every front. Each way to name a level works, a token carries a
-//! session to any node and front, and an answer shows it when a promise cannot be kept.
+//! Levels and sessions through every frontend. Each way to choose a level works, a token carries a
+//! session to any node and frontend, and the reply shows when a guarantee cannot be met.
 
 use crate::support::PATIENCE;
 use crate::support::harness::{QUARTET, TestCluster, expect_exit, run, stderr, stdout};
@@ -14,7 +14,7 @@ struct Talk(Connection);
 
 impl Talk {
     fn to(address: &str) -> Talk {
-        Talk(Connection::open(address, None, PATIENCE).expect("the node answers"))
+        Talk(Connection::open(address, None, PATIENCE).expect("a reply"))
     }
 
     /// Sends the words of this line as one command.
@@ -23,7 +23,7 @@ impl Talk {
         self.0.call(&words, PATIENCE).expect("a reply")
     }
 
-    /// The same, for a command that answers text or an error.
+    /// The same, for a command that returns text or an error.
     #[track_caller]
     fn text(&mut self, line: &str) -> String {
         match self.say(line) {
@@ -31,11 +31,11 @@ impl Talk {
             Reply::Status(text) | Reply::Error(text) => text.to_string(),
             Reply::Simple(text) => text.to_owned(),
             Reply::Verbatim(_, text) => text,
-            other => panic!("{line:?} answered {other:?}"),
+            other => panic!("{line:?} returned {other:?}"),
         }
     }
 
-    /// Reads with `WITH … META DO GET`. Returns the value and what was achieved, or the error.
+    /// Reads with `WITH … META DO GET`. Returns the value and its metadata, or the error.
     fn read(&mut self, key: &str, ladder: &str, options: &str) -> Result<(Option<String>, Meta), String> {
         let line = format!("WITH {key} {ladder} {options} META DO GET {key}").replace("  ", " ");
         let reply = match self.say(&line) {
@@ -51,11 +51,11 @@ impl Talk {
         Ok((value, Meta(meta)))
     }
 
-    /// The number of answers that the node has given to Redis clients at this level.
+    /// The number of replies that the node has served to Redis clients at this level.
     fn answered_at(&mut self, level: Level) -> u64 {
         let (info, name) = (self.text("INFO stats"), format!("answers_{}:", level.name()));
         let line = info.lines().find_map(|line| line.strip_prefix(&name));
-        line.and_then(|number| number.trim().parse().ok()).expect("INFO tells")
+        line.and_then(|number| number.trim().parse().ok()).expect("an INFO field")
     }
 }
 
@@ -76,8 +76,8 @@ fn code(response: &Response) -> String {
 }
 
 fn changed(token: &str) -> String {
-    // The last letter of a token has bits without a meaning. All bits of the one before it belong
-    // to the proof.
+    // The last character of a token has padding bits. All bits of the one before it belong to the
+    // MAC.
     let (kept, last) = token.split_at(token.len() - 1);
     let (start, letter) = kept.split_at(kept.len() - 1);
     let other = if letter == "A" { "B" } else { "A" };
@@ -111,7 +111,7 @@ fn a_session_goes_by_its_token_from_redis_to_http_to_another_node_and_reads_its_
         assert_eq!(three.text(&format!("SESSION RESUME {token}")), "OK");
         assert_eq!(three.text(&format!("GET@sequential {key}")), format!("v{round}"));
         assert_eq!(three.text(&format!("GET@sequential {other}")), "back");
-        let (value, meta) = one.read(&other, "sequential", &format!("AFTER {token}")).expect("an answer");
+        let (value, meta) = one.read(&other, "sequential", &format!("AFTER {token}")).expect("a reply");
         assert_eq!((value.as_deref(), &*meta.text("level")), (Some("back"), "sequential"));
         assert_eq!(meta.text("state"), "committed");
     }
@@ -167,7 +167,7 @@ fn every_way_to_say_a_level_reaches_it() {
     assert_eq!(more(&mut || drop(redis.text("WITH k sequential DO GET k"))), 1);
     assert_eq!(more(&mut || drop(redis.text("WITH k sequential DO SET k v"))), 1);
 
-    // A level for the connection, until `RESET`. The level of a single command goes before it.
+    // A level for the connection, until `RESET`. A command's own level takes precedence.
     assert_eq!(redis.text("CONSISTENCY"), "linearizable");
     assert_eq!(redis.text("CONSISTENCY sequential MAXSTALE 9000 DEADLINE 3000"), "OK");
     assert_eq!(redis.text("CONSISTENCY"), "sequential MAXSTALE 9000 DEADLINE 3000");
@@ -187,10 +187,9 @@ fn every_way_to_say_a_level_reaches_it() {
     assert_eq!(port.text("CONSISTENCY linearizable"), "OK");
     assert_eq!(more(&mut || drop(port.text("GET k"))), 0);
     port.text("RESET");
-    assert_eq!(port.text("CONSISTENCY"), "sequential", "RESET is back to what the port stands for");
+    assert_eq!(port.text("CONSISTENCY"), "sequential", "RESET restores the port's level");
 
-    // Over HTTP, in the header, in the query, or the same in both. To give both, and differently,
-    // is an error.
+    // Over HTTP, in the header, in the query, or the same in both. Different values are an error.
     let met = |headers: &[(&str, &str)], path: &str| {
         request(&node.http, "GET", path, headers, b"").header("consistency").map(str::to_owned)
     };
@@ -240,9 +239,9 @@ fn a_shard_that_was_never_written_is_not_as_old_as_the_epoch() {
     let cluster = TestCluster::start(1);
     let mut redis = Talk::to(&cluster.node(1).resp);
     let mut age = |key: &str, level| {
-        let (value, Meta(meta)) = redis.read(key, level, "").expect("an answer");
+        let (value, Meta(meta)) = redis.read(key, level, "").expect("a reply");
         assert_eq!(value, None);
-        meta.into_iter().find(|(name, _)| *name == Reply::bulk("age_ms")).expect("it is told").1
+        meta.into_iter().find(|(name, _)| *name == Reply::bulk("age_ms")).expect("an age").1
     };
     for key in (0..20).map(|n| format!("never:{n}")) {
         assert_eq!(age(&key, "linearizable"), Reply::Int(0), "the leader has proven it");
@@ -281,7 +280,7 @@ fn a_level_that_nobody_knows_is_an_error_and_so_is_one_that_the_command_has_not(
     let refused = request(http, "PUT", "/kvs/k", &conditional, b"v");
     assert_eq!((refused.status, &*code(&refused)), (400, "level"), "{}", refused.text());
     assert_eq!(get(http, "/kvs/k").status, 404, "nothing was applied");
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = tempfile::tempdir().expect("a directory");
     let start = |option: &str| {
         let data = folder.path().to_str().expect("text");
         run(Command::new(QUARTET).args(["start", "--data", data, "--level-port", option]), b"")
@@ -327,8 +326,7 @@ fn reset_begins_a_new_session_once_all_before_it_is_answered() {
     assert_ne!(used, fresh);
     redis.text("RESET");
     assert_eq!(redis.text("SESSION TOKEN"), fresh);
-    // All commands are sent at once. Those behind `RESET` wait for those before it, and none is
-    // lost.
+    // All commands are pipelined. Those after `RESET` wait for those before it, and none is lost.
     let mut stream = std::net::TcpStream::connect(&cluster.node(1).resp).expect("connected");
     let lines = "SET k 1\r\nINCR k\r\nCONSISTENCY sequential\r\nRESET\r\nSESSION TOKEN\r\nCONSISTENCY\r\nINCR k\r\nQUIT\r\n";
     std::io::Write::write_all(&mut stream, lines.as_bytes()).expect("written");
@@ -350,7 +348,7 @@ fn a_ladder_steps_down_on_a_node_that_is_cut_off_and_the_answer_says_so() {
     let cluster = TestCluster::start(3);
     let mut redis = Talk::to(&cluster.node(1).resp);
     redis.text("SET k v");
-    let (_, meta) = redis.read("k", "linearizable;30s,sequential", "DEADLINE 60000").expect("an answer");
+    let (_, meta) = redis.read("k", "linearizable;30s,sequential", "DEADLINE 60000").expect("a reply");
     assert_eq!(meta.text("level"), "linearizable", "as long as all is well");
     // The value has reached this node.
     assert_eq!(redis.text("GET@sequential k"), "v");
@@ -359,7 +357,7 @@ fn a_ladder_steps_down_on_a_node_that_is_cut_off_and_the_answer_says_so() {
     // The leader may still have a lease from before the pause.
     let end = Instant::now() + PATIENCE;
     loop {
-        let (value, meta) = Talk::to(&cluster.node(1).resp).read("k", LADDER, "").expect("an answer");
+        let (value, meta) = Talk::to(&cluster.node(1).resp).read("k", LADDER, "").expect("a reply");
         assert_eq!(value.as_deref(), Some("v"));
         if meta.text("level") == "sequential" {
             break;
@@ -400,11 +398,11 @@ fn a_session_that_has_seen_more_than_the_replica_that_is_left_hears_behind_at_it
     let mut one = Talk::to(&cluster.node(1).resp);
     let seen = client.session().token().expect("it has written");
     assert_eq!(
-        one.read("k", "sequential", &format!("AFTER {seen}")).expect("an answer").0.as_deref(),
+        one.read("k", "sequential", &format!("AFTER {seen}")).expect("a reply").0.as_deref(),
         Some("old")
     );
 
-    // Node 1 is down while the others go on. Then it is alone.
+    // Node 1 is down while the others accept a write. Then it runs alone.
     cluster.kill(1);
     client.set("k", "new", &SetOptions::new()).expect("two of three go on");
     let token = client.session().token().expect("it has written");
@@ -464,14 +462,14 @@ fn a_session_that_has_seen_more_than_the_replica_that_is_left_hears_behind_at_it
     let alone = Client::new(&[&resp], options).expect("a client").at(Level::Sequential);
     let session: Session = token.parse().expect("a token");
     assert_eq!(alone.in_session(&session).get("k").expect_err("behind").kind, ErrorKind::Behind);
-    let fresh = alone.with_deadline(PATIENCE).in_session(&Session::new()).get("k").expect("an answer");
+    let fresh = alone.with_deadline(PATIENCE).in_session(&Session::new()).get("k").expect("a reply");
     assert_ne!(fresh.as_deref(), Some(&b"new"[..]));
 
     // The same session's read succeeds as soon as the others are back.
     cluster.restart(2).expect("it starts");
     cluster.restart(3).expect("it starts");
     let patient = alone.with_deadline(PATIENCE).in_session(&session);
-    assert_eq!(patient.get("k").expect("an answer").as_deref(), Some(&b"new"[..]));
+    assert_eq!(patient.get("k").expect("a reply").as_deref(), Some(&b"new"[..]));
 }
 
 #[test]

@@ -188,7 +188,7 @@ fn copies_of_all_data_directories_start_only_when_their_originals_are_down() {
         (first..first + 3).map(|node| spawn(&cluster, node, first, &[])).collect()
     };
     let originals = start(0);
-    cluster.until(0, "three votes", |status| votes(status, 3));
+    cluster.until(0, "three voters", |status| votes(status, 3));
     assert_one_cluster(&cluster, 0..3, 0);
     drop(originals);
     for node in 0..3 {

@@ -1,4 +1,5 @@
-//! Two of three nodes are lost with their disks: the last one goes on, and new ones join it.
+//! Forced recovery: two of three nodes are lost with their disks, the last one recovers, and new
+//! nodes join it.
 
 use crate::support::grown::{Grown, votes};
 use crate::support::harness::{expect_exit, stderr, stdout};
@@ -10,7 +11,7 @@ fn the_last_node_of_three_goes_on_with_all_its_data_and_gets_new_companions() {
     let cluster = Grown::new();
     let _first = cluster.spawn(0, &["--shards", "4"]);
     let others = [cluster.join(1, 0), cluster.join(2, 0)];
-    cluster.until(0, "three votes", |status| votes(status, 3));
+    cluster.until(0, "three voters", |status| votes(status, 3));
     let none = cluster.quartet(0, &["recover"]);
     expect_exit(&none, 0);
     assert!(stdout(&none).contains("nothing to recover"), "{}", stdout(&none));
@@ -18,7 +19,7 @@ fn the_last_node_of_three_goes_on_with_all_its_data_and_gets_new_companions() {
     for key in 0..200 {
         assert_eq!(client.execute(&["SET", &format!("k{key}"), "kept"]), Ok(Reply::OK));
     }
-    // A node's own lag does not count entries that it has not heard of yet.
+    // A node's own lag does not count entries that it has not received yet.
     expect_exit(&cluster.quartet(0, &["wait", "--settled"]), 0);
     let is_even = |status: &serde_json::Value| {
         status["shards"].as_array().expect("shards").iter().all(|shard| shard["local"]["lag"] == 0)
@@ -35,9 +36,9 @@ fn the_last_node_of_three_goes_on_with_all_its_data_and_gets_new_companions() {
     for key in 0..200 {
         assert_eq!(client.execute(&["GET", &format!("k{key}")]), Ok(Reply::Bulk("kept".into())));
     }
-    // They get new folders and new numbers.
+    // They get new data directories and new IDs.
     let _others = [cluster.join(3, 0), cluster.join(4, 0)];
-    cluster.until(0, "three votes again", |status| {
+    cluster.until(0, "three voters again", |status| {
         votes(status, 3) && status["nodes"].as_array().is_some_and(|nodes| nodes.len() == 3)
     });
     assert_eq!(client.execute(&["INCR", "after"]), Ok(Reply::Int(1)));

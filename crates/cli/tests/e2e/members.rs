@@ -16,7 +16,7 @@ fn a_cluster_grows_from_one_node_loses_the_first_and_lets_another_leave_under_lo
     let load = Load::start(&client, "growth");
     load.goes_on(100);
 
-    // Of two nodes one decides, so that the loss of the other stops nothing.
+    // With two nodes only one votes, so losing the other stops nothing.
     let second = cluster.join(1, 0);
     cluster.until(0, "a follower of each shard", |status| {
         votes(status, 1) && status["shards"][0]["followers"].as_array().is_some_and(|all| all.len() == 1)
@@ -25,7 +25,7 @@ fn a_cluster_grows_from_one_node_loses_the_first_and_lets_another_leave_under_lo
     load.goes_on(100);
     let mut second = cluster.spawn(1, &[]);
     let _third = cluster.join(2, 0);
-    cluster.until(2, "three votes", |status| votes(status, 3));
+    cluster.until(2, "three voters", |status| votes(status, 3));
     load.goes_on(100);
     drop(first);
     load.goes_on(100);
@@ -62,7 +62,7 @@ fn moves_can_be_paused_and_members_ordered_over_http() {
     let _first = cluster.spawn(0, &["--shards", "4"]);
     cluster.until(0, "a cluster", |status| votes(status, 1));
     expect_exit(&cluster.quartet(0, &["plan", "--pause"]), 0);
-    // Behind a gateway others would reach it at another port. Here that is the same one by name.
+    // Behind a gateway, clients would use another address. Here it is the same one, by host name.
     let _second = cluster.spawn(
         1,
         &[

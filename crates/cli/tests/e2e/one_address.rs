@@ -1,7 +1,7 @@
 //! Administrative commands from a machine that reaches only one node, as through a port-forward.
 //!
 //! The other nodes advertise addresses that lead elsewhere: to a node of another cluster, which
-//! must stay untouched, or to a port where nobody listens.
+//! must stay untouched, or to a closed port.
 
 use crate::support::grown::{Grown, votes};
 use crate::support::harness::{QUARTET, expect_exit, run, stderr, stdout};
@@ -24,7 +24,7 @@ fn start(cluster: &Grown, nodes: u16) -> Vec<Node> {
         all.push(cluster.spawn(node, &["--join", &join, "--advertise-resp", &advertised, "--cores", "2"]));
         cluster.until(0, "the next node", |status| status["nodes"][usize::from(node)]["state"] == "up");
     }
-    cluster.until(0, "three votes", |status| votes(status, 3));
+    cluster.until(0, "three voters", |status| votes(status, 3));
     until("the replicas are spread", || stdout(&ask(cluster, &["plan"])).contains("where it should be"));
     until("doctor finds nothing", || ask(cluster, &["doctor"]).status.success());
     all
@@ -64,7 +64,7 @@ fn administrative_commands_work_through_one_node() {
     assert_eq!(done(&cluster, &["keys"]).lines().count(), 60);
     assert_eq!(done(&cluster, &["export"]).lines().count(), 60);
     assert_eq!(cluster.client(STRANGER..STRANGER + 1).execute(&["DBSIZE"]), Ok(Reply::Int(0)));
-    until("wait hears from all nodes", || {
+    until("wait reaches all nodes", || {
         !stderr(&ask(&cluster, &["wait", "--settled"])).contains("not answer")
     });
 

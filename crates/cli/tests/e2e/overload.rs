@@ -1,5 +1,5 @@
-//! A node with more requests than it can carry out. It refuses some with an error, applies nothing
-//! of those, and serves clients that ask little. `benches/run.sh overload` measures how quickly.
+//! An overloaded node rejects some requests with an error, applies none of those, and keeps serving
+//! light clients. The overload benchmark measures the latencies.
 
 use crate::support::fronts::{at, fronts};
 use crate::support::harness::TestCluster;
@@ -26,14 +26,14 @@ fn what_waited_too_long_for_its_turn_is_refused_in_words_and_was_not_applied() {
     let mut flood = Vec::new();
     for _ in 0..CONNECTIONS {
         let mut stream = TcpStream::connect(&address).expect("a connection");
-        // Answers widen the connection's window. After that only free places are lacking.
+        // Replies widen the connection's window. After that only admission control limits it.
         stream.write_all("GET none\r\n".repeat(COMMANDS).as_bytes()).expect("sent");
         let mut answers = BufReader::new(stream.try_clone().expect("a socket")).lines();
-        assert!((0..COMMANDS).all(|_| answers.next().expect("an answer").expect("a line") == "$-1"));
+        assert!((0..COMMANDS).all(|_| answers.next().expect("a reply").expect("a line") == "$-1"));
         flood.push(stream);
     }
     isolate(&mut cluster, CUT_OFF);
-    // Far more commands than may be under way, at a node that cannot commit anything now.
+    // Far more commands than may be in flight, on a node that cannot commit anything now.
     for (connection, stream) in flood.iter_mut().enumerate() {
         let commands: String = (0..COMMANDS).map(|n| format!("SET {} v\r\n", key(connection, n))).collect();
         stream.write_all(commands.as_bytes()).expect("sent");
@@ -53,7 +53,7 @@ fn what_waited_too_long_for_its_turn_is_refused_in_words_and_was_not_applied() {
             if answer.starts_with("-TRYAGAIN overloaded: ") {
                 refused.push(key(connection, command));
             } else {
-                // The node had begun this command, and answers with the usual errors.
+                // The node had started this command, and returns the usual errors.
                 assert!(answer.starts_with("-CLUSTERDOWN ") || answer.starts_with("-UNKNOWN "), "{answer}");
             }
         }
@@ -74,8 +74,8 @@ fn what_a_clients_own_slowness_keeps_waiting_is_not_refused() {
     let cluster = TestCluster::start(3);
     let client = cluster.client();
     client.set("long", vec![b'x'; 1 << 20], &SetOptions::new()).expect("a write");
-    // The client asks for more than its buffer holds, and reads later than any command may wait for
-    // its turn.
+    // The client requests more than its buffer holds, and waits longer before it reads than a
+    // command may be queued.
     let mut stream = TcpStream::connect(&cluster.node(1).resp).expect("a connection");
     stream.write_all("GET long\r\n".repeat(30).as_bytes()).expect("sent");
     // One slow command fills the window of this connection for longer than that.
@@ -86,13 +86,13 @@ fn what_a_clients_own_slowness_keeps_waiting_is_not_refused() {
     let mut lines = BufReader::new(stream).lines();
     for n in 0..30 {
         let (head, value) = (lines.next(), lines.next());
-        assert_eq!(head.expect("an answer").expect("a line"), "$1048576", "answer {n}");
+        assert_eq!(head.expect("a reply").expect("a line"), "$1048576", "answer {n}");
         assert_eq!(value.expect("a value").expect("a line").len(), 1 << 20);
     }
     let mut lines = BufReader::new(slow).lines();
-    assert!(lines.next().expect("an answer").expect("a line").starts_with(':'));
+    assert!(lines.next().expect("a reply").expect("a line").starts_with(':'));
     for n in 0..30 {
-        assert_eq!(lines.next().expect("an answer").expect("a line"), "$-1", "answer {n}");
+        assert_eq!(lines.next().expect("a reply").expect("a line"), "$-1", "answer {n}");
     }
 }
 
@@ -101,12 +101,12 @@ fn what_a_clients_own_slowness_keeps_waiting_is_not_refused() {
 fn commands_behind_one_that_ended_the_connections_input_are_all_answered() {
     let cluster = TestCluster::start(3);
     let mut stream = TcpStream::connect(&cluster.node(1).resp).expect("a connection");
-    // With the default deadline, a stall of one second refuses the commands that wait.
+    // With the default deadline, a stall of one second sheds the queued commands.
     stream.write_all(b"CONSISTENCY linearizable DEADLINE 60000\r\n").expect("sent");
     stream.read_exact(&mut [0; b"+OK\r\n".len()]).expect("a reply");
     let commands: String = (0..2_000).map(|n| format!("INCR counter\r\nECHO {n}\r\n")).collect();
     stream.write_all(commands.as_bytes()).expect("sent");
-    stream.shutdown(std::net::Shutdown::Write).expect("it will say no more");
+    stream.shutdown(std::net::Shutdown::Write).expect("a half-close");
     let lines: Vec<String> = BufReader::new(stream).lines().map(|line| line.expect("a line")).collect();
     assert_eq!(lines.len(), 2_000 * 3);
     for (n, answers) in lines.chunks(3).enumerate() {
@@ -123,14 +123,14 @@ fn a_pipeline_outlasts_a_majority_that_stands_still_for_more_than_half_of_a_dead
     cluster.serves();
     let mut stream = TcpStream::connect(&cluster.node(1).resp).expect("a connection");
     let mut answers = BufReader::new(stream.try_clone().expect("a socket")).lines();
-    let mut answer = || answers.next().expect("an answer").expect("a line");
-    // Answers widen the connection's window. After that only free places are lacking.
+    let mut answer = || answers.next().expect("a reply").expect("a line");
+    // Replies widen the connection's window. After that only admission control limits it.
     let warm = "CONSISTENCY linearizable DEADLINE 40000\r\n".to_owned() + &"GET none\r\n".repeat(COMMANDS);
     stream.write_all(warm.as_bytes()).expect("sent");
     assert_eq!(answer(), "+OK");
     assert!((0..COMMANDS).all(|_| answer() == "$-1"));
     (2..=3).for_each(|id| cluster.pause(id));
-    // The node reads all of it at once, and can begin only the first.
+    // The node reads all commands at once, and can start only the first few.
     let commands: String = (0..SETS).map(|n| format!("SET k{n} v\r\n")).collect();
     stream.write_all(commands.as_bytes()).expect("sent");
     // The length of the fault: just over half of the deadline.

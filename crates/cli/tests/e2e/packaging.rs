@@ -1,5 +1,5 @@
-//! The commands of the packages, word for word. A container's network and folders are namespaces,
-//! so the test needs no container engine.
+//! Runs the exact commands of the packages. Namespaces stand in for a container's network and file
+//! system, so the test needs no container engine.
 //!
 //! It needs root, `unshare` and `ip`.
 

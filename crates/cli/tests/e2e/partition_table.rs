@@ -1,8 +1,8 @@
-//! The table of `docs/guide/consistency.md`, *In a partition*: a test for each row, with real processes
-//! and a real cut, through both fronts.
+//! The table of `docs/guide/consistency.md`, *In a partition*: one test per row, with real
+//! processes and a real partition, through both frontends.
 //!
-//! Node 3 is cut off, and node 1 has a majority. `quartet demo levels` shows the same to a person,
-//! and also runs here.
+//! Node 3 is isolated, and node 1 has a quorum. `quartet demo levels` shows the same, and is also
+//! tested here.
 
 use crate::support::PATIENCE;
 use crate::support::fronts::{Front, Told, Wish, at, fronts};
@@ -34,7 +34,7 @@ fn split(keys: &[&str]) -> TestCluster {
 
 #[track_caller]
 fn is(told: Result<Told, String>, value: Option<&str>, level: &str, state: &str) -> String {
-    let told = told.unwrap_or_else(|error| panic!("no answer but {error}"));
+    let told = told.unwrap_or_else(|error| panic!("unexpected error {error}"));
     let seen = (told.value.as_deref(), &*told.level, &*told.state);
     assert_eq!(seen, (value, level, state));
     told.token.expect("a token")
@@ -44,7 +44,7 @@ fn is(told: Result<Told, String>, value: Option<&str>, level: &str, state: &str)
 fn refused(told: Result<Told, String>, words: &[&str]) {
     match told {
         Err(word) => assert!(words.contains(&&*word), "{word}"),
-        Ok(told) => panic!("an answer: {told:?}"),
+        Ok(told) => panic!("unexpected success: {told:?}"),
     }
 }
 
@@ -92,7 +92,7 @@ fn partition_a_sequential_read_of_a_session_that_has_seen_no_more_answers_on_bot
         is(front.get("k", patient("sequential").after(&token)), Some("before"), "sequential", "committed");
     }
     for front in fronts(&cluster, WITH_MAJORITY) {
-        let read = front.get("k", patient("sequential")).expect("answered");
+        let read = front.get("k", patient("sequential")).expect("a reply");
         assert_eq!((&*read.level, &*read.state), ("sequential", "committed"));
     }
 }
@@ -123,18 +123,18 @@ fn partition_causal_reads_and_writes_answer_on_both_sides_and_a_session_sees_its
         for (index, front) in fronts(&cluster, node).iter().enumerate() {
             let key = format!("{side}:{index}");
             assert_eq!(
-                front.get(&key, patient("causal")).expect("answered").value.as_deref(),
+                front.get(&key, patient("causal")).expect("a reply").value.as_deref(),
                 Some("before")
             );
-            let wrote = front.set(&key, side, patient("causal")).expect("taken");
+            let wrote = front.set(&key, side, patient("causal")).expect("accepted");
             assert_eq!((&*wrote.level, &*wrote.state), ("causal", "tentative"));
             let token = wrote.token.expect("a token");
-            // Through the other front of the same node too.
+            // Through the other frontend of the same node too.
             for door in fronts(&cluster, node) {
-                let read = door.get(&key, patient("causal").after(&token)).expect("answered");
+                let read = door.get(&key, patient("causal").after(&token)).expect("a reply");
                 assert_eq!((read.value.as_deref(), &*read.level), (Some(side), "causal"));
                 if node == CUT_OFF {
-                    assert_eq!(read.state, "tentative", "nobody can decide it here");
+                    assert_eq!(read.state, "tentative", "the minority cannot resolve it");
                 }
             }
         }
@@ -156,21 +156,21 @@ fn partition_a_causal_operation_of_a_session_that_has_seen_more_is_behind_where_
     let [redis, _] = fronts(&cluster, WITH_MAJORITY);
     let strong = redis.set("k", "after", patient("linearizable")).expect("written").token.expect("a token");
     let weak =
-        redis.set("k", "later", patient("causal").after(&strong)).expect("taken").token.expect("a token");
+        redis.set("k", "later", patient("causal").after(&strong)).expect("accepted").token.expect("a token");
     for token in [&strong, &weak] {
         for front in fronts(&cluster, CUT_OFF) {
             refused(front.get("k", at("causal").after(token)), &["BEHIND"]);
             refused(front.set("k", "lost", at("causal").after(token)), &["BEHIND"]);
         }
         for front in fronts(&cluster, WITH_MAJORITY) {
-            let read = front.get("k", patient("causal").after(token)).expect("answered");
+            let read = front.get("k", patient("causal").after(token)).expect("a reply");
             assert_eq!(read.value.as_deref(), Some("later"));
         }
     }
     // The other way round: a session that depends on a write at the cut-off node must wait
     // elsewhere. A new session does not depend on it.
     let [lone, _] = fronts(&cluster, CUT_OFF);
-    let token = lone.set("k", "alone", patient("causal")).expect("taken").token.expect("a token");
+    let token = lone.set("k", "alone", patient("causal")).expect("accepted").token.expect("a token");
     for front in fronts(&cluster, WITH_MAJORITY) {
         refused(front.get("k", at("causal").after(&token)), &["BEHIND"]);
         refused(front.set("k", "lost", at("linearizable").after(&token)), &["NOQUORUM"]);
@@ -190,7 +190,7 @@ fn partition_a_strong_write_of_a_session_that_depends_on_what_only_the_other_sid
     let mut tokens = Vec::new();
     for (holder, asked) in [(CUT_OFF, WITH_MAJORITY), (WITH_MAJORITY, CUT_OFF)] {
         let [redis, _] = fronts(&cluster, holder);
-        let wrote = redis.set("k", "held here", patient("causal")).expect("taken");
+        let wrote = redis.set("k", "held here", patient("causal")).expect("accepted");
         assert_eq!(wrote.state, "tentative");
         let token = wrote.token.expect("a token");
         for front in fronts(&cluster, asked) {
@@ -222,15 +222,15 @@ fn partition_eventual_reads_and_writes_answer_on_both_sides_at_once() {
     let seen = redis.set("k", "after", patient("linearizable")).expect("written").token.expect("a token");
     for front in fronts(&cluster, CUT_OFF) {
         // An eventual read does not depend on the session.
-        let read = front.get("k", patient("eventual").after(&seen)).expect("answered");
+        let read = front.get("k", patient("eventual").after(&seen)).expect("a reply");
         assert_eq!((read.value.as_deref(), &*read.level), (Some("before"), "eventual"));
     }
     for (node, side) in [(WITH_MAJORITY, "left"), (CUT_OFF, "right")] {
         for (index, front) in fronts(&cluster, node).iter().enumerate() {
             let key = format!("new:{side}:{index}");
-            let wrote = front.set(&key, side, patient("eventual")).expect("taken");
+            let wrote = front.set(&key, side, patient("eventual")).expect("accepted");
             assert_eq!((&*wrote.level, &*wrote.state), ("eventual", "tentative"));
-            let read = front.get(&key, patient("eventual")).expect("answered");
+            let read = front.get(&key, patient("eventual")).expect("a reply");
             assert_eq!((read.value.as_deref(), &*read.level), (Some(side), "eventual"));
         }
     }
@@ -248,13 +248,13 @@ fn partition_a_ladder_is_met_at_its_first_rung_on_one_side_and_at_its_last_on_th
     let cluster = split(&["k", "w"]);
     let wish = patient(LADDER);
     for front in fronts(&cluster, WITH_MAJORITY) {
-        let read = front.get("k", patient("linearizable, eventual")).expect("answered");
+        let read = front.get("k", patient("linearizable, eventual")).expect("a reply");
         assert_eq!((&*read.level, &*read.state), ("linearizable", "committed"));
     }
     for front in fronts(&cluster, CUT_OFF) {
-        let read = front.get("k", wish).expect("answered");
+        let read = front.get("k", wish).expect("a reply");
         assert_eq!((read.value.as_deref(), &*read.level), (Some("before"), "eventual"));
-        let wrote = front.set("w", "mine", wish).expect("taken");
+        let wrote = front.set("w", "mine", wish).expect("accepted");
         assert_eq!((&*wrote.level, &*wrote.state), ("eventual", "tentative"));
     }
 }
@@ -277,7 +277,7 @@ fn partition_an_eventual_write_is_held_by_a_node_that_reaches_no_replica() {
     isolate(&mut cluster, HOLDER);
     for (index, front) in fronts(&cluster, HOLDER).iter().enumerate() {
         for key in [&keys[index], &locks[index]] {
-            let wrote = front.set(key, "held", patient("eventual")).expect("taken");
+            let wrote = front.set(key, "held", patient("eventual")).expect("accepted");
             assert_eq!((&*wrote.level, &*wrote.state), ("eventual", "tentative"));
         }
         refused(front.get(&keys[index], at("eventual")), &["BEHIND"]);
@@ -298,7 +298,7 @@ fn partition_an_eventual_write_is_held_by_a_node_that_reaches_no_replica() {
     cluster.wait_until(PATIENCE, held).expect("nothing is held any more");
 }
 
-/// Waits until every node returns the same committed value through both fronts.
+/// Waits until every node returns the same committed value through both frontends.
 fn settles(cluster: &TestCluster, key: &str, value: Option<&str>) {
     let end = Instant::now() + PATIENCE;
     let all: Vec<Front> = cluster.ids().into_iter().flat_map(|node| fronts(cluster, node)).collect();
@@ -313,7 +313,7 @@ fn settles(cluster: &TestCluster, key: &str, value: Option<&str>) {
         assert!(Instant::now() < end, "{key} does not settle as {value:?}: {told:?}");
     }
     let [redis, _] = fronts(cluster, WITH_MAJORITY);
-    assert_eq!(redis.get(key, patient("linearizable")).expect("answered").value.as_deref(), value);
+    assert_eq!(redis.get(key, patient("linearizable")).expect("a reply").value.as_deref(), value);
 }
 
 #[test]
@@ -322,8 +322,8 @@ fn demo_levels_shows_what_each_level_answers_on_each_side() {
     let output = run(Command::new(QUARTET).args(["demo", "levels"]).env_remove("QUARTET_REQUIREPASS"), b"");
     expect_exit(&output, 0);
     let text = stdout(&output);
-    // The first word of each side's cell. The times vary, and so does whether a weak answer is
-    // committed yet.
+    // The first word of each side's cell. The times vary, and so does whether a weak write is
+    // resolved yet.
     let row = |name: &str| {
         let line =
             text.lines().find(|line| line.starts_with(name)).unwrap_or_else(|| panic!("{name}: {text}"));

@@ -1,8 +1,8 @@
-//! A power cut of all nodes at once. All acknowledged writes are there afterwards.
+//! A power failure of all nodes at once loses no acknowledged write.
 //!
-//! `kill -9` cannot show this, because the page cache survives it. Here the whole cluster is on a
-//! file system of its own, on a loop device. The cut is the shutdown call of the file system, which
-//! drops all data that was not synced. This needs root and `xfs_io`.
+//! `kill -9` cannot show this, because the page cache survives it. Here the whole cluster is on its
+//! own file system, on a loop device. The file system's shutdown call drops all data that was not
+//! fsynced. This needs root and `xfs_io`.
 
 use crate::support::disks::PowerLine;
 use crate::support::harness::TestCluster;
@@ -11,7 +11,7 @@ use crate::support::workload::Load;
 #[test]
 #[ignore = "soak: needs root and xfs_io"]
 fn a_power_cut_of_all_nodes_at_once_loses_nothing_that_was_acknowledged() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
+    let folder = tempfile::tempdir().expect("a temporary directory");
     let power = PowerLine::make(folder.path());
     let data = power.mount.join("cluster");
     let mut cluster = TestCluster::start_with(3, |plan| plan.data = data);

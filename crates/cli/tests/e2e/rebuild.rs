@@ -1,5 +1,5 @@
-//! A damaged log with real processes: the node names the place and the remedy, the command empties
-//! the folder, and the other nodes fill it again.
+//! A damaged WAL with real processes: the node reports the position and the remedy, `quartet
+//! rebuild` empties the data directory, and the replicas are rebuilt from the other nodes.
 
 use crate::support::PATIENCE;
 use crate::support::harness::{QUARTET, TestCluster, expect_exit, run, stderr};
@@ -10,11 +10,10 @@ use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-/// Flips a bit in a batch of the newest segment that has others behind it. Returns the name of the
-/// segment.
+/// Flips a bit in a batch in the middle of the newest segment. Returns the segment's name.
 fn flip_a_bit(data: &Path) -> String {
     let mut segments: Vec<String> = std::fs::read_dir(data)
-        .expect("a folder")
+        .expect("a directory")
         .flatten()
         .filter_map(|entry| entry.file_name().into_string().ok())
         .filter(|name| name.starts_with("log-0-0"))
@@ -32,7 +31,7 @@ fn flip_a_bit(data: &Path) -> String {
     name
 }
 
-/// The message of a node that refuses to start.
+/// The error message of a node that fails to start.
 fn refuses_to_start(cluster: &mut TestCluster, id: u64) -> String {
     cluster.restart(id).expect("the process starts");
     let end = Instant::now() + PATIENCE;
@@ -64,7 +63,7 @@ fn a_node_with_a_flipped_bit_in_its_log_says_where_and_is_rebuilt_by_one_command
     let done = run(Command::new(QUARTET).arg("rebuild").arg(&data), b"");
     expect_exit(&done, 0);
     assert!(stderr(&done).contains("set aside"), "{}", stderr(&done));
-    let aside = std::fs::read_dir(&data).expect("a folder").flatten();
+    let aside = std::fs::read_dir(&data).expect("a directory").flatten();
     let aside: Vec<_> =
         aside.filter(|entry| entry.file_name().to_string_lossy().starts_with("damaged-")).collect();
     assert!(aside.len() == 1 && aside[0].path().join(&segment).exists(), "nothing is deleted");
@@ -104,7 +103,7 @@ fn a_log_that_is_gone_is_no_first_start() {
     client.set("k", "v", &client::SetOptions::default()).expect("written");
     cluster.kill(3);
     let data = cluster.node(3).data.clone();
-    for entry in std::fs::read_dir(&data).expect("a folder").flatten() {
+    for entry in std::fs::read_dir(&data).expect("a directory").flatten() {
         if entry.file_name().to_string_lossy().starts_with("log-") {
             std::fs::remove_file(entry.path()).expect("removed");
         }
@@ -135,11 +134,11 @@ fn a_folder_that_was_set_back_in_time_is_emptied_and_filled_without_a_person() {
     let end = Instant::now() + PATIENCE;
     let log = cluster.node(3).log.clone();
     while !std::fs::read_to_string(&log).expect("a log").contains("rebuilt shard 0") {
-        assert!(Instant::now() < end && cluster.deaths().is_empty(), "it is not filled");
+        assert!(Instant::now() < end && cluster.deaths().is_empty(), "the node is not rebuilt");
         std::thread::sleep(Duration::from_millis(50));
     }
     cluster.serves();
-    // The node that was filled and one other are the majority.
+    // The rebuilt node and one other are the majority.
     cluster.kill(1);
     cluster.serves();
     load.goes_on(300);

@@ -1,5 +1,5 @@
-//! Replacing nodes, the checks of an operator's orders, and cluster settings, with real processes.
-//! The stories in `crates/sim/tests/stories/members` cover the planner.
+//! Node replacement, the safety checks of membership changes, and cluster settings, with real
+//! processes. The stories in `crates/sim/tests/stories/members` cover the planner.
 
 use crate::support::PATIENCE;
 use crate::support::grown::{Grown, votes};
@@ -133,7 +133,7 @@ fn a_node_leaves_through_its_own_port_and_settings_change() {
     let changed = cluster.quartet(0, &["settings", "--replace-after", "90s", "--deadline", "60s"]);
     expect_exit(&changed, 0);
     assert_eq!(stdout(&changed), "replicas       3\nreplace-after  90s\n");
-    // An order may be lost with a leader, so it is repeated.
+    // A failover may lose the request, so it is repeated.
     cluster.until(0, "one replica", |status| {
         assert_eq!(post(&cluster, "/admin/settings", &json!({ "replicas": 1 })).0, 202);
         votes(status, 1)

@@ -1,6 +1,6 @@
-//! Snapshots and their limits with real processes. The log stays bounded. A node that was away too
-//! long gets the state, whichever node is killed meanwhile. A node whose memory is full refuses
-//! growth only.
+//! Snapshots and limits with real processes. The log stays bounded. A node that was down too long
+//! catches up from a snapshot, whichever node is killed meanwhile. A node at its memory limit
+//! rejects only writes that add data.
 //!
 //! The transfer test uses 64 MiB and 200,000 overwrites, or with `QUARTET_SOAK=1` 1 GiB and ten
 //! million.
@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 
 const MIB: u64 = 1024 * 1024;
 const VALUE_BYTES: usize = 1024;
-/// Commands that are sent before their answers are read.
+/// Commands that are sent before their replies are read.
 const PIPELINE: u64 = 256;
 
 fn soak() -> bool {
@@ -34,7 +34,7 @@ fn key(n: u64, keys: u64) -> String {
     format!("key{:09}", n % keys)
 }
 
-/// Sets the keys of writes `from` to `to`, in pipelines, through one node. Every answer must be OK.
+/// Pipelines writes `from` to `to` through one node. Every reply must be OK.
 fn overwrite(resp: &str, from: u64, to: u64, keys: u64) {
     let mut socket = TcpStream::connect(resp).expect("the node accepts");
     socket.set_read_timeout(Some(PATIENCE)).expect("a timeout");
@@ -52,7 +52,7 @@ fn overwrite(resp: &str, from: u64, to: u64, keys: u64) {
         }
         socket.write_all(&commands).expect("the node reads");
         let mut answers = vec![0; (end - n) as usize * b"+OK\r\n".len()];
-        socket.read_exact(&mut answers).expect("the node answers");
+        socket.read_exact(&mut answers).expect("a reply");
         assert!(
             answers.chunks(5).all(|answer| answer == b"+OK\r\n"),
             "{}",
@@ -62,9 +62,9 @@ fn overwrite(resp: &str, from: u64, to: u64, keys: u64) {
     }
 }
 
-/// The bytes of all files in a folder.
+/// The bytes of all files in a directory.
 fn disk_bytes(folder: &Path) -> u64 {
-    let entries = std::fs::read_dir(folder).expect("a folder");
+    let entries = std::fs::read_dir(folder).expect("a directory");
     // A file may be renamed or removed meanwhile.
     entries
         .flatten()
@@ -127,7 +127,7 @@ fn a_node_past_the_logs_truncation_gets_the_state_though_receiver_and_sender_are
         view.shards.iter().filter(|shard| shard.local.as_ref().is_some_and(|local| local.snapshot > 0));
     assert!(snapshots.count() > 16, "most shards have been snapshotted");
 
-    // The receiver is killed while it receives, and the sender while it sends. Clients go on.
+    // The receiver is killed while it receives, and the sender while it sends. Writes continue.
     cluster.restart(3).expect("it starts");
     until("node 3 receives a snapshot", || is_transferring(&cluster, 3, false));
     cluster.kill(3);
@@ -140,8 +140,7 @@ fn a_node_past_the_logs_truncation_gets_the_state_though_receiver_and_sender_are
     catches_up(&mut cluster, 3, 1);
     catches_up(&mut cluster, 2, 1);
 
-    // Node 3 got the right state: with one other node alone, it answers every key with its last
-    // value.
+    // Node 3 got the right state: with only one other node, it returns the last value of every key.
     cluster.kill(2);
     cluster.serves();
     let mut socket = TcpStream::connect(&cluster.node(3).resp).expect("node 3 accepts");
@@ -153,7 +152,7 @@ fn a_node_past_the_logs_truncation_gets_the_state_though_receiver_and_sender_are
             .expect("it reads");
         let expected = [format!("${VALUE_BYTES}\r\n").as_bytes(), &value(n), b"\r\n"].concat();
         let mut answer = vec![0; expected.len()];
-        socket.read_exact(&mut answer).expect("it answers");
+        socket.read_exact(&mut answer).expect("a reply");
         assert_eq!(answer, expected, "{key}");
     }
     let log = std::fs::read_to_string(&cluster.node(3).log).unwrap_or_default();
@@ -178,7 +177,7 @@ fn a_full_memory_refuses_what_grows_and_nothing_else() {
         }
         socket.write_all(&bytes).expect("the node reads");
         let mut answer = vec![0; 64];
-        let length = socket.read(&mut answer).expect("the node answers");
+        let length = socket.read(&mut answer).expect("a reply");
         String::from_utf8_lossy(&answer[..length]).into_owned()
     };
     let large = vec![b'x'; 64 * 1024];
@@ -191,19 +190,19 @@ fn a_full_memory_refuses_what_grows_and_nothing_else() {
         }
         assert_eq!(answer, "+OK\r\n");
         stored += 1;
-        assert!(Instant::now() < end && stored < 1_000, "{stored} values and no refusal");
+        assert!(Instant::now() < end && stored < 1_000, "{stored} values and no OOM error");
     }
     assert!(stored > 50, "only {stored} values before the limit");
     // Another node may lead this key's shard, and apply the last of the values a moment later.
     while !call(&[b"SET", b"small", b"x"]).starts_with("-OOM") {
-        assert!(Instant::now() < end, "another leader goes on growing");
+        assert!(Instant::now() < end, "another leader still accepts writes");
         std::thread::sleep(Duration::from_millis(20));
     }
-    assert_eq!(call(&[b"STRLEN", b"k0"]), ":65536\r\n", "reads go on");
+    assert_eq!(call(&[b"STRLEN", b"k0"]), ":65536\r\n", "reads continue");
     // Leaders check their memory once a tick, so they took more than the limit. A few deletes may
     // not make enough room.
     for n in 0..40 {
-        assert_eq!(call(&[b"DEL", format!("k{n}").as_bytes()]), ":1\r\n", "deletes go on");
+        assert_eq!(call(&[b"DEL", format!("k{n}").as_bytes()]), ":1\r\n", "deletes continue");
     }
     let room = Instant::now() + PATIENCE;
     while call(&[b"SET", b"small", b"x"]) != "+OK\r\n" {

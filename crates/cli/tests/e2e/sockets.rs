@@ -1,5 +1,5 @@
-//! The edges of the Redis protocol: refused commands with others behind them, clients that break
-//! off, and more clients than a node has places for.
+//! Edge cases of the Redis protocol: rejected commands in a pipeline, clients that disconnect
+//! early, and more clients than the connection limit.
 //!
 //! One node serves all of these tests, with a low limit of file descriptors.
 
@@ -27,22 +27,22 @@ impl Client {
     }
 
     fn send(&mut self, bytes: &[u8]) {
-        self.0.get_mut().write_all(bytes).expect("all of it is taken");
+        self.0.get_mut().write_all(bytes).expect("sent");
     }
 
     fn line(&mut self) -> String {
         let mut line = String::new();
-        self.0.read_line(&mut line).expect("an answer");
+        self.0.read_line(&mut line).expect("a reply");
         line.trim_end().to_owned()
     }
 
-    /// Sends these commands at once, and returns this many lines of the answers.
+    /// Pipelines these commands, and returns this many lines of the replies.
     fn ask(&mut self, commands: &str, lines: usize) -> Vec<String> {
         self.send((commands.replace('\n', "\r\n") + "\r\n").as_bytes());
         (0..lines).map(|_| self.line()).collect()
     }
 
-    /// All that comes until the node closes its side.
+    /// Everything received until the node closes its side.
     fn rest(mut self) -> String {
         let mut rest = Vec::new();
         self.0.read_to_end(&mut rest).expect("a clean end");
@@ -94,8 +94,8 @@ fn refused_commands_take_those_behind_them_along(cluster: &TestCluster) {
     let commands = "SESSION RESUME nonsense\nSET c 1\nSESSION TOKEN\nPING\nRESET\nEXISTS c";
     let nothing = "-ERR nothing was applied";
     are(&client.ask(commands, 6), &["-ERR ", nothing, nothing, "+PONG", "+RESET", ":0"]);
-    // A person has read the refusal before the next line, and goes on with the settings from
-    // before.
+    // An interactive client reads the error before its next command, and keeps its previous
+    // settings.
     for refused in ["CONSISTENCY strong", "SESSION RESUME nonsense", "SESSION RESUME"] {
         for _ in 0..20 {
             are(&client.ask(refused, 1), &["-"]);
@@ -141,7 +141,7 @@ fn too_much_is_refused_in_words_that_arrive(cluster: &TestCluster) {
     client.send(format!("*3\r\n$3\r\nSET\r\n$4\r\nlong\r\n${}\r\n", value.len()).as_bytes());
     client.send(&value);
     are(&client.ask("\nEXISTS long", 2), &["-ERR value is longer than 8 MiB", ":0"]);
-    // Bytes that are no command end the connection, but only after the client has read the error.
+    // Malformed input closes the connection, but only after the client has read the error.
     client.send(b"*1\r\n:5\r\n");
     client.send(&value);
     are(&[client.rest()], &["-ERR Protocol error: expected '$'"]);
@@ -175,17 +175,17 @@ fn a_crowd_is_refused_in_words_and_ends_nobody(cluster: &mut TestCluster) {
     let (mut served, mut refused) = (0, 0);
     for client in &crowd {
         let mut stream = client.0.get_ref();
-        // The node may have closed a refused connection already.
+        // The node may have closed a rejected connection already.
         let _closed = stream.write_all(b"PING\r\n");
         let mut answer = [0; 64];
         match stream.read(&mut answer) {
             Ok(n) if answer[..n].starts_with(b"+PONG") => served += 1,
             Ok(n) if answer[..n].starts_with(b"-ERR max number of clients reached") => refused += 1,
-            other => panic!("neither served nor told why: {other:?}"),
+            other => panic!("neither a reply nor an error: {other:?}"),
         }
     }
     assert!(served > 50 && refused > DESCRIPTORS, "{served} served, {refused} refused");
-    // Meanwhile the node makes new files for its log, and answers health checks.
+    // Meanwhile the node creates new WAL segments and serves health checks.
     let value = vec![b'x'; 1 << 20];
     for n in 0..20 {
         first.send(format!("*3\r\n$3\r\nSET\r\n$1\r\nv\r\n${}\r\n", value.len()).as_bytes());

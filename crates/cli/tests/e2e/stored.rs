@@ -1,10 +1,10 @@
-//! Opens data folders of the first released build: those of three nodes that were killed at work.
+//! Opens data directories of the first release: those of three nodes that were killed under load.
 //!
-//! They are in `tests/stored/cluster-1.tar.gz`, which never changes. A later format gets an archive
-//! of its own. The nodes were founded at addresses of 127.77.0.0/24, which no other test uses, with
-//! four shards. The folders have values of every type, a snapshot, and expiries, some passed since
-//! and some in the year 2100. They also have a write with a client's number, a tentative write that
-//! lost, and two that were not resolved when the nodes were killed.
+//! They are in `tests/stored/cluster-1.tar.gz`, which never changes. A later format gets its own
+//! archive. The cluster was bootstrapped with four shards, at addresses in 127.77.0.0/24 that no
+//! other test uses. The directories have values of every type, a snapshot, and expiries, some in
+//! the past and some in the year 2100. They also have an idempotent write, a superseded tentative
+//! write, and two that were unresolved when the nodes were killed.
 
 use crate::support::PATIENCE;
 use crate::support::harness::QUARTET;
@@ -14,10 +14,10 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-/// A token from the build that wrote the folders. Its session had written `seen`.
+/// A token from the build that wrote the directories. Its session had written `seen`.
 const TOKEN: &str = "AQrlMflZm5_wAaKKH9HsAAAAv62sw2VwiB92qlUexpV_gQ";
 
-/// Commands, and the answers of the first build.
+/// Commands, and the replies of the first release.
 const KEPT: &[(&str, &str)] = &[
     ("GET string", "value"),
     ("GET large", "small again"),
@@ -88,8 +88,8 @@ fn text(reply: &Reply) -> String {
     }
 }
 
-/// Waits until the node gives this answer. Nodes that have just started need a moment to elect
-/// leaders and to resolve the open writes.
+/// Waits until the node returns this reply. Nodes that have just started need a moment to elect
+/// leaders and resolve tentative writes.
 #[track_caller]
 fn comes_to(node: usize, line: &str, expected: &str) {
     let end = Instant::now() + PATIENCE;
@@ -105,7 +105,7 @@ fn comes_to(node: usize, line: &str, expected: &str) {
 
 #[test]
 fn the_folders_of_the_first_release_open_whole_and_are_written_to() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
+    let folder = tempfile::tempdir().expect("a temporary directory");
     let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/stored/cluster-1.tar.gz");
     let unpacked = Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(folder.path()).status();
     assert!(unpacked.expect("tar runs").success());
@@ -119,7 +119,7 @@ fn the_folders_of_the_first_release_open_whole_and_are_written_to() {
     }
     comes_to(2, &format!("WITH seen causal AFTER {TOKEN} DO GET seen"), "by a session");
     assert!(
-        ask(3, "CONFLICTS lost").expect("an answer").contains("n3.0.1:1"),
+        ask(3, "CONFLICTS lost").expect("a reply").contains("n3.0.1:1"),
         "the write that lost is known"
     );
 

@@ -1,4 +1,4 @@
-//! `export` and `import`: what goes out of one store comes back in another, and both answer alike.
+//! `export` and `import`: data exported from one store and imported into another reads the same.
 
 use crate::support::PATIENCE;
 use crate::support::harness::{QUARTET, TestCluster, expect_exit, run, stderr, stdout};
@@ -43,7 +43,7 @@ const FILL: &[&str] = &[
     "ZADD zset 0.1 a -inf b +inf c 1e300 d 0.30000000000000004 e 5e-324 f",
 ];
 
-/// The questions whose answers must be the same.
+/// The reads whose replies must be the same.
 const ASK: &[&str] = &[
     "KEYS *",
     "GET text",
@@ -81,7 +81,7 @@ fn words(line: &str) -> Words {
     line.split(' ').map(|word| word.as_bytes().to_vec()).collect()
 }
 
-/// Values of all types, large ones, and bytes that are no text.
+/// Values of all types, large values, and binary data.
 fn fill(mut ask: impl FnMut(&Words) -> Reply) {
     let mut all: Vec<Words> = FILL.iter().map(|line| words(line)).collect();
     all.push(vec![b"SET".to_vec(), b"\xff\n".to_vec(), b"\0\xfe\r\n".to_vec()]);
@@ -102,7 +102,7 @@ fn fill(mut ask: impl FnMut(&Words) -> Reply) {
     }
 }
 
-/// The answer to a question. What has no order is sorted.
+/// The reply to a read, with unordered collections sorted.
 fn answer(question: &str, mut ask: impl FnMut(&Words) -> Reply) -> String {
     let sorted = |items: Vec<String>| {
         let mut items = items;
@@ -134,7 +134,7 @@ fn answer_alike(mut one: impl FnMut(&Words) -> Reply, mut other: impl FnMut(&Wor
 }
 
 fn asks(client: &Client) -> impl FnMut(&Words) -> Reply {
-    move |words| client.execute(words).expect("it answers")
+    move |words| client.execute(words).expect("a reply")
 }
 
 #[test]
@@ -144,11 +144,11 @@ fn an_export_of_all_types_makes_another_cluster_that_answers_alike() {
     let (old, new) = (patient_client(&from), patient_client(&to));
     fill(asks(&old));
     let end = Instant::now() + PATIENCE;
-    while old.exists("gone").expect("an answer") {
+    while old.exists("gone").expect("a reply") {
         assert!(Instant::now() < end, "a key outlives its time to live");
     }
 
-    let ask = |client: &Client, line| client.execute(&words(line)).expect("it answers");
+    let ask = |client: &Client, line| client.execute(&words(line)).expect("a reply");
     ask(&old.in_database(3), "RPUSH text in-3");
     ask(&old, "HPEXPIREAT wide 4102444800001 FIELDS 2 field-7 field-5999");
 
@@ -159,7 +159,7 @@ fn an_export_of_all_types_makes_another_cluster_that_answers_alike() {
     assert!(lines.lines().count() > 19, "a large collection has several lines");
     assert!(lines.contains(r#""key":"text","type":"string","expires_at_ms":null,"value":"grüße""#));
 
-    // What the other cluster has under these names goes, whatever its type.
+    // The import replaces existing keys, whatever their type.
     new.execute(&["SADD", "text", "another type"]).expect("written");
     new.execute(&["RPUSH", "list", "before"]).expect("written");
     let imported = to.quartet_with_input(&["import"], &exported.stdout);
@@ -187,7 +187,7 @@ fn an_export_of_all_types_makes_another_cluster_that_answers_alike() {
     std::fs::write(&file, &exported.stdout).expect("a file");
     new.execute(&["SET", "text", "mine"]).expect("written");
     new.execute(&["DEL", "long"]).expect("deleted");
-    let file = file.to_str().expect("a path that is text");
+    let file = file.to_str().expect("a UTF-8 path");
     let imported = to.quartet(&["import", "--keep-existing", file]);
     expect_exit(&imported, 0);
     assert!(
@@ -195,12 +195,12 @@ fn an_export_of_all_types_makes_another_cluster_that_answers_alike() {
         "{}",
         stderr(&imported)
     );
-    assert_eq!(new.get("text").expect("an answer").as_deref(), Some(&b"mine"[..]));
+    assert_eq!(new.get("text").expect("a reply").as_deref(), Some(&b"mine"[..]));
     expect_exit(&to.quartet(&["import", file]), 0);
     answer_alike(asks(&old), asks(&new));
     mistakes(&to);
 
-    // A reader that has seen enough.
+    // A reader that closes the pipe early.
     let mut export = Command::new(QUARTET)
         .args(["export", "--at", &from.node(2).resp])
         .stdout(Stdio::piped())
@@ -239,7 +239,7 @@ fn mistakes(cluster: &TestCluster) {
     assert!(stderr(&output).contains("into itself"), "{}", stderr(&output));
 }
 
-/// A Redis of this test's own. It ends with the test.
+/// A private Redis server. It is killed when dropped.
 struct Redis {
     child: Child,
     address: String,
@@ -251,7 +251,7 @@ const PASSWORD: &str = "sesame";
 
 impl Redis {
     fn start() -> Redis {
-        let (ports, folder) = (Ports::take(), tempfile::tempdir().expect("a temporary folder"));
+        let (ports, folder) = (Ports::take(), tempfile::tempdir().expect("a temporary directory"));
         let port = ports.base.to_string();
         let mut command = Command::new("redis-server");
         command.args(["--bind", "127.0.0.1", "--port", &port, "--save", "", "--requirepass", PASSWORD]);
@@ -286,7 +286,7 @@ fn a_redis_moves_in_by_its_file_and_while_it_runs() {
     let mut connection = redis.connect();
     let mut old = |words: &Words| {
         let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
-        connection.call(&words, PATIENCE).expect("it answers")
+        connection.call(&words, PATIENCE).expect("a reply")
     };
     fill(&mut old);
     for line in ["SELECT 1", "SET other 1", "SELECT 0", "SAVE"] {
@@ -296,11 +296,11 @@ fn a_redis_moves_in_by_its_file_and_while_it_runs() {
     let cluster = TestCluster::start(1);
     let new = patient_client(&cluster);
     let file = redis.folder.path().join("dump.rdb");
-    let path = file.to_str().expect("a path that is text");
+    let path = file.to_str().expect("a UTF-8 path");
     let output = cluster.quartet(&["import", path]);
     expect_exit(&output, 0);
     answer_alike(&mut old, asks(&new));
-    let other = || [0, 1, 2].map(|database| new.in_database(database).del("other").expect("an answer"));
+    let other = || [0, 1, 2].map(|database| new.in_database(database).del("other").expect("a reply"));
     assert_eq!(other(), [false, true, false]);
     let output = cluster.quartet(&["import", "--db", "1", path]);
     assert!(stderr(&output).contains("1 key imported"), "{}", stderr(&output));
@@ -317,7 +317,7 @@ fn a_redis_moves_in_by_its_file_and_while_it_runs() {
     let output = cluster.quartet(&["import", path]);
     expect_exit(&output, 2);
     assert!(stderr(&output).contains("nothing was imported"), "{}", stderr(&output));
-    assert_eq!(new.execute(&["DBSIZE"]).expect("an answer"), Reply::Int(0));
+    assert_eq!(new.execute(&["DBSIZE"]).expect("a reply"), Reply::Int(0));
 
     let url = format!("redis://:{PASSWORD}@{}", redis.address);
     expect_exit(&cluster.quartet(&["import", "--from-redis", &url]), 0);
@@ -350,5 +350,5 @@ fn a_redis_moves_in_by_its_file_and_while_it_runs() {
     command.args(["import", "--from-redis", &url, "--at", &cluster.node(1).resp]);
     command.env("REDISCLI_AUTH", PASSWORD).env_remove("QUARTET_REQUIREPASS");
     expect_exit(&run(&mut command, b""), 0);
-    assert_eq!(new.get("other").expect("an answer").as_deref(), Some(&b"1"[..]));
+    assert_eq!(new.get("other").expect("a reply").as_deref(), Some(&b"1"[..]));
 }

@@ -89,7 +89,7 @@ fn files_and_payloads_of_redis_8_and_valkey_9_give_the_same_data() {
                 errors.push(key.to_owned());
             }
             // A payload has no expiry.
-            client.execute(&["PERSIST", key]).expect("an answer");
+            client.execute(&["PERSIST", key]).expect("a reply");
         }
         assert_eq!(errors, rejected);
         ask(&client, "DEL stream:producers");

@@ -28,7 +28,7 @@ fn assert_escaped(text: &str, expected: &str) {
 }
 
 fn quartet(arguments: &[&str], environment: &[(&str, &str)], input: &[u8]) -> Output {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = tempfile::tempdir().expect("a directory");
     let mut command = Command::new(QUARTET);
     run(command.args(arguments).env_clear().envs(environment.iter().copied()).current_dir(&folder), input)
 }

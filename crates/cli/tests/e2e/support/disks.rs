@@ -1,5 +1,5 @@
-//! File systems of a test's own: a small one in memory, and one on a loop device whose power can be
-//! cut. Both need root.
+//! Private file systems for a test: a small tmpfs, and one on a loop device that can simulate a
+//! power failure. Both need root.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -54,8 +54,7 @@ impl PowerLine {
         run("mount", &["-o".as_ref(), "loop".as_ref(), self.image.as_os_str(), self.mount.as_os_str()])
     }
 
-    /// Cuts the power: from now on nothing reaches the disk, and data that had not reached it is
-    /// gone.
+    /// Simulates a power failure: later writes fail, and data that was not on the disk is lost.
     pub(crate) fn cut(&self) {
         let shutdown = ["-x", "-c", "shutdown"].map(std::ffi::OsStr::new);
         assert!(

@@ -1,5 +1,5 @@
-//! One question through either front. A test demands the same promise of the Redis protocol and of
-//! HTTP.
+//! Sends the same request through either frontend, so that a test can check one guarantee for both
+//! the Redis protocol and HTTP.
 
 use super::PATIENCE;
 use super::harness::TestCluster;
@@ -7,7 +7,7 @@ use super::web::request;
 use client::Reply;
 use client::blocking::Connection;
 
-/// A front of one node.
+/// A frontend of one node.
 #[derive(Clone, Debug)]
 pub(crate) enum Front {
     Redis(String),
@@ -24,7 +24,7 @@ pub(crate) struct Wish<'a> {
     pub(crate) deadline_ms: u64,
 }
 
-/// An answer from the data.
+/// A reply that was served from the state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Told {
     /// The value that was read. A write and an absent key have none.
@@ -34,7 +34,7 @@ pub(crate) struct Told {
     pub(crate) token: Option<String>,
 }
 
-/// A request at this level, which may take half a second.
+/// Options for this level, with a deadline of half a second.
 pub(crate) fn at(consistency: &str) -> Wish<'_> {
     Wish { consistency, deadline_ms: 500, ..Wish::default() }
 }
@@ -49,14 +49,14 @@ impl<'a> Wish<'a> {
     }
 }
 
-/// Both fronts of a node.
+/// Both frontends of a node.
 pub(crate) fn fronts(cluster: &TestCluster, node: u64) -> [Front; 2] {
     let node = cluster.node(node);
     [Front::Redis(node.resp.clone()), Front::Http(node.http.clone())]
 }
 
 impl Front {
-    /// Reads a string. An error is its first word: `NOQUORUM`, `BEHIND`, `UNKNOWN`, `LEVEL`…
+    /// Reads a string. An error is reduced to its code: `NOQUORUM`, `BEHIND`, `UNKNOWN`, `LEVEL`…
     pub(crate) fn get(&self, key: &str, wish: Wish<'_>) -> Result<Told, String> {
         self.ask(key, None, false, wish)
     }
@@ -101,14 +101,14 @@ fn redis(address: &str, inner: &[&str], wish: Wish<'_>) -> Result<Told, String> 
     words.extend(inner);
     let words: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
     let mut connection = Connection::open(address, None, PATIENCE).expect("clients reach every node");
-    let reply = connection.call(&words, PATIENCE).expect("it answers");
+    let reply = connection.call(&words, PATIENCE).expect("a reply");
     let refused = |text: &str| Err(text.split(' ').next().unwrap_or_default().to_owned());
     let pair = match reply {
         Reply::Error(text) => return refused(&text),
         Reply::Array(pair) => <[Reply; 2]>::try_from(pair),
         other => panic!("{words:?}: {other:?}"),
     };
-    let (value, meta) = match pair.expect("a reply and what was achieved") {
+    let (value, meta) = match pair.expect("a reply and its metadata") {
         [Reply::Error(text), _] => return refused(&text),
         [Reply::Bulk(bytes), Reply::Map(meta)] if inner[0] == "GET" => {
             (Some(String::from_utf8_lossy(&bytes).into_owned()), meta)
@@ -132,7 +132,7 @@ fn http(address: &str, method: &str, key: &str, body: &str, wish: Wish<'_>) -> R
     headers.extend(staleness.as_deref().map(|span| ("Max-Staleness", span)));
     let response = request(address, method, &format!("/kvs/{key}"), &headers, body.as_bytes());
     let header = |name| response.header(name).map(str::to_owned);
-    // An absent key is an answer too, and has a level.
+    // The response for a missing key also has a level.
     match (response.status, header("consistency")) {
         (200..300 | 404, Some(level)) => Ok(Told {
             value: (method == "GET" && response.status == 200).then(|| response.text()),

@@ -1,4 +1,4 @@
-//! A cluster that grows node by node: each is started by hand, and finds the others by an address.
+//! A cluster whose nodes are started individually with `quartet start`, and join by address.
 
 use super::PATIENCE;
 use super::harness::{QUARTET, run, stderr, stdout};
@@ -12,24 +12,24 @@ use std::process::{Command, Output};
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
-/// The folder and the ports of the nodes, which are counted from 0.
+/// The directory and ports of the nodes, which are numbered from 0.
 pub(crate) struct Grown {
     pub(crate) folder: TempDir,
     ports: Ports,
 }
 
 impl Grown {
-    /// No node yet.
+    /// An empty cluster.
     pub(crate) fn new() -> Grown {
-        Grown { folder: tempfile::tempdir().expect("a temporary folder"), ports: Ports::take() }
+        Grown { folder: tempfile::tempdir().expect("a temporary directory"), ports: Ports::take() }
     }
 
-    /// The address of a node for Redis clients; 100 above it is HTTP, and 200 above it are peers.
+    /// An address of a node. `above` is 0 for Redis clients, 100 for HTTP and 200 for peers.
     pub(crate) fn address(&self, node: u16, above: u16) -> String {
         format!("127.0.0.1:{}", self.ports.base + node + above)
     }
 
-    /// The data folder of a node.
+    /// The data directory of a node.
     pub(crate) fn data(&self, node: u16) -> PathBuf {
         self.folder.path().join(node.to_string())
     }
@@ -44,12 +44,12 @@ impl Grown {
         Node(self.command(node, more).spawn().expect("the node starts"))
     }
 
-    /// Starts a node that joins the cluster of node 0, or of another.
+    /// Starts a node that joins the cluster through `member`.
     pub(crate) fn join(&self, node: u16, member: u16) -> Node {
         self.spawn(node, &["--join", &self.address(member, 200)])
     }
 
-    /// Runs `quartet` with these arguments, and asks this node.
+    /// Runs `quartet` with these arguments against this node.
     pub(crate) fn quartet(&self, node: u16, arguments: &[&str]) -> Output {
         let at = self.address(node, 0);
         run(Command::new(QUARTET).args(arguments).args(["--at", &at]), b"")
@@ -62,7 +62,7 @@ impl Grown {
         Client::new(&addresses, options).expect("a client")
     }
 
-    /// Waits until the status of a node is as described.
+    /// Waits until a node's status satisfies `holds`.
     pub(crate) fn until(&self, node: u16, what: &str, holds: impl Fn(&Value) -> bool) {
         let end = Instant::now() + PATIENCE;
         loop {
@@ -70,13 +70,13 @@ impl Grown {
             if serde_json::from_slice(&output.stdout).is_ok_and(|status: Value| holds(&status)) {
                 return;
             }
-            assert!(Instant::now() < end, "{what} does not come: {}{}", stdout(&output), stderr(&output));
+            assert!(Instant::now() < end, "timed out waiting for {what}: {}{}", stdout(&output), stderr(&output));
             std::thread::sleep(Duration::from_millis(50));
         }
     }
 }
 
-/// Whether each shard has so many replicas that vote and a leader, and nothing is under way.
+/// Whether each shard has a leader, `wanted` voters and no move in progress.
 pub(crate) fn votes(status: &Value, wanted: usize) -> bool {
     let count = |shard: &Value, field: &str| shard[field].as_array().map_or(0, Vec::len);
     status["shards"].as_array().is_some_and(|shards| {

@@ -1,5 +1,5 @@
-//! A cluster for one test: the code of `quartet dev`, in a temporary folder. If the test fails, it
-//! prints the last log lines of the nodes.
+//! A cluster for one test, started by the code of `quartet dev` in a temporary directory. If the
+//! test fails, it prints the nodes' last log lines.
 
 use super::PATIENCE;
 use super::ports::Ports;
@@ -15,7 +15,7 @@ use tempfile::TempDir;
 /// The binary under test.
 pub(crate) const QUARTET: &str = env!("CARGO_BIN_EXE_quartet");
 
-/// A running cluster. It ends with the test.
+/// A running cluster. It stops when dropped.
 pub(crate) struct TestCluster {
     cluster: Cluster,
     _ports: Ports,
@@ -30,7 +30,7 @@ impl TestCluster {
 
     /// The same, with changes to the plan.
     pub(crate) fn start_with(nodes: usize, change: impl FnOnce(&mut Plan)) -> TestCluster {
-        let folder = tempfile::tempdir().expect("a temporary folder");
+        let folder = tempfile::tempdir().expect("a temporary directory");
         let ports = Ports::take();
         let mut plan = Plan::new(QUARTET, folder.path().join("cluster"), nodes, ports.base);
         change(&mut plan);
@@ -57,7 +57,7 @@ impl TestCluster {
         Client::connect(&self.addresses(), options).expect("a client")
     }
 
-    /// The node that leads most shards, as node `asked` sees it.
+    /// The node that leads the most shards, according to node `observer`.
     pub(crate) fn main_leader(&self, asked: u64) -> u64 {
         let view = self.view(asked).expect("a status");
         view.leads().into_iter().max_by_key(|&(_, shards)| shards).expect("there are nodes").0
@@ -136,7 +136,7 @@ pub(crate) fn run(command: &mut Command, input: &[u8]) -> Output {
         .spawn()
         .expect("the command starts");
     let mut stdin = child.stdin.take().expect("it is piped");
-    // A command that does not read its input has ended, or does not need it.
+    // A command may exit without reading its input.
     let _unread = stdin.write_all(input);
     drop(stdin);
     child.wait_with_output().expect("the command ends")
@@ -152,7 +152,7 @@ pub(crate) fn stderr(output: &Output) -> String {
     String::from_utf8_lossy(&output.stderr).into_owned()
 }
 
-/// Demands an exit code, and prints the command's output if it is another.
+/// Asserts an exit code, and prints the command's output if it differs.
 #[track_caller]
 pub(crate) fn expect_exit(output: &Output, code: i32) {
     assert_eq!(output.status.code(), Some(code), "stdout: {}\nstderr: {}", stdout(output), stderr(output));
@@ -180,7 +180,7 @@ impl Drop for TestCluster {
             let log = std::fs::read_to_string(&self.node(id).log).unwrap_or_default();
             let lines: Vec<&str> = log.lines().collect();
             let last = &lines[lines.len().saturating_sub(25)..];
-            eprintln!("--- node {id}, its last words:\n{}", last.join("\n"));
+            eprintln!("--- node {id}, last log lines:\n{}", last.join("\n"));
         }
     }
 }

@@ -1,10 +1,10 @@
 //! Hosts for one test: a network namespace for each node, all on one bridge, with links that can be
-//! cut one way or both.
+//! cut in one or both directions.
 //!
-//! Faults by `quartet fault` drop frames inside the processes. Here the network itself is cut: it
-//! is silent, TCP sends again and again, and no process gets an error. A cut direction has a
-//! permanent neighbour entry with a hardware address that no host has. So the test needs `ip` and
-//! no firewall. Clients reach every host over the bridge, whatever is cut between the nodes.
+//! `quartet fault` drops frames inside the processes. Here the network itself drops packets
+//! silently: TCP retransmits, and no process gets an error. A cut direction has a permanent
+//! neighbour entry with an unused hardware address, so the test needs `ip` but no firewall. Clients
+//! reach every host over the bridge, regardless of the cuts between nodes.
 //!
 //! This needs root, `ip` and bash.
 
@@ -29,7 +29,7 @@ fn ip(words: &[&str]) -> bool {
 impl Hosts {
     /// Makes this many hosts, numbered from 1.
     pub(crate) fn make(count: u64) -> Hosts {
-        // Whoever makes a bridge owns its number. A test that shared one would remove the other's
+        // Creating the bridge reserves its number. A test that shared one would remove the other's
         // bridge, whose clients would then follow the default route out of the machine.
         let number = (20..220)
             .find(|number| ip(&["link", "add", &format!("qt{number}b"), "type", "bridge"]))
@@ -78,7 +78,7 @@ impl Hosts {
         (1..=self.count).map(host).collect()
     }
 
-    /// Loses all that `from` sends to `to` from now on.
+    /// Drops everything that `from` sends to `to` from now on.
     pub(crate) fn cut_one_way(&self, from: u64, to: u64) {
         let cut = [
             "-n",
@@ -93,7 +93,7 @@ impl Hosts {
             "dev",
             "eth0",
         ];
-        assert!(ip(&cut), "host {from} forgets where host {to} is");
+        assert!(ip(&cut), "cannot cut the link from host {from} to host {to}");
     }
 
     /// Cuts both directions.
@@ -123,8 +123,7 @@ impl Hosts {
         }
     }
 
-    /// Ends every TCP connection of a host with other hosts by a reset. Returns how many there
-    /// were.
+    /// Resets every TCP connection between this host and the others. Returns their number.
     pub(crate) fn reset_connections(&self, host: u64) -> usize {
         let others = format!("{}.0/25", self.net);
         let kill = [
@@ -145,8 +144,8 @@ impl Hosts {
         output.map_or(0, |output| String::from_utf8_lossy(&output.stdout).lines().count())
     }
 
-    /// Whether one host can connect to an address of another, which takes both directions. It shows
-    /// that a fault is really there.
+    /// Whether one host can connect to an address of another, which needs both directions. Tests
+    /// use it to verify that a fault is active.
     pub(crate) fn reaches(&self, from: u64, address: &str) -> bool {
         let (host, port) = address.split_once(':').expect("HOST:PORT");
         let connect = format!("exec 3<>/dev/tcp/{host}/{port}");

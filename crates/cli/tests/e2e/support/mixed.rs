@@ -1,12 +1,11 @@
-//! Load at all four levels that records a history. Each thread has one connection, which is one
-//! session, at one node. When the connection breaks, the thread goes on at the next node as a new
+//! A load at all four levels that records a history. Each thread has one connection, and so one
+//! session, to one node. When the connection breaks, the thread continues on the next node as a new
 //! client.
 //!
-//! The load sends nothing twice. An operation ends with an answer and its certificate, with a
-//! refusal that certainly applied nothing, or as *unknown*. Answers have the dots of the writes
-//! that they show. The history does not have what became of tentative writes, because only the
-//! nodes' logs do. So the judges are less strict with them (`docs/reference/history-format.md`); in the simulator
-//! they have everything.
+//! The load never retries. An operation ends with a reply and its certificate, with an error that
+//! applied nothing, or as *unknown*. Replies have the dots of the writes that they show. The
+//! history lacks the outcomes of tentative writes, which only the nodes' logs have, so the checkers
+//! are less strict with them than in the simulator (`docs/reference/history-format.md`).
 
 use checker::{Class, Commitment, Dot, History, OpName, Record, Scope, SearchLimits, Status, check_history};
 use client::Reply;
@@ -19,15 +18,15 @@ use std::time::{Duration, Instant};
 
 const THREADS: u64 = 8;
 const KEYS: u64 = 6;
-/// How long a key keeps its name, so that no key's history grows beyond what the judges can search.
+/// How long a key is used, so that its history stays small enough for the checkers to search.
 const ERA: Duration = Duration::from_secs(4);
 /// The deadline of each request; the connection waits a little longer.
 const DEADLINE_MS: u64 = 1_500;
-/// The pause between two operations of one thread. Some judges look at every pair of operations.
+/// The pause between two operations of one thread. Some checkers compare every pair of operations.
 const PAUSE: Duration = Duration::from_millis(8);
 const LEVELS: [&str; 4] = ["linearizable", "sequential", "causal", "eventual"];
 
-/// A load that runs.
+/// A running load.
 pub(crate) struct Mixed {
     stop: Arc<AtomicBool>,
     done: Arc<AtomicU64>,
@@ -81,12 +80,12 @@ impl Mixed {
         let wanted = self.done.load(Ordering::Relaxed) + more;
         let end = Instant::now() + super::PATIENCE;
         while self.done.load(Ordering::Relaxed) < wanted {
-            assert!(Instant::now() < end, "the mixed load stands still");
+            assert!(Instant::now() < end, "the mixed load makes no progress");
             std::thread::sleep(Duration::from_millis(10));
         }
     }
 
-    /// Stops the load, and demands that a correct store could have answered so at every level.
+    /// Stops the load, and asserts that the history is valid at every level.
     #[track_caller]
     pub(crate) fn finish_and_judge(self) -> Vec<Record> {
         self.stop.store(true, Ordering::Relaxed);
@@ -99,19 +98,18 @@ impl Mixed {
         for level in LEVELS {
             assert!(
                 answered.get(level).is_some_and(|&count| count > 50),
-                "hardly any answers at {level}: {answered:?}"
+                "too few replies at {level}: {answered:?}"
             );
         }
         let text: String = records.iter().map(|record| record.to_line() + "\n").collect();
         let history: History = checker::parse_history(&text).expect("it is a history");
-        let report = check_history(&history, Scope::All, SearchLimits::default()).expect("it can be judged");
-        // The judges check linearizability for each key, and the other levels for the whole
-        // history.
+        let report = check_history(&history, Scope::All, SearchLimits::default()).expect("it can be checked");
+        // Linearizability is checked per key, the other levels over the whole history.
         assert_eq!(report.levels.len(), LEVELS.len() - 1, "{report}");
         assert!(report.keys.iter().all(|key| key.class() == Class::Legal), "{report}");
         if !report.levels.iter().all(|level| level.class == Class::Legal) {
             let path = std::env::temp_dir().join(format!("quartet-history-{}.jsonl", std::process::id()));
-            std::fs::write(&path, &text).expect("the temporary folder can be written");
+            std::fs::write(&path, &text).expect("a writable directory");
             panic!("{report}\nthe history is in {}", path.display());
         }
         records
@@ -162,7 +160,7 @@ impl Worker {
         self.birth.elapsed().as_nanos() as u64
     }
 
-    /// Makes one read or write at a level that it draws. `false` if the session is over.
+    /// Runs one read or write at a random level. Returns `false` if the session has ended.
     fn operation(&mut self, connection: &mut Connection, count: u64) -> bool {
         let era = self.birth.elapsed().as_secs() / ERA.as_secs() * 1_000 + count / 150;
         let key = format!("mixed:{era}:{}", self.draw(KEYS));
@@ -183,7 +181,7 @@ impl Worker {
         let returned = self.now_ns();
         let goes_on = match reply {
             Ok(Reply::Array(pair)) => {
-                let [reply, meta] = <[Reply; 2]>::try_from(pair).expect("a reply and what was achieved");
+                let [reply, meta] = <[Reply; 2]>::try_from(pair).expect("a reply and its metadata");
                 record.status = Status::Ok;
                 record.return_ns = Some(returned);
                 if let (false, Reply::Bulk(bytes)) = (is_write, &reply) {
@@ -202,8 +200,8 @@ impl Worker {
                     "UNKNOWN" => record.status = Status::Unknown,
                     _ => panic!("{op:?} {key} at {level}: {text}"),
                 }
-                // After a refusal too, a new session begins at another node. Other tests carry a
-                // session from node to node.
+                // An error also starts a new session on another node. Other tests move a session
+                // between nodes.
                 false
             }
             Ok(other) => panic!("{op:?} {key} at {level}: {other:?}"),

@@ -15,5 +15,6 @@ pub(crate) mod workload;
 
 use std::time::Duration;
 
-/// The time for anything that a healthy cluster does at once, on a slow and busy machine.
+/// The timeout for anything that a healthy cluster does promptly, allowing for a slow, busy
+/// machine.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(90);

@@ -1,4 +1,4 @@
-//! Single nodes, each started by hand, as an operator does it.
+//! Single nodes, started with `quartet start` as an operator would.
 
 use super::PATIENCE;
 use super::harness::QUARTET;
@@ -7,7 +7,7 @@ use client::blocking::Client;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
-/// A node that ends with the test.
+/// A node process. It is killed when dropped.
 pub(crate) struct Node(pub(crate) Child);
 
 impl Drop for Node {

@@ -1,4 +1,5 @@
-/* Makes every fdatasync and fsync of a process take SLOW_SYNC_MS longer, and hang for as long as there is a file SLOW_SYNC_WHILE. Appends a dot to the file SLOW_SYNC_COUNT for each, so that a test can see that it was there. Loaded with LD_PRELOAD. */
+/* Loaded with LD_PRELOAD. Delays every fdatasync and fsync by SLOW_SYNC_MS, and blocks it while the
+   file SLOW_SYNC_WHILE exists. Appends a dot to the file SLOW_SYNC_COUNT for each call. */
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <errno.h>
@@ -12,8 +13,9 @@
 #include <time.h>
 #include <unistd.h>
 
-/* A node writes and syncs its log with one pwritev2, which does not pass the C library. Without that call it uses fdatasync. */
-__attribute__((constructor)) static void refuse_pwritev2(void) {
+/* A node writes and syncs its WAL with one pwritev2, which bypasses the C library. If that call is
+   unavailable, it uses fdatasync. */
+__attribute__((constructor)) static void disable_pwritev2(void) {
   struct sock_filter rules[] = {
       BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, nr)),
       BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, SYS_pwritev2, 0, 1),
@@ -30,8 +32,8 @@ static void slow(void) {
   struct timespec pause = {span / 1000, span % 1000 * 1000000};
   nanosleep(&pause, 0);
   const char *hangs = getenv("SLOW_SYNC_WHILE");
-  struct timespec glance = {0, 10000000};
-  while (hangs && access(hangs, F_OK) == 0) nanosleep(&glance, 0);
+  struct timespec interval = {0, 10000000};
+  while (hangs && access(hangs, F_OK) == 0) nanosleep(&interval, 0);
   if (!count) return;
   int file = open(count, O_WRONLY | O_CREAT | O_APPEND, 0600);
   if (file < 0) return;

@@ -1,5 +1,5 @@
-//! A cluster of three with one node cut off, once both sides have noticed: the majority has leaders
-//! of its own, and the other side has none.
+//! Isolates one node, and waits until both sides have detected the partition: the majority has
+//! elected its own leaders, and the isolated node has none.
 
 use super::PATIENCE;
 use super::harness::{QUARTET, TestCluster, expect_exit, run};
@@ -32,7 +32,7 @@ pub(crate) fn heal(cluster: &mut TestCluster) {
     cluster.serves();
 }
 
-/// Why node `asked` still depends on `lone`, or `None` if others lead all shards.
+/// Why node `observer` still depends on `lone`, or `None` if others lead all shards.
 fn led_without(cluster: &Cluster, asked: u64, lone: u64) -> Option<String> {
     let view = match cluster.view(asked) {
         Ok(view) => view,
@@ -42,8 +42,8 @@ fn led_without(cluster: &Cluster, asked: u64, lone: u64) -> Option<String> {
     missing.map(|shard| format!("node {asked} sees shard {} led by {:?}", shard.shard, shard.leader))
 }
 
-/// Why a node that is cut off has not noticed it, or `None` if it has. Then it receives from no
-/// other node, and has no leader for any shard, not even itself.
+/// Why an isolated node has not detected the partition, or `None` if it has: no peer is reachable,
+/// and no shard has a leader, not even the node itself.
 fn knows_it_is_alone(cluster: &Cluster, lone: u64) -> Option<String> {
     let view = match cluster.view(lone) {
         Ok(view) => view,
@@ -51,13 +51,13 @@ fn knows_it_is_alone(cluster: &Cluster, lone: u64) -> Option<String> {
     };
     let heard = view.nodes.iter().find(|node| node.id != lone && node.state == "up");
     let led = view.shards.iter().find(|shard| shard.leader.is_some());
-    heard.map(|node| format!("node {lone} still hears node {}", node.id)).or_else(|| {
+    heard.map(|node| format!("node {lone} still reaches node {}", node.id)).or_else(|| {
         led.map(|shard| format!("node {lone} sees shard {} led by {:?}", shard.shard, shard.leader))
     })
 }
 
-/// Waits until a node that is cut off from all others has noticed it. Until then it may hand over a
-/// write, and a write that was handed over steps down no ladder.
+/// Waits until an isolated node has detected the partition. Until then it may forward a write, and
+/// a forwarded write cannot fall back to a lower step of its ladder.
 pub(crate) fn is_alone(cluster: &mut TestCluster, lone: u64) {
     cluster.wait_until(PATIENCE, |cluster| knows_it_is_alone(cluster, lone)).expect("it notices");
 }

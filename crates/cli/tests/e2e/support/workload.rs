@@ -1,10 +1,10 @@
-//! Load through the client crate that records a history: every operation, its times and its answer.
+//! A load through the client crate that records a history: every operation, its times and its
+//! reply.
 //!
-//! Each thread has the keys `count:<thread>` (increments) and `journal:<thread>` (appends) to
-//! itself, and shares the registers with the others. Keys get new names every few seconds, so that
-//! no key's history grows beyond what the judges can search. An operation without an answer is
-//! *unknown*, and its client goes on under a new name. The acknowledged writes to a thread's own
-//! keys are kept apart, and looked up after a crash.
+//! Threads use counters (`count`), their own `journal` keys (appends) and shared registers. Keys
+//! are renamed every few seconds, so that each history stays small enough for the checkers to
+//! search. An operation without a reply is *unknown*, and its client continues under a new name.
+//! Acknowledged writes to write-once keys are recorded separately, and verified after a crash.
 
 use checker::{Class, Level, OpName, Record, Status, check_records};
 use client::blocking::Client;
@@ -18,10 +18,10 @@ const THREADS: usize = 6;
 const REGISTERS: u64 = 4;
 /// How long a register keeps its name.
 const ERA: Duration = Duration::from_secs(5);
-/// The most operations of one thread on the keys of one era. The judges must search them.
+/// The maximum operations of one thread on the keys of one era, which bounds the checkers' search.
 const OPERATIONS_PER_ERA: u64 = 200;
 
-/// A load that runs.
+/// A running load.
 pub(crate) struct Load {
     stop: Arc<AtomicBool>,
     done: Arc<AtomicU64>,
@@ -82,7 +82,7 @@ impl Load {
         let wanted = self.done() + more;
         let end = Instant::now() + super::PATIENCE;
         while self.done() < wanted {
-            assert!(Instant::now() < end, "the load stands still at {} of {wanted}", self.done());
+            assert!(Instant::now() < end, "the load is stuck at {} of {wanted}", self.done());
             std::thread::sleep(Duration::from_millis(10));
         }
     }
@@ -108,23 +108,23 @@ impl Load {
 }
 
 impl History {
-    /// Demands that a correct store could have answered so.
+    /// Asserts that the history is linearizable.
     #[track_caller]
     pub(crate) fn is_linearizable(&self) {
         // A history without one of the operations, or without a CAS that wrote, would prove little.
         let ok = || self.records.iter().filter(|record| record.status == Status::Ok);
         for op in [OpName::Get, OpName::Set, OpName::Del, OpName::Cas, OpName::Incr, OpName::Append] {
-            assert!(ok().any(|record| record.op == op), "no {op:?} was answered");
+            assert!(ok().any(|record| record.op == op), "no {op:?} succeeded");
         }
         assert!(ok().any(|record| record.op == OpName::Cas && record.swapped == Some(true)), "no CAS wrote");
         let records: Vec<_> =
             self.records.iter().cloned().enumerate().map(|(at, record)| (at + 1, record)).collect();
         let report = check_records(&records, Level::Linearizable, checker::SearchLimits::default())
-            .unwrap_or_else(|error| panic!("the history is none: {error}"));
+            .unwrap_or_else(|error| panic!("invalid history: {error}"));
         assert_eq!(report.class(), Class::Legal, "{report}");
     }
 
-    /// Demands that each key that was written once and acknowledged holds its value.
+    /// Asserts that every acknowledged write-once key has its value.
     #[track_caller]
     pub(crate) fn is_all_there(&self, client: &Client) {
         assert!(!self.acknowledged.is_empty(), "nothing was acknowledged");
@@ -209,8 +209,8 @@ impl Worker {
         }
     }
 
-    /// The last value of the register that this thread has seen. A CAS that never fits would test
-    /// little.
+    /// The last value of the register that this thread has seen. A CAS that never matches would
+    /// test little.
     fn last_seen(&self, key: &str) -> Option<String> {
         let newest = self.outcome.records.iter().rev().find(|record| {
             record.key == key && record.status == Status::Ok && matches!(record.op, OpName::Get | OpName::Set)
@@ -222,7 +222,7 @@ impl Worker {
         self.birth.elapsed().as_nanos() as u64
     }
 
-    /// Does one operation and records it. `false` if it was not answered.
+    /// Runs and records one operation. Returns `false` if it failed.
     fn perform(&mut self, op: OpName, key: String, value: Option<String>, expect: Option<String>) -> bool {
         let mut record =
             Record::invoked(format!("{}.{}", self.thread, self.life), op, key.clone(), self.now_ns());
@@ -281,6 +281,6 @@ fn fill_in(record: &mut Record, answer: Answer) {
         (OpName::Cas, Reply::Nil) => record.swapped = Some(false),
         (OpName::Del, Reply::Int(count)) => record.swapped = Some(count == 1),
         (OpName::Incr | OpName::Append, Reply::Int(result)) => record.result = Some(result),
-        (op, reply) => panic!("{op:?} answered {reply:?}"),
+        (op, reply) => panic!("{op:?} returned {reply:?}"),
     }
 }
