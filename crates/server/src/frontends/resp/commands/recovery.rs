@@ -171,11 +171,11 @@ mod tests {
             let at = |port| Address::new("127.0.0.1", port);
             Founder { id: u128::from(id), peer: at(id), resp: at(id + 100), http: at(id + 200) }
         };
-        let members = (1..=3).map(member).collect();
+        let initial = (1..=3).map(member).collect();
         let set = FoundingSet {
             cluster: ClusterId([1; 16]),
             token_key: [2; 32],
-            members,
+            members: initial,
             replicas: 3,
             shards: 2,
         };

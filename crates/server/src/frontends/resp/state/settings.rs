@@ -56,7 +56,7 @@ const WRITABLE: &[(&str, &str)] = &[
     ("min-replicas-max-lag", "10"),
     ("min-replicas-to-write", "0"),
     ("no-appendfsync-on-rewrite", "no"),
-    (keyspace_notifications::SETTING, ""),
+    (key_events::SETTING, ""),
     ("rdb-key-save-delay", "0"),
     ("rdbcompression", "yes"),
     ("repl-backlog-size", "1048576"),
@@ -171,7 +171,7 @@ impl Settings {
 
     /// Stores the cluster's current value of `notify-keyspace-events`.
     pub(crate) fn set_keyspace_events(&mut self, value: &str) {
-        self.writable.insert(keyspace_notifications::SETTING, value.to_owned());
+        self.writable.insert(key_events::SETTING, value.to_owned());
     }
 
     /// One setting; empty if there is none of this name.
