@@ -2,10 +2,10 @@
 //! nodes with the ladder `linearizable, eventual` (`docs/guide/examples/ap-store.md`), while the
 //! primary is isolated.
 
-use crate::support::PATIENCE;
+use crate::support::TIMEOUT;
 use crate::support::harness::TestCluster;
 use crate::support::socket::until;
-use crate::support::split::{fault, heal, is_alone, isolate};
+use crate::support::split::{fault, heal, wait_until_isolated, isolate};
 use crate::support::web::{Response, request};
 use std::time::Instant;
 
@@ -16,12 +16,12 @@ const STRICTLY: [(&str, &str); 1] = [("Consistency", "linearizable")];
 /// A deadline that outlasts elections and stalls. The first level of the ladder keeps its 300 ms.
 const DEADLINE: (&str, &str) = ("Deadline", "40s");
 
-fn ask(cluster: &TestCluster, node: u64, method: &str, key: &str, body: &str) -> Response {
+fn send(cluster: &TestCluster, node: u64, method: &str, key: &str, body: &str) -> Response {
     request(&cluster.node(node).http, method, &format!("/kvs/{key}"), &[DEADLINE], body.as_bytes())
 }
 
 /// A request that must be linearizable. The nodes' own ladder rightly falls back during a stall.
-fn ask_patiently(cluster: &TestCluster, node: u64, method: &str, key: &str, body: &str) -> Response {
+fn send_with_long_timeout(cluster: &TestCluster, node: u64, method: &str, key: &str, body: &str) -> Response {
     let headers = [("Consistency", "linearizable;30s, eventual"), DEADLINE];
     request(&cluster.node(node).http, method, &format!("/kvs/{key}"), &headers, body.as_bytes())
 }
@@ -30,7 +30,7 @@ fn ask_patiently(cluster: &TestCluster, node: u64, method: &str, key: &str, body
 fn uses_the_majority(cluster: &TestCluster, node: u64) {
     for (method, body) in [("PUT", "v"), ("GET", "")] {
         until("a plain request is linearizable", || {
-            ask(cluster, node, method, "probe", body).header("consistency") == Some("linearizable")
+            send(cluster, node, method, "probe", body).header("consistency") == Some("linearizable")
         });
     }
 }
@@ -49,7 +49,7 @@ fn seen(status: u16, value: &str, level: &str, state: &str) -> (u16, String, Str
 
 /// Waits until all nodes return this value for a linearizable read.
 fn settles(cluster: &TestCluster, key: &str, value: Option<&str>) {
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     for node in 1..=3 {
         loop {
             let read = request(&cluster.node(node).http, "GET", &format!("/kvs/{key}"), &STRICTLY, b"");
@@ -72,10 +72,10 @@ fn settles(cluster: &TestCluster, key: &str, value: Option<&str>) {
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn ap_store_every_node_answers_with_the_primary_gone_and_nothing_taken_is_lost() {
+fn every_node_serves_without_the_primary_and_no_accepted_write_is_lost() {
     let mut cluster = TestCluster::start_with(3, |plan| plan.flags.extend(LADDER.map(Into::into)));
     for key in ["kept", "deleted", "deleted:late"] {
-        let wrote = ask_patiently(&cluster, 1, "PUT", key, "old");
+        let wrote = send_with_long_timeout(&cluster, 1, "PUT", key, "old");
         assert_eq!((wrote.status, wrote.header("consistency")), (201, Some("linearizable")));
     }
     // Every node has the value.
@@ -95,48 +95,48 @@ fn ap_store_every_node_answers_with_the_primary_gone_and_nothing_taken_is_lost()
     for node in [one, other] {
         uses_the_majority(&cluster, node);
         assert_eq!(
-            labelled(&ask_patiently(&cluster, node, "GET", "kept", "")),
+            labelled(&send_with_long_timeout(&cluster, node, "GET", "kept", "")),
             seen(200, "old", "linearizable", "committed")
         );
     }
     assert_eq!(
-        labelled(&ask(&cluster, primary, "GET", "kept", "")),
+        labelled(&send(&cluster, primary, "GET", "kept", "")),
         seen(200, "old", "eventual", "committed")
     );
-    assert_eq!(labelled(&ask_patiently(&cluster, one, "DELETE", "deleted", "")).2, "linearizable");
+    assert_eq!(labelled(&send_with_long_timeout(&cluster, one, "DELETE", "deleted", "")).2, "linearizable");
     assert_eq!(
-        labelled(&ask_patiently(&cluster, other, "GET", "deleted", "")),
+        labelled(&send_with_long_timeout(&cluster, other, "GET", "deleted", "")),
         seen(404, "", "linearizable", "committed")
     );
     // Both responses are correct. A node that cannot have the new value returns its own, labelled
     // as possibly stale.
     assert_eq!(
-        labelled(&ask(&cluster, primary, "GET", "deleted", "")),
+        labelled(&send(&cluster, primary, "GET", "deleted", "")),
         seen(200, "old", "eventual", "committed")
     );
     // The isolated primary accepts a write too.
-    let wrote = ask(&cluster, primary, "PUT", "by:primary", "p");
+    let wrote = send(&cluster, primary, "PUT", "by:primary", "p");
     assert_eq!(labelled(&wrote).2, "eventual", "{}", wrote.text());
 
     // Now no node has a quorum, and all nodes still respond.
     let link = [one.to_string(), other.to_string()];
     fault(&cluster, one, &["cut", &link[0], &link[1]]);
-    is_alone(&mut cluster, one);
-    is_alone(&mut cluster, other);
+    wait_until_isolated(&mut cluster, one);
+    wait_until_isolated(&mut cluster, other);
     for node in [one, other, primary] {
         assert_eq!(
-            labelled(&ask(&cluster, node, "GET", "kept", "")),
+            labelled(&send(&cluster, node, "GET", "kept", "")),
             seen(200, "old", "eventual", "committed")
         );
         let key = format!("by:{node}:alone");
-        let wrote = ask(&cluster, node, "PUT", &key, "here");
+        let wrote = send(&cluster, node, "PUT", &key, "here");
         assert_eq!(wrote.status, 201, "{}", wrote.text());
         assert_eq!(
             (wrote.header("consistency"), wrote.header("state")),
             (Some("eventual"), Some("tentative"))
         );
         assert_eq!(
-            labelled(&ask(&cluster, node, "GET", &key, "")),
+            labelled(&send(&cluster, node, "GET", &key, "")),
             seen(200, "here", "eventual", "tentative")
         );
     }
@@ -146,17 +146,17 @@ fn ap_store_every_node_answers_with_the_primary_gone_and_nothing_taken_is_lost()
     let only_new = [("If-None-Match", "*")];
     let conditional = request(&cluster.node(one).http, "PUT", "/kvs/once", &only_new, b"x");
     assert_eq!(conditional.status, 503, "{}", conditional.text());
-    let deleted = ask(&cluster, other, "DELETE", "deleted:late", "");
+    let deleted = send(&cluster, other, "DELETE", "deleted:late", "");
     assert_eq!(
         (deleted.status, deleted.header("consistency")),
         (200, Some("eventual")),
         "{}",
         deleted.text()
     );
-    let gone = ask(&cluster, other, "GET", "deleted:late", "");
+    let gone = send(&cluster, other, "GET", "deleted:late", "");
     assert_eq!((gone.status, gone.header("consistency")), (404, Some("eventual")));
     assert_eq!(
-        labelled(&ask(&cluster, one, "GET", "deleted:late", "")),
+        labelled(&send(&cluster, one, "GET", "deleted:late", "")),
         seen(200, "old", "eventual", "committed")
     );
 
@@ -172,7 +172,7 @@ fn ap_store_every_node_answers_with_the_primary_gone_and_nothing_taken_is_lost()
     for node in 1..=3 {
         uses_the_majority(&cluster, node);
         assert_eq!(
-            labelled(&ask_patiently(&cluster, node, "GET", "deleted", "")),
+            labelled(&send_with_long_timeout(&cluster, node, "GET", "deleted", "")),
             seen(404, "", "linearizable", "committed")
         );
     }

@@ -1,8 +1,8 @@
 //! Backups of a running cluster: they are point-in-time consistent, can be verified, and restore to
 //! clusters of any size.
 
-use crate::support::PATIENCE;
-use crate::support::grown::{Grown, votes};
+use crate::support::TIMEOUT;
+use crate::support::grown::{ManualCluster, has_voters};
 use crate::support::harness::{QUARTET, TestCluster, expect_exit, run, stderr, stdout};
 use client::Reply;
 use client::blocking::{Client, Connection};
@@ -31,15 +31,15 @@ fn number(client: &Client, key: &str) -> i64 {
 }
 
 /// Sends the same idempotent write to the node at this address.
-fn numbered(address: &str) -> Reply {
+fn idempotent_incr(address: &str) -> Reply {
     let words: [&[u8]; 8] =
         [b"WITH", b"numbered", b"linearizable", b"ID", b"shop:1", b"DO", b"INCR", b"numbered"];
-    Connection::open(address, None, PATIENCE).expect("a reply").call(&words, PATIENCE).expect("a reply")
+    Connection::open(address, None, TIMEOUT).expect("a reply").call(&words, TIMEOUT).expect("a reply")
 }
 
 /// Each writer increments its first counter and then its second, which is in another shard. At any
 /// point in time the first is ahead by one or zero.
-fn is_of_one_moment(client: &Client) -> i64 {
+fn assert_point_in_time(client: &Client) -> i64 {
     let pairs = (0..PAIRS).map(|writer| {
         let (first, second) =
             (number(client, &format!("first:{writer}")), number(client, &format!("second:{writer}")));
@@ -51,7 +51,7 @@ fn is_of_one_moment(client: &Client) -> i64 {
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn a_backup_under_load_is_of_one_moment_and_a_new_cluster_of_any_size_begins_with_it() {
+fn a_backup_under_load_is_consistent_and_restores_to_a_cluster_of_any_size() {
     let mut cluster = TestCluster::start(3);
     let client = cluster.client();
     let still: Vec<Vec<&str>> = vec![
@@ -63,8 +63,8 @@ fn a_backup_under_load_is_of_one_moment_and_a_new_cluster_of_any_size_begins_wit
         vec!["ZADD", "board", "1.5", "ann"],
     ];
     still.iter().for_each(|words| drop(client.execute(words).expect("written")));
-    assert_eq!(numbered(&cluster.node(1).resp), Reply::Int(1));
-    let backups = cluster.folder.path().join("backups");
+    assert_eq!(idempotent_incr(&cluster.node(1).resp), Reply::Int(1));
+    let backups = cluster.dir.path().join("backups");
     let to = backups.to_str().expect("a UTF-8 path").to_owned();
     let (stop, done) = (AtomicBool::new(false), AtomicU64::new(0));
     let (first, second) = std::thread::scope(|scope| {
@@ -89,7 +89,7 @@ fn a_backup_under_load_is_of_one_moment_and_a_new_cluster_of_any_size_begins_wit
         stop.store(true, Ordering::Relaxed);
         (first, made(&second))
     });
-    let after = is_of_one_moment(&client);
+    let after = assert_point_in_time(&client);
 
     let verified = cluster.quartet(&["backup", &to, "--verify"]);
     expect_exit(&verified, 0);
@@ -100,7 +100,7 @@ fn a_backup_under_load_is_of_one_moment_and_a_new_cluster_of_any_size_begins_wit
     assert!(stderr(&third).contains("32 of 32 shards are as in the backup before"), "{}", stderr(&third));
     assert!(!first.exists() && !second.exists() && made(&third).exists());
 
-    let new = Grown::new();
+    let new = ManualCluster::new();
     expect_exit(&restore(&backups, &new.data(0)), 0);
     let mut node = new.spawn(0, &[]);
     let at = |status: &serde_json::Value| status["nodes"][0]["resp"].as_str().map(str::to_owned);
@@ -109,43 +109,43 @@ fn a_backup_under_load_is_of_one_moment_and_a_new_cluster_of_any_size_begins_wit
         status["ready"] == true
     });
     let client = new.client(0..3);
-    assert_eq!(is_of_one_moment(&client), after);
+    assert_eq!(assert_point_in_time(&client), after);
     assert_eq!(client.execute(&["GET", "text"]), Ok(Reply::Bulk("kept".into())));
     assert_eq!(client.execute(&["EXPIRETIME", "later"]), Ok(Reply::Int(9_999_999_999)));
     assert_eq!(client.execute(&["LLEN", "list"]), Ok(Reply::Int(2)));
     assert_eq!(client.execute(&["HGET", "hash", "f"]), Ok(Reply::Bulk("v".into())));
     assert_eq!(client.execute(&["SISMEMBER", "set", "m"]), Ok(Reply::Int(1)));
     assert_eq!(client.execute(&["ZCOUNT", "board", "1.5", "1.5"]), Ok(Reply::Int(1)));
-    assert_eq!(numbered(&new.address(0, 0)), Reply::Int(1), "it was applied before");
+    assert_eq!(idempotent_incr(&new.address(0, 0)), Reply::Int(1), "it was applied before");
     assert_eq!(client.execute(&["INCR@causal", "numbered"]), Ok(Reply::Int(2)));
     let _others = [new.join(1, 0), new.join(2, 0)];
-    new.until(0, "three voters", |status| votes(status, 3));
+    new.until(0, "three voters", |status| has_voters(status, 3));
     drop(node);
     assert_eq!(client.execute(&["INCR", "numbered"]), Ok(Reply::Int(3)));
     // The same data in another number of shards.
-    let other = Grown::new();
+    let other = ManualCluster::new();
     let data = other.data(0);
     let words = [backups.as_os_str(), "--shards".as_ref(), "5".as_ref(), "--data".as_ref(), data.as_os_str()];
     expect_exit(&run(Command::new(QUARTET).arg("restore").args(words), b""), 0);
     let _other = other.spawn(0, &[]);
     let client = other.client(0..1);
-    assert_eq!(is_of_one_moment(&client), after);
-    assert_eq!(numbered(&other.address(0, 0)), Reply::Int(1), "it was applied before");
+    assert_eq!(assert_point_in_time(&client), after);
+    assert_eq!(idempotent_incr(&other.address(0, 0)), Reply::Int(1), "it was applied before");
     assert_eq!(client.execute(&["LLEN", "list"]), Ok(Reply::Int(2)));
-    let refused = restore(&backups, &new.data(0));
-    expect_exit(&refused, 3);
-    assert!(stderr(&refused).contains("is not empty"), "{}", stderr(&refused));
+    let rejected = restore(&backups, &new.data(0));
+    expect_exit(&rejected, 3);
+    assert!(stderr(&rejected).contains("is not empty"), "{}", stderr(&rejected));
     node = new.spawn(0, &[]);
     drop(node);
 }
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn a_flipped_byte_in_a_backup_is_named_and_nothing_is_taken_from_it() {
+fn a_corrupt_backup_file_is_reported_and_not_restored() {
     let cluster = TestCluster::start(1);
     let client = cluster.client();
     (0..100).for_each(|key| drop(client.execute(&["SET", &format!("k{key}"), "v"]).expect("written")));
-    let backups = cluster.folder.path().join("backups");
+    let backups = cluster.dir.path().join("backups");
     let backup = made(&cluster.quartet(&["backup", backups.to_str().expect("a UTF-8 path")]));
     let file = backup.join(
         std::fs::read_dir(&backup)
@@ -163,8 +163,8 @@ fn a_flipped_byte_in_a_backup_is_named_and_nothing_is_taken_from_it() {
     let verified = cluster.quartet(&["backup", backups.to_str().expect("a UTF-8 path"), "--verify"]);
     expect_exit(&verified, 3);
     assert!(stderr(&verified).contains(name), "{}", stderr(&verified));
-    let data = cluster.folder.path().join("restored");
-    let refused = restore(&backups, &data);
-    expect_exit(&refused, 3);
-    assert!(stderr(&refused).contains(name) && !data.exists(), "{}", stderr(&refused));
+    let data = cluster.dir.path().join("restored");
+    let rejected = restore(&backups, &data);
+    expect_exit(&rejected, 3);
+    assert!(stderr(&rejected).contains(name) && !data.exists(), "{}", stderr(&rejected));
 }

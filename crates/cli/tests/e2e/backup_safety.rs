@@ -1,8 +1,8 @@
 //! A backup that reports success can be restored: after damage to an earlier one, beside other
 //! backups, and when it is slow. A restore fills the directories that operators use.
 
-use crate::support::PATIENCE;
-use crate::support::grown::Grown;
+use crate::support::TIMEOUT;
+use crate::support::grown::ManualCluster;
 use crate::support::harness::{QUARTET, expect_exit, run, stderr, stdout};
 use crate::support::single::Node;
 use crate::support::socket::until;
@@ -27,7 +27,7 @@ fn quartet() -> Command {
     command
 }
 
-fn backup(cluster: &Grown, to: &Path, more: &[&str]) -> Command {
+fn backup(cluster: &ManualCluster, to: &Path, more: &[&str]) -> Command {
     let mut command = quartet();
     command.arg("backup").arg(to).args(["--at", &cluster.address(0, 0), "--deadline", "60s"]).args(more);
     command
@@ -46,21 +46,21 @@ fn restore(from: &Path, data: &Path, more: &[&str]) -> Output {
     run(quartet().arg("restore").arg(from).arg("--data").arg(data).args(more), b"")
 }
 
-fn call(cluster: &Grown, line: &str) -> Reply {
+fn call(cluster: &ManualCluster, line: &str) -> Reply {
     let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-    let mut connection = Connection::open(&cluster.address(0, 0), None, PATIENCE).expect("it listens");
-    connection.call(&words, PATIENCE).expect("a reply")
+    let mut connection = Connection::open(&cluster.address(0, 0), None, TIMEOUT).expect("it listens");
+    connection.call(&words, TIMEOUT).expect("a reply")
 }
 
-fn ready(cluster: &Grown) -> Node {
+fn ready(cluster: &ManualCluster) -> Node {
     let node = cluster.spawn(0, &[]);
     cluster.until(0, "readiness", |status| status["ready"] == true);
     node
 }
 
 /// A node with the data of the stored backup.
-fn restored() -> (Grown, Node) {
-    let cluster = Grown::new();
+fn restored() -> (ManualCluster, Node) {
+    let cluster = ManualCluster::new();
     expect_exit(&restore(&stored(), &cluster.data(0), &[]), 0);
     let node = ready(&cluster);
     (cluster, node)
@@ -103,7 +103,7 @@ fn a_backup_of_the_first_format_restores_and_a_new_one_carries_the_settings() {
     let manifest = std::fs::read_to_string(backup.join("manifest.json")).expect("a manifest");
     assert!(!manifest.contains("protocol"), "{manifest}");
 
-    let new = Grown::new();
+    let new = ManualCluster::new();
     expect_exit(&restore(&backup, &new.data(0), &["--replicas", "8"]), 2);
     let incomplete = old.data(9).join("2999-01-01T00-00-00.000Z");
     std::fs::create_dir(&incomplete).expect("created");
@@ -249,7 +249,7 @@ fn a_bucket_that_denies_delete_gets_its_backup_and_a_warning() {
 #[test]
 #[ignore = "ci: starts processes"]
 fn a_restore_fills_an_existing_directory_in_place() {
-    let cluster = Grown::new();
+    let cluster = ManualCluster::new();
     let volume = cluster.data(1);
     std::fs::create_dir_all(volume.join("lost+found")).expect("created");
     std::fs::write(volume.join(".profile"), "").expect("written");
@@ -261,9 +261,9 @@ fn a_restore_fills_an_existing_directory_in_place() {
     std::fs::write(volume.join("restoring"), "").expect("written");
     let port = cluster.address(0, 0).rsplit_once(':').expect("a port").1.parse().expect("a number");
     let mut start = crate::support::single::start(&cluster.data(0), port, &[]);
-    let mut refused = Node(start.spawn().expect("it starts"));
-    until("the node exits", || refused.0.try_wait().expect("a status").is_some());
-    assert_eq!(refused.0.wait().expect("a status").code(), Some(2));
+    let mut rejected = Node(start.spawn().expect("it starts"));
+    until("the node exits", || rejected.0.try_wait().expect("a status").is_some());
+    assert_eq!(rejected.0.wait().expect("a status").code(), Some(2));
 
     expect_exit(&restore(&stored(), &cluster.data(0), &[]), 0);
     assert_eq!((inode(), mode(&volume), cluster.data(0).is_symlink()), (before, 0o750, true));

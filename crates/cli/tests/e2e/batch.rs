@@ -7,7 +7,7 @@ use std::process::{Command, Output};
 
 /// Writes a file into the cluster's directory.
 fn file(cluster: &TestCluster, name: &str, lines: &str) -> String {
-    let path: PathBuf = cluster.folder.path().join(name);
+    let path: PathBuf = cluster.dir.path().join(name);
     std::fs::write(&path, lines).expect("a file");
     path.to_str().expect("a UTF-8 path").to_owned()
 }
@@ -121,7 +121,7 @@ fn run_names_malformed_lines_and_failures_and_sends_the_rest() {
 fn deletes_waits_and_records(cluster: &TestCluster) {
     let lines = "\u{feff}1;1;k ::: new\r1;2;k\r1;3;k\rsleep 200ms\r1;3;k\r1;2;k\r;;\r";
     let name = file(cluster, "sheet.csv", lines);
-    let history = cluster.folder.path().join("seen.jsonl");
+    let history = cluster.dir.path().join("seen.jsonl");
     let history = history.to_str().expect("a UTF-8 path");
     let output = cluster.quartet(&["run", "--json", "--record", history, "1, 2, k", &name, &name]);
     expect_exit(&output, 0);
@@ -145,13 +145,13 @@ fn deletes_waits_and_records(cluster: &TestCluster) {
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn run_goes_on_at_another_node_unless_it_is_pinned() {
+fn run_fails_over_to_another_node_unless_it_is_pinned() {
     let mut cluster = TestCluster::start(3);
     let lines = "1, 1, k ::: v\n2, 2, k\n";
     let names: Vec<String> = (0..3).map(|index| file(&cluster, &format!("{index}.txt"), lines)).collect();
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
     cluster.kill(2);
-    cluster.serves();
+    cluster.wait_for_service();
     let words = |options: &[&'static str]| [&["run", "--json"], options, &names].concat();
     let output = cluster.quartet(&words(&["--deadline", "20000"]));
     expect_exit(&output, 0);

@@ -14,7 +14,7 @@ fn a_cluster_is_measured_and_every_answer_is_counted() {
     let bench = |more: &[&str]| bench_for("400ms", more);
     // A run that must count some replies has to outlast a stall.
     let counted = |more: &[&str]| bench_for("2s", more);
-    let page = cluster.folder.path().join("page.html");
+    let page = cluster.dir.path().join("page.html");
     let output = counted(&["--load", "f", "--json", "--html", page.to_str().expect("a path in letters")]);
     expect_exit(&output, 0);
     let told: Value = serde_json::from_str(&stdout(&output)).expect("one line of JSON");

@@ -6,7 +6,7 @@
 //! continue while links are cut, and that the history is linearizable.
 //! `crates/sim/tests/partitions.rs` and the partition benchmark measure how long writes pause.
 
-use crate::support::PATIENCE;
+use crate::support::TIMEOUT;
 use crate::support::harness::TestCluster;
 use crate::support::hosts::Hosts;
 use crate::support::split::fault;
@@ -30,15 +30,15 @@ const SHAPES: [(&str, Kept); 4] = [
 /// Waits until each node accepts writes to several keys in different shards.
 fn all_nodes_write(cluster: &TestCluster, ids: &[u64], round: &str) {
     for &id in ids {
-        let end = Instant::now() + PATIENCE;
+        let end = Instant::now() + TIMEOUT;
         let address = &cluster.node(id).resp;
-        let mut connection = Connection::open(address, cluster.plan().password.as_deref(), PATIENCE)
+        let mut connection = Connection::open(address, cluster.plan().password.as_deref(), TIMEOUT)
             .expect("clients reach every node");
         for key in 0..12 {
             let (key, value) = (format!("links:{key}"), format!("{round} of {id}"));
             let write = [b"SET", key.as_bytes(), value.as_bytes()];
             loop {
-                let answer = connection.call(&write, PATIENCE);
+                let answer = connection.call(&write, TIMEOUT);
                 if answer == Ok(Reply::OK) {
                     break;
                 }
@@ -60,39 +60,39 @@ fn relays(cluster: &mut TestCluster, from: u64, to: u64, wanted: bool) {
         (seen.via.is_some() != wanted || seen.state != "up")
             .then(|| format!("node {from} sees node {to} as {} via {:?}", seen.state, seen.via))
     };
-    cluster.wait_until(PATIENCE, trouble).expect("frames find a way");
+    cluster.wait_until(TIMEOUT, trouble).expect("frames find a way");
 }
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn links_cut_inside_the_processes_are_relayed_around_and_taken_again_when_they_heal() {
+fn frames_are_relayed_around_a_cut_link_until_it_heals() {
     let mut cluster = TestCluster::start(3);
     let client = cluster.client();
     let load = Load::start(&client, "relayed");
-    load.goes_on(200);
+    load.wait_for_ops(200);
     fault(&cluster, 2, &["cut", "1", "3"]);
     relays(&mut cluster, 1, 3, true);
     relays(&mut cluster, 3, 1, true);
     all_nodes_write(&cluster, &[1, 2, 3], "cut");
-    load.goes_on(300);
+    load.wait_for_ops(300);
     let text = String::from_utf8(cluster.quartet(&["status"]).stdout).expect("text");
     assert!(text.contains("via node 2"), "status names the way:\\n{text}");
     fault(&cluster, 2, &["heal"]);
     relays(&mut cluster, 1, 3, false);
     relays(&mut cluster, 3, 1, false);
-    load.goes_on(200);
+    load.wait_for_ops(200);
     let history = load.finish();
-    history.is_linearizable();
-    history.is_all_there(&client);
+    history.assert_linearizable();
+    history.assert_durable(&client);
 }
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn five_nodes_go_on_at_every_client_whatever_links_are_cut_as_long_as_all_are_connected() {
+fn five_nodes_serve_all_clients_in_every_connected_topology() {
     let mut cluster = TestCluster::start(5);
     let client = cluster.client();
     let load = Load::start(&client, "shapes");
-    load.goes_on(200);
+    load.wait_for_ops(200);
     for (name, kept) in SHAPES {
         for a in 1..=5 {
             for b in a + 1..=5 {
@@ -102,18 +102,18 @@ fn five_nodes_go_on_at_every_client_whatever_links_are_cut_as_long_as_all_are_co
             }
         }
         all_nodes_write(&cluster, &[1, 2, 3, 4, 5], name);
-        load.goes_on(200);
+        load.wait_for_ops(200);
         fault(&cluster, 2, &["heal"]);
-        cluster.serves();
+        cluster.wait_for_service();
     }
     let history = load.finish();
-    history.is_linearizable();
-    history.is_all_there(&client);
+    history.assert_linearizable();
+    history.assert_durable(&client);
 }
 
 #[test]
 #[ignore = "soak: needs root and ip"]
-fn hosts_whose_links_are_silent_go_on_in_every_connected_shape_and_one_way() {
+fn hosts_keep_serving_with_silent_and_one_way_link_failures() {
     let hosts = Hosts::make(5);
     let mut cluster = TestCluster::start_with(5, |plan| {
         plan.hosts = hosts.plan();
@@ -125,32 +125,32 @@ fn hosts_whose_links_are_silent_go_on_in_every_connected_shape_and_one_way() {
     });
     let client = cluster.client();
     let load = Load::start(&client, "hosts");
-    load.goes_on(200);
+    load.wait_for_ops(200);
     for (name, kept) in SHAPES {
         hosts.keep_only(kept);
         let cut = (1..=5).flat_map(|a| (a + 1..=5).map(move |b| (a, b))).find(|(a, b)| !kept(*a, *b));
         let (a, b) = cut.expect("each shape cuts something");
         assert!(!hosts.reaches(a, &cluster.node(b).resp), "{name}: the link is cut");
         all_nodes_write(&cluster, &[1, 2, 3, 4, 5], name);
-        load.goes_on(200);
+        load.wait_for_ops(200);
         hosts.heal();
         assert!(hosts.reaches(a, &cluster.node(b).resp), "{name}: the link is restored");
-        cluster.serves();
+        cluster.wait_for_service();
     }
     hosts.cut_one_way(1, 2);
     all_nodes_write(&cluster, &[1, 2, 3, 4, 5], "one way");
-    load.goes_on(200);
+    load.wait_for_ops(200);
     hosts.heal();
     // A constrained election: node 1 is cut off from all others, which reach each other only
     // through node 2.
     hosts.keep_only(|a, b| a != 1 && (a == 2 || b == 2));
     all_nodes_write(&cluster, &[2, 3, 4, 5], "constrained");
-    load.goes_on(200);
+    load.wait_for_ops(200);
     hosts.heal();
-    cluster.serves();
+    cluster.wait_for_service();
     all_nodes_write(&cluster, &[1, 2, 3, 4, 5], "healed");
     let history = load.finish();
-    history.is_linearizable();
-    history.is_all_there(&client);
+    history.assert_linearizable();
+    history.assert_durable(&client);
     cluster.stop_all().expect("they stop");
 }

@@ -1,8 +1,8 @@
 //! The shopping cart at `causal`: as a set and as a list, across invocations, across a partition,
 //! and with many concurrent sessions.
 
-use crate::support::PATIENCE;
-use crate::support::grown::{Grown, votes};
+use crate::support::TIMEOUT;
+use crate::support::grown::{ManualCluster, has_voters};
 use crate::support::harness::{QUARTET, TestCluster, expect_exit, run, stderr, stdout};
 use crate::support::split::{heal, isolate};
 use cli::cart::{Cart, Entry, Shape};
@@ -38,7 +38,7 @@ fn names(items: &[Entry]) -> Vec<&str> {
 
 /// Waits until a new session at each node sees exactly these items.
 fn settles(cluster: &TestCluster, name: &str, shape: Shape, expected: &[&str]) {
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     for node in cluster.ids() {
         loop {
             let items = cart(cluster, name, shape, node, &format!("look-{node}")).items().expect("read");
@@ -53,10 +53,10 @@ fn settles(cluster: &TestCluster, name: &str, shape: Shape, expected: &[&str]) {
 /// Waits until this cart is committed on each node, and a new session depends on nothing tentative.
 /// A node that is isolated earlier may return `BEHIND` (`docs/guide/consistency.md`, honest
 /// limits).
-fn rests(cluster: &TestCluster, name: &str, shape: Shape) {
+fn wait_until_resolved(cluster: &TestCluster, name: &str, shape: Shape) {
     /// The length of a token without dots.
     const WITHOUT_DOTS: usize = 46;
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     for node in cluster.ids() {
         let mut look = cart(cluster, name, shape, node, &format!("rests-{node}"));
         look.items().expect("read");
@@ -71,75 +71,75 @@ fn rests(cluster: &TestCluster, name: &str, shape: Shape) {
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn cart_goes_on_from_call_to_call_and_shows_its_own_puts_at_any_node() {
+fn cart_keeps_its_session_across_invocations_and_nodes() {
     let cluster = TestCluster::start(3);
-    let state = cluster.folder.path().join("cart.json");
-    let say = |node: u64, words: &[&str], input: &str| -> Output {
+    let state = cluster.dir.path().join("cart.json");
+    let run_at = |node: u64, words: &[&str], input: &str| -> Output {
         let mut command = Command::new(QUARTET);
         command.args(["cart", "--at", &cluster.node(node).resp, "--state"]).arg(&state).args(words);
         run(command.env_remove("QUARTET_REQUIREPASS"), input.as_bytes())
     };
-    expect_exit(&say(1, &["get"], ""), 2);
+    expect_exit(&run_at(1, &["get"], ""), 2);
     for shape in [&[][..], &["--list"]] {
-        expect_exit(&say(1, &[&["login", "alice"], shape].concat(), ""), 0);
-        expect_exit(&say(2, &["put", "two apples"], ""), 0);
-        expect_exit(&say(3, &["put", "pears"], ""), 0);
-        let output = say(1, &["get"], "");
+        expect_exit(&run_at(1, &[&["login", "alice"], shape].concat(), ""), 0);
+        expect_exit(&run_at(2, &["put", "two apples"], ""), 0);
+        expect_exit(&run_at(3, &["put", "pears"], ""), 0);
+        let output = run_at(1, &["get"], "");
         expect_exit(&output, 0);
         let text = stdout(&output);
         let items: Vec<(&str, &str)> = text.lines().filter_map(|line| line.split_once("  ")).collect();
         assert_eq!(items.iter().map(|&(_, item)| item).collect::<Vec<_>>(), ["two apples", "pears"]);
         let times: Vec<&str> = items.iter().map(|&(time, _)| time).collect();
         assert!(times[0] <= times[1] && times[0].ends_with(" UTC"), "each item carries its time: {text}");
-        let output = say(2, &["remove", "plums"], "");
+        let output = run_at(2, &["remove", "plums"], "");
         expect_exit(&output, 1);
         assert!(stderr(&output).contains("not in the cart"), "{}", stderr(&output));
-        expect_exit(&say(3, &["remove", "two apples"], ""), 0);
-        assert!(stdout(&say(1, &["get"], "")).ends_with("  pears\n"));
-        expect_exit(&say(2, &["finalize"], ""), 0);
-        assert_eq!(stdout(&say(3, &["get"], "")), "");
+        expect_exit(&run_at(3, &["remove", "two apples"], ""), 0);
+        assert!(stdout(&run_at(1, &["get"], "")).ends_with("  pears\n"));
+        expect_exit(&run_at(2, &["finalize"], ""), 0);
+        assert_eq!(stdout(&run_at(3, &["get"], "")), "");
         // One command per line.
-        let output = say(1, &[], "put bread\n\nput milk\nremove bread\nget\n");
+        let output = run_at(1, &[], "put bread\n\nput milk\nremove bread\nget\n");
         expect_exit(&output, 0);
         assert!(stdout(&output).ends_with("  milk\n"), "{}", stdout(&output));
-        expect_exit(&say(1, &["finalize"], ""), 0);
+        expect_exit(&run_at(1, &["finalize"], ""), 0);
     }
-    expect_exit(&say(1, &["logout"], ""), 0);
-    expect_exit(&say(1, &["get"], ""), 2);
+    expect_exit(&run_at(1, &["logout"], ""), 0);
+    expect_exit(&run_at(1, &["get"], ""), 2);
     erased_everywhere(&cluster);
 }
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn cart_goes_on_from_a_session_that_is_named_and_from_the_one_that_was_kept() {
+fn cart_combines_a_given_session_with_the_stored_one() {
     let mut cluster = TestCluster::start(3);
-    let state = cluster.folder.path().join("cart.json");
-    let say = |cluster: &TestCluster, node: u64, words: &[&str]| -> Output {
+    let state = cluster.dir.path().join("cart.json");
+    let run_at = |cluster: &TestCluster, node: u64, words: &[&str]| -> Output {
         let mut command = Command::new(QUARTET);
         command.args(["cart", "--at", &cluster.node(node).resp, "--state"]).arg(&state).args(words);
         run(command.env_remove("QUARTET_REQUIREPASS"), b"")
     };
     isolate(&mut cluster, 3);
-    expect_exit(&say(&cluster, 3, &["login", "alice"]), 0);
-    expect_exit(&say(&cluster, 3, &["put", "tea"]), 0);
+    expect_exit(&run_at(&cluster, 3, &["login", "alice"]), 0);
+    expect_exit(&run_at(&cluster, 3, &["put", "tea"]), 0);
     let output = cluster.quartet(&["put", "--meta", "--deadline", "30000", "other", "v"]);
     expect_exit(&output, 0);
     let meta: serde_json::Value = serde_json::from_str(&stderr(&output)).expect("one line of JSON");
     let token = meta["session"].as_str().expect("a token");
     // No node has everything that both sessions have seen: the tea and the other write are on
     // different sides of the partition.
-    let output = say(&cluster, 1, &["--session", token, "--deadline", "3000", "get"]);
+    let output = run_at(&cluster, 1, &["--session", token, "--deadline", "3000", "get"]);
     expect_exit(&output, 5);
     assert_eq!(stdout(&output), "", "an empty cart would be wrong");
     heal(&mut cluster);
-    let output = say(&cluster, 1, &["--session", token, "--deadline", "30000", "get"]);
+    let output = run_at(&cluster, 1, &["--session", token, "--deadline", "30000", "get"]);
     expect_exit(&output, 0);
     assert!(stdout(&output).ends_with("  tea\n"), "{}", stdout(&output));
 }
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn cart_edits_on_both_sides_of_a_cut_merge_nothing_added_is_lost_and_nothing_removed_comes_back() {
+fn cart_edits_on_both_sides_of_a_partition_merge() {
     let mut cluster = TestCluster::start(3);
     for shape in [Shape::Set, Shape::List] {
         let mut left = cart(&cluster, "both", shape, 1, "left-before");
@@ -149,7 +149,7 @@ fn cart_edits_on_both_sides_of_a_cut_merge_nothing_added_is_lost_and_nothing_rem
         settles(&cluster, "both", shape, &["apples", "bread", "milk"]);
     }
     for shape in [Shape::Set, Shape::List] {
-        rests(&cluster, "both", shape);
+        wait_until_resolved(&cluster, "both", shape);
     }
     isolate(&mut cluster, 3);
     for shape in [Shape::Set, Shape::List] {
@@ -179,13 +179,13 @@ fn cart_edits_on_both_sides_of_a_cut_merge_nothing_added_is_lost_and_nothing_rem
     moving.put("salt").expect("taken at another node");
     assert_eq!(names(&moving.items().expect("read")), ["milk", "pears", "plums", "salt", "tea"]);
     cluster.restart(2).expect("it starts");
-    cluster.serves();
+    cluster.wait_for_service();
     settles(&cluster, "both", Shape::Set, &["milk", "pears", "plums", "salt", "tea"]);
 }
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn cart_1500_clients_that_finalize_after_each_request_never_ask_the_directory() {
+fn cart_1500_clients_cause_no_metadata_changes() {
     const CLIENTS: usize = 1_500;
     const THREADS: usize = 20;
     let cluster = TestCluster::start(3);
@@ -197,7 +197,7 @@ fn cart_1500_clients_that_finalize_after_each_request_never_ask_the_directory() 
     };
     // A node that has just started may still have to apply an older entry.
     let at_rest = || -> Vec<(u64, u64)> {
-        let end = Instant::now() + PATIENCE;
+        let end = Instant::now() + TIMEOUT;
         loop {
             let seen: Vec<_> = (1..=3).map(directory).collect();
             std::thread::sleep(Duration::from_millis(500));
@@ -237,11 +237,11 @@ fn cart_1500_clients_that_finalize_after_each_request_never_ask_the_directory() 
 fn cart_nodes_are_added_and_one_loses_its_disk_while_1500_clients_shop() {
     const CLIENTS: usize = 1_500;
     const THREADS: usize = 20;
-    let cluster = Grown::new();
+    let cluster = ManualCluster::new();
     let _first = cluster.spawn(0, &["--shards", "8"]);
     let mut second = Some(cluster.join(1, 0));
     let _third = cluster.join(2, 0);
-    cluster.until(0, "three voters", |status| votes(status, 3));
+    cluster.until(0, "three voters", |status| has_voters(status, 3));
     let done = AtomicUsize::new(0);
     let shopper = |client: usize| {
         let place = |node: u16| Place { node: u64::from(node) + 1, address: cluster.address(node, 0) };
@@ -265,7 +265,7 @@ fn cart_nodes_are_added_and_one_loses_its_disk_while_1500_clients_shop() {
             });
         }
         let after = |share: usize| {
-            let end = Instant::now() + PATIENCE;
+            let end = Instant::now() + TIMEOUT;
             while done.load(Ordering::Relaxed) < CLIENTS / 10 * share && Instant::now() < end {
                 std::thread::sleep(Duration::from_millis(5));
             }
@@ -282,11 +282,11 @@ fn cart_nodes_are_added_and_one_loses_its_disk_while_1500_clients_shop() {
         second = Some(cluster.spawn(1, &[]));
         cluster.until(1, "its data", |status| status["ready"] == true && status["rebuilding"] == 0);
         cluster.until(0, "five whole nodes", |status| {
-            votes(status, 3) && status["nodes"].as_array().is_some_and(|nodes| nodes.len() == 5)
+            has_voters(status, 3) && status["nodes"].as_array().is_some_and(|nodes| nodes.len() == 5)
         });
     });
     for client in (0..CLIENTS).step_by(50) {
-        let end = Instant::now() + PATIENCE;
+        let end = Instant::now() + TIMEOUT;
         while names(&shopper(client).items().expect("read")) != ["pears"] {
             assert!(Instant::now() < end, "client {client} has lost something, or got it back");
         }
@@ -295,7 +295,7 @@ fn cart_nodes_are_added_and_one_loses_its_disk_while_1500_clients_shop() {
 
 /// Waits until no key is left.
 fn erased_everywhere(cluster: &TestCluster) {
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     while cluster.client().execute(&["DBSIZE"]).expect("asked") != client::Reply::Int(0) {
         assert!(Instant::now() < end, "a finalized cart is erased everywhere");
     }

@@ -3,7 +3,7 @@
 //! With four nodes of two workers each, a test's keys are in shards that the client's node leads,
 //! follows, or has no replica of, on the client's worker or on the other one.
 
-use crate::support::PATIENCE;
+use crate::support::TIMEOUT;
 use crate::support::harness::TestCluster;
 use proto::versions::Versions;
 use std::collections::BTreeSet;
@@ -17,7 +17,7 @@ struct Client(BufReader<TcpStream>);
 impl Client {
     fn open(cluster: &TestCluster, node: u64) -> Client {
         let stream = TcpStream::connect(&cluster.node(node).resp).expect("it listens");
-        stream.set_read_timeout(Some(PATIENCE)).expect("a timeout");
+        stream.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
         let mut client = Client(BufReader::new(stream));
         client.pipeline("HELLO 3; CONSISTENCY linearizable DEADLINE 30000");
         client
@@ -78,7 +78,7 @@ fn cluster(nodes: usize) -> TestCluster {
     let cluster = TestCluster::start_with(nodes, |plan| plan.flags.extend(["--cores", "2"].map(Into::into)));
     let newest = format!("\"protocol\":{}", Versions::OURS.newest);
     for node in 1..=nodes as u64 {
-        let (mut client, end) = (Client::open(&cluster, node), Instant::now() + PATIENCE);
+        let (mut client, end) = (Client::open(&cluster, node), Instant::now() + TIMEOUT);
         while !client.pipeline("QUARTET STATUS")[0].contains(&newest) {
             assert!(Instant::now() < end, "the cluster does not use the newest protocol");
         }

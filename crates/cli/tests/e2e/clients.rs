@@ -1,7 +1,7 @@
 //! Client libraries: the `redis` crate, standalone and as a cluster client, and Quartet's own
 //! client with its examples.
 
-use crate::support::PATIENCE;
+use crate::support::TIMEOUT;
 use crate::support::harness::TestCluster;
 use client::blocking::{Client, PinnedSession, Place};
 use client::{ErrorKind, Level, Options, Reply, SetOptions, Ttl};
@@ -78,11 +78,11 @@ fn the_redis_crate_works_as_a_cluster_client() {
 /// Commands for which the crate has no method, or that other clients send at start.
 #[test]
 #[ignore = "ci: starts processes"]
-fn less_common_commands_answer_as_redis_does() {
+fn less_common_commands_reply_as_in_redis() {
     let cluster = TestCluster::start(3);
     let client = redis::Client::open(format!("redis://{}/", cluster.node(1).resp)).expect("an address");
     let mut connection = client.get_connection().expect("a connection");
-    let mut say = |line: &str| -> redis::Value {
+    let mut query = |line: &str| -> redis::Value {
         let mut words = line.split(' ');
         let mut command = redis::cmd(words.next().expect("a word"));
         words.for_each(|word| {
@@ -92,29 +92,29 @@ fn less_common_commands_answer_as_redis_does() {
     };
     let int = redis::Value::Int;
     let bulk = |text: &str| redis::Value::BulkString(text.into());
-    assert_eq!(say("SET k Hello EX 100 GET"), redis::Value::Nil);
-    assert_eq!(say("SET k World KEEPTTL IFEQ Hello"), redis::Value::Okay);
-    assert_eq!(say("SET k Never IFEQ Hello"), redis::Value::Nil);
-    assert_eq!(say("EXPIRE k 200 GT"), int(1));
-    assert_eq!(say("EXPIRE k 100 GT"), int(0));
-    assert_eq!(say("SETRANGE k 1 ELSH"), int(5));
-    assert_eq!(say("GETRANGE k 0 -1"), bulk("WELSH"));
-    assert_eq!(say("GETEX k PERSIST"), bulk("WELSH"));
-    assert_eq!(say("PEXPIRETIME k"), int(-1));
-    assert_eq!(say("INCRBYFLOAT f 1.5"), bulk("1.5"));
-    assert_eq!(say("MSETNX {x}1 a {x}2 b"), int(1));
-    assert_eq!(say("MSETNX {x}2 a {x}3 b"), int(0));
-    assert_eq!(say("COPY {x}1 {x}4"), int(1));
-    assert_eq!(say("LCS {x}1 {x}4"), bulk("a"));
-    assert_eq!(say("RENAMENX {x}1 {x}4"), int(0));
-    assert_eq!(say("UNLINK {x}1 {x}2 k nothing"), int(3));
-    assert_eq!(say("EXISTS f f {x}4"), int(3));
-    assert_eq!(say("OBJECT ENCODING f"), bulk("embstr"));
-    assert_eq!(say("CLUSTER KEYSLOT foo"), int(12182));
-    assert_eq!(say("CLUSTER COUNTKEYSINSLOT 0"), int(0));
-    assert_eq!(say("DBSIZE"), int(2));
-    assert_eq!(say("SELECT 0"), redis::Value::Okay);
-    assert_eq!(say("ECHO hello"), bulk("hello"));
+    assert_eq!(query("SET k Hello EX 100 GET"), redis::Value::Nil);
+    assert_eq!(query("SET k World KEEPTTL IFEQ Hello"), redis::Value::Okay);
+    assert_eq!(query("SET k Never IFEQ Hello"), redis::Value::Nil);
+    assert_eq!(query("EXPIRE k 200 GT"), int(1));
+    assert_eq!(query("EXPIRE k 100 GT"), int(0));
+    assert_eq!(query("SETRANGE k 1 ELSH"), int(5));
+    assert_eq!(query("GETRANGE k 0 -1"), bulk("WELSH"));
+    assert_eq!(query("GETEX k PERSIST"), bulk("WELSH"));
+    assert_eq!(query("PEXPIRETIME k"), int(-1));
+    assert_eq!(query("INCRBYFLOAT f 1.5"), bulk("1.5"));
+    assert_eq!(query("MSETNX {x}1 a {x}2 b"), int(1));
+    assert_eq!(query("MSETNX {x}2 a {x}3 b"), int(0));
+    assert_eq!(query("COPY {x}1 {x}4"), int(1));
+    assert_eq!(query("LCS {x}1 {x}4"), bulk("a"));
+    assert_eq!(query("RENAMENX {x}1 {x}4"), int(0));
+    assert_eq!(query("UNLINK {x}1 {x}2 k nothing"), int(3));
+    assert_eq!(query("EXISTS f f {x}4"), int(3));
+    assert_eq!(query("OBJECT ENCODING f"), bulk("embstr"));
+    assert_eq!(query("CLUSTER KEYSLOT foo"), int(12182));
+    assert_eq!(query("CLUSTER COUNTKEYSINSLOT 0"), int(0));
+    assert_eq!(query("DBSIZE"), int(2));
+    assert_eq!(query("SELECT 0"), redis::Value::Okay);
+    assert_eq!(query("ECHO hello"), bulk("hello"));
     for line in [
         "TIME",
         "INFO",
@@ -125,7 +125,7 @@ fn less_common_commands_answer_as_redis_does() {
         "CLUSTER SHARDS",
         "CLUSTER INFO",
     ] {
-        say(line);
+        query(line);
     }
     for line in
         ["MEMORY USAGE f", "RANDOMKEY", "KEYS *", "CONFIG GET maxmemory", "COMMAND DOCS get", "OBJECT FREQ f"]
@@ -148,12 +148,12 @@ fn less_common_commands_answer_as_redis_does() {
 /// node is paused so that they do arrive together.
 #[test]
 #[ignore = "ci: starts processes"]
-fn a_client_that_says_everything_at_once_and_no_more_is_answered_and_let_go() {
+fn a_client_that_pipelines_and_half_closes_gets_all_replies() {
     let cluster = TestCluster::start(1);
     let at = cluster.node(1).resp.clone();
     let connect = || {
         let stream = TcpStream::connect(&at).expect("connects");
-        stream.set_read_timeout(Some(PATIENCE)).expect("a timeout");
+        stream.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
         stream
     };
     let mut known = connect();
@@ -175,28 +175,28 @@ fn a_client_that_says_everything_at_once_and_no_more_is_answered_and_let_go() {
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn a_numbered_write_that_is_sent_again_through_another_node_is_applied_once() {
+fn an_idempotent_write_resent_through_another_node_is_applied_once() {
     let cluster = TestCluster::start(3);
-    let numbered = |id: u64, number: &str| {
-        let options = Options { deadline: PATIENCE, ..Options::default() };
+    let idempotent = |id: u64, number: &str| {
+        let options = Options { deadline: TIMEOUT, ..Options::default() };
         let client = Client::connect(&[&cluster.node(id).resp], options).expect("a client");
         client.execute(&["WITH", "n", "linearizable", "ID", number, "DO", "INCR", "n"]).expect("a reply")
     };
     for id in [1, 2, 3, 1] {
-        assert_eq!(numbered(id, "me:1"), Reply::Int(1));
+        assert_eq!(idempotent(id, "me:1"), Reply::Int(1));
     }
-    assert_eq!(numbered(2, "me:2"), Reply::Int(2));
-    assert_eq!(numbered(3, "you:1"), Reply::Int(3));
+    assert_eq!(idempotent(2, "me:2"), Reply::Int(2));
+    assert_eq!(idempotent(3, "you:1"), Reply::Int(3));
 }
 
 /// A shard keeps 64 replies per client name. It may have applied an older request ID long ago.
 #[test]
 #[ignore = "ci: starts processes"]
-fn a_write_whose_number_is_forgotten_has_an_unknown_outcome() {
+fn a_write_with_an_expired_request_id_has_an_unknown_outcome() {
     let cluster = TestCluster::start(1);
     let session = || {
         let place = Place { node: 1, address: cluster.node(1).resp.clone() };
-        let options = Options { deadline: PATIENCE, ..Options::default() };
+        let options = Options { deadline: TIMEOUT, ..Options::default() };
         PinnedSession::new(vec![place], 0, "one name".to_owned(), options)
     };
     let count = |session: &mut PinnedSession| session.write(Level::Linearizable, &[b"INCR", b"n"]);
@@ -223,7 +223,7 @@ fn our_own_client_does_every_operation() {
     assert_eq!(client.ttl("k").unwrap(), Ttl::Forever);
     assert!(client.expire("k", Duration::from_millis(1)).unwrap());
     assert!(!client.expire("absent", Duration::from_secs(1)).unwrap());
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     while client.exists("k").unwrap() {
         assert!(Instant::now() < end, "a key outlives its time to live");
     }

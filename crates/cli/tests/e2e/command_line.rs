@@ -1,6 +1,6 @@
 //! Every command that needs a cluster, and every exit code in `--help`.
 
-use crate::support::PATIENCE;
+use crate::support::TIMEOUT;
 use crate::support::harness::{QUARTET, TestCluster, expect_exit, run, stderr, stdout};
 use crate::support::ports::Ports;
 use crate::support::web::{get, request};
@@ -57,7 +57,7 @@ fn data_commands_print_data_and_end_with_their_codes() {
     several_keys(&cluster);
 
     expect_exit(&cluster.quartet(&["put", "--ttl", "900ms", "brief", "x"]), 0);
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     while cluster.quartet(&["get", "brief"]).status.code() != Some(1) {
         assert!(Instant::now() < end, "a key outlives its time to live");
     }
@@ -121,7 +121,7 @@ fn several_keys(cluster: &TestCluster) {
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn status_and_where_speak_to_people_and_to_programs() {
+fn status_and_where_print_text_and_json() {
     let cluster = TestCluster::start(3);
     let output = cluster.quartet(&["status"]);
     expect_exit(&output, 0);
@@ -170,15 +170,15 @@ fn status_and_where_speak_to_people_and_to_programs() {
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn nobody_there_no_quorum_and_bad_usage_have_codes_of_their_own() {
+fn unreachable_nodes_quorum_loss_and_bad_usage_have_exit_codes() {
     let ports = Ports::take();
-    let nobody = format!("127.0.0.1:{}", ports.base);
+    let closed = format!("127.0.0.1:{}", ports.base);
     let quartet = |arguments: &[&str]| run(Command::new(QUARTET).args(arguments), b"");
-    let output = quartet(&["get", "k", "--at", &nobody, "--deadline", "300"]);
+    let output = quartet(&["get", "k", "--at", &closed, "--deadline", "300"]);
     expect_exit(&output, 5);
-    assert!(stderr(&output).contains(&nobody), "{}", stderr(&output));
+    assert!(stderr(&output).contains(&closed), "{}", stderr(&output));
     assert!(stderr(&output).contains("`quartet dev` starts one"), "{}", stderr(&output));
-    expect_exit(&quartet(&["wait", "--at", &nobody, "--deadline", "300ms"]), 5);
+    expect_exit(&quartet(&["wait", "--at", &closed, "--deadline", "300ms"]), 5);
     expect_exit(&quartet(&["get"]), 2);
     expect_exit(&quartet(&["get", "k", "--at", "nonsense"]), 2);
     expect_exit(&quartet(&["incr", "k", "much"]), 2);
@@ -203,7 +203,7 @@ fn nobody_there_no_quorum_and_bad_usage_have_codes_of_their_own() {
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn a_password_is_asked_for_and_comes_from_a_file_or_the_environment() {
+fn a_password_is_required_and_comes_from_a_file_or_the_environment() {
     let cluster = TestCluster::start_with(1, |plan| {
         plan.environment.push(("QUARTET_REQUIREPASS".to_owned(), "sesame".to_owned()));
         plan.password = Some("sesame".to_owned());
@@ -213,7 +213,7 @@ fn a_password_is_asked_for_and_comes_from_a_file_or_the_environment() {
         expect_exit(&output, 2);
         assert!(stderr(&output).contains("give it with --requirepass-file"), "{}", stderr(&output));
     }
-    let file = cluster.folder.path().join("password");
+    let file = cluster.dir.path().join("password");
     std::fs::write(&file, "\u{feff}sesame\r\n").expect("a file");
     let file = file.to_str().expect("a UTF-8 path");
     expect_exit(&cluster.quartet(&["put", "k", "v", "--requirepass-file", file]), 0);
@@ -231,10 +231,10 @@ fn a_password_is_asked_for_and_comes_from_a_file_or_the_environment() {
 }
 
 #[test]
-fn check_judges_a_file() {
-    let folder = tempfile::tempdir().expect("a temporary directory");
+fn check_verifies_a_history_file() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
     let check = |name: &str, lines: &str| {
-        let path = folder.path().join(name);
+        let path = dir.path().join(name);
         std::fs::write(&path, lines).expect("a file");
         run(Command::new(QUARTET).arg("check").arg(&path), b"")
     };
@@ -275,10 +275,10 @@ fn check_judges_a_file() {
         "{}",
         stdout(&output)
     );
-    let picture = folder.path().join("stale.svg");
+    let picture = dir.path().join("stale.svg");
     let drawn = |name: &str| {
         let mut command = Command::new(QUARTET);
-        run(command.arg("check").arg(folder.path().join(name)).arg("--svg").arg(&picture), b"")
+        run(command.arg("check").arg(dir.path().join(name)).arg("--svg").arg(&picture), b"")
     };
     expect_exit(&drawn("good"), 0);
     assert!(!picture.exists(), "nothing is broken, so there is nothing to draw");

@@ -1,7 +1,7 @@
 //! The conflict log. A partition causes a real conflict, and the Redis protocol, HTTP and the
 //! command line all report it identically.
 
-use crate::support::PATIENCE;
+use crate::support::TIMEOUT;
 use crate::support::harness::{TestCluster, expect_exit, stderr, stdout};
 use crate::support::split::{heal, isolate};
 use crate::support::web::{Response, get, request};
@@ -13,15 +13,15 @@ use std::time::{Duration, Instant};
 
 /// Writes over HTTP. Returns the write's dot if it is tentative.
 fn put(cluster: &TestCluster, node: u64, path: &str, level: &str, value: &str) -> Option<String> {
-    let said = [("Consistency", level), ("Deadline", "30s")];
-    let put = request(&cluster.node(node).http, "PUT", path, &said, value.as_bytes());
+    let headers = [("Consistency", level), ("Deadline", "30s")];
+    let put = request(&cluster.node(node).http, "PUT", path, &headers, value.as_bytes());
     assert!(put.status == 200 || put.status == 201, "{}", put.text());
     put.header("dot").map(str::to_owned)
 }
 
 /// Waits until a node returns a key as committed.
-fn is_decided(cluster: &TestCluster, node: u64, path: &str) {
-    let end = Instant::now() + PATIENCE;
+fn wait_until_committed(cluster: &TestCluster, node: u64, path: &str) {
+    let end = Instant::now() + TIMEOUT;
     let state = || {
         let read = request(&cluster.node(node).http, "GET", path, &[("Consistency", "eventual")], b"");
         read.header("state").map(str::to_owned)
@@ -32,13 +32,13 @@ fn is_decided(cluster: &TestCluster, node: u64, path: &str) {
 }
 
 /// Waits until node 1 has a conflict of this key.
-fn told(cluster: &TestCluster, path: &str) -> Response {
-    let end = Instant::now() + PATIENCE;
+fn conflicts_of(cluster: &TestCluster, path: &str) -> Response {
+    let end = Instant::now() + TIMEOUT;
     loop {
-        let told = get(&cluster.node(1).http, path);
-        assert_eq!(told.status, 200, "{}", told.text());
-        if told.json()["conflicts"].as_array().is_some_and(|all| !all.is_empty()) {
-            return told;
+        let conflicts_of = get(&cluster.node(1).http, path);
+        assert_eq!(conflicts_of.status, 200, "{}", conflicts_of.text());
+        if conflicts_of.json()["conflicts"].as_array().is_some_and(|all| !all.is_empty()) {
+            return conflicts_of;
         }
         assert!(Instant::now() < end, "no conflict is reported for {path}");
     }
@@ -50,7 +50,7 @@ fn number(value: &Value) -> u64 {
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn conflicts_of_a_real_cut_are_told_alike_by_every_front() {
+fn every_interface_reports_the_same_conflicts_after_a_partition() {
     let mut cluster = TestCluster::start(3);
     isolate(&mut cluster, 3);
     // The key contains a slash, followed by the name of the route.
@@ -63,14 +63,14 @@ fn conflicts_of_a_real_cut_are_told_alike_by_every_front() {
     std::thread::sleep(Duration::from_millis(5));
     let newer = put(&cluster, 1, "/kvs/color", "causal", "blue").expect("tentative");
     // An older write loses only to one that was resolved before it.
-    is_decided(&cluster, 1, "/kvs/color");
+    wait_until_committed(&cluster, 1, "/kvs/color");
     for path in ["/conflicts/lock/conflicts", "/conflicts/color"] {
         let none = request(&cluster.node(3).http, "GET", path, &[("Consistency", "eventual")], b"");
         assert_eq!((none.status, &none.json()["conflicts"]), (200, &Value::Array(Vec::new())));
     }
     heal(&mut cluster);
 
-    let response = told(&cluster, "/conflicts/lock/conflicts");
+    let response = conflicts_of(&cluster, "/conflicts/lock/conflicts");
     assert_eq!(response.header("content-type"), Some("application/json"));
     assert_eq!(response.header("consistency"), Some("linearizable"));
     assert_eq!((response.header("state"), response.header("etag")), (Some("committed"), None));
@@ -93,14 +93,14 @@ fn conflicts_of_a_real_cut_are_told_alike_by_every_front() {
     assert_eq!(conflict["taken_ms"], taken >> 16);
     assert_eq!(conflict["decided_ms"], decided >> 16);
 
-    let by = &told(&cluster, "/conflicts/color").json()["conflicts"][0];
+    let by = &conflicts_of(&cluster, "/conflicts/color").json()["conflicts"][0];
     assert_eq!((&by["write"], &by["operation"]), (&"SET \"red\"".into(), &older.into()), "{by}");
     let by = &by["superseded_by"];
     assert_eq!((&by["what"], &by["operation"]), (&"newer write".into(), &newer.into()));
 
     // The Redis protocol and the command line return the same, at every level once it is there.
-    let mut redis = Connection::open(&cluster.node(2).resp, None, PATIENCE).expect("a reply");
-    let reply = redis.call(&[b"CONFLICTS", b"lock/conflicts"], PATIENCE).expect("a reply");
+    let mut redis = Connection::open(&cluster.node(2).resp, None, TIMEOUT).expect("a reply");
+    let reply = redis.call(&[b"CONFLICTS", b"lock/conflicts"], TIMEOUT).expect("a reply");
     let all = Superseded::read(&reply).unwrap_or_else(|| panic!("{reply:?}"));
     assert_eq!(serde_json::to_value(&all).expect("JSON"), document["conflicts"]);
     let output = cluster.quartet(&["conflicts", "--json", "lock/conflicts"]);
@@ -115,14 +115,14 @@ fn conflicts_of_a_real_cut_are_told_alike_by_every_front() {
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn conflicts_are_read_at_the_levels_and_in_the_session_that_were_asked_for() {
+fn conflicts_are_read_at_the_requested_level_and_session() {
     let cluster = TestCluster::start(3);
     let at = &*cluster.node(2).http;
     let wrote = request(at, "PUT", "/kvs/k", &[], b"v");
     let token = wrote.header("session").expect("a token").to_owned();
     for level in ["linearizable", "sequential", "causal", "eventual"] {
-        let said = [("Consistency", level), ("Session", &*token)];
-        let read = request(at, "GET", "/conflicts/k", &said, b"");
+        let headers = [("Consistency", level), ("Session", &*token)];
+        let read = request(at, "GET", "/conflicts/k", &headers, b"");
         assert_eq!((read.status, read.header("consistency")), (200, Some(level)), "{}", read.text());
         assert_eq!(read.json(), serde_json::json!({ "key": "k", "conflicts": [] }));
     }
@@ -138,7 +138,7 @@ fn conflicts_are_read_at_the_levels_and_in_the_session_that_were_asked_for() {
     assert_eq!(stdout(&output), "");
     assert!(stderr(&output).contains("nothing of \"k\""), "{}", stderr(&output));
     expect_exit(&cluster.quartet(&["conflicts", "k", "--consistency", "strong"]), 2);
-    let mut redis = Connection::open(&cluster.node(1).resp, None, PATIENCE).expect("a reply");
-    let reply = redis.call(&[b"CONFLICTS@causal", b"k"], PATIENCE).expect("a reply");
+    let mut redis = Connection::open(&cluster.node(1).resp, None, TIMEOUT).expect("a reply");
+    let reply = redis.call(&[b"CONFLICTS@causal", b"k"], TIMEOUT).expect("a reply");
     assert_eq!(reply, Reply::Array(Vec::new()));
 }

@@ -1,6 +1,6 @@
 //! `quartet dev`, as a person or another program uses it.
 
-use crate::support::PATIENCE;
+use crate::support::TIMEOUT;
 use crate::support::harness::{QUARTET, expect_exit, run, stderr};
 use crate::support::ports::Ports;
 use client::blocking::Client;
@@ -38,7 +38,7 @@ impl Dev {
     }
 
     /// Waits for a message that contains this text.
-    fn says(&mut self, part: &str) -> bool {
+    fn wait_for_message(&mut self, part: &str) -> bool {
         self.stderr.by_ref().map_while(Result::ok).any(|line| line.contains(part))
     }
 
@@ -47,7 +47,7 @@ impl Dev {
     }
 
     fn ends(&mut self) -> Option<i32> {
-        let end = Instant::now() + PATIENCE;
+        let end = Instant::now() + TIMEOUT;
         loop {
             if let Some(status) = self.process.try_wait().expect("a status") {
                 return status.code();
@@ -82,11 +82,11 @@ fn pids(description: &serde_json::Value) -> Vec<Pid> {
 
 fn client(description: &serde_json::Value) -> Client {
     let address = description["nodes"][0]["resp"].as_str().expect("an address").to_owned();
-    Client::connect(&[address], Options { deadline: PATIENCE, ..Options::default() }).expect("a client")
+    Client::connect(&[address], Options { deadline: TIMEOUT, ..Options::default() }).expect("a client")
 }
 
 fn all_end(pids: &[Pid]) {
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     while pids.iter().any(|&pid| test_kill_process(pid).is_ok()) {
         assert!(Instant::now() < end, "a node outlives its dev");
         std::thread::sleep(Duration::from_millis(20));
@@ -96,8 +96,8 @@ fn all_end(pids: &[Pid]) {
 #[test]
 #[ignore = "ci: starts processes"]
 fn dev_describes_its_cluster_in_one_line_stops_cleanly_and_keeps_the_data() {
-    let folder = tempfile::tempdir().expect("a temporary directory");
-    let data = folder.path().join("cluster");
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let data = dir.path().join("cluster");
     let ports = Ports::take();
     let port = ports.base.to_string();
     let mut dev = Dev::start(&data, &["--json", "--nodes", "3", "--port", &port]);
@@ -117,7 +117,7 @@ fn dev_describes_its_cluster_in_one_line_stops_cleanly_and_keeps_the_data() {
     assert!(client(&description).set("kept", "through restarts", &SetOptions::new()).expect("a write"));
 
     // While it runs, its ports and its directory are in use.
-    let output = run(&mut command(&folder.path().join("other"), &["--json", "--port", &port]), b"");
+    let output = run(&mut command(&dir.path().join("other"), &["--json", "--port", &port]), b"");
     expect_exit(&output, 2);
     assert!(stderr(&output).contains("port"), "{}", stderr(&output));
 
@@ -147,10 +147,10 @@ fn dev_describes_its_cluster_in_one_line_stops_cleanly_and_keeps_the_data() {
 #[ignore = "ci: starts processes"]
 fn a_cluster_of_one_and_one_of_seven_serve() {
     for nodes in ["1", "7"] {
-        let folder = tempfile::tempdir().expect("a temporary directory");
+        let dir = tempfile::tempdir().expect("a temporary directory");
         let ports = Ports::take();
         let mut dev =
-            Dev::start(folder.path(), &["--json", "--nodes", nodes, "--port", &ports.base.to_string()]);
+            Dev::start(dir.path(), &["--json", "--nodes", nodes, "--port", &ports.base.to_string()]);
         let description = dev.description();
         assert_eq!(description["nodes"].as_array().map(Vec::len), nodes.parse().ok());
         assert_eq!(client(&description).incr("n", 2).expect("a write"), 2);
@@ -162,9 +162,9 @@ fn a_cluster_of_one_and_one_of_seven_serve() {
 #[test]
 #[ignore = "ci: starts processes"]
 fn nodes_end_with_a_dev_that_is_killed() {
-    let folder = tempfile::tempdir().expect("a temporary directory");
+    let dir = tempfile::tempdir().expect("a temporary directory");
     let ports = Ports::take();
-    let mut dev = Dev::start(folder.path(), &["--json", "--port", &ports.base.to_string()]);
+    let mut dev = Dev::start(dir.path(), &["--json", "--port", &ports.base.to_string()]);
     let description = dev.description();
     // A paused node must exit too.
     kill_process(pids(&description)[1], Signal::STOP).expect("it runs");
@@ -172,7 +172,7 @@ fn nodes_end_with_a_dev_that_is_killed() {
     dev.ends();
     // The next `dev` waits for the nodes that are still exiting, and does not mistake them for
     // unrelated processes.
-    let again = Dev::start(folder.path(), &["--json"]).description();
+    let again = Dev::start(dir.path(), &["--json"]).description();
     assert_eq!(again["cluster"], description["cluster"]);
     assert_eq!(again["nodes"].as_array().map(Vec::len), Some(3));
     all_end(&pids(&description));
@@ -180,10 +180,10 @@ fn nodes_end_with_a_dev_that_is_killed() {
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn dev_tells_of_a_dead_node_and_how_to_start_it_again_and_goes_on() {
-    let folder = tempfile::tempdir().expect("a temporary directory");
+fn dev_reports_a_dead_node_with_its_restart_command_and_keeps_running() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
     let ports = Ports::take();
-    let mut dev = Dev::start(folder.path(), &["--json", "--port", &ports.base.to_string()]);
+    let mut dev = Dev::start(dir.path(), &["--json", "--port", &ports.base.to_string()]);
     let description = dev.description();
     kill_process(pids(&description)[1], Signal::KILL).expect("it runs");
     let line = loop {
@@ -201,7 +201,7 @@ fn dev_tells_of_a_dead_node_and_how_to_start_it_again_and_goes_on() {
         .spawn()
         .expect("a shell");
     let address = description["nodes"][1]["resp"].as_str().expect("an address").to_owned();
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     loop {
         let alone =
             Client::new(&[&address], Options { deadline: Duration::from_millis(500), ..Options::default() });
@@ -214,25 +214,25 @@ fn dev_tells_of_a_dead_node_and_how_to_start_it_again_and_goes_on() {
     // it with the others.
     dev.signal(Signal::KILL);
     dev.ends();
-    let mut dev = Dev::start(folder.path(), &["--json"]);
+    let mut dev = Dev::start(dir.path(), &["--json"]);
     let description = dev.description();
     assert_eq!(description["nodes"].as_array().map(Vec::len), Some(2));
-    assert!(dev.says(&format!("process {}, which was started by hand", node.id())));
+    assert!(dev.wait_for_message(&format!("process {}, which was started by hand", node.id())));
     dev.signal(Signal::TERM);
     assert_eq!(dev.ends(), Some(0));
     assert!(node.wait().expect("it ends").success());
 
     // `dev` names a node that cannot start, with the remedy, and the two others serve.
-    let damaged = folder.path().join("node-1");
+    let damaged = dir.path().join("node-1");
     for file in std::fs::read_dir(&damaged).expect("a directory").map(|file| file.expect("a file").path()) {
         if file.extension().is_some_and(|extension| extension == "seg") {
             std::fs::remove_file(file).expect("removed");
         }
     }
-    let mut dev = Dev::start(folder.path(), &["--json"]);
+    let mut dev = Dev::start(dir.path(), &["--json"]);
     let description = dev.description();
     assert_eq!(description["nodes"][0]["id"], 2, "{description}");
-    assert!(dev.says(&format!("rebuild {}", damaged.display())));
+    assert!(dev.wait_for_message(&format!("rebuild {}", damaged.display())));
     dev.signal(Signal::TERM);
     assert_eq!(dev.ends(), Some(0));
 }
@@ -240,9 +240,9 @@ fn dev_tells_of_a_dead_node_and_how_to_start_it_again_and_goes_on() {
 #[test]
 #[ignore = "ci: starts processes"]
 fn dev_prints_the_lines_to_paste_next() {
-    let folder = tempfile::tempdir().expect("a temporary directory");
+    let dir = tempfile::tempdir().expect("a temporary directory");
     let ports = Ports::take();
-    let mut dev = Dev::start(folder.path(), &["--nodes", "1", "--port", &ports.base.to_string()]);
+    let mut dev = Dev::start(dir.path(), &["--nodes", "1", "--port", &ports.base.to_string()]);
     let lines: Vec<String> = dev.stdout.by_ref().take(4).map(|line| line.expect("a line")).collect();
     assert!(lines[0].contains(&format!("redis-cli -h 127.0.0.1 -p {}", ports.base)), "{lines:?}");
     assert!(lines[1].contains(&format!("curl http://127.0.0.1:{}/kvs/", ports.base + 100)), "{lines:?}");
@@ -256,9 +256,9 @@ fn dev_prints_the_lines_to_paste_next() {
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn dev_in_the_background_serves_when_the_command_returns_and_ends_when_it_is_told() {
-    let folder = tempfile::tempdir().expect("a temporary directory");
-    let data = folder.path().join("cluster");
+fn detached_dev_serves_when_the_command_returns_and_stops_on_request() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let data = dir.path().join("cluster");
     let ports = Ports::take();
     let port = ports.base.to_string();
     let dev = |arguments: &[&str]| run(&mut command(&data, arguments), b"");

@@ -1,7 +1,7 @@
 //! The health checks on a real cluster. The unit tests of `server::doctor` cover every kind; this
 //! shows that nodes report what the checks read, and that all three interfaces agree.
 
-use crate::support::grown::{Grown, votes};
+use crate::support::grown::{ManualCluster, has_voters};
 use crate::support::harness::{expect_exit, stdout};
 use crate::support::socket::{Socket, until};
 use crate::support::web::request;
@@ -16,15 +16,15 @@ fn kinds(report: &Value) -> Vec<&str> {
 #[test]
 #[ignore = "ci: starts processes"]
 fn the_command_the_route_and_the_metric_report_real_faults() {
-    let cluster = Grown::new();
+    let cluster = ManualCluster::new();
     let (join, http) = (cluster.address(0, 200), cluster.address(0, 100));
-    let password = cluster.folder.path().join("password");
+    let password = cluster.dir.path().join("password");
     std::fs::write(&password, "sesame").expect("a file");
     let password = password.to_str().expect("text");
     let _first = cluster.spawn(0, &["--shards", "2", "--zone", "a", "--memory-limit", "1m"]);
     let second = cluster.spawn(1, &["--join", &join, "--zone", "a"]);
     let third = cluster.spawn(2, &["--join", &join, "--zone", "b", "--requirepass-file", password]);
-    cluster.until(0, "three voters", |status| votes(status, 3));
+    cluster.until(0, "three voters", |status| has_voters(status, 3));
 
     let expected = ["password_missing", "shard_zone_risk", "metadata_zone_risk"];
     until("the route reports them", || {

@@ -1,6 +1,6 @@
 //! Fault injection with `quartet fault` on real processes, as a user sees it.
 
-use crate::support::PATIENCE;
+use crate::support::TIMEOUT;
 use crate::support::harness::{QUARTET, TestCluster, expect_exit, run, stderr, stdout};
 use crate::support::ports::Ports;
 use crate::support::web::{get, request};
@@ -14,7 +14,7 @@ use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
 /// This many operations show that the load runs.
-const A_WHILE: u64 = 200;
+const PROGRESS_OPS: u64 = 200;
 
 /// Runs `quartet fault …` at one node.
 fn fault(cluster: &TestCluster, at: u64, words: &[&str]) -> Output {
@@ -24,11 +24,11 @@ fn fault(cluster: &TestCluster, at: u64, words: &[&str]) -> Output {
 }
 
 /// Sends one command to one node, and to no other.
-fn say(cluster: &TestCluster, at: u64, words: &[&str]) -> Reply {
+fn run_at(cluster: &TestCluster, at: u64, words: &[&str]) -> Reply {
     let words: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
     let mut connection =
-        Connection::open(&cluster.node(at).resp, None, PATIENCE).expect("clients reach every node");
-    connection.call(&words, PATIENCE).expect("a reply")
+        Connection::open(&cluster.node(at).resp, None, TIMEOUT).expect("clients reach every node");
+    connection.call(&words, TIMEOUT).expect("a reply")
 }
 
 #[track_caller]
@@ -39,7 +39,7 @@ fn expect_error(reply: &Reply, words: &[&str]) {
 
 /// Waits until one node receives from another on a direct link, or no longer does. Relayed frames
 /// do not count.
-fn hears(cluster: &mut TestCluster, node: u64, other: u64, wanted: bool) {
+fn wait_for_link(cluster: &mut TestCluster, node: u64, other: u64, wanted: bool) {
     let trouble = |cluster: &Cluster| {
         let view = match cluster.view(node) {
             Ok(view) => view,
@@ -49,34 +49,34 @@ fn hears(cluster: &mut TestCluster, node: u64, other: u64, wanted: bool) {
         let is_heard = own.hears.iter().any(|(heard, _)| *heard == other);
         (is_heard != wanted).then(|| format!("node {node} hears {:?}", own.hears))
     };
-    cluster.wait_until(PATIENCE, trouble).expect("reachability follows the faults");
+    cluster.wait_until(TIMEOUT, trouble).expect("reachability follows the faults");
 }
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn fault_an_isolated_leader_answers_nothing_stale_while_the_others_go_on() {
+fn an_isolated_leader_serves_no_stale_read_while_the_majority_continues() {
     let mut cluster = TestCluster::start(3);
     let leader = cluster.leader_of("k");
     let (one, other) = (leader % 3 + 1, (leader + 1) % 3 + 1);
-    assert_eq!(say(&cluster, leader, &["SET", "k", "old"]), Reply::OK);
+    assert_eq!(run_at(&cluster, leader, &["SET", "k", "old"]), Reply::OK);
     let isolated = leader.to_string();
     expect_exit(&fault(&cluster, one, &["isolate", &isolated]), 0);
 
     // The partition is in effect when the command returns: no further read succeeds.
     let read = ["WITH", "k", "linearizable", "DEADLINE", "500", "DO", "GET", "k"];
-    expect_error(&say(&cluster, leader, &read), &["NOQUORUM"]);
+    expect_error(&run_at(&cluster, leader, &read), &["NOQUORUM"]);
     // The others elect a leader and keep serving.
-    let end = Instant::now() + PATIENCE;
-    while say(&cluster, one, &["SET", "k", "new"]) != Reply::OK {
+    let end = Instant::now() + TIMEOUT;
+    while run_at(&cluster, one, &["SET", "k", "new"]) != Reply::OK {
         assert!(Instant::now() < end, "the majority does not accept writes");
     }
-    assert_eq!(say(&cluster, other, &["GET", "k"]), Reply::bulk("new"));
+    assert_eq!(run_at(&cluster, other, &["GET", "k"]), Reply::bulk("new"));
     for _ in 0..3 {
-        expect_error(&say(&cluster, leader, &read), &["NOQUORUM"]);
+        expect_error(&run_at(&cluster, leader, &read), &["NOQUORUM"]);
     }
-    expect_error(&say(&cluster, leader, &["GET", "k"]), &["CLUSTERDOWN"]);
-    expect_error(&say(&cluster, leader, &["SET", "k", "lost"]), &["CLUSTERDOWN", "UNKNOWN"]);
-    assert_eq!(say(&cluster, one, &["GET", "k"]), Reply::bulk("new"));
+    expect_error(&run_at(&cluster, leader, &["GET", "k"]), &["CLUSTERDOWN"]);
+    expect_error(&run_at(&cluster, leader, &["SET", "k", "lost"]), &["CLUSTERDOWN", "UNKNOWN"]);
+    assert_eq!(run_at(&cluster, one, &["GET", "k"]), Reply::bulk("new"));
 
     // Every node shows the cut. The core learns of it when the links have timed out.
     for node in 1..=3 {
@@ -85,18 +85,18 @@ fn fault_an_isolated_leader_answers_nothing_stale_while_the_others_go_on() {
     }
     let text = stdout(&run(Command::new(QUARTET).args(["status", "--at", &cluster.node(one).resp]), b""));
     assert!(text.contains("faults ") && text.contains(" cut"), "{text}");
-    hears(&mut cluster, leader, one, false);
-    hears(&mut cluster, other, leader, false);
+    wait_for_link(&mut cluster, leader, one, false);
+    wait_for_link(&mut cluster, other, leader, false);
 
     // The isolated node can heal the cut itself.
     let output = fault(&cluster, leader, &["heal"]);
     expect_exit(&output, 0);
     assert_eq!(stdout(&output), "faults   none\n");
-    cluster.serves();
-    hears(&mut cluster, leader, one, true);
-    let end = Instant::now() + PATIENCE;
+    cluster.wait_for_service();
+    wait_for_link(&mut cluster, leader, one, true);
+    let end = Instant::now() + TIMEOUT;
     loop {
-        let reply = say(&cluster, leader, &["GET", "k"]);
+        let reply = run_at(&cluster, leader, &["GET", "k"]);
         if reply == Reply::bulk("new") {
             break;
         }
@@ -107,31 +107,31 @@ fn fault_an_isolated_leader_answers_nothing_stale_while_the_others_go_on() {
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn fault_partial_partitions_under_load_give_no_wrong_answer() {
+fn partial_partitions_under_load_stay_linearizable() {
     let mut cluster = TestCluster::start(3);
     let client = cluster.client();
     let load = Load::start(&client, "partial");
-    load.goes_on(A_WHILE);
+    load.wait_for_ops(PROGRESS_OPS);
     for (words, (deaf, lost)) in [(["cut", "1", "2"], (2, 1)), (["oneway", "2", "3"], (3, 2))] {
         expect_exit(&fault(&cluster, 3, &words), 0);
         // The partition lasts long enough for elections. `broken_links` shows that all nodes keep
         // serving meanwhile.
-        hears(&mut cluster, deaf, lost, false);
+        wait_for_link(&mut cluster, deaf, lost, false);
         std::thread::sleep(Duration::from_secs(2));
         expect_exit(&fault(&cluster, 2, &["heal", words[1], words[2]]), 0);
         assert_eq!(stdout(&fault(&cluster, 1, &[])).lines().next(), Some("faults   none"));
-        hears(&mut cluster, deaf, lost, true);
-        cluster.serves();
-        load.goes_on(A_WHILE);
+        wait_for_link(&mut cluster, deaf, lost, true);
+        cluster.wait_for_service();
+        load.wait_for_ops(PROGRESS_OPS);
     }
     let history = load.finish();
-    history.is_linearizable();
-    history.is_all_there(&client);
+    history.assert_linearizable();
+    history.assert_durable(&client);
 }
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn fault_a_paused_node_answers_nothing_and_goes_on_by_itself() {
+fn a_paused_node_does_not_respond_and_resumes_by_itself() {
     let mut cluster = TestCluster::start(3);
     let mut waiting = TcpStream::connect(&cluster.node(2).http).expect("it listens");
     let begun = Instant::now();
@@ -147,11 +147,11 @@ fn fault_a_paused_node_answers_nothing_and_goes_on_by_itself() {
         expect_exit(&output, 4);
         assert!(stderr(&output).contains("node 2 did not answer"), "{}", stderr(&output));
     }
-    waiting.set_read_timeout(Some(PATIENCE)).expect("a timeout");
+    waiting.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
     let mut answer = String::new();
     waiting.read_to_string(&mut answer).expect("it goes on");
     assert!(answer.starts_with("HTTP/1.1 200 ") && begun.elapsed() >= Duration::from_secs(5), "{answer}");
-    cluster.serves();
+    cluster.wait_for_service();
     expect_exit(&fault(&cluster, 2, &["heal"]), 0);
 
     // A node that is asked to pause itself replies first. A stop ends the pause.
@@ -175,7 +175,7 @@ fn fault_a_paused_node_answers_nothing_and_goes_on_by_itself() {
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn fault_a_cut_survives_the_restart_of_one_end_and_http_says_the_same() {
+fn a_cut_survives_the_restart_of_one_end_and_is_listed_over_http() {
     let mut cluster = TestCluster::start(3);
     let at = |cluster: &TestCluster, node| cluster.node(node).http.clone();
     let post = |at: &str, body: &str| request(at, "POST", "/admin/faults", &[], body.as_bytes());
@@ -184,18 +184,18 @@ fn fault_a_cut_survives_the_restart_of_one_end_and_http_says_the_same() {
     assert_eq!(made.json()["cuts"].as_array().map(Vec::len), Some(2), "{}", made.text());
     cluster.kill(2);
     cluster.restart(2).expect("it starts");
-    hears(&mut cluster, 2, 3, true);
+    wait_for_link(&mut cluster, 2, 3, true);
     // The restarted node has no record of the cut, and is cut off all the same, in both directions.
     assert!(cluster.view(2).expect("a status").faults.cuts.is_empty());
     let listed = get(&at(&cluster, 2), "/admin/faults").json();
     assert_eq!(listed["cuts"].as_array().map(Vec::len), Some(2), "{listed}");
     assert_eq!(listed["nodes"][1]["cuts"].as_array().map(Vec::len), Some(0), "{listed}");
-    hears(&mut cluster, 2, 1, false);
-    hears(&mut cluster, 1, 2, false);
+    wait_for_link(&mut cluster, 2, 1, false);
+    wait_for_link(&mut cluster, 1, 2, false);
     let healed = request(&at(&cluster, 2), "DELETE", "/admin/faults", &[], br#"{"nodes":[2,1]}"#);
     assert_eq!(healed.status, 200, "{}", healed.text());
-    hears(&mut cluster, 2, 1, true);
-    hears(&mut cluster, 1, 2, true);
+    wait_for_link(&mut cluster, 2, 1, true);
+    wait_for_link(&mut cluster, 1, 2, true);
 
     for (body, code) in [
         (r#"{"fault":"cut","nodes":[1,9]}"#, "bad_fault"),
@@ -205,12 +205,12 @@ fn fault_a_cut_survives_the_restart_of_one_end_and_http_says_the_same() {
         (r#"{"fault":"cut","nodes":"1,2"}"#, "bad_body"),
         ("", "bad_body"),
     ] {
-        let refused = post(&at(&cluster, 1), body);
-        assert_eq!((refused.status, &refused.json()["code"]), (400, &code.into()), "{body}");
-        assert_eq!(refused.header("content-type"), Some("application/problem+json"));
+        let rejected = post(&at(&cluster, 1), body);
+        assert_eq!((rejected.status, &rejected.json()["code"]), (400, &code.into()), "{body}");
+        assert_eq!(rejected.header("content-type"), Some("application/problem+json"));
     }
-    let refused = request(&at(&cluster, 1), "DELETE", "/admin/faults?nodes=1,2", &[], b"");
-    assert_eq!(refused.json()["code"], "unknown_parameter");
+    let rejected = request(&at(&cluster, 1), "DELETE", "/admin/faults?nodes=1,2", &[], b"");
+    assert_eq!(rejected.json()["code"], "unknown_parameter");
     for everything in ["", "null", "{}"] {
         assert_eq!(
             request(&at(&cluster, 1), "DELETE", "/admin/faults", &[], everything.as_bytes()).status,
@@ -247,10 +247,10 @@ fn led_elsewhere(cluster: &TestCluster, node: u64) -> String {
 /// The shortest time that one of a few such commands takes, one after the other on one connection.
 fn quickest(cluster: &TestCluster, at: u64, words: &[&str]) -> Duration {
     let words: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
-    let mut connection = Connection::open(&cluster.node(at).resp, None, PATIENCE).expect("it listens");
+    let mut connection = Connection::open(&cluster.node(at).resp, None, TIMEOUT).expect("it listens");
     let times = (0..20).map(|_| {
         let begun = Instant::now();
-        assert_eq!(connection.call(&words, PATIENCE).expect("a reply"), Reply::OK);
+        assert_eq!(connection.call(&words, TIMEOUT).expect("a reply"), Reply::OK);
         begun.elapsed()
     });
     times.min().expect("there are some")
@@ -258,9 +258,9 @@ fn quickest(cluster: &TestCluster, at: u64, words: &[&str]) -> Duration {
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn fault_linearizable_reads_are_answered_between_nodes_that_are_continents_apart() {
+fn linearizable_reads_succeed_over_links_with_high_latency() {
     let cluster = TestCluster::start(3);
-    let client = cluster.client_with(PATIENCE);
+    let client = cluster.client_with(TIMEOUT);
     client.set("far", "v", &client::SetOptions::new()).expect("a write");
     expect_exit(&fault(&cluster, 1, &["delay", "100"]), 0);
     assert_eq!(client.get("far").expect("a read").as_deref(), Some(&b"v"[..]));
@@ -268,7 +268,7 @@ fn fault_linearizable_reads_are_answered_between_nodes_that_are_continents_apart
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn fault_slow_links_cost_each_round_between_nodes_and_nothing_where_none_is_made() {
+fn slow_links_delay_strong_writes_but_not_tentative_ones() {
     let mut cluster = TestCluster::start(3);
     // Otherwise a planned transfer could make node 1 the key's leader.
     cluster.leads_evenly();
@@ -322,8 +322,8 @@ fn fault_slow_links_cost_each_round_between_nodes_and_nothing_where_none_is_made
         r#"{"fault":"delay","ms":10,"nodes":[1]}"#,
         r#"{"fault":"cut","ms":10,"nodes":[1,2]}"#,
     ] {
-        let refused = post(body);
-        assert_eq!((refused.status, &refused.json()["code"]), (400, &"bad_fault".into()), "{body}");
+        let rejected = post(body);
+        assert_eq!((rejected.status, &rejected.json()["code"]), (400, &"bad_fault".into()), "{body}");
     }
     assert!(cluster.view(2).expect("a status").faults.delays.is_empty());
     let made = post(r#"{"fault":"delay","ms":10,"nodes":[1,3]}"#);
@@ -343,21 +343,21 @@ impl Drop for Alone {
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn fault_is_refused_by_nodes_that_were_not_started_for_it_and_asks_for_the_password() {
-    let (folder, ports) = (tempfile::tempdir().expect("a temporary directory"), Ports::take());
+fn faults_require_the_flag_and_the_password() {
+    let (dir, ports) = (tempfile::tempdir().expect("a temporary directory"), Ports::take());
     let resp = format!("127.0.0.1:{}", ports.base);
     let http = format!("127.0.0.1:{}", ports.base + 100);
     let [resp_port, http_port, peer_port] = [0, 100, 200].map(|more| (ports.base + more).to_string());
     let start = |flags: &[&str]| {
         let mut command = Command::new(QUARTET);
-        command.args(["start", "--data"]).arg(folder.path().join("data"));
+        command.args(["start", "--data"]).arg(dir.path().join("data"));
         command
             .args(["--resp-port", &resp_port, "--http-port", &http_port, "--peer-port", &peer_port])
             .args(flags);
-        let log = std::fs::File::create(folder.path().join("log")).expect("a log");
+        let log = std::fs::File::create(dir.path().join("log")).expect("a log");
         let node =
             Alone(command.env("QUARTET_REQUIREPASS", "sesame").stderr(log).spawn().expect("it starts"));
-        let end = Instant::now() + PATIENCE;
+        let end = Instant::now() + TIMEOUT;
         while TcpStream::connect(&http).is_err() || get(&http, "/readyz").status != 200 {
             assert!(Instant::now() < end, "it does not serve");
             std::thread::sleep(Duration::from_millis(20));
@@ -373,7 +373,7 @@ fn fault_is_refused_by_nodes_that_were_not_started_for_it_and_asks_for_the_passw
             .stdin(Stdio::null());
         run(&mut command, b"")
     };
-    let log = || std::fs::read_to_string(folder.path().join("log")).expect("a log");
+    let log = || std::fs::read_to_string(dir.path().join("log")).expect("a log");
     let basic = [("Authorization", "Basic ZGVmYXVsdDpzZXNhbWU=")];
 
     let node = start(&[]);
@@ -382,8 +382,8 @@ fn fault_is_refused_by_nodes_that_were_not_started_for_it_and_asks_for_the_passw
         expect_exit(&output, 2);
         assert!(stderr(&output).contains("--allow-faults"), "{}", stderr(&output));
     }
-    let refused = request(&http, "GET", "/admin/faults", &basic, b"");
-    assert_eq!((refused.status, &refused.json()["code"]), (403, &"faults_not_allowed".into()));
+    let rejected = request(&http, "GET", "/admin/faults", &basic, b"");
+    assert_eq!((rejected.status, &rejected.json()["code"]), (403, &"faults_not_allowed".into()));
     assert!(!log().contains("--allow-faults"), "{}", log());
     drop(node);
 

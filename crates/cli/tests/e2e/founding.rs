@@ -1,7 +1,7 @@
 //! `quartet start` without `dev`: bootstrap, restarts, signals and startup errors.
 
 use crate::hurt::slow_syncs;
-use crate::support::PATIENCE;
+use crate::support::TIMEOUT;
 use crate::support::harness::{QUARTET, TestCluster, expect_exit, run, stderr, stdout};
 use crate::support::ports::Ports;
 use crate::support::single::{Node, client, start};
@@ -18,16 +18,16 @@ use std::time::{Duration, Instant};
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn three_nodes_that_know_one_address_found_a_cluster_and_come_back_without_it() {
-    let folder = tempfile::tempdir().expect("a temporary directory");
+fn three_nodes_bootstrap_from_one_address_and_restart_without_it() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
     let ports = Ports::take();
     let join = format!("127.0.0.1:{}", ports.base + 200);
-    let found = ["--join", &join, "--bootstrap-expect", "3", "--shards", "4"];
-    let data = |index: u16| folder.path().join(index.to_string());
+    let bootstrap = ["--join", &join, "--bootstrap-expect", "3", "--shards", "4"];
+    let data = |index: u16| dir.path().join(index.to_string());
     let spawn = |index: u16, more: &[&str]| {
         Node(start(&data(index), ports.base + index, more).spawn().expect("the node starts"))
     };
-    let nodes: Vec<Node> = (0..3).map(|index| spawn(index, &found)).collect();
+    let nodes: Vec<Node> = (0..3).map(|index| spawn(index, &bootstrap)).collect();
     client(ports.base).set("k", "v", &SetOptions::new()).expect("a write");
     drop(nodes);
 
@@ -36,7 +36,7 @@ fn three_nodes_that_know_one_address_found_a_cluster_and_come_back_without_it() 
         let client = client(ports.base + index);
         assert_eq!(client.get("k").expect("a read").as_deref(), Some(&b"v"[..]));
     }
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     loop {
         let output = run(
             Command::new(QUARTET).args(["status", "--json", "--at", &format!("127.0.0.1:{}", ports.base)]),
@@ -52,14 +52,14 @@ fn three_nodes_that_know_one_address_found_a_cluster_and_come_back_without_it() 
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn two_of_three_founders_found_nothing() {
-    let folder = tempfile::tempdir().expect("a temporary directory");
+fn two_of_three_initial_members_do_not_bootstrap() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
     let ports = Ports::take();
     let join = format!("127.0.0.1:{},127.0.0.1:{}", ports.base + 200, ports.base + 201);
-    let found = ["--join", &join, "--bootstrap-expect", "3"];
+    let bootstrap = ["--join", &join, "--bootstrap-expect", "3"];
     let _nodes: Vec<Node> = (0..2)
         .map(|index| {
-            let mut command = start(&folder.path().join(index.to_string()), ports.base + index, &found);
+            let mut command = start(&dir.path().join(index.to_string()), ports.base + index, &bootstrap);
             Node(command.spawn().expect("the node starts"))
         })
         .collect();
@@ -76,37 +76,37 @@ fn two_of_three_founders_found_nothing() {
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn a_used_port_a_used_folder_and_a_folder_of_another_cluster_are_refused_with_a_sentence() {
+fn a_used_port_a_locked_data_dir_and_bad_options_fail_with_an_error() {
     let cluster = TestCluster::start(1);
     let free = Ports::take();
     let node = cluster.node(1);
-    let refused = |command: &mut Command| {
+    let rejected = |command: &mut Command| {
         let output = run(command, b"");
         expect_exit(&output, 2);
         stderr(&output)
     };
     let port: u16 = node.resp.rsplit_once(':').and_then(|(_, port)| port.parse().ok()).expect("a port");
-    let elsewhere = cluster.folder.path().join("elsewhere");
-    assert!(refused(&mut start(&elsewhere, port, &[])).contains(&port.to_string()), "the port is named");
+    let elsewhere = cluster.dir.path().join("elsewhere");
+    assert!(rejected(&mut start(&elsewhere, port, &[])).contains(&port.to_string()), "the port is named");
     assert!(
-        refused(&mut start(&node.data, free.base, &[])).contains("another node is using"),
+        rejected(&mut start(&node.data, free.base, &[])).contains("another node is using"),
         "the directory is in use"
     );
-    let damaged = cluster.folder.path().join("file");
+    let damaged = cluster.dir.path().join("file");
     std::fs::write(&damaged, "not a directory").expect("a file");
-    assert!(refused(&mut start(&damaged, free.base, &[])).contains("--data"));
-    assert!(refused(&mut start(&elsewhere, free.base, &["--advertise", "0.0.0.0"])).contains("--advertise"));
-    assert!(refused(&mut start(&elsewhere, free.base, &["--advertise", "h:1"])).contains("without a port"));
+    assert!(rejected(&mut start(&damaged, free.base, &[])).contains("--data"));
+    assert!(rejected(&mut start(&elsewhere, free.base, &["--advertise", "0.0.0.0"])).contains("--advertise"));
+    assert!(rejected(&mut start(&elsewhere, free.base, &["--advertise", "h:1"])).contains("without a port"));
 }
 
 /// A closing terminal sends SIGHUP, and log rotation tools send the others. The log may have lost
 /// its reader.
 #[test]
 #[ignore = "ci: starts processes"]
-fn a_node_outlives_signals_that_ask_for_nothing_and_the_reader_of_its_log() {
-    let folder = tempfile::tempdir().expect("a temporary directory");
+fn a_node_survives_ignored_signals_and_a_closed_log_pipe() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
     let ports = Ports::take();
-    let data = folder.path().join("data");
+    let data = dir.path().join("data");
     let mut command = start(&data, ports.base, &[]);
     let mut node = Node(command.stderr(Stdio::piped()).spawn().expect("it starts"));
     let client = client(ports.base);
@@ -133,8 +133,8 @@ fn a_node_outlives_signals_that_ask_for_nothing_and_the_reader_of_its_log() {
 }
 
 /// Waits for a signalled process to exit, and asserts that it succeeded.
-fn ends_well(node: &mut Node) {
-    let end = Instant::now() + PATIENCE;
+fn expect_clean_exit(node: &mut Node) {
+    let end = Instant::now() + TIMEOUT;
     let status = loop {
         match node.0.try_wait().expect("a status") {
             Some(status) => break status,
@@ -147,10 +147,10 @@ fn ends_well(node: &mut Node) {
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn signals_end_a_node_whose_disk_hangs_and_nothing_that_was_answered_is_lost() {
-    let folder = tempfile::tempdir().expect("a temporary directory");
-    let library = slow_syncs(folder.path());
-    let (ports, data, hangs) = (Ports::take(), folder.path().join("data"), folder.path().join("hangs"));
+fn signals_stop_a_node_whose_disk_hangs_without_losing_acknowledged_writes() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let library = slow_syncs(dir.path());
+    let (ports, data, hangs) = (Ports::take(), dir.path().join("data"), dir.path().join("hangs"));
     let spawn = || {
         let mut command = start(&data, ports.base, &[]);
         command.env("LD_PRELOAD", &library).env("SLOW_SYNC_WHILE", &hangs).stderr(Stdio::piped());
@@ -168,7 +168,7 @@ fn signals_end_a_node_whose_disk_hangs_and_nothing_that_was_answered_is_lost() {
     stream.write_all(b"SET unanswered v\r\n").expect("it reads");
     // The node has read that write once it replies to another client.
     let at = format!("127.0.0.1:{}", ports.base);
-    let ping = Connection::open(&at, None, PATIENCE).and_then(|mut other| other.call(&[b"PING"], PATIENCE));
+    let ping = Connection::open(&at, None, TIMEOUT).and_then(|mut other| other.call(&[b"PING"], TIMEOUT));
     ping.expect("a reply");
 
     let mut log = BufReader::new(node.0.stderr.take().expect("it is piped")).lines().map_while(Result::ok);
@@ -176,7 +176,7 @@ fn signals_end_a_node_whose_disk_hangs_and_nothing_that_was_answered_is_lost() {
     assert!(log.any(|line| line.contains("waiting for the disk, which is still writing the log")));
     kill_process(Pid::from_child(&node.0), Signal::TERM).expect("it runs");
     assert!(log.any(|line| line.contains("stopping at once: the disk has not finished writing the log")));
-    ends_well(&mut node);
+    expect_clean_exit(&mut node);
     let answer = BufReader::new(stream).lines().next().and_then(Result::ok);
     assert_ne!(answer.as_deref(), Some("+OK"), "it is not durable");
 
@@ -184,14 +184,14 @@ fn signals_end_a_node_whose_disk_hangs_and_nothing_that_was_answered_is_lost() {
     // handles signals.
     let mut node = spawn();
     let http = format!("127.0.0.1:{}", ports.base + 100);
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     while TcpStream::connect(&http).is_err() {
         assert!(Instant::now() < end, "it does not listen");
         std::thread::sleep(Duration::from_millis(20));
     }
     assert_eq!(get(&http, "/healthz").status, 200);
     kill_process(Pid::from_child(&node.0), Signal::TERM).expect("it runs");
-    ends_well(&mut node);
+    expect_clean_exit(&mut node);
 
     std::fs::remove_file(&hangs).expect("the disk goes on");
     let _node = spawn();
@@ -200,16 +200,16 @@ fn signals_end_a_node_whose_disk_hangs_and_nothing_that_was_answered_is_lost() {
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn an_old_copy_of_a_folder_is_refused() {
+fn a_stale_clone_of_a_data_dir_is_rejected() {
     let mut cluster = TestCluster::start(3);
     cluster.stop(3).expect("it stops");
     let node = cluster.node(3).clone();
-    let copy = cluster.folder.path().join("copy");
+    let copy = cluster.dir.path().join("copy");
     let copied = Command::new("cp").arg("-r").arg(&node.data).arg(&copy).status().expect("cp runs");
     assert!(copied.success());
     for _ in 0..2 {
         cluster.restart(3).expect("it starts");
-        cluster.serves();
+        cluster.wait_for_service();
         cluster.stop(3).expect("it stops");
     }
     let port: u16 = node.resp.rsplit_once(':').and_then(|(_, port)| port.parse().ok()).expect("a port");
@@ -218,7 +218,7 @@ fn an_old_copy_of_a_folder_is_refused() {
     assert!(stderr(&output).contains("old copy"), "{}", stderr(&output));
     // The cluster still accepts the current data directory.
     cluster.restart(3).expect("it starts");
-    cluster.serves();
+    cluster.wait_for_service();
 }
 
 #[test]

@@ -3,7 +3,7 @@
 //!
 //! The cluster is on a small tmpfs, which the test fills. This needs root.
 
-use crate::support::PATIENCE;
+use crate::support::TIMEOUT;
 use crate::support::disks::SmallDisk;
 use crate::support::harness::{QUARTET, TestCluster, run};
 use client::SetOptions;
@@ -11,7 +11,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 /// Whether every node reports this state for the disk that they share.
-fn all_say(cluster: &TestCluster, word: &str) -> bool {
+fn all_report(cluster: &TestCluster, word: &str) -> bool {
     (1..=3).all(|id| {
         let output =
             run(Command::new(QUARTET).args(["status", "--json", "--at", &cluster.node(id).resp]), b"");
@@ -22,8 +22,8 @@ fn all_say(cluster: &TestCluster, word: &str) -> bool {
 
 /// Waits for that.
 fn disk_is(cluster: &TestCluster, word: &str) {
-    let end = Instant::now() + PATIENCE;
-    while !all_say(cluster, word) {
+    let end = Instant::now() + TIMEOUT;
+    while !all_report(cluster, word) {
         assert!(Instant::now() < end, "the disk is not {word} for all nodes");
         std::thread::sleep(Duration::from_millis(100));
     }
@@ -31,9 +31,9 @@ fn disk_is(cluster: &TestCluster, word: &str) {
 
 #[test]
 #[ignore = "soak: needs root"]
-fn a_full_disk_refuses_growth_by_name_and_goes_on_by_itself() {
-    let folder = tempfile::tempdir().expect("a temporary directory");
-    let disk = SmallDisk::make(folder.path().join("disk"), 512);
+fn a_full_disk_rejects_writes_until_space_is_freed() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let disk = SmallDisk::make(dir.path().join("disk"), 512);
     let data = disk.0.join("cluster");
     let mut cluster = TestCluster::start_with(3, |plan| plan.data = data);
     let client = cluster.client();
@@ -47,7 +47,7 @@ fn a_full_disk_refuses_growth_by_name_and_goes_on_by_itself() {
     // Deletes continue until half of the WAL segment is used and there is no room for the next.
     // Long key names get there quickly.
     let mut number = 0;
-    while !all_say(&cluster, "out") {
+    while !all_report(&cluster, "out") {
         assert!(number < 5_000, "{number} deletions have not filled the log");
         for _ in 0..100 {
             number += 1;
@@ -68,8 +68,8 @@ fn a_full_disk_refuses_growth_by_name_and_goes_on_by_itself() {
     disk_is(&cluster, "low");
     let error = client.set("grows", "value", &options).expect_err("there is no space");
     assert!(error.to_string().contains("DISKFULL"), "{error}");
-    let refused = cluster.quartet(&["put", "grows", "value"]);
-    assert_eq!(refused.status.code(), Some(3), "{refused:?}");
+    let rejected = cluster.quartet(&["put", "grows", "value"]);
+    assert_eq!(rejected.status.code(), Some(3), "{rejected:?}");
     assert_eq!(client.get("kept").expect("reads continue").expect("it is there").as_ref(), b"value");
     assert!(client.del("kept").expect("deletions continue"));
     std::fs::remove_file(&ballast).expect("space returns");

@@ -10,17 +10,17 @@ fn a_rolling_restart_under_load_fails_no_operation() {
     let client = cluster.client();
     let load = Load::start(&client, "rolling");
     for id in 1..=5 {
-        load.goes_on(300);
+        load.wait_for_ops(300);
         cluster.stop(id).expect("it stops well");
-        load.goes_on(300);
+        load.wait_for_ops(300);
         cluster.restart(id).expect("it starts");
-        cluster.serves();
+        cluster.wait_for_service();
     }
-    load.goes_on(300);
+    load.wait_for_ops(300);
     let history = load.finish();
     assert!(history.errors.is_empty(), "{:?}", history.errors);
-    history.is_linearizable();
-    history.is_all_there(&client);
+    history.assert_linearizable();
+    history.assert_durable(&client);
     cluster.leads_evenly();
     eprintln!("longest operation: {:?}", history.longest);
 }

@@ -2,7 +2,7 @@
 //! history is checked. In each step one node is killed and another is isolated. Prints the table of
 //! `docs/reference/benchmarks.md`.
 
-use crate::support::grown::{Grown, votes};
+use crate::support::grown::{ManualCluster, has_voters};
 use crate::support::harness::{expect_exit, stdout};
 use crate::support::mixed::Mixed;
 use crate::support::web::request;
@@ -18,7 +18,7 @@ const DATA_MIB: u64 = 128;
 const FAULTS: &str = "--allow-faults";
 
 /// The snapshot bytes that these nodes have received since they started.
-fn received(cluster: &Grown, nodes: Range<u16>) -> u64 {
+fn received(cluster: &ManualCluster, nodes: Range<u16>) -> u64 {
     let of = |node| {
         let metrics = request(&cluster.address(node, 100), "GET", "/metrics", &[], b"");
         let text = metrics.text();
@@ -35,7 +35,7 @@ fn fewest(before: u64, after: u64) -> u64 {
 
 /// Replies per second, their p99 latency, the longest gap between a client's replies, and the
 /// number of failed operations.
-fn felt(records: &[Record], span: &Range<Duration>) -> String {
+fn client_impact(records: &[Record], span: &Range<Duration>) -> String {
     let (mut took_ns, mut last, mut gap_ns, mut failed) = (Vec::new(), BTreeMap::new(), 0, 0);
     for record in records.iter().filter(|record| span.contains(&Duration::from_nanos(record.invoke_ns))) {
         let Some(at) = record.return_ns.filter(|_| record.status == Status::Ok) else {
@@ -57,8 +57,8 @@ fn felt(records: &[Record], span: &Range<Duration>) -> String {
 
 #[test]
 #[ignore = "manual: a benchmark"]
-fn soak_a_cluster_grows_to_ten_nodes_and_shrinks_under_fire() {
-    let cluster = Grown::new();
+fn soak_a_cluster_grows_to_ten_nodes_and_shrinks_under_faults() {
+    let cluster = ManualCluster::new();
     let quartet = |line: &str| {
         let output = cluster.quartet(0, &line.split(' ').collect::<Vec<_>>());
         expect_exit(&output, 0);
@@ -73,11 +73,11 @@ fn soak_a_cluster_grows_to_ten_nodes_and_shrinks_under_fire() {
     };
     let settles = || {
         cluster.until(0, "three replicas", |status| {
-            votes(status, 3) && quartet("plan").contains("where it should be")
+            has_voters(status, 3) && quartet("plan").contains("where it should be")
         })
     };
     let mut nodes = BTreeMap::from([(0, cluster.spawn(0, &[FAULTS]))]);
-    cluster.until(0, "a cluster", |status| votes(status, 1));
+    cluster.until(0, "a cluster", |status| has_voters(status, 1));
     quartet(&format!("bench --load get --for 10ms --value-size 4096 --keys {}", DATA_MIB * 256));
     // All clients begin at the first node, and spread out when that dies.
     let addresses: Vec<String> =
@@ -85,7 +85,7 @@ fn soak_a_cluster_grows_to_ten_nodes_and_shrinks_under_fire() {
     let load = Mixed::start_with(&addresses, None, Duration::from_millis(20));
     let mut rows = Vec::new();
     for (before, after) in SIZES.into_iter().zip(SIZES.into_iter().skip(1)) {
-        let (begun, counted) = (load.birth.elapsed(), received(&cluster, 0..before));
+        let (begun, counted) = (load.started.elapsed(), received(&cluster, 0..before));
         // The planner moves less if it sees all joining and leaving nodes at once.
         quartet("plan --pause");
         for node in before..after {
@@ -97,20 +97,20 @@ fn soak_a_cluster_grows_to_ten_nodes_and_shrinks_under_fire() {
         if before == 1 {
             settles(); // a single replica survives no kill
         }
-        load.goes_on(200);
+        load.wait_for_ops(200);
         let of_first = received(&cluster, 0..1);
         nodes.remove(&0);
-        load.goes_on(400);
+        load.wait_for_ops(400);
         nodes.insert(0, cluster.spawn(0, &[FAULTS]));
         are_up(before.max(after));
         quartet("fault isolate 2");
-        load.goes_on(400);
+        load.wait_for_ops(400);
         quartet("fault heal");
         are_up(before.max(after));
         settles();
         let moved_mib = (of_first + received(&cluster, 0..before.max(after)) - counted) >> 20;
         (after..before).for_each(|node| drop(quartet(&format!("leave {}", node + 1))));
-        let span = begun..load.birth.elapsed();
+        let span = begun..load.started.elapsed();
         let at_rest: Value =
             serde_json::from_str(&quartet("bench --load put --keys 300 --no-fill --for 2s --json"))
                 .expect("it is JSON");
@@ -124,9 +124,9 @@ fn soak_a_cluster_grows_to_ten_nodes_and_shrinks_under_fire() {
             at_rest,
         ));
     }
-    let records = load.finish_and_judge();
+    let records = load.finish_and_check();
     for (moves, span, at_rest) in rows {
-        eprintln!("| {moves} | {} | {} |", felt(&records, &span), at_rest["ops_per_s"]);
+        eprintln!("| {moves} | {} | {} |", client_impact(&records, &span), at_rest["ops_per_s"]);
     }
     eprintln!("{} operations were checked", records.len());
 }

@@ -1,7 +1,7 @@
 //! A store whose nodes discover each other and replace a failed coordinator, with a trace of each
 //! step (`docs/guide/examples/healing-store.md`).
 
-use crate::support::grown::{Grown, votes};
+use crate::support::grown::{ManualCluster, has_voters};
 use crate::support::harness::{QUARTET, expect_exit, run, stdout};
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
@@ -19,14 +19,14 @@ linearizable, set, color ::: blue
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn healing_store_the_coordinator_dies_another_is_agreed_on_and_the_trace_shows_it() {
-    let cluster = Grown::new();
+fn a_failed_coordinator_is_replaced_and_the_trace_shows_it() {
+    let cluster = ManualCluster::new();
     let mut nodes = vec![Some(cluster.spawn(0, &["--shards", "4"]))];
     for node in 1..4 {
         nodes.push(Some(cluster.join(node, node - 1)));
     }
     cluster.until(0, "four nodes", |status| {
-        votes(status, 3) && status["nodes"].as_array().is_some_and(|nodes| nodes.len() == 4)
+        has_voters(status, 3) && status["nodes"].as_array().is_some_and(|nodes| nodes.len() == 4)
     });
     for node in 0..4 {
         cluster.until(node, "four nodes that are up", |status| {
@@ -37,7 +37,7 @@ fn healing_store_the_coordinator_dies_another_is_agreed_on_and_the_trace_shows_i
     let status: serde_json::Value = serde_json::from_slice(&status.stdout).expect("JSON");
     let coordinator = status["directory"]["leader"].as_u64().expect("a metadata leader") as u16 - 1;
     let asked = (coordinator + 1) % 4;
-    let script = cluster.folder.path().join("script.txt");
+    let script = cluster.dir.path().join("script.txt");
     std::fs::write(&script, SCRIPT).expect("a file");
     let mut trace = Command::new(QUARTET)
         .args(["trace", "--for", "15s", "--at", &cluster.address(asked, 0)])
@@ -66,7 +66,7 @@ fn healing_store_the_coordinator_dies_another_is_agreed_on_and_the_trace_shows_i
     // The dead node is removed, and its replicas are rebuilt on the others.
     expect_exit(&cluster.quartet(asked, &["remove", &(coordinator + 1).to_string(), "--force"]), 0);
     cluster.until(asked, "three whole nodes", |status| {
-        votes(status, 3) && status["nodes"].as_array().is_some_and(|nodes| nodes.len() == 3)
+        has_voters(status, 3) && status["nodes"].as_array().is_some_and(|nodes| nodes.len() == 3)
     });
     assert_eq!(stdout(&cluster.quartet(asked, &["get", "color"])).trim_end(), "blue");
 }

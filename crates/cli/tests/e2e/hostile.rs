@@ -1,7 +1,7 @@
 //! Bad input at every port. No node crashes or holds memory without bound, and other clients are
 //! served.
 
-use crate::support::PATIENCE;
+use crate::support::TIMEOUT;
 use crate::support::harness::TestCluster;
 use client::SetOptions;
 use proto::frame::Frame;
@@ -138,7 +138,7 @@ fn ten_thousand_bad_strings_at_three_ports_crash_nothing() {
         }
     }
     assert!(cluster.deaths().is_empty(), "a node died");
-    cluster.serves();
+    cluster.wait_for_service();
     assert_eq!(client.get("good").expect("a read").as_deref(), Some(&b"kept"[..]));
     let limit = 400 * MIB;
     assert!(cluster.resident_bytes(1) < limit, "node 1 has {} bytes", cluster.resident_bytes(1));
@@ -150,7 +150,7 @@ fn ten_thousand_bad_strings_at_three_ports_crash_nothing() {
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn announced_bytes_are_not_reserved_and_replies_nobody_reads_are_bounded() {
+fn announced_bytes_are_not_reserved_and_unread_replies_are_bounded() {
     let mut cluster = TestCluster::start(3);
     let client = cluster.client();
     let value = vec![b'x'; 256 * 1024];
@@ -183,7 +183,7 @@ fn announced_bytes_are_not_reserved_and_replies_nobody_reads_are_bounded() {
     let mut served = 0;
     let mut most = 0;
     while Instant::now() < end || served < 50 {
-        assert!(Instant::now() < end + PATIENCE, "only {served} operations were served");
+        assert!(Instant::now() < end + TIMEOUT, "only {served} operations were served");
         let key = format!("ok:{served}");
         client.set(&key, "v", &SetOptions::new()).expect("a write");
         assert_eq!(client.get(&key).expect("a read").as_deref(), Some(&b"v"[..]));
@@ -196,5 +196,5 @@ fn announced_bytes_are_not_reserved_and_replies_nobody_reads_are_bounded() {
     assert!(grown < MAX_NODE_REPLY_BYTES as u64, "node 1 grew by {} MiB", grown / MIB);
     assert!(cluster.deaths().is_empty(), "a node died");
     drop((announcing, pipelining));
-    cluster.serves();
+    cluster.wait_for_service();
 }

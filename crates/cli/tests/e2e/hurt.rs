@@ -5,7 +5,7 @@
 //! respond, a clock shows another time. It also shows that operations succeed before and after the
 //! fault, and during it where a majority is connected.
 
-use crate::support::PATIENCE;
+use crate::support::TIMEOUT;
 use crate::support::harness::TestCluster;
 use crate::support::hosts::Hosts;
 use crate::support::mixed::Mixed;
@@ -20,7 +20,7 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 /// This many operations show that the load runs.
-pub(crate) const A_WHILE: u64 = 200;
+pub(crate) const PROGRESS_OPS: u64 = 200;
 
 /// Starts the load at all nodes.
 pub(crate) fn start(cluster: &TestCluster) -> Mixed {
@@ -38,7 +38,7 @@ pub(crate) fn on_hosts(hosts: &Hosts) -> TestCluster {
 }
 
 /// Whether a node replies to a ping in time.
-pub(crate) fn answers(cluster: &TestCluster, id: u64) -> bool {
+pub(crate) fn responds(cluster: &TestCluster, id: u64) -> bool {
     let limit = Duration::from_millis(300);
     let address = &cluster.node(id).resp;
     Connection::open(address, cluster.plan().password.as_deref(), limit)
@@ -48,57 +48,57 @@ pub(crate) fn answers(cluster: &TestCluster, id: u64) -> bool {
 
 #[test]
 #[ignore = "soak: needs root and ip"]
-fn hurt_a_link_is_cut_while_a_node_is_killed_and_both_come_back() {
+fn a_link_is_cut_while_a_node_is_killed_and_both_recover() {
     let hosts = Hosts::make(5);
     let mut cluster = on_hosts(&hosts);
     let load = start(&cluster);
-    load.goes_on(A_WHILE);
+    load.wait_for_ops(PROGRESS_OPS);
     for (victim, cut) in [(1, (2, 3)), (4, (5, 1)), (2, (3, 4))] {
         hosts.cut(cut.0, cut.1);
         cluster.kill(victim);
         assert!(!hosts.reaches(cut.0, &cluster.node(cut.1).resp), "the link is cut");
-        assert!(!answers(&cluster, victim), "the node is gone");
-        load.goes_on(A_WHILE);
+        assert!(!responds(&cluster, victim), "the node is gone");
+        load.wait_for_ops(PROGRESS_OPS);
         cluster.restart(victim).expect("it starts");
-        load.goes_on(A_WHILE);
+        load.wait_for_ops(PROGRESS_OPS);
         hosts.heal();
-        cluster.serves();
-        load.goes_on(A_WHILE);
+        cluster.wait_for_service();
+        load.wait_for_ops(PROGRESS_OPS);
     }
-    load.finish_and_judge();
+    load.finish_and_check();
 }
 
 #[test]
 #[ignore = "soak: needs root and ip"]
-fn hurt_a_node_stands_still_while_another_is_isolated_in_one_direction() {
+fn a_node_is_paused_while_another_is_isolated_in_one_direction() {
     let hosts = Hosts::make(5);
     let mut cluster = on_hosts(&hosts);
     let load = start(&cluster);
-    load.goes_on(A_WHILE);
+    load.wait_for_ops(PROGRESS_OPS);
     for (paused, mute) in [(1, 2), (3, 4)] {
         for other in (1..=5).filter(|other| *other != mute) {
             hosts.cut_one_way(mute, other);
         }
         cluster.pause(paused);
-        assert!(!answers(&cluster, paused), "it is paused");
+        assert!(!responds(&cluster, paused), "it is paused");
         assert!(!hosts.reaches(mute, &cluster.node(paused % 5 + 2).resp), "nothing that it sends arrives");
-        load.goes_on(A_WHILE);
+        load.wait_for_ops(PROGRESS_OPS);
         std::thread::sleep(Duration::from_secs(2)); // longer than any election, so the paused node's leases are old
         cluster.resume(paused);
         hosts.heal();
-        cluster.serves();
-        load.goes_on(A_WHILE);
+        cluster.wait_for_service();
+        load.wait_for_ops(PROGRESS_OPS);
     }
-    load.finish_and_judge();
+    load.finish_and_check();
 }
 
 #[test]
 #[ignore = "soak: needs root and ip"]
-fn hurt_connections_between_nodes_are_reset_each_second_while_a_node_restarts_in_order() {
+fn peer_connections_are_reset_each_second_while_a_node_restarts_gracefully() {
     let hosts = Hosts::make(3);
     let mut cluster = on_hosts(&hosts);
     let load = start(&cluster);
-    load.goes_on(A_WHILE);
+    load.wait_for_ops(PROGRESS_OPS);
     let mut resets = 0;
     for round in 0..6 {
         resets += (1..=3).map(|host| hosts.reset_connections(host)).sum::<usize>();
@@ -106,51 +106,51 @@ fn hurt_connections_between_nodes_are_reset_each_second_while_a_node_restarts_in
             cluster.stop(2).expect("it stops");
             cluster.restart(2).expect("it starts");
         }
-        load.goes_on(50);
+        load.wait_for_ops(50);
         std::thread::sleep(Duration::from_secs(1));
     }
     assert!(resets > 0, "this test needs a kernel on which `ss -K` resets connections");
-    cluster.serves();
-    load.goes_on(A_WHILE);
-    load.finish_and_judge();
+    cluster.wait_for_service();
+    load.wait_for_ops(PROGRESS_OPS);
+    load.finish_and_check();
 }
 
 #[test]
 #[ignore = "soak: needs root and ip"]
-fn hurt_a_cut_of_a_minute_heals_and_everybody_is_reached_again_soon() {
+fn all_nodes_reconnect_soon_after_a_partition_of_a_minute() {
     let hosts = Hosts::make(3);
     let mut cluster = on_hosts(&hosts);
     let password = cluster.plan().password.clone();
     let load = Mixed::start_with(&cluster.addresses(), password.as_deref(), Duration::from_millis(150));
-    load.goes_on(A_WHILE);
+    load.wait_for_ops(PROGRESS_OPS);
     hosts.cut(1, 2);
     hosts.cut(1, 3);
     assert!(!hosts.reaches(2, &cluster.node(1).resp), "it is cut off");
     let began = Instant::now();
     while began.elapsed() < Duration::from_secs(60) {
-        load.goes_on(10);
+        load.wait_for_ops(10);
         std::thread::sleep(Duration::from_millis(500));
     }
     hosts.heal();
     // TCP alone would be silent for another minute.
     let healed = Instant::now();
-    cluster.serves();
+    cluster.wait_for_service();
     cluster
-        .wait_until(PATIENCE, |cluster| {
+        .wait_until(TIMEOUT, |cluster| {
             let view = cluster.view(1).ok()?;
             let silent = view.nodes.iter().find(|node| node.state != "up");
             silent.map(|node| format!("node 1 sees node {} as {}", node.id, node.state))
         })
         .expect("all nodes are reachable");
     assert!(healed.elapsed() < Duration::from_secs(30), "only after {:?}", healed.elapsed());
-    load.goes_on(A_WHILE);
-    load.finish_and_judge();
+    load.wait_for_ops(PROGRESS_OPS);
+    load.finish_and_check();
 }
 
 /// The library that gives programs another time, where Debian installs it.
 fn libfaketime() -> Option<PathBuf> {
-    let folders = std::fs::read_dir("/usr/lib").ok()?;
-    folders.flatten().map(|folder| folder.path().join("faketime/libfaketime.so.1")).find(|path| path.exists())
+    let dirs = std::fs::read_dir("/usr/lib").ok()?;
+    dirs.flatten().map(|dir| dir.path().join("faketime/libfaketime.so.1")).find(|path| path.exists())
 }
 
 /// Sets the wall clock of one node to this many seconds from the true time.
@@ -162,10 +162,10 @@ fn set_clock(file: &Path, seconds: i64) {
 
 #[test]
 #[ignore = "soak: needs libfaketime"]
-fn hurt_wall_clocks_jump_back_and_forth_while_a_node_is_killed() {
+fn wall_clocks_jump_back_and_forth_while_a_node_is_killed() {
     let library = libfaketime().expect("this test needs the Debian package libfaketime");
-    let folder = tempfile::tempdir().expect("a temporary directory");
-    let clock = |id: u64| folder.path().join(format!("clock-{id}"));
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let clock = |id: u64| dir.path().join(format!("clock-{id}"));
     (1..=3).for_each(|id| set_clock(&clock(id), 0));
     let host = |id: u64| Host {
         address: "127.0.0.1".to_owned(),
@@ -180,15 +180,15 @@ fn hurt_wall_clocks_jump_back_and_forth_while_a_node_is_killed() {
     };
     let mut cluster = TestCluster::start_with(3, |plan| plan.hosts = (1..=3).map(host).collect());
     let load = start(&cluster);
-    load.goes_on(A_WHILE);
-    let ask = |cluster: &TestCluster, id: u64, command: &str| {
+    load.wait_for_ops(PROGRESS_OPS);
+    let send_commands = |cluster: &TestCluster, id: u64, command: &str| {
         let words: Vec<&[u8]> = command.split(' ').map(str::as_bytes).collect();
-        Connection::open(&cluster.node(id).resp, None, PATIENCE)
-            .and_then(|mut connection| connection.call(&words, PATIENCE))
+        Connection::open(&cluster.node(id).resp, None, TIMEOUT)
+            .and_then(|mut connection| connection.call(&words, TIMEOUT))
             .expect("a reply")
     };
     for key in 0..64 {
-        assert!(!ask(&cluster, 1, &format!("SET session{key} here EX 1800")).is_error());
+        assert!(!send_commands(&cluster, 1, &format!("SET session{key} here EX 1800")).is_error());
     }
     for (id, seconds, victim) in [(1, -40, 2), (2, 7_200, 3), (3, -2, 1)] {
         set_clock(&clock(id), seconds);
@@ -201,16 +201,16 @@ fn hurt_wall_clocks_jump_back_and_forth_while_a_node_is_killed() {
         cluster.restart(victim).expect("it starts");
         // The node whose clock is hours ahead stamps no log entry with that time, so session keys
         // survive and locks expire on time.
-        ask(&cluster, id, "SET lock me PX 300");
-        let alive = (0..64).filter(|key| ask(&cluster, id, &format!("EXISTS session{key}")) == Reply::Int(1));
+        send_commands(&cluster, id, "SET lock me PX 300");
+        let alive = (0..64).filter(|key| send_commands(&cluster, id, &format!("EXISTS session{key}")) == Reply::Int(1));
         assert_eq!(alive.count(), 64, "while node {id}'s clock is off by {seconds} s");
         std::thread::sleep(Duration::from_millis(400));
-        assert_eq!(ask(&cluster, victim, "EXISTS lock"), Reply::Int(0));
+        assert_eq!(send_commands(&cluster, victim, "EXISTS lock"), Reply::Int(0));
         set_clock(&clock(id), 0);
-        cluster.serves();
-        load.goes_on(A_WHILE);
+        cluster.wait_for_service();
+        load.wait_for_ops(PROGRESS_OPS);
     }
-    load.finish_and_judge();
+    load.finish_and_check();
 }
 
 /// The wall clock of a node, in seconds since 1970, from the `Date` header of an HTTP response.
@@ -222,9 +222,9 @@ fn wall_clock_of(cluster: &TestCluster, id: u64) -> u64 {
 }
 
 /// Builds a preload library that makes each fsync of a process slow, or hang.
-pub(crate) fn slow_syncs(folder: &Path) -> PathBuf {
+pub(crate) fn slow_syncs(dir: &Path) -> PathBuf {
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/e2e/support/slow_sync.c");
-    let library = folder.join("slow_sync.so");
+    let library = dir.join("slow_sync.so");
     let built = Command::new("cc")
         .args(["-shared", "-fPIC", "-O1", "-o"])
         .args([&library, &source])
@@ -238,10 +238,10 @@ pub(crate) fn slow_syncs(folder: &Path) -> PathBuf {
 
 #[test]
 #[ignore = "soak: slow"]
-fn hurt_one_disk_is_slow_while_half_open_connections_pile_up_at_another_node() {
-    let folder = tempfile::tempdir().expect("a temporary directory");
-    let library = slow_syncs(folder.path());
-    let counted = folder.path().join("slowed");
+fn one_disk_is_slow_while_half_open_connections_pile_up_at_another_node() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let library = slow_syncs(dir.path());
+    let counted = dir.path().join("slowed");
     let host = |id: u64| Host {
         address: "127.0.0.1".to_owned(),
         launcher: match id {
@@ -256,7 +256,7 @@ fn hurt_one_disk_is_slow_while_half_open_connections_pile_up_at_another_node() {
     };
     let mut cluster = TestCluster::start_with(3, |plan| plan.hosts = (1..=3).map(host).collect());
     let load = start(&cluster);
-    load.goes_on(A_WHILE);
+    load.wait_for_ops(PROGRESS_OPS);
     // Clients that connect and send nothing, or half of a command.
     let half_open: Vec<TcpStream> = (0..300)
         .map(|n| {
@@ -267,15 +267,15 @@ fn hurt_one_disk_is_slow_while_half_open_connections_pile_up_at_another_node() {
             stream
         })
         .collect();
-    load.goes_on(2 * A_WHILE);
+    load.wait_for_ops(2 * PROGRESS_OPS);
     cluster.kill(1);
     cluster.restart(1).expect("it starts");
-    load.goes_on(A_WHILE);
+    load.wait_for_ops(PROGRESS_OPS);
     drop(half_open);
-    cluster.serves();
+    cluster.wait_for_service();
     let mut slowed = String::new();
     std::fs::File::open(&counted).and_then(|mut file| file.read_to_string(&mut slowed)).expect("it counted");
     assert!(slowed.len() > 5, "too few fsyncs were slowed: {}", slowed.len());
-    load.goes_on(A_WHILE);
-    load.finish_and_judge();
+    load.wait_for_ops(PROGRESS_OPS);
+    load.finish_and_check();
 }

@@ -1,9 +1,9 @@
 //! Like `chaos`, with disk and client faults: power failure, a full disk, floods, and clients that
 //! do not read, each combined with another fault.
 
-use crate::hurt::{A_WHILE, answers, on_hosts, start};
-use crate::support::PATIENCE;
-use crate::support::disks::{PowerLine, SmallDisk};
+use crate::hurt::{PROGRESS_OPS, responds, on_hosts, start};
+use crate::support::TIMEOUT;
+use crate::support::disks::{LoopDisk, SmallDisk};
 use crate::support::harness::{QUARTET, TestCluster, run};
 use crate::support::hosts::Hosts;
 use client::SetOptions;
@@ -17,28 +17,28 @@ use std::time::{Duration, Instant};
 
 #[test]
 #[ignore = "soak: needs root and xfs_io"]
-fn hurt_all_nodes_lose_power_while_one_of_them_stands_still() {
-    let folder = tempfile::tempdir().expect("a temporary directory");
-    let power = PowerLine::make(folder.path());
+fn all_nodes_lose_power_while_one_is_paused() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let power = LoopDisk::make(dir.path());
     let data = power.mount.join("cluster");
     let mut cluster = TestCluster::start_with(3, |plan| plan.data = data);
     let load = start(&cluster);
-    load.goes_on(A_WHILE);
+    load.wait_for_ops(PROGRESS_OPS);
     for still in [2, 3] {
         cluster.pause(still);
-        assert!(!answers(&cluster, still), "it is paused");
-        load.goes_on(A_WHILE);
+        assert!(!responds(&cluster, still), "it is paused");
+        load.wait_for_ops(PROGRESS_OPS);
         power.cut();
         cluster.kill_all(&[1, 2, 3]);
-        assert!((1..=3).all(|id| !answers(&cluster, id)), "all are gone");
+        assert!((1..=3).all(|id| !responds(&cluster, id)), "all are gone");
         assert!(power.off() && power.on(), "the file system comes back");
         for id in 1..=3 {
             cluster.restart(id).expect("it starts");
         }
-        cluster.serves();
-        load.goes_on(A_WHILE);
+        cluster.wait_for_service();
+        load.wait_for_ops(PROGRESS_OPS);
     }
-    load.finish_and_judge();
+    load.finish_and_check();
     cluster.stop_all().expect("they stop");
     drop(cluster);
 }
@@ -52,7 +52,7 @@ fn disk_of(cluster: &TestCluster, id: u64) -> String {
 }
 
 fn disk_is(cluster: &TestCluster, id: u64, wanted: &str) {
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     while disk_of(cluster, id) != wanted {
         assert!(Instant::now() < end, "node {id}'s disk is not {wanted}");
         std::thread::sleep(Duration::from_millis(100));
@@ -61,14 +61,14 @@ fn disk_is(cluster: &TestCluster, id: u64, wanted: &str) {
 
 #[test]
 #[ignore = "soak: needs root"]
-fn hurt_one_disk_is_full_while_readers_take_nothing_and_another_node_is_killed() {
-    let folder = tempfile::tempdir().expect("a temporary directory");
-    let data = folder.path().join("cluster");
+fn one_disk_is_full_while_clients_do_not_read_and_another_node_is_killed() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let data = dir.path().join("cluster");
     let disk = SmallDisk::make(data.join("node-2"), 512);
     let mut cluster = TestCluster::start_with(3, |plan| plan.data = data);
     cluster.client().set("big", vec![b'x'; 1 << 20], &SetOptions::new()).expect("a write");
     let load = start(&cluster);
-    load.goes_on(A_WHILE);
+    load.wait_for_ops(PROGRESS_OPS);
     let ballast = disk.0.join("ballast");
     let filled = Command::new("fallocate").args(["-l", "300m"]).arg(&ballast).status();
     assert!(filled.is_ok_and(|status| status.success()), "the ballast is there");
@@ -82,13 +82,13 @@ fn hurt_one_disk_is_full_while_readers_take_nothing_and_another_node_is_killed()
             stream
         })
         .collect();
-    load.goes_on(2 * A_WHILE);
+    load.wait_for_ops(2 * PROGRESS_OPS);
     let grown = cluster.resident_bytes(3).saturating_sub(before) >> 20;
     assert!(grown < 200, "node 3 grew by {grown} MiB for readers that take nothing");
     cluster.kill(1);
-    assert!(!answers(&cluster, 1), "the node is gone");
+    assert!(!responds(&cluster, 1), "the node is gone");
     cluster.restart(1).expect("it starts");
-    load.goes_on(A_WHILE);
+    load.wait_for_ops(PROGRESS_OPS);
     assert_eq!(disk_of(&cluster, 2), "low", "all the while");
     // Now they read, and each reply is complete.
     let whole = [&b"$1048576\r\n"[..], &vec![b'x'; 1 << 20], b"\r\n"].concat();
@@ -99,16 +99,16 @@ fn hurt_one_disk_is_full_while_readers_take_nothing_and_another_node_is_killed()
     }
     std::fs::remove_file(&ballast).expect("space returns");
     disk_is(&cluster, 2, "ok");
-    cluster.serves();
-    load.goes_on(A_WHILE);
-    load.finish_and_judge();
+    cluster.wait_for_service();
+    load.wait_for_ops(PROGRESS_OPS);
+    load.finish_and_check();
     assert!(cluster.deaths().is_empty(), "no node has exited");
     drop(cluster);
     drop(disk);
 }
 
 /// The maximum number of commands in flight on one connection.
-const MOST_AHEAD: u64 = 10_000;
+const MAX_IN_FLIGHT: u64 = 10_000;
 
 /// Clients that send far more commands than a node can run, and read the replies as they arrive.
 struct Flood {
@@ -142,7 +142,7 @@ impl Flood {
                     stream.write_all(batch.as_bytes()).expect("sent");
                     asked += 100;
                     most_ahead = most_ahead.max(asked.saturating_sub(seen.load(Ordering::Relaxed)));
-                    while asked > seen.load(Ordering::Relaxed) + MOST_AHEAD {
+                    while asked > seen.load(Ordering::Relaxed) + MAX_IN_FLIGHT {
                         std::thread::sleep(Duration::from_millis(1));
                     }
                 }
@@ -165,24 +165,24 @@ impl Flood {
 
 #[test]
 #[ignore = "soak: needs root and ip"]
-fn hurt_one_node_is_flooded_while_a_link_is_cut_and_another_node_is_killed() {
+fn one_node_is_flooded_while_a_link_is_cut_and_another_node_is_killed() {
     let hosts = Hosts::make(5);
     let mut cluster = on_hosts(&hosts);
     let load = start(&cluster);
-    load.goes_on(A_WHILE);
+    load.wait_for_ops(PROGRESS_OPS);
     let flood = Flood::start(&cluster.node(1).resp, "hurt", 24);
-    load.goes_on(A_WHILE);
+    load.wait_for_ops(PROGRESS_OPS);
     hosts.cut(2, 3);
     assert!(!hosts.reaches(2, &cluster.node(3).resp), "the link is cut");
-    load.goes_on(A_WHILE);
+    load.wait_for_ops(PROGRESS_OPS);
     cluster.kill(4);
-    assert!(!answers(&cluster, 4), "the node is gone");
-    load.goes_on(A_WHILE);
+    assert!(!responds(&cluster, 4), "the node is gone");
+    load.wait_for_ops(PROGRESS_OPS);
     cluster.restart(4).expect("it starts");
     hosts.heal();
     let ahead = flood.stop();
     assert!(ahead >= 24 * 1_000, "clients were only {ahead} commands ahead: that was no flood");
-    cluster.serves();
-    load.goes_on(A_WHILE);
-    load.finish_and_judge();
+    cluster.wait_for_service();
+    load.wait_for_ops(PROGRESS_OPS);
+    load.finish_and_check();
 }

@@ -1,7 +1,7 @@
 //! Levels and sessions through every frontend. Each way to choose a level works, a token carries a
 //! session to any node and frontend, and the reply shows when a guarantee cannot be met.
 
-use crate::support::PATIENCE;
+use crate::support::TIMEOUT;
 use crate::support::harness::{QUARTET, TestCluster, expect_exit, run, stderr, stdout};
 use crate::support::web::{Response, get, request};
 use client::blocking::{Client, Connection};
@@ -10,23 +10,23 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 /// A Redis connection to a node. It is one session.
-struct Talk(Connection);
+struct RespClient(Connection);
 
-impl Talk {
-    fn to(address: &str) -> Talk {
-        Talk(Connection::open(address, None, PATIENCE).expect("a reply"))
+impl RespClient {
+    fn to(address: &str) -> RespClient {
+        RespClient(Connection::open(address, None, TIMEOUT).expect("a reply"))
     }
 
     /// Sends the words of this line as one command.
-    fn say(&mut self, line: &str) -> Reply {
+    fn call(&mut self, line: &str) -> Reply {
         let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-        self.0.call(&words, PATIENCE).expect("a reply")
+        self.0.call(&words, TIMEOUT).expect("a reply")
     }
 
     /// The same, for a command that returns text or an error.
     #[track_caller]
     fn text(&mut self, line: &str) -> String {
-        match self.say(line) {
+        match self.call(line) {
             Reply::Bulk(bytes) => String::from_utf8_lossy(&bytes).into_owned(),
             Reply::Status(text) | Reply::Error(text) => text.to_string(),
             Reply::Simple(text) => text.to_owned(),
@@ -38,7 +38,7 @@ impl Talk {
     /// Reads with `WITH … META DO GET`. Returns the value and its metadata, or the error.
     fn read(&mut self, key: &str, ladder: &str, options: &str) -> Result<(Option<String>, Meta), String> {
         let line = format!("WITH {key} {ladder} {options} META DO GET {key}").replace("  ", " ");
-        let reply = match self.say(&line) {
+        let reply = match self.call(&line) {
             Reply::Error(text) => return Err(text.to_string()),
             reply => reply,
         };
@@ -52,7 +52,7 @@ impl Talk {
     }
 
     /// The number of replies that the node has served to Redis clients at this level.
-    fn answered_at(&mut self, level: Level) -> u64 {
+    fn replies_at(&mut self, level: Level) -> u64 {
         let (info, name) = (self.text("INFO stats"), format!("answers_{}:", level.name()));
         let line = info.lines().find_map(|line| line.strip_prefix(&name));
         line.and_then(|number| number.trim().parse().ok()).expect("an INFO field")
@@ -86,24 +86,24 @@ fn changed(token: &str) -> String {
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn a_session_goes_by_its_token_from_redis_to_http_to_another_node_and_reads_its_own_writes() {
+fn a_session_token_works_across_protocols_and_nodes() {
     let cluster = TestCluster::start(3);
-    let (mut one, mut three) = (Talk::to(&cluster.node(1).resp), Talk::to(&cluster.node(3).resp));
+    let (mut one, mut three) = (RespClient::to(&cluster.node(1).resp), RespClient::to(&cluster.node(3).resp));
     for round in 0..40 {
         let (key, other) = (format!("handed:{round}"), format!("handed:back:{round}"));
         assert_eq!(one.text(&format!("SET {key} v{round}")), "OK");
         let token = one.text("SESSION TOKEN");
 
         // Another node continues the session over HTTP: it reads the value, and writes another.
-        let said = [("Consistency", "sequential"), ("Session", &*token)];
-        let read = request(&cluster.node(2).http, "GET", &format!("/kvs/{key}"), &said, b"");
+        let headers = [("Consistency", "sequential"), ("Session", &*token)];
+        let read = request(&cluster.node(2).http, "GET", &format!("/kvs/{key}"), &headers, b"");
         assert_eq!((read.status, read.text()), (200, format!("v{round}")));
         assert_eq!(read.header("consistency"), Some("sequential"));
         assert_eq!(read.header("state"), Some("committed"));
         assert!(read.header("age-max").is_some_and(|age| age.ends_with("ms")), "{:?}", read.headers);
         let token = read.header("session").expect("a token").to_owned();
-        let said = [("Session", &*token)];
-        let wrote = request(&cluster.node(2).http, "PUT", &format!("/kvs/{other}"), &said, b"back");
+        let headers = [("Session", &*token)];
+        let wrote = request(&cluster.node(2).http, "PUT", &format!("/kvs/{other}"), &headers, b"back");
         assert_eq!(wrote.status, 201, "{}", wrote.text());
         let token = wrote.header("session").expect("a token").to_owned();
 
@@ -119,23 +119,23 @@ fn a_session_goes_by_its_token_from_redis_to_http_to_another_node_and_reads_its_
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn a_token_that_was_forged_or_is_of_another_cluster_is_refused_and_nothing_is_applied() {
+fn a_forged_or_foreign_token_is_rejected_and_nothing_is_applied() {
     let (cluster, foreign) = (TestCluster::start(1), TestCluster::start(1));
     let (resp, http) = (&*cluster.node(1).resp, &*cluster.node(1).http);
-    let mut redis = Talk::to(resp);
+    let mut redis = RespClient::to(resp);
     redis.text("SET mine v");
     let own = redis.text("SESSION TOKEN");
-    let strangers = Talk::to(&foreign.node(1).resp).text("SESSION TOKEN");
-    for (bad, why) in [(&*changed(&own), "was not made by this cluster"), (&*strangers, "of another cluster")]
+    let foreign_token = RespClient::to(&foreign.node(1).resp).text("SESSION TOKEN");
+    for (bad, why) in [(&*changed(&own), "was not made by this cluster"), (&*foreign_token, "of another cluster")]
     {
-        let refused = redis.text(&format!("SESSION RESUME {bad}"));
-        assert!(refused.starts_with("ERR ") && refused.contains(why), "{refused}");
+        let rejected = redis.text(&format!("SESSION RESUME {bad}"));
+        assert!(rejected.starts_with("ERR ") && rejected.contains(why), "{rejected}");
         assert_eq!(redis.text("SESSION TOKEN"), own, "the session is what it was");
-        let refused = redis.text(&format!("WITH k linearizable AFTER {bad} DO SET k v"));
-        assert!(refused.starts_with("ERR ") && refused.contains(why), "{refused}");
+        let rejected = redis.text(&format!("WITH k linearizable AFTER {bad} DO SET k v"));
+        assert!(rejected.starts_with("ERR ") && rejected.contains(why), "{rejected}");
         for method in ["PUT", "GET", "DELETE"] {
-            let refused = request(http, method, "/kvs/k", &[("Session", bad)], b"v");
-            assert_eq!((refused.status, &*code(&refused)), (400, "bad_session"), "{}", refused.text());
+            let rejected = request(http, method, "/kvs/k", &[("Session", bad)], b"v");
+            assert_eq!((rejected.status, &*code(&rejected)), (400, "bad_session"), "{}", rejected.text());
         }
         assert_eq!(code(&get(http, &format!("/kvs/k?session={bad}"))), "bad_session");
         let output = cluster.quartet(&["put", "k", "v", "--session", bad]);
@@ -148,19 +148,19 @@ fn a_token_that_was_forged_or_is_of_another_cluster_is_refused_and_nothing_is_ap
 }
 
 #[test]
-fn every_way_to_say_a_level_reaches_it() {
+fn every_way_to_choose_a_level_works() {
     let cluster = TestCluster::start_with(1, |plan| {
         let port = plan.port + 8;
         plan.flags.extend(["--level-port".into(), format!("sequential={port}").into()]);
     });
     let node = cluster.node(1);
-    let mut redis = Talk::to(&node.resp);
+    let mut redis = RespClient::to(&node.resp);
     redis.text("SET k v");
-    let mut watch = Talk::to(&node.resp);
+    let mut watch = RespClient::to(&node.resp);
     let mut more = |what: &mut dyn FnMut()| {
-        let before = watch.answered_at(Level::Sequential);
+        let before = watch.replies_at(Level::Sequential);
         what();
-        watch.answered_at(Level::Sequential) - before
+        watch.replies_at(Level::Sequential) - before
     };
     assert_eq!(more(&mut || drop(redis.text("GET k"))), 0);
     assert_eq!(more(&mut || drop(redis.text("GET@sequential k"))), 1);
@@ -181,7 +181,7 @@ fn every_way_to_say_a_level_reaches_it() {
 
     // A level for a port.
     let (host, port) = node.resp.rsplit_once(':').expect("an address");
-    let mut port = Talk::to(&format!("{host}:{}", port.parse::<u16>().expect("a port") + 8));
+    let mut port = RespClient::to(&format!("{host}:{}", port.parse::<u16>().expect("a port") + 8));
     assert_eq!(port.text("CONSISTENCY"), "sequential");
     assert_eq!(more(&mut || drop(port.text("GET k"))), 1);
     assert_eq!(port.text("CONSISTENCY linearizable"), "OK");
@@ -227,9 +227,9 @@ fn every_way_to_say_a_level_reaches_it() {
 
     // Each level has a count of its own.
     for level in Level::ALL {
-        let before = watch.answered_at(level);
+        let before = watch.replies_at(level);
         assert_eq!(redis.text(&format!("GET@{} k", level.name())), "v");
-        assert_eq!(watch.answered_at(level) - before, 1, "{}", level.name());
+        assert_eq!(watch.replies_at(level) - before, 1, "{}", level.name());
     }
 }
 
@@ -237,7 +237,7 @@ fn every_way_to_say_a_level_reaches_it() {
 #[ignore = "ci: starts processes"]
 fn a_shard_that_was_never_written_is_not_as_old_as_the_epoch() {
     let cluster = TestCluster::start(1);
-    let mut redis = Talk::to(&cluster.node(1).resp);
+    let mut redis = RespClient::to(&cluster.node(1).resp);
     let mut age = |key: &str, level| {
         let (value, Meta(meta)) = redis.read(key, level, "").expect("a reply");
         assert_eq!(value, None);
@@ -255,34 +255,34 @@ fn a_shard_that_was_never_written_is_not_as_old_as_the_epoch() {
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn a_level_that_nobody_knows_is_an_error_and_so_is_one_that_the_command_has_not() {
+fn unknown_and_unsupported_levels_are_errors() {
     let cluster = TestCluster::start(1);
-    let (mut redis, http) = (Talk::to(&cluster.node(1).resp), &*cluster.node(1).http);
+    let (mut redis, http) = (RespClient::to(&cluster.node(1).resp), &*cluster.node(1).http);
     for level in ["strong", "weak", "quorum"] {
         let why = "unknown consistency level";
         for line in
             [format!("SET@{level} k v"), format!("WITH k {level} DO SET k v"), format!("CONSISTENCY {level}")]
         {
-            let refused = redis.text(&line);
-            assert!(refused.starts_with("LEVEL ") && refused.contains(why), "{line}: {refused}");
+            let rejected = redis.text(&line);
+            assert!(rejected.starts_with("LEVEL ") && rejected.contains(why), "{line}: {rejected}");
         }
-        let refused = request(http, "PUT", "/kvs/k", &[("Consistency", level)], b"v");
-        assert_eq!((refused.status, &*code(&refused)), (400, "level"), "{}", refused.text());
+        let rejected = request(http, "PUT", "/kvs/k", &[("Consistency", level)], b"v");
+        assert_eq!((rejected.status, &*code(&rejected)), (400, "level"), "{}", rejected.text());
         assert_eq!(request(http, "PUT", &format!("/kvs/k?consistency={level}"), &[], b"v").status, 400);
         expect_exit(&cluster.quartet(&["put", "k", "v", "--consistency", level]), 2);
     }
     assert_eq!(get(http, "/kvs/k").status, 404, "nothing was applied");
     for line in ["SET@causal k v NX", "WITH k eventual DO SET k v GET", "FLUSHALL@causal", "KEYS@causal *"] {
-        let refused = redis.text(line);
-        assert!(refused.starts_with("LEVEL this command does not support level"), "{line}: {refused}");
+        let rejected = redis.text(line);
+        assert!(rejected.starts_with("LEVEL this command does not support level"), "{line}: {rejected}");
     }
     let conditional = [("Consistency", "causal"), ("If-None-Match", "*")];
-    let refused = request(http, "PUT", "/kvs/k", &conditional, b"v");
-    assert_eq!((refused.status, &*code(&refused)), (400, "level"), "{}", refused.text());
+    let rejected = request(http, "PUT", "/kvs/k", &conditional, b"v");
+    assert_eq!((rejected.status, &*code(&rejected)), (400, "level"), "{}", rejected.text());
     assert_eq!(get(http, "/kvs/k").status, 404, "nothing was applied");
-    let folder = tempfile::tempdir().expect("a directory");
+    let dir = tempfile::tempdir().expect("a directory");
     let start = |option: &str| {
-        let data = folder.path().to_str().expect("text");
+        let data = dir.path().to_str().expect("text");
         run(Command::new(QUARTET).args(["start", "--data", data, "--level-port", option]), b"")
     };
     let output = start("strong=7011");
@@ -290,7 +290,7 @@ fn a_level_that_nobody_knows_is_an_error_and_so_is_one_that_the_command_has_not(
     assert!(stderr(&output).contains("unknown consistency level"), "{}", stderr(&output));
     let taken = cluster.node(1).resp.rsplit_once(':').expect("a port").1;
     let base = taken.parse::<u16>().expect("a number");
-    let data = folder.path().to_str().expect("text");
+    let data = dir.path().to_str().expect("text");
     let ports = [(base + 7).to_string(), (base + 8).to_string(), (base + 9).to_string()];
     let arguments = [
         "start",
@@ -317,9 +317,9 @@ fn a_level_that_nobody_knows_is_an_error_and_so_is_one_that_the_command_has_not(
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn reset_begins_a_new_session_once_all_before_it_is_answered() {
+fn reset_starts_a_new_session_after_earlier_commands_complete() {
     let cluster = TestCluster::start(1);
-    let mut redis = Talk::to(&cluster.node(1).resp);
+    let mut redis = RespClient::to(&cluster.node(1).resp);
     let fresh = redis.text("SESSION TOKEN");
     redis.text("SET k v");
     let used = redis.text("SESSION TOKEN");
@@ -330,10 +330,10 @@ fn reset_begins_a_new_session_once_all_before_it_is_answered() {
     let mut stream = std::net::TcpStream::connect(&cluster.node(1).resp).expect("connected");
     let lines = "SET k 1\r\nINCR k\r\nCONSISTENCY sequential\r\nRESET\r\nSESSION TOKEN\r\nCONSISTENCY\r\nINCR k\r\nQUIT\r\n";
     std::io::Write::write_all(&mut stream, lines.as_bytes()).expect("written");
-    let mut said = String::new();
-    std::io::Read::read_to_string(&mut stream, &mut said).expect("read");
+    let mut received = String::new();
+    std::io::Read::read_to_string(&mut stream, &mut received).expect("read");
     assert_eq!(
-        said,
+        received,
         format!(
             "+OK\r\n:2\r\n+OK\r\n+RESET\r\n${}\r\n{fresh}\r\n$12\r\nlinearizable\r\n:3\r\n+OK\r\n",
             fresh.len()
@@ -343,10 +343,10 @@ fn reset_begins_a_new_session_once_all_before_it_is_answered() {
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn a_ladder_steps_down_on_a_node_that_is_cut_off_and_the_answer_says_so() {
+fn a_ladder_falls_back_on_an_isolated_node_and_reports_the_level() {
     const LADDER: &str = "linearizable;200ms,sequential";
     let cluster = TestCluster::start(3);
-    let mut redis = Talk::to(&cluster.node(1).resp);
+    let mut redis = RespClient::to(&cluster.node(1).resp);
     redis.text("SET k v");
     let (_, meta) = redis.read("k", "linearizable;30s,sequential", "DEADLINE 60000").expect("a reply");
     assert_eq!(meta.text("level"), "linearizable", "as long as all is well");
@@ -355,9 +355,9 @@ fn a_ladder_steps_down_on_a_node_that_is_cut_off_and_the_answer_says_so() {
     cluster.pause(2);
     cluster.pause(3);
     // The leader may still have a lease from before the pause.
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     loop {
-        let (value, meta) = Talk::to(&cluster.node(1).resp).read("k", LADDER, "").expect("a reply");
+        let (value, meta) = RespClient::to(&cluster.node(1).resp).read("k", LADDER, "").expect("a reply");
         assert_eq!(value.as_deref(), Some("v"));
         if meta.text("level") == "sequential" {
             break;
@@ -379,8 +379,8 @@ fn a_ladder_steps_down_on_a_node_that_is_cut_off_and_the_answer_says_so() {
     assert!(stderr(&output).contains("\"level\":\"sequential\""), "{}", stderr(&output));
 
     // For a request with a level, a lost quorum is `NOQUORUM`. A write never steps down.
-    let refused = redis.read("k", "linearizable", "DEADLINE 300").expect_err("no majority");
-    assert!(refused.starts_with("NOQUORUM "), "{refused}");
+    let rejected = redis.read("k", "linearizable", "DEADLINE 300").expect_err("no majority");
+    assert!(rejected.starts_with("NOQUORUM "), "{rejected}");
     redis.text("CONSISTENCY linearizable DEADLINE 300");
     assert!(redis.text("GET k").starts_with("NOQUORUM "));
     let wrote = redis.text(&format!("WITH k {LADDER} DEADLINE 500 DO SET k w"));
@@ -391,11 +391,11 @@ fn a_ladder_steps_down_on_a_node_that_is_cut_off_and_the_answer_says_so() {
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn a_session_that_has_seen_more_than_the_replica_that_is_left_hears_behind_at_its_deadline() {
+fn a_session_ahead_of_the_only_replica_gets_behind_at_its_deadline() {
     let mut cluster = TestCluster::start(3);
     let client = cluster.client();
     client.set("k", "old", &SetOptions::new()).expect("written");
-    let mut one = Talk::to(&cluster.node(1).resp);
+    let mut one = RespClient::to(&cluster.node(1).resp);
     let seen = client.session().token().expect("it has written");
     assert_eq!(
         one.read("k", "sequential", &format!("AFTER {seen}")).expect("a reply").0.as_deref(),
@@ -409,12 +409,12 @@ fn a_session_that_has_seen_more_than_the_replica_that_is_left_hears_behind_at_it
     cluster.kill_all(&[2, 3]);
     cluster.restart(1).expect("it starts");
     let (resp, http) = (cluster.node(1).resp.clone(), cluster.node(1).http.clone());
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     let mut one = loop {
         if let Ok(connection) = Connection::open(&resp, None, Duration::from_secs(1)) {
-            let mut talk = Talk(connection);
-            if talk.read("k", "sequential", "DEADLINE 300").is_ok() {
-                break talk;
+            let mut resp_client = RespClient(connection);
+            if resp_client.read("k", "sequential", "DEADLINE 300").is_ok() {
+                break resp_client;
             }
         }
         assert!(Instant::now() < end, "node 1 does not answer");
@@ -434,11 +434,11 @@ fn a_session_that_has_seen_more_than_the_replica_that_is_left_hears_behind_at_it
     // A new session depends on nothing. After a kill the replica may have to learn again which
     // entries are committed. So the session may see even less than before, and never more.
     one.text("RESET");
-    let seen = one.say("GET@sequential k");
+    let seen = one.call("GET@sequential k");
     assert!(seen == Reply::Nil || seen == Reply::bulk("old"), "{seen:?}");
 
-    let said = [("Consistency", "sequential"), ("Session", &*token), ("Deadline", "300ms")];
-    let behind = request(&http, "GET", "/kvs/k", &said, b"");
+    let headers = [("Consistency", "sequential"), ("Session", &*token), ("Deadline", "300ms")];
+    let behind = request(&http, "GET", "/kvs/k", &headers, b"");
     assert_eq!((behind.status, &*code(&behind)), (503, "behind"));
     assert!(behind.header("retry-after").is_some());
     let output = run(
@@ -462,13 +462,13 @@ fn a_session_that_has_seen_more_than_the_replica_that_is_left_hears_behind_at_it
     let alone = Client::new(&[&resp], options).expect("a client").at(Level::Sequential);
     let session: Session = token.parse().expect("a token");
     assert_eq!(alone.in_session(&session).get("k").expect_err("behind").kind, ErrorKind::Behind);
-    let fresh = alone.with_deadline(PATIENCE).in_session(&Session::new()).get("k").expect("a reply");
+    let fresh = alone.with_deadline(TIMEOUT).in_session(&Session::new()).get("k").expect("a reply");
     assert_ne!(fresh.as_deref(), Some(&b"new"[..]));
 
     // The same session's read succeeds as soon as the others are back.
     cluster.restart(2).expect("it starts");
     cluster.restart(3).expect("it starts");
-    let patient = alone.with_deadline(PATIENCE).in_session(&session);
+    let patient = alone.with_deadline(TIMEOUT).in_session(&session);
     assert_eq!(patient.get("k").expect("a reply").as_deref(), Some(&b"new"[..]));
 }
 

@@ -1,6 +1,6 @@
 //! One command line for a node's whole life: bootstrap, join, restore, readiness, stop and leave.
 
-use crate::support::grown::{Grown, votes};
+use crate::support::grown::{ManualCluster, has_voters};
 use crate::support::harness::{QUARTET, expect_exit, run, stderr, stdout};
 use crate::support::ports::Ports;
 use crate::support::single::Node;
@@ -17,23 +17,23 @@ const NODE: &str = "/readyz?scope=node";
 
 /// Starts a node with the options that all nodes share. `--join` names `first` and the two after
 /// it.
-fn spawn(cluster: &Grown, node: u16, first: u16, more: &[&str]) -> Node {
+fn spawn(cluster: &ManualCluster, node: u16, first: u16, more: &[&str]) -> Node {
     let join = [first, first + 1, first + 2].map(|node| cluster.address(node, 200)).join(",");
     let mut command = cluster.command(node, &["--join", &join, "--bootstrap-expect", "3", "--shards", "2"]);
     let log = File::create(cluster.data(node).with_extension("log")).expect("a log file");
     Node(command.args(more).stderr(log).spawn().expect("the node starts"))
 }
 
-fn log(cluster: &Grown, node: u16) -> String {
+fn log(cluster: &ManualCluster, node: u16) -> String {
     std::fs::read_to_string(cluster.data(node).with_extension("log")).expect("a log file")
 }
 
-fn probe(cluster: &Grown, node: u16, path: &str) -> Option<u16> {
+fn probe(cluster: &ManualCluster, node: u16, path: &str) -> Option<u16> {
     let http = cluster.address(node, 100);
     TcpStream::connect(&http).is_ok().then(|| get(&http, path).status)
 }
 
-fn until_ready(cluster: &Grown, nodes: impl Iterator<Item = u16>) {
+fn until_ready(cluster: &ManualCluster, nodes: impl Iterator<Item = u16>) {
     for node in nodes {
         until("the node is ready", || probe(cluster, node, NODE) == Some(200));
     }
@@ -53,13 +53,13 @@ fn terminate(node: &Node) {
 }
 
 /// Increments one counter through each node. Only a single cluster counts up.
-fn assert_one_cluster(cluster: &Grown, nodes: impl Iterator<Item = u16>, before: i64) {
+fn assert_one_cluster(cluster: &ManualCluster, nodes: impl Iterator<Item = u16>, before: i64) {
     for (node, expected) in nodes.zip(before + 1..) {
         assert_eq!(cluster.client(node..=node).execute(&["INCR", "n"]), Ok(Reply::Int(expected)));
     }
 }
 
-fn id_of(cluster: &Grown, node: u16) -> String {
+fn id_of(cluster: &ManualCluster, node: u16) -> String {
     let status = get(&cluster.address(node, 100), "/admin/status").json();
     status["node"].as_u64().expect("an id").to_string()
 }
@@ -67,7 +67,7 @@ fn id_of(cluster: &Grown, node: u16) -> String {
 #[test]
 #[ignore = "ci: starts processes"]
 fn five_nodes_that_expect_three_form_one_cluster_and_one_leaves_it() {
-    let cluster = Grown::new();
+    let cluster = ManualCluster::new();
     let mut nodes: Vec<Node> = (0..5).map(|node| spawn(&cluster, node, 0, &[])).collect();
     until_ready(&cluster, 0..5);
     assert_one_cluster(&cluster, 0..5, 0);
@@ -94,7 +94,7 @@ fn five_nodes_that_expect_three_form_one_cluster_and_one_leaves_it() {
 #[test]
 #[ignore = "soak: slow"]
 fn an_initial_node_with_a_new_disk_joins_and_its_old_disk_is_rejected() {
-    let cluster = Grown::new();
+    let cluster = ManualCluster::new();
     let mut nodes: Vec<Node> = (0..3).map(|node| spawn(&cluster, node, 0, &[])).collect();
     until_ready(&cluster, 0..3);
     assert_one_cluster(&cluster, 0..3, 0);
@@ -122,8 +122,8 @@ fn an_initial_node_with_a_new_disk_joins_and_its_old_disk_is_rejected() {
 #[test]
 #[ignore = "ci: starts processes"]
 fn a_backup_restored_on_three_nodes_never_becomes_several_clusters() {
-    let cluster = Grown::new();
-    let backups = cluster.folder.path().join("backups");
+    let cluster = ManualCluster::new();
+    let backups = cluster.dir.path().join("backups");
     let source = cluster.spawn(9, &["--shards", "2", "--bootstrap-expect", "1"]);
     until_ready(&cluster, 9..10);
     assert_one_cluster(&cluster, 9..10, 0);
@@ -159,7 +159,7 @@ fn a_backup_restored_on_three_nodes_never_becomes_several_clusters() {
 #[test]
 #[ignore = "ci: starts processes"]
 fn node_readiness_survives_a_lost_quorum_and_ends_with_the_stop_signal() {
-    let cluster = Grown::new();
+    let cluster = ManualCluster::new();
     let mut first = spawn(&cluster, 0, 0, &["--stop-delay", "10m"]);
     until("it listens", || probe(&cluster, 0, "/healthz") == Some(200));
     assert_eq!(probe(&cluster, 0, NODE), Some(503));
@@ -182,13 +182,13 @@ fn node_readiness_survives_a_lost_quorum_and_ends_with_the_stop_signal() {
 
 #[test]
 #[ignore = "soak: slow"]
-fn copies_of_all_data_directories_start_only_when_their_originals_are_down() {
-    let cluster = Grown::new();
+fn cloned_data_dirs_start_only_when_their_originals_are_down() {
+    let cluster = ManualCluster::new();
     let start = |first: u16| -> Vec<Node> {
         (first..first + 3).map(|node| spawn(&cluster, node, first, &[])).collect()
     };
     let originals = start(0);
-    cluster.until(0, "three voters", |status| votes(status, 3));
+    cluster.until(0, "three voters", |status| has_voters(status, 3));
     assert_one_cluster(&cluster, 0..3, 0);
     drop(originals);
     for node in 0..3 {
@@ -213,8 +213,8 @@ fn copies_of_all_data_directories_start_only_when_their_originals_are_down() {
 #[test]
 #[ignore = "ci: starts processes"]
 fn a_node_warns_when_it_is_reachable_without_a_password() {
-    let cluster = Grown::new();
-    let password = cluster.folder.path().join("password");
+    let cluster = ManualCluster::new();
+    let password = cluster.dir.path().join("password");
     std::fs::write(&password, "sesame").expect("written");
     let open = ["--listen", "0.0.0.0", "--advertise", "127.0.0.1"];
     let guarded = [&open[..], &["--requirepass-file", password.to_str().expect("UTF-8")]].concat();
@@ -241,7 +241,7 @@ fn dev_takes_shards_and_replicas_and_rejects_other_values_later() {
     expect_exit(&dev(&["--stop"]), 0);
     expect_exit(&started, 0);
     let status: serde_json::Value = serde_json::from_str(&stdout(&status)).expect("JSON");
-    assert!(status["shards"].as_array().is_some_and(|shards| shards.len() == 2) && votes(&status, 1));
+    assert!(status["shards"].as_array().is_some_and(|shards| shards.len() == 2) && has_voters(&status, 1));
     expect_exit(&same, 0);
     expect_exit(&other, 2);
     assert!(stderr(&other).contains("--shards 2"), "{}", stderr(&other));

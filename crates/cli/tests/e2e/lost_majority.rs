@@ -1,17 +1,17 @@
 //! Forced recovery: two of three nodes are lost with their disks, the last one recovers, and new
 //! nodes join it.
 
-use crate::support::grown::{Grown, votes};
+use crate::support::grown::{ManualCluster, has_voters};
 use crate::support::harness::{expect_exit, stderr, stdout};
 use client::Reply;
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn the_last_node_of_three_goes_on_with_all_its_data_and_gets_new_companions() {
-    let cluster = Grown::new();
+fn the_last_node_of_three_recovers_all_its_data_and_new_nodes_join() {
+    let cluster = ManualCluster::new();
     let _first = cluster.spawn(0, &["--shards", "4"]);
     let others = [cluster.join(1, 0), cluster.join(2, 0)];
-    cluster.until(0, "three voters", |status| votes(status, 3));
+    cluster.until(0, "three voters", |status| has_voters(status, 3));
     let none = cluster.quartet(0, &["recover"]);
     expect_exit(&none, 0);
     assert!(stdout(&none).contains("nothing to recover"), "{}", stdout(&none));
@@ -39,7 +39,7 @@ fn the_last_node_of_three_goes_on_with_all_its_data_and_gets_new_companions() {
     // They get new data directories and new IDs.
     let _others = [cluster.join(3, 0), cluster.join(4, 0)];
     cluster.until(0, "three voters again", |status| {
-        votes(status, 3) && status["nodes"].as_array().is_some_and(|nodes| nodes.len() == 3)
+        has_voters(status, 3) && status["nodes"].as_array().is_some_and(|nodes| nodes.len() == 3)
     });
     assert_eq!(client.execute(&["INCR", "after"]), Ok(Reply::Int(1)));
 }

@@ -1,7 +1,7 @@
 //! Nodes that join, are drained and leave, while clients write.
 
-use crate::support::PATIENCE;
-use crate::support::grown::{Grown, votes};
+use crate::support::TIMEOUT;
+use crate::support::grown::{ManualCluster, has_voters};
 use crate::support::harness::{expect_exit, stderr, stdout};
 use crate::support::web::request;
 use crate::support::workload::Load;
@@ -10,25 +10,25 @@ use std::time::{Duration, Instant};
 #[test]
 #[ignore = "ci: starts processes"]
 fn a_cluster_grows_from_one_node_loses_the_first_and_lets_another_leave_under_load() {
-    let cluster = Grown::new();
+    let cluster = ManualCluster::new();
     let first = cluster.spawn(0, &["--shards", "4"]);
     let client = cluster.client(0..4);
     let load = Load::start(&client, "growth");
-    load.goes_on(100);
+    load.wait_for_ops(100);
 
     // With two nodes only one votes, so losing the other stops nothing.
     let second = cluster.join(1, 0);
     cluster.until(0, "a follower of each shard", |status| {
-        votes(status, 1) && status["shards"][0]["followers"].as_array().is_some_and(|all| all.len() == 1)
+        has_voters(status, 1) && status["shards"][0]["followers"].as_array().is_some_and(|all| all.len() == 1)
     });
     drop(second);
-    load.goes_on(100);
+    load.wait_for_ops(100);
     let mut second = cluster.spawn(1, &[]);
     let _third = cluster.join(2, 0);
-    cluster.until(2, "three voters", |status| votes(status, 3));
-    load.goes_on(100);
+    cluster.until(2, "three voters", |status| has_voters(status, 3));
+    load.wait_for_ops(100);
     drop(first);
-    load.goes_on(100);
+    load.wait_for_ops(100);
 
     // The first comes back. A fourth node takes over from the second, which leaves.
     let _first = cluster.spawn(0, &[]);
@@ -37,30 +37,30 @@ fn a_cluster_grows_from_one_node_loses_the_first_and_lets_another_leave_under_lo
         let nodes = status["nodes"].as_array();
         nodes.is_some_and(|nodes| nodes.len() == 4 && nodes.iter().all(|node| node["state"] == "up"))
     });
-    let refused = cluster.quartet(0, &["leave", "9"]);
-    expect_exit(&refused, 2);
-    assert!(stderr(&refused).contains("no node 9"), "{}", stderr(&refused));
+    let rejected = cluster.quartet(0, &["leave", "9"]);
+    expect_exit(&rejected, 2);
+    assert!(stderr(&rejected).contains("no node 9"), "{}", stderr(&rejected));
     expect_exit(&cluster.quartet(0, &["leave", "2"]), 0);
     cluster.until(3, "three nodes with three votes", |status| {
-        votes(status, 3) && status["nodes"].as_array().is_some_and(|nodes| nodes.len() == 3)
+        has_voters(status, 3) && status["nodes"].as_array().is_some_and(|nodes| nodes.len() == 3)
     });
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     while second.0.try_wait().expect("it was started here").is_none() {
         assert!(Instant::now() < end, "the process of a node that has left ends");
         std::thread::sleep(Duration::from_millis(50));
     }
-    load.goes_on(100);
+    load.wait_for_ops(100);
     let history = load.finish();
-    history.is_linearizable();
-    history.is_all_there(&client);
+    history.assert_linearizable();
+    history.assert_durable(&client);
 }
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn moves_can_be_paused_and_members_ordered_over_http() {
-    let cluster = Grown::new();
+fn moves_can_be_paused_and_members_changed_over_http() {
+    let cluster = ManualCluster::new();
     let _first = cluster.spawn(0, &["--shards", "4"]);
-    cluster.until(0, "a cluster", |status| votes(status, 1));
+    cluster.until(0, "a cluster", |status| has_voters(status, 1));
     expect_exit(&cluster.quartet(0, &["plan", "--pause"]), 0);
     // Behind a gateway, clients would use another address. Here it is the same one, by host name.
     let _second = cluster.spawn(
@@ -86,8 +86,8 @@ fn moves_can_be_paused_and_members_ordered_over_http() {
     let order = |body: &str| request(&http, "POST", "/admin/members", &[], body.as_bytes());
     assert_eq!(order(r#"{"node":2,"order":"drain"}"#).status, 202);
     cluster.until(0, "no follower", |status| status["nodes"][1]["replicas"] == 0);
-    let refused = order(r#"{"node":7,"order":"drain"}"#);
-    assert!(refused.status == 400 && refused.text().contains("no node 7"), "{}", refused.text());
+    let rejected = order(r#"{"node":7,"order":"drain"}"#);
+    assert!(rejected.status == 400 && rejected.text().contains("no node 7"), "{}", rejected.text());
     let list = request(&http, "GET", "/admin/members", &[], b"").json();
     assert!(list["nodes"][1]["leaving"] == "drains" && list["paused"] == false, "{list}");
 }

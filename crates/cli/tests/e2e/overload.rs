@@ -1,7 +1,7 @@
 //! An overloaded node rejects some requests with an error, applies none of those, and keeps serving
 //! light clients. The overload benchmark measures the latencies.
 
-use crate::support::fronts::{at, fronts};
+use crate::support::fronts::{at, frontends};
 use crate::support::harness::TestCluster;
 use crate::support::split::{heal, isolate};
 use client::SetOptions;
@@ -19,9 +19,9 @@ fn key(connection: usize, command: usize) -> String {
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn what_waited_too_long_for_its_turn_is_refused_in_words_and_was_not_applied() {
+fn shed_commands_get_an_error_and_are_not_applied() {
     let mut cluster = TestCluster::start(3);
-    cluster.serves();
+    cluster.wait_for_service();
     let address = cluster.node(CUT_OFF).resp.clone();
     let mut flood = Vec::new();
     for _ in 0..CONNECTIONS {
@@ -38,20 +38,20 @@ fn what_waited_too_long_for_its_turn_is_refused_in_words_and_was_not_applied() {
         let commands: String = (0..COMMANDS).map(|n| format!("SET {} v\r\n", key(connection, n))).collect();
         stream.write_all(commands.as_bytes()).expect("sent");
     }
-    let [redis, http] = fronts(&cluster, CUT_OFF);
+    let [redis, http] = frontends(&cluster, CUT_OFF);
     for n in 0..50 {
         let (key, value) = (format!("small:{n}"), n.to_string());
         redis.set(&key, &value, at("eventual")).expect("a weak write beside the flood");
         let told = http.get(&key, at("eventual")).expect("a weak read beside the flood");
         assert_eq!(told.value, Some(value));
     }
-    let mut refused = Vec::new();
+    let mut rejected = Vec::new();
     for (connection, stream) in flood.into_iter().enumerate() {
         let mut answers = BufReader::new(stream).lines();
         for command in 0..COMMANDS {
             let answer = answers.next().expect("an answer to each").expect("a line");
             if answer.starts_with("-TRYAGAIN overloaded: ") {
-                refused.push(key(connection, command));
+                rejected.push(key(connection, command));
             } else {
                 // The node had started this command, and returns the usual errors.
                 assert!(answer.starts_with("-CLUSTERDOWN ") || answer.starts_with("-UNKNOWN "), "{answer}");
@@ -59,10 +59,10 @@ fn what_waited_too_long_for_its_turn_is_refused_in_words_and_was_not_applied() {
         }
     }
     let all = CONNECTIONS * COMMANDS;
-    assert!(refused.len() > all / 2, "only {} of {all} were refused", refused.len());
+    assert!(rejected.len() > all / 2, "only {} of {all} were refused", rejected.len());
     heal(&mut cluster);
     let client = cluster.client();
-    for key in refused.iter().step_by(10) {
+    for key in rejected.iter().step_by(10) {
         assert_eq!(client.get(key).expect("a read"), None, "{key} was refused");
     }
     client.set("after", "v", &SetOptions::new()).expect("a write");
@@ -70,7 +70,7 @@ fn what_waited_too_long_for_its_turn_is_refused_in_words_and_was_not_applied() {
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn what_a_clients_own_slowness_keeps_waiting_is_not_refused() {
+fn commands_delayed_by_their_own_client_are_not_shed() {
     let cluster = TestCluster::start(3);
     let client = cluster.client();
     client.set("long", vec![b'x'; 1 << 20], &SetOptions::new()).expect("a write");
@@ -98,7 +98,7 @@ fn what_a_clients_own_slowness_keeps_waiting_is_not_refused() {
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn commands_behind_one_that_ended_the_connections_input_are_all_answered() {
+fn all_commands_pipelined_before_a_half_close_get_replies() {
     let cluster = TestCluster::start(3);
     let mut stream = TcpStream::connect(&cluster.node(1).resp).expect("a connection");
     // With the default deadline, a stall of one second sheds the queued commands.
@@ -117,10 +117,10 @@ fn commands_behind_one_that_ended_the_connections_input_are_all_answered() {
 
 #[test]
 #[ignore = "soak: slow"]
-fn a_pipeline_outlasts_a_majority_that_stands_still_for_more_than_half_of_a_deadline() {
+fn a_pipeline_survives_a_majority_paused_for_more_than_half_of_its_deadline() {
     const SETS: usize = 10_000;
     let mut cluster = TestCluster::start(3);
-    cluster.serves();
+    cluster.wait_for_service();
     let mut stream = TcpStream::connect(&cluster.node(1).resp).expect("a connection");
     let mut answers = BufReader::new(stream.try_clone().expect("a socket")).lines();
     let mut answer = || answers.next().expect("a reply").expect("a line");
@@ -143,7 +143,7 @@ fn a_pipeline_outlasts_a_majority_that_stands_still_for_more_than_half_of_a_dead
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn who_sends_everything_before_it_reads_is_answered_and_who_never_reads_is_closed() {
+fn a_client_that_reads_late_is_served_and_one_that_never_reads_is_closed() {
     const ECHOES: usize = 2_500;
     let cluster = TestCluster::start(1);
     let text = "x".repeat(10_000);

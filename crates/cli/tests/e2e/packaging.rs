@@ -40,11 +40,11 @@ wait "$node"
 
 #[test]
 #[ignore = "soak: needs root and ip"]
-fn the_containers_own_command_starts_a_node_that_serves_and_says_where() {
+fn the_container_command_starts_a_node_and_logs_its_address() {
     let may = run(Command::new("unshare").args(["--net", "--mount", "ip", "link", "set", "lo", "up"]), b"");
     assert!(may.status.success(), "this test needs root, unshare and ip");
     assert_eq!(words_of("ENTRYPOINT "), ["/usr/bin/quartet"]);
-    for (address, told, said) in [
+    for (address, advertised, logged) in [
         ("", "127.0.0.1", "no address but loopback"),
         ("192.0.2.77", "192.0.2.77", "tells clients and peers to reach it at 192.0.2.77"),
     ] {
@@ -53,11 +53,11 @@ fn the_containers_own_command_starts_a_node_that_serves_and_says_where() {
         let output =
             run(container.args(words_of("CMD ")).env("ADDRESS", address).env("QUARTET", QUARTET), b"");
         expect_exit(&output, 0);
-        let said_on_stdout = stdout(&output);
-        let (key, status) = said_on_stdout.split_at(said_on_stdout.find('{').expect("a status"));
+        let printed = stdout(&output);
+        let (key, status) = printed.split_at(printed.find('{').expect("a status"));
         assert_eq!(key.trim(), "yes");
         let status: serde_json::Value = serde_json::from_str(status).expect("JSON");
-        assert_eq!(status["nodes"][0]["resp"], format!("{told}:7001"));
-        assert!(stderr(&output).contains(said), "{}", stderr(&output));
+        assert_eq!(status["nodes"][0]["resp"], format!("{advertised}:7001"));
+        assert!(stderr(&output).contains(logged), "{}", stderr(&output));
     }
 }

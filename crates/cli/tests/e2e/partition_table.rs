@@ -4,8 +4,8 @@
 //! Node 3 is isolated, and node 1 has a quorum. `quartet demo levels` shows the same, and is also
 //! tested here.
 
-use crate::support::PATIENCE;
-use crate::support::fronts::{Front, Told, Wish, at, fronts};
+use crate::support::TIMEOUT;
+use crate::support::fronts::{Frontend, Served, RequestOptions, at, frontends};
 use crate::support::harness::{QUARTET, TestCluster, expect_exit, run, stdout};
 use crate::support::split::{heal, isolate};
 use std::process::Command;
@@ -19,11 +19,11 @@ const CUT_OFF: u64 = 3;
 fn split(keys: &[&str]) -> TestCluster {
     let mut cluster = TestCluster::start(3);
     for key in keys {
-        let [redis, _] = fronts(&cluster, WITH_MAJORITY);
+        let [redis, _] = frontends(&cluster, WITH_MAJORITY);
         let token = redis.set(key, "before", at("linearizable").within_ms(30_000)).expect("written").token;
         let token = token.expect("it has written");
         for node in 1..=3 {
-            let [redis, _] = fronts(&cluster, node);
+            let [redis, _] = frontends(&cluster, node);
             let read = redis.get(key, at("sequential").after(&token).within_ms(30_000)).expect("read");
             assert_eq!(read.value.as_deref(), Some("before"));
         }
@@ -33,105 +33,105 @@ fn split(keys: &[&str]) -> TestCluster {
 }
 
 #[track_caller]
-fn is(told: Result<Told, String>, value: Option<&str>, level: &str, state: &str) -> String {
-    let told = told.unwrap_or_else(|error| panic!("unexpected error {error}"));
-    let seen = (told.value.as_deref(), &*told.level, &*told.state);
+fn assert_served(served: Result<Served, String>, value: Option<&str>, level: &str, state: &str) -> String {
+    let served = served.unwrap_or_else(|error| panic!("unexpected error {error}"));
+    let seen = (served.value.as_deref(), &*served.level, &*served.state);
     assert_eq!(seen, (value, level, state));
-    told.token.expect("a token")
+    served.token.expect("a token")
 }
 
 #[track_caller]
-fn refused(told: Result<Told, String>, words: &[&str]) {
-    match told {
+fn assert_rejected(served: Result<Served, String>, words: &[&str]) {
+    match served {
         Err(word) => assert!(words.contains(&&*word), "{word}"),
-        Ok(told) => panic!("unexpected success: {told:?}"),
+        Ok(served) => panic!("unexpected success: {served:?}"),
     }
 }
 
 /// A request at this level that must succeed. Its deadline outlasts elections and stalls.
-fn patient(level: &str) -> Wish<'_> {
+fn patient(level: &str) -> RequestOptions<'_> {
     at(level).within_ms(30_000)
 }
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn partition_a_linearizable_read_answers_with_a_majority_and_has_no_quorum_without() {
+fn a_linearizable_read_succeeds_only_in_the_majority() {
     let cluster = split(&["k"]);
-    for front in fronts(&cluster, WITH_MAJORITY) {
-        is(front.get("k", patient("linearizable")), Some("before"), "linearizable", "committed");
+    for frontend in frontends(&cluster, WITH_MAJORITY) {
+        assert_served(frontend.get("k", patient("linearizable")), Some("before"), "linearizable", "committed");
     }
-    for front in fronts(&cluster, CUT_OFF) {
-        refused(front.get("k", at("linearizable")), &["NOQUORUM"]);
+    for frontend in frontends(&cluster, CUT_OFF) {
+        assert_rejected(frontend.get("k", at("linearizable")), &["NOQUORUM"]);
     }
 }
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn partition_a_strong_write_answers_with_a_majority_and_without_has_no_quorum_or_is_unknown() {
+fn a_strong_write_succeeds_only_in_the_majority() {
     let cluster = split(&["k"]);
     for level in ["linearizable", "sequential"] {
-        for front in fronts(&cluster, WITH_MAJORITY) {
-            is(front.set("k", level, patient(level)), None, level, "committed");
-            is(front.get("k", patient("linearizable")), Some(level), "linearizable", "committed");
+        for frontend in frontends(&cluster, WITH_MAJORITY) {
+            assert_served(frontend.set("k", level, patient(level)), None, level, "committed");
+            assert_served(frontend.get("k", patient("linearizable")), Some(level), "linearizable", "committed");
         }
-        for front in fronts(&cluster, CUT_OFF) {
-            refused(front.set("k", "lost", at(level)), &["NOQUORUM", "UNKNOWN"]);
-            refused(front.del("k", at(level)), &["NOQUORUM", "UNKNOWN"]);
+        for frontend in frontends(&cluster, CUT_OFF) {
+            assert_rejected(frontend.set("k", "lost", at(level)), &["NOQUORUM", "UNKNOWN"]);
+            assert_rejected(frontend.del("k", at(level)), &["NOQUORUM", "UNKNOWN"]);
         }
     }
 }
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn partition_a_sequential_read_of_a_session_that_has_seen_no_more_answers_on_both_sides() {
+fn a_sequential_read_of_a_new_session_succeeds_on_both_sides() {
     let cluster = split(&["k"]);
-    let [redis, _] = fronts(&cluster, WITH_MAJORITY);
+    let [redis, _] = frontends(&cluster, WITH_MAJORITY);
     redis.set("k", "after", patient("linearizable")).expect("written");
-    for front in fronts(&cluster, CUT_OFF) {
-        let token = is(front.get("k", patient("sequential")), Some("before"), "sequential", "committed");
-        is(front.get("k", patient("sequential").after(&token)), Some("before"), "sequential", "committed");
+    for frontend in frontends(&cluster, CUT_OFF) {
+        let token = assert_served(frontend.get("k", patient("sequential")), Some("before"), "sequential", "committed");
+        assert_served(frontend.get("k", patient("sequential").after(&token)), Some("before"), "sequential", "committed");
     }
-    for front in fronts(&cluster, WITH_MAJORITY) {
-        let read = front.get("k", patient("sequential")).expect("a reply");
+    for frontend in frontends(&cluster, WITH_MAJORITY) {
+        let read = frontend.get("k", patient("sequential")).expect("a reply");
         assert_eq!((&*read.level, &*read.state), ("sequential", "committed"));
     }
 }
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn partition_a_sequential_read_of_a_session_that_has_seen_more_or_with_a_bound_is_behind_where_it_is_cut_off()
+fn a_sequential_read_that_needs_newer_state_is_behind_in_the_minority()
 {
     let cluster = split(&["k"]);
-    let [redis, _] = fronts(&cluster, WITH_MAJORITY);
+    let [redis, _] = frontends(&cluster, WITH_MAJORITY);
     let token = redis.set("k", "after", patient("linearizable")).expect("written").token.expect("a token");
-    let fresh = Wish { max_staleness_ms: Some(100), ..at("sequential") };
-    for front in fronts(&cluster, CUT_OFF) {
-        refused(front.get("k", at("sequential").after(&token)), &["BEHIND"]);
-        refused(front.get("k", fresh), &["BEHIND"]);
+    let fresh = RequestOptions { max_staleness_ms: Some(100), ..at("sequential") };
+    for frontend in frontends(&cluster, CUT_OFF) {
+        assert_rejected(frontend.get("k", at("sequential").after(&token)), &["BEHIND"]);
+        assert_rejected(frontend.get("k", fresh), &["BEHIND"]);
     }
-    for front in fronts(&cluster, WITH_MAJORITY) {
+    for frontend in frontends(&cluster, WITH_MAJORITY) {
         let seen = patient("sequential").after(&token);
-        is(front.get("k", seen), Some("after"), "sequential", "committed");
-        front.get("k", Wish { deadline_ms: 30_000, ..fresh }).expect("it can prove its age");
+        assert_served(frontend.get("k", seen), Some("after"), "sequential", "committed");
+        frontend.get("k", RequestOptions { deadline_ms: 30_000, ..fresh }).expect("it can prove its age");
     }
 }
 
 #[test]
-fn partition_causal_reads_and_writes_answer_on_both_sides_and_a_session_sees_its_own() {
+fn causal_operations_succeed_on_both_sides_and_read_their_own_writes() {
     let mut cluster = split(&["left:0", "left:1", "right:0", "right:1"]);
     for (node, side) in [(WITH_MAJORITY, "left"), (CUT_OFF, "right")] {
-        for (index, front) in fronts(&cluster, node).iter().enumerate() {
+        for (index, frontend) in frontends(&cluster, node).iter().enumerate() {
             let key = format!("{side}:{index}");
             assert_eq!(
-                front.get(&key, patient("causal")).expect("a reply").value.as_deref(),
+                frontend.get(&key, patient("causal")).expect("a reply").value.as_deref(),
                 Some("before")
             );
-            let wrote = front.set(&key, side, patient("causal")).expect("accepted");
+            let wrote = frontend.set(&key, side, patient("causal")).expect("accepted");
             assert_eq!((&*wrote.level, &*wrote.state), ("causal", "tentative"));
             let token = wrote.token.expect("a token");
             // Through the other frontend of the same node too.
-            for door in fronts(&cluster, node) {
-                let read = door.get(&key, patient("causal").after(&token)).expect("a reply");
+            for other_frontend in frontends(&cluster, node) {
+                let read = other_frontend.get(&key, patient("causal").after(&token)).expect("a reply");
                 assert_eq!((read.value.as_deref(), &*read.level), (Some(side), "causal"));
                 if node == CUT_OFF {
                     assert_eq!(read.state, "tentative", "the minority cannot resolve it");
@@ -140,8 +140,8 @@ fn partition_causal_reads_and_writes_answer_on_both_sides_and_a_session_sees_its
         }
     }
     // Neither side has the other's write. After the healing every node has it, committed.
-    for front in fronts(&cluster, WITH_MAJORITY) {
-        is(front.get("right:0", patient("causal")), Some("before"), "causal", "committed");
+    for frontend in frontends(&cluster, WITH_MAJORITY) {
+        assert_served(frontend.get("right:0", patient("causal")), Some("before"), "causal", "committed");
     }
     heal(&mut cluster);
     for key in ["left:0", "left:1", "right:0", "right:1"] {
@@ -151,64 +151,64 @@ fn partition_causal_reads_and_writes_answer_on_both_sides_and_a_session_sees_its
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn partition_a_causal_operation_of_a_session_that_has_seen_more_is_behind_where_it_is_cut_off() {
+fn a_causal_operation_that_depends_on_the_other_side_is_behind() {
     let mut cluster = split(&["k"]);
-    let [redis, _] = fronts(&cluster, WITH_MAJORITY);
+    let [redis, _] = frontends(&cluster, WITH_MAJORITY);
     let strong = redis.set("k", "after", patient("linearizable")).expect("written").token.expect("a token");
     let weak =
         redis.set("k", "later", patient("causal").after(&strong)).expect("accepted").token.expect("a token");
     for token in [&strong, &weak] {
-        for front in fronts(&cluster, CUT_OFF) {
-            refused(front.get("k", at("causal").after(token)), &["BEHIND"]);
-            refused(front.set("k", "lost", at("causal").after(token)), &["BEHIND"]);
+        for frontend in frontends(&cluster, CUT_OFF) {
+            assert_rejected(frontend.get("k", at("causal").after(token)), &["BEHIND"]);
+            assert_rejected(frontend.set("k", "lost", at("causal").after(token)), &["BEHIND"]);
         }
-        for front in fronts(&cluster, WITH_MAJORITY) {
-            let read = front.get("k", patient("causal").after(token)).expect("a reply");
+        for frontend in frontends(&cluster, WITH_MAJORITY) {
+            let read = frontend.get("k", patient("causal").after(token)).expect("a reply");
             assert_eq!(read.value.as_deref(), Some("later"));
         }
     }
     // The other way round: a session that depends on a write at the cut-off node must wait
     // elsewhere. A new session does not depend on it.
-    let [lone, _] = fronts(&cluster, CUT_OFF);
+    let [lone, _] = frontends(&cluster, CUT_OFF);
     let token = lone.set("k", "alone", patient("causal")).expect("accepted").token.expect("a token");
-    for front in fronts(&cluster, WITH_MAJORITY) {
-        refused(front.get("k", at("causal").after(&token)), &["BEHIND"]);
-        refused(front.set("k", "lost", at("linearizable").after(&token)), &["NOQUORUM"]);
+    for frontend in frontends(&cluster, WITH_MAJORITY) {
+        assert_rejected(frontend.get("k", at("causal").after(&token)), &["BEHIND"]);
+        assert_rejected(frontend.set("k", "lost", at("linearizable").after(&token)), &["NOQUORUM"]);
         let decided = patient("linearizable").after(&weak);
-        is(front.get("k", decided), Some("later"), "linearizable", "committed");
+        assert_served(frontend.get("k", decided), Some("later"), "linearizable", "committed");
     }
     heal(&mut cluster);
-    for front in fronts(&cluster, WITH_MAJORITY) {
-        front.get("k", patient("causal").after(&token)).expect("the session goes on");
+    for frontend in frontends(&cluster, WITH_MAJORITY) {
+        frontend.get("k", patient("causal").after(&token)).expect("the session goes on");
     }
 }
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn partition_a_strong_write_of_a_session_that_depends_on_what_only_the_other_side_holds_has_no_quorum() {
+fn a_strong_write_that_depends_on_the_other_side_has_no_quorum() {
     let mut cluster = split(&["k", "other"]);
     let mut tokens = Vec::new();
     for (holder, asked) in [(CUT_OFF, WITH_MAJORITY), (WITH_MAJORITY, CUT_OFF)] {
-        let [redis, _] = fronts(&cluster, holder);
+        let [redis, _] = frontends(&cluster, holder);
         let wrote = redis.set("k", "held here", patient("causal")).expect("accepted");
         assert_eq!(wrote.state, "tentative");
         let token = wrote.token.expect("a token");
-        for front in fronts(&cluster, asked) {
+        for frontend in frontends(&cluster, asked) {
             // On every shard. A session that depends on nothing does not wait.
             for key in ["k", "other"] {
-                refused(front.set(key, "lost", at("linearizable").after(&token)), &["NOQUORUM"]);
+                assert_rejected(frontend.set(key, "lost", at("linearizable").after(&token)), &["NOQUORUM"]);
             }
             if asked == WITH_MAJORITY {
-                is(front.set("other", "taken", patient("linearizable")), None, "linearizable", "committed");
+                assert_served(frontend.set("other", "taken", patient("linearizable")), None, "linearizable", "committed");
             }
         }
         tokens.push(token);
     }
     heal(&mut cluster);
     for token in &tokens {
-        for front in fronts(&cluster, WITH_MAJORITY) {
-            let wish = patient("linearizable").after(token);
-            is(front.set("k", "after all", wish), None, "linearizable", "committed");
+        for frontend in frontends(&cluster, WITH_MAJORITY) {
+            let options = patient("linearizable").after(token);
+            assert_served(frontend.set("k", "after all", options), None, "linearizable", "committed");
         }
     }
     settles(&cluster, "k", Some("after all"));
@@ -216,21 +216,21 @@ fn partition_a_strong_write_of_a_session_that_depends_on_what_only_the_other_sid
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn partition_eventual_reads_and_writes_answer_on_both_sides_at_once() {
+fn eventual_operations_succeed_on_both_sides() {
     let mut cluster = split(&["k"]);
-    let [redis, _] = fronts(&cluster, WITH_MAJORITY);
+    let [redis, _] = frontends(&cluster, WITH_MAJORITY);
     let seen = redis.set("k", "after", patient("linearizable")).expect("written").token.expect("a token");
-    for front in fronts(&cluster, CUT_OFF) {
+    for frontend in frontends(&cluster, CUT_OFF) {
         // An eventual read does not depend on the session.
-        let read = front.get("k", patient("eventual").after(&seen)).expect("a reply");
+        let read = frontend.get("k", patient("eventual").after(&seen)).expect("a reply");
         assert_eq!((read.value.as_deref(), &*read.level), (Some("before"), "eventual"));
     }
     for (node, side) in [(WITH_MAJORITY, "left"), (CUT_OFF, "right")] {
-        for (index, front) in fronts(&cluster, node).iter().enumerate() {
+        for (index, frontend) in frontends(&cluster, node).iter().enumerate() {
             let key = format!("new:{side}:{index}");
-            let wrote = front.set(&key, side, patient("eventual")).expect("accepted");
+            let wrote = frontend.set(&key, side, patient("eventual")).expect("accepted");
             assert_eq!((&*wrote.level, &*wrote.state), ("eventual", "tentative"));
-            let read = front.get(&key, patient("eventual")).expect("a reply");
+            let read = frontend.get(&key, patient("eventual")).expect("a reply");
             assert_eq!((read.value.as_deref(), &*read.level), (Some(side), "eventual"));
         }
     }
@@ -243,18 +243,18 @@ fn partition_eventual_reads_and_writes_answer_on_both_sides_at_once() {
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn partition_a_ladder_is_met_at_its_first_rung_on_one_side_and_at_its_last_on_the_other() {
+fn a_ladder_uses_its_first_step_in_the_majority_and_its_last_in_the_minority() {
     const LADDER: &str = "linearizable;200ms, eventual";
     let cluster = split(&["k", "w"]);
-    let wish = patient(LADDER);
-    for front in fronts(&cluster, WITH_MAJORITY) {
-        let read = front.get("k", patient("linearizable, eventual")).expect("a reply");
+    let options = patient(LADDER);
+    for frontend in frontends(&cluster, WITH_MAJORITY) {
+        let read = frontend.get("k", patient("linearizable, eventual")).expect("a reply");
         assert_eq!((&*read.level, &*read.state), ("linearizable", "committed"));
     }
-    for front in fronts(&cluster, CUT_OFF) {
-        let read = front.get("k", wish).expect("a reply");
+    for frontend in frontends(&cluster, CUT_OFF) {
+        let read = frontend.get("k", options).expect("a reply");
         assert_eq!((read.value.as_deref(), &*read.level), (Some("before"), "eventual"));
-        let wrote = front.set("w", "mine", wish).expect("accepted");
+        let wrote = frontend.set("w", "mine", options).expect("accepted");
         assert_eq!((&*wrote.level, &*wrote.state), ("eventual", "tentative"));
     }
 }
@@ -262,7 +262,7 @@ fn partition_a_ladder_is_met_at_its_first_rung_on_one_side_and_at_its_last_on_th
 /// One of five nodes is cut off, and has no replica of the keys' shards.
 #[test]
 #[ignore = "ci: starts processes"]
-fn partition_an_eventual_write_is_held_by_a_node_that_reaches_no_replica() {
+fn an_eventual_write_is_held_by_a_node_that_reaches_no_replica() {
     const HOLDER: u64 = 5;
     let mut cluster = TestCluster::start(5);
     let view = cluster.view(WITH_MAJORITY).expect("its status");
@@ -275,17 +275,17 @@ fn partition_an_eventual_write_is_held_by_a_node_that_reaches_no_replica() {
     let keys: Vec<String> = (0..).map(|n| format!("k{n}")).filter(is_elsewhere).take(2).collect();
     let locks: Vec<String> = (0..).map(|n| format!("lock{n}")).filter(is_elsewhere).take(2).collect();
     isolate(&mut cluster, HOLDER);
-    for (index, front) in fronts(&cluster, HOLDER).iter().enumerate() {
+    for (index, frontend) in frontends(&cluster, HOLDER).iter().enumerate() {
         for key in [&keys[index], &locks[index]] {
-            let wrote = front.set(key, "held", patient("eventual")).expect("accepted");
+            let wrote = frontend.set(key, "held", patient("eventual")).expect("accepted");
             assert_eq!((&*wrote.level, &*wrote.state), ("eventual", "tentative"));
         }
-        refused(front.get(&keys[index], at("eventual")), &["BEHIND"]);
-        refused(front.set(&keys[index], "lost", at("causal")), &["NOQUORUM"]);
+        assert_rejected(frontend.get(&keys[index], at("eventual")), &["BEHIND"]);
+        assert_rejected(frontend.set(&keys[index], "lost", at("causal")), &["NOQUORUM"]);
     }
     assert_eq!(cluster.view(HOLDER).expect("its status").hints, 4);
-    for (index, front) in fronts(&cluster, WITH_MAJORITY).iter().enumerate() {
-        front.set(&locks[index], "theirs", patient("linearizable")).expect("written");
+    for (index, frontend) in frontends(&cluster, WITH_MAJORITY).iter().enumerate() {
+        frontend.set(&locks[index], "theirs", patient("linearizable")).expect("written");
     }
     heal(&mut cluster);
     keys.iter().for_each(|key| settles(&cluster, key, Some("held")));
@@ -295,30 +295,30 @@ fn partition_an_eventual_write_is_held_by_a_node_that_reaches_no_replica() {
         Ok(view) => (view.hints > 0).then(|| format!("{} hints are held", view.hints)),
         Err(error) => Some(error.to_string()),
     };
-    cluster.wait_until(PATIENCE, held).expect("nothing is held any more");
+    cluster.wait_until(TIMEOUT, held).expect("nothing is held any more");
 }
 
 /// Waits until every node returns the same committed value through both frontends.
 fn settles(cluster: &TestCluster, key: &str, value: Option<&str>) {
-    let end = Instant::now() + PATIENCE;
-    let all: Vec<Front> = cluster.ids().into_iter().flat_map(|node| fronts(cluster, node)).collect();
+    let end = Instant::now() + TIMEOUT;
+    let all: Vec<Frontend> = cluster.ids().into_iter().flat_map(|node| frontends(cluster, node)).collect();
     loop {
-        let told: Vec<_> = all.iter().map(|front| front.get(key, at("eventual"))).collect();
-        let settled = |told: &Result<Told, String>| {
-            told.as_ref().is_ok_and(|told| told.value.as_deref() == value && told.state == "committed")
+        let served: Vec<_> = all.iter().map(|frontend| frontend.get(key, at("eventual"))).collect();
+        let settled = |served: &Result<Served, String>| {
+            served.as_ref().is_ok_and(|served| served.value.as_deref() == value && served.state == "committed")
         };
-        if told.iter().all(settled) {
+        if served.iter().all(settled) {
             break;
         }
-        assert!(Instant::now() < end, "{key} does not settle as {value:?}: {told:?}");
+        assert!(Instant::now() < end, "{key} does not settle as {value:?}: {served:?}");
     }
-    let [redis, _] = fronts(cluster, WITH_MAJORITY);
+    let [redis, _] = frontends(cluster, WITH_MAJORITY);
     assert_eq!(redis.get(key, patient("linearizable")).expect("a reply").value.as_deref(), value);
 }
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn demo_levels_shows_what_each_level_answers_on_each_side() {
+fn demo_levels_shows_each_level_on_each_side() {
     let output = run(Command::new(QUARTET).args(["demo", "levels"]).env_remove("QUARTET_REQUIREPASS"), b"");
     expect_exit(&output, 0);
     let text = stdout(&output);

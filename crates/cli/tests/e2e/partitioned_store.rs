@@ -1,20 +1,20 @@
 //! A sharded store, configured from a file, whose client knows only one node
 //! (`docs/guide/examples/partitioned-store.md`).
 
-use crate::support::grown::{Grown, votes};
+use crate::support::grown::{ManualCluster, has_voters};
 use crate::support::harness::{expect_exit, stdout};
 
 #[test]
 #[ignore = "ci: starts processes"]
 fn partitioned_store_groups_of_five_survive_two_failures() {
-    let cluster = Grown::new();
-    let file = cluster.folder.path().join("store.conf");
-    let founders: Vec<String> = (0..5).map(|node| cluster.address(node, 200)).collect();
-    let options = format!("replicas = 5\nshards = 4\njoin = {}\nbootstrap-expect = 5\n", founders.join(","));
+    let cluster = ManualCluster::new();
+    let file = cluster.dir.path().join("store.conf");
+    let initial_members: Vec<String> = (0..5).map(|node| cluster.address(node, 200)).collect();
+    let options = format!("replicas = 5\nshards = 4\njoin = {}\nbootstrap-expect = 5\n", initial_members.join(","));
     std::fs::write(&file, options).expect("a file");
     let file = file.to_str().expect("a UTF-8 path");
     let mut nodes: Vec<_> = (0..5).map(|node| cluster.spawn(node, &["--config", file])).collect();
-    cluster.until(0, "groups of five", |status| votes(status, 5));
+    cluster.until(0, "groups of five", |status| has_voters(status, 5));
     for key in ["a", "b", "c", "d", "e"] {
         expect_exit(&cluster.quartet(4, &["put", key, "1"]), 0);
         assert!(stdout(&cluster.quartet(2, &["where", key])).contains("leader"));

@@ -1,7 +1,7 @@
 //! A damaged WAL with real processes: the node reports the position and the remedy, `quartet
 //! rebuild` empties the data directory, and the replicas are rebuilt from the other nodes.
 
-use crate::support::PATIENCE;
+use crate::support::TIMEOUT;
 use crate::support::harness::{QUARTET, TestCluster, expect_exit, run, stderr};
 use crate::support::socket::until;
 use crate::support::workload::Load;
@@ -34,7 +34,7 @@ fn flip_a_bit(data: &Path) -> String {
 /// The error message of a node that fails to start.
 fn refuses_to_start(cluster: &mut TestCluster, id: u64) -> String {
     cluster.restart(id).expect("the process starts");
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     loop {
         if let Some(death) = cluster.deaths().pop() {
             assert!(death.id == id && death.status.code() == Some(2), "{death:?}");
@@ -47,13 +47,13 @@ fn refuses_to_start(cluster: &mut TestCluster, id: u64) -> String {
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn a_node_with_a_flipped_bit_in_its_log_says_where_and_is_rebuilt_by_one_command() {
+fn a_node_with_a_corrupt_wal_reports_the_position_and_is_rebuilt() {
     let mut cluster = TestCluster::start(3);
     let client = cluster.client();
     let load = Load::start(&client, "rebuild");
-    load.goes_on(300);
+    load.wait_for_ops(300);
     cluster.kill(2);
-    load.goes_on(300);
+    load.wait_for_ops(300);
     let data = cluster.node(2).data.clone();
     let segment = flip_a_bit(&data);
     let words = refuses_to_start(&mut cluster, 2);
@@ -69,35 +69,35 @@ fn a_node_with_a_flipped_bit_in_its_log_says_where_and_is_rebuilt_by_one_command
     assert!(aside.len() == 1 && aside[0].path().join(&segment).exists(), "nothing is deleted");
 
     cluster.restart(2).expect("it starts");
-    load.goes_on(300);
-    cluster.serves();
+    load.wait_for_ops(300);
+    cluster.wait_for_service();
     until("the node logs its rebuild", || {
         let log = std::fs::read_to_string(&cluster.node(2).log).expect("a log");
         log.contains("rebuilding:") && log.contains("rebuilt shard 0")
     });
-    let refused = run(Command::new(QUARTET).arg("rebuild").arg(&data), b"");
-    expect_exit(&refused, 2);
-    assert!(stderr(&refused).contains("another node is using"), "{}", stderr(&refused));
+    let rejected = run(Command::new(QUARTET).arg("rebuild").arg(&data), b"");
+    expect_exit(&rejected, 2);
+    assert!(stderr(&rejected).contains("another node is using"), "{}", stderr(&rejected));
     // Now the rebuilt node and one other are the majority.
-    load.goes_on(300);
+    load.wait_for_ops(300);
     cluster.kill(1);
-    cluster.serves();
-    load.goes_on(300);
+    cluster.wait_for_service();
+    load.wait_for_ops(300);
     let history = load.finish();
-    history.is_linearizable();
-    history.is_all_there(&client);
+    history.assert_linearizable();
+    history.assert_durable(&client);
     // After the rebuild, another start is like any other.
     cluster.restart(1).expect("it starts");
-    cluster.serves();
+    cluster.wait_for_service();
     cluster.kill(2);
     cluster.restart(2).expect("it starts");
-    cluster.serves();
-    history.is_all_there(&client);
+    cluster.wait_for_service();
+    history.assert_durable(&client);
 }
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn a_log_that_is_gone_is_no_first_start() {
+fn a_missing_wal_is_not_treated_as_a_first_start() {
     let mut cluster = TestCluster::start(3);
     let client = cluster.client();
     client.set("k", "v", &client::SetOptions::default()).expect("written");
@@ -112,37 +112,37 @@ fn a_log_that_is_gone_is_no_first_start() {
     assert!(words.contains("the log is gone") && words.contains("quartet rebuild"), "{words}");
     expect_exit(&run(Command::new(QUARTET).arg("rebuild").arg(&data), b""), 0);
     cluster.restart(3).expect("it starts");
-    cluster.serves();
+    cluster.wait_for_service();
 }
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn a_folder_that_was_set_back_in_time_is_emptied_and_filled_without_a_person() {
+fn a_rolled_back_data_dir_is_rebuilt_automatically() {
     let mut cluster = TestCluster::start(3);
     let client = cluster.client();
     let load = Load::start(&client, "rollback");
-    load.goes_on(300);
+    load.wait_for_ops(300);
     let data = cluster.node(3).data.clone();
-    let snapshot = cluster.folder.path().join("snapshot");
+    let snapshot = cluster.dir.path().join("snapshot");
     let copied = Command::new("cp").arg("-r").arg(&data).arg(&snapshot).status().expect("cp runs");
     assert!(copied.success());
-    load.goes_on(1_000);
+    load.wait_for_ops(1_000);
     cluster.kill(3);
     std::fs::remove_dir_all(&data).expect("removed");
     std::fs::rename(&snapshot, &data).expect("restored");
     cluster.restart(3).expect("it starts");
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     let log = cluster.node(3).log.clone();
     while !std::fs::read_to_string(&log).expect("a log").contains("rebuilt shard 0") {
         assert!(Instant::now() < end && cluster.deaths().is_empty(), "the node is not rebuilt");
         std::thread::sleep(Duration::from_millis(50));
     }
-    cluster.serves();
+    cluster.wait_for_service();
     // The rebuilt node and one other are the majority.
     cluster.kill(1);
-    cluster.serves();
-    load.goes_on(300);
+    cluster.wait_for_service();
+    load.wait_for_ops(300);
     let history = load.finish();
-    history.is_linearizable();
-    history.is_all_there(&client);
+    history.assert_linearizable();
+    history.assert_durable(&client);
 }

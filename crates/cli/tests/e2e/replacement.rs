@@ -1,8 +1,8 @@
 //! Node replacement, the safety checks of membership changes, and cluster settings, with real
 //! processes. The stories in `crates/sim/tests/stories/members` cover the planner.
 
-use crate::support::PATIENCE;
-use crate::support::grown::{Grown, votes};
+use crate::support::TIMEOUT;
+use crate::support::grown::{ManualCluster, has_voters};
 use crate::support::harness::{expect_exit, stderr, stdout};
 use crate::support::single::Node;
 use crate::support::socket::until;
@@ -13,7 +13,7 @@ use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 /// Starts nodes one after the other, so that node `n` gets the id `n + 1`.
-fn grow(cluster: &Grown, count: u16, options: &[&str]) -> Vec<Option<Node>> {
+fn grow(cluster: &ManualCluster, count: u16, options: &[&str]) -> Vec<Option<Node>> {
     let first = cluster.address(0, 200);
     let start = |node: u16| {
         let own = if node == 0 { ["--shards", "4"] } else { ["--join", first.as_str()] };
@@ -26,21 +26,21 @@ fn grow(cluster: &Grown, count: u16, options: &[&str]) -> Vec<Option<Node>> {
     nodes
 }
 
-fn settled(cluster: &Grown, voters: usize) {
+fn settled(cluster: &ManualCluster, voters: usize) {
     cluster.until(0, "a settled cluster", |status| {
-        votes(status, voters) && stdout(&cluster.quartet(0, &["plan"])).contains("where it should be")
+        has_voters(status, voters) && stdout(&cluster.quartet(0, &["plan"])).contains("where it should be")
     });
 }
 
-fn wait_until_ready(cluster: &Grown, node: u16) {
-    let (http, end) = (cluster.address(node, 100), Instant::now() + PATIENCE);
+fn wait_until_ready(cluster: &ManualCluster, node: u16) {
+    let (http, end) = (cluster.address(node, 100), Instant::now() + TIMEOUT);
     while TcpStream::connect(&http).is_err() || get(&http, "/readyz").status != 200 {
         assert!(Instant::now() < end, "the node does not become ready");
         std::thread::sleep(Duration::from_millis(10));
     }
 }
 
-fn post(cluster: &Grown, path: &str, body: &Value) -> (u16, Value) {
+fn post(cluster: &ManualCluster, path: &str, body: &Value) -> (u16, Value) {
     let response = request(&cluster.address(0, 100), "POST", path, &[], body.to_string().as_bytes());
     (response.status, response.json())
 }
@@ -48,7 +48,7 @@ fn post(cluster: &Grown, path: &str, body: &Value) -> (u16, Value) {
 #[test]
 #[ignore = "soak: replaces three nodes in turn"]
 fn every_disk_is_replaced_in_turn_without_losing_the_quorum() {
-    let cluster = Grown::new();
+    let cluster = ManualCluster::new();
     let mut nodes = grow(&cluster, 3, &[]);
     assert_eq!(cluster.client(0..3).execute(&["SET", "key", "kept"]), Ok(Reply::OK));
     for node in [2, 1, 0] {
@@ -66,8 +66,8 @@ fn every_disk_is_replaced_in_turn_without_losing_the_quorum() {
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn unsafe_orders_are_rejected_and_a_replacement_is_not_ready_until_it_votes() {
-    let cluster = Grown::new();
+fn unsafe_changes_are_rejected_and_a_replacement_is_not_ready_until_it_votes() {
+    let cluster = ManualCluster::new();
     let mut nodes = grow(&cluster, 3, &[]);
     let checked = cluster.quartet(0, &["drain", "3", "--dry-run"]);
     expect_exit(&checked, 0);
@@ -99,7 +99,7 @@ fn unsafe_orders_are_rejected_and_a_replacement_is_not_ready_until_it_votes() {
     // While moves are paused, the replacement cannot get its votes.
     expect_exit(&cluster.quartet(0, &["plan", "--pause"]), 0);
     std::fs::remove_dir_all(cluster.data(2)).expect("the data directory exists");
-    let log = cluster.folder.path().join("replacement.log");
+    let log = cluster.dir.path().join("replacement.log");
     let mut start = cluster.command(2, &["--join", &cluster.address(0, 200)]);
     start.stderr(std::fs::File::create(&log).expect("a file"));
     nodes[2] = Some(Node(start.spawn().expect("the node starts")));
@@ -123,12 +123,12 @@ fn unsafe_orders_are_rejected_and_a_replacement_is_not_ready_until_it_votes() {
 #[test]
 #[ignore = "ci: starts processes"]
 fn a_node_leaves_through_its_own_port_and_settings_change() {
-    let cluster = Grown::new();
+    let cluster = ManualCluster::new();
     let _nodes = grow(&cluster, 3, &[]);
     let left = cluster.quartet(2, &["leave", &cluster.address(2, 200)]);
     expect_exit(&left, 0);
     assert!(stderr(&left).starts_with("warning: "), "{}", stderr(&left));
-    cluster.until(0, "two voters", |status| votes(status, 2) && status["nodes"][2].is_null());
+    cluster.until(0, "two voters", |status| has_voters(status, 2) && status["nodes"][2].is_null());
 
     let changed = cluster.quartet(0, &["settings", "--replace-after", "90s", "--deadline", "60s"]);
     expect_exit(&changed, 0);
@@ -136,7 +136,7 @@ fn a_node_leaves_through_its_own_port_and_settings_change() {
     // A failover may lose the request, so it is repeated.
     cluster.until(0, "one replica", |status| {
         assert_eq!(post(&cluster, "/admin/settings", &json!({ "replicas": 1 })).0, 202);
-        votes(status, 1)
+        has_voters(status, 1)
     });
     let settings = get(&cluster.address(0, 100), "/admin/settings").json();
     assert_eq!(settings, json!({ "replicas": 1, "replace_after_ms": 90_000 }));
@@ -146,7 +146,7 @@ fn a_node_leaves_through_its_own_port_and_settings_change() {
 #[test]
 #[ignore = "soak: fills four nodes"]
 fn a_node_cannot_leave_if_its_data_does_not_fit_on_the_others() {
-    let cluster = Grown::new();
+    let cluster = ManualCluster::new();
     let _nodes = grow(&cluster, 4, &["--memory-limit", "4m"]);
     let (client, value) = (cluster.client(0..4), "v".repeat(10_000));
     for key in 0..440 {

@@ -16,7 +16,7 @@ fn node() -> (TestCluster, Client) {
 }
 
 /// The reply as text, or the error.
-fn ask(client: &Client, words: &[&str]) -> String {
+fn send_commands(client: &Client, words: &[&str]) -> String {
     match client.execute(words) {
         Ok(Reply::Bulk(bytes)) => String::from_utf8_lossy(&bytes).into_owned(),
         Ok(reply) => format!("{reply:?}"),
@@ -25,14 +25,14 @@ fn ask(client: &Client, words: &[&str]) -> String {
 }
 
 fn eval(client: &Client, source: &str) -> String {
-    ask(client, &["EVAL", source, "1", "k"])
+    send_commands(client, &["EVAL", source, "1", "k"])
 }
 
 #[track_caller]
 fn is_stopped(client: &Client, source: &str, why: &str) {
     let error = eval(client, &format!("redis.call('SET', 'witness', 1) {source}"));
     assert!(error.contains(why) && error.contains("nothing was applied"), "{source}: {error}");
-    assert_eq!(ask(client, &["EXISTS", "witness"]), "Int(0)", "{source}");
+    assert_eq!(send_commands(client, &["EXISTS", "witness"]), "Int(0)", "{source}");
 }
 
 #[test]
@@ -44,7 +44,7 @@ fn commands_are_charged_by_their_work() {
         redis.call('SETRANGE', 'long', 1000000, 'x') redis.call('SETRANGE', 'short', 1000, 'x')
         for i = 1, 2000 do redis.call('SET', 'key' .. i, 1) redis.call('GEOADD', 'geo', i / 100, 1, i) end return 1";
     assert_eq!(eval(&client, fill), "Int(1)");
-    ask(&client, &["CONFIG", "SET", "script-budget", "500000"]);
+    send_commands(&client, &["CONFIG", "SET", "script-budget", "500000"]);
     let repeated = |command: &str| format!("for i = 1, 500 do redis.pcall({command}) end return 1");
     for cheap in
         ["'LLEN', 'list'", "'LPOS', 'list', 1", "'BITCOUNT', 'long', 0, 9", "'SINTERCARD', 2, 'set', 'none'"]
@@ -72,14 +72,14 @@ fn commands_are_charged_by_their_work() {
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn what_a_script_leaves_behind_is_bounded() {
+fn the_effects_of_a_script_are_bounded() {
     let (_cluster, client) = node();
     is_stopped(
         &client,
         "xpcall(function() while true do end end, function() while true do end end)",
         "work units",
     );
-    assert_eq!(ask(&client, &["CONFIG", "SET", "script-budget", "4000000000"]), "Simple(\"OK\")");
+    assert_eq!(send_commands(&client, &["CONFIG", "SET", "script-budget", "4000000000"]), "Simple(\"OK\")");
     for (source, why) in [
         ("for i = 1, 300 do redis.pcall('PUBLISH', 'c', s) end", "writes at most"),
         ("for i = 1, 300 do redis.pcall('SETRANGE', 'k' .. i, 8000000, 'x') end", "grows the data"),
@@ -106,12 +106,12 @@ fn the_budget_is_a_setting_and_one_transaction_has_one() {
         BufReader::new(stream).lines().nth(3).expect("the reply of EXEC").expect("a line")
     };
     assert!(transaction().contains("5000000 work units"));
-    assert_eq!(ask(&client, &["GET", "k"]), "1");
+    assert_eq!(send_commands(&client, &["GET", "k"]), "1");
     for bad in ["0", "-1", "many", "99999999999999"] {
-        assert!(ask(&client, &["CONFIG", "SET", "script-budget", bad]).contains("must be between"), "{bad}");
+        assert!(send_commands(&client, &["CONFIG", "SET", "script-budget", bad]).contains("must be between"), "{bad}");
     }
-    assert!(ask(&client, &["CONFIG", "GET", "script-budget"]).contains("5000000"));
-    ask(&client, &["CONFIG", "SET", "script-budget", "7000000"]);
+    assert!(send_commands(&client, &["CONFIG", "GET", "script-budget"]).contains("5000000"));
+    send_commands(&client, &["CONFIG", "SET", "script-budget", "7000000"]);
     assert_eq!(transaction(), "*2");
 }
 
@@ -120,7 +120,7 @@ fn the_budget_is_a_setting_and_one_transaction_has_one() {
 fn a_script_logs_one_escaped_line() {
     let (cluster, client) = node();
     eval(&client, r"redis.log(redis.LOG_WARNING, 'one\nline\27[31m', 7, string.rep('x', 1e5))");
-    let log = std::fs::read_to_string(cluster.folder.path().join("cluster/node-1.log")).expect("the log");
+    let log = std::fs::read_to_string(cluster.dir.path().join("cluster/node-1.log")).expect("the log");
     let line = log.lines().find(|line| line.contains("script log")).expect("it was logged");
     assert!(line.contains(r"one\nline\u{1b}[31m 7 xxx") && line.len() < 1200, "{line}");
 }

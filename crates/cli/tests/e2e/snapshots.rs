@@ -5,7 +5,7 @@
 //! The transfer test uses 64 MiB and 200,000 overwrites, or with `QUARTET_SOAK=1` 1 GiB and ten
 //! million.
 
-use crate::support::PATIENCE;
+use crate::support::TIMEOUT;
 use crate::support::harness::TestCluster;
 use crate::support::socket::until;
 use std::io::{Read, Write};
@@ -37,7 +37,7 @@ fn key(n: u64, keys: u64) -> String {
 /// Pipelines writes `from` to `to` through one node. Every reply must be OK.
 fn overwrite(resp: &str, from: u64, to: u64, keys: u64) {
     let mut socket = TcpStream::connect(resp).expect("the node accepts");
-    socket.set_read_timeout(Some(PATIENCE)).expect("a timeout");
+    socket.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
     let mut n = from;
     while n < to {
         let end = (n + PIPELINE).min(to);
@@ -63,8 +63,8 @@ fn overwrite(resp: &str, from: u64, to: u64, keys: u64) {
 }
 
 /// The bytes of all files in a directory.
-fn disk_bytes(folder: &Path) -> u64 {
-    let entries = std::fs::read_dir(folder).expect("a directory");
+fn disk_bytes(dir: &Path) -> u64 {
+    let entries = std::fs::read_dir(dir).expect("a directory");
     // A file may be renamed or removed meanwhile.
     entries
         .flatten()
@@ -90,7 +90,7 @@ fn catches_up(cluster: &mut TestCluster, id: u64, other: u64) {
         .map(|shard| shard.local.as_ref().map_or(0, |local| local.applied))
         .collect();
     cluster
-        .wait_until(PATIENCE * 2, |cluster| {
+        .wait_until(TIMEOUT * 2, |cluster| {
             let view = cluster.view(id).ok()?;
             let behind = view
                 .shards
@@ -108,7 +108,7 @@ fn a_node_past_the_logs_truncation_gets_the_state_though_receiver_and_sender_are
     let (keys, overwrites) = if soak() { (1024 * 1024, 10_000_000) } else { (64 * 1024, 200_000) };
     let mut cluster = TestCluster::start(3);
     cluster.kill(3);
-    cluster.serves();
+    cluster.wait_for_service();
     let resp = cluster.node(1).resp.clone();
     let data_bytes = keys * VALUE_BYTES as u64;
     let mut most_bytes = 0;
@@ -135,16 +135,16 @@ fn a_node_past_the_logs_truncation_gets_the_state_though_receiver_and_sender_are
     until("node 2 sends a snapshot", || is_transferring(&cluster, 2, true));
     cluster.kill(2);
     cluster.restart(2).expect("it starts");
-    cluster.serves();
+    cluster.wait_for_service();
     overwrite(&resp, total, total + 1_000, keys);
     catches_up(&mut cluster, 3, 1);
     catches_up(&mut cluster, 2, 1);
 
     // Node 3 got the right state: with only one other node, it returns the last value of every key.
     cluster.kill(2);
-    cluster.serves();
+    cluster.wait_for_service();
     let mut socket = TcpStream::connect(&cluster.node(3).resp).expect("node 3 accepts");
-    socket.set_read_timeout(Some(PATIENCE)).expect("a timeout");
+    socket.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
     for n in (total + 1_000 - keys..total + 1_000).step_by(101) {
         let key = key(n, keys);
         socket
@@ -161,13 +161,13 @@ fn a_node_past_the_logs_truncation_gets_the_state_though_receiver_and_sender_are
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn a_full_memory_refuses_what_grows_and_nothing_else() {
+fn the_memory_limit_rejects_only_writes_that_add_data() {
     let mut cluster = TestCluster::start_with(3, |plan| {
         plan.flags = vec!["--memory-limit".into(), "8m".into(), "--shards".into(), "4".into()];
     });
     let resp = cluster.node(1).resp.clone();
     let mut socket = TcpStream::connect(&resp).expect("the node accepts");
-    socket.set_read_timeout(Some(PATIENCE)).expect("a timeout");
+    socket.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
     let mut call = |command: &[&[u8]]| -> String {
         let mut bytes = format!("*{}\r\n", command.len()).into_bytes();
         for argument in command {
@@ -181,7 +181,7 @@ fn a_full_memory_refuses_what_grows_and_nothing_else() {
         String::from_utf8_lossy(&answer[..length]).into_owned()
     };
     let large = vec![b'x'; 64 * 1024];
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     let mut stored = 0;
     loop {
         let answer = call(&[b"SET", format!("k{stored}").as_bytes(), &large]);
@@ -204,10 +204,10 @@ fn a_full_memory_refuses_what_grows_and_nothing_else() {
     for n in 0..40 {
         assert_eq!(call(&[b"DEL", format!("k{n}").as_bytes()]), ":1\r\n", "deletes continue");
     }
-    let room = Instant::now() + PATIENCE;
+    let room = Instant::now() + TIMEOUT;
     while call(&[b"SET", b"small", b"x"]) != "+OK\r\n" {
         assert!(Instant::now() < room, "deletes made room, and it is not used");
         std::thread::sleep(Duration::from_millis(20));
     }
-    cluster.serves();
+    cluster.wait_for_service();
 }

@@ -53,7 +53,7 @@ fn soak_writes_flow_again_after_a_kill() {
             .expect("a write");
         spans.push(begin.elapsed());
         cluster.restart(victim).expect("it starts");
-        cluster.serves();
+        cluster.wait_for_service();
         cluster.leads_evenly();
     }
     eprintln!(
@@ -72,14 +72,14 @@ fn soak_a_graceful_stop_is_hardly_felt() {
     for round in 0..ROUNDS {
         let id = round as u64 % 3 + 1;
         let load = Load::start(&client, &format!("graceful{round}"));
-        load.goes_on(500);
+        load.wait_for_ops(500);
         cluster.stop(id).expect("it stops");
-        load.goes_on(500);
+        load.wait_for_ops(500);
         let history = load.finish();
         assert!(history.errors.is_empty(), "{:?}", history.errors);
         longest.push(history.longest);
         cluster.restart(id).expect("it starts");
-        cluster.serves();
+        cluster.wait_for_service();
         cluster.leads_evenly();
     }
     eprintln!("longest operation while a node stops: median {:?} of {longest:?}", median(longest.clone()));
@@ -88,7 +88,7 @@ fn soak_a_graceful_stop_is_hardly_felt() {
 
 #[test]
 #[ignore = "manual: a benchmark"]
-fn soak_slow_readers_slow_nobody_else() {
+fn soak_slow_readers_do_not_slow_other_clients() {
     let cluster = TestCluster::start(3);
     let client = cluster.client();
     client.set("big", vec![b'x'; 256 * 1024], &SetOptions::new()).expect("a write");

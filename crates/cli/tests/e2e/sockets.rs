@@ -3,7 +3,7 @@
 //!
 //! One node serves all of these tests, with a low limit of file descriptors.
 
-use crate::support::PATIENCE;
+use crate::support::TIMEOUT;
 use crate::support::harness::TestCluster;
 use crate::support::web;
 use cli::dev::Host;
@@ -22,7 +22,7 @@ struct Client(BufReader<TcpStream>);
 impl Client {
     fn new(cluster: &TestCluster) -> Client {
         let stream = TcpStream::connect(&cluster.node(1).resp).expect("a connection");
-        stream.set_read_timeout(Some(PATIENCE)).expect("a timeout");
+        stream.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
         Client(BufReader::new(stream))
     }
 
@@ -37,7 +37,7 @@ impl Client {
     }
 
     /// Pipelines these commands, and returns this many lines of the replies.
-    fn ask(&mut self, commands: &str, lines: usize) -> Vec<String> {
+    fn send_commands(&mut self, commands: &str, lines: usize) -> Vec<String> {
         self.send((commands.replace('\n', "\r\n") + "\r\n").as_bytes());
         (0..lines).map(|_| self.line()).collect()
     }
@@ -51,14 +51,14 @@ impl Client {
 }
 
 #[track_caller]
-fn are(answers: &[String], beginnings: &[&str]) {
+fn assert_prefixes(answers: &[String], beginnings: &[&str]) {
     assert_eq!(answers.len(), beginnings.len());
     let fit = answers.iter().zip(beginnings).all(|(answer, beginning)| answer.starts_with(beginning));
     assert!(fit, "{answers:?} are not {beginnings:?}");
 }
 
 fn until(what: &str, mut is_so: impl FnMut() -> bool) {
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     while !is_so() {
         assert!(Instant::now() < end, "not in time: {what}");
         std::thread::sleep(Duration::from_millis(20));
@@ -67,56 +67,56 @@ fn until(what: &str, mut is_so: impl FnMut() -> bool) {
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn clients_that_err_break_off_or_come_in_crowds_change_nothing_for_anybody() {
+fn misbehaving_clients_do_not_affect_others() {
     let limit = format!("ulimit -n {DESCRIPTORS}; exec \"$0\" \"$@\"");
     let launcher = ["sh", "-c", &limit].map(Into::into).to_vec();
     let mut cluster = TestCluster::start_with(1, |plan| {
         plan.hosts = vec![Host { address: "127.0.0.1".to_owned(), launcher }];
     });
-    refused_commands_take_those_behind_them_along(&cluster);
-    a_web_page_is_no_client(&cluster);
-    what_was_sent_before_the_client_went_is_done(&cluster);
-    too_much_is_refused_in_words_that_arrive(&cluster);
-    whoever_is_silent_is_asked_and_closed_if_so_wished(&cluster);
-    a_crowd_is_refused_in_words_and_ends_nobody(&mut cluster);
+    commands_after_a_rejected_one_are_rejected(&cluster);
+    http_requests_are_not_executed(&cluster);
+    commands_sent_before_a_disconnect_are_executed(&cluster);
+    oversized_and_malformed_input_gets_an_error(&cluster);
+    idle_clients_are_probed_and_time_out(&cluster);
+    excess_clients_get_an_error_and_the_node_survives(&mut cluster);
 }
 
-fn refused_commands_take_those_behind_them_along(cluster: &TestCluster) {
+fn commands_after_a_rejected_one_are_rejected(cluster: &TestCluster) {
     let mut client = Client::new(cluster);
-    let answers = client.ask("MULTI\nSET m 1\nNONSENSE\nEXEC\nEXISTS m", 5);
-    are(&answers, &["+OK", "+QUEUED", "-ERR unknown command", "-EXECABORT", ":0"]);
-    let answers = client.ask("SELECT 16\nSET s 1\nPING\nSELECT 0\nEXISTS s", 5);
-    are(&answers, &["-ERR DB index", "-ERR nothing was applied", "+PONG", "+OK", ":0"]);
-    let answers = client.ask("SELECT 16\nMULTI\nRESET\nSET r 1", 4);
-    are(&answers, &["-ERR DB index", "+OK", "+RESET", "+OK"]);
-    let answers = client.ask("CONSISTENCY strong\nSET c 1\nPING\nCONSISTENCY sequential\nEXISTS c", 5);
-    are(&answers, &["-LEVEL unknown", "-ERR nothing was applied", "+PONG", "+OK", ":0"]);
+    let answers = client.send_commands("MULTI\nSET m 1\nNONSENSE\nEXEC\nEXISTS m", 5);
+    assert_prefixes(&answers, &["+OK", "+QUEUED", "-ERR unknown command", "-EXECABORT", ":0"]);
+    let answers = client.send_commands("SELECT 16\nSET s 1\nPING\nSELECT 0\nEXISTS s", 5);
+    assert_prefixes(&answers, &["-ERR DB index", "-ERR nothing was applied", "+PONG", "+OK", ":0"]);
+    let answers = client.send_commands("SELECT 16\nMULTI\nRESET\nSET r 1", 4);
+    assert_prefixes(&answers, &["-ERR DB index", "+OK", "+RESET", "+OK"]);
+    let answers = client.send_commands("CONSISTENCY strong\nSET c 1\nPING\nCONSISTENCY sequential\nEXISTS c", 5);
+    assert_prefixes(&answers, &["-LEVEL unknown", "-ERR nothing was applied", "+PONG", "+OK", ":0"]);
     let commands = "SESSION RESUME nonsense\nSET c 1\nSESSION TOKEN\nPING\nRESET\nEXISTS c";
     let nothing = "-ERR nothing was applied";
-    are(&client.ask(commands, 6), &["-ERR ", nothing, nothing, "+PONG", "+RESET", ":0"]);
+    assert_prefixes(&client.send_commands(commands, 6), &["-ERR ", nothing, nothing, "+PONG", "+RESET", ":0"]);
     // An interactive client reads the error before its next command, and keeps its previous
     // settings.
-    for refused in ["CONSISTENCY strong", "SESSION RESUME nonsense", "SESSION RESUME"] {
+    for rejected in ["CONSISTENCY strong", "SESSION RESUME nonsense", "SESSION RESUME"] {
         for _ in 0..20 {
-            are(&client.ask(refused, 1), &["-"]);
-            are(&client.ask("SET c 1", 1), &["+OK"]);
+            assert_prefixes(&client.send_commands(rejected, 1), &["-"]);
+            assert_prefixes(&client.send_commands("SET c 1", 1), &["+OK"]);
         }
     }
-    let answers = client.ask("CLIENT REPLY SKIP\nCLIENT REPLY ON\nCLIENT REPLY SKIP\nGET r\nPING", 2);
-    are(&answers, &["+OK", "+PONG"]);
+    let answers = client.send_commands("CLIENT REPLY SKIP\nCLIENT REPLY ON\nCLIENT REPLY SKIP\nGET r\nPING", 2);
+    assert_prefixes(&answers, &["+OK", "+PONG"]);
 }
 
-fn a_web_page_is_no_client(cluster: &TestCluster) {
+fn http_requests_are_not_executed(cluster: &TestCluster) {
     for head in ["POST / HTTP/1.1\nContent-Type: text/plain\n", "PUT / HTTP/1.1\nhost: 127.0.0.1"] {
         let mut client = Client::new(cluster);
-        client.ask(&format!("{head}\n\nSET from-a-page 1\nSET from-a-page 2"), 0);
+        client.send_commands(&format!("{head}\n\nSET from-a-page 1\nSET from-a-page 2"), 0);
         let answers = client.rest();
         assert!(!answers.contains("OK"), "{answers}");
     }
-    are(&Client::new(cluster).ask("EXISTS from-a-page", 1), &[":0"]);
+    assert_prefixes(&Client::new(cluster).send_commands("EXISTS from-a-page", 1), &[":0"]);
 }
 
-fn what_was_sent_before_the_client_went_is_done(cluster: &TestCluster) {
+fn commands_sent_before_a_disconnect_are_executed(cluster: &TestCluster) {
     const SENT: usize = 100;
     let mut here = Client::new(cluster);
     // One client closes both sides without reading, one closes its own direction, and one sends
@@ -124,32 +124,32 @@ fn what_was_sent_before_the_client_went_is_done(cluster: &TestCluster) {
     for (name, end) in [("gone", ""), ("half", ""), ("quit", "QUIT\n")] {
         let mut client = Client::new(cluster);
         let commands: String = (0..SENT).map(|n| format!("SADD {name} {n}\n")).collect();
-        client.ask(&(commands + end), 0);
+        client.send_commands(&(commands + end), 0);
         if name == "half" {
             client.0.get_mut().shutdown(Shutdown::Write).expect("half a socket");
             assert_eq!(client.rest().lines().filter(|line| *line == ":1").count(), SENT);
         } else {
             drop(client);
         }
-        until(name, || here.ask(&format!("SCARD {name}"), 1) == [format!(":{SENT}")]);
+        until(name, || here.send_commands(&format!("SCARD {name}"), 1) == [format!(":{SENT}")]);
     }
 }
 
-fn too_much_is_refused_in_words_that_arrive(cluster: &TestCluster) {
+fn oversized_and_malformed_input_gets_an_error(cluster: &TestCluster) {
     let mut client = Client::new(cluster);
     let value = vec![b'x'; 9 << 20];
     client.send(format!("*3\r\n$3\r\nSET\r\n$4\r\nlong\r\n${}\r\n", value.len()).as_bytes());
     client.send(&value);
-    are(&client.ask("\nEXISTS long", 2), &["-ERR value is longer than 8 MiB", ":0"]);
+    assert_prefixes(&client.send_commands("\nEXISTS long", 2), &["-ERR value is longer than 8 MiB", ":0"]);
     // Malformed input closes the connection, but only after the client has read the error.
     client.send(b"*1\r\n:5\r\n");
     client.send(&value);
-    are(&[client.rest()], &["-ERR Protocol error: expected '$'"]);
+    assert_prefixes(&[client.rest()], &["-ERR Protocol error: expected '$'"]);
 }
 
-fn whoever_is_silent_is_asked_and_closed_if_so_wished(cluster: &TestCluster) {
+fn idle_clients_are_probed_and_time_out(cluster: &TestCluster) {
     let mut client = Client::new(cluster);
-    are(&client.ask("PING", 1), &["+PONG"]);
+    assert_prefixes(&client.send_commands("PING", 1), &["+PONG"]);
     let port =
         |address: std::io::Result<std::net::SocketAddr>| format!(":{:04X}", address.expect("one").port());
     let (own, theirs) = (port(client.0.get_ref().local_addr()), port(client.0.get_ref().peer_addr()));
@@ -163,16 +163,16 @@ fn whoever_is_silent_is_asked_and_closed_if_so_wished(cluster: &TestCluster) {
     });
 
     let mut idle = Client::new(cluster);
-    are(&idle.ask("CONFIG SET timeout soon\nCONFIG SET timeout 1", 2), &["-ERR CONFIG SET failed", "+OK"]);
+    assert_prefixes(&idle.send_commands("CONFIG SET timeout soon\nCONFIG SET timeout 1", 2), &["-ERR CONFIG SET failed", "+OK"]);
     assert_eq!(idle.rest(), "", "closed when it had been silent for a second");
-    are(&Client::new(cluster).ask("CONFIG SET timeout 0", 1), &["+OK"]);
+    assert_prefixes(&Client::new(cluster).send_commands("CONFIG SET timeout 0", 1), &["+OK"]);
 }
 
-fn a_crowd_is_refused_in_words_and_ends_nobody(cluster: &mut TestCluster) {
+fn excess_clients_get_an_error_and_the_node_survives(cluster: &mut TestCluster) {
     let mut first = Client::new(cluster);
-    are(&first.ask("PING", 1), &["+PONG"]);
+    assert_prefixes(&first.send_commands("PING", 1), &["+PONG"]);
     let crowd: Vec<Client> = (0..CROWD).map(|_| Client::new(cluster)).collect();
-    let (mut served, mut refused) = (0, 0);
+    let (mut served, mut rejected) = (0, 0);
     for client in &crowd {
         let mut stream = client.0.get_ref();
         // The node may have closed a rejected connection already.
@@ -180,23 +180,23 @@ fn a_crowd_is_refused_in_words_and_ends_nobody(cluster: &mut TestCluster) {
         let mut answer = [0; 64];
         match stream.read(&mut answer) {
             Ok(n) if answer[..n].starts_with(b"+PONG") => served += 1,
-            Ok(n) if answer[..n].starts_with(b"-ERR max number of clients reached") => refused += 1,
+            Ok(n) if answer[..n].starts_with(b"-ERR max number of clients reached") => rejected += 1,
             other => panic!("neither a reply nor an error: {other:?}"),
         }
     }
-    assert!(served > 50 && refused > DESCRIPTORS, "{served} served, {refused} refused");
+    assert!(served > 50 && rejected > DESCRIPTORS, "{served} served, {rejected} refused");
     // Meanwhile the node creates new WAL segments and serves health checks.
     let value = vec![b'x'; 1 << 20];
     for n in 0..20 {
         first.send(format!("*3\r\n$3\r\nSET\r\n$1\r\nv\r\n${}\r\n", value.len()).as_bytes());
         first.send(&value);
         first.send(b"\r\n");
-        are(&[first.line()], &["+OK"]);
+        assert_prefixes(&[first.line()], &["+OK"]);
         if n % 10 == 0 {
             assert_eq!(web::get(&cluster.node(1).http, "/healthz").status, 200);
         }
     }
     assert!(cluster.deaths().is_empty(), "the node lives");
     drop(crowd);
-    until("there is room again", || Client::new(cluster).ask("PING", 1) == ["+PONG"]);
+    until("there is room again", || Client::new(cluster).send_commands("PING", 1) == ["+PONG"]);
 }

@@ -6,7 +6,7 @@
 //! the past and some in the year 2100. They also have an idempotent write, a superseded tentative
 //! write, and two that were unresolved when the nodes were killed.
 
-use crate::support::PATIENCE;
+use crate::support::TIMEOUT;
 use crate::support::harness::QUARTET;
 use client::Reply;
 use client::blocking::Connection;
@@ -47,10 +47,10 @@ const KEPT: &[(&str, &str)] = &[
 struct Nodes(Vec<Child>);
 
 impl Nodes {
-    fn start(folder: &Path, cores: [u8; 3]) -> Nodes {
+    fn start(dir: &Path, cores: [u8; 3]) -> Nodes {
         let start = |node: usize| {
-            let log = std::fs::File::create(folder.join(format!("{node}.log"))).expect("a log file");
-            let data = folder.join(format!("node-{node}"));
+            let log = std::fs::File::create(dir.join(format!("{node}.log"))).expect("a log file");
+            let data = dir.join(format!("node-{node}"));
             let mut command = Command::new(QUARTET);
             command.arg("start").arg("--data").arg(data).args(["--listen", &format!("127.77.0.{node}")]);
             command.args(["--cores", &cores[node - 1].to_string()]);
@@ -71,10 +71,10 @@ impl Drop for Nodes {
     }
 }
 
-fn ask(node: usize, line: &str) -> Result<String, String> {
+fn call(node: usize, line: &str) -> Result<String, String> {
     let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
     let address = format!("127.77.0.{node}:7001");
-    let reply = Connection::open(&address, None, PATIENCE).and_then(|mut it| it.call(&words, PATIENCE));
+    let reply = Connection::open(&address, None, TIMEOUT).and_then(|mut it| it.call(&words, TIMEOUT));
     reply.map(|reply| text(&reply)).map_err(|error| error.to_string())
 }
 
@@ -91,10 +91,10 @@ fn text(reply: &Reply) -> String {
 /// Waits until the node returns this reply. Nodes that have just started need a moment to elect
 /// leaders and resolve tentative writes.
 #[track_caller]
-fn comes_to(node: usize, line: &str, expected: &str) {
-    let end = Instant::now() + PATIENCE;
+fn wait_for_reply(node: usize, line: &str, expected: &str) {
+    let end = Instant::now() + TIMEOUT;
     loop {
-        let found = ask(node, line);
+        let found = call(node, line);
         if found.as_deref() == Ok(expected) {
             return;
         }
@@ -104,30 +104,30 @@ fn comes_to(node: usize, line: &str, expected: &str) {
 }
 
 #[test]
-fn the_folders_of_the_first_release_open_whole_and_are_written_to() {
-    let folder = tempfile::tempdir().expect("a temporary directory");
+fn data_dirs_of_the_first_release_open_intact_and_accept_writes() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
     let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/stored/cluster-1.tar.gz");
-    let unpacked = Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(folder.path()).status();
+    let unpacked = Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(dir.path()).status();
     assert!(unpacked.expect("tar runs").success());
 
-    let nodes = Nodes::start(folder.path(), [1, 2, 3]);
+    let nodes = Nodes::start(dir.path(), [1, 2, 3]);
     for (line, expected) in KEPT {
-        comes_to(1, line, expected);
+        wait_for_reply(1, line, expected);
     }
     for node in 2..=3 {
-        KEPT.iter().for_each(|(line, expected)| comes_to(node, line, expected));
+        KEPT.iter().for_each(|(line, expected)| wait_for_reply(node, line, expected));
     }
-    comes_to(2, &format!("WITH seen causal AFTER {TOKEN} DO GET seen"), "by a session");
+    wait_for_reply(2, &format!("WITH seen causal AFTER {TOKEN} DO GET seen"), "by a session");
     assert!(
-        ask(3, "CONFLICTS lost").expect("a reply").contains("n3.0.1:1"),
+        call(3, "CONFLICTS lost").expect("a reply").contains("n3.0.1:1"),
         "the write that lost is known"
     );
 
-    assert_eq!(ask(2, "INCR number").as_deref(), Ok("43"));
-    assert_eq!(ask(3, "RPUSH list last").as_deref(), Ok("301"));
+    assert_eq!(call(2, "INCR number").as_deref(), Ok("43"));
+    assert_eq!(call(3, "RPUSH list last").as_deref(), Ok("301"));
     drop(nodes);
-    let _nodes = Nodes::start(folder.path(), [4, 1, 2]);
-    comes_to(1, "GET number", "43");
-    comes_to(1, "LINDEX list -1", "last");
-    comes_to(3, "DBSIZE", "19");
+    let _nodes = Nodes::start(dir.path(), [4, 1, 2]);
+    wait_for_reply(1, "GET number", "43");
+    wait_for_reply(1, "LINDEX list -1", "last");
+    wait_for_reply(3, "DBSIZE", "19");
 }

@@ -1,6 +1,6 @@
 //! EVALSHA and FCALL accept levels and request IDs as EVAL does, at any node.
 
-use crate::support::PATIENCE;
+use crate::support::TIMEOUT;
 use crate::support::harness::TestCluster;
 use client::blocking::Connection;
 use client::{Level, Reply};
@@ -21,12 +21,12 @@ struct Node(Connection);
 
 impl Node {
     fn of(cluster: &TestCluster, id: u64) -> Node {
-        Node(Connection::open(&cluster.node(id).resp, None, PATIENCE).expect("a connection"))
+        Node(Connection::open(&cluster.node(id).resp, None, TIMEOUT).expect("a connection"))
     }
 
     fn call(&mut self, words: &[&str]) -> Reply {
         let words: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
-        self.0.call(&words, PATIENCE).expect("a reply")
+        self.0.call(&words, TIMEOUT).expect("a reply")
     }
 
     fn ask(&mut self, line: &str) -> Reply {
@@ -62,7 +62,7 @@ fn cluster() -> TestCluster {
     };
     let behind =
         |_: &_| (!nodes.iter_mut().all(is_current)).then(|| "a node has an older protocol".to_owned());
-    cluster.wait_until(PATIENCE, behind).expect("all nodes agree on the protocol");
+    cluster.wait_until(TIMEOUT, behind).expect("all nodes agree on the protocol");
     assert_eq!(nodes[0].call(&["FUNCTION", "LOAD", LIBRARY]), Reply::bulk("counters"));
     cluster
 }
@@ -143,7 +143,7 @@ fn stored_scripts_return_what_eval_returns() {
 
     // A skipped reply stays skipped when the script has to be read first.
     let mut socket = TcpStream::connect(&cluster.node(3).resp).expect("a connection");
-    socket.set_read_timeout(Some(PATIENCE)).expect("a timeout");
+    socket.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
     socket
         .write_all(b"CLIENT REPLY SKIP\r\nFCALL increment 1 skipped\r\nGET skipped\r\nQUIT\r\n")
         .expect("sent");
@@ -194,7 +194,7 @@ fn a_script_that_cannot_be_read_is_not_reported_as_missing() {
         let reply = node.ask(&format!("SCRIPT EXISTS {sha}"));
         (!reply.is_error()).then(|| "node 3 still serves reads".to_owned())
     };
-    cluster.wait_until(PATIENCE, has_lease).expect("the quorum is lost");
+    cluster.wait_until(TIMEOUT, has_lease).expect("the quorum is lost");
     for call in [("EVALSHA", sha.as_str()), ("FCALL", "increment")] {
         assert_error(&node.run("WITH k sequential DEADLINE 200 DO CMD SCRIPT 1 k", call), "NOQUORUM");
         assert_error(&node.run("CMD SCRIPT 1 k", call), "CLUSTERDOWN");

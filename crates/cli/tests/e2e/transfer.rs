@@ -1,6 +1,6 @@
 //! `export` and `import`: data exported from one store and imported into another reads the same.
 
-use crate::support::PATIENCE;
+use crate::support::TIMEOUT;
 use crate::support::harness::{QUARTET, TestCluster, expect_exit, run, stderr, stdout};
 use crate::support::ports::Ports;
 use crate::transfer_formats::patient_client;
@@ -139,11 +139,11 @@ fn asks(client: &Client) -> impl FnMut(&Words) -> Reply {
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn an_export_of_all_types_makes_another_cluster_that_answers_alike() {
+fn an_export_of_all_types_imports_to_an_identical_cluster() {
     let (from, to) = (TestCluster::start(3), TestCluster::start(1));
     let (old, new) = (patient_client(&from), patient_client(&to));
     fill(asks(&old));
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     while old.exists("gone").expect("a reply") {
         assert!(Instant::now() < end, "a key outlives its time to live");
     }
@@ -182,7 +182,7 @@ fn an_export_of_all_types_makes_another_cluster_that_answers_alike() {
     answer_alike(asks(&old), asks(&new));
 
     // Again, from a file and over a part of the keys.
-    let file = to.folder.path().join("lines");
+    let file = to.dir.path().join("lines");
     let exported = from.quartet(&["export", "--db", "0", "l", "long", "te"]);
     std::fs::write(&file, &exported.stdout).expect("a file");
     new.execute(&["SET", "text", "mine"]).expect("written");
@@ -243,7 +243,7 @@ fn mistakes(cluster: &TestCluster) {
 struct Redis {
     child: Child,
     address: String,
-    folder: TempDir,
+    dir: TempDir,
     _ports: Ports,
 }
 
@@ -251,19 +251,19 @@ const PASSWORD: &str = "sesame";
 
 impl Redis {
     fn start() -> Redis {
-        let (ports, folder) = (Ports::take(), tempfile::tempdir().expect("a temporary directory"));
+        let (ports, dir) = (Ports::take(), tempfile::tempdir().expect("a temporary directory"));
         let port = ports.base.to_string();
         let mut command = Command::new("redis-server");
         command.args(["--bind", "127.0.0.1", "--port", &port, "--save", "", "--requirepass", PASSWORD]);
-        command.arg("--dir").arg(folder.path()).stdin(Stdio::null()).stdout(Stdio::null());
+        command.arg("--dir").arg(dir.path()).stdin(Stdio::null()).stdout(Stdio::null());
         let child = command.spawn().expect("this test needs redis-server");
-        Redis { child, address: format!("127.0.0.1:{port}"), folder, _ports: ports }
+        Redis { child, address: format!("127.0.0.1:{port}"), dir, _ports: ports }
     }
 
     fn connect(&self) -> Connection {
-        let end = Instant::now() + PATIENCE;
+        let end = Instant::now() + TIMEOUT;
         loop {
-            match Connection::open(&self.address, Some(PASSWORD), PATIENCE) {
+            match Connection::open(&self.address, Some(PASSWORD), TIMEOUT) {
                 Ok(connection) => return connection,
                 Err(error) => assert!(Instant::now() < end, "{error}"),
             }
@@ -281,12 +281,12 @@ impl Drop for Redis {
 
 #[test]
 #[ignore = "ci: needs redis-server"]
-fn a_redis_moves_in_by_its_file_and_while_it_runs() {
+fn redis_data_is_imported_from_an_rdb_file_and_from_a_running_server() {
     let redis = Redis::start();
     let mut connection = redis.connect();
     let mut old = |words: &Words| {
         let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
-        connection.call(&words, PATIENCE).expect("a reply")
+        connection.call(&words, TIMEOUT).expect("a reply")
     };
     fill(&mut old);
     for line in ["SELECT 1", "SET other 1", "SELECT 0", "SAVE"] {
@@ -295,7 +295,7 @@ fn a_redis_moves_in_by_its_file_and_while_it_runs() {
     }
     let cluster = TestCluster::start(1);
     let new = patient_client(&cluster);
-    let file = redis.folder.path().join("dump.rdb");
+    let file = redis.dir.path().join("dump.rdb");
     let path = file.to_str().expect("a UTF-8 path");
     let output = cluster.quartet(&["import", path]);
     expect_exit(&output, 0);

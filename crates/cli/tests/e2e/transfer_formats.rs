@@ -1,7 +1,7 @@
 //! Files and payloads of other servers and of earlier releases, the choice of databases, and the
 //! limits of `DUMP` and `RESTORE`. `stored/rdb/generate.py` writes the files of Redis and Valkey.
 
-use crate::support::PATIENCE;
+use crate::support::TIMEOUT;
 use crate::support::harness::{QUARTET, TestCluster, expect_exit, stderr, stdout};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -18,7 +18,7 @@ fn stored(name: &str) -> String {
 
 /// A client that waits long for each reply, because it cannot resend RESTORE or FLUSHALL.
 pub(crate) fn patient_client(cluster: &TestCluster) -> Client {
-    let options = Options { deadline: PATIENCE, attempt: PATIENCE, ..Options::default() };
+    let options = Options { deadline: TIMEOUT, attempt: TIMEOUT, ..Options::default() };
     Client::connect(&cluster.addresses(), options).expect("a client")
 }
 
@@ -138,7 +138,7 @@ fn earlier_exports_are_imported_and_options_choose_the_databases() {
     expect_exit(&nothing, 0);
     assert!(stderr(&nothing).contains("warning: no keys were found in database 99"), "{}", stderr(&nothing));
 
-    let path = cluster.folder.path().join("export.jsonl");
+    let path = cluster.dir.path().join("export.jsonl");
     let file = File::create(&path).expect("a file");
     file.set_permissions(Permissions::from_mode(0o644)).expect("its owner may");
     let mut export = Command::new(QUARTET);
@@ -186,7 +186,7 @@ fn dump_and_restore_name_their_limits() {
     }
     let error = client.execute(&["DUMP", "large"]).expect_err("too large");
     assert!(error.message.contains("the limit of DUMP"), "{error}");
-    let mut connection = Connection::open(&cluster.node(1).resp, None, PATIENCE).expect("connected");
-    let reply = connection.call(&[b"RESTORE", b"k", b"0", &vec![0; 9 << 20]], PATIENCE).expect("a reply");
+    let mut connection = Connection::open(&cluster.node(1).resp, None, TIMEOUT).expect("connected");
+    let reply = connection.call(&[b"RESTORE", b"k", b"0", &vec![0; 9 << 20]], TIMEOUT).expect("a reply");
     assert!(matches!(&reply, Reply::Error(text) if text.contains("quartet import")), "{reply:?}");
 }

@@ -1,7 +1,7 @@
 //! User text reaches terminals and logs escaped, programs get it unchanged, and no command prints
 //! the password of a URL.
 
-use crate::support::PATIENCE;
+use crate::support::TIMEOUT;
 use crate::support::harness::{QUARTET, TestCluster, expect_exit, run, stderr, stdout};
 use crate::support::ports::Ports;
 use client::SetOptions;
@@ -28,9 +28,9 @@ fn assert_escaped(text: &str, expected: &str) {
 }
 
 fn quartet(arguments: &[&str], environment: &[(&str, &str)], input: &[u8]) -> Output {
-    let folder = tempfile::tempdir().expect("a directory");
+    let dir = tempfile::tempdir().expect("a directory");
     let mut command = Command::new(QUARTET);
-    run(command.args(arguments).env_clear().envs(environment.iter().copied()).current_dir(&folder), input)
+    run(command.args(arguments).env_clear().envs(environment.iter().copied()).current_dir(&dir), input)
 }
 
 /// What a command writes to a pseudo-terminal.
@@ -86,7 +86,7 @@ fn keys_and_values_are_escaped_for_people_and_unchanged_for_programs() {
     let line = json!({"key": "k", "type": "string", "value": "v", CONTROLS: 1}).to_string();
     assert_escaped(&printed(&cluster.quartet_with_input(&["import"], line.as_bytes())), ESCAPED);
 
-    let state = cluster.folder.path().join("cart.json");
+    let state = cluster.dir.path().join("cart.json");
     let cart = |order: &[&str]| {
         printed(&cluster.quartet(&[&["cart", "--state", state.to_str().unwrap()], order].concat()))
     };
@@ -101,7 +101,7 @@ fn keys_and_values_are_escaped_for_people_and_unchanged_for_programs() {
                 client.get(CONTROLS).expect("read");
             }
         });
-        let end = std::time::Instant::now() + PATIENCE;
+        let end = std::time::Instant::now() + TIMEOUT;
         let traces = std::iter::repeat_with(|| printed(&cluster.quartet(&["trace", "--for", "100ms"])));
         let trace = traces.take_while(|_| std::time::Instant::now() < end).find(|text| text.contains("asks"));
         is_done.store(true, Ordering::Relaxed);
@@ -205,8 +205,8 @@ fn no_command_prints_the_password_of_a_url() {
         let help = printed(&quartet(&["help", "start"], &[("QUARTET_CORES", &url)], b""));
         assert!(help.contains("QUARTET_CORES") && !help.contains(&url), "{help}");
     }
-    let refused = hidden(&["import", "--from-redis", "rediss://:opensesame@h:1"], &[]);
-    assert!(refused.contains("rediss://***@h:1") && refused.contains("TLS"), "{refused}");
+    let rejected = hidden(&["import", "--from-redis", "rediss://:opensesame@h:1"], &[]);
+    assert!(rejected.contains("rediss://***@h:1") && rejected.contains("TLS"), "{rejected}");
     let undecodable = hidden(&["import", "--from-redis", &format!("redis://:opensesame%ff@{closed}")], &[]);
     assert!(undecodable.contains("--from-redis"), "{undecodable}");
 

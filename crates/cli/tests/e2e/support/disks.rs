@@ -26,7 +26,7 @@ impl Drop for SmallDisk {
 }
 
 /// A file system on a loop device.
-pub(crate) struct PowerLine {
+pub(crate) struct LoopDisk {
     image: PathBuf,
     pub(crate) mount: PathBuf,
 }
@@ -36,13 +36,13 @@ fn run(program: &str, arguments: &[&std::ffi::OsStr]) -> bool {
     status.is_ok_and(|status| status.success())
 }
 
-impl PowerLine {
+impl LoopDisk {
     /// Makes and mounts it.
-    pub(crate) fn make(folder: &Path) -> PowerLine {
-        let (image, mount) = (folder.join("disk.img"), folder.join("disk"));
+    pub(crate) fn make(dir: &Path) -> LoopDisk {
+        let (image, mount) = (dir.join("disk.img"), dir.join("disk"));
         std::fs::create_dir(&mount).expect("a mount point");
         std::fs::File::create(&image).and_then(|file| file.set_len(2 << 30)).expect("a disk image");
-        let line = PowerLine { image, mount };
+        let line = LoopDisk { image, mount };
         let formatted = run("mkfs.ext4", &["-q".as_ref(), "-F".as_ref(), line.image.as_os_str()]);
         let cuts = run("xfs_io", &["-V".as_ref()]);
         assert!(formatted && cuts && line.on(), "this test needs root, loop devices, mkfs.ext4 and xfs_io");
@@ -72,7 +72,7 @@ impl PowerLine {
     }
 }
 
-impl Drop for PowerLine {
+impl Drop for LoopDisk {
     fn drop(&mut self) {
         run("umount", &["-l".as_ref(), self.mount.as_os_str()]);
     }

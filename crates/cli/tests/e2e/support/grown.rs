@@ -1,6 +1,6 @@
 //! A cluster whose nodes are started individually with `quartet start`, and join by address.
 
-use super::PATIENCE;
+use super::TIMEOUT;
 use super::harness::{QUARTET, run, stderr, stdout};
 use super::ports::Ports;
 use super::single::{Node, start};
@@ -13,15 +13,15 @@ use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
 /// The directory and ports of the nodes, which are numbered from 0.
-pub(crate) struct Grown {
-    pub(crate) folder: TempDir,
+pub(crate) struct ManualCluster {
+    pub(crate) dir: TempDir,
     ports: Ports,
 }
 
-impl Grown {
+impl ManualCluster {
     /// An empty cluster.
-    pub(crate) fn new() -> Grown {
-        Grown { folder: tempfile::tempdir().expect("a temporary directory"), ports: Ports::take() }
+    pub(crate) fn new() -> ManualCluster {
+        ManualCluster { dir: tempfile::tempdir().expect("a temporary directory"), ports: Ports::take() }
     }
 
     /// An address of a node. `above` is 0 for Redis clients, 100 for HTTP and 200 for peers.
@@ -31,7 +31,7 @@ impl Grown {
 
     /// The data directory of a node.
     pub(crate) fn data(&self, node: u16) -> PathBuf {
-        self.folder.path().join(node.to_string())
+        self.dir.path().join(node.to_string())
     }
 
     /// The command that starts a node.
@@ -64,7 +64,7 @@ impl Grown {
 
     /// Waits until a node's status satisfies `holds`.
     pub(crate) fn until(&self, node: u16, what: &str, holds: impl Fn(&Value) -> bool) {
-        let end = Instant::now() + PATIENCE;
+        let end = Instant::now() + TIMEOUT;
         loop {
             let output = self.quartet(node, &["status", "--json"]);
             if serde_json::from_slice(&output.stdout).is_ok_and(|status: Value| holds(&status)) {
@@ -77,7 +77,7 @@ impl Grown {
 }
 
 /// Whether each shard has a leader, `wanted` voters and no move in progress.
-pub(crate) fn votes(status: &Value, wanted: usize) -> bool {
+pub(crate) fn has_voters(status: &Value, wanted: usize) -> bool {
     let count = |shard: &Value, field: &str| shard[field].as_array().map_or(0, Vec::len);
     status["shards"].as_array().is_some_and(|shards| {
         !shards.is_empty()

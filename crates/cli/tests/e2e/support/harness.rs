@@ -1,7 +1,7 @@
 //! A cluster for one test, started by the code of `quartet dev` in a temporary directory. If the
 //! test fails, it prints the nodes' last log lines.
 
-use super::PATIENCE;
+use super::TIMEOUT;
 use super::ports::Ports;
 use super::socket::until;
 use cli::dev::{Cluster, Plan};
@@ -19,7 +19,7 @@ pub(crate) const QUARTET: &str = env!("CARGO_BIN_EXE_quartet");
 pub(crate) struct TestCluster {
     cluster: Cluster,
     _ports: Ports,
-    pub(crate) folder: TempDir,
+    pub(crate) dir: TempDir,
 }
 
 impl TestCluster {
@@ -30,19 +30,19 @@ impl TestCluster {
 
     /// The same, with changes to the plan.
     pub(crate) fn start_with(nodes: usize, change: impl FnOnce(&mut Plan)) -> TestCluster {
-        let folder = tempfile::tempdir().expect("a temporary directory");
+        let dir = tempfile::tempdir().expect("a temporary directory");
         let ports = Ports::take();
-        let mut plan = Plan::new(QUARTET, folder.path().join("cluster"), nodes, ports.base);
+        let mut plan = Plan::new(QUARTET, dir.path().join("cluster"), nodes, ports.base);
         change(&mut plan);
         let cluster = Cluster::start(plan).expect("the nodes start");
-        let mut cluster = TestCluster { cluster, _ports: ports, folder };
-        cluster.serves();
+        let mut cluster = TestCluster { cluster, _ports: ports, dir };
+        cluster.wait_for_service();
         cluster
     }
 
     /// Waits until every running node has a leader for every shard.
-    pub(crate) fn serves(&mut self) {
-        self.cluster.wait_until_serving(PATIENCE).expect("the cluster serves");
+    pub(crate) fn wait_for_service(&mut self) {
+        self.cluster.wait_until_serving(TIMEOUT).expect("the cluster serves");
     }
 
     /// A client that has all addresses.
@@ -58,8 +58,8 @@ impl TestCluster {
     }
 
     /// The node that leads the most shards, according to node `observer`.
-    pub(crate) fn main_leader(&self, asked: u64) -> u64 {
-        let view = self.view(asked).expect("a status");
+    pub(crate) fn main_leader(&self, observer: u64) -> u64 {
+        let view = self.view(observer).expect("a status");
         view.leads().into_iter().max_by_key(|&(_, shards)| shards).expect("there are nodes").0
     }
 
@@ -90,7 +90,7 @@ impl TestCluster {
                 Err(error) => Some(error.to_string()),
             })
         };
-        self.wait_until(PATIENCE, pending).expect("the preferred leaders take over");
+        self.wait_until(TIMEOUT, pending).expect("the preferred leaders take over");
         let leads = self.view(1).expect("a status").leads();
         let counts = || leads.iter().map(|&(_, shards)| shards);
         assert!(counts().max() <= counts().min().map(|least| least + 1), "leaders are uneven: {leads:?}");

@@ -12,7 +12,7 @@ use cli::dev::Host;
 use std::process::{Command, Stdio};
 
 /// A hardware address that no host has.
-const NOBODY: &str = "02:51:74:00:00:00";
+const UNUSED_MAC: &str = "02:51:74:00:00:00";
 
 /// The hosts. They are removed with the test.
 pub(crate) struct Hosts {
@@ -87,7 +87,7 @@ impl Hosts {
             "replace",
             &self.address(to),
             "lladdr",
-            NOBODY,
+            UNUSED_MAC,
             "nud",
             "permanent",
             "dev",

@@ -32,7 +32,7 @@ pub(crate) struct Mixed {
     done: Arc<AtomicU64>,
     threads: Vec<JoinHandle<Vec<Record>>>,
     /// The times of the history count from here.
-    pub(crate) birth: Instant,
+    pub(crate) started: Instant,
 }
 
 struct Worker {
@@ -40,7 +40,7 @@ struct Worker {
     password: Option<String>,
     thread: u64,
     life: u64,
-    birth: Instant,
+    started: Instant,
     pause: Duration,
     random: u64,
     records: Vec<Record>,
@@ -55,7 +55,7 @@ impl Mixed {
     /// The same, with another pause between two operations of one thread, for a test that takes
     /// long.
     pub(crate) fn start_with(addresses: &[String], password: Option<&str>, pause: Duration) -> Mixed {
-        let (stop, done, birth) = (Arc::<AtomicBool>::default(), Arc::<AtomicU64>::default(), Instant::now());
+        let (stop, done, started) = (Arc::<AtomicBool>::default(), Arc::<AtomicU64>::default(), Instant::now());
         let threads = (0..THREADS)
             .map(|thread| {
                 let worker = Worker {
@@ -63,7 +63,7 @@ impl Mixed {
                     password: password.map(str::to_owned),
                     thread,
                     life: thread,
-                    birth,
+                    started,
                     pause,
                     random: 0x9e37_79b9_7f4a_7c15 ^ (thread + 1),
                     records: Vec::new(),
@@ -72,13 +72,13 @@ impl Mixed {
                 std::thread::spawn(move || worker.run(&stop, &done))
             })
             .collect();
-        Mixed { stop, done, threads, birth }
+        Mixed { stop, done, threads, started }
     }
 
     /// Waits until this many more operations have succeeded.
-    pub(crate) fn goes_on(&self, more: u64) {
+    pub(crate) fn wait_for_ops(&self, more: u64) {
         let wanted = self.done.load(Ordering::Relaxed) + more;
-        let end = Instant::now() + super::PATIENCE;
+        let end = Instant::now() + super::TIMEOUT;
         while self.done.load(Ordering::Relaxed) < wanted {
             assert!(Instant::now() < end, "the mixed load makes no progress");
             std::thread::sleep(Duration::from_millis(10));
@@ -87,7 +87,7 @@ impl Mixed {
 
     /// Stops the load, and asserts that the history is valid at every level.
     #[track_caller]
-    pub(crate) fn finish_and_judge(self) -> Vec<Record> {
+    pub(crate) fn finish_and_check(self) -> Vec<Record> {
         self.stop.store(true, Ordering::Relaxed);
         let records: Vec<Record> =
             self.threads.into_iter().flat_map(|thread| thread.join().expect("a worker panicked")).collect();
@@ -157,12 +157,12 @@ impl Worker {
     }
 
     fn now_ns(&self) -> u64 {
-        self.birth.elapsed().as_nanos() as u64
+        self.started.elapsed().as_nanos() as u64
     }
 
     /// Runs one read or write at a random level. Returns `false` if the session has ended.
     fn operation(&mut self, connection: &mut Connection, count: u64) -> bool {
-        let era = self.birth.elapsed().as_secs() / ERA.as_secs() * 1_000 + count / 150;
+        let era = self.started.elapsed().as_secs() / ERA.as_secs() * 1_000 + count / 150;
         let key = format!("mixed:{era}:{}", self.draw(KEYS));
         let level = LEVELS[self.draw(4) as usize];
         let is_write = self.draw(2) == 0;
@@ -179,7 +179,7 @@ impl Worker {
         let words: Vec<&[u8]> = words.into_iter().map(str::as_bytes).collect();
         let reply = connection.call(&words, Duration::from_millis(2 * DEADLINE_MS));
         let returned = self.now_ns();
-        let goes_on = match reply {
+        let is_alive = match reply {
             Ok(Reply::Array(pair)) => {
                 let [reply, meta] = <[Reply; 2]>::try_from(pair).expect("a reply and its metadata");
                 record.status = Status::Ok;
@@ -211,7 +211,7 @@ impl Worker {
             }
         };
         self.records.push(record);
-        goes_on
+        is_alive
     }
 }
 

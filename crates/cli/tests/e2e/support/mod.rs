@@ -17,4 +17,4 @@ use std::time::Duration;
 
 /// The timeout for anything that a healthy cluster does promptly, allowing for a slow, busy
 /// machine.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(90);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(90);

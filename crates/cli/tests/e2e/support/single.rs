@@ -1,6 +1,6 @@
 //! Single nodes, started with `quartet start` as an operator would.
 
-use super::PATIENCE;
+use super::TIMEOUT;
 use super::harness::QUARTET;
 use client::Options;
 use client::blocking::Client;
@@ -30,6 +30,6 @@ pub(crate) fn start(data: &Path, port: u16, more: &[&str]) -> Command {
 
 /// A client of the node at this port.
 pub(crate) fn client(port: u16) -> Client {
-    let options = Options { deadline: PATIENCE, ..Options::default() };
+    let options = Options { deadline: TIMEOUT, ..Options::default() };
     Client::new(&[format!("127.0.0.1:{port}")], options).expect("a client")
 }

@@ -1,6 +1,6 @@
 //! A Redis client on a bare socket, for tests that pipeline, wait, or disconnect at a chosen point.
 
-use super::PATIENCE;
+use super::TIMEOUT;
 use bytes::{Bytes, BytesMut};
 use proto::reply::Reply;
 use proto::resp::{ReplyDecoder, Version, encode};
@@ -18,8 +18,8 @@ pub(crate) struct Socket {
 impl Socket {
     pub(crate) fn connect(address: &str) -> Socket {
         let stream = TcpStream::connect(address).expect("a connection");
-        stream.set_read_timeout(Some(PATIENCE)).expect("a timeout");
-        stream.set_write_timeout(Some(PATIENCE)).expect("a timeout");
+        stream.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
+        stream.set_write_timeout(Some(TIMEOUT)).expect("a timeout");
         stream.set_nodelay(true).expect("a socket");
         Socket { stream, input: BytesMut::new(), decoder: ReplyDecoder::default() }
     }
@@ -74,7 +74,7 @@ impl Socket {
 /// Polls until the condition holds.
 #[track_caller]
 pub(crate) fn until(what: &str, mut holds: impl FnMut() -> bool) {
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     while !holds() {
         assert!(Instant::now() < end, "timed out waiting until {what}");
         std::thread::sleep(Duration::from_millis(5));

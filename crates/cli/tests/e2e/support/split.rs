@@ -1,7 +1,7 @@
 //! Isolates one node, and waits until both sides have detected the partition: the majority has
 //! elected its own leaders, and the isolated node has none.
 
-use super::PATIENCE;
+use super::TIMEOUT;
 use super::harness::{QUARTET, TestCluster, expect_exit, run};
 use cli::dev::Cluster;
 use std::process::Command;
@@ -21,30 +21,30 @@ pub(crate) fn isolate(cluster: &mut TestCluster, lone: u64) {
         others
             .iter()
             .find_map(|&id| led_without(cluster, id, lone))
-            .or_else(|| knows_it_is_alone(cluster, lone))
+            .or_else(|| isolation_pending(cluster, lone))
     };
-    cluster.wait_until(PATIENCE, trouble).expect("both sides notice");
+    cluster.wait_until(TIMEOUT, trouble).expect("both sides notice");
 }
 
 /// Heals everything, and waits until every node serves.
 pub(crate) fn heal(cluster: &mut TestCluster) {
     fault(cluster, 1, &["heal"]);
-    cluster.serves();
+    cluster.wait_for_service();
 }
 
 /// Why node `observer` still depends on `lone`, or `None` if others lead all shards.
-fn led_without(cluster: &Cluster, asked: u64, lone: u64) -> Option<String> {
-    let view = match cluster.view(asked) {
+fn led_without(cluster: &Cluster, observer: u64, lone: u64) -> Option<String> {
+    let view = match cluster.view(observer) {
         Ok(view) => view,
         Err(error) => return Some(error.to_string()),
     };
     let missing = view.shards.iter().find(|shard| shard.leader.is_none_or(|leader| leader == lone));
-    missing.map(|shard| format!("node {asked} sees shard {} led by {:?}", shard.shard, shard.leader))
+    missing.map(|shard| format!("node {observer} sees shard {} led by {:?}", shard.shard, shard.leader))
 }
 
 /// Why an isolated node has not detected the partition, or `None` if it has: no peer is reachable,
 /// and no shard has a leader, not even the node itself.
-fn knows_it_is_alone(cluster: &Cluster, lone: u64) -> Option<String> {
+fn isolation_pending(cluster: &Cluster, lone: u64) -> Option<String> {
     let view = match cluster.view(lone) {
         Ok(view) => view,
         Err(error) => return Some(error.to_string()),
@@ -58,6 +58,6 @@ fn knows_it_is_alone(cluster: &Cluster, lone: u64) -> Option<String> {
 
 /// Waits until an isolated node has detected the partition. Until then it may forward a write, and
 /// a forwarded write cannot fall back to a lower step of its ladder.
-pub(crate) fn is_alone(cluster: &mut TestCluster, lone: u64) {
-    cluster.wait_until(PATIENCE, |cluster| knows_it_is_alone(cluster, lone)).expect("it notices");
+pub(crate) fn wait_until_isolated(cluster: &mut TestCluster, lone: u64) {
+    cluster.wait_until(TIMEOUT, |cluster| isolation_pending(cluster, lone)).expect("it notices");
 }

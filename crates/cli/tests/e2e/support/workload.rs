@@ -53,7 +53,7 @@ impl Load {
     pub(crate) fn start(client: &Client, name: &str) -> Load {
         let stop = Arc::new(AtomicBool::new(false));
         let done = Arc::new(AtomicU64::new(0));
-        let birth = Instant::now();
+        let started = Instant::now();
         let threads = (0..THREADS)
             .map(|thread| {
                 let worker = Worker {
@@ -61,7 +61,7 @@ impl Load {
                     name: name.to_owned(),
                     thread,
                     life: 0,
-                    birth,
+                    started,
                     random: 0x9e37_79b9_7f4a_7c15 ^ (thread as u64 + 1),
                     outcome: Outcome::default(),
                 };
@@ -78,9 +78,9 @@ impl Load {
     }
 
     /// Waits until this many more operations have succeeded.
-    pub(crate) fn goes_on(&self, more: u64) {
+    pub(crate) fn wait_for_ops(&self, more: u64) {
         let wanted = self.done() + more;
-        let end = Instant::now() + super::PATIENCE;
+        let end = Instant::now() + super::TIMEOUT;
         while self.done() < wanted {
             assert!(Instant::now() < end, "the load is stuck at {} of {wanted}", self.done());
             std::thread::sleep(Duration::from_millis(10));
@@ -110,7 +110,7 @@ impl Load {
 impl History {
     /// Asserts that the history is linearizable.
     #[track_caller]
-    pub(crate) fn is_linearizable(&self) {
+    pub(crate) fn assert_linearizable(&self) {
         // A history without one of the operations, or without a CAS that wrote, would prove little.
         let ok = || self.records.iter().filter(|record| record.status == Status::Ok);
         for op in [OpName::Get, OpName::Set, OpName::Del, OpName::Cas, OpName::Incr, OpName::Append] {
@@ -126,7 +126,7 @@ impl History {
 
     /// Asserts that every acknowledged write-once key has its value.
     #[track_caller]
-    pub(crate) fn is_all_there(&self, client: &Client) {
+    pub(crate) fn assert_durable(&self, client: &Client) {
         assert!(!self.acknowledged.is_empty(), "nothing was acknowledged");
         for part in self.acknowledged.chunks(200) {
             let keys: Vec<&str> = part.iter().map(|(key, _)| &**key).collect();
@@ -148,7 +148,7 @@ struct Worker {
     name: String,
     thread: usize,
     life: u32,
-    birth: Instant,
+    started: Instant,
     random: u64,
     outcome: Outcome,
 }
@@ -158,7 +158,7 @@ impl Worker {
         let mut count = 0;
         while !stop.load(Ordering::Relaxed) {
             count += 1;
-            let era = self.birth.elapsed().as_secs() / ERA.as_secs() * 1000 + count / OPERATIONS_PER_ERA;
+            let era = self.started.elapsed().as_secs() / ERA.as_secs() * 1000 + count / OPERATIONS_PER_ERA;
             if self.operation(count, era) {
                 done.fetch_add(1, Ordering::Relaxed);
             }
@@ -219,7 +219,7 @@ impl Worker {
     }
 
     fn now_ns(&self) -> u64 {
-        self.birth.elapsed().as_nanos() as u64
+        self.started.elapsed().as_nanos() as u64
     }
 
     /// Runs and records one operation. Returns `false` if it failed.
