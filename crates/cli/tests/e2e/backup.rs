@@ -2,7 +2,7 @@
 //! clusters of any size.
 
 use crate::support::TIMEOUT;
-use crate::support::grown::{ManualCluster, has_voters};
+use crate::support::manual::{ManualCluster, has_voters};
 use crate::support::harness::{QUARTET, TestCluster, expect_exit, run, stderr, stdout};
 use client::Reply;
 use client::blocking::{Client, Connection};

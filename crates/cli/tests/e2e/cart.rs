@@ -2,7 +2,7 @@
 //! and with many concurrent sessions.
 
 use crate::support::TIMEOUT;
-use crate::support::grown::{ManualCluster, has_voters};
+use crate::support::manual::{ManualCluster, has_voters};
 use crate::support::harness::{QUARTET, TestCluster, expect_exit, run, stderr, stdout};
 use crate::support::split::{heal, isolate};
 use cli::cart::{Cart, Entry, Shape};

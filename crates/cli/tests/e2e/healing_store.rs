@@ -1,7 +1,7 @@
 //! A store whose nodes discover each other and replace a failed coordinator, with a trace of each
 //! step (`docs/guide/examples/healing-store.md`).
 
-use crate::support::grown::{ManualCluster, has_voters};
+use crate::support::manual::{ManualCluster, has_voters};
 use crate::support::harness::{QUARTET, expect_exit, run, stdout};
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};

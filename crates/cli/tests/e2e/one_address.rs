@@ -3,7 +3,7 @@
 //! The other nodes advertise addresses that lead elsewhere: to a node of another cluster, which
 //! must stay untouched, or to a closed port.
 
-use crate::support::grown::{ManualCluster, has_voters};
+use crate::support::manual::{ManualCluster, has_voters};
 use crate::support::harness::{QUARTET, expect_exit, run, stderr, stdout};
 use crate::support::single::Node;
 use crate::support::socket::{Socket, until};

@@ -1,7 +1,7 @@
 //! An overloaded node rejects some requests with an error, applies none of those, and keeps serving
 //! light clients. The overload benchmark measures the latencies.
 
-use crate::support::fronts::{at, frontends};
+use crate::support::frontends::{at, frontends};
 use crate::support::harness::TestCluster;
 use crate::support::split::{heal, isolate};
 use client::SetOptions;

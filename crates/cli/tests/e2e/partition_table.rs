@@ -5,7 +5,7 @@
 //! tested here.
 
 use crate::support::TIMEOUT;
-use crate::support::fronts::{Frontend, Served, RequestOptions, at, frontends};
+use crate::support::frontends::{Frontend, Served, RequestOptions, at, frontends};
 use crate::support::harness::{QUARTET, TestCluster, expect_exit, run, stdout};
 use crate::support::split::{heal, isolate};
 use std::process::Command;

@@ -1,7 +1,7 @@
 //! A sharded store, configured from a file, whose client knows only one node
 //! (`docs/guide/examples/partitioned-store.md`).
 
-use crate::support::grown::{ManualCluster, has_voters};
+use crate::support::manual::{ManualCluster, has_voters};
 use crate::support::harness::{expect_exit, stdout};
 
 #[test]

@@ -1,8 +1,8 @@
 //! Shared by the tests: clusters, ports, recorded load, file systems, hosts, a small HTTP client.
 
 pub(crate) mod disks;
-pub(crate) mod fronts;
-pub(crate) mod grown;
+pub(crate) mod frontends;
+pub(crate) mod manual;
 pub(crate) mod harness;
 pub(crate) mod hosts;
 pub(crate) mod mixed;

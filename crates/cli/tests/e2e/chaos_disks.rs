@@ -1,7 +1,7 @@
 //! Like `chaos`, with disk and client faults: power failure, a full disk, floods, and clients that
 //! do not read, each combined with another fault.
 
-use crate::hurt::{PROGRESS_OPS, responds, on_hosts, start};
+use crate::chaos::{PROGRESS_OPS, responds, on_hosts, start};
 use crate::support::TIMEOUT;
 use crate::support::disks::{LoopDisk, SmallDisk};
 use crate::support::harness::{QUARTET, TestCluster, run};

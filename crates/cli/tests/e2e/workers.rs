@@ -5,7 +5,7 @@
 //! other tests also run with several workers if `QUARTET_CORES` is set, as in the soak.
 
 use crate::support::TIMEOUT;
-use crate::support::grown::{ManualCluster, has_voters};
+use crate::support::manual::{ManualCluster, has_voters};
 use crate::support::harness::{TestCluster, expect_exit, run, stderr};
 use crate::support::mixed::Mixed;
 use crate::support::single::start;

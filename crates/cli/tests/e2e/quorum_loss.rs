@@ -1,7 +1,7 @@
 //! Forced recovery: two of three nodes are lost with their disks, the last one recovers, and new
 //! nodes join it.
 
-use crate::support::grown::{ManualCluster, has_voters};
+use crate::support::manual::{ManualCluster, has_voters};
 use crate::support::harness::{expect_exit, stderr, stdout};
 use client::Reply;
 

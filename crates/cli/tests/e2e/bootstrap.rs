@@ -1,6 +1,6 @@
 //! `quartet start` without `dev`: bootstrap, restarts, signals and startup errors.
 
-use crate::hurt::slow_syncs;
+use crate::chaos::slow_syncs;
 use crate::support::TIMEOUT;
 use crate::support::harness::{QUARTET, TestCluster, expect_exit, run, stderr, stdout};
 use crate::support::ports::Ports;
