@@ -321,7 +321,12 @@ impl Driver {
         for output in outputs {
             match output {
                 Output::Answer { connection, outcome, achieved, .. } if is_foreign(connection) => {
-                    self.body.calls.complete(&mut self.seat.core, connection, (outcome, achieved), clock.now());
+                    self.body.calls.complete(
+                        &mut self.seat.core,
+                        connection,
+                        (outcome, achieved),
+                        clock.now(),
+                    );
                 }
                 Output::Answer { .. }
                 | Output::Changed { .. }

@@ -11,7 +11,7 @@ use crate::driver::Driver;
 use crate::faults::FaultView;
 use crate::founding::{self, Bootstrap};
 use crate::frontends::resp::{
-    Buffers, ClientCaches, Listener, ScriptCache, Latency, Rates, RespFrontend, Settings, Shared, SlowLog,
+    Buffers, ClientCaches, Latency, Listener, Rates, RespFrontend, ScriptCache, Settings, Shared, SlowLog,
 };
 use crate::greeter::Greeter;
 use crate::left;

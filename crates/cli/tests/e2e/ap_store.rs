@@ -5,7 +5,7 @@
 use crate::support::TIMEOUT;
 use crate::support::harness::TestCluster;
 use crate::support::socket::until;
-use crate::support::split::{fault, heal, wait_until_isolated, isolate};
+use crate::support::split::{fault, heal, isolate, wait_until_isolated};
 use crate::support::web::{Response, request};
 use std::time::Instant;
 

@@ -2,8 +2,8 @@
 //! clusters of any size.
 
 use crate::support::TIMEOUT;
-use crate::support::manual::{ManualCluster, has_voters};
 use crate::support::harness::{QUARTET, TestCluster, expect_exit, run, stderr, stdout};
+use crate::support::manual::{ManualCluster, has_voters};
 use client::Reply;
 use client::blocking::{Client, Connection};
 use std::path::{Path, PathBuf};

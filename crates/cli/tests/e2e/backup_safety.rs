@@ -2,8 +2,8 @@
 //! backups, and when it is slow. A restore fills the directories that operators use.
 
 use crate::support::TIMEOUT;
-use crate::support::manual::ManualCluster;
 use crate::support::harness::{QUARTET, expect_exit, run, stderr, stdout};
+use crate::support::manual::ManualCluster;
 use crate::support::single::Node;
 use crate::support::socket::until;
 use client::Reply;

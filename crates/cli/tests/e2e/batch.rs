@@ -52,7 +52,11 @@ fn run_sends_all_files_at_once_each_at_its_node_and_reports_by_level() {
         }
         let values: Vec<&Value> = mine.iter().map(|object| &object["value"]).collect();
         assert_eq!(values[..4], ["one", "one", "three", "three"], "a session reads its own writes");
-        assert_eq!((&mine[6]["op"], values[6]), (&"get".into(), &Value::Null), "a missing key is not an error");
+        assert_eq!(
+            (&mine[6]["op"], values[6]),
+            (&"get".into(), &Value::Null),
+            "a missing key is not an error"
+        );
         assert_eq!(mine[0]["version"], mine[1]["version"], "what was written is what was read");
     }
     let single = of(objects, "command line");

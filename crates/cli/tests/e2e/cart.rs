@@ -2,8 +2,8 @@
 //! and with many concurrent sessions.
 
 use crate::support::TIMEOUT;
-use crate::support::manual::{ManualCluster, has_voters};
 use crate::support::harness::{QUARTET, TestCluster, expect_exit, run, stderr, stdout};
+use crate::support::manual::{ManualCluster, has_voters};
 use crate::support::split::{heal, isolate};
 use cli::cart::{Cart, Entry, Shape};
 use client::Options;

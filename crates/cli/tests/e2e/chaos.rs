@@ -202,7 +202,8 @@ fn wall_clocks_jump_back_and_forth_while_a_node_is_killed() {
         // The node whose clock is hours ahead stamps no log entry with that time, so session keys
         // survive and locks expire on time.
         send_commands(&cluster, id, "SET lock me PX 300");
-        let alive = (0..64).filter(|key| send_commands(&cluster, id, &format!("EXISTS session{key}")) == Reply::Int(1));
+        let alive = (0..64)
+            .filter(|key| send_commands(&cluster, id, &format!("EXISTS session{key}")) == Reply::Int(1));
         assert_eq!(alive.count(), 64, "while node {id}'s clock is off by {seconds} s");
         std::thread::sleep(Duration::from_millis(400));
         assert_eq!(send_commands(&cluster, victim, "EXISTS lock"), Reply::Int(0));

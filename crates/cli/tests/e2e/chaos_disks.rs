@@ -1,7 +1,7 @@
 //! Like `chaos`, with disk and client faults: power failure, a full disk, floods, and clients that
 //! do not read, each combined with another fault.
 
-use crate::chaos::{PROGRESS_OPS, responds, on_hosts, start};
+use crate::chaos::{PROGRESS_OPS, on_hosts, responds, start};
 use crate::support::TIMEOUT;
 use crate::support::disks::{LoopDisk, SmallDisk};
 use crate::support::harness::{QUARTET, TestCluster, run};
@@ -95,7 +95,10 @@ fn one_disk_is_full_while_clients_do_not_read_and_another_node_is_killed() {
     for mut stream in takes_nothing {
         let mut answers = vec![0; 5 * whole.len()];
         stream.read_exact(&mut answers).expect("five answers");
-        assert!(answers.chunks(whole.len()).all(|answer| answer == whole), "an error, or an incomplete reply");
+        assert!(
+            answers.chunks(whole.len()).all(|answer| answer == whole),
+            "an error, or an incomplete reply"
+        );
     }
     std::fs::remove_file(&ballast).expect("space returns");
     disk_is(&cluster, 2, "ok");

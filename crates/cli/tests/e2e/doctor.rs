@@ -1,8 +1,8 @@
 //! The health checks on a real cluster. The unit tests of `server::doctor` cover every kind; this
 //! shows that nodes report what the checks read, and that all three interfaces agree.
 
-use crate::support::manual::{ManualCluster, has_voters};
 use crate::support::harness::{expect_exit, stdout};
+use crate::support::manual::{ManualCluster, has_voters};
 use crate::support::socket::{Socket, until};
 use crate::support::web::request;
 use client::Reply;

@@ -2,8 +2,8 @@
 //! history is checked. In each step one node is killed and another is isolated. Prints the table of
 //! `docs/reference/benchmarks.md`.
 
-use crate::support::manual::{ManualCluster, has_voters};
 use crate::support::harness::{expect_exit, stdout};
+use crate::support::manual::{ManualCluster, has_voters};
 use crate::support::mixed::Mixed;
 use crate::support::web::request;
 use checker::{Record, Status};

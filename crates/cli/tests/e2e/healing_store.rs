@@ -1,8 +1,8 @@
 //! A store whose nodes discover each other and replace a failed coordinator, with a trace of each
 //! step (`docs/guide/examples/healing-store.md`).
 
-use crate::support::manual::{ManualCluster, has_voters};
 use crate::support::harness::{QUARTET, expect_exit, run, stdout};
+use crate::support::manual::{ManualCluster, has_voters};
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
 
@@ -56,7 +56,13 @@ fn a_failed_coordinator_is_replaced_and_the_trace_shows_it() {
     expect_exit(&trace, 0);
     let log = stdout(&trace);
     let gone = format!("node {} is unreachable", coordinator + 1);
-    for step in ["request-vote", "became leader of the metadata group in term", "append", "asks: SET color", gone.as_str()] {
+    for step in [
+        "request-vote",
+        "became leader of the metadata group in term",
+        "append",
+        "asks: SET color",
+        gone.as_str(),
+    ] {
         assert!(
             log.contains(step),
             "the trace shows no {step:?}:\n{}",

@@ -1,7 +1,7 @@
 //! One command line for a node's whole life: bootstrap, join, restore, readiness, stop and leave.
 
-use crate::support::manual::{ManualCluster, has_voters};
 use crate::support::harness::{QUARTET, expect_exit, run, stderr, stdout};
+use crate::support::manual::{ManualCluster, has_voters};
 use crate::support::ports::Ports;
 use crate::support::single::Node;
 use crate::support::socket::until;

@@ -1,8 +1,8 @@
 //! Nodes that join, are drained and leave, while clients write.
 
 use crate::support::TIMEOUT;
-use crate::support::manual::{ManualCluster, has_voters};
 use crate::support::harness::{expect_exit, stderr, stdout};
+use crate::support::manual::{ManualCluster, has_voters};
 use crate::support::web::request;
 use crate::support::workload::Load;
 use std::time::{Duration, Instant};

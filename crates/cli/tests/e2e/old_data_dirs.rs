@@ -118,10 +118,7 @@ fn data_dirs_of_the_first_release_open_intact_and_accept_writes() {
         KEPT.iter().for_each(|(line, expected)| wait_for_reply(node, line, expected));
     }
     wait_for_reply(2, &format!("WITH seen causal AFTER {TOKEN} DO GET seen"), "by a session");
-    assert!(
-        call(3, "CONFLICTS lost").expect("a reply").contains("n3.0.1:1"),
-        "the write that lost is known"
-    );
+    assert!(call(3, "CONFLICTS lost").expect("a reply").contains("n3.0.1:1"), "the write that lost is known");
 
     assert_eq!(call(2, "INCR number").as_deref(), Ok("43"));
     assert_eq!(call(3, "RPUSH list last").as_deref(), Ok("301"));

@@ -3,8 +3,8 @@
 //! The other nodes advertise addresses that lead elsewhere: to a node of another cluster, which
 //! must stay untouched, or to a closed port.
 
-use crate::support::manual::{ManualCluster, has_voters};
 use crate::support::harness::{QUARTET, expect_exit, run, stderr, stdout};
+use crate::support::manual::{ManualCluster, has_voters};
 use crate::support::single::Node;
 use crate::support::socket::{Socket, until};
 use client::Reply;
@@ -25,7 +25,9 @@ fn start(cluster: &ManualCluster, nodes: u16) -> Vec<Node> {
         cluster.until(0, "the next node", |status| status["nodes"][usize::from(node)]["state"] == "up");
     }
     cluster.until(0, "three voters", |status| has_voters(status, 3));
-    until("the replicas are spread", || stdout(&run_admin(cluster, &["plan"])).contains("where it should be"));
+    until("the replicas are spread", || {
+        stdout(&run_admin(cluster, &["plan"])).contains("where it should be")
+    });
     until("doctor finds nothing", || run_admin(cluster, &["doctor"]).status.success());
     all
 }
@@ -74,7 +76,9 @@ fn administrative_commands_work_through_one_node() {
     run_ok(&cluster, &["backup", backups, "--verify"]);
 
     // Without --force, so that a node that stalls on a busy machine cannot be removed.
-    until("recover finds nothing", || stdout(&run_admin(&cluster, &["recover"])).contains("nothing to recover"));
+    until("recover finds nothing", || {
+        stdout(&run_admin(&cluster, &["recover"])).contains("nothing to recover")
+    });
     let mut socket = Socket::connect(&cluster.address(0, 0));
     for (command, error) in [
         ("QUARTET RELAY 9 QUARTET STATUS", "UNREACHABLE the cluster has no node 9"),
@@ -121,7 +125,9 @@ fn lost_shards_are_recovered_one_by_one_through_one_node() {
     let lost = shared(&pair);
     assert!(lost.len() > 1, "six shards have more pairs than four nodes: {status}");
     pair.iter().rev().for_each(|node| drop(nodes.remove(*node as usize - 1)));
-    until("doctor names the loss", || stdout(&run_admin(&cluster, &["doctor"])).contains("[shard_quorum_lost]"));
+    until("doctor names the loss", || {
+        stdout(&run_admin(&cluster, &["doctor"])).contains("[shard_quorum_lost]")
+    });
 
     let part = run_ok(&cluster, &["recover", "directory", "shard", &lost[0], "--force"]);
     assert!(part.contains(&format!("lost: node {}, node {},", pair[0], pair[1])), "{part}");

@@ -5,7 +5,7 @@
 //! tested here.
 
 use crate::support::TIMEOUT;
-use crate::support::frontends::{Frontend, Served, RequestOptions, at, frontends};
+use crate::support::frontends::{Frontend, RequestOptions, Served, at, frontends};
 use crate::support::harness::{QUARTET, TestCluster, expect_exit, run, stdout};
 use crate::support::split::{heal, isolate};
 use std::process::Command;
@@ -58,7 +58,12 @@ fn patient(level: &str) -> RequestOptions<'_> {
 fn a_linearizable_read_succeeds_only_in_the_majority() {
     let cluster = split(&["k"]);
     for frontend in frontends(&cluster, WITH_MAJORITY) {
-        assert_served(frontend.get("k", patient("linearizable")), Some("before"), "linearizable", "committed");
+        assert_served(
+            frontend.get("k", patient("linearizable")),
+            Some("before"),
+            "linearizable",
+            "committed",
+        );
     }
     for frontend in frontends(&cluster, CUT_OFF) {
         assert_rejected(frontend.get("k", at("linearizable")), &["NOQUORUM"]);
@@ -72,7 +77,12 @@ fn a_strong_write_succeeds_only_in_the_majority() {
     for level in ["linearizable", "sequential"] {
         for frontend in frontends(&cluster, WITH_MAJORITY) {
             assert_served(frontend.set("k", level, patient(level)), None, level, "committed");
-            assert_served(frontend.get("k", patient("linearizable")), Some(level), "linearizable", "committed");
+            assert_served(
+                frontend.get("k", patient("linearizable")),
+                Some(level),
+                "linearizable",
+                "committed",
+            );
         }
         for frontend in frontends(&cluster, CUT_OFF) {
             assert_rejected(frontend.set("k", "lost", at(level)), &["NOQUORUM", "UNKNOWN"]);
@@ -88,8 +98,18 @@ fn a_sequential_read_of_a_new_session_succeeds_on_both_sides() {
     let [redis, _] = frontends(&cluster, WITH_MAJORITY);
     redis.set("k", "after", patient("linearizable")).expect("written");
     for frontend in frontends(&cluster, CUT_OFF) {
-        let token = assert_served(frontend.get("k", patient("sequential")), Some("before"), "sequential", "committed");
-        assert_served(frontend.get("k", patient("sequential").after(&token)), Some("before"), "sequential", "committed");
+        let token = assert_served(
+            frontend.get("k", patient("sequential")),
+            Some("before"),
+            "sequential",
+            "committed",
+        );
+        assert_served(
+            frontend.get("k", patient("sequential").after(&token)),
+            Some("before"),
+            "sequential",
+            "committed",
+        );
     }
     for frontend in frontends(&cluster, WITH_MAJORITY) {
         let read = frontend.get("k", patient("sequential")).expect("a reply");
@@ -99,8 +119,7 @@ fn a_sequential_read_of_a_new_session_succeeds_on_both_sides() {
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn a_sequential_read_that_needs_newer_state_is_behind_in_the_minority()
-{
+fn a_sequential_read_that_needs_newer_state_is_behind_in_the_minority() {
     let cluster = split(&["k"]);
     let [redis, _] = frontends(&cluster, WITH_MAJORITY);
     let token = redis.set("k", "after", patient("linearizable")).expect("written").token.expect("a token");
@@ -199,7 +218,12 @@ fn a_strong_write_that_depends_on_the_other_side_has_no_quorum() {
                 assert_rejected(frontend.set(key, "lost", at("linearizable").after(&token)), &["NOQUORUM"]);
             }
             if asked == WITH_MAJORITY {
-                assert_served(frontend.set("other", "taken", patient("linearizable")), None, "linearizable", "committed");
+                assert_served(
+                    frontend.set("other", "taken", patient("linearizable")),
+                    None,
+                    "linearizable",
+                    "committed",
+                );
             }
         }
         tokens.push(token);
@@ -305,7 +329,9 @@ fn settles(cluster: &TestCluster, key: &str, value: Option<&str>) {
     loop {
         let served: Vec<_> = all.iter().map(|frontend| frontend.get(key, at("eventual"))).collect();
         let settled = |served: &Result<Served, String>| {
-            served.as_ref().is_ok_and(|served| served.value.as_deref() == value && served.state == "committed")
+            served
+                .as_ref()
+                .is_ok_and(|served| served.value.as_deref() == value && served.state == "committed")
         };
         if served.iter().all(settled) {
             break;

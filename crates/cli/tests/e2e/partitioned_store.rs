@@ -1,8 +1,8 @@
 //! A sharded store, configured from a file, whose client knows only one node
 //! (`docs/guide/examples/partitioned-store.md`).
 
-use crate::support::manual::{ManualCluster, has_voters};
 use crate::support::harness::{expect_exit, stdout};
+use crate::support::manual::{ManualCluster, has_voters};
 
 #[test]
 #[ignore = "ci: starts processes"]
@@ -10,7 +10,8 @@ fn partitioned_store_groups_of_five_survive_two_failures() {
     let cluster = ManualCluster::new();
     let file = cluster.dir.path().join("store.conf");
     let initial_members: Vec<String> = (0..5).map(|node| cluster.address(node, 200)).collect();
-    let options = format!("replicas = 5\nshards = 4\njoin = {}\nbootstrap-expect = 5\n", initial_members.join(","));
+    let options =
+        format!("replicas = 5\nshards = 4\njoin = {}\nbootstrap-expect = 5\n", initial_members.join(","));
     std::fs::write(&file, options).expect("a file");
     let file = file.to_str().expect("a UTF-8 path");
     let mut nodes: Vec<_> = (0..5).map(|node| cluster.spawn(node, &["--config", file])).collect();

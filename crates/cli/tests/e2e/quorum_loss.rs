@@ -1,8 +1,8 @@
 //! Forced recovery: two of three nodes are lost with their disks, the last one recovers, and new
 //! nodes join it.
 
-use crate::support::manual::{ManualCluster, has_voters};
 use crate::support::harness::{expect_exit, stderr, stdout};
+use crate::support::manual::{ManualCluster, has_voters};
 use client::Reply;
 
 #[test]

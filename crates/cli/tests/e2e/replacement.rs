@@ -2,8 +2,8 @@
 //! processes. The stories in `crates/sim/tests/stories/members` cover the planner.
 
 use crate::support::TIMEOUT;
-use crate::support::manual::{ManualCluster, has_voters};
 use crate::support::harness::{expect_exit, stderr, stdout};
+use crate::support::manual::{ManualCluster, has_voters};
 use crate::support::single::Node;
 use crate::support::socket::until;
 use crate::support::web::{get, request};

@@ -89,11 +89,15 @@ fn commands_after_a_rejected_one_are_rejected(cluster: &TestCluster) {
     assert_prefixes(&answers, &["-ERR DB index", "-ERR nothing was applied", "+PONG", "+OK", ":0"]);
     let answers = client.send_commands("SELECT 16\nMULTI\nRESET\nSET r 1", 4);
     assert_prefixes(&answers, &["-ERR DB index", "+OK", "+RESET", "+OK"]);
-    let answers = client.send_commands("CONSISTENCY strong\nSET c 1\nPING\nCONSISTENCY sequential\nEXISTS c", 5);
+    let answers =
+        client.send_commands("CONSISTENCY strong\nSET c 1\nPING\nCONSISTENCY sequential\nEXISTS c", 5);
     assert_prefixes(&answers, &["-LEVEL unknown", "-ERR nothing was applied", "+PONG", "+OK", ":0"]);
     let commands = "SESSION RESUME nonsense\nSET c 1\nSESSION TOKEN\nPING\nRESET\nEXISTS c";
     let nothing = "-ERR nothing was applied";
-    assert_prefixes(&client.send_commands(commands, 6), &["-ERR ", nothing, nothing, "+PONG", "+RESET", ":0"]);
+    assert_prefixes(
+        &client.send_commands(commands, 6),
+        &["-ERR ", nothing, nothing, "+PONG", "+RESET", ":0"],
+    );
     // An interactive client reads the error before its next command, and keeps its previous
     // settings.
     for rejected in ["CONSISTENCY strong", "SESSION RESUME nonsense", "SESSION RESUME"] {
@@ -102,7 +106,8 @@ fn commands_after_a_rejected_one_are_rejected(cluster: &TestCluster) {
             assert_prefixes(&client.send_commands("SET c 1", 1), &["+OK"]);
         }
     }
-    let answers = client.send_commands("CLIENT REPLY SKIP\nCLIENT REPLY ON\nCLIENT REPLY SKIP\nGET r\nPING", 2);
+    let answers =
+        client.send_commands("CLIENT REPLY SKIP\nCLIENT REPLY ON\nCLIENT REPLY SKIP\nGET r\nPING", 2);
     assert_prefixes(&answers, &["+OK", "+PONG"]);
 }
 
@@ -163,7 +168,10 @@ fn idle_clients_are_probed_and_time_out(cluster: &TestCluster) {
     });
 
     let mut idle = Client::new(cluster);
-    assert_prefixes(&idle.send_commands("CONFIG SET timeout soon\nCONFIG SET timeout 1", 2), &["-ERR CONFIG SET failed", "+OK"]);
+    assert_prefixes(
+        &idle.send_commands("CONFIG SET timeout soon\nCONFIG SET timeout 1", 2),
+        &["-ERR CONFIG SET failed", "+OK"],
+    );
     assert_eq!(idle.rest(), "", "closed when it had been silent for a second");
     assert_prefixes(&Client::new(cluster).send_commands("CONFIG SET timeout 0", 1), &["+OK"]);
 }

@@ -5,8 +5,8 @@
 //! other tests also run with several workers if `QUARTET_CORES` is set, as in the soak.
 
 use crate::support::TIMEOUT;
-use crate::support::manual::{ManualCluster, has_voters};
 use crate::support::harness::{TestCluster, expect_exit, run, stderr};
+use crate::support::manual::{ManualCluster, has_voters};
 use crate::support::mixed::Mixed;
 use crate::support::single::start;
 use crate::support::web::request;
@@ -64,8 +64,10 @@ fn three_workers(flags: &[&str]) -> (TestCluster, [TextClient; 3]) {
         plan.flags.extend(["--cores", "3"].iter().chain(flags).map(Into::into))
     });
     let address = &cluster.node(1).resp;
-    TextClient::open(address)
-        .wait_for_reply("QUARTET STATUS", &format!("\"protocol\":{}", proto::versions::Versions::OURS.newest));
+    TextClient::open(address).wait_for_reply(
+        "QUARTET STATUS",
+        &format!("\"protocol\":{}", proto::versions::Versions::OURS.newest),
+    );
     let mut clients = [(); 3].map(|()| TextClient::open(address));
     let mut cores =
         clients.each_mut().map(|client| (client.call("CLIENT ID").parse::<u64>().expect("an id") >> 14) % 3);

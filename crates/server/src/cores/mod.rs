@@ -96,8 +96,11 @@ fn serve(mut seat: Seat, mut poll: Poll, loan: &Loan) -> Option<()> {
     let mut scratch = vec![0; SCRATCH_BYTES];
     seat.watched.attach();
     loop {
-        let rest =
-            if seat.resp.has_pending_work() { Duration::ZERO } else { seat.next_deadline() - seat.clock.mono() };
+        let rest = if seat.resp.has_pending_work() {
+            Duration::ZERO
+        } else {
+            seat.next_deadline() - seat.clock.mono()
+        };
         waiting.wait(&mut poll, &mut events, rest).expect("waiting for the network");
         seat.watched.begin_turn();
         for event in events.iter().filter(|event| event.token().0 >= RESP) {

@@ -81,7 +81,9 @@ pub(crate) fn check(
     if is_dry_run {
         changes.clear();
     } else {
-        warnings.iter().for_each(|warning| tracing::warn!("accepted a cluster change with a warning: {warning}"));
+        warnings
+            .iter()
+            .for_each(|warning| tracing::warn!("accepted a cluster change with a warning: {warning}"));
     }
     Ok(Accepted { changes, warnings, is_dry_run })
 }

@@ -2,7 +2,7 @@
 //! pass them to the core and write its replies. `node::state_machine` computes a command's effect.
 
 mod age;
-pub(crate) mod http;
 mod cluster_changes;
+pub(crate) mod http;
 pub(crate) mod password;
 pub(crate) mod resp;

@@ -37,7 +37,8 @@ fn families() -> Vec<[String; 4]> {
         let sample = lines.find(|line| !line.starts_with('#'));
         let sample = sample.unwrap_or_else(|| panic!("add a sample for {name} in `scrape`"));
         let pairs = sample.split_once('{').map_or("", |(_, pairs)| pairs).split(',');
-        let labels: Vec<_> = pairs.filter_map(|pair| Some(format!("`{}`", pair.split_once('=')?.0))).collect();
+        let labels: Vec<_> =
+            pairs.filter_map(|pair| Some(format!("`{}`", pair.split_once('=')?.0))).collect();
         let suffix = if kind == "counter" { "_total" } else { "" };
         [format!("{name}{suffix}"), kind.to_owned(), labels.join(", "), cell(help)]
     };
@@ -60,7 +61,8 @@ fn the_page_names_only_metrics_that_exist() {
     let (page, families) = (include_str!("../../../../../docs/reference/metrics.md"), families());
     let (before, rest) = page.split_once("<!-- generated").expect("a start marker");
     let (_, after) = rest.split_once("<!-- end generated").expect("an end marker");
-    let words = [before, after].into_iter().flat_map(|text| text.split(|c: char| !c.is_alphanumeric() && c != '_'));
+    let words =
+        [before, after].into_iter().flat_map(|text| text.split(|c: char| !c.is_alphanumeric() && c != '_'));
     for word in words.filter(|word| word.starts_with("quartet_")) {
         let exists = families.iter().any(|[name, ..]| *name == word.trim_end_matches("_bucket"));
         assert!(exists, "docs/reference/metrics.md names the unknown metric {word}");

@@ -69,7 +69,13 @@ impl Frontend {
         self.ask(key, None, true, options)
     }
 
-    fn ask(&self, key: &str, value: Option<&str>, del: bool, options: RequestOptions<'_>) -> Result<Served, String> {
+    fn ask(
+        &self,
+        key: &str,
+        value: Option<&str>,
+        del: bool,
+        options: RequestOptions<'_>,
+    ) -> Result<Served, String> {
         match self {
             Frontend::Redis(address) => {
                 let inner = match (value, del) {
@@ -124,7 +130,13 @@ fn redis(address: &str, inner: &[&str], options: RequestOptions<'_>) -> Result<S
     Ok(Served { value, level, state, token: achieved("token") })
 }
 
-fn http(address: &str, method: &str, key: &str, body: &str, options: RequestOptions<'_>) -> Result<Served, String> {
+fn http(
+    address: &str,
+    method: &str,
+    key: &str,
+    body: &str,
+    options: RequestOptions<'_>,
+) -> Result<Served, String> {
     let deadline = format!("{}ms", options.deadline_ms);
     let staleness = options.max_staleness_ms.map(|ms| format!("{ms}ms"));
     let mut headers = vec![("Consistency", options.consistency), ("Deadline", &deadline)];

@@ -70,7 +70,12 @@ impl ManualCluster {
             if serde_json::from_slice(&output.stdout).is_ok_and(|status: Value| holds(&status)) {
                 return;
             }
-            assert!(Instant::now() < end, "timed out waiting for {what}: {}{}", stdout(&output), stderr(&output));
+            assert!(
+                Instant::now() < end,
+                "timed out waiting for {what}: {}{}",
+                stdout(&output),
+                stderr(&output)
+            );
             std::thread::sleep(Duration::from_millis(50));
         }
     }

@@ -55,7 +55,8 @@ impl Mixed {
     /// The same, with another pause between two operations of one thread, for a test that takes
     /// long.
     pub(crate) fn start_with(addresses: &[String], password: Option<&str>, pause: Duration) -> Mixed {
-        let (stop, done, started) = (Arc::<AtomicBool>::default(), Arc::<AtomicU64>::default(), Instant::now());
+        let (stop, done, started) =
+            (Arc::<AtomicBool>::default(), Arc::<AtomicU64>::default(), Instant::now());
         let threads = (0..THREADS)
             .map(|thread| {
                 let worker = Worker {

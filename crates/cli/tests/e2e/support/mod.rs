@@ -2,9 +2,9 @@
 
 pub(crate) mod disks;
 pub(crate) mod frontends;
-pub(crate) mod manual;
 pub(crate) mod harness;
 pub(crate) mod hosts;
+pub(crate) mod manual;
 pub(crate) mod mixed;
 pub(crate) mod ports;
 pub(crate) mod single;

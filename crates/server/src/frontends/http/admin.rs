@@ -41,8 +41,11 @@ pub(super) async fn readyz(State(app): State<AppState>, uri: Uri) -> Response {
         (None | Some("cluster"), None) => Scope::Cluster,
         (Some("node"), None) => Scope::Node,
         _ => {
-            return Problem::bad_request("bad_parameter", "invalid scope: specify it once, as `cluster` or `node`")
-                .into_response();
+            return Problem::bad_request(
+                "bad_parameter",
+                "invalid scope: specify it once, as `cluster` or `node`",
+            )
+            .into_response();
         }
     };
     match app.handoff.ready(scope).await {
@@ -60,8 +63,10 @@ pub(super) async fn readyz(State(app): State<AppState>, uri: Uri) -> Response {
 pub(super) async fn status(State(app): State<AppState>) -> Response {
     match app.handoff.status().await {
         Some(json) => (JSON, json).into_response(),
-        None => Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not_ready", "the cluster is not bootstrapped yet")
-            .into_response(),
+        None => {
+            Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not_ready", "the cluster is not bootstrapped yet")
+                .into_response()
+        }
     }
 }
 

@@ -5,8 +5,8 @@
 //! read, and shows only resolved writes.
 
 use super::AppState;
+use super::kvs::{key_after, submit, unexpected};
 use super::options::Options;
-use super::kvs::{submit, key_after, unexpected};
 use super::parameters::{HeaderOptions, QueryOptions};
 use super::problem::Problem;
 use axum::Json;
@@ -87,7 +87,10 @@ pub(super) async fn get(
     let options = Options::read(&headers, &uri)?;
     options.for_read()?;
     if !options.preconditions.are_none() {
-        return Err(Problem::bad_request("unknown_parameter", "If-Match and If-None-Match apply only to /kvs"));
+        return Err(Problem::bad_request(
+            "unknown_parameter",
+            "If-Match and If-None-Match apply only to /kvs",
+        ));
     }
     let read = Read::Key(KeyRead::Conflicts { key: key.clone() });
     let command = Command::Read { slot: slot_of(&key), read };

@@ -97,10 +97,7 @@ pub(super) async fn heal(State(app): State<AppState>, uri: Uri, body: Body) -> R
 pub(super) async fn read(body: Body) -> Result<axum::body::Bytes, Problem> {
     let read = tokio::time::timeout(super::kvs::BODY_TIMEOUT, to_bytes(body, MAX_BODY_BYTES)).await;
     read.ok().and_then(Result::ok).ok_or_else(|| {
-        Problem::bad_request(
-            "bad_body",
-            "the request body timed out, was incomplete, or exceeds 4 KiB",
-        )
+        Problem::bad_request("bad_body", "the request body timed out, was incomplete, or exceeds 4 KiB")
     })
 }
 

@@ -130,7 +130,9 @@ impl Handoff {
 
     /// Whether the node is ready: `Ok` with a warning (often empty), or `Err` with the reason.
     pub(crate) async fn ready(&self, scope: Scope) -> Result<&'static str, String> {
-        self.call(|responder| Call::Ready { scope, responder }).await.unwrap_or_else(|| Err(STOPPING.to_owned()))
+        self.call(|responder| Call::Ready { scope, responder })
+            .await
+            .unwrap_or_else(|| Err(STOPPING.to_owned()))
     }
 
     /// All metrics as text.
@@ -179,7 +181,9 @@ impl Calls {
                     self.in_flight.insert(connection, InFlight { name, started: now.mono, responder });
                     core.step(now, Input::Request { connection, request: RequestId(1), body: request });
                 }
-                Call::Ready { responder, .. } if self.is_stopping => drop(responder.send(Err(STOPPING.to_owned()))),
+                Call::Ready { responder, .. } if self.is_stopping => {
+                    drop(responder.send(Err(STOPPING.to_owned())))
+                }
                 Call::Ready { scope: Scope::Node, responder } if self.has_been_ready => {
                     drop(responder.send(Ok("")))
                 }
@@ -192,8 +196,7 @@ impl Calls {
                         crate::unready::taking_over(core.taking_over())
                     ))
                 } else {
-                    Err("a shard has no known leader, or this node has not caught up"
-                        .to_owned())
+                    Err("a shard has no known leader, or this node has not caught up".to_owned())
                 })),
                 Call::Status { .. } | Call::Metrics { .. } | Call::Members { .. } => self.reports.push(call),
                 Call::Settings { responder } => drop(responder.send(members::settings(core).to_string())),
@@ -204,7 +207,9 @@ impl Calls {
                     }
                     drop(responder.send(checked));
                 }
-                Call::Fault { command, responder } => self.fault_commands.push((Asker::Http(responder), command)),
+                Call::Fault { command, responder } => {
+                    self.fault_commands.push((Asker::Http(responder), command))
+                }
                 Call::Doctor { responder } => {
                     self.admin_requests.push((admin::Client::Http(responder), admin::Request::Doctor))
                 }
@@ -231,7 +236,9 @@ impl Calls {
                     drop(responder.send(serde_json::to_string(&status).ok()));
                 }
                 Call::Metrics { responder } => drop(responder.send(self.text(node, now))),
-                Call::Members { responder } => drop(responder.send(Some(members::overview(node, now).to_string()))),
+                Call::Members { responder } => {
+                    drop(responder.send(Some(members::overview(node, now).to_string())))
+                }
                 _ => unreachable!("`turn` handles the other calls"),
             }
         }

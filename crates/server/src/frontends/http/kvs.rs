@@ -5,11 +5,11 @@
 //! must be the complete, unencoded value.
 
 use super::AppState;
-use super::response_headers::ResponseMeta;
 use super::options::{KEY_IN_QUERY, Options};
 use super::parameters::{HeaderOptions, QueryOptions};
 use super::preconditions::Met;
 use super::problem::{CONTENT_CODING, Problem};
+use super::response_headers::ResponseMeta;
 use axum::body::{Body, to_bytes};
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode, Uri, header};
@@ -170,14 +170,20 @@ pub(super) fn key_after(beginning: &str, uri: &Uri) -> Result<Bytes, Problem> {
                 ));
             }
             (Some(_), Some(_)) => {
-                return Err(Problem::bad_request("contradiction", "the query has more than one key; specify one"));
+                return Err(Problem::bad_request(
+                    "contradiction",
+                    "the query has more than one key; specify one",
+                ));
             }
         }
     } else {
         percent_decode_str(path).collect()
     };
     if key.len() > MAX_KEY_BYTES {
-        return Err(Problem::bad_request("key_too_long", format!("the key is too long: the limit is {MAX_KEY_BYTES} bytes")));
+        return Err(Problem::bad_request(
+            "key_too_long",
+            format!("the key is too long: the limit is {MAX_KEY_BYTES} bytes"),
+        ));
     }
     Ok(Bytes::from(key))
 }
@@ -228,11 +234,7 @@ async fn read_body(
     let slow =
         || Problem::new(StatusCode::REQUEST_TIMEOUT, "body_too_slow", "the body did not arrive in time");
     let busy = || {
-        Problem::new(
-            StatusCode::SERVICE_UNAVAILABLE,
-            "busy",
-            "too many uploads are in progress; retry later",
-        )
+        Problem::new(StatusCode::SERVICE_UNAVAILABLE, "busy", "too many uploads are in progress; retry later")
     };
     let permit = tokio::time::timeout(BODY_TIMEOUT, app.bodies.clone().acquire_many_owned(kib)).await;
     let permit = permit.map_err(|_| busy())?.map_err(|_| busy())?;
@@ -254,7 +256,9 @@ pub(super) async fn submit(
     options: &Options,
 ) -> Result<(Reply, ResponseMeta), Problem> {
     match app.handoff.data(name, options.request(command, app.ladder)).await {
-        (Outcome::Done { reply, certificate }, achieved) => Ok((reply, ResponseMeta { certificate, achieved })),
+        (Outcome::Done { reply, certificate }, achieved) => {
+            Ok((reply, ResponseMeta { certificate, achieved }))
+        }
         (Outcome::Failed(failure), _) => Err(Problem::from_failure(&failure)),
     }
 }

@@ -6,8 +6,8 @@
 //! request and still receives the response.
 
 use super::handoff::Handoff;
+use super::pause::{PauseControl, PauseGuard};
 use super::problem::Problem;
-use super::pause::{PauseGuard, PauseControl};
 use super::{Settings, router};
 use crate::descriptors::FAREWELLS;
 use axum::http::StatusCode;
@@ -61,7 +61,9 @@ impl HttpThread {
             runtime.block_on(async move {
                 tokio::spawn(control.hold());
                 match TcpListener::from_std(listener) {
-                    Ok(listener) => serve(listener, app, open, max_clients / LIMIT_DIVISOR, metrics, stopping).await,
+                    Ok(listener) => {
+                        serve(listener, app, open, max_clients / LIMIT_DIVISOR, metrics, stopping).await
+                    }
                     Err(error) => tracing::error!("cannot start the HTTP server: {error}"),
                 }
             });

@@ -107,9 +107,14 @@ fn words(NewMember { node, order, zone, allow_unsafe, dry_run }: &NewMember) -> 
         ("zone", None) => {
             return Err(Problem::bad_request("bad_order", "`zone` is required; use \"\" for no zone"));
         }
-        (_, Some(_)) => return Err(Problem::bad_request("bad_order", "`zone` applies only if `order` is zone")),
+        (_, Some(_)) => {
+            return Err(Problem::bad_request("bad_order", "`zone` applies only if `order` is zone"));
+        }
         _ => {
-            return Err(Problem::bad_request("bad_order", "`order` must be drain, keep, remove, give-up or zone"));
+            return Err(Problem::bad_request(
+                "bad_order",
+                "`order` must be drain, keep, remove, give-up or zone",
+            ));
         }
     };
     Ok(["MEMBER"].into_iter().chain(words).map(str::to_owned).collect())
@@ -128,7 +133,10 @@ mod tests {
     #[test]
     fn valid_changes_become_commands_and_others_are_rejected() {
         assert_eq!(command_for(r#"{"node":3,"order":"drain"}"#).as_deref(), Ok("QUARTET MEMBER DRAIN 3"));
-        assert_eq!(command_for(r#"{"node":3,"order":"give-up"}"#).as_deref(), Ok("QUARTET MEMBER REMOVE 3 FORCE"));
+        assert_eq!(
+            command_for(r#"{"node":3,"order":"give-up"}"#).as_deref(),
+            Ok("QUARTET MEMBER REMOVE 3 FORCE")
+        );
         assert_eq!(
             command_for(r#"{"node":3,"order":"zone","zone":"Rack 7"}"#).as_deref(),
             Ok("QUARTET MEMBER ZONE 3 Rack 7")

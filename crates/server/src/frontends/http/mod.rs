@@ -13,24 +13,24 @@
 //! * `problem`: errors as problem documents (RFC 9457) with stable codes.
 //! * `openapi`, `parameters`, `links`: `/openapi.json`.
 
-mod response_headers;
 mod admin;
-mod options;
 mod conflicts;
+mod cross_site;
 mod doctor;
 mod faults;
 mod handoff;
 mod kvs;
+mod links;
 mod listener;
 mod members;
-mod links;
 mod openapi;
+mod options;
 mod parameters;
+mod pause;
 mod preconditions;
 mod problem;
+mod response_headers;
 mod settings;
-mod pause;
-mod cross_site;
 
 pub(crate) use handoff::{Calls, Handoff, channel};
 pub(crate) use listener::HttpThread;

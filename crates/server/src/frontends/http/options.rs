@@ -79,7 +79,10 @@ impl Options {
                     Ok(text) => Ok(Cow::Borrowed(text)),
                     // An entity tag may have any bytes. Ours have digits.
                     Err(_) if header.starts_with("if-") => Ok(String::from_utf8_lossy(value.as_bytes())),
-                    Err(_) => Err(Problem::bad_request("bad_header", format!("the {header} header must be printable ASCII"))),
+                    Err(_) => Err(Problem::bad_request(
+                        "bad_header",
+                        format!("the {header} header must be printable ASCII"),
+                    )),
                 });
                 *place = Some(texts.collect::<Result<Vec<_>, _>>()?.join(", ").trim().to_owned());
             }
@@ -158,9 +161,10 @@ impl Options {
         self.without_expiry()?;
         match self.client {
             None => Ok(()),
-            Some(_) => {
-                Err(Problem::bad_request("unknown_parameter", "Idempotency-Key applies only to PUT and DELETE"))
-            }
+            Some(_) => Err(Problem::bad_request(
+                "unknown_parameter",
+                "Idempotency-Key applies only to PUT and DELETE",
+            )),
         }
     }
 
@@ -228,7 +232,9 @@ fn span(what: &str, text: &str, bare_ms: Option<u64>, longest_ms: u64) -> Result
         let longest = Duration::from_millis(longest_ms).as_secs();
         Problem::bad_request(
             "bad_span",
-            format!("invalid {what}: use a duration such as 500ms or 10s, greater than 0 and at most {longest}s"),
+            format!(
+                "invalid {what}: use a duration such as 500ms or 10s, greater than 0 and at most {longest}s"
+            ),
         )
     })
 }

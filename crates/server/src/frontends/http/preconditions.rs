@@ -117,7 +117,9 @@ fn tags(header: &str, text: &str, weak_counts: bool) -> Result<Tags, Problem> {
     let bad = || {
         Problem::bad_request(
             "bad_condition",
-            format!("invalid {header}: use * or a comma-separated list of quoted versions, as returned in ETag"),
+            format!(
+                "invalid {header}: use * or a comma-separated list of quoted versions, as returned in ETag"
+            ),
         )
     };
     let mut rest = text.trim_matches(BLANK);
@@ -173,7 +175,8 @@ mod tests {
         assert_eq!(of(" * "), Ok(Tags::Any));
         assert_eq!(of("\"7\",\"8\""), found(&[7, 8]));
         assert_eq!(of(", ,\"7\" ,, \"8\","), found(&[7, 8]));
-        for unmatched in ["\"\"", "\"a,7\"", "\"a, \"", "\"07\"", "\"+7\"", "W/\"7\"", "\"*\"", "\"é\"", "x"] {
+        for unmatched in ["\"\"", "\"a,7\"", "\"a, \"", "\"07\"", "\"+7\"", "W/\"7\"", "\"*\"", "\"é\"", "x"]
+        {
             assert_eq!(of(unmatched), found(&[]), "{unmatched}");
             assert_eq!(of(&format!("{unmatched}, \"9\"")), found(&[9]), "{unmatched}");
         }

@@ -92,7 +92,8 @@ fn errors_are_problem_documents_with_codes() {
     let code = |response: &str, status: &str, code: &str| {
         assert!(response.starts_with(&format!("HTTP/1.1 {status} ")), "{response}");
         assert!(
-            response.contains("application/problem+json") && response.contains(&format!("\"code\":\"{code}\"")),
+            response.contains("application/problem+json")
+                && response.contains(&format!("\"code\":\"{code}\"")),
             "{response}"
         );
     };
@@ -137,7 +138,10 @@ fn partial_and_encoded_values_are_rejected() {
     assert!(part.starts_with("HTTP/1.1 400 ") && part.contains("\"partial_value\""), "{part}");
     for coded in ["Content-Encoding: gzip", "Content-Encoding: identity, br"] {
         let response = put(coded);
-        assert!(response.starts_with("HTTP/1.1 415 ") && response.contains("\"content_coding\""), "{response}");
+        assert!(
+            response.starts_with("HTTP/1.1 415 ") && response.contains("\"content_coding\""),
+            "{response}"
+        );
         assert!(response.to_ascii_lowercase().contains("accept-encoding: identity"), "{response}");
     }
     assert!(put("Content-Encoding: Identity").starts_with("HTTP/1.1 503 "));

@@ -2,15 +2,17 @@
 //! the frontend.
 
 use super::Sibling;
-use super::connection::{Awaited, Connection, ParsedCommand, ReplyMode};
-use super::connection::dispatch::{CommandMeta, Dispatch, upgrade_required};
-use super::state::context::Context;
-use super::connection::pipeline::{ReplyTransform, Pending};
-use super::connection::rejected::Setting;
 use super::commands::transactions::Queued;
+use super::commands::{
+    cluster, connection_commands, faults, keyspace_notifications, pubsub, server_commands,
+};
+use super::connection::dispatch::{CommandMeta, Dispatch, upgrade_required};
+use super::connection::pipeline::{Pending, ReplyTransform};
+use super::connection::rejected::Setting;
+use super::connection::{Awaited, Connection, ParsedCommand, ReplyMode};
+use super::connection::{rejected, replies};
+use super::state::context::Context;
 use super::{RespFrontend, STOPPING, admission, class_of, row_number};
-use super::connection::{replies, rejected};
-use super::commands::{cluster, connection_commands, faults, keyspace_notifications, server_commands, pubsub};
 use bytes::Bytes;
 use node::core::Core;
 use node::io::Input;
@@ -181,7 +183,9 @@ impl RespFrontend {
             Family::Server if row.name == faults::NAME => {
                 self.fault(connection, argv, meta, now).map_or(Dispatch::NoReply, Dispatch::Reply)
             }
-            Family::Server if super::commands::admin::is_for_admin(row) => self.submit_admin(connection, argv, meta, now),
+            Family::Server if super::commands::admin::is_for_admin(row) => {
+                self.submit_admin(connection, argv, meta, now)
+            }
             Family::Server if row.name == "config|set" && keyspace_notifications::is_named(argv) => {
                 self.set_events(connection, argv, meta, core, now)
             }
@@ -253,7 +257,13 @@ impl RespFrontend {
                 return Dispatch::Reply(Reply::error("ERR WATCH inside MULTI is not allowed"));
             }
             Command::Watch { keys } => {
-                return match self.submit_linearizable(connection, parsed.request.command.clone(), meta, core, now) {
+                return match self.submit_linearizable(
+                    connection,
+                    parsed.request.command.clone(),
+                    meta,
+                    core,
+                    now,
+                ) {
                     Ok(request) => {
                         connection.awaited = Some((request, Awaited::Versions { keys: keys.clone() }));
                         Dispatch::NoReply

@@ -24,38 +24,38 @@ mod execution;
 mod siblings;
 mod state;
 
-pub(crate) use connection::replies::class_of;
-pub(crate) use connection::buffers::Buffers;
-pub(crate) use state::context::Shared;
-pub(crate) use state::client_cache::ClientCaches;
 pub(crate) use admission::early_clients::EarlyClients;
-pub(crate) use commands::members;
-pub(crate) use commands::faults::FaultRequest;
-pub(crate) use state::latency::Latency;
 pub(crate) use admission::listeners::Listener;
-pub(crate) use state::rates::Rates;
+pub(crate) use commands::faults::FaultRequest;
+pub(crate) use commands::members;
 pub(crate) use commands::scripts::ScriptCache;
+pub(crate) use connection::buffers::Buffers;
+pub(crate) use connection::replies::class_of;
+pub(crate) use siblings::{Sibling, SiblingMessage};
+pub(crate) use state::client_cache::ClientCaches;
+pub(crate) use state::context::Shared;
+pub(crate) use state::latency::Latency;
+pub(crate) use state::rates::Rates;
 pub(crate) use state::settings::Settings;
-pub(crate) use siblings::{SiblingMessage, Sibling};
 pub(crate) use state::slow_log::SlowLog;
 
 use crate::links::Throttle;
 use crate::readiness::Readiness;
 use crate::trace::Trace;
 use admission::Admission;
-use connection::broadcast::Broadcasts;
-use connection::{Connection, ConnectionEnd, ReplyMode, SMALL_BYTES};
-use connection::corking::Corks;
 use admission::accept::{LINGER_TIMEOUT, MAX_LINGERING};
-use commands::keyspace_notifications::PendingSetting;
 use admission::listeners::Listeners;
+use commands::keyspace_notifications::PendingSetting;
+use connection::broadcast::Broadcasts;
+use connection::corking::Corks;
+use connection::pipeline::Popped;
+use connection::{Connection, ConnectionEnd, ReplyMode, SMALL_BYTES};
 use mio::Registry;
 use node::core::Core;
 use node::io::Input;
 use node::siblings::Layout;
 use observe::metrics::OutcomeClass;
 use observe::tally::Tally;
-use connection::pipeline::Popped;
 use proto::commands::{Family, Row, table};
 use proto::ids::{ConnectionId, CoreId, NodeId, RequestId};
 use proto::level::Level;
@@ -393,7 +393,8 @@ impl RespFrontend {
         }
         self.buffer_untracked_replies(connection, now);
         self.shared.counts.error_replies += std::mem::take(&mut connection.out.errors);
-        if self.corks.holds(connection, now.mono) || self.shared.client_caches.awaits_redirect(connection.id) {
+        if self.corks.holds(connection, now.mono) || self.shared.client_caches.awaits_redirect(connection.id)
+        {
             return;
         }
         // Sampled before the replies are written: the client may send more as soon as it has them.

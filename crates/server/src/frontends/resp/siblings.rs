@@ -4,9 +4,9 @@
 //! another's clients through a [`SiblingMessage`]. A command on the whole node is *parked* until the driver
 //! has borrowed all workers (`crate::cores`); later commands of its connection wait.
 
-use super::connection::Connection;
 use super::admission::accept::AcceptedClient;
-use super::{ScriptCache, INDEX_BITS, RespFrontend, index_of};
+use super::connection::Connection;
+use super::{INDEX_BITS, RespFrontend, ScriptCache, index_of};
 use bytes::Bytes;
 use mio::Registry;
 use node::core::Core;
@@ -88,7 +88,13 @@ impl RespFrontend {
     }
 
     /// Handles a message from another frontend.
-    pub(crate) fn receive_message(&mut self, note: SiblingMessage, registry: &Registry, core: &mut Core, now: Now) {
+    pub(crate) fn receive_message(
+        &mut self,
+        note: SiblingMessage,
+        registry: &Registry,
+        core: &mut Core,
+        now: Now,
+    ) {
         match note {
             SiblingMessage::AcceptedClient(accepted) => self.add_connection(accepted, registry, now.mono),
             SiblingMessage::Monitors(at, true) => drop(self.monitoring_cores.insert(at)),

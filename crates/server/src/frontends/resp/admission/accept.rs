@@ -5,7 +5,7 @@
 //! ([`crate::descriptors`]).
 
 use crate::frontends::resp::connection::Connection;
-use crate::frontends::resp::{SiblingMessage, INDEX_BITS, RespFrontend};
+use crate::frontends::resp::{INDEX_BITS, RespFrontend, SiblingMessage};
 use mio::net::TcpStream;
 use mio::{Interest, Registry, Token};
 use node::core::Core;

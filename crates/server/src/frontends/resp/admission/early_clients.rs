@@ -3,8 +3,8 @@
 //!
 //! Their sockets are not polled, because the bootstrap loop runs several times a second anyway.
 
-use crate::frontends::resp::connection::Connection;
 use super::accept::{LINGER_TIMEOUT, MAX_LINGERING};
+use crate::frontends::resp::connection::Connection;
 use mio::net::TcpListener;
 use proto::commands::consistency::Consistency;
 use proto::ids::ConnectionId;

@@ -12,9 +12,9 @@
 //! Invariant: a connection with a complete command that has not started is in one of the queues, or
 //! will be once its own replies have made room.
 
-use super::{IDLE_COMMANDS_PER_TURN, COMMANDS_PER_TURN, COMMANDS_PER_VISIT, read_ahead_bytes};
+use super::{COMMANDS_PER_TURN, COMMANDS_PER_VISIT, IDLE_COMMANDS_PER_TURN, read_ahead_bytes};
 use crate::frontends::resp::connection::{Connection, ConnectionEnd, READ_PER_TURN_BYTES, SMALL_BYTES};
-use crate::frontends::resp::{RespFrontend, ConnectionRef};
+use crate::frontends::resp::{ConnectionRef, RespFrontend};
 use mio::Registry;
 use node::core::Core;
 use proto::limits::MAX_NODE_REQUEST_BYTES;
@@ -105,7 +105,12 @@ impl RespFrontend {
     }
 
     /// Starts buffered commands and reads more, up to the connection's share of the turn.
-    fn pump(&mut self, at: usize, connection: &mut Connection, turn: &mut Turn<'_>) -> Result<(), ConnectionEnd> {
+    fn pump(
+        &mut self,
+        at: usize,
+        connection: &mut Connection,
+        turn: &mut Turn<'_>,
+    ) -> Result<(), ConnectionEnd> {
         let now = turn.now;
         if connection.lingering_since.is_some() {
             return connection.discard_input(turn.scratch);

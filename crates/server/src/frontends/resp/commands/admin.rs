@@ -1,13 +1,13 @@
 //! QUARTET RELAY and QUARTET DOCTOR. The reply keeps its position in the pipeline until the other
 //! nodes have responded (`crate::admin`). Also runs the commands that other nodes relay here.
 
-use crate::frontends::resp::connection::Connection;
-use crate::frontends::resp::state::context::Context;
-use crate::frontends::resp::connection::dispatch::{CommandMeta, Dispatch};
-use crate::frontends::resp::connection::pipeline::Pending;
-use crate::frontends::resp::{RespFrontend, Sibling};
 use super::server_commands;
 use crate::admin::{Client, Request};
+use crate::frontends::resp::connection::Connection;
+use crate::frontends::resp::connection::dispatch::{CommandMeta, Dispatch};
+use crate::frontends::resp::connection::pipeline::Pending;
+use crate::frontends::resp::state::context::Context;
+use crate::frontends::resp::{RespFrontend, Sibling};
 use bytes::Bytes;
 use node::core::Core;
 use proto::commands::Row;

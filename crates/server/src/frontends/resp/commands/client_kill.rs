@@ -1,7 +1,7 @@
 //! CLIENT KILL and CLIENT UNBLOCK, which act on other clients of this node.
 
-use crate::frontends::resp::connection::{Awaited, Connection};
 use crate::frontends::resp::connection::dispatch::Dispatch;
+use crate::frontends::resp::connection::{Awaited, Connection};
 use crate::frontends::resp::{RespFrontend, Sibling};
 use bytes::Bytes;
 use node::core::Core;

@@ -3,10 +3,10 @@
 //! `SESSION TOKEN` and `SESSION RESUME` go to the core, which keeps the sessions. RESET only marks
 //! the connection: the new session starts when all earlier commands have completed.
 
+use super::pubsub;
+use crate::frontends::resp::connection::dispatch::{Dispatch, upgrade_required};
 use crate::frontends::resp::connection::{Connection, ReplyMode, Session};
 use crate::frontends::resp::state::context::Context;
-use crate::frontends::resp::connection::dispatch::{Dispatch, upgrade_required};
-use super::pubsub;
 use bytes::Bytes;
 use proto::commands::consistency::Consistency;
 use proto::commands::number::parse_i64;

@@ -4,11 +4,11 @@
 //! commands, so an imported value is validated like any other. A stream has state that no command
 //! sets, so `restored_stream` builds and validates it, and it is written whole.
 
+use super::restored_stream::RestoredStream;
 use crate::frontends::resp::RespFrontend;
 use crate::frontends::resp::connection::Connection;
 use crate::frontends::resp::connection::dispatch::{CommandMeta, Dispatch, upgrade_required};
 use crate::frontends::resp::connection::pipeline::ReplyTransform;
-use super::restored_stream::RestoredStream;
 use bytes::Bytes;
 use node::core::Core;
 use proto::command::Command;
@@ -271,8 +271,13 @@ fn commands(database: Database, key: &Bytes, payload: &[u8]) -> Result<Vec<Comma
     let (&byte, rest) = value.split_first().ok_or_else(none)?;
     let mut input = Input::new(rest);
     let kind = dialect.kind_of(byte).ok_or_else(none)?;
-    let mut builder =
-        ValueBuilder { kind, key, commands: Vec::new(), expiries: Vec::new(), stream: RestoredStream::default() };
+    let mut builder = ValueBuilder {
+        kind,
+        key,
+        commands: Vec::new(),
+        expiries: Vec::new(),
+        stream: RestoredStream::default(),
+    };
     match kind {
         Kind::Module | Kind::Array => {
             return Err(bad(Damaged("Quartet does not support arrays or module types".to_owned())));

@@ -1,10 +1,10 @@
 //! QUARTET FAULT. The reply keeps its position in the pipeline until the nodes have responded.
 
+use crate::faults::{FaultCommand, FaultError, FaultErrorKind, FaultView, Report};
 use crate::frontends::resp::RespFrontend;
 use crate::frontends::resp::connection::Connection;
 use crate::frontends::resp::connection::dispatch::CommandMeta;
 use crate::frontends::resp::connection::pipeline::Pending;
-use crate::faults::{FaultCommand, FaultError, FaultErrorKind, FaultView, Report};
 use bytes::Bytes;
 use proto::ids::{ConnectionId, RequestId};
 use proto::outcome::{Achieved, Certificate, Outcome};

@@ -131,7 +131,10 @@ fn described(library: &Library, code: Option<Bytes>) -> Reply {
 }
 
 fn on_libraries(read: HashRead) -> Command {
-    Command::Read { slot: Database::SCRIPTS.slot().expect("the script database has one slot"), read: Read::Hash(read) }
+    Command::Read {
+        slot: Database::SCRIPTS.slot().expect("the script database has one slot"),
+        read: Read::Hash(read),
+    }
 }
 
 fn stored(key: &'static [u8]) -> Bytes {

@@ -6,8 +6,8 @@
 //! node (`node::core::inspect::info_stats`).
 
 use super::connection_commands::REDIS_VERSION;
-use crate::frontends::resp::state::context::Context;
 use crate::clock;
+use crate::frontends::resp::state::context::Context;
 use crate::memory::{Resident, resident};
 use bytes::Bytes;
 use node::core::inspect::info_stats::Figures;
@@ -184,8 +184,9 @@ fn tracking(context: &Context<'_>) -> [usize; 4] {
 fn stats(figures: &Figures, context: &Context<'_>) -> Vec<Field> {
     let shared = &*context.shared;
     let before = &shared.figures_before;
-    let [commands, input_bytes, output_bytes] =
-        std::array::from_fn(|at| context.frontends().map(|frontend| frontend.rates.per_second[at]).sum::<f64>());
+    let [commands, input_bytes, output_bytes] = std::array::from_fn(|at| {
+        context.frontends().map(|frontend| frontend.rates.per_second[at]).sum::<f64>()
+    });
     let counts = context.counts().with(shared.counts_before, u64::saturating_sub);
     let kilobytes = |bytes: f64| format!("{:.2}", bytes / 1024.0);
     let [_, tracked_keys, entries, prefixes] = tracking(context);

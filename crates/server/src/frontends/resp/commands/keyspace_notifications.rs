@@ -5,9 +5,9 @@
 //! no later event.
 
 use crate::frontends::resp::RespFrontend;
-use crate::frontends::resp::connection::{Awaited, Connection};
 use crate::frontends::resp::connection::dispatch::{CommandMeta, Dispatch};
 use crate::frontends::resp::connection::pipeline::Pending;
+use crate::frontends::resp::connection::{Awaited, Connection};
 use bytes::Bytes;
 use directory::state::Change;
 use node::core::Core;
@@ -25,8 +25,7 @@ const SETTING_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
 const INVALID_FLAGS: &str = "ERR CONFIG SET failed (possibly related to argument 'notify-keyspace-events') - Invalid event class character. Use 'Ag$lshzxetdnKE'.";
-const TIMED_OUT: &str =
-    "UNKNOWN not all nodes applied the setting in time, but they may still do so; check with CONFIG GET, or set it again";
+const TIMED_OUT: &str = "UNKNOWN not all nodes applied the setting in time, but they may still do so; check with CONFIG GET, or set it again";
 
 /// A client that waits for its setting.
 #[derive(Debug)]
@@ -65,21 +64,28 @@ impl RespFrontend {
         let Some(flags) = flags else {
             return Dispatch::Reply(Reply::error("ERR wrong number of arguments for 'config|set' command"));
         };
-        let Some(events) = KeyEvents::parse(flags) else { return Dispatch::Reply(Reply::error(INVALID_FLAGS)) };
+        let Some(events) = KeyEvents::parse(flags) else {
+            return Dispatch::Reply(Reply::error(INVALID_FLAGS));
+        };
         let reply = self.shared.set(&others.concat());
         let value = events.to_string();
         if reply.is_error() || value == current(core) && core.is_directory_everywhere() {
             return Dispatch::Reply(reply);
         }
         let shape = Connection::shape(false, false);
-        let mut pending =
-            Pending::new(connection.session.version, shape, meta.row, meta.bytes, meta.arrived);
+        let mut pending = Pending::new(connection.session.version, shape, meta.row, meta.bytes, meta.arrived);
         pending.is_silent = meta.is_silent;
         let request = connection.pipeline.push(pending);
         // Later commands do not start until it completes.
         connection.awaited = Some((request, Awaited::Element));
         let (id, until) = (connection.id, now.mono + SETTING_TIMEOUT);
-        self.pending_settings.push(PendingSetting { connection: id, request, value, until, proposed_at: Mono::default() });
+        self.pending_settings.push(PendingSetting {
+            connection: id,
+            request,
+            value,
+            until,
+            proposed_at: Mono::default(),
+        });
         self.poll_pending_settings(core, now);
         Dispatch::NoReply
     }
@@ -98,7 +104,10 @@ impl RespFrontend {
                 self.complete(waiting.connection, waiting.request, outcome, Achieved::default(), now.mono);
                 continue;
             }
-            if !has_it && (waiting.proposed_at == Mono::default() || now.mono - waiting.proposed_at >= RETRY_INTERVAL) {
+            if !has_it
+                && (waiting.proposed_at == Mono::default()
+                    || now.mono - waiting.proposed_at >= RETRY_INTERVAL)
+            {
                 waiting.proposed_at = now.mono;
                 let change = Change::Setting { name: SETTING.to_owned(), value: waiting.value.clone() };
                 core.step(now, Input::Change { change });

@@ -6,8 +6,8 @@
 //!
 //! `frontends::cluster_changes` parses and checks them.
 
-use crate::frontends::resp::state::context::Context;
 use crate::frontends::cluster_changes::{self, Rejected};
+use crate::frontends::resp::state::context::Context;
 use bytes::Bytes;
 use directory::moves;
 use directory::placement::Seats;
@@ -74,8 +74,9 @@ fn moves_in_progress(directory: &DirectoryState) -> Vec<String> {
         groups.filter_map(|(group, placement)| Some((group, &placement.now, placement.next.as_ref()?)));
     changing
         .map(|(group, now, next)| {
-            let name =
-                group.shard().map_or_else(|| "The metadata group".to_owned(), |shard| format!("Shard {shard}"));
+            let name = group
+                .shard()
+                .map_or_else(|| "The metadata group".to_owned(), |shard| format!("Shard {shard}"));
             format!("{name} is moving from nodes {} to {}.", nodes(now), nodes(next))
         })
         .collect()

@@ -3,9 +3,9 @@
 //! Admin commands and commands that can contain a password are omitted, and long ones are
 //! truncated. A client that reads too slowly is disconnected, like a subscriber.
 
-use crate::frontends::resp::connection::Connection;
-use crate::frontends::resp::{SiblingMessage, RespFrontend, index_of};
 use crate::clock;
+use crate::frontends::resp::connection::Connection;
+use crate::frontends::resp::{RespFrontend, SiblingMessage, index_of};
 use bytes::Bytes;
 use node::core::Core;
 use proto::commands::Row;
@@ -39,7 +39,8 @@ impl RespFrontend {
 
     /// Sends a line to all MONITOR clients.
     pub(crate) fn send_to_monitors(&mut self, line: String, core: &mut Core, now: Now) {
-        self.outgoing.extend(self.monitoring_cores.iter().map(|core| (*core, SiblingMessage::Line(line.clone()))));
+        self.outgoing
+            .extend(self.monitoring_cores.iter().map(|core| (*core, SiblingMessage::Line(line.clone()))));
         self.send_to_local_monitors(line, core, now);
     }
 
@@ -81,12 +82,14 @@ fn line(connection: &Connection, argv: &[Bytes]) -> String {
         line.push_str(" \"");
         quote(&mut line, &word[..word.len().min(MAX_ARGUMENT_BYTES)]);
         if word.len() > MAX_ARGUMENT_BYTES {
-            write!(line, "... ({} more bytes)", word.len() - MAX_ARGUMENT_BYTES).expect("writing to a string cannot fail");
+            write!(line, "... ({} more bytes)", word.len() - MAX_ARGUMENT_BYTES)
+                .expect("writing to a string cannot fail");
         }
         line.push('"');
     }
     if argv.len() > MAX_ARGUMENTS {
-        write!(line, " \"... ({} more arguments)\"", argv.len() - MAX_ARGUMENTS).expect("writing to a string cannot fail");
+        write!(line, " \"... ({} more arguments)\"", argv.len() - MAX_ARGUMENTS)
+            .expect("writing to a string cannot fail");
     }
     line
 }

@@ -4,9 +4,9 @@
 //! for the counts in replies, and to restrict RESP2 subscribers to a few commands, because their
 //! replies could not be distinguished from messages.
 
-use crate::frontends::resp::{RespFrontend, index_of};
-use crate::frontends::resp::connection::{Awaited, Connection};
 use crate::frontends::resp::connection::dispatch::Dispatch;
+use crate::frontends::resp::connection::{Awaited, Connection};
+use crate::frontends::resp::{RespFrontend, index_of};
 use bytes::Bytes;
 use node::core::Core;
 use node::io::Input;
@@ -58,7 +58,8 @@ impl RespFrontend {
         let is_none = named.is_empty();
         for subscription in named {
             let own = &mut connection.session.subscriptions;
-            let has_changed = if is_on { own.insert(subscription.clone()) } else { own.remove(&subscription) };
+            let has_changed =
+                if is_on { own.insert(subscription.clone()) } else { own.remove(&subscription) };
             if has_changed {
                 let id = connection.id;
                 let subscription = subscription.clone();

@@ -104,7 +104,9 @@ fn check(
 }
 
 fn still_starting() -> Reply {
-    Reply::error("TRYAGAIN this node has just started and cannot determine yet which nodes are lost; retry in a few seconds")
+    Reply::error(
+        "TRYAGAIN this node has just started and cannot determine yet which nodes are lost; retry in a few seconds",
+    )
 }
 
 fn check_node_is_lost(node: NodeId, contacts: &BTreeMap<NodeId, Contact>) -> Result<(), Reply> {
@@ -126,7 +128,8 @@ fn check_quorum_is_lost(
     let known = || voters.iter().filter_map(|voter| contacts.get(&voter.node()));
     let reached = known().filter(|contact| **contact == Contact::Reachable).count();
     if 2 * reached > voters.len() {
-        let name = group.shard().map_or_else(|| "the metadata group".to_owned(), |shard| format!("shard {shard}"));
+        let name =
+            group.shard().map_or_else(|| "the metadata group".to_owned(), |shard| format!("shard {shard}"));
         let count = voters.len();
         return Err(Reply::error(format!(
             "ERR {name} is not lost: {reached} of its {count} voters are reachable"
@@ -195,7 +198,10 @@ mod tests {
         for arguments in REQUESTS {
             assert_eq!(reply(&members(["up", "silent", "never heard"]), false, arguments), "OK");
             for states in [["up", "up", "up"], ["up", "stopping", "silent"]] {
-                assert!(reply(&members(states), false, arguments).contains("is not lost"), "{arguments} {states:?}");
+                assert!(
+                    reply(&members(states), false, arguments).contains("is not lost"),
+                    "{arguments} {states:?}"
+                );
             }
         }
         assert!(reply(&members(["up", "silent", "up"]), false, "REMOVE 2").contains("use `quartet remove`"));
@@ -208,7 +214,10 @@ mod tests {
     fn a_node_reachable_from_another_member_is_not_lost() {
         let mut all = members(["up", "silent", "up"]);
         all[2].hears = vec![(NodeId(2), 40)];
-        assert_eq!(reply(&all, false, "REMOVE 2"), "ERR node 2 is not lost: it is reachable from the cluster");
+        assert_eq!(
+            reply(&all, false, "REMOVE 2"),
+            "ERR node 2 is not lost: it is reachable from the cluster"
+        );
         // The last report of an unreachable node proves nothing.
         all[2].state = "silent";
         assert_eq!(reply(&all, false, "REMOVE 2"), "OK");

@@ -6,12 +6,12 @@
 //! A stored script is always read at the linearizable level, whatever the level of its call: a
 //! script that was just loaded through another node must be found.
 
-use crate::frontends::resp::connection::{Awaited, Connection, ParsedCommand};
+use super::functions;
 use crate::frontends::resp::connection::dispatch::{CommandMeta, Dispatch};
 use crate::frontends::resp::connection::pipeline::ReplyTransform;
-use crate::frontends::resp::{SiblingMessage, RespFrontend, row_number};
 use crate::frontends::resp::connection::replies;
-use super::functions;
+use crate::frontends::resp::connection::{Awaited, Connection, ParsedCommand};
+use crate::frontends::resp::{RespFrontend, SiblingMessage, row_number};
 use bytes::Bytes;
 use node::core::Core;
 use proto::command::{Command, Request};
@@ -151,7 +151,14 @@ impl RespFrontend {
         // The metrics count the call itself once, when it runs.
         let row = row_number(lookup(counted_as.as_bytes()).expect("it is in the table"));
         let silent = CommandMeta { row, is_silent: true, bytes: 0, ..meta };
-        match self.submit(connection, Parsed { request, meta: false }, silent, ReplyTransform::Unchanged, core, now) {
+        match self.submit(
+            connection,
+            Parsed { request, meta: false },
+            silent,
+            ReplyTransform::Unchanged,
+            core,
+            now,
+        ) {
             Ok(request) => {
                 connection.head = Some(head);
                 connection.awaited = Some((request, awaited));
@@ -203,7 +210,9 @@ impl RespFrontend {
                 let read = Read::String(StringRead::MGet { keys });
                 (Command::Read { slot, read }, ReplyTransform::ScriptExists(known))
             }
-            "script|kill" => return Dispatch::Reply(Reply::error("NOTBUSY No scripts in execution right now.")),
+            "script|kill" => {
+                return Dispatch::Reply(Reply::error("NOTBUSY No scripts in execution right now."));
+            }
             _ => return Dispatch::Reply(help("script")),
         };
         self.submit_planned(connection, Ok((command, transform)), meta, core, now)

@@ -1,10 +1,10 @@
 //! Commands about the server: COMMAND, CONFIG, SLOWLOG, TIME, QUARTET. INFO is in `info`,
 //! QUARTET FAULT in `faults`.
 
-use crate::frontends::resp::state::context::Context;
 use super::{backup, info, keyspace_notifications, members, recovery};
 use crate::clock;
 use crate::faults::StatusWithFaults;
+use crate::frontends::resp::state::context::Context;
 use bytes::Bytes;
 use node::state_machine::types::glob;
 use proto::commands::{
@@ -87,9 +87,7 @@ fn trace(argv: &[Bytes], context: &mut Context<'_>) -> Reply {
             context.shared.trace.begin(context.core.node(), context.now, span);
             Reply::OK
         }
-        _ => Reply::error(format!(
-            "ERR use QUARTET TRACE seconds (1 to {LONGEST_S}) or QUARTET TRACE END"
-        )),
+        _ => Reply::error(format!("ERR use QUARTET TRACE seconds (1 to {LONGEST_S}) or QUARTET TRACE END")),
     }
 }
 

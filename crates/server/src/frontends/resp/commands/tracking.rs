@@ -5,8 +5,8 @@
 //! Redis. With REDIRECT they are written to the target first, and the reply waits for that.
 
 use crate::frontends::resp::connection::Connection;
-use crate::frontends::resp::state::client_cache::{Mode, Invalidation, Readiness};
-use crate::frontends::resp::{SiblingMessage, RespFrontend, Sibling, index_of};
+use crate::frontends::resp::state::client_cache::{Invalidation, Mode, Readiness};
+use crate::frontends::resp::{RespFrontend, Sibling, SiblingMessage, index_of};
 use bytes::Bytes;
 use node::core::Core;
 use node::io::Input;
@@ -205,7 +205,8 @@ impl RespFrontend {
         for id in self.shared.client_caches.with_replies(dirty) {
             self.buffer_tracked_replies(id, core, now);
         }
-        let wanted = usize::try_from(self.shared.settings.number(MAX_KEYS_SETTING)).ok().filter(|most| *most > 0);
+        let wanted =
+            usize::try_from(self.shared.settings.number(MAX_KEYS_SETTING)).ok().filter(|most| *most > 0);
         self.shared.client_caches.shrink(wanted.map_or(MAX_TRACKED_KEYS, |most| most.min(MAX_TRACKED_KEYS)));
         for (id, invalidation) in self.shared.client_caches.take_due(core) {
             let redirect = self.shared.client_caches.mode(id).and_then(|mode| mode.redirect);
@@ -225,7 +226,8 @@ impl RespFrontend {
     fn buffer_tracked_replies(&mut self, id: ConnectionId, core: &mut Core, now: Now) {
         let at = index_of(id);
         let Some(mut connection) = self.take((at, id)) else { return };
-        let redirect = self.shared.client_caches.mode(id).and_then(|mode| mode.redirect).filter(|to| *to != id);
+        let redirect =
+            self.shared.client_caches.mode(id).and_then(|mode| mode.redirect).filter(|to| *to != id);
         let mut redirected = Vec::new();
         self.buffer_untracked_replies(&mut connection, now);
         while let Some((request, version)) = connection.pipeline.first() {

@@ -101,7 +101,9 @@ impl Transaction {
 
     /// Queues a command and returns its immediate reply.
     pub(crate) fn queue(&mut self, queued: Queued, argv: &[Bytes]) -> Reply {
-        let Some(queue) = &mut self.queue else { return Reply::error("ERR cannot queue a command without MULTI") };
+        let Some(queue) = &mut self.queue else {
+            return Reply::error("ERR cannot queue a command without MULTI");
+        };
         queue.bytes += argv.iter().map(|word| word.len() + 32).sum::<usize>();
         let rejection = match &queued {
             _ if queue.bytes > MAX_COMMAND_BYTES => {
@@ -220,7 +222,9 @@ impl RespFrontend {
                 Queued::Known(reply) => known.push((at, reply)),
                 Queued::Own(row, argv) => {
                     let reply = match self.run_local(connection, row, &argv, core, others, now) {
-                        Dispatch::Reply(reply) | Dispatch::ForcedReply(reply) | Dispatch::ReplyAndClose(reply) => reply,
+                        Dispatch::Reply(reply)
+                        | Dispatch::ForcedReply(reply)
+                        | Dispatch::ReplyAndClose(reply) => reply,
                         Dispatch::NoReply => Reply::OK,
                     };
                     known.push((at, reply));

@@ -7,8 +7,8 @@
 //! TCP delivers the end of a stream only after all data before it. So the node keeps reading from a
 //! blocked client. If that input exceeds its limit, the command ends with an error.
 
-use crate::frontends::resp::RespFrontend;
 use super::{Awaited, Connection, SMALL_BYTES};
+use crate::frontends::resp::RespFrontend;
 use bytes::BytesMut;
 use node::core::Core;
 use node::io::Input;

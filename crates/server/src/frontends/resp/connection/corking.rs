@@ -10,7 +10,7 @@
 //! `pipeline` keeps the replies in order.
 
 use super::Connection;
-use crate::frontends::resp::{RespFrontend, ConnectionRef, index_of};
+use crate::frontends::resp::{ConnectionRef, RespFrontend, index_of};
 use proto::limits::MAX_CORKED_BYTES;
 use proto::time::Mono;
 use std::collections::BTreeSet;

@@ -7,9 +7,9 @@
 //! read.
 
 use super::replies::{ReplyShape, reply_to};
-use crate::frontends::resp::commands::functions::Listing;
-use crate::frontends::resp::commands::dump_restore;
 use super::reply_buffer::ReplyBuffer;
+use crate::frontends::resp::commands::dump_restore;
+use crate::frontends::resp::commands::functions::Listing;
 use bytes::Bytes;
 use observe::metrics::OutcomeClass;
 use proto::ids::RequestId;
@@ -83,7 +83,9 @@ impl ReplyTransform {
             }
             (ReplyTransform::Listing(listing), reply) => listing.of(reply),
             (ReplyTransform::Restored, reply) => dump_restore::restored(reply),
-            (ReplyTransform::ErrorUnlessExists(rejection), found) => dump_restore::invalid_payload_reply(rejection, &found),
+            (ReplyTransform::ErrorUnlessExists(rejection), found) => {
+                dump_restore::invalid_payload_reply(rejection, &found)
+            }
             (ReplyTransform::ScriptExists(known), Reply::Array(found)) => {
                 let is_there = |(known, found): (bool, Reply)| known || found != Reply::Nil;
                 Reply::Array(

@@ -1,17 +1,17 @@
 //! The state available to command handlers: the node, the clock, the settings and the other
 //! connections.
 
-use crate::frontends::resp::commands::backup::Backups;
-use crate::frontends::resp::connection::Connection;
 use super::client_cache::ClientCaches;
 use super::latency::Latency;
 use super::rates::Rates;
-use crate::frontends::resp::commands::scripts::ScriptCache;
 use super::settings::Settings;
 use super::slow_log::SlowLog;
-use crate::frontends::resp::{Buffers, Sibling};
 use crate::faults::FaultView;
 use crate::frontends::password::Password;
+use crate::frontends::resp::commands::backup::Backups;
+use crate::frontends::resp::commands::scripts::ScriptCache;
+use crate::frontends::resp::connection::Connection;
+use crate::frontends::resp::{Buffers, Sibling};
 use crate::trace::Trace;
 use bytes::Bytes;
 use node::core::Core;
@@ -156,7 +156,8 @@ impl<'a> Context<'a> {
 
     /// The sums of their counters.
     pub(crate) fn counts(&self) -> Counts {
-        self.frontends().fold(Counts::default(), |sum, frontend| sum.with(frontend.counts, u64::saturating_add))
+        self.frontends()
+            .fold(Counts::default(), |sum, frontend| sum.with(frontend.counts, u64::saturating_add))
     }
 
     /// All other clients of the node.

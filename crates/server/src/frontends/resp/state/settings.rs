@@ -144,7 +144,11 @@ impl Settings {
             [("client-query-buffer-limit", MAX_COMMAND_BYTES), ("proto-max-bulk-len", MAX_VALUE_BYTES)];
         let limits = limits.map(|(name, bytes)| (name, bytes.to_string()));
         Settings {
-            writable: WRITABLE.iter().map(|(name, value)| (*name, (*value).to_owned())).chain(limits).collect(),
+            writable: WRITABLE
+                .iter()
+                .map(|(name, value)| (*name, (*value).to_owned()))
+                .chain(limits)
+                .collect(),
             read_only: read_only
                 .into_iter()
                 .chain(fixed)
@@ -185,7 +189,8 @@ impl Settings {
         let writable = self.writable.iter().map(|(name, value)| (*name, value));
         let read_only = self.read_only.iter().map(|(name, fact)| (*name, &fact.value));
         let budget = self.script_budget.get().to_string();
-        let all: BTreeMap<&str, &String> = writable.chain(read_only).chain([(SCRIPT_BUDGET, &budget)]).collect();
+        let all: BTreeMap<&str, &String> =
+            writable.chain(read_only).chain([(SCRIPT_BUDGET, &budget)]).collect();
         let wanted = |name: &str| {
             patterns.iter().any(|pattern| glob::matches(&pattern.to_ascii_lowercase(), name.as_bytes()))
         };
@@ -328,6 +333,12 @@ mod tests {
         assert!(WRITABLE.is_sorted_by(|a, b| a.0 < b.0) && FIXED.is_sorted_by(|a, b| a.0 < b.0));
         let settings = Settings::new(String::new(), 1, None, false, 10_000);
         assert!(settings.writable.keys().all(|name| !settings.read_only.contains_key(name)));
-        assert!(settings.writable.keys().chain(settings.read_only.keys()).all(|name| *name == name.to_lowercase()));
+        assert!(
+            settings
+                .writable
+                .keys()
+                .chain(settings.read_only.keys())
+                .all(|name| *name == name.to_lowercase())
+        );
     }
 }

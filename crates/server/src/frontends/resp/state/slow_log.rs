@@ -5,9 +5,9 @@
 //! contain a password are omitted. Commands that the frontend handles itself count as taking no
 //! time, so they are logged only with `slowlog-log-slower-than 0`.
 
-use crate::frontends::resp::connection::Connection;
 use super::settings::Settings;
 use crate::clock;
+use crate::frontends::resp::connection::Connection;
 use bytes::Bytes;
 use proto::commands::Row;
 use proto::commands::number::parse_i64;

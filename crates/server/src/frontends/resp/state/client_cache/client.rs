@@ -8,7 +8,7 @@
 //! behind the pipeline, the client would read earlier replies with a stale cache.
 
 use super::accesses::{self, Access};
-use super::{Commit, Feed, Mode, Invalidation, Readers, Readiness};
+use super::{Commit, Feed, Invalidation, Mode, Readers, Readiness};
 use bytes::Bytes;
 use proto::command::Command;
 use proto::database::plain;
@@ -159,7 +159,8 @@ impl Client {
         let matters = !self.mode.skips_own
             && request.accesses.contains(&Access::Script)
             && (self.mode.prefixes.is_some() || self.entries.values().any(|entry| entry.cached.is_some()));
-        let commits = request.completion.iter().filter(|_| matters).flat_map(|completion| &completion.commits);
+        let commits =
+            request.completion.iter().filter(|_| matters).flat_map(|completion| &completion.commits);
         commits.copied().filter(|commit| !feed.has_reached(*commit)).collect()
     }
 
@@ -178,7 +179,12 @@ impl Client {
         }
     }
 
-    pub(super) fn replied(&mut self, id: RequestId, feed: &impl Feed, readers: &mut Readers) -> Vec<Invalidation> {
+    pub(super) fn replied(
+        &mut self,
+        id: RequestId,
+        feed: &impl Feed,
+        readers: &mut Readers,
+    ) -> Vec<Invalidation> {
         let Some(request) = self.requests.remove(&id) else { return Vec::new() };
         let Some(completion) = &request.completion else { return Vec::new() };
         if !self.unreported(&request, feed).is_empty() {
@@ -216,7 +222,9 @@ impl Client {
                         self.release(key, readers);
                     }
                 }
-                Access::Flush if !completion.commits.is_empty() || completion.may_have_written => self.flush(readers),
+                Access::Flush if !completion.commits.is_empty() || completion.may_have_written => {
+                    self.flush(readers)
+                }
                 Access::Flush | Access::Script => {}
             }
         }
@@ -356,7 +364,8 @@ impl Client {
     }
 
     fn release_all(&mut self, readers: &mut Readers) {
-        let unused = self.entries.extract_if(.., |_, entry| entry.cached.is_none() && entry.reads_in_flight == 0);
+        let unused =
+            self.entries.extract_if(.., |_, entry| entry.cached.is_none() && entry.reads_in_flight == 0);
         unused.for_each(|(key, _)| readers.remove(&key, self.id));
     }
 

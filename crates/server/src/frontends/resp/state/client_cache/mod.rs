@@ -237,7 +237,12 @@ impl ClientCaches {
     }
 
     /// The reply has left the pipeline. Returns the invalidations that follow it.
-    pub(crate) fn replied(&mut self, id: ConnectionId, request: RequestId, feed: &impl Feed) -> Vec<Invalidation> {
+    pub(crate) fn replied(
+        &mut self,
+        id: ConnectionId,
+        request: RequestId,
+        feed: &impl Feed,
+    ) -> Vec<Invalidation> {
         let client = self.clients.get_mut(&id);
         client.map_or_else(Vec::new, |client| client.replied(request, feed, &mut self.readers))
     }

@@ -17,7 +17,12 @@ fn command(line: &str) -> Command {
 }
 
 /// Runs a read whose reply shows the state as of `as_of`, and returns the invalidations.
-fn reads(caches: &mut ClientCaches, id: ConnectionId, line: &str, as_of: u64) -> Vec<(ConnectionId, Invalidation)> {
+fn reads(
+    caches: &mut ClientCaches,
+    id: ConnectionId,
+    line: &str,
+    as_of: u64,
+) -> Vec<(ConnectionId, Invalidation)> {
     caches.submitted(id, RequestId(as_of), &command(line));
     arrives(caches, id, as_of)
 }
@@ -47,8 +52,16 @@ fn complete(caches: &mut ClientCaches, id: ConnectionId, as_of: u64, is_write: b
     caches.completed(id, RequestId(as_of), &Outcome::Done { reply: Reply::Nil, certificate }, &achieved);
 }
 
-fn send_reply(caches: &mut ClientCaches, id: ConnectionId, request: u64) -> Vec<(ConnectionId, Invalidation)> {
-    caches.replied(id, RequestId(request), &ReportedUpTo(0)).into_iter().map(|invalidation| (id, invalidation)).collect()
+fn send_reply(
+    caches: &mut ClientCaches,
+    id: ConnectionId,
+    request: u64,
+) -> Vec<(ConnectionId, Invalidation)> {
+    caches
+        .replied(id, RequestId(request), &ReportedUpTo(0))
+        .into_iter()
+        .map(|invalidation| (id, invalidation))
+        .collect()
 }
 
 fn arrives(caches: &mut ClientCaches, id: ConnectionId, as_of: u64) -> Vec<(ConnectionId, Invalidation)> {
@@ -61,7 +74,12 @@ fn commits(caches: &mut ClientCaches, id: ConnectionId, at: u64) -> Vec<(Connect
     send_reply(caches, id, at)
 }
 
-fn writes(caches: &mut ClientCaches, id: ConnectionId, line: &str, at: u64) -> Vec<(ConnectionId, Invalidation)> {
+fn writes(
+    caches: &mut ClientCaches,
+    id: ConnectionId,
+    line: &str,
+    at: u64,
+) -> Vec<(ConnectionId, Invalidation)> {
     caches.submitted(id, RequestId(at), &command(line));
     commits(caches, id, at)
 }
@@ -150,7 +168,10 @@ fn a_flush_invalidates_each_nonempty_cache_once() {
     caches.track(BOB, Mode { prefixes: Some(BTreeSet::from([Bytes::new()])), ..Mode::default() });
     reads(&mut caches, ALICE, "GET a", 10);
     let flush = [11, 12].map(|at| Change { at: Timestamp(at), key: None, is_expiry: false });
-    assert_eq!(reported(&mut caches, &flush), [(ALICE, Invalidation::Everything), (BOB, Invalidation::Everything)]);
+    assert_eq!(
+        reported(&mut caches, &flush),
+        [(ALICE, Invalidation::Everything), (BOB, Invalidation::Everything)]
+    );
     assert_eq!(caches.counts()[1], 0);
     reads(&mut caches, ALICE, "GET a", 20);
     assert_eq!(reported(&mut caches, &flush), [], "it has read the key since");
