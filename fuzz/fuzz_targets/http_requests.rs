@@ -1,4 +1,4 @@
-//! `fuzz::words::http_requests` under libFuzzer.
+//! `fuzz::clients::http_requests` under libFuzzer.
 #![no_main]
 
-libfuzzer_sys::fuzz_target!(|bytes: &[u8]| fuzz::words::http_requests(bytes));
+libfuzzer_sys::fuzz_target!(|bytes: &[u8]| fuzz::clients::http_requests(bytes));

@@ -1,4 +1,4 @@
-//! `fuzz::words::resp_requests` under libFuzzer.
+//! `fuzz::clients::resp_requests` under libFuzzer.
 #![no_main]
 
-libfuzzer_sys::fuzz_target!(|bytes: &[u8]| fuzz::words::resp_requests(bytes));
+libfuzzer_sys::fuzz_target!(|bytes: &[u8]| fuzz::clients::resp_requests(bytes));

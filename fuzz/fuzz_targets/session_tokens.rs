@@ -1,4 +1,4 @@
-//! `fuzz::words::session_tokens` under libFuzzer.
+//! `fuzz::clients::session_tokens` under libFuzzer.
 #![no_main]
 
-libfuzzer_sys::fuzz_target!(|bytes: &[u8]| fuzz::words::session_tokens(bytes));
+libfuzzer_sys::fuzz_target!(|bytes: &[u8]| fuzz::clients::session_tokens(bytes));

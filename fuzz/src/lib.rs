@@ -24,7 +24,7 @@ pub mod lua;
 pub mod mutate;
 pub mod peers;
 pub mod seeds;
-pub mod words;
+pub mod clients;
 
 #[path = "../../crates/node/tests/cluster/mod.rs"]
 #[allow(clippy::disallowed_types, clippy::disallowed_methods, missing_docs)]
@@ -45,14 +45,14 @@ pub struct Target {
 
 /// All targets.
 pub const TARGETS: &[Target] = &[
-    Target { name: "resp_requests", run: words::resp_requests, rounds: 240_000, longest_bytes: 4096 },
-    Target { name: "resp_replies", run: words::resp_replies, rounds: 480_000, longest_bytes: 4096 },
-    Target { name: "http_requests", run: words::http_requests, rounds: 320_000, longest_bytes: 2048 },
-    Target { name: "session_tokens", run: words::session_tokens, rounds: 480_000, longest_bytes: 1024 },
+    Target { name: "resp_requests", run: clients::resp_requests, rounds: 240_000, longest_bytes: 4096 },
+    Target { name: "resp_replies", run: clients::resp_replies, rounds: 480_000, longest_bytes: 4096 },
+    Target { name: "http_requests", run: clients::http_requests, rounds: 320_000, longest_bytes: 2048 },
+    Target { name: "session_tokens", run: clients::session_tokens, rounds: 480_000, longest_bytes: 1024 },
     Target { name: "peer_frames", run: peers::peer_frames, rounds: 720_000, longest_bytes: 4096 },
     Target { name: "log_entries", run: peers::log_entries, rounds: 720_000, longest_bytes: 4096 },
     Target { name: "core_frames", run: peers::core_frames, rounds: 6_000, longest_bytes: 8192 },
-    Target { name: "founding_messages", run: peers::founding_messages, rounds: 480_000, longest_bytes: 4096 },
+    Target { name: "bootstrap_messages", run: peers::bootstrap_messages, rounds: 480_000, longest_bytes: 4096 },
     Target { name: "handshakes", run: peers::handshakes, rounds: 320_000, longest_bytes: 2048 },
     Target { name: "fault_orders", run: peers::fault_orders, rounds: 480_000, longest_bytes: 1024 },
     Target { name: "log_files", run: disk::log_files, rounds: 160_000, longest_bytes: 20_000 },

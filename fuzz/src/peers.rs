@@ -139,7 +139,7 @@ fn settle(core: &mut Core, folder: &mut MemoryDisk, now: &mut Now) {
 }
 
 /// Founding messages as they arrive, and payloads behind a right checksum.
-pub fn founding_messages(bytes: &[u8]) {
+pub fn bootstrap_messages(bytes: &[u8]) {
     let _ = FoundingMessage::is_one(bytes);
     let _ = FoundingMessage::total_bytes(bytes);
     let mut sealed = vec![b'Q', b'T', b'B', b'1', FOUNDING_VERSION, 0, 0, 0];

@@ -4,7 +4,7 @@
 //! found and that are worth keeping lie beside them.
 
 use crate::cluster::{Cluster, text};
-use crate::{disk, peers, words};
+use crate::{disk, peers, clients};
 use directory::address::Address;
 use directory::founding::{Founder, FoundingMessage, Stage};
 use proto::hlc::Timestamp;
@@ -32,7 +32,7 @@ pub fn of(target: &str) -> Vec<Vec<u8>> {
             .collect(),
         "log_entries" => entries(),
         "core_frames" => core_frames(),
-        "founding_messages" => founding(),
+        "bootstrap_messages" => founding(),
         "handshakes" => handshakes(),
         "fault_orders" => orders(),
         "log_files" => disk::sound_log().iter().map(|(_, bytes)| bytes.clone()).collect(),
@@ -166,7 +166,7 @@ fn http() -> Vec<Vec<u8>> {
 }
 
 fn tokens() -> Vec<Vec<u8>> {
-    let key = words::token_key();
+    let key = clients::token_key();
     let mut session = Session::at(Timestamp(1_700_000_000_000 << 16));
     let mut all = vec![key.seal(&session).into_bytes()];
     for node in 1..=4 {

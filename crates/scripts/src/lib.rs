@@ -24,14 +24,14 @@ mod functions;
 mod heap;
 mod json;
 mod machine;
-mod messages;
+mod msgpack;
 mod patterns;
 mod redis;
 mod sorting;
 mod strings;
 mod structs;
 mod values;
-mod words;
+mod arguments;
 
 use machine::Machine;
 use proto::limits::DEFAULT_SCRIPT_BUDGET;

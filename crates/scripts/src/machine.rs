@@ -5,7 +5,7 @@ use crate::calls::Exports;
 use crate::heap::{ALLOCATOR_LIMIT_BYTES, Heap};
 use crate::redis::Session;
 use crate::values::{FromLua, one_line};
-use crate::{bits, errors, json, messages, redis, sorting, strings, structs, words};
+use crate::{bits, errors, json, msgpack, redis, sorting, strings, structs, arguments};
 use bytes::Bytes;
 use mlua::{Function, Lua, LuaOptions, RegistryKey, StdLib, Table, Value};
 use proto::limits::{MAX_KNOWN_SCRIPT_BYTES, MAX_SCRIPT_MEMORY_BYTES};
@@ -36,7 +36,7 @@ pub(crate) struct Machine {
     heap: Arc<Heap>,
     session: Arc<Session>,
     json: json::Settings,
-    spare: words::SpareStack,
+    spare: arguments::SpareStack,
 }
 
 impl Machine {
@@ -48,10 +48,10 @@ impl Machine {
         let own = helpers(&lua, &meter, &heap, &session)?;
         own.set("redis", redis::library(&lua, &meter, &session)?)?;
         own.set("cjson", json::library(&lua, &meter, &json)?)?;
-        own.set("cmsgpack", messages::library(&lua, &meter)?)?;
+        own.set("cmsgpack", msgpack::library(&lua, &meter)?)?;
         own.set("struct", structs::library(&lua, &meter)?)?;
         own.set("bit", bits::library(&lua, &meter)?)?;
-        let spare = words::SpareStack::new(&lua, &meter, heap.clone())?;
+        let spare = arguments::SpareStack::new(&lua, &meter, heap.clone())?;
         let xpcall: Function = lua.globals().get("xpcall")?;
         let chunk = |source: &'static str| lua.load(source).set_name(errors::SANDBOX);
         let (catch, compile): (Function, Function) =
@@ -121,7 +121,7 @@ impl Machine {
         let data = &RefCell::new(data);
         let (is_ok, result, line): (bool, Value, Option<usize>) = lua.scope(|scope| {
             let command = |is_protected: bool| {
-                scope.create_function(move |lua, arguments: words::Arguments| {
+                scope.create_function(move |lua, arguments: arguments::Arguments| {
                     session
                         .call((lua, meter, spare), *data.borrow_mut(), arguments, is_protected)
                         .map_err(|error| errors::raised(lua, meter, error))

@@ -4,7 +4,7 @@ use crate::budget::Meter;
 use crate::calls::{Call, Exports};
 use crate::errors;
 use crate::values::ToLua;
-use crate::words::{self, SpareStack};
+use crate::arguments::{self, SpareStack};
 use mlua::{Error, Lua, Table, Value};
 use proto::commands::lookup;
 use proto::limits::{MAX_SCRIPT_LOG_BYTES, MAX_SCRIPT_LOG_LINES};
@@ -50,7 +50,7 @@ impl Session {
         &self,
         (lua, meter, spare): (&Lua, &Meter, &SpareStack),
         data: &mut dyn Data,
-        arguments: words::Arguments,
+        arguments: arguments::Arguments,
         is_protected: bool,
     ) -> mlua::Result<Value> {
         if self.is_loading.load(Relaxed) {
@@ -58,8 +58,8 @@ impl Session {
             return Err(Error::runtime(format!("redis.{name} can only be called inside a function")));
         }
         meter.spend(COMMAND_UNITS)?;
-        let fills_stack = words::fill_stack(&arguments);
-        let reply = match words::of(arguments, meter)? {
+        let fills_stack = arguments::fill_stack(&arguments);
+        let reply = match arguments::of(arguments, meter)? {
             Ok(words) => {
                 *data.budget() = meter.get();
                 let reply = data.call(&words);
@@ -163,7 +163,7 @@ fn with_code(text: &[u8]) -> Vec<u8> {
 /// There is one user, who may run every command.
 fn acl_check_cmd(call: &Call<'_>) -> mlua::Result<bool> {
     if call.arguments.is_empty() {
-        return Err(errors::reply(words::NO_WORDS));
+        return Err(errors::reply(arguments::NO_WORDS));
     }
     let Some(row) = lookup(&call.bytes(1)?) else {
         return Err(errors::reply("ERR Invalid command passed to redis.acl_check_cmd()"));

@@ -22,7 +22,7 @@ mod arguments;
 mod bitmaps;
 mod blocking;
 pub mod consistency;
-mod counted_keys;
+mod key_positions;
 mod describe;
 mod field_expiries;
 mod hashes;
@@ -30,19 +30,19 @@ mod help;
 mod index;
 mod key_specs;
 mod keys;
-mod later;
+mod unsupported;
 mod levels;
 mod lists;
 pub mod number;
 mod scripts;
-mod selections;
+mod geo;
 mod sets;
 mod sorted_set_ranges;
 mod sorted_sets;
 mod stream_groups;
 mod streams;
 mod strings;
-mod subscribers;
+mod pubsub;
 mod syntax;
 mod table;
 mod wait;
@@ -52,7 +52,7 @@ pub use describe::{
     command_count, command_docs, command_getkeys, command_getkeysandflags, command_info, command_list,
 };
 pub use help::help;
-pub use later::LATER;
+pub use unsupported::LATER;
 pub use scripts::StoredCall;
 pub use with::client_number;
 
@@ -198,14 +198,14 @@ pub fn lookup(name: &[u8]) -> Option<&'static Row> {
 /// Otherwise returns the error for the client. `argv` is never empty.
 pub fn resolve(argv: &[Bytes]) -> Result<&'static Row, Reply> {
     let Some(mut row) = lookup(&argv[0]).filter(|row| row.container().is_none()) else {
-        return Err(later::unknown(argv));
+        return Err(unsupported::unknown(argv));
     };
     if argv.len() > 1 && !row.subcommands().is_empty() {
         let mut name = Vec::with_capacity(48);
         name.extend_from_slice(row.name.as_bytes());
         name.push(b'|');
         name.extend_from_slice(&argv[1]);
-        row = lookup(&name).ok_or_else(|| later::unknown_subcommand(row, &argv[1]))?;
+        row = lookup(&name).ok_or_else(|| unsupported::unknown_subcommand(row, &argv[1]))?;
     }
     if !row.takes(argv.len()) {
         return Err(arguments::wrong_number(row.name));
