@@ -1,5 +1,5 @@
-//! Fuzz targets for everything that clients send: RESP requests, HTTP requests, session tokens. One
-//! target has the replies that a client of ours reads.
+//! Fuzz targets for everything that clients send: RESP requests, HTTP requests and session tokens.
+//! One target covers the replies that the Rust client reads.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use client::core::Core;
@@ -29,14 +29,14 @@ fn requests(mut decoder: RequestDecoder, pieces: &[&[u8]]) -> (Vec<Vec<Bytes>>, 
     (all, None)
 }
 
-/// Requests on a Redis connection. They are the same however the bytes are cut up, and a request
-/// that is written again can be read again.
+/// Requests on a Redis connection. They decode the same however the bytes are split, and they
+/// round-trip.
 pub fn resp_requests(bytes: &[u8]) {
     let Some((cut, bytes)) = bytes.split_first() else { return };
     let (one, other) = bytes.split_at(usize::from(*cut).min(bytes.len()));
     let whole = requests(RequestDecoder::default(), &[bytes]);
     assert_eq!(whole, requests(RequestDecoder::default(), &[one, other]));
-    // A client that has not given its password gets less through, and never more.
+    // The limits for an unauthenticated client never let more requests through.
     let (few, _) = requests(RequestDecoder::unauthenticated(), &[bytes]);
     assert!(whole.0.starts_with(&few) || few.len() <= whole.0.len());
     for argv in &whole.0 {
@@ -77,7 +77,7 @@ fn replies(pieces: &[&[u8]]) -> (Vec<Bytes>, Vec<Reply>, Option<String>) {
     (all.iter().map(encode_for_peer).collect(), all, failed)
 }
 
-/// Replies, as a client of ours and a node that forwarded a request read them.
+/// Replies, as the Rust client and a forwarding node decode them.
 pub fn resp_replies(bytes: &[u8]) {
     let Some((cut, bytes)) = bytes.split_first() else { return };
     let (one, other) = bytes.split_at(usize::from(*cut).min(bytes.len()));
@@ -86,7 +86,7 @@ pub fn resp_replies(bytes: &[u8]) {
     assert_eq!((&whole, &failed), (&pieces, &failed_too));
     let Ok(mut core) = Core::new(&["127.0.0.1:7000".to_owned()], 7) else { unreachable!("an address") };
     for (reply, encoded) in all.iter().zip(&whole) {
-        let again = decode_reply_exact(encoded).expect("what we encode we decode");
+        let again = decode_reply_exact(encoded).expect("encoded bytes can be decoded");
         assert_eq!(encode_for_peer(&again), *encoded);
         for version in [Version::Resp2, Version::Resp3] {
             let _ = encode_to_bytes(reply, version);
@@ -96,8 +96,8 @@ pub fn resp_replies(bytes: &[u8]) {
     }
 }
 
-/// A request to the HTTP front. The first line is the path; then come headers, a blank line and the
-/// body.
+/// A request to the HTTP frontend. The first line is the path; then come headers, a blank line and
+/// the body.
 pub fn http_requests(bytes: &[u8]) {
     server::fuzz_entry::http_request(bytes);
 }

@@ -1,5 +1,5 @@
-//! Fuzz targets for the files of a data folder: the log, snapshots, the identity. A disk may hold
-//! anything, and a start must end in a node or in an error message.
+//! Fuzz targets for the files of a data directory: the WAL, snapshots and the identity file.
+//! Whatever the disk holds, startup must succeed or return an error.
 
 use crate::cluster::MemoryDisk;
 use bytes::Bytes;
@@ -22,13 +22,13 @@ fn owner(incarnation: u64) -> LogOwner {
     LogOwner { cluster: ClusterId([7; 16]), node: NodeId(1), incarnation: Incarnation(incarnation), core: 0 }
 }
 
-/// The files of a folder, by name.
+/// The files of a directory, by name.
 pub(crate) type Files = Vec<(String, Vec<u8>)>;
 
 pub(crate) fn files(folder: &mut MemoryDisk) -> Files {
-    let names = folder.list().expect("a folder in memory");
+    let names = folder.list().expect("in-memory I/O cannot fail");
     let content = |name: String| {
-        let bytes = folder.read(&name, 0, u64::MAX).expect("a folder in memory").to_vec();
+        let bytes = folder.read(&name, 0, u64::MAX).expect("in-memory I/O cannot fail").to_vec();
         (name, bytes)
     };
     names.into_iter().map(content).collect()
@@ -37,17 +37,17 @@ pub(crate) fn files(folder: &mut MemoryDisk) -> Files {
 fn folder(files: &[(String, Vec<u8>)]) -> MemoryDisk {
     let mut folder = MemoryDisk::default();
     for (name, bytes) in files {
-        folder.write(name, 0, bytes).expect("a folder in memory");
+        folder.write(name, 0, bytes).expect("in-memory I/O cannot fail");
     }
     folder
 }
 
-/// A log of some batches and segments.
+/// A valid WAL with several batches and segments.
 pub(crate) fn sound_log() -> &'static Files {
     static LOG: OnceLock<Files> = OnceLock::new();
     LOG.get_or_init(|| {
         let mut folder = MemoryDisk::default();
-        let (mut log, _) = Log::open_sized(&mut folder, &owner(1), SIZES).expect("an empty folder");
+        let (mut log, _) = Log::open_sized(&mut folder, &owner(1), SIZES).expect("an empty directory opens");
         for round in 0..12_u64 {
             let entry = |index| ConsensusEntry {
                 index: LogIndex(index),
@@ -62,7 +62,7 @@ pub(crate) fn sound_log() -> &'static Files {
                 HardState { term: Term(1 + round / 5), vote: ReplicaId(1), commit: LogIndex(round * 3) };
             log.push(Record::HardState { group: GROUP, state });
             while let Some((number, ops)) = log.seal() {
-                run(&mut folder, &ops).expect("a folder in memory");
+                run(&mut folder, &ops).expect("in-memory I/O cannot fail");
                 log.completed(number);
                 if let Some(ops) = log.maintenance() {
                     let done = run(&mut folder, &ops).is_ok();
@@ -74,13 +74,13 @@ pub(crate) fn sound_log() -> &'static Files {
     })
 }
 
-/// Opening the log ends in a log or in an error message. A log that was opened opens again, with
-/// the same content.
+/// Opening the WAL succeeds or returns an error. A WAL that opened once opens again with the same
+/// content.
 fn open(files: &[(String, Vec<u8>)]) {
     let mut folder = folder(files);
     match Log::open_sized(&mut folder, &owner(2), SIZES) {
         Ok((_, recovered)) => {
-            let (_, again) = Log::open_sized(&mut folder, &owner(3), SIZES).expect("what was opened opens");
+            let (_, again) = Log::open_sized(&mut folder, &owner(3), SIZES).expect("a WAL that opened once opens again");
             assert_eq!(format!("{:?}", recovered.groups), format!("{:?}", again.groups));
         }
         Err(error) => assert!(!error.to_string().is_empty()),
@@ -93,8 +93,9 @@ pub fn log_files(bytes: &[u8]) {
     open(&[(name.expect("a segment"), bytes.to_vec())]);
 }
 
-/// Damage to a sound folder. Of four bytes the first chooses a file and the next two a place in it.
-/// The last is added to the byte there; 0xff cuts the file at the place, and 0xfe removes it.
+/// Corrupts valid files. In each group of four bytes, the first selects a file and the next two an
+/// offset. The last is added to the byte there; 0xff truncates the file at the offset, and 0xfe
+/// removes it.
 fn damaged(sound: &Files, bytes: &[u8]) -> Files {
     let mut files = sound.clone();
     for wound in bytes.chunks_exact(4) {
@@ -117,12 +118,12 @@ fn damaged(sound: &Files, bytes: &[u8]) -> Files {
     files
 }
 
-/// Damage to a sound log.
+/// Corruption of a valid WAL.
 pub fn log_damage(bytes: &[u8]) {
     open(&damaged(sound_log(), bytes));
 }
 
-/// The payload of a log frame, behind its checksum.
+/// The payload of a WAL frame, after its checksum.
 pub fn log_payloads(bytes: &[u8]) {
     let _ = storage::log::is_payload(bytes);
 }
@@ -146,7 +147,7 @@ pub(crate) fn sound_snapshot() -> &'static Files {
         let slots = vec![(slot_of(b"{tag}"), Arc::new(sound_slot()))];
         let mut writer = SnapshotWriter::new(GROUP, point, slots, Bytes::from_static(b"tables"));
         while let Some(ops) = writer.next(1 << 20) {
-            run(&mut folder, &ops).expect("a folder in memory");
+            run(&mut folder, &ops).expect("in-memory I/O cannot fail");
         }
         files(&mut folder)
     })
@@ -165,17 +166,17 @@ pub fn snapshot_files(bytes: &[u8]) {
     read_snapshot(&[(snapshot::file_name(GROUP, INDEX), bytes.to_vec())]);
     let mut folder = MemoryDisk::default();
     let name = format!("incoming-{GROUP}.part");
-    folder.write(&name, 0, bytes).expect("a folder in memory");
+    folder.write(&name, 0, bytes).expect("in-memory I/O cannot fail");
     let _ = Partial::recover(&mut folder, GROUP);
 }
 
-/// Damage to a sound snapshot.
+/// Corruption of a valid snapshot.
 pub fn snapshot_damage(bytes: &[u8]) {
     read_snapshot(&damaged(sound_snapshot(), bytes));
 }
 
-/// Pieces of a slot from a peer. Before each stand two bytes with its length, whose top bit marks
-/// the last piece. The first piece is number 0.
+/// Pieces of a slot from a peer. Each is preceded by a two-byte length, whose top bit marks the
+/// last piece. The first piece is number 0.
 pub fn snapshot_pieces(bytes: &[u8]) {
     let mut assembler = SlotAssembler::new(slot_of(b"{tag}"), sound_slot().digest(), 1 << 16);
     let mut rest = bytes;
@@ -210,13 +211,13 @@ pub(crate) fn pieces() -> Vec<u8> {
     out
 }
 
-/// The identity of a data folder: the input is the file.
+/// The identity file of a data directory: the input is the file.
 pub fn identity_files(bytes: &[u8]) {
     let mut folder = MemoryDisk::default();
-    folder.write(IDENTITY_FILE, 0, bytes).expect("a folder in memory");
+    folder.write(IDENTITY_FILE, 0, bytes).expect("in-memory I/O cannot fail");
     match identity::load(&mut folder) {
         Ok(Some(found)) => {
-            identity::store(&mut folder, &found).expect("a folder in memory");
+            identity::store(&mut folder, &found).expect("in-memory I/O cannot fail");
             assert_eq!(identity::load(&mut folder), Ok(Some(found)));
         }
         Ok(None) => unreachable!("the file is there"),
@@ -232,8 +233,8 @@ pub(crate) fn sound_identity() -> Vec<u8> {
         node: NodeId(1),
         incarnation: Incarnation(4),
         cores: 1,
-        founding: Bytes::from_static(b"what the founders agreed on"),
+        founding: Bytes::from_static(b"the encoded bootstrap set"),
     };
-    identity::store(&mut folder, &identity).expect("a folder in memory");
+    identity::store(&mut folder, &identity).expect("in-memory I/O cannot fail");
     files(&mut folder).pop().expect("the file").1
 }

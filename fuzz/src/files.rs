@@ -1,10 +1,10 @@
-//! Fuzz targets for files that a person hands to `quartet`: histories (`check`), requests (`run`),
-//! the memory of a cart, exports and RDB files (`import`).
+//! Fuzz targets for files that users pass to `quartet`: histories (`check`), requests (`run`), cart
+//! state, exports and RDB files (`import`).
 
 use checker::{Scope, SearchLimits, ShrinkLimits, check_history, counterexamples, parse_history, to_svg};
 
-/// A history with any content. A judge may call it no history, undecided or wrong. The report is
-/// the same each time, and a record that is written again can be read again.
+/// An arbitrary history. The checker may find it malformed, inconclusive or in violation. The
+/// report is deterministic, and records round-trip.
 pub fn histories(bytes: &[u8]) {
     let text = String::from_utf8_lossy(bytes);
     let history = match parse_history(&text) {
@@ -13,7 +13,7 @@ pub fn histories(bytes: &[u8]) {
     };
     let records = history.records.iter().map(|(_, record)| record.to_line() + "\n");
     let fates = history.fates.iter().map(|(_, fate)| fate.to_line() + "\n");
-    let again = parse_history(&records.chain(fates).collect::<String>()).expect("what we write we read");
+    let again = parse_history(&records.chain(fates).collect::<String>()).expect("written records can be parsed");
     let records =
         |history: &checker::History| history.records.iter().map(|(_, it)| it.clone()).collect::<Vec<_>>();
     assert_eq!(records(&again), records(&history));
@@ -41,8 +41,8 @@ pub fn request_files(bytes: &[u8]) {
     cli::fuzz_entry::cart(bytes);
 }
 
-/// Lines of an export, and RDB files. The checksum stands at the end of these, so changed bytes go
-/// all the way through the reader before it is compared.
+/// Lines of an export, and RDB files. Their checksum is at the end, so mutated bytes pass through
+/// the whole reader before it is verified.
 pub fn import_files(bytes: &[u8]) {
     cli::fuzz_entry::import_file(bytes);
 }

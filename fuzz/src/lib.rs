@@ -1,22 +1,22 @@
-//! Fuzz targets: one function for each kind of bytes that come from outside. None may panic, hang
-//! or take memory that was only announced, whatever the bytes. A value that was decoded stays the
-//! same when it is encoded and decoded again.
+//! Fuzz targets: one function for each kind of external input. No input may cause a panic, a hang,
+//! or an allocation for a length that was only announced. A decoded value must be unchanged after
+//! it is encoded and decoded again.
 //!
-//! Each target is a plain function over bytes, so that the same code runs twice. Under libFuzzer it
-//! runs from `fuzz_targets` with the feature `libfuzzer` (`docs/internals/testing.md` has the commands). In
-//! the gate it is an ordinary test that runs every file of the corpus and a fixed number of
-//! mutations (`tests/corpus.rs`).
+//! Each target is a plain function over bytes, so it can run in two ways. Under libFuzzer it runs
+//! from `fuzz_targets` with the feature `libfuzzer` (`docs/internals/testing.md` has the commands).
+//! In CI it is an ordinary test that runs every corpus file and a fixed number of mutations
+//! (`tests/corpus.rs`).
 //!
-//! Checksums would stop nearly every mutation at once. So most formats are tried in two ways: the
-//! bytes as they arrive, and the payload behind a checksum that the target makes right.
+//! Checksums would reject nearly every mutation. So most formats are tested twice: with the raw
+//! input, and with the input as a payload under a correct checksum.
 //!
-//! * `words`: RESP, commands, HTTP, tokens. `peers`: frames, messages to a core, founding,
-//!   handshakes, fault orders. `disk`: log, snapshots, identity. `files`: files that a person hands
+//! * `clients`: RESP, commands, HTTP, tokens. `peers`: frames, messages to a core, bootstrap,
+//!   handshakes, fault injection. `disk`: WAL, snapshots, identity. `files`: files that users pass
 //!   to `quartet`. `lua`: scripts.
-//! * `mutate`: the mutations of the gate. `seeds`: the first files of each corpus, made by the real
-//!   encoders.
+//! * `mutate`: the mutations that CI runs. `seeds`: the initial files of each corpus, made by the
+//!   real encoders.
 //!
-//! Not here: whole nodes (`crates/sim`, `crates/cli/tests`).
+//! Whole nodes are tested in `crates/sim` and `crates/cli/tests`.
 
 pub mod disk;
 pub mod files;
@@ -37,7 +37,7 @@ pub struct Target {
     pub name: &'static str,
     /// The function.
     pub run: fn(&[u8]),
-    /// How many mutated inputs the gate tries: a second or so.
+    /// How many mutated inputs CI runs, which takes about a second.
     pub rounds: u64,
     /// The longest input that is worth trying, in bytes.
     pub longest_bytes: usize,

@@ -12,7 +12,7 @@ use scripts::LuaScripts;
 /// Deeper productions are replaced by the first one of their kind, which is a terminal.
 const MOST_DEPTH: usize = 8;
 
-/// In a production, `@` and a letter stand for a production of that kind (see `productions`).
+/// In a production, `@` and a letter expand to a production of that kind (see `productions`).
 const STATEMENTS: &[&str] = &[
     "n = n + 1",
     "@B @B",
@@ -171,7 +171,7 @@ struct Mirror(Budget);
 
 impl Data for Mirror {
     fn call(&mut self, argv: &[Bytes]) -> Reply {
-        assert_eq!(self.0.exceeded, None, "a script goes on after it has exceeded a limit");
+        assert_eq!(self.0.exceeded, None, "the script continued after it has exceeded a limit");
         Reply::Array(argv.iter().cloned().map(Reply::Bulk).collect())
     }
 

@@ -1,6 +1,5 @@
-//! The mutations of the gate: small changes to files of a corpus, drawn from fixed seeds, so that
-//! every machine tries the same ones. libFuzzer, which follows the branches that its inputs reach,
-//! is for longer runs.
+//! The mutations that CI runs: small changes to corpus files, generated from fixed seeds so that
+//! every machine runs the same ones. Longer, coverage-guided runs use libFuzzer.
 
 /// SplitMix64.
 #[derive(Clone, Debug)]
@@ -22,7 +21,7 @@ impl Draw {
     }
 }
 
-/// Lengths and numbers at which decoders stumble.
+/// Boundary values and delimiters that often trip up decoders.
 const ODD: &[&[u8]] = &[
     b"\0",
     b"\x7f",

@@ -1,5 +1,5 @@
-//! Fuzz targets for everything that peers send: frames and their messages, log entries, founding
-//! messages, handshakes, fault orders. One target hands frames to a core.
+//! Fuzz targets for everything that peers send: frames and their messages, log entries, bootstrap
+//! messages, handshakes and fault injection commands. One target feeds frames to a core.
 
 use crate::cluster::MemoryDisk;
 use bytes::Bytes;
@@ -17,7 +17,7 @@ use proto::versions::Versions;
 use storage::identity::Identity;
 use storage::log::SegmentSizes;
 
-/// A frame with this payload, and a checksum that fits.
+/// A frame with this payload and a correct checksum.
 pub(crate) fn sealed(from: NodeId, to: NodeId, payload: &[u8]) -> Bytes {
     let mut out = b"QTF1".to_vec();
     out.extend_from_slice(&[Versions::OURS.newest, 3, 0, 0]);
@@ -35,19 +35,19 @@ pub(crate) fn sealed(from: NodeId, to: NodeId, payload: &[u8]) -> Bytes {
     let sealed = Bytes::from(out);
     assert!(
         !matches!(Frame::decode(&sealed), Err(FrameError::Checksum | FrameError::Length)),
-        "the format has changed: mend this"
+        "the frame format has changed; update this function"
     );
     sealed
 }
 
-/// Frames as they arrive, and payloads behind a right checksum.
+/// Raw frames, and payloads under a correct checksum.
 pub fn peer_frames(bytes: &[u8]) {
     let raw = Bytes::copy_from_slice(bytes);
     let _ = Frame::total_bytes(bytes);
     for bytes in [raw, sealed(NodeId(2), NodeId(1), bytes)] {
         if let Ok(frame) = Frame::decode(&bytes) {
             let again = frame.encode(0);
-            let decoded = Frame::decode(&again).expect("what we encode we decode");
+            let decoded = Frame::decode(&again).expect("encoded bytes can be decoded");
             // Bytes are compared, because NaN is not equal to itself.
             assert_eq!(decoded.encode(0), again);
         }
@@ -59,7 +59,7 @@ pub fn log_entries(bytes: &[u8]) {
     let _ = LogEntry::is_unhurried(bytes);
     if let Ok((entry, _)) = postcard::take_from_bytes::<LogEntry>(bytes) {
         let again = postcard::to_stdvec(&entry).expect("writing to memory cannot fail");
-        let decoded: LogEntry = postcard::from_bytes(&again).expect("what we encode we decode");
+        let decoded: LogEntry = postcard::from_bytes(&again).expect("encoded bytes can be decoded");
         assert_eq!(postcard::to_stdvec(&decoded).expect("as before"), again);
     }
 }
@@ -78,8 +78,8 @@ fn founding_set() -> FoundingSet {
     FoundingSet { cluster: ClusterId([7; 16]), token_key: [1; 32], members, replicas: 3, shards: 4 }
 }
 
-/// Frames from proven peers to a core. The input is cut into payloads. Before each stand two bytes
-/// with its sender, its length, and the time that passes before it.
+/// Frames from authenticated peers to a core. The input is split into payloads. Each is preceded by
+/// two bytes with its sender, its length, and the time that passes before it.
 pub fn core_frames(bytes: &[u8]) {
     let set = founding_set();
     let identity = Identity {
@@ -95,7 +95,7 @@ pub fn core_frames(bytes: &[u8]) {
     config.segment_sizes = SegmentSizes { first_bytes: 64 << 10, largest_bytes: 1 << 20 };
     let mut now = Now { mono: Mono(1_000_000_000), wall_ms: 1_700_000_000_000 };
     let mut folder = MemoryDisk::default();
-    let mut core = Core::start(config, &mut folder, now).expect("an empty folder starts");
+    let mut core = Core::start(config, &mut folder, now).expect("a core starts on an empty directory");
     for node in [2, 3] {
         core.step(now, Input::LinkUp { node: NodeId(node) });
     }
@@ -126,7 +126,7 @@ fn settle(core: &mut Core, folder: &mut MemoryDisk, now: &mut Now) {
                     let result = storage::disk::run(folder, &job.ops);
                     done.push(Input::DiskDone { job: job.id, result });
                 }
-                Output::Fatal { message } => panic!("a peer's words stopped the node: {message}"),
+                Output::Fatal { message } => panic!("a peer message stopped the node: {message}"),
                 Output::Send { frame, .. } => assert!(Frame::decode(&frame).is_ok()),
                 _ => {}
             }
@@ -138,7 +138,7 @@ fn settle(core: &mut Core, folder: &mut MemoryDisk, now: &mut Now) {
     }
 }
 
-/// Founding messages as they arrive, and payloads behind a right checksum.
+/// Raw bootstrap messages, and payloads under a correct checksum.
 pub fn bootstrap_messages(bytes: &[u8]) {
     let _ = FoundingMessage::is_one(bytes);
     let _ = FoundingMessage::total_bytes(bytes);
@@ -159,7 +159,7 @@ pub fn handshakes(bytes: &[u8]) {
     server::fuzz_entry::handshake(bytes);
 }
 
-/// Fault orders, as text and between nodes.
+/// Fault injection commands, as text and as peer messages.
 pub fn fault_orders(bytes: &[u8]) {
     server::fuzz_entry::fault_order(bytes);
 }

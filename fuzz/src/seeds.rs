@@ -1,7 +1,7 @@
-//! The first files of each corpus, made by the real encoders and by hand.
+//! The initial files of each corpus, made by the real encoders and by hand.
 //!
-//! `cargo test -p fuzz --test corpus write_seeds -- --ignored` writes them. Inputs that libFuzzer
-//! found and that are worth keeping lie beside them.
+//! `cargo test -p fuzz --test corpus write_seeds -- --ignored` writes them. Useful inputs that
+//! libFuzzer found are stored next to them.
 
 use crate::cluster::{Cluster, text};
 use crate::{disk, peers, clients};
@@ -302,8 +302,8 @@ fn handshakes() -> Vec<Vec<u8>> {
         out.extend_from_slice(&length.to_le_bytes());
         out
     };
-    // A hello without secret: nonce, purpose, cluster, node, incarnation, start, no address,
-    // wanted, has_secret, and the versions that it speaks. Then a verdict: no proof, no refusal.
+    // A hello without a secret: nonce, purpose, cluster, node, incarnation, start, no address,
+    // wanted, has_secret, and the supported versions. Then a verdict: no proof, no rejection.
     let mut hello = vec![5; 32];
     hello.extend_from_slice(&[0, 1]);
     hello.extend_from_slice(&[7; 16]);
@@ -345,7 +345,7 @@ fn orders() -> Vec<Vec<u8>> {
 }
 
 fn log_payloads() -> Vec<Vec<u8>> {
-    // From the frames of a sound log: 32 bytes of header, with the payload's length from byte 16.
+    // From the frames of a valid WAL: 32 bytes of header, with the payload's length at byte 16.
     let mut all = Vec::new();
     for (_, file) in disk::sound_log() {
         for block in file.chunks(512) {

@@ -1,8 +1,8 @@
 //! Runs every file of every corpus, and a fixed number of mutations, without libFuzzer.
 //!
-//! Before the first input the process gets a limit of address space. A decoder that reserves memory
-//! which was only announced does not get it, and the test ends. Each test therefore needs its own
-//! process, which nextest gives it.
+//! The process limits its address space before the first input, so a decoder that allocates for an
+//! announced length fails the test. Each test therefore needs its own process, which nextest
+//! provides.
 
 use fuzz::mutate::{Draw, mutated};
 use fuzz::{TARGETS, Target};
@@ -29,7 +29,7 @@ fn bound_memory() {
     let now: u64 = pages.split(' ').next().and_then(|pages| pages.parse().ok()).expect("a number of pages");
     let limit = Some(now * 4096 + ROOM_BYTES);
     let limit = rustix::process::Rlimit { current: limit, maximum: limit };
-    rustix::process::setrlimit(rustix::process::Resource::As, limit).expect("a process may bound itself");
+    rustix::process::setrlimit(rustix::process::Resource::As, limit).expect("a process can lower its own limit");
 }
 
 /// Runs one input. If it fails, keeps it in a file and names it.
@@ -38,7 +38,7 @@ fn run(target: &Target, what: &str, bytes: &[u8]) {
     if outcome.is_err() {
         let file = std::env::temp_dir().join(format!("quartet-fuzz-{}", target.name));
         let kept = std::fs::write(&file, bytes).is_ok();
-        panic!("{} fails on {what}; the input is {} ({kept})", target.name, file.display());
+        panic!("{} fails on {what}; input file: {} (saved: {kept})", target.name, file.display());
     }
 }
 
@@ -96,7 +96,7 @@ fn what_was_only_announced_is_not_to_be_had_by_any_input() {
         let mut announced: Vec<u8> = Vec::new();
         assert!(std::hint::black_box(&mut announced).try_reserve_exact(512 << 20).is_err());
     };
-    let target = Target { name: "what_was_announced", run, rounds: 1, longest_bytes: 1 };
+    let target = Target { name: "announced_length", run, rounds: 1, longest_bytes: 1 };
     run_all(&target, vec![(PathBuf::from("a file of the corpus"), Vec::new())]);
 }
 
@@ -104,7 +104,7 @@ fn what_was_only_announced_is_not_to_be_had_by_any_input() {
 #[ignore = "manual: writes files"]
 fn write_seeds() {
     for target in TARGETS {
-        std::fs::create_dir_all(folder(target)).expect("a folder");
+        std::fs::create_dir_all(folder(target)).expect("the corpus directory can be created");
         for (number, bytes) in fuzz::seeds::of(target.name).into_iter().enumerate() {
             std::fs::write(folder(target).join(format!("seed-{number:02}")), bytes).expect("a file");
         }

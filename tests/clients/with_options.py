@@ -52,6 +52,6 @@ def test_what_it_cannot_keep_is_refused(cluster):
 
 def test_a_number_covers_keys_of_one_slot_only(cluster):
     with Wire(cluster.resp(0)) as wire:
-        refusal(wire.do("WITH", "with:a", "linearizable", "ID", "m:1", "DO", "MSET", "with:a", "1", "with:b", "2"), "ERR ID numbers a write whose keys are in one slot")
+        refusal(wire.do("WITH", "with:a", "linearizable", "ID", "m:1", "DO", "MSET", "with:a", "1", "with:b", "2"), "ERR ID requires a write whose keys are in one slot")
         same(wire.do("EXISTS", "with:a", "with:b"), 0)
         same(wire.do("WITH", "{with}a", "linearizable", "ID", "m:2", "DO", "MSET", "{with}a", "1", "{with}b", "2"), Simple("OK"))

@@ -14,7 +14,8 @@ pub enum AdminMessage {
     Request {
         /// Chosen by the sender, and repeated in the reply.
         number: u64,
-        /// The address of the client that asked, for the log. Empty if the node itself asks.
+        /// The address of the requesting client, for the log. Empty if the node itself sends the
+        /// request.
         client: String,
         /// The command and its arguments.
         words: Vec<Bytes>,
@@ -29,7 +30,7 @@ pub enum AdminMessage {
 }
 
 impl AdminMessage {
-    /// About how many bytes it takes in a frame.
+    /// The approximate size in a frame, in bytes.
     pub fn weight_bytes(&self) -> usize {
         match self {
             AdminMessage::Request { client, words, .. } => {

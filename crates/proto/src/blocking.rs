@@ -1,5 +1,4 @@
-//! Commands that wait for an element: what the node of the client and the leader of the shard tell
-//! each other.
+//! Blocking commands, and the messages about them between the coordinator and the shard leader.
 
 use crate::ids::{Incarnation, Slot};
 use crate::ops::{ListWrite, Place, Read, SortedSetWrite, Step, StreamRead, StreamWrite, Write};
@@ -12,15 +11,15 @@ use serde::{Deserialize, Serialize};
 /// BLPOP, BLMOVE, BZPOPMIN, XREAD BLOCK and the like.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Blocking {
-    /// The operations to try, in this order. The keys of each are in one slot, but for those of an
-    /// element that moves: there it is the slot of the first. Reads of streams are tried together.
+    /// The operations to try, in order. The keys of each are in one slot, except for a move, whose
+    /// slot is that of the source. Stream reads are tried together.
     pub tries: Vec<(Slot, Step)>,
-    /// How long the client waits for an element. `None`: for ever.
+    /// How long the client blocks. `None` means no timeout.
     pub timeout_ms: Option<u64>,
 }
 
 impl Blocking {
-    /// The answer when there was no element in time.
+    /// The reply after a timeout.
     pub fn nothing(&self) -> Reply {
         match self.tries.first() {
             Some((_, Step::Write(Write::List(ListWrite::Move { .. })))) => Reply::Nil,
@@ -81,20 +80,20 @@ fn join(into: &mut Step, other: Step) {
     }
 }
 
-/// For what a client waits in one key.
+/// The event on one key that a blocked client waits for.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Awaited {
     /// An element of a list.
     Element,
     /// A member of a sorted set.
     Member,
-    /// An entry of a stream behind this id. Everybody who waits gets it.
+    /// A stream entry after this ID. Every blocked client receives it.
     Entry(StreamId),
-    /// An entry of a stream that this group has not been given.
+    /// A stream entry that has not been delivered to this consumer group.
     EntryFor(Bytes),
 }
 
-/// The keys for which an operation waits, and for what.
+/// The keys that an operation blocks on, each with the awaited event.
 pub fn awaited(step: &Step) -> Vec<(Bytes, Awaited)> {
     let all = |keys: &[Bytes], what: Awaited| keys.iter().map(|key| (key.clone(), what.clone())).collect();
     match step {
@@ -121,40 +120,40 @@ pub fn awaited(step: &Step) -> Vec<(Bytes, Awaited)> {
     }
 }
 
-/// A step between the node of a client that waits and the leader of a shard.
+/// A message between the node of a blocked client and the shard leader.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum WaitingStep {
-    /// A client of the sender waits for an element in one of these keys. The sender repeats this
-    /// until the leader has noted it, and at every new leader.
+    /// A client of the sender blocks on these keys. The sender repeats this until the leader
+    /// acknowledges it, and again for every new leader.
     Wanted {
-        /// The start of the sender.
+        /// The sender's incarnation.
         incarnation: Incarnation,
-        /// The sender's number for it.
+        /// The sender's ID for this wait.
         wait: u64,
-        /// When the client came, in milliseconds since the Unix epoch: lines are in this order.
+        /// When the client blocked, in milliseconds since the Unix epoch. Queues are in this order.
         since_ms: u64,
-        /// The keys, and for what it waits in each.
+        /// The keys, each with the awaited event.
         keys: Vec<(Bytes, Awaited)>,
     },
-    /// The leader has noted it.
+    /// The leader has registered the wait.
     Noted {
-        /// The start of the node that sent it.
+        /// The incarnation of the waiting node.
         incarnation: Incarnation,
-        /// Its number.
+        /// The ID of the wait.
         wait: u64,
     },
-    /// There is an element, and it is this client's turn.
+    /// An element is available, and this client is first in the queue.
     Ready {
-        /// The start of the node that waits.
+        /// The incarnation of the waiting node.
         incarnation: Incarnation,
-        /// Its number.
+        /// The ID of the wait.
         wait: u64,
     },
-    /// Nobody waits any more.
+    /// The client is no longer blocked.
     Over {
-        /// The start of the sender.
+        /// The sender's incarnation.
         incarnation: Incarnation,
-        /// The sender's number for it.
+        /// The sender's ID for this wait.
         wait: u64,
     },
 }

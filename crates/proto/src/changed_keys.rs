@@ -1,40 +1,42 @@
-//! How a node without a replica of a shard learns which keys change there, for its clients' caches.
+//! Messages by which a node without a replica of a shard learns which keys change there, so that it
+//! can invalidate client-side caches.
 //!
-//! The node asks any replica of the shard, again and again, for the keys that changed after the
-//! newest change that it knows. All replicas apply the same entries at the same commit timestamps,
-//! so it may ask another one each time.
+//! The node polls any replica of the shard for the keys that changed after the newest change it has
+//! seen. All replicas apply the same entries at the same commit timestamps, so it can poll a
+//! different one each time.
 
 use crate::hlc::Timestamp;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-/// One step. It may come twice: the node that asked knows by `after` what it has already.
+/// A poll or its reply. Duplicates are harmless: `after` identifies the changes that the receiver
+/// already has.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ChangedKeysStep {
-    /// Which keys have changed after this time?
+    /// Requests the keys that changed after this time.
     Wanted {
-        /// The safe time up to which the sender knows all changes.
+        /// The safe time up to which the sender has all changes.
         after: Timestamp,
     },
-    /// The answer of a replica.
+    /// A replica's reply.
     Told {
-        /// As it was asked. If the replica does not remember so much, its answer begins later, and
-        /// any key may have changed meanwhile.
+        /// The requested time, or a later one if the replica's history does not reach back that
+        /// far. In that case any key may have changed in between.
         after: Timestamp,
         /// The replica's safe time.
         up_to: Timestamp,
-        /// What has changed, in order.
+        /// The changes, in order.
         changes: Vec<Change>,
     },
 }
 
-/// Something in the state has changed at a commit timestamp.
+/// A change of the state at a commit timestamp.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Change {
     /// The commit timestamp.
     pub at: Timestamp,
-    /// The key. `None` stands for any number of keys.
+    /// The key. `None` means any number of keys.
     pub key: Option<Bytes>,
-    /// Whether its time to live is over, so that no client has changed it.
+    /// Whether the key expired, as opposed to being changed by a client.
     pub is_expiry: bool,
 }

@@ -1,11 +1,11 @@
-//! A client's data command, parsed and within the limits, before it is routed.
+//! A client's data command, parsed and checked against the limits, before it is routed.
 //!
-//! The fronts make these (the Redis front with `commands::parse`, the HTTP front directly) and hand
-//! them to the core. There `node::coordinator` splits them by shard, sends the parts and gathers
-//! the answers.
+//! The frontends build these (the Redis frontend with `commands::parse`, the HTTP frontend
+//! directly) and pass them to the core. There `node::coordinator` splits them by shard, sends the
+//! parts and gathers the replies.
 //!
-//! Not here: commands about the connection or the server (PING, CLIENT, INFO, CLUSTER SLOTS…). The
-//! fronts answer these themselves.
+//! The frontends execute connection and server commands (PING, CLIENT, INFO, CLUSTER SLOTS…)
+//! themselves.
 
 use crate::blocking::Blocking;
 use crate::database::Database;
@@ -22,7 +22,7 @@ use crate::subscribers::ToSubscribers;
 use crate::versions::Versions;
 use bytes::Bytes;
 
-/// A data command, as the coordinator takes it.
+/// A data command, as the coordinator receives it.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Command {
     /// A read whose keys all live in `slot`.
@@ -59,8 +59,8 @@ pub enum Command {
         /// The keys. Repeated ones count each time.
         keys: Vec<Bytes>,
     },
-    /// DBSIZE of database 0: the sum over all shards. The same commands to other databases are
-    /// reads of one slot.
+    /// DBSIZE of database 0: the sum over all shards. In other databases, DBSIZE, KEYS, SCAN and
+    /// RANDOMKEY are reads of one slot.
     DbSize,
     /// KEYS.
     Keys {
@@ -71,7 +71,7 @@ pub enum Command {
     Scan {
         /// 0 to start.
         cursor: u64,
-        /// About how many keys to look at.
+        /// About how many keys to examine.
         count: u32,
         /// A glob pattern.
         pattern: Option<Bytes>,
@@ -88,7 +88,7 @@ pub enum Command {
     Transaction {
         /// If one of these keys has changed, nothing happens.
         watches: Vec<Watch>,
-        /// In their order.
+        /// In order.
         commands: Vec<Command>,
     },
     /// WATCH: the versions of these keys, over any shards.
@@ -106,27 +106,29 @@ pub enum Command {
     },
     /// EVAL.
     Script(Box<Script>),
-    /// A command that waits for an element, after everything before it is answered.
+    /// A blocking command. It starts after all earlier commands have completed.
     Blocking(Box<Blocking>),
-    /// PUBLISH and PUBSUB, after everything before it is answered.
+    /// PUBLISH and PUBSUB. They start after all earlier commands have completed.
     ToSubscribers(ToSubscribers),
-    /// A command that needs all its keys in one place, though they are in several slots. If they
-    /// are in several shards too, the coordinator copies what it needs of them, and writes the
-    /// result in a transaction. Reads of streams are split instead ([`Across::reads_streams`]).
+    /// A command that needs all its keys at once, although they are in several slots. If they are
+    /// also in several shards, the coordinator reads the values that it needs and writes the result
+    /// in a transaction. Stream reads are split instead ([`Across::reads_streams`]).
     Across(Box<Across>),
-    /// SESSION TOKEN: the connection's session as a token, after everything before it is answered.
+    /// SESSION TOKEN: the connection's session as a token, after all earlier commands have
+    /// completed.
     SessionToken,
     /// SESSION RESUME: the connection's session joins the session of this token.
     SessionResume {
         /// As the client sent it.
         token: Bytes,
     },
-    /// WAIT: on how many nodes the connection's writes are, after everything before it is answered.
+    /// WAIT: the number of nodes that hold the connection's writes, after all earlier commands have
+    /// completed.
     Wait {
-        /// The answer comes as soon as the writes are on so many nodes. The node that took each
-        /// write does not count.
+        /// Reply as soon as the writes are on this many nodes, not counting the node that accepted
+        /// each write.
         nodes: usize,
-        /// Or after this time, in milliseconds.
+        /// Otherwise reply after this many milliseconds.
         timeout_ms: u64,
     },
 }
@@ -136,7 +138,7 @@ pub enum Command {
 pub struct Across {
     /// All its keys.
     pub keys: Vec<Bytes>,
-    /// The command, for a place that has all of them.
+    /// The operation, to run on a state that has all the keys.
     pub step: Step,
 }
 
@@ -162,9 +164,9 @@ impl Command {
         }
     }
 
-    /// Whether the command has a meaning at this level. A write whose answer is a decision (a
-    /// condition, a pop) has none below sequential. Commands that list or count keys see committed
-    /// state only, so at level causal a session could miss its own tentative writes.
+    /// Whether the command supports this level. A write whose reply is a decision (a condition, a
+    /// pop) requires at least sequential. Commands that list or count keys see only committed
+    /// state, so at causal a session could miss its own tentative writes.
     pub fn has(&self, level: Level) -> bool {
         match self {
             Command::Write { write, .. } => !level.is_weak() || write.has_meaning_below_sequential(),
@@ -192,7 +194,8 @@ impl Command {
         }
     }
 
-    /// The same command, parsed for database 0, in another one. Its keys have the tag already.
+    /// Moves a command that was parsed for database 0 to another database. Its keys already have
+    /// the tag.
     pub(crate) fn within(self, database: Database) -> Command {
         let Some(slot) = database.slot() else { return self };
         let read = |read| Command::Read { slot, read: Read::Key(KeyRead::Database { database, read }) };
@@ -211,7 +214,7 @@ impl Command {
         }
     }
 
-    /// The slots of its keys; `None` if it is about the whole key space, or about a connection.
+    /// The slots of its keys; `None` if it applies to the whole keyspace or to a connection.
     pub fn slots(&self) -> Option<Vec<Slot>> {
         let of = |keys: &[Bytes]| Some(keys.iter().map(|key| slot_of(key)).collect());
         match self {
@@ -229,7 +232,8 @@ impl Command {
         }
     }
 
-    /// The command as one operation, for a shard that has all its slots. `None` if it is none.
+    /// The command as one operation, for a shard that has all its slots. `None` if it has no such
+    /// form.
     pub fn into_step(self) -> Option<Step> {
         let of_main = |read| Step::Read(Read::Key(KeyRead::Database { database: Database::MAIN, read }));
         Some(match self {
@@ -250,7 +254,7 @@ impl Command {
             Command::FlushMain => {
                 Step::Write(Write::Key(KeyWrite::FlushDatabase { database: Database::MAIN }))
             }
-            // Nothing waits inside a transaction.
+            // Nothing blocks inside a transaction.
             Command::Blocking(blocking) => blocking.into_one()?,
             Command::ToSubscribers(ToSubscribers::Publish(publication)) => Step::Publish(publication),
             Command::ToSubscribers(_)
@@ -264,8 +268,8 @@ impl Command {
         })
     }
 
-    /// The first version of the protocol between nodes that has it. Nodes that speak an earlier one
-    /// could not read it, in a message or in their log.
+    /// The first peer protocol version that supports the command. Nodes on an earlier version could
+    /// not decode it in a message or a log entry.
     pub fn protocol(&self) -> u8 {
         let is_later_read = |read: &Read| {
             matches!(
@@ -313,20 +317,20 @@ impl Command {
         if is_later { Versions::TOGETHER } else { Versions::FIRST }
     }
 
-    /// The levels at which the command has a meaning, the strongest first.
+    /// The levels that the command supports, strongest first.
     pub fn levels(&self) -> impl Iterator<Item = Level> + '_ {
         Level::ALL.into_iter().filter(|level| self.has(*level))
     }
 }
 
-/// In which session a request is made.
+/// The session that a request belongs to.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum InSession {
-    /// In the session of its connection.
+    /// The session of its connection.
     #[default]
     Connection,
-    /// In the session of this token, or of several with `.` between them, as the client sent it;
-    /// `new` is a session that depends on nothing. The connection's own session does not change.
+    /// The session of this token, or of several joined with `.`, as the client sent it. `new` is a
+    /// session without dependencies. The connection's own session does not change.
     Token(Bytes),
 }
 
@@ -337,22 +341,22 @@ pub struct Request {
     pub command: Command,
     /// The levels at which the coordinator tries it.
     pub ladder: Ladder,
-    /// How old the state that answers may be when the request reaches its node, in milliseconds by
-    /// that node's wall clock. `None`: as old as the level allows.
+    /// The maximum age of the state that serves the request, in milliseconds by the wall clock of
+    /// the receiving node. `None` means as old as the level allows.
     pub max_staleness_ms: Option<u64>,
     /// The session whose program order it belongs to.
     pub session: InSession,
-    /// Whether the client wants the session's token with the answer.
+    /// Whether the reply includes the session token.
     pub wants_token: bool,
-    /// How long the client wants to wait, in milliseconds. `None` means `DEFAULT_DEADLINE_MS`.
+    /// The deadline in milliseconds. `None` means `DEFAULT_DEADLINE_MS`.
     pub deadline_ms: Option<u64>,
-    /// Whether the client named a level. If it did, a lost quorum is answered with NOQUORUM,
-    /// otherwise with CLUSTERDOWN, after which Redis clients try again.
+    /// Whether the client named a level. If so, quorum loss is reported as NOQUORUM; otherwise as
+    /// CLUSTERDOWN, which Redis clients retry.
     pub level_chosen: bool,
-    /// On how many nodes a tentative write must be durable before it is answered. `None` means one.
+    /// The number of nodes on which a tentative write must be durable before the reply. `None`
+    /// means one.
     pub acks: Option<u8>,
-    /// The client's own number for a write, if it gave one. The coordinator refuses it for commands
-    /// over several shards.
+    /// The request ID of an idempotent write. The coordinator rejects it for cross-shard commands.
     pub client: Option<ClientNumber>,
 }
 

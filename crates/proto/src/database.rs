@@ -1,18 +1,18 @@
 //! Numbered databases (`SELECT`).
 //!
-//! Database 0 is the whole key space, over all shards. Each of the others lives whole in one slot:
-//! its keys are stored under names that begin with a hash tag of its own. No client can write that
-//! tag itself, because database 0 refuses keys that begin with it. So slots, snapshots and backups
-//! need to know nothing of databases. The tags are part of what is stored and never change.
+//! Database 0 spans all shards. Each other database lives entirely in one slot: its keys are stored
+//! with a hash tag of its own as a prefix. Clients cannot write that tag, because database 0
+//! rejects keys that start with it. So slots, snapshots and backups are independent of databases.
+//! The tags are part of the stored format and never change.
 //!
-//! One more database, which no client can select, holds the scripts of `SCRIPT LOAD`.
+//! One more database, which clients cannot select, holds the scripts of `SCRIPT LOAD`.
 
 use crate::ids::Slot;
 use crate::slots::slot_of;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-/// The bytes of a tag, braces included.
+/// The length of a tag, including the braces.
 pub const TAG_BYTES: usize = 5;
 
 /// The last byte of each tag, from database 1 on. They spread the databases over the slots.
@@ -26,7 +26,7 @@ pub struct Database(u8);
 impl Database {
     /// Database 0.
     pub const MAIN: Database = Database(0);
-    /// The one for scripts.
+    /// The database of stored scripts.
     pub const SCRIPTS: Database = Database(16);
 
     /// The database that a client selects by this number.
@@ -72,7 +72,7 @@ impl Database {
     }
 }
 
-/// The name by which clients know a stored key.
+/// The client-visible name of a stored key.
 pub fn plain(stored: &[u8]) -> &[u8] {
     if Database::of(stored) == Database::MAIN { stored } else { &stored[TAG_BYTES..] }
 }
@@ -86,7 +86,7 @@ mod tests {
     fn the_databases_are_spread_over_the_shards() {
         let shards: BTreeSet<u16> =
             Database::numbered().filter_map(|database| database.slot()).map(|slot| slot.0 / 512).collect();
-        assert_eq!(shards.len(), 16, "each is in a shard of its own of 32");
+        assert_eq!(shards.len(), 16, "each database has its own shard out of 32");
         assert_eq!(Database::MAIN.slot(), None);
     }
 
@@ -108,7 +108,7 @@ mod tests {
         );
     }
 
-    /// Stored names must keep their meaning for ever.
+    /// Stored key names must never change their meaning.
     #[test]
     fn the_first_and_the_last_tag_are_as_they_always_were() {
         assert_eq!(Database(1).stored(&Bytes::from_static(b"k")), &b"{\0\x01\x34}k"[..]);

@@ -1,7 +1,7 @@
-//! The bytes of `postcard`, for what every write passes: entries, frames and the tentative journal.
+//! A faster `postcard` encoder for the write path: log entries, frames and the tentative journal.
 //!
-//! Most numbers take one byte, and the library copies each as a slice of unknown length. Pushing
-//! them is cheaper. The bytes are the same.
+//! Most numbers take one byte, which the library copies as a slice of unknown length. Pushing them
+//! is cheaper. The output is identical.
 
 use postcard::ser_flavors::Flavor;
 use serde::Serialize;
@@ -32,7 +32,7 @@ impl Flavor for Appending {
     }
 }
 
-/// The buffer with this value behind what it had.
+/// Appends the encoded value to the buffer.
 pub fn appended(buffer: Vec<u8>, value: &impl Serialize) -> Vec<u8> {
     postcard::serialize_with_flavor(value, Appending(buffer)).expect("encoding to memory cannot fail")
 }

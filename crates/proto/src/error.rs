@@ -1,18 +1,22 @@
-//! Why a request got no reply from the state, as coarsely as its caller can act on it.
+//! Why a request failed without a reply from the state machine, classified by what the caller can
+//! do.
 //!
-//! Each kind has its own remedy: correct the request, try again, ask for something else, or find
-//! out. The file or peer that was to blame goes into logs and events, not into the kind. *Unknown*
-//! is never hidden behind another kind.
+//! Each kind has its own remedy: correct the request, retry, ask for something else, or check
+//! whether the write was applied. The file or peer at fault is reported in logs and events, not in
+//! the kind. An unknown outcome is never reported as another kind.
 //!
-//! Not here: errors of a command itself (wrong type, not an integer). These are replies
-//! (`Reply::Error`).
+//! Errors of the command itself (wrong type, not an integer) are replies (`Reply::Error`).
+//!
+//! Replicas store the three standard failures of [`Failure`] in the dedup table, which state
+//! digests cover. Their messages must therefore be identical in all releases that can share a
+//! cluster.
 
 use serde::{Deserialize, Serialize};
 
-/// The kinds of failure: a request got no reply from the state, and each kind has another remedy.
+/// The kind of a failure, which determines the remedy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum ErrorKind {
-    /// The request makes no sense, or exceeds a limit. Nothing was applied: correct it.
+    /// The request is invalid or exceeds a limit. Nothing was applied: correct it.
     Invalid,
     /// The write was never sent to a leader by the deadline: no quorum could be reached, or the
     /// session's tentative writes were not resolved. Nothing was applied: try again later.
@@ -23,36 +27,35 @@ pub enum ErrorKind {
     /// The memory limit is reached, and the write would grow the data. Nothing was applied: delete
     /// keys, or add memory.
     OutOfMemory,
-    /// The number of a numbered write is below those that the shard keeps. The write is not applied
-    /// now; it may have been applied long ago.
+    /// The request ID of an idempotent write is older than those that the shard retains. The write
+    /// is not applied now, but may have been applied earlier.
     Expired,
-    /// The deadline passed after the write was sent to a leader. It may have been applied, may yet
-    /// be, or never.
+    /// The deadline passed after the write was sent to a leader. It may have been applied, may
+    /// still be applied, or may never be.
     Unknown,
     /// The node is stopping, or the connection is gone.
     Closed,
-    /// By the deadline no replica had a state as new as the session or the staleness bound demands:
-    /// try again, or ask for less.
+    /// By the deadline, no replica was as up to date as the session or the staleness bound
+    /// requires: retry, or relax the requirement.
     Behind,
-    /// The command has no meaning at the level that was asked for. Nothing was applied: ask for a
-    /// stronger level.
+    /// The command does not support the requested level. Nothing was applied: use a stronger level.
     Level,
     /// The disk of the shard's leader is nearly full, and the write would grow the data. Nothing
     /// was applied: make space, or delete keys.
     DiskFull,
 }
 
-/// The end of a request that got no reply from the state, with a sentence for a person.
+/// A request that ended without a reply from the state machine.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Failure {
-    /// The kind, and so the remedy.
+    /// The kind, which determines the remedy.
     pub kind: ErrorKind,
-    /// The cause and the remedy for a person, in one sentence, without an error word in front.
+    /// The cause and the remedy in one sentence, without an error code.
     pub message: String,
 }
 
 impl Failure {
-    /// A failure of this kind with its sentence.
+    /// A failure of this kind with this message.
     pub fn new(kind: ErrorKind, message: impl Into<String>) -> Failure {
         Failure { kind, message: message.into() }
     }

@@ -1,4 +1,4 @@
-//! The frame that travels between two nodes: a fixed header, then the messages.
+//! The frame that nodes exchange: a fixed header, then the messages.
 //!
 //! ```text
 //! byte  0        4      5     6        8               16              24              32           36        40
@@ -6,10 +6,10 @@
 //!       | "QTF1" | u8   | u8  | u16    | u64 le        | u64 le        | u64 le        | u32 le     | u32 le  |
 //! ```
 //!
-//! The checksum covers bytes 0 to 36, with zero in place of `hops`, and the payload. So a node
-//! never decodes a damaged frame, and a relay need not look at the payload. The payload is
-//! `postcard` of `Vec<Message>` (`peer`). `hops` counts the relays that are still allowed. A
-//! receiver refuses a version that it does not speak (`versions`).
+//! The checksum covers bytes 0 to 36, with `hops` taken as zero, and the payload. So a node never
+//! decodes a corrupt frame, and a relay does not need to read the payload. The payload is
+//! `Vec<Message>` (`peer`) in `postcard`. `hops` is the number of relays still allowed. A receiver
+//! rejects a version that it does not support (`versions`).
 
 use crate::ids::{CoreId, NodeId};
 use crate::limits::MAX_FRAME_BYTES;
@@ -23,15 +23,15 @@ pub const HEADER_BYTES: usize = 40;
 const MAGIC: &[u8; 4] = b"QTF1";
 const HOPS_AT: usize = 5;
 
-/// The cores at both ends of a frame. The header has five bits for each field, the first one
-/// lowest. Between nodes with one core all are zero, and earlier versions do not read them.
+/// The cores at both ends of a frame. The header has five bits for each field, the first in the
+/// lowest bits. Between single-core nodes all are zero, and earlier versions ignore them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct FrameCores {
-    /// The core that made the frame.
+    /// The sending core.
     pub source: CoreId,
-    /// The core that it is for.
+    /// The receiving core.
     pub destination: CoreId,
-    /// The last core that the source's node has.
+    /// The highest-numbered core of the sending node.
     pub last: CoreId,
 }
 
@@ -50,9 +50,9 @@ impl FrameCores {
 /// The part of a frame that a relay reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Addresses {
-    /// The node that made the frame.
+    /// The sending node.
     pub source: NodeId,
-    /// The node that it is for.
+    /// The receiving node.
     pub destination: NodeId,
     /// Their cores.
     pub cores: FrameCores,
@@ -65,9 +65,9 @@ pub struct Addresses {
 pub struct Frame {
     /// The version in which its messages are written.
     pub version: u8,
-    /// The node that made it.
+    /// The sending node.
     pub source: NodeId,
-    /// The node that it is for.
+    /// The receiving node.
     pub destination: NodeId,
     /// Their cores.
     pub cores: FrameCores,
@@ -79,17 +79,17 @@ pub struct Frame {
     pub messages: Vec<Message>,
 }
 
-/// Why bytes are no frame. The receiver drops them. If it cannot find the next frame behind them
-/// (`Magic`, `Version`, `Length`), it closes the link too.
+/// Why a frame is invalid. The receiver drops it. If it cannot locate the next frame (`Magic`,
+/// `Version`, `Length`), it also closes the link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FrameError {
-    /// The first bytes are not those of a frame.
+    /// The magic bytes are wrong.
     Magic,
     /// This build does not support the version.
     Version(u8),
     /// The payload is longer than `MAX_FRAME_BYTES`, or does not have the length in the header.
     Length,
-    /// The frame was damaged on the way.
+    /// The frame was corrupted in transit.
     Checksum,
     /// The payload is not a list of messages.
     Payload,
@@ -99,18 +99,18 @@ impl fmt::Display for FrameError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             FrameError::Magic => {
-                f.write_str("not a Quartet peer frame; is a client talking to the peer port?")
+                f.write_str("not a Quartet peer frame; check whether a client is connecting to the peer port")
             }
             FrameError::Version(version) => {
                 write!(
                     f,
-                    "peer protocol version {version}, this build speaks {}; upgrade the older node",
+                    "unsupported peer protocol version {version}: this build supports up to {}; upgrade the older node",
                     Versions::OURS.newest
                 )
             }
-            FrameError::Length => f.write_str("a peer frame of impossible length"),
-            FrameError::Checksum => f.write_str("a peer frame was damaged on the way"),
-            FrameError::Payload => f.write_str("a peer frame whose messages make no sense"),
+            FrameError::Length => f.write_str("invalid peer frame length"),
+            FrameError::Checksum => f.write_str("peer frame checksum mismatch: it was corrupted in transit"),
+            FrameError::Payload => f.write_str("cannot decode the messages in a peer frame"),
         }
     }
 }
@@ -118,8 +118,8 @@ impl fmt::Display for FrameError {
 impl std::error::Error for FrameError {}
 
 impl Frame {
-    /// Returns the frame's bytes. The caller keeps the messages within `MAX_FRAME_BYTES`. It also
-    /// passes about how many bytes they take, so that the buffer is allocated once.
+    /// Encodes the frame. The caller keeps the messages within `MAX_FRAME_BYTES`, and passes their
+    /// approximate size so that the buffer is allocated once.
     pub fn encode(&self, messages_bytes: usize) -> Bytes {
         let mut out = Vec::with_capacity(HEADER_BYTES + messages_bytes);
         out.put_slice(MAGIC);
@@ -151,8 +151,8 @@ impl Frame {
         })
     }
 
-    /// A name that no other frame has, as far as anybody needs: its source, when that first sent
-    /// it, and its checksum. Relays do not change it.
+    /// A practically unique identifier of a frame: its source, first send time and checksum. Relays
+    /// do not change it.
     pub fn name(bytes: &[u8]) -> Option<String> {
         let is_whole = bytes.len() >= HEADER_BYTES;
         is_whole.then(|| {

@@ -1,14 +1,14 @@
-//! Places on the earth as numbers of 52 bits, the scores of GEOADD: 26 bits of the latitude and 26
-//! of the longitude, in turns. So places that are near each other mostly have near scores.
+//! Geohash encoding of coordinates as the 52-bit scores of GEOADD: 26 bits of latitude interleaved
+//! with 26 bits of longitude. Nearby points usually have nearby scores.
 
-/// The longitudes that a place may have.
+/// The valid range of longitudes.
 pub const LONGITUDES: (f64, f64) = (-180.0, 180.0);
-/// The latitudes: those that a Mercator map shows.
+/// The valid range of latitudes: that of the Web Mercator projection.
 pub const LATITUDES: (f64, f64) = (-85.051_128_78, 85.051_128_78);
 /// Bits of each coordinate.
 pub const STEPS: u32 = 26;
 
-/// Puts the lowest bits of a number at the even places.
+/// Spreads the bits of a number over the even bit positions.
 fn spread(number: u32) -> u64 {
     let mut bits = u64::from(number);
     for (shift, mask) in [
@@ -23,7 +23,7 @@ fn spread(number: u32) -> u64 {
     bits
 }
 
-/// The bits at the even places.
+/// Collects the bits at the even positions.
 fn gather(bits: u64) -> u32 {
     let mut bits = bits & 0x5555_5555_5555_5555;
     for (shift, mask) in [
@@ -48,12 +48,12 @@ fn middle_of(step: u32, (from, to): (f64, f64)) -> f64 {
     ((edge(step) + edge(step + 1)) / 2.0).clamp(from, to)
 }
 
-/// The number of a place; `None` if it is on no map.
+/// The score of a point; `None` if the coordinates are out of range.
 pub fn encode(longitude: f64, latitude: f64) -> Option<u64> {
     encode_within(longitude, latitude, LATITUDES)
 }
 
-/// The same with other latitudes than those of GEOADD.
+/// Like [`encode`], but scales the latitude to another range.
 pub fn encode_within(longitude: f64, latitude: f64, latitudes: (f64, f64)) -> Option<u64> {
     let is_on_map =
         (LONGITUDES.0..=LONGITUDES.1).contains(&longitude) && (LATITUDES.0..=LATITUDES.1).contains(&latitude);
@@ -61,7 +61,7 @@ pub fn encode_within(longitude: f64, latitude: f64, latitudes: (f64, f64)) -> Op
     is_on_map.then(|| spread(up) | spread(across) << 1)
 }
 
-/// The place of a number: longitude and latitude in degrees.
+/// The longitude and latitude of a score, in degrees.
 pub fn decode(place: u64) -> (f64, f64) {
     (middle_of(gather(place >> 1), LONGITUDES), middle_of(gather(place), LATITUDES))
 }

@@ -1,7 +1,7 @@
-//! Newtypes for everything that is named by a number, so that a shard cannot be passed where a
-//! group is wanted. They order and print as their numbers.
+//! Newtypes for numeric IDs, so that a shard cannot be passed where a group is expected. They
+//! compare and print as their numbers.
 //!
-//! The directory assigns node ids from a counter and never uses one again.
+//! The metadata group assigns node IDs from a counter and never reuses one.
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -22,7 +22,7 @@ macro_rules! id {
 }
 
 id!(
-    /// A node: one process with one data folder. The directory assigns the ids, from 1; 0 means
+    /// A node: one process with one data directory. The metadata group assigns IDs from 1; 0 means
     /// "none".
     NodeId(u64)
 );
@@ -31,19 +31,19 @@ id!(
     CoreId(u8)
 );
 id!(
-    /// The coordinator of one core: `core × 2^20 + node`. So that of a node's first core has the
-    /// node's own number, which is what earlier versions have stored.
+    /// The coordinator of one core: `core × 2^20 + node`. For a node's first core this equals the
+    /// node ID, which is what earlier versions stored.
     CoordinatorId(u64)
 );
 id!(
-    /// One life of a replica. The replicas of the founding have number 0. No later number is ever
-    /// used again, so nothing that a node remembers of one replica is taken for that of the next.
+    /// One lifetime of a replica. Replicas created at bootstrap have number 0. Later numbers are
+    /// never reused, so state about one replica is never mistaken for that of its successor.
     ReplicaNumber(u64)
 );
 id!(
     /// One replica of one group: `number × 2^20 + node`. 0 means "none".
     ///
-    /// A replica keeps its id when it is rebuilt. A nonce distinguishes the rebuilt one from the
+    /// A replica keeps its ID when it is rebuilt. A nonce distinguishes the rebuilt one from the
     /// one before (`peer::Message::RebuildWanted`).
     ReplicaId(u64)
 );
@@ -52,7 +52,7 @@ id!(
     ShardId(u32)
 );
 id!(
-    /// A Raft group: 0 is the directory, `shard + 1` a shard.
+    /// A Raft group: 0 is the metadata group, and `shard + 1` is a shard.
     GroupId(u32)
 );
 id!(
@@ -60,8 +60,8 @@ id!(
     Slot(u16)
 );
 id!(
-    /// One start of a node. Its data folder counts the starts, so that nothing from before a
-    /// restart is taken for new.
+    /// One run of a node. The data directory counts the starts, so that nothing from before a
+    /// restart is mistaken for current.
     Incarnation(u64)
 );
 id!(
@@ -69,8 +69,7 @@ id!(
     ConnectionId(u64)
 );
 id!(
-    /// A request of one connection. The front counts them from 1, in the order in which they
-    /// arrived.
+    /// A request of one connection. The frontend numbers them from 1 in arrival order.
     RequestId(u64)
 );
 id!(
@@ -82,7 +81,7 @@ id!(
     Term(u64)
 );
 
-/// The name of a cluster for ever: 128 random bits. The founders draw it in the founding round.
+/// The permanent ID of a cluster: 128 random bits, chosen during bootstrap.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct ClusterId(pub [u8; 16]);
 
@@ -98,14 +97,14 @@ impl fmt::Debug for ClusterId {
     }
 }
 
-/// All node ids are below this.
+/// All node IDs are below this.
 const NODES: u64 = 1 << 20;
 
 impl CoreId {
-    /// The core that also has what a node has only once: links, log and directory.
+    /// The core that also owns the node-wide resources: links, WAL and cluster metadata.
     pub const FIRST: CoreId = CoreId(0);
 
-    /// Its place in a list of all cores.
+    /// Its index in a list of all cores.
     pub fn index(self) -> usize {
         usize::from(self.0)
     }
@@ -129,7 +128,7 @@ impl CoordinatorId {
 }
 
 impl ReplicaNumber {
-    /// The number of every replica that the founding has made.
+    /// The number of every replica that was created at bootstrap.
     pub const FOUNDER: ReplicaNumber = ReplicaNumber(0);
 }
 
@@ -154,7 +153,7 @@ impl GroupId {
     /// The group that holds members, shard map and settings.
     pub const DIRECTORY: GroupId = GroupId(0);
 
-    /// The shard that this group replicates; `None` for the directory.
+    /// The shard that this group replicates; `None` for the metadata group.
     pub fn shard(self) -> Option<ShardId> {
         self.0.checked_sub(1).map(ShardId)
     }
@@ -171,7 +170,7 @@ impl ShardId {
 mod tests {
     use super::*;
 
-    /// Logs and snapshots of the first clusters have the ids of nodes in the place of replicas.
+    /// Logs and snapshots of the earliest clusters store node IDs where replica IDs are expected.
     #[test]
     fn the_replicas_of_the_founding_have_the_ids_of_their_nodes() {
         let founder = ReplicaId::of(ReplicaNumber::FOUNDER, NodeId(3));

@@ -1,11 +1,11 @@
-//! Which events about keys clients hear (`notify-keyspace-events`), in Redis's letters.
+//! The classes of keyspace notifications (`notify-keyspace-events`), with Redis's flag letters.
 
 use std::fmt;
 
 /// The name of the cluster's setting.
 pub const SETTING: &str = "notify-keyspace-events";
 
-/// A set of classes of events, and of the channels on which they are told.
+/// A set of event classes, and the channels on which they are published.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct KeyEvents(u16);
 
@@ -29,7 +29,7 @@ const LETTERS: [(char, KeyEvents); 13] = [
 impl KeyEvents {
     /// No events.
     pub const NONE: KeyEvents = KeyEvents(0);
-    /// What happens to keys of any type: `del`, `expire`, `rename_from` …
+    /// Events of keys of any type: `del`, `expire`, `rename_from` …
     pub const GENERIC: KeyEvents = KeyEvents(1);
     /// Writes to strings.
     pub const STRING: KeyEvents = KeyEvents(1 << 1);
@@ -43,22 +43,22 @@ impl KeyEvents {
     pub const SORTED_SET: KeyEvents = KeyEvents(1 << 5);
     /// Keys that have expired.
     pub const EXPIRED: KeyEvents = KeyEvents(1 << 6);
-    /// Keys that were evicted, which never happens here.
+    /// Evicted keys. Quartet never evicts.
     pub const EVICTED: KeyEvents = KeyEvents(1 << 7);
     /// Writes to streams.
     pub const STREAM: KeyEvents = KeyEvents(1 << 8);
-    /// Events of modules, which are not here.
+    /// Module events. Quartet has no modules.
     pub const MODULE: KeyEvents = KeyEvents(1 << 9);
-    /// Keys that were not there before.
+    /// Newly created keys.
     pub const NEW: KeyEvents = KeyEvents(1 << 10);
-    /// Events are told on `__keyspace@DATABASE__:KEY`.
+    /// Events are published on `__keyspace@DATABASE__:KEY`.
     pub const BY_KEY: KeyEvents = KeyEvents(1 << 11);
-    /// Events are told on `__keyevent@DATABASE__:EVENT`.
+    /// Events are published on `__keyevent@DATABASE__:EVENT`.
     pub const BY_EVENT: KeyEvents = KeyEvents(1 << 12);
-    /// What `A` stands for.
+    /// The classes of the alias `A`.
     const ALL: KeyEvents = KeyEvents((1 << 10) - 1);
 
-    /// The classes that these letters name. `None` if one of them names none.
+    /// Parses flag letters. `None` if a letter is unknown.
     pub fn parse(letters: &[u8]) -> Option<KeyEvents> {
         letters.iter().try_fold(KeyEvents::NONE, |all, letter| {
             let named = match letter {
@@ -69,12 +69,12 @@ impl KeyEvents {
         })
     }
 
-    /// Whether all these are among them.
+    /// Whether this set contains all of `others`.
     pub fn have(self, others: KeyEvents) -> bool {
         self.0 & others.0 == others.0
     }
 
-    /// Whether anybody hears anything.
+    /// Whether at least one notification channel is enabled.
     pub fn are_told(self) -> bool {
         self.have(KeyEvents::BY_KEY) || self.have(KeyEvents::BY_EVENT)
     }

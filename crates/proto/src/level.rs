@@ -1,31 +1,31 @@
 //! Consistency levels, and ladders of them.
 //!
-//! Each level is a promise with a precise meaning (`docs/guide/consistency.md`). So its name is one of
-//! four words; any other word is an error, and never a silent downgrade.
+//! Each level is a precisely defined guarantee (`docs/guide/consistency.md`). An unknown level name
+//! is an error, never a silent downgrade.
 //!
-//! A ladder names the levels to try, in order, and how long each rung may take:
-//! `linearizable;50ms, sequential`. It promises no more than its last rung, and the answer names
-//! the rung that was met.
+//! A ladder lists the levels to try, in order, and how long each step may take: `linearizable;50ms,
+//! sequential`. It guarantees only its last step, and the reply reports the level that was
+//! achieved.
 //!
-//! Not here: how a level is kept (`node`), and at which levels a command has a meaning (`command`).
+//! `node` implements the levels, and `command` defines which levels a command supports.
 
 use crate::span::Spans;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// Rungs of one ladder at most: one for each level.
+/// The maximum number of steps in a ladder: one for each level.
 pub const MAX_RUNGS: usize = 4;
 
-/// The promise of an operation. The order is from the weakest to the strongest.
+/// The consistency guarantee of an operation, ordered from weakest to strongest.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Level {
-    /// Any replica answers at once, from what it has.
+    /// Any replica replies immediately from its current state.
     Eventual,
-    /// Any replica answers that has everything on which the session depends.
+    /// Any replica that has all of the session's dependencies can reply.
     Causal,
-    /// One total order for the whole cluster. Any replica answers that is not behind the session.
+    /// One total order for the whole cluster. Any replica that is not behind the session can reply.
     Sequential,
-    /// The answer reflects every write that was answered before this operation began.
+    /// The reply reflects every write that was acknowledged before this operation began.
     #[default]
     Linearizable,
 }
@@ -34,7 +34,7 @@ impl Level {
     /// All of them, the strongest first.
     pub const ALL: [Level; 4] = [Level::Linearizable, Level::Sequential, Level::Causal, Level::Eventual];
 
-    /// The level's name on every front.
+    /// The level's name in every frontend.
     pub fn name(self) -> &'static str {
         match self {
             Level::Linearizable => "linearizable",
@@ -44,12 +44,12 @@ impl Level {
         }
     }
 
-    /// The level of this name, in any case of letters.
+    /// The level with this name, ignoring case.
     pub fn of(name: &[u8]) -> Option<Level> {
         Level::ALL.into_iter().find(|level| name.eq_ignore_ascii_case(level.name().as_bytes()))
     }
 
-    /// Whether one replica answers from all that it has, tentative writes among it.
+    /// Whether a single replica serves it, including its tentative writes: causal or eventual.
     pub fn is_weak(self) -> bool {
         self < Level::Sequential
     }
@@ -61,12 +61,13 @@ impl fmt::Display for Level {
     }
 }
 
-/// One rung: a level, and how long it may be tried before the next.
+/// One step of a ladder: a level, and how long to try it before the next one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Rung {
     /// The level.
     pub level: Level,
-    /// For how long, in milliseconds. `None` means an even share of what is left of the deadline.
+    /// The timeout in milliseconds. `None` means an even share of the remaining deadline. The name
+    /// is part of the released client API.
     pub patience_ms: Option<u64>,
 }
 
@@ -83,36 +84,41 @@ impl Default for Ladder {
     }
 }
 
-/// Why a ladder makes no sense, in a sentence without an error word in front.
+/// Why a ladder is invalid, as a message without an error code.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BadLadder(pub String);
 
 impl Ladder {
-    /// The ladder of one rung.
+    /// A ladder with a single step.
     pub fn of(level: Level) -> Ladder {
         let mut rungs = [Rung::default(); MAX_RUNGS];
         rungs[0].level = level;
         Ladder { rungs, count: 1 }
     }
 
-    /// The rungs, the strongest first. There is always one.
-    pub fn rungs(&self) -> &[Rung] {
+    /// The steps, strongest first. There is at least one.
+    pub fn steps(&self) -> &[Rung] {
         &self.rungs[..self.count]
     }
 
-    /// The first rung's level.
+    /// The released name of [`Ladder::steps`], which `client::Ladder` must keep.
+    pub fn RELEASED_NAME(&self) -> &[Rung] {
+        self.steps()
+    }
+
+    /// The level of the first step.
     pub fn strongest(&self) -> Level {
         self.rungs[0].level
     }
 
-    /// Whether a replica may answer at one of the rungs without its leader. Programs call this: the
-    /// crate `client` shows it as `client::Ladder`.
+    /// Whether some step lets a replica reply without its leader. This is public API through
+    /// `client::Ladder`.
     pub fn has_below_linearizable(&self) -> bool {
         self.rungs().iter().any(|rung| rung.level < Level::Linearizable)
     }
 
-    /// Reads `linearizable;50ms, sequential`: rungs between commas, each with how long it may take,
-    /// in `ms` or `s`. Blanks mean nothing.
+    /// Parses `linearizable;50ms, sequential`: comma-separated steps, each with an optional timeout
+    /// in `ms` or `s`. Whitespace is ignored.
     pub fn parse(text: &[u8]) -> Result<Ladder, BadLadder> {
         let shown = || String::from_utf8_lossy(text).into_owned();
         let mut ladder = Ladder { rungs: [Rung::default(); MAX_RUNGS], count: 0 };
@@ -129,18 +135,18 @@ impl Ladder {
                 None => None,
                 Some(span) => Some(milliseconds(span).ok_or_else(|| {
                     BadLadder(format!(
-                        "how long may '{level}' be tried? Write it as 50ms or 2s, not as '{}'",
+                        "invalid timeout '{}' for level '{level}'; use a duration such as 50ms or 2s",
                         String::from_utf8_lossy(span)
                     ))
                 })?),
             };
             if ladder.count > 0 && ladder.rungs[ladder.count - 1].level <= level {
                 return Err(BadLadder(format!(
-                    "the rungs of '{}' must become weaker from one to the next",
+                    "invalid ladder '{}': each level must be weaker than the one before it",
                     shown()
                 )));
             }
-            // Four levels, each weaker than the one before: there are never more than four rungs.
+            // There are four levels and they strictly decrease, so this index is in bounds.
             ladder.rungs[ladder.count] = Rung { level, patience_ms };
             ladder.count += 1;
         }
@@ -185,7 +191,7 @@ impl fmt::Display for Ladder {
     }
 }
 
-/// Reads `50ms`, `2s`, or a bare number of milliseconds, from 1 to the longest deadline.
+/// Parses `50ms`, `2s` or a bare number of milliseconds, from 1 to the maximum deadline.
 pub fn milliseconds(text: &[u8]) -> Option<u64> {
     let most_ms = crate::limits::MAX_DEADLINE_MS;
     Spans { bare_ms: Some(1), units: &["ms", "s"], blanks: true, most_ms }.read(text)

@@ -1,7 +1,7 @@
-//! Ids, timestamps, commands, replies, peer messages and limits, with their bytes.
+//! IDs, timestamps, commands, replies, peer messages and limits, with their encodings.
 //!
-//! Everything that two crates, or two nodes, exchange is defined here. Behaviour is not: `node`
-//! decides what a command does to a value, `node` and `directory` decide where a message goes.
+//! This crate defines everything that two crates or two nodes exchange, but no behaviour: `node`
+//! executes commands, and routes messages using the cluster metadata.
 //!
 //! Invariant: this crate is deterministic. It has no clock, thread, socket, file or random source.
 

@@ -1,7 +1,7 @@
-//! Every bound on input from outside, and on what may pile up inside, in one place.
+//! All limits on external input and on internal queues.
 //!
-//! A limit that is reached has a defined answer: the sender gets a clear error. It is never a crash
-//! and never silence. The unit is bytes unless a name has another one.
+//! Reaching a limit has a defined result: the sender gets a clear error, never a crash or silence.
+//! The unit is bytes unless the name has another one.
 
 /// Hash slots of a cluster. Fixed by the Redis cluster protocol.
 pub const SLOT_COUNT: u16 = 16_384;
@@ -11,7 +11,7 @@ pub const MAX_KEY_BYTES: usize = 64 * 1024;
 /// The longest value of a key (string), and the longest element, member, field, or value of a field
 /// in a collection.
 pub const MAX_VALUE_BYTES: usize = 8 * 1024 * 1024;
-/// The longest single argument that a front accepts: as long as the longest value.
+/// The longest single argument that a frontend accepts: as long as the longest value.
 pub const MAX_ARGUMENT_BYTES: usize = MAX_VALUE_BYTES;
 /// The longest inline command line.
 pub const MAX_INLINE_BYTES: usize = 64 * 1024;
@@ -19,18 +19,17 @@ pub const MAX_INLINE_BYTES: usize = 64 * 1024;
 pub const MAX_ARGUMENTS: usize = 1024 * 1024;
 /// All bytes of one command.
 pub const MAX_COMMAND_BYTES: usize = 32 * 1024 * 1024;
-/// The longest command beyond the limits that a node still reads to its end and throws away, by its
-/// announced bytes. Its client gets an error and may go on. One that announces more ends its
-/// connection.
+/// The largest oversized command, by announced length, that a node still reads and discards. The
+/// client gets an error and can continue. A larger command closes the connection.
 pub const MAX_REFUSED_COMMAND_BYTES: usize = 512 * 1024 * 1024;
 /// Keys of one multi-key command.
 pub const MAX_KEYS_PER_COMMAND: usize = 65_536;
-/// Keys that one SCAN call looks at, whatever its COUNT.
+/// Keys that one SCAN call examines, regardless of COUNT.
 pub const MAX_SCAN_COUNT: u32 = 16_384;
-/// Shards that one SCAN call looks at, however few keys they have.
+/// Shards that one SCAN call examines, however few keys they have.
 pub const MAX_SCAN_SHARDS: usize = 64;
-/// Bytes of names and values that one call of SCAN, SSCAN, HSCAN or ZSCAN looks at, whatever its
-/// COUNT; one larger element is looked at all the same. A long pattern lowers the limit.
+/// Bytes of names and values that one call of SCAN, SSCAN, HSCAN or ZSCAN examines, regardless of
+/// COUNT. A single larger element is still examined. A long pattern lowers the limit.
 pub const MAX_SCAN_BYTES: usize = 4 * 1024 * 1024;
 /// The longest glob pattern of KEYS and SCAN.
 pub const MAX_PATTERN_BYTES: usize = 1024;
@@ -39,47 +38,46 @@ pub const MAX_PATTERN_BYTES: usize = 1024;
 pub const MAX_LCS_CELLS: usize = 16 * 1024 * 1024;
 /// How deep arrays may nest in a reply.
 pub const MAX_NESTING: usize = 256;
-/// The same until the cluster uses the protocol version `Versions::SCRIPT_REPLIES`.
+/// The nesting limit until the cluster uses protocol version `Versions::SCRIPT_REPLIES`.
 pub const MAX_EARLY_NESTING: usize = 16;
 /// Elements of one reply, all levels together.
 pub const MAX_REPLY_ELEMENTS: usize = 16 * 1024 * 1024;
 
-/// All bytes of one answer from a collection. A client that wants more reads it in parts: a range,
-/// a scan, a count.
+/// Bytes of one reply from a collection. Clients read larger collections in parts, with a range, a
+/// scan or a count.
 pub const MAX_COLLECTION_REPLY_BYTES: usize = 64 * 1024 * 1024;
-/// All bytes that one command takes out of a collection: the answers to writes are replicated
-/// state. The largest element fits.
+/// Bytes that one command pops from a collection. Replies to writes are replicated state. The
+/// largest element fits.
 pub const MAX_POPPED_BYTES: usize = MAX_VALUE_BYTES + 1024 * 1024;
-/// Elements that one command looks at to combine several collections (SUNIONSTORE, ZINTER …). Every
-/// replica does this when it applies the entry, and nothing else meanwhile.
+/// Elements that one command examines to combine collections (SUNIONSTORE, ZINTER …). Every replica
+/// does this work when it applies the entry, and can do nothing else meanwhile.
 pub const MAX_COMBINED_ELEMENTS: usize = 1_000_000;
 /// The estimated work of one command or transaction in one shard, in nanoseconds of CPU time. It is
 /// well below `MAX_BUSY_MS`.
 pub const MAX_COMMAND_WORK: u64 = 8_000_000_000;
 
-/// The latest expiry of a hash's field, in milliseconds since the Unix epoch. It is Redis's.
+/// The latest expiry of a hash field, in milliseconds since the Unix epoch, as in Redis.
 pub const MAX_FIELD_EXPIRY_MS: u64 = (1 << 46) - 1;
-/// Fields that one entry of a log removes because they have expired. The next entries remove the
-/// others. The number is part of the meaning of entries, and cannot be changed.
+/// Expired fields that one log entry removes. Later entries remove the rest. The number is part of
+/// the semantics of entries and cannot be changed.
 pub const MAX_FIELDS_EXPIRED_AT_ONCE: usize = 1_024;
 
 /// Keys that a script over several shards uses.
 pub const MAX_COPIED_KEYS: usize = 4_096;
-/// Scripts of which a node remembers whether they stay in the shard of the keys that they declare.
-/// With one more it forgets them all.
+/// Scripts for which a node records whether they stay in the shard of their declared keys. Beyond
+/// that it clears all records.
 pub const MAX_OBSERVED_SCRIPTS: usize = 16_384;
-/// Bytes of the values that a command over several shards copies from one of them.
+/// Bytes of values that a cross-shard command reads from one shard.
 pub const MAX_COPIED_BYTES: usize = 32 * 1024 * 1024;
 
 /// Channels and patterns to which one client has subscribed.
 pub const MAX_SUBSCRIPTIONS: usize = 65_536;
-/// Bytes that may wait for a client that has subscribed to messages. Beyond that the node closes
-/// its connection.
+/// Unsent bytes for one Pub/Sub subscriber. Beyond that the node closes the connection.
 pub const MAX_SUBSCRIBER_UNREAD_BYTES: usize = 32 * 1024 * 1024;
 /// Commands between MULTI and EXEC. All their bytes together may be those of one command.
 pub const MAX_TRANSACTION_COMMANDS: usize = 65_536;
-/// Transactions over several shards that one shard has decided and whose participants do not all
-/// have the outcome yet.
+/// Cross-shard transactions that one shard has committed or aborted and whose participants do not
+/// all have the outcome yet.
 pub const MAX_UNFINISHED_TRANSACTIONS: usize = 16_384;
 /// Bytes of the write commands and published messages of a script, or of all scripts of one MULTI.
 pub const MAX_SCRIPT_EFFECT_BYTES: usize = 24 * 1024 * 1024;
@@ -120,100 +118,100 @@ const _: () =
     assert!(MAX_SCRIPT_EFFECT_BYTES + 2 * MAX_SCRIPT_REPLY_BYTES + MAX_SCRIPT_KEY_BYTES < MAX_FRAME_BYTES);
 const _: () = assert!(3 * MAX_SCRIPT_LINE_BYTES < MAX_INLINE_BYTES);
 
-/// Scripts that a node knows by their names, in bytes.
+/// Bytes of scripts that a node caches by SHA-1.
 pub const MAX_KNOWN_SCRIPT_BYTES: usize = 16 * 1024 * 1024;
 
-/// Client connections of one node. HTTP has a tenth as many places on top, so that it answers also
-/// when Redis clients have taken all others.
+/// Client connections of one node. HTTP gets an additional tenth, so that it stays available when
+/// Redis clients have used up the rest.
 pub const MAX_CONNECTIONS: usize = 10_000;
-/// Listening ports of one node that stand for a level.
+/// Listening ports of one node that have their own default level.
 pub const MAX_LEVEL_PORTS: usize = 16;
-/// Commands that a node has in flight at once, of all connections, beyond one of each. Further ones
-/// wait for a place. They are refused once they have waited for half of their deadline.
+/// Commands in flight on one node, beyond one per connection. Further commands are queued, and
+/// rejected after half of their deadline.
 pub const MAX_COMMANDS_UNDER_WAY: usize = 16_384;
 /// Commands of one connection in flight at once. Further ones wait in its socket.
 pub const MAX_PIPELINE_DEPTH: usize = 1_024;
-/// Request bytes of one connection that are parsed and not yet answered. Further ones wait in its
-/// socket.
+/// Bytes of parsed requests in flight on one connection. Further requests stay in its socket.
 pub const MAX_CONNECTION_REQUEST_BYTES: usize = MAX_COMMAND_BYTES;
-/// Request bytes of one connection that the node reads before their turn has come. A single read
-/// may exceed it.
+/// Request bytes of one connection that the node reads before it can execute them. A single read
+/// can exceed the limit.
 pub const MAX_CONNECTION_READ_AHEAD_BYTES: usize = 256 * 1024;
-/// The same for all connections of a node together, beyond one command each. The connections share
-/// it evenly.
+/// The read-ahead limit for all connections of a node, beyond one command each. The connections
+/// share it evenly.
 pub const MAX_READ_AHEAD_BYTES: usize = MAX_NODE_REQUEST_BYTES / 2;
-/// Request bytes of all connections of a node that are not yet answered. Beyond that the node reads
-/// large requests from one connection at a time.
+/// Bytes of requests in flight on all connections of a node. Beyond that the node reads large
+/// requests from one connection at a time.
 pub const MAX_NODE_REQUEST_BYTES: usize = 256 * 1024 * 1024;
 /// Reply bytes that the node expects for the commands of one connection in flight at once. Further
 /// commands wait.
 pub const MAX_CONNECTION_EXPECTED_BYTES: usize = 1024 * 1024;
-/// Replies of one connection that wait for the rest of their pipeline. So many bytes leave at once.
+/// Reply bytes of one connection that are held back for the rest of their pipeline. At this size
+/// they are sent immediately.
 pub const MAX_CORKED_BYTES: usize = 16 * 1024;
-/// Reply bytes that one connection may leave unread before the node stops reading its requests. The
-/// node closes it if it reads none of them and sends on. Many clients send everything before they
+/// Reply bytes that one connection can leave unread before the node stops reading its requests. The
+/// node closes it if it keeps sending without reading. Many clients send everything before they
 /// read.
 pub const MAX_CONNECTION_UNREAD_BYTES: usize = 64 * 1024 * 1024;
-/// The same while the unread replies of all connections of a node are more than half of
+/// The limit on unread replies per connection while the node's total exceeds half of
 /// `MAX_NODE_REPLY_BYTES`.
 pub const MAX_CROWDED_CONNECTION_UNREAD_BYTES: usize = 1024 * 1024;
 /// Reply bytes that wait in the buffers of all connections of a node. Beyond that the node closes
 /// the connection with the most of them.
 pub const MAX_NODE_REPLY_BYTES: usize = 256 * 1024 * 1024;
 
-/// One frame between peers: the payload behind its header.
+/// The payload of one peer frame.
 pub const MAX_FRAME_BYTES: usize = 128 * 1024 * 1024;
 /// A reply that one node sends to another. A larger one is replaced by an error.
 pub const MAX_FORWARDED_REPLY_BYTES: usize = MAX_FRAME_BYTES - 8 * 1024 * 1024;
-/// Bytes that may wait for one peer link. Beyond that the node drops frames. Nodes repeat the
-/// messages to which they need an answer.
+/// Bytes queued for one peer link. Beyond that the node drops frames. Nodes resend the messages
+/// that need a reply.
 pub const MAX_LINK_QUEUE_BYTES: usize = 128 * 1024 * 1024;
 /// Bytes that may wait for one peer link before the node drops frames of other nodes that it should
 /// relay there. So relaying never crowds out a node's own traffic.
 pub const MAX_RELAY_QUEUE_BYTES: usize = 16 * 1024 * 1024;
-/// Writes in one coordinator's stream to one shard that are not yet answered. Further ones are
-/// refused with TRYAGAIN.
+/// Writes in flight in one coordinator's write channel to one shard. Further writes are rejected
+/// with TRYAGAIN.
 pub const MAX_STREAM_WINDOW: usize = 16_384;
 /// Bytes of these writes.
 pub const MAX_STREAM_BYTES: usize = 128 * 1024 * 1024;
-/// Sequential reads that wait at one replica of a shard. The replica refuses further ones, and
-/// their coordinator tries again or elsewhere.
+/// Sequential reads that wait at one replica of a shard. The replica rejects further reads, and
+/// their coordinator retries there or at another replica.
 pub const MAX_WAITING_READS: usize = 16_384;
 /// Reply bytes that a shard's dedup table keeps for one coordinator. Beyond that it drops the
 /// oldest replies; a write that is sent again then ends as UNKNOWN.
 pub const MAX_DEDUP_REPLY_BYTES: usize = 4 * 1024 * 1024;
 
-/// Numbered clients that one shard's dedup table keeps.
+/// Clients with idempotent writes that one shard's dedup table tracks.
 pub const MAX_NUMBERED_CLIENTS: usize = 65_536;
-/// Replies kept for one numbered client.
+/// Replies retained for one such client.
 pub const MAX_REPLIES_PER_CLIENT: usize = 64;
-/// Bytes of replies kept for one numbered client.
+/// Bytes of replies retained for one such client.
 pub const MAX_REPLY_BYTES_PER_CLIENT: usize = 1024 * 1024;
-/// Bytes of replies kept for all numbered clients of one shard. Beyond that the shard refuses
-/// numbered writes until it has dropped old replies.
+/// Bytes of replies retained for all such clients of one shard. Beyond that the shard rejects
+/// idempotent writes until it has dropped old replies.
 pub const MAX_NUMBERED_REPLY_BYTES: usize = 16 * 1024 * 1024;
-/// How long a numbered client's replies are kept, in milliseconds of commit time.
+/// How long the replies to idempotent writes are retained, in milliseconds of commit time.
 pub const NUMBERED_CLIENT_KEPT_MS: u64 = 10 * 60 * 1000;
-/// The longest name of a numbered client.
+/// The longest client name in a request ID.
 pub const MAX_CLIENT_NAME_BYTES: usize = 64;
 
 /// Entries of one group that a replica keeps in memory for followers. A follower that needs older
-/// ones gets a snapshot. Followers that still answer may hold back eight times as much.
+/// entries gets a snapshot. Responsive followers can hold back eight times as much.
 pub const MAX_TAIL_BYTES_PER_GROUP: usize = 2 * 1024 * 1024;
 /// By how much the data of a node may exceed its memory limit, or a sixteenth of the limit if that
 /// is less.
 pub const MAX_MEMORY_MARGIN_BYTES: u64 = 16 * 1024 * 1024;
 /// Bytes of one group's proposals that are not yet committed.
 pub const MAX_UNDECIDED_BYTES_PER_GROUP: usize = 64 * 1024 * 1024;
-/// Bytes of one piece of a snapshot on its way to another node, or to disk.
+/// Bytes of one snapshot chunk that is sent to another node or written to disk.
 pub const SNAPSHOT_CHUNK_BYTES: usize = 256 * 1024;
 
 /// Nodes of one cluster.
 pub const MAX_NODES: usize = 64;
 /// Cores of one node. A frame has five bits for each core that it names.
 pub const MAX_CORES: u8 = 32;
-/// Bytes of mail that wait for one core. Above this, the node's other threads read nothing more
-/// from their sockets until that core has taken it.
+/// Bytes of worker messages queued for one core. Above this, the node's other threads stop reading
+/// their sockets until that core catches up.
 pub const MAX_CORE_QUEUE_BYTES: usize = 8 * 1024 * 1024;
 /// Shards of one cluster.
 pub const MAX_SHARDS: u32 = 1_024;
@@ -226,32 +224,32 @@ pub const MAX_HOST_BYTES: usize = 255;
 pub const MAX_TOKEN_BYTES: usize = 256;
 /// Tokens that one request may name together, with `.` between them.
 pub const MAX_JOINED_TOKENS: usize = 256;
-/// Origins on whose unresolved writes a session may depend. An answer that would bring a thirteenth
+/// Origins on whose unresolved writes a session can depend. A reply that would add a thirteenth
 /// waits until some are resolved.
 pub const MAX_SESSION_DOTS: usize = 12;
 /// Shards for which a coordinator keeps what one connection wrote there, for `WAIT`. Beyond that
 /// `WAIT` counts no more nodes than the majority that committed the writes.
 pub const MAX_WRITTEN_SHARDS: usize = 64;
-/// Unresolved tentative writes of one shard that one node holds. Further ones are refused until
+/// Unresolved tentative writes of one shard that one node holds. Further ones are rejected until
 /// some are resolved.
 pub const MAX_HELD_OPERATIONS: usize = 65_536;
-/// Unresolved tentative writes of one key that one node holds: each reader of the key looks at all
-/// of them.
+/// Unresolved tentative writes of one key that one node holds. Each read of the key examines all of
+/// them.
 pub const MAX_HELD_OF_KEY: usize = 1_024;
-/// Watermarks of one origin that a node keeps. Beyond that it drops every other one. A dot that
-/// only a dropped one covered becomes the later time of the next one.
+/// Watermarks of one origin that a node keeps. Beyond that it drops every second one. A dot that
+/// only a dropped watermark covered maps to the later time of the next one.
 pub const MAX_FOLDS_OF_ORIGIN: usize = 64;
-/// Shards in which an origin may have unresolved writes while it tells others what its watermark
-/// lacks. With more of them it does not: the list would be longer than the writes.
+/// Shards that a pending watermark can list. An origin with unresolved writes in more shards sends
+/// none, because the list would be longer than the writes.
 pub const MAX_UNRESOLVED_SHARDS: usize = 64;
-/// Changed keys of a shard that a replica remembers for nodes without one. If there are more
-/// between two questions, the clients there drop all their copies.
+/// Changed keys of a shard that a replica records for nodes without a replica. If more keys change
+/// between two polls, those nodes flush their clients' caches.
 pub const MAX_REMEMBERED_CHANGES: usize = 16_384;
-/// The same that a core remembers of each shard of its siblings. A client that has read an older
-/// state is told to drop that copy.
+/// Changed keys that a core records for each shard of its siblings. A client that has read an older
+/// state gets an invalidation.
 pub const MAX_CHANGES_OF_SIBLING: usize = 128;
-/// Keys of which a core remembers that clients have copies (`CLIENT TRACKING`). Beyond that it has
-/// clients drop some.
+/// Keys that a core tracks for client-side caches (`CLIENT TRACKING`). Beyond that it invalidates
+/// some.
 pub const MAX_TRACKED_KEYS: usize = 1_000_000;
 /// Invalidations that wait for the reply to a tracking client's write. With more, the client's
 /// whole cache is invalidated.
@@ -262,12 +260,12 @@ pub const MAX_TRACKED_OWN_WRITES: usize = 1_024;
 /// Bytes of the unresolved tentative writes of one shard that one node holds.
 pub const MAX_HELD_BYTES: usize = 64 * 1024 * 1024;
 /// Unresolved hints that one node holds, for all shards together: eventual writes to shards of
-/// which it reached no replica. Further ones are refused.
+/// which it reached no replica. Further ones are rejected.
 pub const MAX_HINTS: usize = 16_384;
 /// Bytes of these hints.
 pub const MAX_HINT_BYTES: usize = 64 * 1024 * 1024;
-/// Causal and eventual reads and writes that wait at one replica of a shard for what their session
-/// depends on.
+/// Causal and eventual reads and writes that wait at one replica of a shard for their session's
+/// dependencies.
 pub const MAX_WAITING_TENTATIVE: usize = 16_384;
 /// Keys and fields of one shard whose history is kept: deletions and tentative winners. Beyond that
 /// the shard drops the oldest, and an assignment that had not seen them is superseded.
@@ -276,7 +274,7 @@ pub const MAX_MARKS: usize = 262_144;
 pub const MAX_CONFLICTS: usize = 1_024;
 /// Bytes of these superseded writes.
 pub const MAX_CONFLICT_BYTES: usize = 1024 * 1024;
-/// The deadline of a request that names none, in milliseconds.
+/// The default deadline of a request, in milliseconds.
 pub const DEFAULT_DEADLINE_MS: u64 = 2_000;
 /// The longest deadline that a request may name, in milliseconds.
 pub const MAX_DEADLINE_MS: u64 = 600_000;
@@ -293,17 +291,17 @@ pub const MAX_LEADERS_LOST_PER_SCRIPT: usize = 2;
 /// milliseconds.
 pub const MAX_CLOCK_OFFSET_MS: u64 = 500;
 
-/// Free bytes on the file system of the data folder below which a node refuses writes that grow the
-/// data. Room for four log segments.
+/// Free bytes on the file system of the data directory below which a node rejects writes that grow
+/// the data. This is room for four WAL segments.
 pub const DISK_RESERVE_BYTES: u64 = 256 * 1024 * 1024;
 
-/// One message of the founding round, or of a node that joins: that one gets the whole directory.
+/// One bootstrap or join message. A joining node receives the whole cluster metadata.
 pub const MAX_FOUNDING_MESSAGE_BYTES: usize = 256 * 1024 + MAX_DIRECTORY_BYTES;
-/// Addresses that a founder keeps: its own list, and those in the messages of others.
+/// Addresses that a node keeps during bootstrap: its own list and those learned from peers.
 pub const MAX_FOUNDING_ADDRESSES: usize = 128;
-/// The directory's whole state, encoded.
+/// The encoded cluster metadata.
 pub const MAX_DIRECTORY_BYTES: usize = 4 * 1024 * 1024;
-/// Settings that the directory keeps.
+/// Settings in the cluster metadata.
 pub const MAX_SETTINGS: usize = 256;
 /// The longest name of a setting.
 pub const MAX_SETTING_NAME_BYTES: usize = 64;
@@ -311,7 +309,7 @@ pub const MAX_SETTING_NAME_BYTES: usize = 64;
 pub const MAX_SETTING_VALUE_BYTES: usize = 4 * 1024;
 /// Groups whose replicas change at the same time. Further ones wait.
 pub const MAX_MOVES: usize = 4;
-/// The shortest time after which a silent node may count as lost.
+/// The shortest time after which an unreachable node can be considered lost.
 pub const MIN_REPLACE_AFTER_MS: u64 = 1_000;
 /// The longest such time: 365 days.
 pub const MAX_REPLACE_AFTER_MS: u64 = 365 * 24 * 60 * 60 * 1_000;
@@ -320,8 +318,7 @@ pub const MAX_ZONE_BYTES: usize = 64;
 
 /// A command that a node relays to another (`QUARTET RELAY`), with one byte for each space.
 pub const MAX_RELAYED_COMMAND_BYTES: usize = 4 * 1024;
-/// Commands that a node has relayed to one member and that are not answered yet. Further ones get
-/// TRYAGAIN.
+/// Commands in flight that a node has relayed to one member. Further commands get TRYAGAIN.
 pub const MAX_RELAYED_COMMANDS: usize = 8;
 /// How long a node waits for the reply to a relayed command, in milliseconds.
 pub const MAX_RELAY_WAIT_MS: u64 = 10_000;
@@ -344,18 +341,17 @@ pub const MAX_TRACE_TEXT_BYTES: usize = 300;
 /// Commands that the slow log of a node keeps, whatever `slowlog-max-len` says.
 pub const MAX_SLOW_COMMANDS: usize = 1_024;
 
-/// Directions between nodes that can be cut for testing: every pair, both ways.
+/// One-way links that fault injection can partition: every pair, in both directions.
 pub const MAX_FAULT_CUTS: usize = MAX_NODES * (MAX_NODES - 1);
 /// Links between nodes that can be delayed for testing: every pair.
 pub const MAX_FAULT_DELAYS: usize = MAX_FAULT_CUTS / 2;
 /// The longest time for which a link that is delayed for testing holds a frame, in milliseconds.
 pub const MAX_FAULT_DELAY_MS: u64 = 1_000;
-/// One message between nodes about cuts and delays: the largest possible tables fit.
+/// One fault injection message between nodes. The largest possible tables fit.
 pub const MAX_FAULT_MESSAGE_BYTES: usize = 128 * 1024;
-/// Commands about faults that one node has in progress. Further ones are refused.
+/// Fault injection commands in progress on one node. Further commands are rejected.
 pub const MAX_FAULT_COMMANDS: usize = 64;
-/// How long a node that is paused for testing stands still if the command names no time, in
-/// milliseconds.
+/// The default duration of an injected pause, in milliseconds.
 pub const DEFAULT_FAULT_PAUSE_MS: u64 = 10_000;
 /// The longest such pause, in milliseconds.
 pub const MAX_FAULT_PAUSE_MS: u64 = 60_000;
@@ -367,10 +363,10 @@ pub const MAX_IMPORT_LINE_BYTES: usize = 128 * 1024 * 1024;
 /// One piece of a collection that Redis wrote as a single string (listpack, ziplist, intset), when
 /// it is unpacked. Redis with its default settings writes 64 KiB at most.
 pub const MAX_IMPORT_PACKED_BYTES: usize = 64 * 1024 * 1024;
-/// Bytes that `quartet import` has read and not yet written. Beyond that it reads on when some are
-/// written; a single part of a key may exceed it.
+/// Bytes that `quartet import` has read and not yet written. At this limit it pauses reading. A
+/// single part of a key can exceed it.
 pub const MAX_IMPORT_WAITING_BYTES: usize = 64 * 1024 * 1024;
-/// What `quartet import` could not take and lists at its end. It only counts the rest.
+/// Skipped items that `quartet import` lists at the end. It only counts the rest.
 pub const MAX_IMPORT_REMARKS: usize = 1_000;
 /// Entries of one stream that `quartet import` holds in memory until it has read the stream's
 /// consumer groups. Further entries go to a temporary file.

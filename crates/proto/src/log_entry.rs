@@ -1,7 +1,7 @@
-//! The entries of a group's log. Each holds one command, the leader's clock when it was proposed,
-//! and the number that makes it take effect once.
+//! The entries of a group's Raft log. Each holds one command, the leader's clock at proposal, and
+//! the sequence number that makes it take effect once.
 //!
-//! An entry's bytes are `postcard` of [`LogEntry`]; consensus carries them as they are. The commit
+//! An entry is a [`LogEntry`] in `postcard`, which is opaque to the consensus layer. The commit
 //! timestamp is not in the entry. Each replica computes the same one when it applies it:
 //! `max(proposed, last + 1)` (`docs/internals/protocol.md`, *Time*, rule 2).
 
@@ -14,71 +14,70 @@ use crate::two_phase::{Commit, Prepare, TransactionId};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-/// The place of a forwarded write in its stream: all strong writes from one coordinator to one
-/// shard, in order.
+/// The position of a forwarded write in its write channel: the ordered sequence of all strong
+/// writes from one coordinator to one shard.
 ///
-/// The dedup table keeps the number up to which each stream is applied. The state machine applies a
-/// write only if that number equals `previous`. If the write's own number is not above it, the
-/// write is a repetition and gets its old answer. Anything else is a gap: the entry changes
-/// nothing, and the coordinator sends again. So a change of leader never applies a write twice and
+/// The dedup table records the number up to which each channel is applied. The state machine
+/// applies a write only if that number equals `previous`. If the write's own number is not above
+/// it, the write is a duplicate and gets its stored reply. Anything else is a gap: the entry
+/// changes nothing, and the coordinator resends. So a failover never applies a write twice and
 /// never reorders writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StreamPosition {
     /// The node and core that hold the client's connection.
     pub coordinator: CoordinatorId,
-    /// The start of that node.
+    /// The incarnation of that node.
     pub incarnation: Incarnation,
-    /// The write's number in this stream, from 1.
+    /// The write's number in this channel, from 1.
     pub number: u64,
-    /// The number before it. The coordinator leaves out numbers whose deadline passed before they
-    /// were sent.
+    /// The preceding number. The coordinator skips numbers whose deadline passed before they were
+    /// sent.
     pub previous: u64,
     /// The coordinator has every reply up to this number, so replicas may drop them.
     pub acknowledged: u64,
 }
 
-/// A number that a client gave to its write, so that the client can repeat it safely
-/// (`WITH … ID client:n`).
+/// The request ID that a client gave to an idempotent write, so that it can retry safely (`WITH …
+/// ID client:n`).
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ClientNumber {
-    /// The client's own name. It must be unique for as long as the client repeats writes.
+    /// The client's name. It must be unique for as long as the client retries writes.
     pub client: Bytes,
-    /// The client's number for the write, rising from 1.
+    /// The client's sequence number for the write, increasing from 1.
     pub number: u64,
 }
 
-/// The use that an entry makes of its number in the stream. The number is used up in any case. Only
-/// the first entry with it counts, so the client's answer is true of every attempt.
+/// The action of a write entry. Every action consumes the entry's number in the write channel. Only
+/// the first entry with a given number counts, so the client's reply holds for every attempt.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Deed {
-    /// Nothing, and no client waits: the deadline passed while it was unclear whether a leader had
-    /// the write.
+    /// No effect, and no client is waiting: the deadline passed while it was unknown whether a
+    /// leader had the write.
     Nothing,
-    /// It applies the write.
+    /// Applies the write.
     Apply(Write),
-    /// Nothing: the write would grow the data, and the leader's memory was full.
+    /// Rejects the write: it would grow the data, and the leader had reached its memory limit.
     RefuseForMemory,
-    /// Nothing: the write would grow the data, and the leader's disk was nearly full.
+    /// Rejects the write: it would grow the data, and the leader's disk was nearly full.
     RefuseForDisk,
-    /// It changes nothing and answers a read from the state at this place. The client sent the read
-    /// between two writes of its connection (`docs/internals/decisions/0043`). The entry holds it as bytes
-    /// that only an answering node decodes. So reads may change from version to version, and old
-    /// logs stay valid.
+    /// Serves a read from the state at this log position. The client pipelined the read between two
+    /// writes (`docs/internals/decisions/0043`). It is stored as bytes that only the replying node
+    /// decodes, so reads can change between versions and old logs stay valid.
     Read(Bytes),
-    /// It applies several operations together.
+    /// Applies several operations atomically.
     Together(Box<Transaction>),
-    /// Scripts, on their way to the leader, which runs them. The log has what they did
-    /// (`Together`).
+    /// Scripts that are forwarded to the leader, which runs them. The log records only their
+    /// effects (`Together`).
     Run(Box<Program>),
-    /// The shard takes part in a transaction over several shards. Until the entry with its outcome
-    /// nothing else is carried out.
+    /// Prepares this shard's part of a cross-shard transaction. Nothing else is applied until the
+    /// entry with its outcome.
     Prepare(Box<Prepare>),
-    /// It commits a transaction over several shards, and carries out its part in this one.
+    /// Commits a cross-shard transaction, and applies its part in this shard.
     Commit(Box<Commit>),
 }
 
 impl Deed {
-    /// The deed of a read that stands in the log.
+    /// The action for a read that goes through the log.
     pub fn reading(read: &Read) -> Deed {
         Deed::Read(Bytes::from(postcard::to_stdvec(read).expect("encoding to memory cannot fail")))
     }
@@ -88,7 +87,7 @@ impl Deed {
         postcard::from_bytes(read).ok()
     }
 
-    /// Whether it shows only when it is applied if it does anything.
+    /// Whether the action can turn out to have no effect when it is applied.
     pub fn may_do_nothing(&self) -> bool {
         match self {
             Deed::Together(transaction) => !transaction.watches.is_empty(),
@@ -98,7 +97,7 @@ impl Deed {
         }
     }
 
-    /// About how many bytes the deed occupies.
+    /// The approximate size in bytes.
     pub fn weight_bytes(&self) -> usize {
         match self {
             Deed::Apply(write) => write.weight_bytes(),
@@ -115,8 +114,8 @@ impl Deed {
 /// One command of a group's log.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum LogEntry {
-    /// An empty entry: it moves the shard's safe time on, so that keys expire and readers can be
-    /// answered.
+    /// An empty entry. It advances the shard's safe time, so that keys expire and waiting reads can
+    /// proceed.
     Empty {
         /// The leader's clock when it proposed.
         proposed: Timestamp,
@@ -125,15 +124,14 @@ pub enum LogEntry {
     Write {
         /// The leader's clock when it proposed.
         proposed: Timestamp,
-        /// The write's place in its stream.
+        /// The write's position in its write channel.
         position: StreamPosition,
-        /// The client's own number, if it gave one.
+        /// The request ID, if the client gave one.
         client: Option<ClientNumber>,
-        /// The use of its number.
+        /// The action to apply.
         deed: Deed,
     },
-    /// A change of the directory (`directory::Change`, encoded by that crate). It is idempotent, so
-    /// it needs no number.
+    /// An encoded change of the cluster metadata. It is idempotent, so it needs no sequence number.
     Directory {
         /// The leader's clock when it proposed.
         proposed: Timestamp,
@@ -148,47 +146,49 @@ pub enum LogEntry {
         /// The tentative write.
         operation: Operation,
     },
-    /// Raises the gc floor: the histories of keys up to `gc_floor` may go. An assignment whose
-    /// origin had seen less is superseded from now on.
+    /// Raises the GC floor: key histories up to `gc_floor` can be dropped. From now on, an
+    /// assignment whose origin had an older safe time is superseded.
     GcFloor {
         /// The leader's clock when it proposed: later than all watermarks.
         proposed: Timestamp,
-        /// The new gc floor.
+        /// The new GC floor.
         gc_floor: Timestamp,
         /// The newest watermarks that the leader has. The dots that they cover leave the keys'
         /// histories.
         watermarks: Vec<Watermark>,
     },
-    /// The same as `Admitted`, of an earlier version. It says nothing about the origin's writes.
+    /// The form of `Admitted` that earlier versions wrote. It has no information about the origin's
+    /// writes.
     Rebuilt {
         /// The leader's clock when it proposed.
         proposed: Timestamp,
         /// The replica.
         replica: ReplicaId,
-        /// The number that the replica drew when it began anew. Only the replica that drew it is
-        /// meant.
+        /// The random number that the replica chose when its rebuild began. The entry applies only
+        /// to that rebuild.
         nonce: u64,
-        /// The replica's data folder, counted from 1. With another folder it is another origin.
+        /// The number of the replica's data directory, from 1. Each data directory is a separate
+        /// origin.
         folder: u32,
     },
-    /// An origin whose data folder is gone takes no part any more. Its writes that are not resolved
-    /// by now never will be, and no session waits for them.
+    /// Closes an origin whose data directory is lost. Its unresolved writes will never be resolved,
+    /// and no session waits for them.
     Closed {
         /// The leader's clock when it proposed.
         proposed: Timestamp,
         /// The origin.
         origin: Origin,
     },
-    /// The clocks of a majority were set forward, so this much of the time up to here has not
-    /// really passed. Replies in the dedup table are kept for so much longer.
+    /// The clocks of a majority were stepped forward, so this much of the elapsed time has not
+    /// really passed. The dedup table retains its replies for that much longer.
     Stepped {
         /// The leader's clock when it proposed.
         proposed: Timestamp,
         /// By how much, in milliseconds.
         by_ms: u64,
     },
-    /// Very many keys expire at once. From this entry on they are absent, and this entry and those
-    /// after it remove their items a few at a time. Without it, the first entry after an expiry
+    /// Starts a mass expiry. From this entry on, the expired keys are absent, and this entry and
+    /// later ones remove their items in small batches. Without it, the first entry after an expiry
     /// removes all expired items.
     Expire {
         /// The leader's clock when it proposed.
@@ -196,23 +196,24 @@ pub enum LogEntry {
         /// How many items this entry removes at most.
         most: u32,
     },
-    /// Takes a replica in that is new, or has lost what it had promised and is being rebuilt. It
-    /// may take a snapshot that contains this entry. From here on the shard lists its origin.
+    /// Admits a replica that is new, or that has lost its durable state and is being rebuilt. It
+    /// can install a snapshot that contains this entry. From here on the shard lists its origin.
     Admitted {
         /// The leader's clock when it proposed.
         proposed: Timestamp,
         /// The replica.
         replica: ReplicaId,
-        /// The number that the replica drew when it began anew. Only the replica that drew it is
-        /// meant.
+        /// The random number that the replica chose when its rebuild began. The entry applies only
+        /// to that rebuild.
         nonce: u64,
-        /// The replica's data folder, counted from 1. With another folder it is another origin.
+        /// The number of the replica's data directory, from 1. Each data directory is a separate
+        /// origin.
         folder: u32,
         /// Nothing of this origin up to this number is unresolved in the shard.
         base: u64,
     },
-    /// A node without a replica of this shard holds no unresolved write of it. So the shard need
-    /// not ask its origin any more.
+    /// Removes an origin from the shard's list: its node has no replica of the shard and holds none
+    /// of its unresolved writes.
     Left {
         /// The leader's clock when it proposed.
         proposed: Timestamp,
@@ -221,8 +222,8 @@ pub enum LogEntry {
         /// When the shard listed it. If it was listed again later, it stays.
         since: Timestamp,
     },
-    /// The outcome of a transaction over several shards. If this shard has prepared it, its part is
-    /// carried out or dropped.
+    /// The outcome of a cross-shard transaction. If this shard has prepared it, its part is applied
+    /// or dropped.
     Decided {
         /// The leader's clock when it proposed: not earlier than the commit.
         proposed: Timestamp,
@@ -261,8 +262,8 @@ impl LogEntry {
         }
     }
 
-    /// Whether these are the bytes of an entry for which no client waits. The origin has already
-    /// answered a tentative write; gc floors and expiries are housekeeping.
+    /// Whether these bytes encode an entry that no client waits for. The origin has already
+    /// acknowledged a tentative write; GC floors and expiries are housekeeping.
     pub fn is_unhurried(bytes: &[u8]) -> bool {
         matches!(bytes.first(), Some(3 | 4 | 8 | 10 | 12))
     }
@@ -286,8 +287,8 @@ mod tests {
     use crate::ops::{StringRead, StringWrite};
     use crate::tentative::{Dot, Dots};
 
-    /// Logs outlive the program that wrote them. The first two deeds have the bytes of an optional
-    /// write, which stood there before.
+    /// Logs outlive the program that wrote them. The first two actions are encoded like the
+    /// `Option<Write>` that they replaced.
     #[test]
     fn deeds_are_written_as_they_always_were() {
         let write = Write::String(StringWrite::GetDel { key: Bytes::from_static(b"k") });
@@ -326,7 +327,7 @@ mod tests {
             acknowledged: 0,
         };
         let is_unhurried =
-            |entry: &LogEntry| LogEntry::is_unhurried(&postcard::to_stdvec(entry).expect("it is memory"));
+            |entry: &LogEntry| LogEntry::is_unhurried(&postcard::to_stdvec(entry).expect("encoding to memory cannot fail"));
         assert!(is_unhurried(&LogEntry::Tentative { proposed, operation }));
         assert!(is_unhurried(&LogEntry::GcFloor { proposed, gc_floor: proposed, watermarks: vec![] }));
         assert!(is_unhurried(&LogEntry::Expire { proposed, most: 9 }));
@@ -336,7 +337,7 @@ mod tests {
         assert!(!is_unhurried(&LogEntry::Empty { proposed }));
         assert!(!is_unhurried(&LogEntry::Write { proposed, position, client: None, deed: Deed::Nothing }));
         assert!(!is_unhurried(&LogEntry::Directory { proposed, change: Bytes::new() }));
-        assert!(!LogEntry::is_unhurried(&[]), "the consensus library's own");
+        assert!(!LogEntry::is_unhurried(&[]), "an entry of the Raft library");
     }
 
     #[test]
@@ -356,7 +357,7 @@ mod tests {
             for client in [None, numbered.clone()] {
                 let deed = Deed::Apply(write.clone());
                 let entry = LogEntry::Write { proposed: Timestamp(1 << 60), position, client, deed };
-                let bytes = postcard::to_stdvec(&entry).expect("it is memory");
+                let bytes = postcard::to_stdvec(&entry).expect("encoding to memory cannot fail");
                 assert_eq!(LogEntry::likely_key(&bytes), Some(&b"key"[..]), "{line}");
                 assert_eq!(LogEntry::likely_key(&bytes[..12]), None);
             }

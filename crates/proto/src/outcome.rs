@@ -1,4 +1,4 @@
-//! How a request ended, and the certificate of its answer.
+//! The outcome of a request, and the certificate of its reply.
 
 use crate::error::Failure;
 use crate::hlc::Timestamp;
@@ -8,7 +8,8 @@ use crate::reply::Reply;
 use crate::tentative::{Dot, Dots};
 use serde::{Deserialize, Serialize};
 
-/// The moment and the value that a reply stands for (`docs/internals/protocol.md`, *Certificates*).
+/// The value version and the point in time that a reply reflects (`docs/internals/protocol.md`,
+/// *Certificates*).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Certificate {
     /// The commit timestamp of the value that was read or written. For an absent key, its slot's
@@ -19,22 +20,22 @@ pub struct Certificate {
     /// time after it. For a strong write, its own commit timestamp. Below sequential, the replica's
     /// safe time.
     pub as_of: Timestamp,
-    /// The node whose state answered.
+    /// The node whose state served the request.
     pub served_by: NodeId,
 }
 
-/// Whether an answer rests on the log alone.
+/// Whether a reply depends only on committed state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum State {
-    /// It shows committed state and nothing else.
+    /// It reflects only committed state.
     #[default]
     Committed,
-    /// It rests on a tentative write that is not resolved yet.
+    /// It depends on an unresolved tentative write.
     Tentative,
 }
 
 impl State {
-    /// The name on every front.
+    /// The name in every frontend.
     pub fn name(self) -> &'static str {
         match self {
             State::Committed => "committed",
@@ -46,14 +47,14 @@ impl State {
 /// Keys that a command looked up, as Redis's statistics count them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lookups {
-    /// Keys that were there.
+    /// Keys that existed.
     pub hits: u64,
-    /// Keys that were not.
+    /// Keys that did not exist.
     pub misses: u64,
 }
 
 impl Lookups {
-    /// Counts one more key, which was there or not.
+    /// Counts one lookup as a hit or a miss.
     pub fn add(&mut self, is_there: bool) {
         self.hits += u64::from(is_there);
         self.misses += u64::from(!is_there);
@@ -66,20 +67,20 @@ impl Lookups {
     }
 }
 
-/// The result of a request beyond its reply, for its session and its client.
+/// Metadata about a completed request, for its session and its client.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Achieved {
-    /// The rung of the ladder that was met.
+    /// The level of the ladder that was achieved.
     pub level: Level,
     /// Whether everything that it wrote or shows is committed.
     pub state: State,
     /// The dot of a tentative write. For a command over several keys, the last one.
     pub dot: Option<Dot>,
-    /// The tentative writes on which the answer depends, without those that the coordinator's
+    /// The tentative writes on which the reply depends, without those that the coordinator's
     /// watermarks cover.
     pub dots: Dots,
-    /// How old the state that answered was at most, in milliseconds, as far as the nodes' clocks
-    /// can be trusted. 0 for a write, and for a linearizable read.
+    /// The maximum age of the state that served the request, in milliseconds, within the accuracy
+    /// of the nodes' clocks. 0 for writes and linearizable reads.
     pub age_ms: u64,
     /// The token of the session after the request, if the client asked for it.
     pub token: Option<String>,
@@ -91,14 +92,14 @@ pub struct Achieved {
 /// How a request ended.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Outcome {
-    /// The answer comes from an applied entry, a proven read, or a replica's state. The reply may
-    /// be an error of the command's own.
+    /// The reply is from an applied entry, a confirmed read, or a replica's state. It can be an
+    /// error of the command itself.
     Done {
         /// The command's reply.
         reply: Reply,
-        /// The moment and the value that it stands for.
+        /// The version and the time that the reply reflects.
         certificate: Certificate,
     },
-    /// The request got no reply from the state.
+    /// The request failed without a reply from the state machine.
     Failed(Failure),
 }

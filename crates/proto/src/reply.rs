@@ -1,12 +1,11 @@
-//! The reply to a command, before a front writes it in RESP2, RESP3 or JSON.
+//! The reply to a command, before a frontend encodes it as RESP2, RESP3 or JSON.
 //!
-//! The variants are those of RESP3; `resp::encode` has their form for RESP2 clients. A refusal by
-//! the state machine (`WRONGTYPE`, a condition that was not met) is a reply like any other, because
-//! every replica must compute the same one.
+//! The variants are those of RESP3; `resp::encode` maps them for RESP2 clients. A rejection by the
+//! state machine (`WRONGTYPE`, an unmet condition) is an ordinary reply, because every replica must
+//! compute the same one.
 //!
-//! Between nodes, and in the dedup table, a reply travels as bytes of RESP3
-//! (`resp::encode_for_peer`). That codec is bounded and does not recurse, so hostile bytes cannot
-//! overflow a stack.
+//! Between nodes and in the dedup table, a reply is encoded as RESP3 (`resp::encode_for_peer`).
+//! That codec is bounded and does not recurse, so hostile input cannot overflow the stack.
 
 use bytes::Bytes;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -30,7 +29,7 @@ pub enum Reply {
     Bulk(Bytes),
     /// A floating-point number (a bulk string in RESP2).
     Double(f64),
-    /// A truth value (`:1` or `:0` in RESP2).
+    /// A boolean (`:1` or `:0` in RESP2).
     Bool(bool),
     /// An array.
     Array(Vec<Reply>),
@@ -38,14 +37,14 @@ pub enum Reply {
     Map(Vec<(Reply, Reply)>),
     /// A set (an array in RESP2).
     Set(Vec<Reply>),
-    /// Pairs in an order that counts, such as members with scores: an array of arrays of two (a
-    /// flat array in RESP2).
+    /// Ordered pairs, such as members with scores: an array of two-element arrays (a flat array in
+    /// RESP2).
     Pairs(Vec<(Reply, Reply)>),
-    /// What was found for each of several keys: a map (an array of arrays of two in RESP2).
+    /// A result for each of several keys: a map (an array of two-element arrays in RESP2).
     ByKey(Vec<(Reply, Reply)>),
     /// Text with a format, `txt` or `mkd` (a bulk string in RESP2).
     Verbatim(&'static str, String),
-    /// What no command has asked for: a message to a subscriber (an array in RESP2).
+    /// An out-of-band message, such as a Pub/Sub message (an array in RESP2).
     Push(Vec<Reply>),
     /// The digits of an integer of any size (a bulk string in RESP2). Only scripts return one.
     BigNumber(String),
@@ -60,12 +59,12 @@ impl Reply {
         Reply::Bulk(bytes.into())
     }
 
-    /// An error reply. `text` begins with its code word (`ERR …`, `WRONGTYPE …`).
+    /// An error reply. `text` begins with its error code (`ERR …`, `WRONGTYPE …`).
     pub fn error(text: impl Into<String>) -> Reply {
         Reply::Error(text.into())
     }
 
-    /// The refusal of an operation against a value of another type.
+    /// The error for an operation on a value of another type.
     pub fn wrong_type() -> Reply {
         Reply::error("WRONGTYPE Operation against a key holding the wrong kind of value")
     }
@@ -82,8 +81,8 @@ impl Reply {
         matches!(self, Reply::Error(_))
     }
 
-    /// About how many bytes this reply occupies, for limits: its payload, and a small constant for
-    /// each element.
+    /// The approximate size in bytes, for limits: the payload, plus a small constant for each
+    /// element.
     pub fn weight_bytes(&self) -> usize {
         const PER_ELEMENT: usize = 16;
         PER_ELEMENT

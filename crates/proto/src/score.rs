@@ -61,7 +61,7 @@ impl TryFrom<f64> for Score {
     type Error = &'static str;
 
     fn try_from(number: f64) -> Result<Score, &'static str> {
-        Score::new(number).ok_or("not a number is no score")
+        Score::new(number).ok_or("a score cannot be NaN")
     }
 }
 

@@ -1,8 +1,8 @@
-//! Scripts of clients, and what runs them.
+//! Client scripts, their budget, and the interface to the interpreter.
 //!
-//! The leader of one shard runs a script once. The log gets what the script wrote, and its answer
-//! (`ops::Transaction`), so replicas never run it. The language is not known here: the driver of a
-//! node hands the core an [`Interpreter`], whose result depends only on its arguments. The one
+//! The leader of one shard runs a script once. The log records the script's writes and its reply
+//! (`ops::Transaction`), so replicas never run it. This crate is independent of the language: the
+//! driver passes the core an [`Interpreter`], whose result depends only on its arguments. The one
 //! exception is [`Exceeded::CpuTime`].
 
 use crate::database::Database;
@@ -18,9 +18,9 @@ use serde::{Deserialize, Serialize};
 /// A script with its arguments.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Script {
-    /// Its text.
+    /// The source code.
     pub source: Bytes,
-    /// The keys that its client has named, without the tag of their database.
+    /// The declared keys, without their database tag.
     pub keys: Vec<Bytes>,
     /// Its other arguments.
     pub arguments: Vec<Bytes>,
@@ -28,27 +28,28 @@ pub struct Script {
     pub database: Database,
     /// Whether it may write.
     pub may_write: bool,
-    /// For random choices.
+    /// The seed for random choices.
     pub seed: u64,
 }
 
 impl Script {
-    /// About how many bytes it occupies.
+    /// The approximate size in bytes.
     pub fn weight_bytes(&self) -> usize {
         let all = |words: &[Bytes]| words.iter().map(|word| word.len() + 16).sum::<usize>();
         64 + self.source.len() + all(&self.keys) + all(&self.arguments)
     }
 }
 
-/// What the leader of a shard carries out before its entry is made: a script, or a transaction with
-/// scripts in it.
+/// A script, or a transaction that contains scripts. The shard leader runs it before it builds the
+/// log entry.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Program {
-    /// If one of these keys is not as it was, nothing happens.
+    /// If one of these keys has changed, nothing runs.
     pub watches: Vec<Watch>,
-    /// In their order.
+    /// In order.
     pub parts: Vec<Part>,
-    /// Whether the answer is the array of all answers. Otherwise it is that of the only part.
+    /// Whether the reply is an array of all parts' replies. Otherwise it is the reply of the only
+    /// part.
     pub is_transaction: bool,
 }
 
@@ -70,7 +71,7 @@ impl Program {
         })
     }
 
-    /// About how many bytes it occupies.
+    /// The approximate size in bytes.
     pub fn weight_bytes(&self) -> usize {
         let part = |part: &Part| match part {
             Part::Step(step) => step.weight_bytes(),
@@ -169,10 +170,10 @@ impl Budget {
 
 /// The data of one shard, as a script sees it.
 pub trait Data {
-    /// Carries out a command, with its name as the first word.
+    /// Executes a command, with its name as the first word.
     fn call(&mut self, argv: &[Bytes]) -> Reply;
 
-    /// The time, in milliseconds since the Unix epoch. It stands still while a script runs.
+    /// The time in milliseconds since the Unix epoch. It is frozen while a script runs.
     fn time_ms(&self) -> u64;
 
     /// The budget of the program that the script is part of. `call` charges it too.
@@ -181,7 +182,7 @@ pub trait Data {
 
 /// Runs scripts.
 pub trait Interpreter: Send {
-    /// The answer of the script. `Err` if it broke a limit: then nothing that it did takes effect.
+    /// Returns the script's reply, or `Err` if it exceeded a limit, in which case it has no effect.
     fn run(&mut self, script: &Script, data: &mut dyn Data) -> Result<Reply, Reply>;
 
     /// The work units that the next program gets.

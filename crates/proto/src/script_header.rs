@@ -3,14 +3,14 @@
 
 use crate::reply::Reply;
 
-/// What the line says.
+/// The parsed shebang line.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Header {
     /// The language.
     pub engine: String,
-    /// The other words, parted at their equals signs.
+    /// The remaining words, split at their equals signs.
     pub options: Vec<(String, String)>,
-    /// The length of the line, without its end.
+    /// The length of the line, without the line break.
     pub len_bytes: usize,
 }
 
@@ -32,10 +32,10 @@ impl Header {
         self.options.iter().find(|(known, _)| known == name).map(|(_, value)| value.as_str())
     }
 
-    /// Whether the script says that it writes nothing.
+    /// Whether the script declares `no-writes`.
     ///
     /// # Errors
-    /// What EVAL answers if the header makes no sense.
+    /// The reply of EVAL if the header is invalid.
     pub fn is_read_only(&self) -> Result<bool, Reply> {
         if self.engine != "lua" {
             return Err(Reply::error(format!(
@@ -66,9 +66,9 @@ impl Header {
 
 /// The flag of scripts and functions that write nothing.
 pub const NO_WRITES: &str = "no-writes";
-/// The flags that scripts and functions may have. The others change nothing here.
+/// The valid flags of scripts and functions. Only `no-writes` has an effect.
 pub const FLAGS: [&str; 5] = [NO_WRITES, "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys"];
-/// The option of a library that is stored for one of its functions: the name of that function.
+/// The option that names the function to call. A library is stored once for each of its functions.
 pub const CALLED: &str = "call";
 
 #[cfg(test)]

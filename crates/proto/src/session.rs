@@ -1,22 +1,22 @@
-//! Sessions and their tokens. They carry program order from one request, connection, node or front
-//! to the next (`docs/internals/protocol.md`, *Sessions*).
+//! Sessions and their tokens. They carry program order from one request, connection, node or
+//! frontend to the next (`docs/internals/protocol.md`, *Sessions*).
 //!
 //! A session is a time and a set of dots. No committed write that it depends on is later than the
-//! time; the dots stand for tentative writes that it depends on and that may not be resolved yet.
+//! time. The dots identify the tentative writes that it depends on and that may be unresolved.
 //!
-//! A token is a session as text. It names the cluster and has a proof that a node made it: a node
-//! moves its clock to the session's time, so nobody outside may invent one. Its bytes, before they
-//! become base64url text without padding:
+//! A token is a session encoded as text. It names the cluster and is authenticated, because a node
+//! advances its clock to the session's time, so clients must not be able to forge one. It is
+//! base64url, without padding, of these bytes:
 //!
 //! ```text
 //! | 1 version = 1 | 8 first half of the cluster's id | 8 timestamp | 1 number of dots | 13 each dot | 16 first half of HMAC-SHA-256 of all before |
 //! | 3 node | 1 core | 3 incarnation | 6 number |   (a dot)
 //! ```
 //!
-//! That is 34 bytes, or 46 letters. With twelve dots it is 254 letters, the most that
-//! [`MAX_TOKEN_BYTES`] has room for. In a healthy cluster dots are gone within milliseconds.
+//! That is 34 bytes, or 46 characters. With twelve dots it is 254 characters, the most that fit in
+//! [`MAX_TOKEN_BYTES`]. In a healthy cluster, dots are resolved within milliseconds.
 //!
-//! Invariant: a session that joins another one loses nothing of either.
+//! Invariant: joining two sessions loses no dependency of either.
 
 use crate::hlc::Timestamp;
 use crate::ids::{ClusterId, NodeId};
@@ -34,11 +34,10 @@ const HEAD_BYTES: usize = 1 + CLUSTER_BYTES + 8 + 1;
 const PROOF_BYTES: usize = 16;
 
 const DOT_BYTES: usize = 13;
-/// Stands between tokens that a request names together. No token contains it.
+/// Separates several tokens in one request. No token contains it.
 pub const BETWEEN_TOKENS: u8 = b'.';
-/// Stands in the place of a token for a session that depends on nothing. A client cannot make a
-/// token itself, and without one its request would be in the session of its connection. No token is
-/// so short.
+/// The placeholder token for a session without dependencies. Clients cannot create tokens, and a
+/// request without one would use its connection's session. No real token is this short.
 pub const NEW_SESSION: &str = "new";
 
 /// Everything that a session has written and seen.
@@ -50,29 +49,32 @@ pub struct Session {
     pub dots: Dots,
 }
 
-/// The key with which nodes make and check tokens: the same on every node of a cluster.
+/// The key that signs and verifies tokens. It is the same on every node of a cluster.
 #[derive(Clone, Copy)]
 pub struct TokenKey {
     cluster: ClusterId,
     key: [u8; 32],
 }
 
-/// Why a token was refused, in a sentence without an error word in front.
+/// Why a token was rejected. `Display` gives a message without an error code.
+///
+/// Released clients match the whole message of `Foreign`, and the prefixes "this is no session
+/// token" and "this session token" of the others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BadToken {
-    /// This is not the text of a token.
+    /// The text is not a token.
     Malformed,
-    /// The token is of another cluster.
+    /// Another cluster issued the token.
     Foreign,
-    /// A newer version made it, in a form that this one cannot read.
+    /// A newer version issued it, in a format that this one cannot read.
     Newer,
-    /// Its proof does not hold.
+    /// Its signature is invalid.
     Forged,
 }
 
 impl BadToken {
-    /// All of them. With these the HTTP front recognises a refused token where only the sentence
-    /// has come this far.
+    /// All variants. The HTTP frontend uses them to recognize a rejected token from the message
+    /// alone.
     pub const ALL: [BadToken; 4] =
         [BadToken::Malformed, BadToken::Foreign, BadToken::Newer, BadToken::Forged];
 }
@@ -83,7 +85,7 @@ impl Session {
         Session { hlc, dots: Dots::NONE }
     }
 
-    /// Takes in a commit timestamp that the session has seen.
+    /// Records a commit timestamp that the session has seen.
     pub fn see(&mut self, seen: Timestamp) {
         self.hlc = self.hlc.max(seen);
     }
@@ -94,8 +96,8 @@ impl Session {
         self.dots.join(&other.dots);
     }
 
-    /// The session in a token, without a check of its proof. It is for clients, which got the token
-    /// from a node and only compare two of them. `None` if this version cannot read it.
+    /// Decodes a token without verifying its signature. This is for clients, which got the token
+    /// from a node and only compare sessions. `None` if this version cannot read it.
     pub fn claimed(token: &[u8]) -> Option<Session> {
         let bytes = URL_SAFE_NO_PAD.decode(token).ok()?;
         let (head, _) = bytes.split_last_chunk::<PROOF_BYTES>()?;
@@ -125,13 +127,12 @@ impl TokenKey {
         TokenKey { cluster, key }
     }
 
-    /// Makes the token of a session.
+    /// Encodes and signs a session.
     ///
     /// # Panics
-    /// If the session has more than [`MAX_SESSION_DOTS`] dots. The coordinator must not let it come
-    /// to that.
+    /// If the session has more than [`MAX_SESSION_DOTS`] dots, which the coordinator must prevent.
     pub fn seal(&self, session: &Session) -> String {
-        assert!(session.dots.len() <= MAX_SESSION_DOTS, "a session with too many dots");
+        assert!(session.dots.len() <= MAX_SESSION_DOTS, "the session has too many dots");
         let mut bytes = Vec::with_capacity(HEAD_BYTES + session.dots.len() * DOT_BYTES + PROOF_BYTES);
         bytes.push(VERSION);
         bytes.extend_from_slice(&self.cluster.0[..CLUSTER_BYTES]);
@@ -166,7 +167,7 @@ impl TokenKey {
         Ok(joined)
     }
 
-    /// Reads one token that a node of this cluster made.
+    /// Verifies and decodes one token.
     pub fn open(&self, token: &[u8]) -> Result<Session, BadToken> {
         if token.len() > MAX_TOKEN_BYTES {
             return Err(BadToken::Malformed);
@@ -186,15 +187,15 @@ impl TokenKey {
     }
 
     fn mac(&self, bytes: &[u8]) -> Hmac<Sha256> {
-        let mut mac = Hmac::<Sha256>::new_from_slice(&self.key).expect("any length will do");
-        // The key has other uses, so the proof names what it is for.
+        let mut mac = Hmac::<Sha256>::new_from_slice(&self.key).expect("HMAC accepts keys of any length");
+        // The key has other uses, so the MAC includes a domain label.
         mac.update(b"quartet session token");
         mac.update(bytes);
         mac
     }
 }
 
-/// Reads the bytes before the proof; `None` if this version cannot read their form.
+/// Decodes the bytes before the signature; `None` if this version cannot read their format.
 fn read_head(head: &[u8]) -> Option<Session> {
     let (fixed, dots) = head.split_at_checked(HEAD_BYTES)?;
     let (dots, rest) = dots.as_chunks::<DOT_BYTES>();
@@ -224,11 +225,11 @@ impl std::fmt::Display for BadToken {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self {
             BadToken::Malformed => {
-                "this is no session token; pass one as this cluster gave it (SESSION TOKEN, the Session header)"
+                "this is no session token; use one issued by this cluster (SESSION TOKEN or the Session header)"
             }
             BadToken::Foreign => "this session token is of another cluster; start a new session here",
-            BadToken::Newer => "this session token was made by a newer version; ask a node of that version",
-            BadToken::Forged => "this session token was not made by this cluster, or was changed on the way",
+            BadToken::Newer => "this session token was issued by a newer version; send it to an upgraded node",
+            BadToken::Forged => "this session token has an invalid signature; use an unmodified token from this cluster",
         })
     }
 }
@@ -297,11 +298,11 @@ mod tests {
         assert_eq!(key(1, 2).open(b""), Err(BadToken::Malformed));
         assert_eq!(key(1, 2).open(b"not a token!"), Err(BadToken::Malformed));
         assert_eq!(key(1, 2).open(&[b'A'; MAX_TOKEN_BYTES + 1]), Err(BadToken::Malformed));
-        // Every single changed letter is noticed.
+        // Changing any single character invalidates the token.
         for at in 0..token.len() {
             let mut changed = token.clone().into_bytes();
             changed[at] = if changed[at] == b'A' { b'B' } else { b'A' };
-            assert!(key(1, 2).open(&changed).is_err(), "letter {at}");
+            assert!(key(1, 2).open(&changed).is_err(), "character {at}");
         }
     }
 

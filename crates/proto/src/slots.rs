@@ -1,6 +1,6 @@
-//! From a key to its hash slot: CRC16/XMODEM modulo 16,384, with `{tag}` (the Redis cluster rule).
+//! Maps a key to its hash slot: CRC16/XMODEM modulo 16,384, with `{tag}` (the Redis Cluster rule).
 //!
-//! Not here: which shard a slot belongs to (`directory`).
+//! The cluster metadata maps slots to shards.
 
 use crate::ids::Slot;
 use crate::limits::SLOT_COUNT;
@@ -20,7 +20,7 @@ fn tag_of(key: &[u8]) -> &[u8] {
     }
 }
 
-/// The checksum of each byte with 0 to 3 zeros behind it, so that one step takes four bytes.
+/// The checksum of each byte with 0 to 3 zeros after it, so that one step takes four bytes.
 static TABLES: [[u16; 256]; 4] = [table(0), table(1), table(2), table(3)];
 
 const fn table(zeros: usize) -> [u16; 256] {

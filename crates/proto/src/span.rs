@@ -1,23 +1,23 @@
-//! Spans of time as people write them: `50ms`, `2s`, or a bare number.
+//! Parses durations: `50ms`, `2s`, or a bare number.
 //!
-//! Commands, headers and options all take spans, and a unit means the same in each of them. Every
-//! place has a [`Spans`] with its own units and bounds, and its own error text.
+//! Commands, headers and options all accept durations, and a unit means the same in each. Every
+//! caller has a [`Spans`] with its own units and bounds, and its own error message.
 
-/// The spans that one place takes.
+/// The durations that one option accepts.
 #[derive(Clone, Copy, Debug)]
 pub struct Spans {
-    /// The milliseconds that a bare number counts in; `None` if a unit must follow.
+    /// The unit of a bare number, in milliseconds; `None` if a unit is required.
     pub bare_ms: Option<u64>,
     /// The units that may follow the number: `ms`, `s`, `m` or `min`, `h`, `d`.
     pub units: &'static [&'static str],
-    /// Whether blanks may stand around the number and its unit.
+    /// Whether whitespace is allowed around the number and its unit.
     pub blanks: bool,
-    /// The longest span, in milliseconds. The shortest is 1.
+    /// The maximum duration in milliseconds. The minimum is 1.
     pub most_ms: u64,
 }
 
 impl Spans {
-    /// The span in milliseconds; `None` if this place does not take the text.
+    /// The duration in milliseconds; `None` if the text is invalid in this format.
     pub fn read(&self, text: impl AsRef<[u8]>) -> Option<u64> {
         let text = std::str::from_utf8(text.as_ref()).ok()?;
         let text = if self.blanks { text.trim() } else { text };

@@ -1,25 +1,25 @@
-//! Ids of stream entries: milliseconds, and a number among the entries of one millisecond.
+//! IDs of stream entries: a time in milliseconds, and a sequence number within that millisecond.
 
 use crate::commands::number::parse_u64;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// The id of a stream entry.
+/// The ID of a stream entry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct StreamId {
-    /// Mostly the time at which the entry came, in milliseconds since the Unix epoch.
+    /// Usually the time at which the entry was added, in milliseconds since the Unix epoch.
     pub ms: u64,
     /// The number of the entry in this millisecond, from 0.
     pub number: u64,
 }
 
 impl StreamId {
-    /// No entry has this id: entries come after it.
+    /// The ID before all entries. No entry has it.
     pub const ZERO: StreamId = StreamId { ms: 0, number: 0 };
-    /// The last possible id.
+    /// The last possible ID.
     pub const MAX: StreamId = StreamId { ms: u64::MAX, number: u64::MAX };
 
-    /// The id after this one.
+    /// The ID after this one.
     pub fn next(self) -> Option<StreamId> {
         match self.number.checked_add(1) {
             Some(number) => Some(StreamId { number, ..self }),
@@ -27,7 +27,7 @@ impl StreamId {
         }
     }
 
-    /// The id before this one.
+    /// The ID before this one.
     pub fn previous(self) -> Option<StreamId> {
         match self.number.checked_sub(1) {
             Some(number) => Some(StreamId { number, ..self }),

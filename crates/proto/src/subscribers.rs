@@ -1,7 +1,7 @@
-//! Messages between clients: what is published, and questions about who has subscribed.
+//! Pub/Sub: published messages, and queries about subscriptions.
 //!
-//! They are in no log. A message reaches the clients that have subscribed when it is sent, at the
-//! nodes that the sender's node reaches then.
+//! Messages are not logged. A message reaches the clients that are subscribed when it is sent, on
+//! the nodes that the sender's node can reach at that time.
 
 use crate::reply::Reply;
 use bytes::Bytes;
@@ -14,43 +14,43 @@ pub struct Publication {
     pub channel: Bytes,
     /// The message.
     pub message: Bytes,
-    /// SPUBLISH: for those who subscribed with SSUBSCRIBE.
+    /// Whether it is from SPUBLISH, for SSUBSCRIBE subscribers.
     pub is_sharded: bool,
 }
 
-/// An order for every node, about the clients that are connected there.
+/// A request to every node about the subscribers that are connected to it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ToSubscribers {
-    /// Hand them this. The answer is how many clients got it.
+    /// Delivers a message. The reply is the number of clients that received it.
     Publish(Publication),
     /// PUBSUB CHANNELS: the channels with subscribers.
     Channels {
         /// Only those that match.
         pattern: Option<Bytes>,
-        /// Those of SSUBSCRIBE.
+        /// Whether to list shard channels.
         is_sharded: bool,
     },
     /// PUBSUB NUMSUB: how many clients have subscribed to each channel.
     Count {
         /// The channels.
         channels: Vec<Bytes>,
-        /// Those of SSUBSCRIBE.
+        /// Whether these are shard channels.
         is_sharded: bool,
     },
     /// PUBSUB NUMPAT: the patterns to which clients have subscribed.
     Patterns,
 }
 
-/// An order, or a node's answer to it.
+/// A Pub/Sub request between nodes, or a node's reply.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum SubscribersStep {
-    /// The order.
+    /// The request.
     Order(ToSubscribers),
-    /// The answer.
+    /// The reply.
     Told(Reply),
 }
 
-/// To what a client subscribes.
+/// The target of a subscription.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Subscription {
     /// SUBSCRIBE.

@@ -1,12 +1,15 @@
-//! A superseded write as the conflict log shows it: the reply to `CONFLICTS`, and the JSON that the
-//! HTTP interface and the command line make of it.
+//! A superseded write in the conflict log: the reply to `CONFLICTS`, and its JSON form for the HTTP
+//! API and the command line.
 //!
-//! Timestamps are text in both, because many programs that read numbers keep fewer digits. JSON
-//! also has two of them in milliseconds since the Unix epoch, by the hybrid clock: when the origin
-//! took the write, and when the log resolved it.
+//! Timestamps are strings in both, because many JSON parsers lose precision on large numbers. The
+//! JSON also has two of them in milliseconds since the Unix epoch, by the hybrid clock: when the
+//! origin accepted the write, and when the log resolved it.
 //!
-//! Invariant: [`Superseded::read`] reads back everything that [`Superseded::reply`] writes. Not
-//! here: which writes the log keeps, and for how long (`node::state_machine::arbitration`).
+//! `CONFLICTS` can run in a transaction, whose reply is replicated state. So the reply, including
+//! its explanations, must be identical in all releases that can share a cluster.
+//!
+//! Invariant: [`Superseded::read`] parses everything that [`Superseded::reply`] produces.
+//! `node::state_machine::arbitration` determines which writes the log keeps, and for how long.
 
 use crate::hlc::Timestamp;
 use crate::reply::Reply;
@@ -24,7 +27,7 @@ pub struct Superseded {
     pub write: String,
     /// The write's dot: its origin and number.
     pub operation: String,
-    /// The write's `time`: when its origin took it.
+    /// The write's `time`: when its origin accepted it.
     pub taken: Timestamp,
     /// The origin's safe time of the shard at that moment.
     pub seen: Timestamp,
@@ -49,17 +52,17 @@ pub enum By {
         /// The winner's commit timestamp.
         at: Timestamp,
     },
-    /// The origin had seen less than the gc floor.
+    /// The origin's safe time was below the GC floor.
     Floor {
-        /// The gc floor.
+        /// The GC floor.
         at: Timestamp,
     },
-    /// The command answers an error on the value that the key held when the write was resolved.
+    /// The command fails on the value that the key held when the write was resolved.
     Value,
 }
 
 impl By {
-    /// The word that programs compare.
+    /// The stable identifier of the reason, for programs.
     pub fn word(&self) -> &'static str {
         match self {
             By::StrongWrite { .. } => "strong write",
@@ -77,7 +80,7 @@ impl By {
         }
     }
 
-    /// The winner's commit timestamp, or the gc floor.
+    /// The winner's commit timestamp, or the GC floor.
     pub fn at(&self) -> Option<Timestamp> {
         match self {
             By::StrongWrite { at } | By::NewerWrite { at, .. } | By::Floor { at } => Some(*at),
@@ -120,7 +123,7 @@ impl Superseded {
         ])
     }
 
-    /// Reads the reply to `CONFLICTS`, oldest write first; `None` if it is none.
+    /// Parses the reply to `CONFLICTS`, oldest write first; `None` if it is malformed.
     pub fn read(reply: &Reply) -> Option<Vec<Superseded>> {
         match reply {
             Reply::Array(all) => all.iter().map(Superseded::one).collect(),
@@ -158,13 +161,13 @@ impl Superseded {
     }
 }
 
-/// The names of the fields in JSON.
+/// The field names in JSON.
 pub const FIELDS: [&str; 7] =
     ["write", "operation", "taken", "taken_ms", "superseded_by", "decided", "decided_ms"];
-/// The names of the fields of `superseded_by`.
+/// The field names of `superseded_by`.
 pub const FIELDS_OF_BY: [&str; 3] = ["what", "operation", "at"];
 
-/// Without the key: the request has named it.
+/// Omits the key, which the request names.
 impl Serialize for Superseded {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut fields = serializer.serialize_struct("Superseded", FIELDS.len())?;

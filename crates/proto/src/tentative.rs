@@ -1,14 +1,14 @@
-//! Tentative writes: the form of a causal or eventual write until the shard's log has resolved it
+//! Tentative writes: causal or eventual writes that the shard's log has not resolved yet
 //! (`docs/internals/protocol.md`, *Arbitration*).
 //!
-//! The replica that takes such a write is its *origin*. It numbers its writes in one sequence for
-//! all shards. So an origin and a number, a *dot*, stand for that write and for all that the origin
-//! took before it. The unresolved writes on which a session, a token or a key depends are a set of
+//! The replica that accepts such a write is its *origin*. It numbers its writes in one sequence for
+//! all shards. So an origin and a number, a *dot*, identify that write and all earlier writes of
+//! the origin. The unresolved writes on which a session, a token or a key depends are a set of
 //! dots, one for each origin.
 //!
-//! Invariant of [`Dots`]: sorted by origin, one number for each, none of them 0. Not here: what
-//! becomes of a write (`node::state_machine::arbitration`), and where nodes hold it
-//! (`node::tentative`).
+//! Invariant of [`Dots`]: sorted by origin, one number for each, none of them 0.
+//! `node::state_machine::arbitration` resolves the writes, and `node::tentative` holds them until
+//! then.
 
 use crate::hlc::Timestamp;
 use crate::ids::{GroupId, NodeId};
@@ -17,40 +17,39 @@ use crate::ops::Write;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// The replica that takes tentative writes. One node is another origin with each data folder.
+/// The replica that accepts tentative writes. Each data directory of a node is a separate origin.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Origin {
     /// The node.
     pub node: NodeId,
-    /// Always 0, or the mark of the node's hints.
+    /// 0, or the marker for the node's hints.
     pub core: u16,
-    /// Which of the node's data folders, from 1. A node that returns without its disk is another
-    /// origin, so it never uses a number twice.
+    /// The number of the node's data directory, from 1. A node that returns without its disk is a
+    /// new origin, so it never reuses a number.
     pub incarnation: u32,
 }
 
-/// Stands in `core` for the node's hints.
+/// The value of `core` that marks a node's hints.
 const HINTS: u16 = u16::MAX;
 
 impl Origin {
-    /// A node with its first data folder, as an origin.
+    /// The origin of a node with its first data directory.
     pub fn first_of(node: NodeId) -> Origin {
         Origin { node, core: 0, incarnation: 1 }
     }
 
-    /// The origin of the hints of a node with its first data folder: writes to shards of which it
-    /// has no replica. Hints have a sequence of numbers of their own, and no session ever depends
-    /// on them.
+    /// The origin of a node's hints (writes to shards of which it has no replica), with its first
+    /// data directory. Hints have their own number sequence, and no session ever depends on them.
     pub fn hints_of(node: NodeId) -> Origin {
         Origin { node, core: HINTS, incarnation: 1 }
     }
 
-    /// A node with its data folder of this number, from 1, as an origin.
+    /// The origin of a node with the data directory of this number, from 1.
     pub fn of_folder(node: NodeId, incarnation: u32) -> Origin {
         Origin { node, core: 0, incarnation }
     }
 
-    /// The origin of the node's hints with that folder.
+    /// The origin of the node's hints with that data directory.
     pub fn hints_of_folder(node: NodeId, incarnation: u32) -> Origin {
         Origin { node, core: HINTS, incarnation }
     }
@@ -70,7 +69,7 @@ impl fmt::Display for Origin {
     }
 }
 
-/// Stands for one tentative write and for all that its origin took before it.
+/// Identifies one tentative write and all earlier writes of its origin.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Dot {
     /// The origin.
@@ -85,7 +84,7 @@ impl fmt::Display for Dot {
     }
 }
 
-/// One number for each of some origins: it stands for that origin's writes up to there.
+/// A version vector: for each of some origins, the number up to which its writes are included.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Dots(Vec<Dot>);
@@ -114,7 +113,7 @@ impl Dots {
         self.0.binary_search_by_key(&origin, |dot| dot.origin).map_or(0, |at| self.0[at].number)
     }
 
-    /// Adds a dot. If the origin has one, the larger number stays. The number 0 stands for nothing.
+    /// Adds a dot, keeping the larger number if the origin already has one. Ignores the number 0.
     pub fn add(&mut self, dot: Dot) {
         if dot.number == 0 {
             return;
@@ -156,8 +155,8 @@ pub struct Watermark {
     pub at: Timestamp,
 }
 
-/// A watermark that is true as soon as some shards have resolved all writes of its origin up to
-/// some numbers. So other nodes can complete it while the origin is away.
+/// A watermark that becomes valid once the listed shards have resolved the origin's writes up to
+/// the listed numbers. Other nodes can complete it while the origin is unreachable.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PendingWatermark {
     /// The watermark, as far as it is known when the origin sends it.
@@ -166,14 +165,14 @@ pub struct PendingWatermark {
     pub unresolved: Vec<(GroupId, u64)>,
 }
 
-/// A tentative write, as its origin took it.
+/// A tentative write, as its origin accepted it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Operation {
     /// The write's dot.
     pub dot: Dot,
     /// The number of the origin's write before it in this shard; 0 if it is the first.
     pub predecessor: u64,
-    /// The origin's clock when it took the write. The newest assignment wins.
+    /// The origin's clock when it accepted the write. The newest assignment wins.
     pub time: Timestamp,
     /// The origin's safe time of the shard at that moment. The origin had not seen strong writes
     /// that were committed later.
@@ -185,15 +184,14 @@ pub struct Operation {
     pub dep_hlc: Timestamp,
     /// The dots of the writer's session.
     pub dots: Dots,
-    /// The client's own number, if it gave one.
+    /// The request ID, if the client gave one.
     pub client: Option<ClientNumber>,
-    /// The write itself: of one key, and one that has a meaning below sequential
-    /// ([`Write::into_tentative`]).
+    /// The write itself. It has one key and supports the weak levels ([`Write::into_tentative`]).
     pub write: Write,
 }
 
 impl Operation {
-    /// About how many bytes the write occupies, for limits.
+    /// The approximate size in bytes, for limits.
     pub fn weight_bytes(&self) -> usize {
         256 + self.write.weight_bytes() + 32 * (self.dots.len() + self.held.len())
     }
@@ -212,10 +210,10 @@ pub enum WhySuperseded {
         /// Its commit timestamp.
         at: Timestamp,
     },
-    /// The origin had seen less than this gc floor.
+    /// The origin's safe time was below this GC floor.
     Floor(Timestamp),
-    /// The command is refused on the value that the key holds: a value of another type, a number
-    /// that grows too large.
+    /// The command fails on the key's current value, for example because of a wrong type or an
+    /// overflow.
     Refused,
 }
 

@@ -1,8 +1,8 @@
-//! Time for the deterministic crates: the driver hands it in, and they never ask for it.
+//! Time for the deterministic crates. The driver passes it in; they never read a clock.
 //!
-//! There are two clocks, because they fail in different ways. The monotonic clock measures spans
-//! (deadlines, elections, leases); setting the wall clock back does not disturb it. The wall clock
-//! is what people mean by an expiry.
+//! There are two clocks, because they fail in different ways. The monotonic clock measures
+//! durations (deadlines, elections, leases) and is unaffected by steps of the wall clock. Key
+//! expiries refer to the wall clock.
 
 use std::fmt;
 use std::ops::{Add, Sub};
@@ -21,7 +21,7 @@ impl Add<Duration> for Mono {
 
 impl Sub<Mono> for Mono {
     type Output = Duration;
-    /// The span since `earlier`; zero if `earlier` is later.
+    /// The time since `earlier`; zero if `earlier` is later.
     fn sub(self, earlier: Mono) -> Duration {
         Duration::from_nanos(self.0.saturating_sub(earlier.0))
     }

@@ -1,8 +1,8 @@
-//! Two-phase commit: a transaction over several shards (`docs/internals/decisions/0056`).
+//! Two-phase commit for cross-shard transactions (`docs/internals/decisions/0056`).
 //!
-//! One of its shards *decides*: the entry that carries out its part there is the commit. Before
-//! that the others, its *participants*, have prepared. A shard that has prepared takes nothing else
-//! into its log until it has the outcome.
+//! One shard *decides*: the entry that applies its part is the commit. The other shards, the
+//! *participants*, have prepared before that. A prepared shard appends nothing else to its log
+//! until it has the outcome.
 
 use crate::hlc::Timestamp;
 use crate::ids::{CoordinatorId, GroupId, Incarnation};
@@ -22,8 +22,8 @@ pub struct TransactionId {
     pub number: u64,
     /// The shard that decides.
     pub decider: GroupId,
-    /// Later than this nothing of it is prepared or committed. So a refusal need not be remembered
-    /// for ever.
+    /// Nothing of the transaction is prepared or committed after this time, so a rejection need not
+    /// be stored indefinitely.
     pub latest: Timestamp,
 }
 

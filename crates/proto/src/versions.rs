@@ -1,12 +1,12 @@
-//! The versions of the protocol between nodes: which ones a build speaks, and when two builds work
-//! together (`docs/internals/protocol.md`, *Versions*).
+//! The versions of the peer protocol: which ones a build supports, and when two builds are
+//! compatible (`docs/internals/protocol.md`, *Versions*).
 
 use serde::{Deserialize, Serialize};
 
 /// The version of Redis that clients and scripts are shown.
 pub const REDIS_VERSION: &str = "7.4.0";
 
-/// The versions that a build speaks, from the oldest to the newest.
+/// The range of versions that a build supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Versions {
     /// The oldest.
@@ -16,43 +16,42 @@ pub struct Versions {
 }
 
 impl Versions {
-    /// Those of this build.
+    /// The versions of this build.
     pub const OURS: Versions = Versions { oldest: 6, newest: 13 };
-    /// The version of a cluster that has never gone on to another: the first that can be upgraded
-    /// node by node.
+    /// The version of a cluster that has never been upgraded. It is the first that supports rolling
+    /// upgrades.
     pub const FIRST: u8 = 6;
-    /// The version from which on there are transactions, scripts and numbered databases.
+    /// The first version with transactions, scripts and numbered databases.
     pub const TOGETHER: u8 = 7;
-    /// The version from which on a transaction may go over several shards.
+    /// The first version with cross-shard transactions.
     pub const TWO_PHASE: u8 = 8;
-    /// The version from which on a command may have its keys in several shards.
+    /// The first version in which a command can have keys in several shards.
     pub const ACROSS: u8 = 9;
-    /// The version from which on nodes complete each other's watermarks, and tell which keys
-    /// change.
+    /// The first version in which nodes complete each other's watermarks and report changed keys.
     pub const COMPLETED: u8 = 10;
-    /// The version from which on fields of hashes expire.
+    /// The first version with hash field TTLs.
     pub const FIELD_EXPIRY: u8 = 11;
-    /// The version from which on a node proposes its own removal.
+    /// The first version in which a node proposes its own removal.
     pub const LEAVES_ITSELF: u8 = 11;
-    /// The version from which on each core of a node may have clients.
+    /// The first version in which every core of a node can have clients.
     pub const CORES: u8 = 12;
     /// The first version in which nodes relay administrative commands to each other.
     pub const ADMIN_RELAY: u8 = 13;
-    /// The version from which on a reply may contain big numbers and nest `MAX_NESTING` deep.
+    /// The first version in which a reply can contain big numbers and nest `MAX_NESTING` deep.
     pub const SCRIPT_REPLIES: u8 = 13;
-    /// The version from which on nodes report their limits and the sizes of their shards.
+    /// The first version in which nodes report their limits and the sizes of their shards.
     pub const USAGE: u8 = 13;
-    /// The version from which on the number of replicas and the replacement delay can be changed.
+    /// The first version in which the number of replicas and the replacement delay can be changed.
     pub const SETTINGS: u8 = 13;
-    /// The version from which on a group that shrinks to two nodes keeps two voters.
+    /// The first version in which a group that shrinks to two nodes keeps two voters.
     pub const KEEPS_TWO_VOTERS: u8 = 13;
 
-    /// Whether there is a version that both speak.
+    /// Whether both support a common version.
     pub fn meet(self, other: Versions) -> bool {
         self.oldest <= other.newest && other.oldest <= self.newest
     }
 
-    /// Whether this version is among them.
+    /// Whether the range contains this version.
     pub fn have(self, version: u8) -> bool {
         (self.oldest..=self.newest).contains(&version)
     }

@@ -1,5 +1,5 @@
-//! The RESP codec with random replies and random bytes: no reply changes on the way, and no bytes
-//! make the codec panic or use memory without bound.
+//! Property tests of the RESP codec: replies round-trip unchanged, and no input causes a panic or
+//! unbounded memory use.
 
 use bytes::{Bytes, BytesMut};
 use proptest::prelude::*;

@@ -1,9 +1,9 @@
-//! The bytes of everything that a log holds of a group, one sample of each kind, as version 1
-//! writes them. Stored bytes must keep their meaning for ever.
+//! The encoding of one sample of each kind of log entry, as version 1 writes it. Stored bytes must
+//! never change their meaning.
 //!
-//! `fixtures/log-entries-1.txt` has a line for each sample: its name and its bytes. No line ever
-//! changes or goes. New variants get samples at the end of their enum and of the list; the test
-//! prints the missing lines.
+//! `fixtures/log-entries-1.txt` has a line for each sample: its name and its bytes. Never change or
+//! remove a line. Add new variants at the end of their enum, and their samples at the end of the
+//! list; the test prints the missing lines.
 
 use bytes::Bytes;
 use proto::commands;
@@ -201,7 +201,7 @@ fn operation() -> Operation {
     }
 }
 
-/// Writes that came later, as commands.
+/// Writes that were added later, as command lines.
 const LATER: &str = "BLPOP l 0
 BZPOPMAX z 0
 XADD s MAXLEN ~ 5 LIMIT 9 5-1 f v
@@ -316,7 +316,7 @@ fn samples() -> Vec<(String, LogEntry)> {
 
 fn hex(bytes: &[u8]) -> String {
     bytes.iter().fold(String::new(), |mut text, byte| {
-        write!(text, "{byte:02x}").expect("it is memory");
+        write!(text, "{byte:02x}").expect("writing to a string cannot fail");
         text
     })
 }
@@ -336,15 +336,15 @@ fn what_version_1_wrote_into_logs_is_read_and_written_as_ever() {
     for (name, entry) in samples() {
         let bytes = postcard::to_stdvec(&entry).expect("encoding to memory cannot fail");
         let Some(line) = recorded.remove(&name[..]) else {
-            writeln!(missing, "{name}: {}", hex(&bytes)).expect("it is memory");
+            writeln!(missing, "{name}: {}", hex(&bytes)).expect("writing to a string cannot fail");
             continue;
         };
         let read = postcard::from_bytes::<LogEntry>(&unhex(line));
-        assert_eq!(read.as_ref(), Ok(&entry), "{name} was stored and means something else now");
-        assert_eq!(hex(&bytes), line, "{name} is written otherwise than version 1 does");
+        assert_eq!(read.as_ref(), Ok(&entry), "the stored bytes of {name} now decode differently");
+        assert_eq!(hex(&bytes), line, "{name} is encoded differently than in version 1");
     }
     assert!(missing.is_empty(), "these samples are not recorded yet:\n{missing}");
-    assert!(recorded.is_empty(), "recorded and not looked at any more: {recorded:?}");
+    assert!(recorded.is_empty(), "recorded samples that are no longer tested: {recorded:?}");
 }
 
 #[test]
@@ -362,7 +362,7 @@ fn session_tokens_of_version_1_are_given_and_taken_as_ever() {
                 assert_eq!(key.open(token.as_bytes()).as_ref(), Ok(&session), "{name}");
                 assert_eq!(key.seal(&session), token, "{name}");
             }
-            None => writeln!(missing, "{name}: {}", key.seal(&session)).expect("it is memory"),
+            None => writeln!(missing, "{name}: {}", key.seal(&session)).expect("writing to a string cannot fail"),
         }
     }
     assert!(missing.is_empty(), "not recorded yet:\n{missing}");

@@ -13,7 +13,7 @@ const NEWEST_OF_REDIS: u32 = 15;
 /// The version of Valkey 9.0 and 9.1.
 const OF_VALKEY: u32 = 80;
 
-/// Whose type bytes and opcodes a file or payload uses.
+/// The set of type bytes and opcodes that a file or payload uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Dialect {
     /// Redis, and Valkey up to 8.

@@ -5,7 +5,7 @@ use crate::Damaged;
 use crate::input::Input;
 use std::io::BufRead;
 
-/// Passes over a module's value: each piece says what it is.
+/// Skips a module value, in which each piece is tagged with its type.
 pub fn pass_module<R: BufRead>(input: &mut Input<R>) -> Result<(), Damaged> {
     loop {
         match input.number()? {
@@ -14,7 +14,7 @@ pub fn pass_module<R: BufRead>(input: &mut Input<R>) -> Result<(), Damaged> {
             3 => input.pass(4)?,
             4 => input.pass(8)?,
             5 => input.pass_string()?,
-            _ => return Err(input.damaged("a module's value has an unknown form")),
+            _ => return Err(input.damaged("a module value has an unknown encoding")),
         }
     }
 }

@@ -1,8 +1,8 @@
-//! The bytes of a file or value: numbers, lengths and strings, with the place and the checksum of
-//! everything that was read.
+//! Reads the numbers, lengths and strings of an RDB file or value, and tracks the offset and the
+//! checksum.
 //!
-//! Nothing is reserved for a length that was only announced: memory grows with the bytes that
-//! arrive. A string beyond the caller's limit is passed over, and its length is all that remains.
+//! Nothing is reserved for an announced length: memory grows with the bytes that arrive. A string
+//! that exceeds the caller's limit is skipped, and only its length is returned.
 
 use crate::Damaged;
 use bytes::Bytes;
@@ -28,19 +28,19 @@ const CRC_TABLE: [u64; 256] = {
 /// A string.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Text {
-    /// All of it.
+    /// The whole string.
     Whole(Bytes),
-    /// One that was passed over, with its length.
+    /// The length of a string that was skipped.
     TooLong(u64),
 }
 
-/// A length, or the mark of a string that is written in another way.
+/// A length, or the marker of a specially encoded string.
 enum Length {
     Number(u64),
     Special(u8),
 }
 
-/// The rest of a file.
+/// A reader of RDB data.
 pub struct Input<R> {
     from: R,
     at: u64,
@@ -48,12 +48,12 @@ pub struct Input<R> {
 }
 
 impl<R: BufRead> Input<R> {
-    /// Begins at the first byte.
+    /// Starts reading at the first byte.
     pub fn new(from: R) -> Input<R> {
         Input { from, at: 0, checksum: 0 }
     }
 
-    /// The checksum of all bytes until here.
+    /// The checksum of the bytes read so far.
     pub fn checksum(&self) -> u64 {
         self.checksum
     }
@@ -63,7 +63,7 @@ impl<R: BufRead> Input<R> {
         self.at
     }
 
-    /// A failure that names the place.
+    /// An error that includes the current offset.
     pub fn damaged(&self, why: &str) -> Damaged {
         Damaged(format!("the RDB file is damaged before byte {}: {why}", self.at))
     }
@@ -95,7 +95,7 @@ impl<R: BufRead> Input<R> {
         }
     }
 
-    /// Passes over so many bytes.
+    /// Skips `count` bytes.
     pub fn pass(&mut self, mut count: u64) -> Result<(), Damaged> {
         while count > 0 {
             let most = usize::try_from(count).unwrap_or(usize::MAX);
@@ -119,7 +119,7 @@ impl<R: BufRead> Input<R> {
     pub fn number(&mut self) -> Result<u64, Damaged> {
         match self.length()? {
             Length::Number(number) => Ok(number),
-            Length::Special(_) => Err(self.damaged("a string stands where a number belongs")),
+            Length::Special(_) => Err(self.damaged("expected a number but found a string")),
         }
     }
 
@@ -131,12 +131,12 @@ impl<R: BufRead> Input<R> {
             (1, _) => Length::Number(u64::from(low) << 8 | u64::from(self.byte()?)),
             (2, 0x80) => Length::Number(u64::from(u32::from_be_bytes(self.array()?))),
             (2, 0x81) => Length::Number(u64::from_be_bytes(self.array()?)),
-            (2, _) => return Err(self.damaged("a length has an unknown form")),
+            (2, _) => return Err(self.damaged("a length has an unknown encoding")),
             _ => Length::Special(low),
         })
     }
 
-    /// A string of at most so many bytes.
+    /// Reads a string, or skips it if it is longer than `most_bytes`.
     pub fn string(&mut self, most_bytes: usize) -> Result<Text, Damaged> {
         let text = |number: i64| Ok(Text::Whole(Bytes::from(number.to_string())));
         match self.length()? {
@@ -149,7 +149,7 @@ impl<R: BufRead> Input<R> {
             Length::Special(1) => text(i64::from(i16::from_le_bytes(self.array()?))),
             Length::Special(2) => text(i64::from(i32::from_le_bytes(self.array()?))),
             Length::Special(3) => self.compressed(most_bytes),
-            Length::Special(_) => Err(self.damaged("a string has an unknown form")),
+            Length::Special(_) => Err(self.damaged("a string has an unknown encoding")),
         }
     }
 
@@ -160,7 +160,7 @@ impl<R: BufRead> Input<R> {
             return Ok(Text::TooLong(length));
         }
         if packed > length {
-            return Err(self.damaged("a compressed string is longer than the string"));
+            return Err(self.damaged("a compressed string is longer than its uncompressed length"));
         }
         let packed = self.bytes(packed)?;
         let whole = decompressed(&packed).filter(|whole| whole.len() as u64 == length);
@@ -169,7 +169,7 @@ impl<R: BufRead> Input<R> {
             .ok_or_else(|| self.damaged("a compressed string cannot be decompressed"))
     }
 
-    /// Passes over a string.
+    /// Skips a string.
     pub fn pass_string(&mut self) -> Result<(), Damaged> {
         self.string(0).map(drop)
     }
@@ -187,15 +187,15 @@ impl<R: BufRead> Input<R> {
     }
 }
 
-const ENDS: &str = "it ends in the middle; copy it again once Redis has written all of it";
+const ENDS: &str = "it is truncated; copy it again after Redis has finished writing it";
 
-/// Redis's CRC-64 of these bytes, after those that have this sum.
+/// Extends the checksum `sum`, Redis's CRC-64, with these bytes.
 pub fn crc(sum: u64, bytes: &[u8]) -> u64 {
     bytes.iter().fold(sum, |sum, byte| CRC_TABLE[usize::from(sum as u8 ^ byte)] ^ sum >> 8)
 }
 
-/// Undoes LZF: runs of plain bytes, and references to what came before. Three bytes stand for 264
-/// at most, so the result is bounded by what has arrived.
+/// Decompresses LZF: literal runs and back references. Three bytes expand to at most 264, so the
+/// output is bounded by the input.
 fn decompressed(mut packed: &[u8]) -> Option<Vec<u8>> {
     let mut whole = Vec::new();
     while let Some((&control, rest)) = packed.split_first() {
@@ -217,7 +217,7 @@ fn decompressed(mut packed: &[u8]) -> Option<Vec<u8>> {
         }
         let back = (usize::from(control & 31) << 8 | next()?) + 1;
         let from = whole.len().checked_sub(back)?;
-        // The reference may reach into what it writes, so it goes byte by byte.
+        // A reference can overlap its own output, so copy byte by byte.
         (from..from + length).for_each(|at| whole.push(whole[at]));
     }
     Some(whole)

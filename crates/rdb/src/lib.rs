@@ -1,18 +1,19 @@
-//! Values in the form in which Redis writes them, to its RDB files and in the answers of `DUMP`.
+//! Reads and writes values in the format of Redis's RDB files and `DUMP` payloads.
 //!
-//! * `input` has numbers, strings and the checksum, `packed` takes apart what Redis packs into one
-//!   string, `stream` reads entries, `foreign` skips types that Quartet lacks, `output` writes.
+//! * `input` reads numbers and strings and computes the checksum, `packed` decodes compact
+//!   encodings, `stream` reads streams, `foreign` skips types that Quartet lacks, and `output`
+//!   writes payloads.
 //! * `dialect` has the supported versions, and what a type byte means in each.
-//! * [`read`] takes a collection apart and passes on each element ([`Elements`]).
+//! * [`read`] decodes a collection and passes each element to an [`Elements`] sink.
 //!
-//! The reader is ours, because it must do what no crate does: read a collection of any size in
-//! parts, and say which elements it leaves out (`docs/dependencies.md`).
+//! No existing crate can read a collection of any size in parts and report which elements it skips
+//! (`docs/dependencies.md`), hence this reader.
 //!
-//! Invariants: memory is only taken for bytes that have arrived, and for one element or packed
-//! string at a time. Every round of a loop reads at least a byte, so a count that is a lie ends
-//! with the input.
+//! Invariants: memory is allocated only for bytes that have arrived, and for one element or packed
+//! string at a time. Every loop iteration reads at least one byte, so a false count ends with the
+//! input.
 //!
-//! Not here: the keys and databases of a file (`cli::import::rdb`).
+//! `cli::import::rdb` reads the keys and databases of a file.
 
 mod dialect;
 pub mod foreign;
@@ -52,15 +53,15 @@ pub enum Kind {
     SortedSet,
     /// A stream.
     Stream,
-    /// A value of a module, which can only be passed over.
+    /// A module value, which can only be skipped.
     Module,
     /// An array of Redis 8.8, which can only be skipped.
     Array,
 }
 
-/// Takes the elements of a collection, one after the other.
+/// Receives the elements of a collection, one at a time.
 pub trait Elements {
-    /// What ends the reading.
+    /// The error that aborts reading.
     type Error: From<Damaged>;
 
     /// Whether the elements are pairs: fields with values, members with scores.
@@ -72,16 +73,16 @@ pub trait Elements {
     /// Ends the reading.
     fn add(&mut self, first: Text, second: Option<Text>) -> Result<(), Self::Error>;
 
-    /// An entry of a stream, with names and values in turns.
+    /// A stream entry, with alternating field names and values.
     ///
     /// # Errors
     /// Ends the reading.
     fn add_entry(&mut self, id: StreamId, pieces: Vec<Bytes>) -> Result<(), Self::Error>;
 
-    /// All entries of a stream have come.
+    /// All entries of a stream have been read.
     fn end_entries(&mut self, counters: Counters);
 
-    /// A group of consumers of a stream.
+    /// A consumer group of a stream.
     ///
     /// # Errors
     /// Ends the reading.
@@ -93,13 +94,13 @@ pub trait Elements {
     /// Ends the reading.
     fn skip_producers(&mut self) -> Result<(), Self::Error>;
 
-    /// Elements were passed over that are packed into so many bytes.
+    /// A packed string of this many bytes was skipped because it is too long.
     ///
     /// # Errors
     /// Ends the reading.
     fn leave_packed(&mut self, bytes: u64) -> Result<(), Self::Error>;
 
-    /// The field that comes next expires at this millisecond since the Unix epoch.
+    /// The next field expires at this time, in milliseconds since the Unix epoch.
     fn expiry(&mut self, field: Bytes, at_ms: u64);
 }
 
@@ -125,13 +126,13 @@ pub fn read<R: BufRead, E: Elements>(input: &mut Input<R>, byte: u8, to: &mut E)
         26 => stream::read(input, StreamForm::Fourth, to),
         27 => stream::read(input, StreamForm::Fifth, to),
         22 => valkey_expiring_pairs(input, to),
-        // Hashes some of whose fields expire by themselves, since Redis 7.4.
+        // Hashes with field TTLs, since Redis 7.4.
         24 => expiring_pairs(input, to),
         25 => {
             input.pass(8)?;
             unpack_with(input, Form::Listpack, true, to)
         }
-        _ => Err(input.damaged(&format!("there is no collection of the type {byte}")).into()),
+        _ => Err(input.damaged(&format!("type {byte} is not a collection type")).into()),
     }
 }
 
@@ -198,13 +199,13 @@ fn scores_as_doubles<R: BufRead, E: Elements>(input: &mut Input<R>, to: &mut E) 
     Ok(())
 }
 
-/// The nodes of a list: a long element alone, or several that are packed.
+/// Reads the nodes of a list. Each is one long element or a listpack.
 fn quicklist<R: BufRead, E: Elements>(input: &mut Input<R>, to: &mut E) -> Result<(), E::Error> {
     for _ in 0..input.number()? {
         match input.number()? {
             1 => to.add(input.string(MAX_VALUE_BYTES)?, None)?,
             2 => unpack(input, Form::Listpack, to)?,
-            _ => return Err(input.damaged("a node of a list has an unknown form").into()),
+            _ => return Err(input.damaged("a list node has an unknown encoding").into()),
         }
     }
     Ok(())
@@ -214,8 +215,8 @@ fn unpack<R: BufRead, E: Elements>(input: &mut Input<R>, form: Form, to: &mut E)
     unpack_with(input, form, false, to)
 }
 
-/// Adds all elements of a packed string. With `has_expiries` each pair has the time behind it when
-/// it expires, or 0.
+/// Adds all elements of a packed string. With `has_expiries`, each pair is followed by its expiry
+/// time, or 0.
 fn unpack_with<R: BufRead, E: Elements>(
     input: &mut Input<R>,
     form: Form,
@@ -226,7 +227,7 @@ fn unpack_with<R: BufRead, E: Elements>(
         Text::Whole(bytes) => bytes,
         Text::TooLong(length) => return to.leave_packed(length),
     };
-    let damaged = || input.damaged("a packed collection has an unknown form");
+    let damaged = || input.damaged("a packed collection has an unknown encoding");
     let mut packed = Packed::new(form, &bytes).ok_or_else(damaged)?;
     while let Some(first) = packed.next().map_err(|()| damaged())? {
         let mut more = || packed.next().ok().flatten().ok_or_else(damaged);

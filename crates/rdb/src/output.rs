@@ -1,16 +1,16 @@
-//! Writes values as Redis does.
+//! Writes values as `DUMP` payloads.
 //!
-//! Collections have their plainest form: every version of Redis from 5 on reads it. Only streams
-//! are in the form of Redis 7.0, because earlier ones lack counters, and hashes with fields that
-//! expire in that of 7.4.
+//! Collections use their plainest encoding, which Redis 5 and later can read. Streams use the
+//! encoding of Redis 7.0, because earlier ones lack the counters, and hashes with field TTLs use
+//! that of 7.4.
 
 use crate::crc;
 
-/// The version that a payload names.
+/// The RDB version of most payloads.
 const VERSION: u16 = 9;
-/// The same with a stream.
+/// The RDB version of a stream.
 const VERSION_OF_STREAMS: u16 = 10;
-/// The same with fields that expire.
+/// The RDB version of a hash with field TTLs.
 const VERSION_OF_EXPIRIES: u16 = 12;
 
 /// The payload of `DUMP`, while it is being written.
@@ -21,30 +21,30 @@ pub struct Payload {
 }
 
 impl Payload {
-    /// Begins with a string.
+    /// Starts a string payload.
     pub fn string(content: &[u8]) -> Payload {
         let mut payload = Payload { bytes: vec![0], version: VERSION };
         payload.text(content);
         payload
     }
 
-    /// Begins with a list of so many elements. Each is a [`text`](Payload::text).
+    /// Starts a list of `len` elements. Each is a [`text`](Payload::text).
     pub fn list(len: usize) -> Payload {
         Payload::collection(1, len)
     }
 
-    /// Begins with a set of so many members. Each is a text.
+    /// Starts a set of `len` members. Each is a text.
     pub fn set(len: usize) -> Payload {
         Payload::collection(2, len)
     }
 
-    /// Begins with a hash of so many fields. Each is two texts.
+    /// Starts a hash of `len` fields. Each is two texts.
     pub fn hash(len: usize) -> Payload {
         Payload::collection(4, len)
     }
 
-    /// The same with fields that expire, the first one at this time. Before each field stands a
-    /// number: 0, or 1 more than the milliseconds by which it expires later.
+    /// Starts a hash with field TTLs, whose earliest expiry is `first_ms`. A number precedes each
+    /// field: 0 for no expiry, or 1 plus the milliseconds after `first_ms`.
     pub fn expiring_hash(len: usize, first_ms: u64) -> Payload {
         let mut payload = Payload { bytes: vec![24], version: VERSION_OF_EXPIRIES };
         payload.raw(&first_ms.to_le_bytes());
@@ -52,13 +52,12 @@ impl Payload {
         payload
     }
 
-    /// Begins with a sorted set of so many members. Each is a text and a score.
+    /// Starts a sorted set of `len` members. Each is a text and a score.
     pub fn sorted_set(len: usize) -> Payload {
         Payload::collection(5, len)
     }
 
-    /// Begins with a stream of so many nodes. Each is a text with an id and one with a
-    /// [`Listpack`].
+    /// Starts a stream of `nodes` nodes. Each is a text with an ID and a text with a [`Listpack`].
     pub fn stream(nodes: usize) -> Payload {
         Payload { version: VERSION_OF_STREAMS, ..Payload::collection(19, nodes) }
     }
@@ -145,7 +144,7 @@ impl Listpack {
         self.close(from);
     }
 
-    /// Behind each element stands its size, in seven bits a byte, the highest first.
+    /// Appends the element's size, in seven bits per byte, most significant first.
     fn close(&mut self, from: usize) {
         self.count += 1;
         let size = self.bytes.len() - from;
@@ -166,7 +165,7 @@ impl Listpack {
     pub fn end(self) -> Vec<u8> {
         const HEAD_BYTES: usize = 6;
         let total = (HEAD_BYTES + self.bytes.len() + 1) as u32;
-        // A count that does not fit is counted by the reader.
+        // If the count does not fit, the reader counts the elements.
         let count = u16::try_from(self.count).unwrap_or(u16::MAX);
         [&total.to_le_bytes()[..], &count.to_le_bytes(), &self.bytes, &[0xff]].concat()
     }
@@ -193,7 +192,7 @@ mod tests {
         assert_eq!(packed.next(), Ok(None));
     }
 
-    /// `redis-server` 7.0.15 answers this to `DUMP` of a string `v`, but for the version.
+    /// `redis-server` 7.0.15 returns this for `DUMP` of the string `v`, except for the version.
     #[test]
     fn a_payload_ends_with_its_version_and_checksum() {
         let payload = Payload::string(b"v").end();

@@ -1,12 +1,12 @@
-//! Collections that Redis writes as one string: listpack and intset, and from earlier versions
-//! ziplist and zipmap. They come apart into a flat list of elements.
+//! Decodes collections that Redis stores as one string: listpack and intset, and the older ziplist
+//! and zipmap. The result is a flat list of elements.
 //!
-//! Each form has fields that lead backwards or count ahead. The reader needs none of them and
-//! trusts none: it goes from the first element to the end mark.
+//! Each encoding has back pointers or counts. The reader neither needs nor trusts them: it reads
+//! from the first element to the end marker.
 
 use bytes::Bytes;
 
-/// The forms.
+/// The compact encodings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Form {
     Listpack,
@@ -28,7 +28,7 @@ pub(super) struct Packed<'a> {
 const END: u8 = 0xff;
 
 impl<'a> Packed<'a> {
-    /// `None` if the string is too short for its form.
+    /// `None` if the string is too short for its encoding.
     pub(super) fn new(form: Form, bytes: &'a [u8]) -> Option<Packed<'a>> {
         // Sizes and counts.
         let head = match form {
@@ -47,7 +47,7 @@ impl<'a> Packed<'a> {
         })
     }
 
-    /// The next element. `Ok(None)` is the end, and an error says that the bytes have no such form.
+    /// The next element. `Ok(None)` is the end, and an error means that the encoding is invalid.
     pub(super) fn next(&mut self) -> Result<Option<Bytes>, ()> {
         if self.form == Form::Intset {
             return match self.rest {
@@ -80,7 +80,7 @@ impl<'a> Packed<'a> {
         self.take(length).map(Bytes::copy_from_slice)
     }
 
-    /// A signed number of so many bytes, the lowest first.
+    /// A little-endian signed integer of `width` bytes.
     fn integer(&mut self, width: usize) -> Option<Bytes> {
         let bytes = self.take(width)?;
         let is_negative = bytes.last().is_some_and(|&highest| highest >= 0x80);
@@ -120,7 +120,7 @@ impl<'a> Packed<'a> {
             0xf4 => self.integer(8)?,
             _ => return None,
         };
-        // Behind each element stands its size, in seven bits a byte.
+        // Each element is followed by its size, in seven bits per byte.
         let size_bytes = match before - self.rest.len() {
             0..=127 => 1,
             128..16_383 => 2,
@@ -133,7 +133,7 @@ impl<'a> Packed<'a> {
     }
 
     fn of_ziplist(&mut self) -> Option<Bytes> {
-        // Before each element stands the size of the one before it.
+        // Each element is preceded by the size of the previous one.
         if self.byte()? == 0xfe {
             self.take(4)?;
         }

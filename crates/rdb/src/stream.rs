@@ -1,8 +1,8 @@
-//! Reads the entries of a stream, and its groups of consumers.
+//! Reads the entries and consumer groups of a stream.
 //!
-//! The entries are in nodes: the id of the first one, and a listpack. That begins with how many
-//! entries there are and were, and the names of the first one's fields. Entries with the same names
-//! have only the values.
+//! Entries are stored in nodes: the ID of the first entry, and a listpack. The listpack starts with
+//! the counts of live and deleted entries and the first entry's field names. Entries with the same
+//! field names store only their values.
 
 use crate::input::{Input, Text};
 use crate::packed::{Form, Packed};
@@ -13,14 +13,14 @@ use proto::stream_id::StreamId;
 use std::collections::BTreeMap;
 use std::io::BufRead;
 
-/// The id of a stream's entry, as raw bytes.
+/// The ID of a stream's entry, as raw bytes.
 const ID_BYTES: usize = 16;
 /// The entry was deleted.
 const FLAG_DELETED: u64 = 1;
 /// It has the fields of the first one.
 const FLAG_SAME_FIELDS: u64 = 2;
 
-/// The versions of a stream's form. Each has what the one before it has, and more.
+/// The versions of the stream encoding. Each extends the previous one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum StreamForm {
     /// Redis 5.
@@ -35,12 +35,12 @@ pub(super) enum StreamForm {
     Fifth,
 }
 
-/// What a stream remembers beside its entries.
+/// The metadata of a stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Counters {
-    /// The last id that an entry had.
+    /// The last ID that an entry had.
     pub last: StreamId,
-    /// How many entries there ever were, and the highest id that was deleted. Redis has these since
+    /// How many entries there ever were, and the highest ID that was deleted. Redis has these since
     /// 7.0.
     pub more: Option<(u64, StreamId)>,
 }
@@ -50,7 +50,7 @@ pub struct Counters {
 pub struct Group {
     /// Its name.
     pub name: Bytes,
-    /// The last id that it was given.
+    /// The last ID that was delivered to it.
     pub last: StreamId,
     /// How many entries it has read, if that is known.
     pub read: Option<u64>,
@@ -75,7 +75,7 @@ pub struct Consumer {
 /// An entry that a consumer has to acknowledge.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Pending {
-    /// Its id.
+    /// Its ID.
     pub id: StreamId,
     /// When it was delivered last, in milliseconds since the Unix epoch.
     pub delivered_ms: u64,
@@ -92,13 +92,13 @@ pub(super) fn read<R: BufRead, E: Elements>(
         let first = input.string(ID_BYTES)?;
         match (first, input.string(MAX_IMPORT_PACKED_BYTES)?) {
             (Text::Whole(first), Text::Whole(node)) => {
-                let damaged = || input.damaged("the entries of a stream have an unknown form");
+                let damaged = || input.damaged("the entries of a stream have an unknown encoding");
                 for (id, pieces) in entries(&first, &node).ok_or_else(damaged)? {
                     to.add_entry(id, pieces)?;
                 }
             }
             (_, Text::TooLong(bytes)) => to.leave_packed(bytes)?,
-            _ => return Err(input.damaged("the id of a stream has an unknown form").into()),
+            _ => return Err(input.damaged("a stream ID has an unknown encoding").into()),
         }
     }
     // How many entries there are.
@@ -185,7 +185,7 @@ fn group<R: BufRead>(input: &mut Input<R>, form: StreamForm) -> Result<Group, Da
     Ok(Group { name: group_name, last, read, consumers })
 }
 
-/// Reads the ids of one consumer, and takes their entries out of the group's pending list.
+/// Reads the IDs of one consumer, and takes their entries out of the group's pending list.
 fn owned<R: BufRead>(
     input: &mut Input<R>,
     unowned: &mut BTreeMap<StreamId, Pending>,
@@ -222,7 +222,7 @@ fn time<R: BufRead>(input: &mut Input<R>) -> Result<Option<u64>, Damaged> {
 fn name<R: BufRead>(input: &mut Input<R>) -> Result<Bytes, Damaged> {
     match input.string(MAX_VALUE_BYTES)? {
         Text::Whole(name) => Ok(name),
-        Text::TooLong(_) => Err(input.damaged("the name of a group of consumers is too long")),
+        Text::TooLong(_) => Err(input.damaged("a group or consumer name is too long")),
     }
 }
 

@@ -97,13 +97,13 @@ impl SpareStack {
         lock(&self.handover).reply = Some((reply, version));
         // After the coroutine has run, `resume` fails for lack of stack on this side.
         let resumed = self.thread.resume::<()>(());
-        // A collection over there may have changed the hook's interval.
+        // A garbage collection in the coroutine may have changed the hook's interval.
         self.heap.restart_hook(lua)?;
         lock(&self.handover).value.take().unwrap_or_else(|| Err(resumed.err().unwrap_or(Error::StackError)))
     }
 }
 
-/// The words of a command, or the error reply for arguments that are none.
+/// Converts the arguments to a command line, or returns the error reply if they are invalid.
 pub(crate) fn of(arguments: Arguments, meter: &Meter) -> mlua::Result<Result<Vec<Bytes>, Reply>> {
     let (first, rest) = split(arguments);
     let (second, rest) = split(rest);
@@ -113,7 +113,7 @@ pub(crate) fn of(arguments: Arguments, meter: &Meter) -> mlua::Result<Result<Vec
             Word::Missing => break,
             Word::Copied(bytes) => bytes,
             Word::Other(Value::String(text)) if total_bytes + text.as_bytes().len() > MAX_COMMAND_BYTES => {
-                return Ok(Err(Reply::error(format!("ERR a command has at most {MAX_COMMAND_BYTES} bytes"))));
+                return Ok(Err(Reply::error(format!("ERR a command cannot be longer than {MAX_COMMAND_BYTES} bytes"))));
             }
             Word::Other(Value::String(text)) => Bytes::copy_from_slice(&text.as_bytes()),
             Word::Other(value) => match as_number(&value) {

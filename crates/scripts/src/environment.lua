@@ -1,6 +1,6 @@
--- What a script sees. Every run gets its own copies of the libraries, so that no script changes what
--- the next one finds. `own` has the functions and libraries that are written in Rust. `catch` and
--- `compile` are from `metered.lua`, and `protect` is Lua's own xpcall.
+-- The global environment of a script. Every run gets its own copies of the libraries, so that no
+-- script affects the next one. `own` has the functions and libraries that are written in Rust.
+-- `catch` and `compile` are from `metered.lua`, and `protect` is Lua's own xpcall.
 local own, catch, compile, protect = ...
 local short_strings = own.short_strings
 local error, ipairs, pairs, rawset, select, setfenv, setmetatable, tostring, type, unpack =
@@ -54,7 +54,7 @@ local guarded = {
   __metatable = false,
 }
 
--- The words of redis.register_function as a table, or an error.
+-- The arguments of redis.register_function as a table, or an error.
 local function registration(...)
   local count, first, second = select("#", ...), ...
   if count == 2 then
@@ -102,8 +102,8 @@ local function registration(...)
 end
 
 -- Runs a compiled script. Returns whether it succeeded, its result or error, and the error's line.
--- `called`: the text is a library, of which this function is meant. If that is empty, the result is
--- what the library declares.
+-- `called` is set if the source is a library, and names the function to call. If it is empty, the
+-- result is the library's declarations.
 local function run(body, call, protected_call, keys, arguments, seconds, seed, called)
   local environment = called and {} or { KEYS = keys, ARGV = arguments }
   environment._G = environment

@@ -1,4 +1,4 @@
-//! Errors on their way from Rust through Lua to the client.
+//! Propagates errors from Rust through Lua to the client.
 //!
 //! An error of a Rust function travels through Lua as userdata. Every function that catches errors
 //! passes them to [`caught`], so a script sees what it would see in Redis and never the userdata.
@@ -12,7 +12,7 @@ use std::fmt;
 
 /// The chunk name of the sandbox's own Lua code, whose lines no script is shown.
 pub(crate) const SANDBOX: &str = "=[sandbox]";
-/// The registry slot of the value that a `Failure::Thrown` stands for.
+/// The registry slot that holds the value of a `Failure::Thrown`.
 const THROWN: &str = "thrown";
 /// Raising an error: mlua builds a traceback for each.
 const RAISE_UNITS: usize = 300;
@@ -46,7 +46,7 @@ pub(crate) fn reply(text: impl Into<String>) -> Error {
     Error::external(Failure::Reply(text.into()))
 }
 
-/// Raises again what Rust has caught from Lua.
+/// Rethrows a Lua error that Rust has caught.
 pub(crate) fn rethrow(lua: &Lua, value: Value) -> Error {
     match value {
         Value::Error(error) => *error,

@@ -1,8 +1,8 @@
-//! What a library of functions declares (`FUNCTION LOAD`).
+//! Loads function libraries (`FUNCTION LOAD`).
 //!
-//! A library runs once when it is loaded, and its declarations are noted. Its text is then stored
-//! for each of its functions, with a header that names the function. `FCALL` runs that like a
-//! script. So a library keeps nothing in variables between two calls.
+//! A library runs once when it is loaded, which records its declarations. Its source is then stored
+//! once for each function, with a header that names the function, and `FCALL` runs that like a
+//! script. So a library's variables do not persist between calls.
 
 use crate::LuaScripts;
 use crate::machine::COMPILE_ERROR;
@@ -13,7 +13,7 @@ use proto::reply::Reply;
 use proto::script::{Budget, Data, Exceeded, Interpreter, Script};
 use proto::script_header::{CALLED, Header, NO_WRITES};
 
-/// A library that could be loaded.
+/// A successfully loaded library.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Library {
     /// Its name.
@@ -29,14 +29,14 @@ pub struct Library {
 pub struct Declared {
     /// Its name.
     pub name: String,
-    /// What it is for.
+    /// Its description.
     pub description: Option<String>,
     /// Its flags.
     pub flags: Vec<String>,
 }
 
 impl Declared {
-    /// Whether it says that it writes nothing.
+    /// Whether it declares `no-writes`.
     pub fn is_read_only(&self) -> bool {
         self.flags.iter().any(|flag| flag == NO_WRITES)
     }
@@ -50,12 +50,12 @@ impl Library {
     }
 }
 
-/// While a library is loaded it may ask for nothing.
+/// The data source during loading, which rejects every command.
 struct NoData(Budget);
 
 impl Data for NoData {
     fn call(&mut self, _: &[Bytes]) -> Reply {
-        Reply::error("ERR a library asks for nothing while it is loaded")
+        Reply::error("ERR a library cannot run commands while it is loading")
     }
 
     fn time_ms(&self) -> u64 {
@@ -74,10 +74,10 @@ fn is_name(name: &str) -> bool {
     !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
 }
 
-/// Loads a library, and returns what it declares.
+/// Loads a library, and returns its declarations.
 ///
 /// # Errors
-/// What FUNCTION LOAD answers if it cannot be loaded.
+/// The error reply of FUNCTION LOAD.
 pub fn declared(source: &Bytes) -> Result<Library, Reply> {
     let refuse = |why: &str| Err(Reply::error(format!("ERR {why}")));
     let Some(header) = Header::of(source) else { return refuse("Missing library metadata") };

@@ -1,20 +1,18 @@
-//! Runs the scripts of `EVAL` and `FCALL`: Lua 5.1, with the libraries that Redis gives to scripts.
+//! Runs the scripts of `EVAL` and `FCALL`: Lua 5.1, with the libraries that Redis provides.
 //! `docs/guide/scripting.md` is the manual.
 //!
-//! * `machine`: one Lua state. `environment.lua`: the names that a script sees. Each run has its
-//!   own copies, so no script can change what the next one finds.
+//! * `machine`: one Lua state. `environment.lua`: the globals of a script. Each run has its own
+//!   copies, so no script can affect the next one.
 //! * `budget`: the work that a script may do. `heap` charges for instructions and allocation;
 //!   `metered.lua`, `strings`, `patterns` and `sorting` for the standard library.
 //! * `calls`, `errors`: Rust functions for Lua, and their errors.
-//! * `redis`, with `words` (arguments) and `values` (replies); `functions`: what a library
-//!   declares.
-//! * `json`, `messages`, `structs`, `bits`: the libraries `cjson`, `cmsgpack`, `struct` and `bit`.
+//! * `redis`, with `arguments` and `values` (replies); `functions`: function libraries.
+//! * `json`, `msgpack`, `structs`, `bits`: the libraries `cjson`, `cmsgpack`, `struct` and `bit`.
 //!
-//! A script has no clock, file or random source of its own. No script can hold or exhaust its node:
-//! one that exceeds a limit ends with an error that it cannot catch.
+//! A script has no clock, file or random source of its own. No script can block or exhaust its
+//! node: one that exceeds a limit ends with an error that it cannot catch.
 //!
-//! Not here: the data, the cost of commands, and what a script's writes become
-//! (`node::group::scripts`).
+//! `node::group::scripts` provides the data, charges for commands and replicates a script's writes.
 
 mod bits;
 mod budget;
@@ -43,7 +41,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 pub use functions::{Declared, Library, declared};
 
-/// The name by which a script is known: its SHA-1, in lower-case hexadecimal digits.
+/// The SHA-1 that identifies a script, in lower-case hexadecimal.
 pub fn name_of(source: &[u8]) -> String {
     format!("{:x}", Sha1::digest(source))
 }

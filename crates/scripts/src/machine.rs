@@ -76,7 +76,7 @@ impl Machine {
         })
     }
 
-    /// Runs a script, and returns the machine too if it is fit for the next one.
+    /// Runs a script. Also returns the machine if it can be reused.
     pub(crate) fn run(
         mut self,
         script: &Script,
@@ -161,7 +161,7 @@ impl Machine {
             self.compiled_bytes = 0;
             self.lua.expire_registry_values();
         }
-        // Without its words the header is an empty line, so lines keep their numbers.
+        // The header is replaced by an empty line, so line numbers stay correct.
         let text = self.lua.create_string(&source[header.map_or(0, |header| header.len_bytes)..])?;
         // A script uses the same units whether or not it is cached. Only the CPU limit applies
         // here.
@@ -176,7 +176,7 @@ impl Machine {
         };
         // A short script still takes some hundred bytes when it is compiled.
         self.compiled_bytes += source.len() + 256;
-        // A copy: the text is a part of the buffer of its connection.
+        // Copy the source, because it is a slice of the connection's read buffer.
         self.compiled.insert(Bytes::copy_from_slice(source), self.lua.create_registry_value(&function)?);
         Ok(Ok(function))
     }

@@ -75,8 +75,8 @@ fn pack_table(table: &Table, depth: usize, meter: &Meter, out: &mut Buffer<'_>) 
     })
 }
 
-/// Unpacks at most `most` values from an offset on. Returns the offset behind them, or -1 at the
-/// end, and the values.
+/// Unpacks at most `most` values, starting at an offset. Returns the next offset, or -1 at the end,
+/// and the values.
 fn unpack(call: &Call<'_>, most: i64, offset: i64) -> mlua::Result<(i64, MultiValue)> {
     let bytes = call.bytes(1)?;
     if most < 0 || offset < 0 {
@@ -120,7 +120,7 @@ impl<'a> Reader<'a> {
     fn value(&mut self, depth: usize) -> mlua::Result<Value> {
         self.call.meter.spend(VALUE_UNITS)?;
         let marker = Marker::from_u8(self.take(1)?[0]);
-        // A number or a length, from the marker itself or from the bytes behind it.
+        // A number or a length, from the marker itself or from the bytes after it.
         let number = match marker {
             Marker::FixPos(number)
             | Marker::FixStr(number)

@@ -83,7 +83,7 @@ enum Item {
     /// `%f`.
     Frontier(Set),
     End,
-    /// Lua reports a mistake in a pattern only when a match gets that far.
+    /// Lua reports a malformed pattern only when matching reaches the error.
     Mistake(&'static str),
 }
 
@@ -94,7 +94,7 @@ enum Kind {
     Position,
 }
 
-/// What a capture holds after a match.
+/// The content of a capture after a match.
 pub(crate) enum Capture {
     Text(Range<usize>),
     /// Counted from 1.

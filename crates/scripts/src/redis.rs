@@ -25,7 +25,7 @@ const LOG_UNITS: usize = 4_000;
 #[derive(Debug, Default)]
 pub(crate) struct Session {
     wants_resp3: AtomicBool,
-    /// Whether the code of a function library runs, and none of its functions yet.
+    /// Whether a library's top-level code is running, as opposed to one of its functions.
     is_loading: AtomicBool,
     logged_lines: AtomicU32,
 }

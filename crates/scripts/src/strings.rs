@@ -17,11 +17,11 @@ const CONCAT: &str = "concat";
 const INDEX: &str = "index";
 /// A call from Rust into Lua.
 const CALLBACK_UNITS: usize = 40;
-/// Lua's own matcher gets a subject of at most so many bytes, and only if its worst case is within
-/// so many steps (`short_strings.lua`).
+/// Lua's own matcher is used only for subjects up to this size, and only if its worst case is
+/// within this many steps (`short_strings.lua`).
 const UNMETERED_BYTES: usize = 1_024;
 const UNMETERED_STEPS: f64 = 2e6;
-/// The fast paths begin after so many calls in one run.
+/// The fast paths are enabled after this many calls in one run.
 const CALLS_UNTIL_FAST: usize = 10_000;
 /// The registry slot of the Lua function that switches them on.
 const SWITCH_ON: &str = "switch_on";
@@ -102,7 +102,8 @@ fn original(call: &Call<'_>, name: &str, bytes_per_unit: usize) -> mlua::Result<
         }
         (_, error) => {
             let text = errors::caught(call.lua, call.meter, error)?.to_string()?;
-            // Called by `pcall`, the function knows neither its name nor its caller.
+            // When `pcall` calls a function, its errors lack the function name and the caller's
+            // position.
             let argument = text.strip_prefix("bad argument #").and_then(|rest| {
                 let (number, why) = rest.split_once(" to '?' (")?;
                 Some(call.bad_argument(number.parse().ok()?, why.strip_suffix(')')?))

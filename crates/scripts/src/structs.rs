@@ -24,7 +24,7 @@ enum Kind {
 /// One field of a format.
 struct Field {
     kind: Kind,
-    /// Zero if the data decides.
+    /// Zero if the size depends on the data.
     size: usize,
     is_big_endian: bool,
     alignment: usize,
@@ -169,7 +169,7 @@ fn pack(call: &Call<'_>) -> mlua::Result<LuaString> {
     out.finish(call.lua)
 }
 
-/// The values, and the position behind the last one.
+/// The values, and the position after the last one.
 fn unpack(call: &Call<'_>) -> mlua::Result<MultiValue> {
     let (text, data) = (call.bytes(1)?, call.bytes(2)?);
     let mut at = match call.integer_or(3, 1)? {

@@ -125,7 +125,7 @@ impl FromLua<'_> {
         self.add(line.len()).map(|()| line)
     }
 
-    /// The reply if the table stands for a single value.
+    /// The reply if the table represents a single value.
     fn scalar(&mut self, table: &Table) -> mlua::Result<Option<Reply>> {
         self.meter.spend(100)?;
         Ok(Some(if let Value::String(text) = table.raw_get("err")? {

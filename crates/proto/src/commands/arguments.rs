@@ -1,4 +1,4 @@
-//! Shared by the parsers: error texts in Redis's words, options, slots.
+//! Helpers shared by the parsers: Redis's error replies, option matching and slots.
 
 use crate::command::Command;
 use crate::commands::number::parse_i64;
@@ -40,7 +40,7 @@ pub(crate) fn integer(argument: &[u8]) -> Result<i64, Reply> {
     parse_i64(argument).ok_or_else(not_an_integer)
 }
 
-/// Whether an argument is this word, in any case of letters.
+/// Whether an argument equals `word`, ignoring case.
 pub(crate) fn is(argument: &[u8], word: &str) -> bool {
     argument.eq_ignore_ascii_case(word.as_bytes())
 }
@@ -51,7 +51,7 @@ pub(crate) fn one_slot<'a>(mut keys: impl Iterator<Item = &'a Bytes>) -> Option<
     keys.all(|key| slot_of(key) == slot).then_some(slot)
 }
 
-/// A command that needs all these keys in one place.
+/// A command that needs all these keys at once.
 pub(crate) fn of_keys<'a>(keys: impl Iterator<Item = &'a Bytes>, step: Step) -> Command {
     Command::of_keys(keys.cloned().collect(), step)
 }

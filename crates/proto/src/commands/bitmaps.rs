@@ -1,4 +1,4 @@
-//! Arguments of the commands on bits, and on sketches (PFADD).
+//! Rows and parsers of the bitmap and HyperLogLog commands.
 
 use super::Row;
 use super::arguments::{is, read, syntax, write};
@@ -99,7 +99,7 @@ fn field(kind: &[u8], at: &[u8]) -> Result<BitField, Reply> {
     };
     let most = if is_signed { 64 } else { 63 };
     let width = parse_i64(width).filter(|width| (1..=most).contains(width)).ok_or_else(invalid)?;
-    // `#3` is the place of the fourth field of this width.
+    // `#3` is the offset of the fourth field of this width.
     let offset_bits = match at {
         [b'#', nth @ ..] => {
             let bits = parse_i64(nth).and_then(|nth| nth.checked_mul(width));

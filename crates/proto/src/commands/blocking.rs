@@ -1,4 +1,5 @@
-//! Arguments of the pops that wait: BLPOP, BLMOVE, BZPOPMIN and their kin. (XREAD: `streams`.)
+//! Rows and parsers of the blocking pops: BLPOP, BLMOVE, BZPOPMIN and related commands. XREAD is in
+//! `streams`.
 
 use super::Row;
 use super::arguments::{one_slot, syntax};
@@ -16,7 +17,7 @@ use bytes::Bytes;
 
 type Parsed = Result<Command, Reply>;
 
-/// Seconds, with a fraction if there is one. 0 means for ever.
+/// Parses a timeout in seconds, which can have a fraction. 0 means no timeout.
 fn timeout(argument: &[u8]) -> Result<Option<u64>, Reply> {
     let bad = || Reply::error("ERR timeout is not a float or out of range");
     if !is_float(argument) {
@@ -45,7 +46,7 @@ fn by_slot(keys: &[Bytes], pop: impl Fn(Vec<Bytes>) -> Write) -> Vec<(Slot, Writ
     runs.map(|keys| (slot_of(&keys[0]), pop(keys.to_vec()))).collect()
 }
 
-/// A pop from the first of these keys that has an element. It does not wait for one.
+/// A non-blocking pop from the first of these keys that has an element.
 pub(super) fn first_of(keys: Vec<Bytes>, pop: impl Fn(Vec<Bytes>) -> Write) -> Parsed {
     match one_slot(keys.iter()) {
         Some(slot) => Ok(Command::Write { slot, write: pop(keys) }),
@@ -118,13 +119,13 @@ mod tests {
 
     #[test]
     fn keys_of_one_slot_are_tried_together_and_the_timeout_is_in_seconds() {
-        let Ok(Command::Blocking(blocking)) = parse("BLPOP {a}1 {a}2 b 1.5") else { panic!("it waits") };
+        let Ok(Command::Blocking(blocking)) = parse("BLPOP {a}1 {a}2 b 1.5") else { panic!("not blocking") };
         assert_eq!(
             (blocking.tries.len(), blocking.timeout_ms, blocking.nothing()),
             (2, Some(1_500), Reply::NilArray)
         );
         let Ok(Command::Blocking(blocking)) = parse("BLMOVE {a}1 {a}2 LEFT RIGHT 0") else {
-            panic!("it waits")
+            panic!("not blocking")
         };
         assert_eq!((blocking.timeout_ms, blocking.nothing()), (None, Reply::Nil));
         assert!(parse("BLMPOP 0.1 2 a b LEFT COUNT 3").is_ok() && parse("BZMPOP 0 1 a MIN").is_ok());

@@ -1,10 +1,9 @@
-//! Options for the consistency of a request or a connection:
-//! `<ladder> [MAXSTALE ms] [DEADLINE ms] [ACKS n]`, and the suffix of a command's name
-//! (`GET@sequential`).
+//! The consistency options of a request or a connection: `<ladder> [MAXSTALE ms] [DEADLINE ms]
+//! [ACKS n]`, and the level suffix of a command name (`GET@sequential`). Also the rows of
+//! CONSISTENCY and SESSION.
 //!
-//! A request's own options come first (its suffix or `WITH`), then those of its connection
-//! (`CONSISTENCY`), then those of the port to which the client connected. A word that is not a
-//! level is an error.
+//! A request's own options (its suffix or `WITH`) take precedence over those of its connection
+//! (`CONSISTENCY`), and those over the defaults of the port. An unknown level is an error.
 
 use super::arguments::{is, syntax};
 use super::number::parse_u64;
@@ -20,17 +19,17 @@ use bytes::Bytes;
 pub struct Consistency {
     /// The levels to try. `None` means that none were chosen.
     pub ladder: Option<Ladder>,
-    /// How old the state that answers may be, in milliseconds.
+    /// The maximum age of the state that serves a read, in milliseconds.
     pub max_staleness_ms: Option<u64>,
     /// How long a request may take, in milliseconds.
     pub deadline_ms: Option<u64>,
-    /// On how many nodes a tentative write must be durable before it is answered.
+    /// The number of nodes on which a tentative write must be durable before the reply.
     pub acks: Option<u8>,
 }
 
 impl Consistency {
-    /// Reads the arguments of `CONSISTENCY`. A ladder may be one argument or several, because
-    /// blanks in it mean nothing.
+    /// Parses the arguments of `CONSISTENCY`. A ladder can span several arguments, because
+    /// whitespace in it is ignored.
     pub fn parse(arguments: &[Bytes]) -> Result<Consistency, Reply> {
         let options = |word: &Bytes| ["MAXSTALE", "DEADLINE", "ACKS"].iter().any(|option| is(word, option));
         let ladder_words = arguments.iter().position(options).unwrap_or(arguments.len());
@@ -43,7 +42,7 @@ impl Consistency {
         Ok(consistency)
     }
 
-    /// Reads one option, if the next argument names one, and returns how many arguments it took.
+    /// Parses the next option, if there is one, and returns how many arguments it consumed.
     pub(super) fn option(&mut self, arguments: &[Bytes]) -> Result<Option<usize>, Reply> {
         let value = || arguments.get(1).ok_or_else(syntax);
         if is(&arguments[0], "MAXSTALE") {
@@ -86,13 +85,13 @@ impl std::fmt::Display for Consistency {
     }
 }
 
-/// Reads a ladder, or returns the error for the client.
+/// Parses a ladder, or returns the error reply.
 pub fn ladder(text: &[u8]) -> Result<Ladder, Reply> {
     Ladder::parse(text).map_err(|bad| Reply::error(format!("LEVEL {}", bad.0)))
 }
 
-/// Splits a command's name from its level: `GET@sequential` is GET at `sequential`. The caller
-/// reads the level.
+/// Splits a command name from its level suffix: `GET@sequential` is GET at `sequential`. The caller
+/// parses the level.
 pub(super) fn split(name: &[u8]) -> (&[u8], Option<&[u8]>) {
     match name.iter().position(|&byte| byte == b'@') {
         Some(at) => (&name[..at], Some(&name[at + 1..])),
@@ -100,7 +99,7 @@ pub(super) fn split(name: &[u8]) -> (&[u8], Option<&[u8]>) {
     }
 }
 
-/// Reads the level at the end of a command's name, if there is one.
+/// Applies the level suffix of a command name, if there is one, to the request.
 pub(super) fn suffix(name: &[u8], request: &mut Request) -> Result<(), Reply> {
     if let (_, Some(level)) = split(name) {
         request.ladder = ladder(level)?;
@@ -109,21 +108,21 @@ pub(super) fn suffix(name: &[u8], request: &mut Request) -> Result<(), Reply> {
     Ok(())
 }
 
-/// Reads a number of nodes: from one to as many replicas as a shard can have.
+/// Parses the value of `ACKS`: from 1 to the maximum number of replicas.
 pub fn acks(argument: &[u8]) -> Result<u8, Reply> {
     parse_u64(argument)
         .and_then(|acks| u8::try_from(acks).ok())
         .filter(|acks| (1..=MAX_REPLICAS).contains(&usize::from(*acks)))
-        .ok_or_else(|| Reply::error(format!("ERR ACKS wants a number of nodes from 1 to {MAX_REPLICAS}")))
+        .ok_or_else(|| Reply::error(format!("ERR ACKS must be a number of nodes from 1 to {MAX_REPLICAS}")))
 }
 
 fn span(option: &str, argument: &[u8]) -> Result<u64, Reply> {
     let milliseconds = Spans { bare_ms: Some(1), units: &[], blanks: false, most_ms: MAX_DEADLINE_MS };
     milliseconds
         .read(argument)
-        // The Redis protocol writes no number with a zero in front.
+        // The Redis protocol does not allow leading zeros.
         .filter(|_| !argument.starts_with(b"0"))
-        .ok_or_else(|| Reply::error(format!("ERR {option} wants milliseconds from 1 to {MAX_DEADLINE_MS}")))
+        .ok_or_else(|| Reply::error(format!("ERR {option} must be from 1 to {MAX_DEADLINE_MS} milliseconds")))
 }
 
 /// `SESSION TOKEN`
@@ -160,11 +159,11 @@ mod tests {
     #[test]
     fn what_is_wrong_is_said() {
         assert!(parse("sequential MAXSTALE").unwrap_err().starts_with("ERR syntax"));
-        assert!(parse("sequential MAXSTALE 0").unwrap_err().starts_with("ERR MAXSTALE wants"));
-        assert!(parse("sequential MAXSTALE 5ms").unwrap_err().starts_with("ERR MAXSTALE wants"));
-        assert!(parse("sequential DEADLINE 05").unwrap_err().starts_with("ERR DEADLINE wants"));
+        assert!(parse("sequential MAXSTALE 0").unwrap_err().starts_with("ERR MAXSTALE must be"));
+        assert!(parse("sequential MAXSTALE 5ms").unwrap_err().starts_with("ERR MAXSTALE must be"));
+        assert!(parse("sequential DEADLINE 05").unwrap_err().starts_with("ERR DEADLINE must be"));
         for acks in ["0", "8", "256", "-1", "all"] {
-            assert!(parse(&format!("causal ACKS {acks}")).unwrap_err().starts_with("ERR ACKS wants"));
+            assert!(parse(&format!("causal ACKS {acks}")).unwrap_err().starts_with("ERR ACKS must be"));
         }
         assert!(parse("MAXSTALE 5").unwrap_err().starts_with("LEVEL unknown"));
         assert!(parse("sequential DEADLINE 5 nonsense 7").unwrap_err().starts_with("ERR syntax"));

@@ -1,5 +1,5 @@
-//! The replies to `COMMAND`, made from the rows, in the form of Redis 7. Clients route by its key
-//! positions and refuse commands that it does not list.
+//! Builds the replies to `COMMAND` from the rows, in the format of Redis 7. Clients route by its
+//! key positions and reject commands that it does not list.
 
 use super::arguments::{is, syntax, wrong_number};
 use super::{KeyRange, Row, key_specs, lookup, resolve, syntax, table};
@@ -11,8 +11,8 @@ fn commands() -> impl Iterator<Item = &'static Row> {
     table().iter().filter(|row| row.container().is_none())
 }
 
-/// The names under which a command is listed: its own, and one with each of its levels, because
-/// clients refuse names that are not listed.
+/// The names under which a command is listed: its own, and one for each level suffix that it
+/// accepts, because clients reject unlisted names.
 fn listed_names(row: &'static Row) -> impl Iterator<Item = Bytes> {
     let levels = Level::ALL.into_iter().filter(|level| row.has_level(*level));
     let with_level = levels.map(|level| Bytes::from(format!("{}@{level}", row.name)));
@@ -31,8 +31,7 @@ pub fn command_count() -> Reply {
     Reply::Int(commands().map(|row| listed_names(row).count()).sum::<usize>() as i64)
 }
 
-/// `COMMAND` (no names) and `COMMAND INFO [name…]`. The answer for a name that is not listed is
-/// nil.
+/// `COMMAND` (no names) and `COMMAND INFO [name…]`. An unlisted name yields nil.
 pub fn command_info(names: &[Bytes]) -> Reply {
     if names.is_empty() {
         return Reply::Array(
@@ -161,7 +160,8 @@ fn info(row: &'static Row, listed_as: Bytes) -> Reply {
         Reply::Int(last.into()),
         Reply::Int(step.into()),
         Reply::Set(statuses(&categories(row))),
-        // No tips: those of Redis make clients ask all nodes, and here each node answers for all.
+        // No tips: Redis's tips make clients query every node, but each Quartet node replies for
+        // the whole cluster.
         Reply::Set(vec![]),
         Reply::Set(key_specs::shown(row)),
         if subcommands.is_empty() { Reply::Set(vec![]) } else { Reply::Array(subcommands) },

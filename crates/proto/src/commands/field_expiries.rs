@@ -1,4 +1,4 @@
-//! Arguments of the commands on the expiry of fields: HEXPIRE, HTTL, HPERSIST and their kin.
+//! Rows and parsers of the hash field TTL commands: HEXPIRE, HTTL, HPERSIST and related commands.
 
 use super::Row;
 use super::arguments::{integer, invalid_expire, is, read, write};
@@ -13,7 +13,7 @@ type Parsed = Result<Command, Reply>;
 
 const NO_COUNT: &str = "ERR Number of fields must be a positive integer";
 
-/// `FIELDS numfields field…`. Redis has two texts for a count that is none.
+/// Parses `FIELDS numfields field…`. Redis has two error texts for an invalid count.
 fn fields(words: &[Bytes], no_count: &'static str) -> Result<Vec<Bytes>, Reply> {
     match words {
         [word, count, fields @ ..] if is(word, "FIELDS") => match parse_i64(count) {

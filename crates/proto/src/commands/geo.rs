@@ -1,4 +1,4 @@
-//! Arguments of GEOADD and its kin, and of SORT.
+//! Rows and parsers of the geospatial commands and SORT.
 
 use super::Row;
 use super::arguments::{cross_slot, integer, is, one_slot, read, syntax, write};
@@ -88,7 +88,7 @@ pub(super) fn geodist(_: &Row, argv: &[Bytes]) -> Parsed {
     read(&argv[1], Read::Selection(SelectionRead::Distance { key, first, second, unit_m }))
 }
 
-/// What a search has beside its key.
+/// The options of a geospatial search.
 #[derive(Default)]
 struct Search {
     center: Option<Center>,
@@ -100,7 +100,7 @@ struct Search {
     with_distance: bool,
     with_coordinates: bool,
     with_hash: bool,
-    /// Where the result goes, and whether its scores are distances.
+    /// The destination key, and whether the stored scores are distances.
     store: Option<(Bytes, bool)>,
     by_distance: bool,
 }
@@ -115,7 +115,7 @@ fn length(argument: &[u8], name: &str) -> Result<f64, Reply> {
 }
 
 impl Search {
-    /// Takes the options of GEOSEARCH (`is_new`) or GEORADIUS.
+    /// Parses the options of GEOSEARCH (`is_new`) or GEORADIUS.
     fn options(&mut self, mut rest: &[Bytes], is_new: bool) -> Result<(), Reply> {
         while let [word, after @ ..] = rest {
             rest = match after {
@@ -265,7 +265,8 @@ pub(super) fn georadiusbymember(row: &Row, argv: &[Bytes]) -> Parsed {
     georadius_of(argv, Center::Member(argv[2].clone()), &argv[3..], row.is_write())
 }
 
-/// The elements of a sorted value may name other keys. In database 0 those must be in its slot.
+/// Checks a BY or GET pattern. It can name other keys, which in database 0 must be in the slot of
+/// `key`.
 fn may_look(key: &Bytes, pattern: &Bytes, option: &str) -> Result<(), Reply> {
     let is_plain = !pattern.contains(&b'*');
     let has_tag = || {

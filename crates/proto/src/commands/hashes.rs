@@ -1,4 +1,4 @@
-//! Arguments of the hash commands.
+//! Rows and parsers of the hash commands.
 
 use super::Row;
 use super::arguments::{integer, is, read, syntax, write, wrong_number};

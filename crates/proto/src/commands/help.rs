@@ -1,4 +1,4 @@
-//! The reply to `CONTAINER HELP`, made from the rows.
+//! Builds the reply to `CONTAINER HELP` from the rows.
 
 use super::lookup;
 use crate::reply::Reply;

@@ -1,13 +1,13 @@
-//! Finds a row of the table by its name: a hash table that the compiler fills.
+//! Finds a row by its name, in a hash table that is built at compile time.
 
 use super::table::ROWS;
 
 const SLOTS: usize = 2_048;
 const EMPTY: u16 = u16::MAX;
-/// No name is longer.
+/// The maximum length of a name.
 const LONGEST_BYTES: usize = 48;
 
-/// A name whose slot is taken has the next free one.
+/// Row indexes by hash slot. Collisions are resolved by linear probing.
 static PLACES: [u16; SLOTS] = {
     let (mut places, mut row) = ([EMPTY; SLOTS], 0);
     while row < ROWS.len() {
@@ -31,7 +31,7 @@ const fn first_slot(name: &[u8]) -> usize {
     hash
 }
 
-/// The place of the row with this name, in any case of letters.
+/// The index of the row with this name, ignoring case.
 pub(super) fn place_of(name: &[u8]) -> Option<usize> {
     let taken = (first_slot(name)..).map(|slot| PLACES[slot % SLOTS]).take_while(|place| *place != EMPTY);
     taken.map(usize::from).find(|place| ROWS[*place].name.as_bytes().eq_ignore_ascii_case(name))

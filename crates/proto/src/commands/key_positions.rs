@@ -1,9 +1,9 @@
-//! Commands that count their keys themselves: `ZUNION numkeys key [key …]`.
+//! Finds the keys of a command line, including movable keys: `ZUNION numkeys key [key …]`.
 //!
-//! `COMMAND` calls such keys movable. The number stands right before the first of them: after the
-//! name, after the key that a STORE form writes to, or after a script. If the number makes no
-//! sense, no key is found, and the parser returns the error. XREAD and XREADGROUP have a word in
-//! its place: the first half of what follows STREAMS are keys.
+//! The key count directly precedes the first movable key. It follows the command name, the
+//! destination of a STORE variant, a script or a timeout. If the count is invalid, no key is found
+//! and the parser returns the error. XREAD and XREADGROUP have no count: their keys are the first
+//! half of the arguments after STREAMS.
 
 use super::arguments::is;
 use super::number::parse_u64;
@@ -11,12 +11,12 @@ use super::{KeyRange, Row};
 use bytes::Bytes;
 
 impl Row {
-    /// Whether the command counts its keys itself.
+    /// Whether the key positions depend on the arguments.
     pub fn counts_its_keys(&self) -> bool {
         self.flags.contains(&"movablekeys")
     }
 
-    /// Where the word STREAMS is looked for, in a command that names its keys behind it.
+    /// The position at which the search for the STREAMS keyword starts, if the command has one.
     pub(super) fn streams_begin_at(&self) -> Option<usize> {
         match self.name {
             "xread" => Some(1),
@@ -25,9 +25,9 @@ impl Row {
         }
     }
 
-    /// The position of the number of keys that it counts.
+    /// The position of the `numkeys` argument.
     pub(super) fn number_of_keys_at(&self) -> usize {
-        // A script, or a timeout, stands before it.
+        // A script or a timeout precedes it.
         if self.group == "scripting" || matches!(self.name, "blmpop" | "bzmpop") {
             2
         } else {
@@ -35,7 +35,7 @@ impl Row {
         }
     }
 
-    /// The positions of the keys among these arguments, fixed and counted ones.
+    /// The positions of all keys among these arguments, fixed and movable.
     pub fn key_positions(&self, argv: &[Bytes]) -> Vec<usize> {
         let mut positions: Vec<usize> = self.keys.positions(argv.len()).collect();
         if let Some(from) = self.streams_begin_at() {
@@ -44,7 +44,7 @@ impl Row {
                 positions.extend(at + 1..at + 1 + (argv.len() - at - 1) / 2);
             }
         } else if matches!(self.name, "sort" | "georadius" | "georadiusbymember") {
-            // The key to which the result goes.
+            // The destination key.
             let is_store = |word: &Bytes| is(word, "STORE") || is(word, "STOREDIST");
             let stores = argv.iter().enumerate().skip(2).filter(|(_, word)| is_store(word));
             positions.extend(stores.map(|(at, _)| at + 1).filter(|at| *at < argv.len()).last());

@@ -1,4 +1,4 @@
-//! Arguments of the commands on keys of any type and on the key space.
+//! Rows and parsers of the commands on keys of any type and on the keyspace.
 
 use super::Row;
 use super::arguments::{integer, invalid_expire, is, of_keys, one_slot, read, syntax, write};
@@ -145,7 +145,7 @@ pub(super) fn copy(_: &Row, argv: &[Bytes]) -> Parsed {
             }
             if to != Some(Database::of(&argv[1])) {
                 return Err(Reply::error(
-                    "ERR COPY does not copy to another database; read the key and write it there",
+                    "ERR COPY to another database is not supported; use DUMP and RESTORE",
                 ));
             }
         } else {
@@ -214,7 +214,7 @@ pub(super) fn watch(_: &Row, argv: &[Bytes]) -> Parsed {
 }
 
 pub(super) fn object(row: &Row, argv: &[Bytes]) -> Parsed {
-    let subcommand = row.name.rsplit('|').next().expect("a name has a last part");
+    let subcommand = row.name.rsplit('|').next().expect("rsplit yields at least one part");
     let subcommand = Bytes::from_static(subcommand.as_bytes());
     read(&argv[2], Read::Key(KeyRead::Object { key: argv[2].clone(), subcommand }))
 }

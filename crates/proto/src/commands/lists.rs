@@ -1,4 +1,4 @@
-//! Arguments of the list commands.
+//! Rows and parsers of the list commands.
 
 use super::Row;
 use super::arguments::{integer, is, read, syntax, write, wrong_number};

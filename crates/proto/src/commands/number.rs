@@ -1,10 +1,10 @@
-//! Numbers in arguments, read by Redis's rules and not by Rust's.
+//! Parses numeric arguments by Redis's rules, which differ from Rust's.
 //!
-//! An integer must be as Redis would print it: without a leading plus, zeros or spaces. A float is
-//! any text that C's `strtold` reads whole, except hexadecimal numbers and NaN. The state machine
+//! An integer must be in canonical form: no plus sign, leading zeros or spaces. A float is any text
+//! that C's `strtold` consumes entirely, except hexadecimal numbers and NaN. The state machine
 //! computes its value (`node::state_machine::types`), because it must be the same on every machine.
 
-/// Reads a signed integer, exactly as printed.
+/// Parses a signed integer in canonical form.
 pub fn parse_i64(text: &[u8]) -> Option<i64> {
     let (negative, digits) = match text {
         [b'-', digits @ ..] => (true, digits),
@@ -25,7 +25,7 @@ pub fn parse_i64(text: &[u8]) -> Option<i64> {
     if negative { 0i64.checked_sub_unsigned(magnitude) } else { i64::try_from(magnitude).ok() }
 }
 
-/// Reads an unsigned integer, exactly as printed.
+/// Parses an unsigned integer in canonical form.
 pub fn parse_u64(text: &[u8]) -> Option<u64> {
     match text {
         [b'0'] => Some(0),

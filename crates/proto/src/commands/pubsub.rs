@@ -1,4 +1,5 @@
-//! Arguments of PUBLISH and PUBSUB. The front keeps what a client has subscribed to.
+//! Rows of the Pub/Sub commands, and the parsers of PUBLISH and PUBSUB. The frontend tracks each
+//! client's subscriptions.
 
 use super::Row;
 use crate::command::Command;

@@ -1,4 +1,4 @@
-//! Arguments of EVAL and EVAL_RO, and the commands that call a stored script.
+//! Rows of the scripting commands, and the parser of EVAL and EVAL_RO.
 //!
 //! EVALSHA and FCALL have no parser of their own. Once the source is known they are rewritten to
 //! EVAL or EVAL_RO, so they accept the same levels and the same `WITH` options.

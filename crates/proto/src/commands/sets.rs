@@ -1,5 +1,5 @@
-//! Arguments of the set commands, and those that other collections share: scans, counts, counted
-//! keys.
+//! Rows and parsers of the set commands, and the argument parsers that other collections share:
+//! scans, counts and key lists.
 
 use super::Row;
 use super::arguments::{integer, is, of_keys, read, syntax, write};
@@ -12,25 +12,25 @@ use bytes::Bytes;
 
 type Parsed = Result<Command, Reply>;
 
-/// A write that needs all these keys in one place.
+/// A write that needs all these keys at once.
 pub(super) fn write_to_keys<'a>(keys: impl Iterator<Item = &'a Bytes>, write: Write) -> Parsed {
     Ok(of_keys(keys, Step::Write(write)))
 }
 
-/// A read that needs all these keys in one place.
+/// A read that needs all these keys at once.
 pub(super) fn read_of_keys<'a>(keys: impl Iterator<Item = &'a Bytes>, read: Read) -> Parsed {
     Ok(of_keys(keys, Step::Read(read)))
 }
 
-/// Reads the count of a pop: not negative.
+/// Parses the count of a pop, which must not be negative.
 pub(super) fn count_not_negative(argument: &[u8]) -> Result<u64, Reply> {
     parse_i64(argument)
         .and_then(|count| u64::try_from(count).ok())
         .ok_or_else(|| Reply::error("ERR value is out of range, must be positive"))
 }
 
-/// Reads the count of SRANDMEMBER, HRANDFIELD and ZRANDMEMBER. `doubled`: each element comes with
-/// its value or score.
+/// Parses the count of SRANDMEMBER, HRANDFIELD and ZRANDMEMBER. With `doubled`, the reply includes
+/// each element's value or score.
 pub(super) fn random_count(argument: &[u8], doubled: bool) -> Result<i64, Reply> {
     let count = integer(argument)?;
     if count == i64::MIN {
@@ -46,8 +46,8 @@ pub(super) fn random_count(argument: &[u8], doubled: bool) -> Result<i64, Reply>
     Ok(count)
 }
 
-/// Reads `numkeys key [key …]` from a position on, and returns the keys and where the rest begins.
-/// `few` and `many` make the errors for a wrong number.
+/// Parses `numkeys key [key …]` at position `at`. Returns the keys and the position after them.
+/// `few` and `many` build the errors for a wrong count.
 pub(super) fn counted_keys(
     argv: &[Bytes],
     at: usize,

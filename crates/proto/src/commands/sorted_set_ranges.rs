@@ -1,4 +1,4 @@
-//! Arguments of the commands on ranges of sorted sets: ZRANGE, the five older commands that it
+//! Rows and parsers of the sorted set range commands: ZRANGE, the five older commands that it
 //! replaces, and those that count, remove or store a range.
 
 use super::Row;
@@ -12,7 +12,7 @@ use bytes::Bytes;
 
 type Parsed = Result<Command, Reply>;
 
-/// The order in which a range is taken.
+/// The ordering that a range refers to.
 #[derive(Clone, Copy, PartialEq)]
 enum By {
     Rank,
@@ -47,15 +47,14 @@ fn range(by: By, min: &Bytes, max: &Bytes) -> Result<Range, Reply> {
     })
 }
 
-/// The options that a command's name fixes.
+/// The options that a command's name implies.
 struct Said {
     by: Option<By>,
     reverse: Option<bool>,
     scores_allowed: bool,
 }
 
-/// Reads two bounds, which begin at `at`, and the options. The second result is whether scores are
-/// wanted.
+/// Parses the two bounds at position `at`, and the options. Also returns whether WITHSCORES is set.
 fn query(argv: &[Bytes], at: usize, said: &Said) -> Result<(RangeQuery, bool), Reply> {
     let (mut by, mut reverse, mut with_scores, mut limit) = (said.by, said.reverse, false, None);
     let mut rest = &argv[at + 2..];

@@ -1,4 +1,4 @@
-//! Arguments of the sorted-set commands. Those on ranges are in `sorted_set_ranges`.
+//! Rows and parsers of the sorted set commands. The range commands are in `sorted_set_ranges`.
 
 use super::Row;
 use super::arguments::{integer, is, read, syntax, write, wrong_number};
@@ -148,7 +148,7 @@ pub(super) fn zmpop(_: &Row, argv: &[Bytes]) -> Parsed {
     first_of(keys, |keys| Write::SortedSet(SortedSetWrite::MultiPop { keys, end, count }))
 }
 
-/// Reads the counted keys of ZUNION and its kin. Their number stands at `at`.
+/// Parses the input keys of ZUNION and related commands. `numkeys` is at position `at`.
 fn inputs(row: &Row, argv: &[Bytes], at: usize) -> Result<(Vec<Bytes>, usize), Reply> {
     if integer(&argv[at])? < 1 {
         return Err(Reply::error(format!("ERR at least 1 input key is needed for '{}' command", row.name)));
@@ -156,8 +156,8 @@ fn inputs(row: &Row, argv: &[Bytes], at: usize) -> Result<(Vec<Bytes>, usize), R
     counted_keys(argv, at, syntax, syntax)
 }
 
-/// Reads keys and options of ZUNION and its kin. The second result is whether scores are wanted,
-/// which is possible where `scores_allowed`.
+/// Parses the keys and options of ZUNION and related commands. Also returns whether WITHSCORES is
+/// set, which requires `scores_allowed`.
 fn combination(
     row: &Row,
     argv: &[Bytes],

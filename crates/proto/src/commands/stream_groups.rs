@@ -1,4 +1,4 @@
-//! Arguments of the commands on groups of consumers.
+//! Rows and parsers of the consumer group commands.
 
 use super::arguments::{integer, is, read, subcommand_syntax, syntax, write};
 use super::streams::{Reading, count, first, id, last, place};
@@ -17,7 +17,7 @@ fn name(argument: &Bytes) -> Result<Bytes, Reply> {
     if argument.len() <= MAX_KEY_BYTES {
         return Ok(argument.clone());
     }
-    Err(Reply::error(format!("ERR the name of a group or a consumer has at most {MAX_KEY_BYTES} bytes")))
+    Err(Reply::error(format!("ERR group or consumer name is longer than {MAX_KEY_BYTES} bytes")))
 }
 
 fn entries_read(argument: &[u8]) -> Result<Option<u64>, Reply> {
@@ -164,7 +164,7 @@ pub(super) fn xclaim(_: &Row, argv: &[Bytes]) -> Parsed {
 }
 
 pub(super) fn xautoclaim(_: &Row, argv: &[Bytes]) -> Parsed {
-    /// Redis allows more, and then lacks the memory.
+    /// Redis accepts larger counts, and then runs out of memory.
     const MOST: i64 = i64::MAX / 16;
     let (min_idle_ms, from) = (idle(&argv[4], "XAUTOCLAIM")?, first(&argv[5])?);
     let (mut count, mut only_ids, mut rest) = (100, false, &argv[6..]);

@@ -1,6 +1,4 @@
-//! Arguments of the commands on the entries of streams.
-//!
-//! Not here: groups and their consumers (`stream_groups`).
+//! Rows and parsers of the commands on stream entries. Consumer groups are in `stream_groups`.
 
 use super::Row;
 use super::arguments::{integer, is, of_keys, one_slot, read, syntax, write, wrong_number};
@@ -15,19 +13,19 @@ use bytes::Bytes;
 
 type Parsed = Result<Command, Reply>;
 
-/// Redis holds so many entries in a node, and trims 100 nodes at once if it trims roughly.
+/// The default LIMIT of approximate trimming. Redis trims up to 100 nodes of 100 entries each.
 const ROUGHLY_TRIMMED: u64 = 100 * 100;
 
 fn invalid_id() -> Reply {
     Reply::error("ERR Invalid stream ID specified as stream command argument")
 }
 
-/// An id; `ms` alone is its first.
+/// Parses an ID. `ms` alone means `ms-0`.
 pub(super) fn id(argument: &[u8]) -> Result<StreamId, Reply> {
     StreamId::parse(argument, 0).ok_or_else(invalid_id)
 }
 
-/// `$`, `-`, `+` or an id.
+/// `$`, `-`, `+` or an ID.
 pub(super) fn place(argument: &[u8]) -> Result<Place, Reply> {
     Ok(match argument {
         b"$" => Place::End,
@@ -37,7 +35,7 @@ pub(super) fn place(argument: &[u8]) -> Result<Place, Reply> {
     })
 }
 
-/// The first id of an interval: `-`, `+`, `id`, or `(id` for the one after it.
+/// The first ID of an interval: `-`, `+`, `id`, or `(id` for the one after it.
 pub(super) fn first(argument: &[u8]) -> Result<StreamId, Reply> {
     match end_of_interval(argument, 0)? {
         (id, false) => Ok(id),
@@ -45,7 +43,7 @@ pub(super) fn first(argument: &[u8]) -> Result<StreamId, Reply> {
     }
 }
 
-/// The last id of an interval, in the same forms.
+/// The last ID of an interval, in the same forms.
 pub(super) fn last(argument: &[u8]) -> Result<StreamId, Reply> {
     match end_of_interval(argument, u64::MAX)? {
         (id, false) => Ok(id),
@@ -82,7 +80,7 @@ struct Options {
 }
 
 impl Options {
-    /// Takes one option from the front of `rest`. `false` if there is none.
+    /// Consumes one option from the start of `rest`. Returns `false` if there is none.
     fn take(&mut self, rest: &mut &[Bytes]) -> Result<bool, Reply> {
         let [word, after @ ..] = *rest else { return Ok(false) };
         let (maxlen, minid) = (is(word, "MAXLEN"), is(word, "MINID"));
@@ -127,7 +125,8 @@ impl Options {
             return Err(Reply::error("ERR syntax error, LIMIT cannot be used without the special ~ option"));
         }
         let limit = if self.roughly { self.limit.unwrap_or(ROUGHLY_TRIMMED) } else { 0 };
-        // A rough trim cuts off whole hundreds. Programs rely on one to nothing leaving nothing.
+        // Approximate trimming removes whole hundreds, but programs rely on `MAXLEN ~ 0` emptying
+        // the stream.
         Ok(Some(Trim {
             roughly: self.roughly && (kept != Kept::Newest(0) || self.limit.is_some()),
             kept,
@@ -230,14 +229,14 @@ pub(super) fn xrevrange(_: &Row, argv: &[Bytes]) -> Parsed {
     range(argv, (&argv[3], &argv[2]), true)
 }
 
-/// XREAD and XREADGROUP up to their streams.
+/// The arguments of XREAD and XREADGROUP.
 #[derive(Default)]
 pub(super) struct Reading {
     pub(super) count: u64,
     /// The group and the consumer.
     pub(super) group: Option<(Bytes, Bytes)>,
     pub(super) no_ack: bool,
-    /// BLOCK: how long the client waits; `Some(None)`: for ever.
+    /// The BLOCK timeout. `Some(None)` means no timeout.
     pub(super) block: Option<Option<u64>>,
     pub(super) keys: Vec<Bytes>,
     pub(super) ids: Vec<Bytes>,
@@ -290,9 +289,9 @@ impl Reading {
         Err(syntax())
     }
 
-    /// The command. XREAD without BLOCK is an ordinary read of all its streams. XREADGROUP over
-    /// several slots takes more than one round, so it runs as a blocking command, with no time to
-    /// wait unless BLOCK gives it some.
+    /// Builds the command. XREAD without BLOCK is an ordinary read of all its streams. XREADGROUP
+    /// over several slots takes more than one round, so it runs as a blocking command, with a zero
+    /// timeout unless BLOCK is given.
     pub(super) fn command(&self, step: impl Fn(&[Bytes], &[Bytes]) -> Result<Step, Reply>) -> Parsed {
         if self.block.is_none() && (self.group.is_none() || one_slot(self.keys.iter()).is_some()) {
             return Ok(of_keys(self.keys.iter(), step(&self.keys, &self.ids)?));
@@ -362,7 +361,7 @@ mod tests {
         let Ok(Command::Write { write: Write::Stream(StreamWrite::Add { id, fields, trim, .. }), .. }) =
             parse("XADD s NOMKSTREAM MAXLEN ~ 5 LIMIT 7 9-* a b c d")
         else {
-            panic!("an entry")
+            panic!("not an XADD")
         };
         assert_eq!((id, fields.len()), (NewId::NextIn(9), 2));
         assert_eq!(trim, Some(Trim { kept: Kept::Newest(5), roughly: true, limit: 7 }));
@@ -384,7 +383,7 @@ mod tests {
     fn streams_are_read_at_once_or_waited_for() {
         assert!(matches!(parse("XREAD COUNT 2 STREAMS {a}1 {a}2 0 $"), Ok(Command::Read { .. })));
         let Ok(Command::Blocking(blocking)) = parse("XREAD BLOCK 0 STREAMS {a}1 {a}2 b 0 0 5") else {
-            panic!("it waits")
+            panic!("not blocking")
         };
         assert_eq!((blocking.tries.len(), blocking.timeout_ms), (2, None));
         assert!(

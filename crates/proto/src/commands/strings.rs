@@ -1,4 +1,4 @@
-//! Arguments of the string commands.
+//! Rows and parsers of the string commands.
 
 use super::Row;
 use super::arguments::{integer, invalid_expire, is, of_keys, one_slot, read, syntax, write, wrong_number};
@@ -25,7 +25,7 @@ struct Options {
     get: bool,
 }
 
-/// Reads the argument of `EX`, `PX`, `EXAT` or `PXAT`, with the checks that SET makes.
+/// Parses the argument of `EX`, `PX`, `EXAT` or `PXAT`, with the range checks of SET.
 fn expiry(row: &Row, unit: Unit, argument: &[u8]) -> Result<SetExpiry, Reply> {
     let number = integer(argument)?;
     let in_ms = if unit.seconds() { number.checked_mul(1000) } else { Some(number) };
@@ -63,8 +63,8 @@ impl Unit {
     }
 }
 
-/// Reads SET's options. As in Redis, a unit may be repeated (the last one counts), but two units
-/// may not be mixed.
+/// Parses SET's options. As in Redis, a unit can be repeated (the last value wins), but different
+/// units cannot be mixed.
 fn set_options(row: &Row, options: &[Bytes]) -> Result<Options, Reply> {
     let mut condition = Condition::Always;
     let mut keep = false;

@@ -1,4 +1,4 @@
-//! The table is consistent, and the parser's errors are Redis's.
+//! Tests that the command table is consistent and that the parsers return Redis's errors.
 
 use super::*;
 use crate::ops::{Condition, SetExpiry, StringWrite, Write};
@@ -53,8 +53,8 @@ fn unknown_commands_are_refused_in_the_words_of_redis() {
     );
     assert!(refusal("cluster meet a 1").starts_with("ERR not supported yet: CLUSTER MEET;"));
     assert!(refusal("get@strong k").starts_with("LEVEL unknown consistency level 'strong'"));
-    assert!(refusal("ping@sequential").starts_with("ERR 'ping' is not a command on keys"));
-    assert!(refusal("session@sequential token").starts_with("ERR 'session' is not a command on keys"));
+    assert!(refusal("ping@sequential").starts_with("ERR 'ping' does not accept a consistency level"));
+    assert!(refusal("session@sequential token").starts_with("ERR 'session' does not accept a consistency level"));
 }
 
 #[test]
@@ -165,7 +165,7 @@ fn keys_are_bounded() {
 fn with_carries_number_and_deadline_and_checks_the_key() {
     let Parsed { request, meta } =
         parse_request(&argv("WITH k linearizable ID a:b:7 DEADLINE 100 META DO INCR k")).expect("good");
-    let client = request.client.expect("numbered");
+    let client = request.client.expect("a request ID");
     assert_eq!((&client.client[..], client.number), (&b"a:b"[..], 7));
     assert_eq!((request.deadline_ms, request.level_chosen, meta), (Some(100), true, true));
     assert!(!parse_request(&argv("get k")).expect("good").request.level_chosen);
@@ -176,16 +176,16 @@ fn with_carries_number_and_deadline_and_checks_the_key() {
         "ERR the key after WITH must be a key of the command after DO"
     );
     assert_eq!(refusal("WITH k linearizable META get k"), "ERR syntax error");
-    assert!(refusal("WITH k linearizable ID a:0 DO incr k").starts_with("ERR ID wants"));
-    assert!(refusal("WITH k linearizable ID a:1 DO get k").starts_with("ERR ID numbers a write"));
-    assert!(refusal("WITH a linearizable ID a:1 DO mset a 1 b 2").starts_with("ERR ID numbers a write"));
-    assert!(refusal("WITH k linearizable DEADLINE 0 DO get k").starts_with("ERR DEADLINE wants"));
-    assert!(refusal("WITH k linearizable DO ping").starts_with("ERR WITH takes"));
-    assert!(refusal("WITH k linearizable DO WITH k linearizable DO get k").starts_with("ERR WITH takes"));
+    assert!(refusal("WITH k linearizable ID a:0 DO incr k").starts_with("ERR ID must be"));
+    assert!(refusal("WITH k linearizable ID a:1 DO get k").starts_with("ERR ID requires a write"));
+    assert!(refusal("WITH a linearizable ID a:1 DO mset a 1 b 2").starts_with("ERR ID requires a write"));
+    assert!(refusal("WITH k linearizable DEADLINE 0 DO get k").starts_with("ERR DEADLINE must be"));
+    assert!(refusal("WITH k linearizable DO ping").starts_with("ERR WITH does not support"));
+    assert!(refusal("WITH k linearizable DO WITH k linearizable DO get k").starts_with("ERR WITH does not support"));
     assert!(refusal("WITH k linearizable AFTER").starts_with("ERR"));
-    assert!(refusal("WITH k linearizable ACKS 8 DO get k").starts_with("ERR ACKS wants"));
-    assert!(refusal("WITH k linearizable DO get@sequential k").starts_with("ERR the level stands after"));
-    assert!(refusal("WITH k linearizable DO session token").starts_with("ERR WITH takes"));
+    assert!(refusal("WITH k linearizable ACKS 8 DO get k").starts_with("ERR ACKS must be"));
+    assert!(refusal("WITH k linearizable DO get@sequential k").starts_with("ERR the command after DO cannot"));
+    assert!(refusal("WITH k linearizable DO session token").starts_with("ERR WITH does not support"));
 }
 
 #[test]
@@ -246,7 +246,7 @@ fn commands_are_listed_with_their_levels() {
         panic!()
     };
     assert!(matches!(asked[0], Reply::Array(_)));
-    assert_eq!(asked[1..], [Reply::Nil, Reply::Nil], "levels that they have not");
+    assert_eq!(asked[1..], [Reply::Nil, Reply::Nil], "unsupported levels are not listed");
 }
 
 #[test]

@@ -1,16 +1,16 @@
-//! Commands of Redis (7 and later) that this version does not have, and the errors for unknown
+//! Commands of Redis 7 and later that Quartet does not support, and the errors for unknown
 //! commands.
 //!
-//! A command of Redis is refused by name, with a reference to `docs/reference/redis-protocol.md`, so that no user
-//! takes the error for a typing mistake.
+//! An unsupported command is rejected by name, with a reference to
+//! `docs/reference/redis-protocol.md`, so that users do not mistake the error for a typo.
 
 use crate::reply::Reply;
 use bytes::Bytes;
 
 use super::Row;
 
-/// Commands and subcommands that are not here yet, sorted, in lower case.
-#[rustfmt::skip] // as many names a line as fit
+/// The unsupported commands and subcommands, sorted, in lower case.
+#[rustfmt::skip] // several names per line
 pub const LATER: &[&str] = &[
     "acl", "bgrewriteaof", "bgsave", "client|pause", "client|unpause", "cluster|addslots",
     "cluster|addslotsrange", "cluster|bumpepoch", "cluster|count-failure-reports", "cluster|delslots",
@@ -49,7 +49,7 @@ pub(super) fn unknown(argv: &[Bytes]) -> Reply {
         && super::lookup(base.as_bytes()).is_some()
     {
         return Reply::error(format!(
-            "ERR '{base}' is not a command on keys, so it takes no level: '@{suffix}'"
+            "ERR '{base}' does not accept a consistency level; remove '@{suffix}'"
         ));
     }
     let mut arguments = String::new();
@@ -70,7 +70,7 @@ pub(super) fn unknown_subcommand(container: &Row, subcommand: &Bytes) -> Reply {
         if container == "cluster" {
             let upper = subcommand.to_ascii_uppercase();
             return Reply::error(format!(
-                "ERR not supported yet: CLUSTER {upper}; the cluster arranges itself, see `quartet status` (docs/reference/redis-protocol.md)"
+                "ERR not supported yet: CLUSTER {upper}; the cluster manages its own topology, see `quartet status` (docs/reference/redis-protocol.md)"
             ));
         }
         return not_yet(&format!("{container} {subcommand}"));

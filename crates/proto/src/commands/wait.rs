@@ -1,5 +1,5 @@
-//! `WAIT numreplicas timeout`, with errors in Redis's words. `node::coordinator::wait_command` does
-//! the waiting.
+//! Row and parser of `WAIT numreplicas timeout`. `node::coordinator::wait_command` does the
+//! waiting.
 
 use super::Row;
 use super::arguments::integer;
@@ -10,7 +10,7 @@ use crate::reply::Reply;
 use bytes::Bytes;
 
 pub(super) fn wait(_: &Row, argv: &[Bytes]) -> Result<Command, Reply> {
-    // A negative number is reached at once, as in Redis.
+    // A negative count is satisfied immediately, as in Redis.
     let nodes = usize::try_from(integer(&argv[1])?).unwrap_or(0);
     let timeout = parse_i64(&argv[2])
         .ok_or_else(|| Reply::error("ERR timeout is not an integer or out of range"))
@@ -42,6 +42,6 @@ mod tests {
         assert_eq!(parse("WAIT 1 x"), Err(Reply::error("ERR timeout is not an integer or out of range")));
         assert_eq!(parse("WAIT 1 -1"), Err(Reply::error("ERR timeout is negative")));
         assert_eq!(parse("WAIT 1"), Err(Reply::error("ERR wrong number of arguments for 'wait' command")));
-        assert!(parse("WAIT@causal 1 1").is_err(), "it has no level");
+        assert!(parse("WAIT@causal 1 1").is_err(), "WAIT accepts no level");
     }
 }

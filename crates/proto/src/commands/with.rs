@@ -1,9 +1,9 @@
-//! `WITH key <ladder> [AFTER token] [ID client:n] [MAXSTALE ms] [DEADLINE ms] [ACKS n] [META] DO
-//! command…`: the options of one request.
+//! Row and parser of `WITH key <ladder> [AFTER token] [ID client:n] [MAXSTALE ms] [DEADLINE ms]
+//! [ACKS n] [META] DO command…`, which sets the options of one request.
 //!
-//! The key comes first, so that cluster clients and proxies route the whole command by it. It must
-//! be one of the keys of the command after DO. A ladder with blanks is one quoted argument.
-//! `AFTER new` begins a new session.
+//! The key is first so that cluster clients and proxies route the whole command by it. It must be
+//! one of the keys of the command after DO. A ladder with spaces is one quoted argument. `AFTER
+//! new` starts a new session.
 
 use super::arguments::{is, syntax};
 use super::consistency::{Consistency, ladder, split};
@@ -42,17 +42,17 @@ pub(super) fn parse(database: Database, argv: &[Bytes]) -> Result<Parsed, Reply>
     }
     let row = resolve(inner)?;
     if !row.takes_level() {
-        return Err(Reply::error(format!("ERR WITH takes a command on keys, not '{}'", row.name)));
+        return Err(Reply::error(format!("ERR WITH does not support '{}'; use a data command", row.name)));
     }
     if split(&inner[0]).1.is_some() {
-        return Err(Reply::error("ERR the level stands after the key of WITH, not at the command after DO"));
+        return Err(Reply::error("ERR the command after DO cannot have a level suffix; put the level after the key of WITH"));
     }
     if !row.key_positions(inner).into_iter().any(|at| inner[at] == argv[1]) {
         return Err(Reply::error("ERR the key after WITH must be a key of the command after DO"));
     }
     let command = parse_row(row, inner, database)?;
     if client.is_some() && !matches!(command, Command::Write { .. } | Command::Script(_)) {
-        return Err(Reply::error("ERR ID numbers a write whose keys are in one slot; this command is none"));
+        return Err(Reply::error("ERR ID requires a write whose keys are in one slot, or a script"));
     }
     let mut request = Request { session, wants_token: meta, client, ..Request::new(command) };
     consistency.fill(&mut request);
@@ -68,7 +68,7 @@ pub(super) fn inner_position(argv: &[Bytes]) -> Option<usize> {
     (at + 1 < argv.len()).then_some(at + 1)
 }
 
-/// Reads `client:n`. The name may contain colons; the number follows the last one.
+/// Parses a request ID, `client:n`. The name can contain colons; the number follows the last one.
 pub fn client_number(argument: &Bytes) -> Result<ClientNumber, Reply> {
     let colon = argument.iter().rposition(|&byte| byte == b':');
     let number = colon.and_then(|colon| parse_u64(&argument[colon + 1..])).filter(|&number| number > 0);
@@ -77,7 +77,7 @@ pub fn client_number(argument: &Bytes) -> Result<ClientNumber, Reply> {
             Ok(ClientNumber { client: argument.slice(..colon), number })
         }
         _ => Err(Reply::error(format!(
-            "ERR ID wants client:number, the name at most {MAX_CLIENT_NAME_BYTES} bytes, the number from 1"
+            "ERR ID must be client:number, with a name of 1 to {MAX_CLIENT_NAME_BYTES} bytes and a positive number"
         ))),
     }
 }

@@ -1,5 +1,5 @@
-//! Operations on the bits of strings, and on the sketches that count different elements.
-//! `node::state_machine::types::{bitmaps, hyperloglog}` carry them out.
+//! Bitmap and HyperLogLog operations. `node::state_machine::types::{bitmaps, hyperloglog}` execute
+//! them.
 
 #![allow(missing_docs)] // the fields are the arguments of the commands that the variants name
 
@@ -10,13 +10,13 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BitRange {
     pub start: i64,
-    /// None: up to the end. For BITPOS it makes a difference that nobody said so.
+    /// `None` means the end of the string. BITPOS treats that differently from an explicit end.
     pub end: Option<i64>,
     /// BIT: the ends count bits, not bytes.
     pub in_bits: bool,
 }
 
-/// What BITOP makes of several strings.
+/// The operation of BITOP.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum BitOperation {
     And,
@@ -25,7 +25,7 @@ pub enum BitOperation {
     Not,
 }
 
-/// What happens to a number that is too large for its field.
+/// The overflow behaviour of BITFIELD.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Overflow {
     Wrap,
@@ -33,7 +33,7 @@ pub enum Overflow {
     Fail,
 }
 
-/// A number within a string.
+/// An integer field within a string.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BitField {
     pub is_signed: bool,
@@ -46,13 +46,13 @@ pub struct BitField {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum BitStep {
     Get(BitField),
-    /// The answer is the number that was there.
+    /// The reply is the number that was there.
     Set(BitField, i64, Overflow),
-    /// The answer is the new number.
+    /// The reply is the new number.
     IncrBy(BitField, i64, Overflow),
 }
 
-/// A write to bits.
+/// A write to a bitmap or HyperLogLog.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum BitmapWrite {
     /// SETBIT.
@@ -67,7 +67,7 @@ pub enum BitmapWrite {
     MergeSketches { to: Bytes, keys: Vec<Bytes> },
 }
 
-/// A read of bits.
+/// A read of a bitmap or HyperLogLog.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum BitmapRead {
     /// GETBIT.
@@ -83,7 +83,7 @@ pub enum BitmapRead {
 }
 
 impl BitmapWrite {
-    /// The key that it changes, and the others that it looks at.
+    /// The key that it changes, and the others that it reads.
     pub fn keys(&self) -> (&Bytes, &[Bytes]) {
         match self {
             BitmapWrite::Set { key, .. }
@@ -93,7 +93,7 @@ impl BitmapWrite {
         }
     }
 
-    /// About how many bytes it occupies beside its keys.
+    /// The approximate size in bytes, without the keys.
     pub(super) fn payload_bytes(&self) -> usize {
         match self {
             BitmapWrite::Fields { steps, .. } => steps.len() * size_of::<BitStep>(),
@@ -106,7 +106,7 @@ impl BitmapWrite {
 }
 
 impl BitmapRead {
-    /// The keys that it looks at.
+    /// The keys that it reads.
     pub fn keys(&self) -> &[Bytes] {
         match self {
             BitmapRead::CountDifferent { keys } => keys,

@@ -1,12 +1,12 @@
-//! Which writes have a meaning below sequential, and which one.
+//! Which writes support the weak levels, and their semantics there.
 //!
-//! An *effect* counts whenever it is resolved: an increment, an added member, a pushed element. An
-//! *assignment* sets what a key, a field or a score is from now on. So one of two assignments that
-//! have not seen each other must lose (`docs/internals/protocol.md`, *Arbitration*). A write whose answer is
-//! itself a decision (a condition, a pop, a move) is neither, and is refused below sequential.
+//! An *effect* applies whenever it is resolved: an increment, an added member, a pushed element. An
+//! *assignment* replaces a key, a field or a score, so of two concurrent assignments one must lose
+//! (`docs/internals/protocol.md`, *Arbitration*). A write whose reply is itself a decision (a
+//! condition, a pop, a move) is neither, and is rejected below sequential.
 //!
-//! A tentative write is of one key, and in absolute terms. The moment at which it will be resolved
-//! is open, so its expiry counts from the moment at which the origin took it.
+//! A tentative write has one key and uses absolute times. It is unknown when it will be resolved,
+//! so a relative expiry counts from the time at which the origin accepted it.
 
 use super::keys::ExpireCondition;
 use super::sorted_sets::AddOptions;
@@ -14,16 +14,16 @@ use super::strings::{Condition, SetExpiry};
 use super::{HashWrite, KeyWrite, ListWrite, SetWrite, SortedSetWrite, StringWrite, Write};
 use bytes::Bytes;
 
-/// The meaning of a write below sequential.
+/// The semantics of a write at the weak levels.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Meaning<'a> {
     /// It sets the whole key: SET, DEL, EXPIRE, PERSIST.
     Assigns,
     /// It adds to the value, whatever that is: INCR, APPEND, RPUSH.
     Adds,
-    /// It puts members in: SADD.
+    /// It adds members: SADD.
     AddsElements(Vec<&'a Bytes>),
-    /// It takes members out, as far as the origin had seen what put them in: SREM, ZREM.
+    /// It removes members whose addition the origin had seen: SREM, ZREM.
     RemovesElements(Vec<&'a Bytes>),
     /// It sets or removes each of these elements: HSET, HDEL, ZADD.
     AssignsElements(Vec<&'a Bytes>),
@@ -32,8 +32,8 @@ pub enum Meaning<'a> {
 }
 
 impl Write {
-    /// This write as tentative writes, one for each key. A relative expiry counts from `wall_ms`,
-    /// the origin's wall clock. `None` if the write has no meaning below sequential.
+    /// Splits this write into tentative writes, one for each key. A relative expiry counts from
+    /// `wall_ms`, the origin's wall clock. `None` if the write does not support the weak levels.
     pub fn into_tentative(self, wall_ms: u64) -> Option<Vec<Write>> {
         let absolute = |expiry: SetExpiry| match expiry {
             SetExpiry::AfterMs(after_ms) => SetExpiry::AtMs(wall_ms.saturating_add(after_ms)),
@@ -67,8 +67,8 @@ impl Write {
         Some(several)
     }
 
-    /// Whether [`Write::into_tentative`] would return something. Only then may a client ask for the
-    /// write below sequential.
+    /// Whether [`Write::into_tentative`] would succeed. Only then can a client request a weak
+    /// level.
     pub fn has_meaning_below_sequential(&self) -> bool {
         match self {
             Write::String(StringWrite::MSet { .. }) | Write::Key(KeyWrite::Del { .. }) => true,
@@ -77,7 +77,8 @@ impl Write {
         }
     }
 
-    /// The meaning of this write below sequential; `None` if it has none, or is of several keys.
+    /// The semantics of this write at the weak levels; `None` if it does not support them or has
+    /// several keys.
     pub fn meaning(&self) -> Option<Meaning<'_>> {
         Some(match self {
             Write::String(write) => match write {
@@ -120,7 +121,7 @@ impl Write {
                 }
             },
             Write::List(ListWrite::Push { only_if_present: false, .. }) => Meaning::Adds,
-            // The answer of XADD is an id, and an id is never taken back.
+            // XADD replies with an ID, which cannot be revoked.
             Write::List(_) | Write::Stream(_) | Write::Bitmap(_) | Write::Selection(_) => return None,
             Write::SortedSet(write) => match write {
                 SortedSetWrite::Add { options, members, .. } => {
@@ -141,7 +142,7 @@ impl Write {
         })
     }
 
-    /// Whether the answer is the value that was there, or nil.
+    /// Whether the reply is the previous value, or nil.
     pub fn answers_old_value(&self) -> bool {
         matches!(
             self,
@@ -151,7 +152,8 @@ impl Write {
         )
     }
 
-    /// Whether the answer depends on what was there. If so, the write is a read of its session too.
+    /// Whether the reply depends on the previous state. If so, the write also counts as a read of
+    /// its session.
     pub fn answers_from_state(&self) -> bool {
         !matches!(
             self,

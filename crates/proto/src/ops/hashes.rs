@@ -1,5 +1,5 @@
 //! Operations on hashes: fields with values under one key. `node::state_machine::types::hashes`
-//! carries them out.
+//! executes them.
 
 #![allow(missing_docs)] // the fields are the arguments of the commands that the variants name
 
@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 /// A write to hashes.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum HashWrite {
-    /// HSET, HMSET (`ok_reply`). The answer is how many fields are new, or OK.
+    /// HSET, HMSET (`ok_reply`). The reply is how many fields are new, or OK.
     Set { key: Bytes, fields: Vec<(Bytes, Bytes)>, ok_reply: bool },
     /// HSETNX.
     SetNx { key: Bytes, field: Bytes, value: Bytes },
@@ -21,7 +21,7 @@ pub enum HashWrite {
     IncrBy { key: Bytes, field: Bytes, delta: i64 },
     /// HINCRBYFLOAT. `delta` is as the client wrote it; the parser has checked that it is a number.
     IncrByFloat { key: Bytes, field: Bytes, delta: Bytes },
-    /// HEXPIRE and its kin. `ms` counts from the commit timestamp, or from the Unix epoch.
+    /// HEXPIRE and related commands. `ms` counts from the commit timestamp or from the Unix epoch.
     Expire { key: Bytes, fields: Vec<Bytes>, ms: u64, is_relative: bool, condition: ExpireCondition },
     /// HPERSIST.
     Persist { key: Bytes, fields: Vec<Bytes> },
@@ -48,10 +48,10 @@ pub enum HashRead {
     StrLen { key: Bytes, field: Bytes },
     /// HSCAN.
     Scan { key: Bytes, scan: ElementScan },
-    /// HRANDFIELD, with or without a count. With a negative one a field may come more than once.
-    /// `seed` selects the fields.
+    /// HRANDFIELD, with or without a count. With a negative one a field can be repeated. `seed`
+    /// selects the fields.
     RandomField { key: Bytes, count: Option<i64>, with_values: bool, seed: u64 },
-    /// HTTL and its kin.
+    /// HTTL and related commands.
     Ttl { key: Bytes, fields: Vec<Bytes>, unit: TtlUnit },
     /// HSCAN with NOVALUES.
     ScanNames { key: Bytes, scan: ElementScan },

@@ -1,4 +1,4 @@
-//! Operations on keys of any type, and on the key space.
+//! Operations on keys of any type, and on the keyspace.
 
 #![allow(missing_docs)] // the fields are the arguments of the commands that the variants name
 
@@ -8,7 +8,7 @@ use crate::ids::Slot;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-/// EXPIRE's NX, XX, GT and LT. NX excludes the others; XX may stand with GT or LT.
+/// EXPIRE's NX, XX, GT and LT. NX excludes the others; XX can be combined with GT or LT.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExpireCondition {
     /// Only where no expiry is set.
@@ -41,9 +41,9 @@ pub struct TypeFilter(pub Bytes);
 /// A write to keys of any type.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum KeyWrite {
-    /// DEL, UNLINK of keys of this shard. The answer is how many were there.
+    /// DEL, UNLINK of keys of this shard. The reply is how many existed.
     Del { keys: Vec<Bytes> },
-    /// HTTP DELETE. The answer is Int 1 (deleted), Int 0 (absent) or Nil (the condition was not
+    /// HTTP DELETE. The reply is Int 1 (deleted), Int 0 (absent) or Nil (the condition was not
     /// met).
     Delete { key: Bytes, condition: Condition },
     /// EXPIRE, PEXPIRE: milliseconds after the commit timestamp. If they are negative, the key is
@@ -61,14 +61,14 @@ pub enum KeyWrite {
     Flush,
     /// FLUSHDB: every key of this database in this shard.
     FlushDatabase { database: Database },
-    /// A value with its expiry, in the bytes that [`KeyRead::Items`] gives, whatever the key held.
+    /// Replaces a key with a value and expiry in the encoding of [`KeyRead::Items`].
     Restore { key: Bytes, item: Bytes },
 }
 
 /// A read of keys of any type.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum KeyRead {
-    /// EXISTS, TOUCH of keys of this shard: how many are there. Repeated keys count each time.
+    /// EXISTS, TOUCH of keys of this shard: how many exist. Repeated keys count each time.
     Exists { keys: Vec<Bytes> },
     /// TYPE.
     Type { key: Bytes },
@@ -78,14 +78,14 @@ pub enum KeyRead {
     Object { key: Bytes, subcommand: Bytes },
     /// MEMORY USAGE, in bytes.
     MemoryUsage { key: Bytes },
-    /// How many keys of database 0 this shard has (DBSIZE). This and the next three are of that
-    /// database alone.
+    /// DBSIZE: the number of keys in this shard. This variant and the next three cover only
+    /// database 0.
     Count,
     /// KEYS: every key of this shard that matches the glob pattern.
     Keys { pattern: Bytes },
-    /// SCAN from a cursor whose slot belongs to this shard. The answer is
-    /// `[next cursor, [keys…], how many were looked at]`. The next cursor may belong to the next
-    /// shard, and is `0` after the last slot.
+    /// SCAN from a cursor whose slot belongs to this shard. The reply is `[next cursor, [keys…],
+    /// how many were examined]`. The next cursor may belong to the next shard, and is `0` after the
+    /// last slot.
     Scan { cursor: u64, count: u32, pattern: Option<Bytes>, type_filter: Option<TypeFilter> },
     /// RANDOMKEY of this shard: `[number of keys, key or Nil]`. `seed` selects the key.
     RandomKey { seed: u64 },
@@ -95,13 +95,13 @@ pub enum KeyRead {
     KeysInSlot { slot: Slot, count: u32 },
     /// CONFLICTS: the newest superseded writes of a key, oldest first.
     Conflicts { key: Bytes },
-    /// WATCH: for each key `[version or Nil, time of the state that answers]`.
+    /// WATCH: for each key `[version or Nil, time of the state that was read]`.
     Versions { keys: Vec<Bytes> },
-    /// A question to another database than 0, which lives in this shard. The answer is that for the
-    /// client.
+    /// A keyspace read of a database other than 0 that lives in this shard. The reply is in its
+    /// final form for the client.
     Database { database: Database, read: KeySpaceRead },
-    /// What a command over several shards needs of these keys. For each
-    /// `[version or Nil, newest deletion in its slot, time of the state, item or Nil]`.
+    /// The state of these keys, for a cross-shard command. For each key: `[version or Nil, newest
+    /// deletion in its slot, time of the state, item or Nil]`.
     Items { keys: Vec<Bytes>, part: ItemPart },
 }
 
@@ -110,15 +110,15 @@ pub enum KeyRead {
 pub enum ItemPart {
     /// All of it.
     Whole,
-    /// Of a list the first and the last element.
+    /// The first and the last element of a list.
     Ends,
-    /// Of a set this member.
+    /// This member of a set.
     Member(Bytes),
     /// Nothing: only the version.
     Nothing,
 }
 
-/// A question to a whole database.
+/// A read of a whole database.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum KeySpaceRead {
     /// DBSIZE.

@@ -1,5 +1,4 @@
-//! Operations on lists: elements in an order that their writers choose, reached from both ends.
-//! `node::state_machine::types::lists` carries them out.
+//! Operations on lists. `node::state_machine::types::lists` executes them.
 
 #![allow(missing_docs)] // the fields are the arguments of the commands that the variants name
 
@@ -9,9 +8,9 @@ use serde::{Deserialize, Serialize};
 /// One of the two ends of a list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum End {
-    /// LEFT: the end of the first element.
+    /// LEFT: the head.
     Left,
-    /// RIGHT: the end of the last element.
+    /// RIGHT: the tail.
     Right,
 }
 
@@ -26,7 +25,7 @@ pub enum ListWrite {
     MultiPop { keys: Vec<Bytes>, end: End, count: u64 },
     /// LSET. A negative index counts from the end.
     Set { key: Bytes, index: i64, value: Bytes },
-    /// LREM: so many from the front; if negative, from the end; if 0, all.
+    /// LREM: `count` matches from the head; from the tail if negative; all if 0.
     Remove { key: Bytes, count: i64, value: Bytes },
     /// LTRIM: the range that stays, both ends included.
     Trim { key: Bytes, start: i64, stop: i64 },

@@ -56,9 +56,9 @@ pub enum Write {
     SortedSet(SortedSetWrite),
     /// On streams.
     Stream(StreamWrite),
-    /// On the bits of strings.
+    /// On bitmaps and HyperLogLogs.
     Bitmap(BitmapWrite),
-    /// Of what was selected by place, or sorted.
+    /// Stores the result of a geospatial search or of SORT.
     Selection(SelectionWrite),
 }
 
@@ -67,7 +67,7 @@ pub enum Write {
 pub enum Read {
     /// On string values.
     String(StringRead),
-    /// On keys of any type, and on the key space.
+    /// On keys of any type, and on the keyspace.
     Key(KeyRead),
     /// On sets.
     Set(SetRead),
@@ -79,9 +79,9 @@ pub enum Read {
     SortedSet(SortedSetRead),
     /// On streams.
     Stream(StreamRead),
-    /// On the bits of strings.
+    /// On bitmaps and HyperLogLogs.
     Bitmap(BitmapRead),
-    /// Of elements that are selected by place, or sorted.
+    /// Geospatial reads and SORT.
     Selection(SelectionRead),
 }
 

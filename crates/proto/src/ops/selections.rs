@@ -1,13 +1,12 @@
-//! Operations that select elements by something else than their key: by place on the earth (sorted
-//! sets whose scores are places), and in an order of the client's choice (SORT).
-//! `node::state_machine::types::{geo, sort}` carry them out.
+//! Geospatial operations (on sorted sets whose scores are geohashes) and SORT.
+//! `node::state_machine::types::{geo, sort}` execute them.
 
 #![allow(missing_docs)] // the fields are the arguments of the commands that the variants name
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-/// Where a search begins.
+/// The center of a search.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Center {
     /// FROMMEMBER.
@@ -16,7 +15,7 @@ pub enum Center {
     At { longitude: f64, latitude: f64 },
 }
 
-/// How far it goes, in metres.
+/// The search area, in metres.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Shape {
     /// BYRADIUS.
@@ -25,7 +24,7 @@ pub enum Shape {
     Box { width: f64, height: f64 },
 }
 
-/// A search around a place.
+/// A geospatial search.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct GeoQuery {
     pub center: Center,
@@ -46,7 +45,7 @@ pub struct GeoQuery {
 /// SORT.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SortQuery {
-    /// BY: `*` stands for the element. Without a `*` nothing is sorted.
+    /// BY: `*` is replaced by the element. Without a `*` nothing is sorted.
     pub by: Option<Bytes>,
     pub offset: i64,
     /// Negative: all.
@@ -58,24 +57,24 @@ pub struct SortQuery {
     pub as_text: bool,
 }
 
-/// A write of a selection.
+/// A write that stores the result of a search or a sort.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum SelectionWrite {
-    /// GEOSEARCHSTORE, and GEORADIUS with STORE; both keys in one shard. The scores are places, or
-    /// distances (`by_distance`).
+    /// GEOSEARCHSTORE, and GEORADIUS with STORE; both keys in one shard. The scores are geohashes,
+    /// or distances (`by_distance`).
     Places { to: Bytes, from: Bytes, query: Box<GeoQuery>, by_distance: bool },
     /// SORT with STORE; both keys in one shard.
     Sorted { to: Bytes, from: Bytes, query: Box<SortQuery> },
 }
 
-/// A read of a selection.
+/// A geospatial read or a sort.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum SelectionRead {
     /// GEOPOS.
     Positions { key: Bytes, members: Vec<Bytes> },
     /// GEOHASH.
     Hashes { key: Bytes, members: Vec<Bytes> },
-    /// GEODIST, in units of so many metres.
+    /// GEODIST, in units of `unit_m` metres.
     Distance { key: Bytes, first: Bytes, second: Bytes, unit_m: f64 },
     /// GEOSEARCH, GEORADIUS.
     Places { key: Bytes, query: Box<GeoQuery> },
@@ -94,7 +93,7 @@ impl GeoQuery {
 }
 
 impl SortQuery {
-    /// Whether it looks at other keys, which the elements name.
+    /// Whether a BY or GET pattern reads other keys.
     pub fn looks_elsewhere(&self) -> bool {
         let is_elsewhere = |pattern: &Bytes| pattern.contains(&b'*');
         self.by.iter().chain(&self.get).any(is_elsewhere)
@@ -106,7 +105,7 @@ impl SortQuery {
 }
 
 impl SelectionWrite {
-    /// The key that it writes, and the one that it looks at.
+    /// The key that it writes, and the one that it reads.
     pub fn keys(&self) -> (&Bytes, &Bytes) {
         match self {
             SelectionWrite::Places { to, from, .. } | SelectionWrite::Sorted { to, from, .. } => (to, from),
@@ -122,7 +121,7 @@ impl SelectionWrite {
 }
 
 impl SelectionRead {
-    /// The key that it looks at.
+    /// The key that it reads.
     pub fn key(&self) -> &Bytes {
         match self {
             SelectionRead::Positions { key, .. }

@@ -1,12 +1,12 @@
-//! Operations on sets, and on several sets at once. `node::state_machine::types::sets` carries them
-//! out.
+//! Operations on sets, and on several sets at once. `node::state_machine::types::sets` executes
+//! them.
 
 #![allow(missing_docs)] // the fields are the arguments of the commands that the variants name
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-/// How several sets become one.
+/// How several sets are combined.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SetOperation {
     /// The members that are in all sets.
@@ -43,8 +43,8 @@ pub enum SetRead {
     AreMembers { key: Bytes, members: Vec<Bytes> },
     /// SCARD.
     Card { key: Bytes },
-    /// SRANDMEMBER, with or without a count. With a negative one a member may come more than once.
-    /// `seed` selects the members.
+    /// SRANDMEMBER, with or without a count. With a negative one a member can be repeated. `seed`
+    /// selects the members.
     RandomMember { key: Bytes, count: Option<i64>, seed: u64 },
     /// SSCAN.
     Scan { key: Bytes, scan: ElementScan },
@@ -59,7 +59,7 @@ pub enum SetRead {
 pub struct ElementScan {
     /// 0 to start.
     pub cursor: u64,
-    /// About how many elements to look at.
+    /// About how many elements to examine.
     pub count: u32,
     /// A glob pattern.
     pub pattern: Option<Bytes>,

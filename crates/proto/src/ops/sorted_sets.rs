@@ -1,5 +1,5 @@
 //! Operations on sorted sets: members with scores, selected by rank, score or name.
-//! `node::state_machine::types::sorted_sets` carries them out.
+//! `node::state_machine::types::sorted_sets` executes them.
 
 #![allow(missing_docs)] // the fields are the arguments of the commands that the variants name
 
@@ -15,13 +15,13 @@ pub struct AddOptions {
     pub nx: bool,
     /// Only members that are in the set.
     pub xx: bool,
-    /// Only if the new score is greater. New members are added all the same.
+    /// Only if the new score is greater. New members are still added.
     pub gt: bool,
-    /// Only if the new score is less. New members are added all the same.
+    /// Only if the new score is less. New members are still added.
     pub lt: bool,
-    /// The answer is how many members changed, and not how many are new.
+    /// The reply is how many members changed, and not how many are new.
     pub ch: bool,
-    /// The number is added to the score, and the answer is the new score (ZINCRBY). There is one
+    /// The number is added to the score, and the reply is the new score (ZINCRBY). There is one
     /// member.
     pub incr: bool,
 }
@@ -64,9 +64,9 @@ pub struct RangeQuery {
     pub range: Range,
     /// From the highest to the lowest. Ranks then count from the highest too.
     pub reverse: bool,
-    /// So many are skipped first. If negative, the answer is empty.
+    /// The number of members to skip. If negative, the reply is empty.
     pub offset: i64,
-    /// At most so many. Negative means no limit.
+    /// The maximum number of members. Negative means no limit.
     pub count: i64,
 }
 
@@ -79,7 +79,7 @@ pub enum ScoreEnd {
     Max,
 }
 
-/// How the scores that one member has in several sets become one.
+/// How a member's scores in several sets are combined.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Aggregate {
     Sum,
@@ -137,8 +137,8 @@ pub enum SortedSetRead {
     Rank { key: Bytes, member: Bytes, reverse: bool, with_score: bool },
     /// ZSCAN.
     Scan { key: Bytes, scan: ElementScan },
-    /// ZRANDMEMBER, with or without a count. With a negative one a member may come more than once.
-    /// `seed` selects the members.
+    /// ZRANDMEMBER, with or without a count. With a negative one a member can be repeated. `seed`
+    /// selects the members.
     RandomMember { key: Bytes, count: Option<i64>, with_scores: bool, seed: u64 },
     /// ZUNION, ZINTER, ZDIFF.
     Combine { combination: Combination, with_scores: bool },

@@ -1,5 +1,5 @@
-//! Operations on streams: entries with ids that only rise, and groups of consumers that share them.
-//! `node::state_machine::types::streams` carries them out.
+//! Operations on streams and their consumer groups. `node::state_machine::types::streams` executes
+//! them.
 
 #![allow(missing_docs)] // the fields are the arguments of the commands that the variants name
 
@@ -7,23 +7,23 @@ use crate::stream_id::StreamId;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-/// The id that XADD gives.
+/// The ID that XADD assigns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum NewId {
-    /// `*`: the commit time of the write, or the id after the last one.
+    /// `*`: the commit time of the write, or the ID after the last one.
     Next,
     /// `ms-*`: the next number in this millisecond.
     NextIn(u64),
-    /// As the client says.
+    /// An explicit ID.
     Given(StreamId),
 }
 
-/// What a trimmed stream keeps.
+/// The entries that trimming keeps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Kept {
-    /// MAXLEN: so many of the newest entries.
+    /// MAXLEN: this many of the newest entries.
     Newest(u64),
-    /// MINID: the entries from this id on.
+    /// MINID: the entries from this ID on.
     From(StreamId),
 }
 
@@ -31,18 +31,18 @@ pub enum Kept {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Trim {
     pub kept: Kept,
-    /// `~`: some more may stay.
+    /// `~`: approximate trimming, which can keep more.
     pub roughly: bool,
-    /// LIMIT: no more than so many go at once. 0: no limit.
+    /// LIMIT: the maximum number of entries to remove. 0 means no limit.
     pub limit: u64,
 }
 
-/// A place in a stream.
+/// A read position in a stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Place {
-    /// Behind this id.
+    /// After this ID.
     After(StreamId),
-    /// `$`: behind the last entry.
+    /// `$`: after the last entry.
     End,
 }
 
@@ -50,7 +50,7 @@ pub enum Place {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Delivered {
     Now,
-    /// IDLE: so long ago.
+    /// IDLE: this many milliseconds ago.
     MsAgo(i64),
     /// TIME, in milliseconds since the Unix epoch.
     AtMs(i64),
@@ -62,11 +62,11 @@ pub struct ClaimOptions {
     pub delivered: Delivered,
     /// RETRYCOUNT.
     pub deliveries: Option<u64>,
-    /// FORCE: entries that nobody has been given, too.
+    /// FORCE: also claims entries that are not pending.
     pub force: bool,
-    /// JUSTID: the answer has the ids alone.
+    /// JUSTID: the reply has only the IDs.
     pub only_ids: bool,
-    /// LASTID: the group has been given everything up to here.
+    /// LASTID: advances the group's last delivered ID to this.
     pub last: StreamId,
 }
 
@@ -91,8 +91,8 @@ pub enum StreamWrite {
     CreateConsumer { key: Bytes, group: Bytes, consumer: Bytes },
     /// XGROUP DELCONSUMER.
     DeleteConsumer { key: Bytes, group: Bytes, consumer: Bytes },
-    /// XREADGROUP. For each key what the consumer wants: new entries (`>`, None), or its own ones
-    /// after an id. All keys are in one shard. `count` 0: all.
+    /// XREADGROUP. For each key, either new entries (`>`, `None`) or the consumer's pending entries
+    /// after an ID. All keys are in one shard. `count` 0: all.
     ReadGroup {
         keys: Vec<Bytes>,
         after: Vec<Option<StreamId>>,
@@ -133,7 +133,7 @@ pub enum StreamRead {
     Len { key: Bytes },
     /// XREAD. All keys are in one shard. `count` 0: all.
     Read { keys: Vec<Bytes>, after: Vec<Place>, count: u64 },
-    /// The last id of each stream, which a blocked XREAD from `$` has to know.
+    /// The last ID of each stream, which a blocking XREAD needs to resolve `$`.
     LastIds { keys: Vec<Bytes> },
     /// XPENDING of a whole group.
     PendingSummary { key: Bytes, group: Bytes },
@@ -182,7 +182,7 @@ impl StreamWrite {
 }
 
 impl StreamRead {
-    /// The keys that it looks at.
+    /// The keys that it reads.
     pub fn keys(&self) -> &[Bytes] {
         match self {
             StreamRead::Read { keys, .. } | StreamRead::LastIds { keys } => keys,

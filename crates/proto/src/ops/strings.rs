@@ -1,5 +1,5 @@
 //! Operations on strings, among them counters and compare-and-set.
-//! `node::state_machine::types::strings` carries them out.
+//! `node::state_machine::types::strings` executes them.
 
 #![allow(missing_docs)] // the fields are the arguments of the commands that the variants name
 
@@ -20,7 +20,7 @@ pub enum SetExpiry {
     AtMs(u64),
 }
 
-/// When a write takes effect. Otherwise it is refused and changes nothing.
+/// When a write takes effect. Otherwise it is rejected and changes nothing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Condition {
     /// Always.
@@ -46,11 +46,10 @@ pub enum Condition {
 /// A write to strings.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum StringWrite {
-    /// SET, SETNX, SETEX, PSETEX, GETSET. With `get` the answer is the old value, with
+    /// SET, SETNX, SETEX, PSETEX, GETSET. With `get` the reply is the old value, with
     /// `integer_reply` it is 1 or 0 (SETNX).
     Set { key: Bytes, value: Bytes, expiry: SetExpiry, condition: Condition, get: bool, integer_reply: bool },
-    /// HTTP PUT. The answer is Int 1 (created), Int 0 (replaced) or Nil (the condition was not
-    /// met).
+    /// HTTP PUT. The reply is Int 1 (created), Int 0 (replaced) or Nil (the condition was not met).
     Put { key: Bytes, value: Bytes, expiry: SetExpiry, condition: Condition },
     /// GETEX with an option that changes the expiry.
     GetEx { key: Bytes, expiry: SetExpiry },
@@ -68,7 +67,7 @@ pub enum StringWrite {
     MSet { pairs: Vec<(Bytes, Bytes)> },
     /// MSETNX; all keys in one shard.
     MSetNx { pairs: Vec<(Bytes, Bytes)> },
-    /// DELIFEQ. The answer is 1 if the value was this one and the key is deleted, else 0.
+    /// DELIFEQ. The reply is 1 if the value was this one and the key is deleted, else 0.
     DelIfEq { key: Bytes, value: Bytes },
 }
 

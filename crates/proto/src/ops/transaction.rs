@@ -1,7 +1,7 @@
-//! Several operations that take effect together, as one entry of one shard's log.
+//! Several operations that take effect atomically, as one entry of one shard's log.
 //!
-//! A transaction of a client has the answers of its steps. A script was run once, by the shard's
-//! leader: its entry has what the script wrote, and its answer.
+//! A client's transaction replies with the results of its steps. A script runs once, on the shard
+//! leader, and its entry holds the script's writes and reply.
 
 use super::{Read, Write};
 use crate::hlc::Timestamp;
@@ -13,9 +13,9 @@ use serde::{Deserialize, Serialize};
 /// The operations.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Transaction {
-    /// If one of these keys is not as it was, nothing happens, and the answer is nil.
+    /// If one of these keys is not as it was, nothing happens, and the reply is nil.
     pub watches: Vec<Watch>,
-    /// In their order. An error of one does not stop the others.
+    /// In order. An error of one does not stop the others.
     pub steps: Vec<Step>,
     /// If a script made the steps.
     pub script: Option<ScriptResult>,
@@ -28,17 +28,17 @@ pub enum Step {
     Read(Read),
     /// May change the state.
     Write(Write),
-    /// Changes nothing. The leader sends the message when the transaction has taken effect. The
-    /// answer is 0, because nobody has got it yet.
+    /// Changes nothing. The leader sends the message after the transaction has taken effect. The
+    /// reply is 0, because no subscriber has received it yet.
     Publish(Publication),
 }
 
 /// What a script came to.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ScriptResult {
-    /// Its answer.
+    /// Its reply.
     pub reply: Reply,
-    /// The keys that it has looked at. All that it wrote may come from them.
+    /// The keys that it has read. All that it wrote may come from them.
     pub looked_at: Vec<Bytes>,
 }
 
@@ -54,14 +54,14 @@ pub struct Watch {
 }
 
 impl Watch {
-    /// About how many bytes it occupies.
+    /// The approximate size in bytes.
     pub fn weight_bytes(&self) -> usize {
         32 + self.key.len()
     }
 }
 
 impl Step {
-    /// About how many bytes it occupies.
+    /// The approximate size in bytes.
     pub fn weight_bytes(&self) -> usize {
         match self {
             Step::Read(read) => read.weight_bytes(),
@@ -97,7 +97,7 @@ impl Transaction {
         })
     }
 
-    /// About how many bytes it occupies.
+    /// The approximate size in bytes.
     pub fn weight_bytes(&self) -> usize {
         let script = |script: &ScriptResult| {
             script.reply.weight_bytes() + script.looked_at.iter().map(|key| key.len() + 16).sum::<usize>()

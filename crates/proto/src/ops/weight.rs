@@ -1,5 +1,4 @@
-//! About how many bytes an operation occupies, for limits on what is in flight: its payload and a
-//! constant. It is never exact.
+//! The approximate size of an operation, for limits on data in flight: its payload plus a constant.
 
 use super::{
     Condition, ElementScan, HashRead, HashWrite, KeyRead, KeySpaceRead, KeyWrite, ListRead, ListWrite,
@@ -9,7 +8,7 @@ use super::{
 use bytes::Bytes;
 
 const OPERATION_BYTES: usize = 64;
-/// The longest id of a stream's entry, with what stands around it.
+/// The maximum encoded size of a stream entry ID, including overhead.
 const ID_BYTES: usize = 24;
 
 fn all(keys: &[Bytes]) -> usize {
@@ -43,7 +42,7 @@ fn range(range: &Range) -> usize {
 }
 
 impl Write {
-    /// About how many bytes this operation occupies.
+    /// The approximate size in bytes.
     pub fn weight_bytes(&self) -> usize {
         OPERATION_BYTES
             + match self {
@@ -165,7 +164,7 @@ fn stream_read(read: &StreamRead) -> usize {
 }
 
 impl Read {
-    /// About how many bytes this operation occupies.
+    /// The approximate size in bytes.
     pub fn weight_bytes(&self) -> usize {
         let scan = |step: &ElementScan| step.pattern.as_ref().map_or(0, Bytes::len);
         OPERATION_BYTES

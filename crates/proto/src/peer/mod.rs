@@ -1,11 +1,12 @@
-//! The messages between the nodes of a founded cluster (`docs/internals/protocol.md`, *Messages*).
+//! The messages between the nodes of a bootstrapped cluster (`docs/internals/protocol.md`,
+//! *Messages*).
 //!
-//! The types are our own and not those of the consensus library. `node::consensus` checks and
-//! translates them (`docs/internals/consensus.md`, rule 7), so no byte from the network reaches a generated
-//! parser.
+//! The types are Quartet's own, not those of the Raft library. `node::consensus` validates and
+//! translates them (`docs/internals/consensus.md`, rule 7), so no byte from the network reaches a
+//! generated parser.
 //!
-//! Any message may be lost, doubled or overtaken. Raft allows for that; for the others, the node
-//! that needs an answer sends again.
+//! Any message can be lost, duplicated or reordered. Raft tolerates that. For the other messages,
+//! the node that needs a reply resends its request.
 
 use crate::admin::AdminMessage;
 use crate::blocking::WaitingStep;
@@ -25,11 +26,11 @@ use serde::{Deserialize, Serialize};
 /// One message of a frame.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Message {
-    /// The sender lives. It sends this to every node that it reaches, ten times a second.
+    /// A heartbeat. A node sends it to every reachable node ten times a second.
     Announce(Announce),
     /// Hashes of the sender's replicas. Other replicas of these groups compare them with their own.
     StateDigests {
-        /// At places in the log at which all replicas hash.
+        /// Taken at log indexes at which all replicas compute a digest.
         digests: Vec<StateDigest>,
     },
     /// Which nodes receive frames from which: the sender's own state, and the states that other
@@ -56,54 +57,54 @@ pub enum Message {
         /// The write itself.
         forward: ForwardedWrite,
     },
-    /// The answer to a forwarded write.
+    /// The reply to a forwarded write.
     WriteAnswer {
         /// The group.
         group: GroupId,
-        /// The start of the coordinator that sent the write. A coordinator drops answers to an
-        /// earlier start.
+        /// The incarnation of the coordinator that sent the write. A coordinator drops replies to
+        /// earlier incarnations.
         incarnation: Incarnation,
-        /// The write's number in its stream.
+        /// The write's number in its write channel.
         number: u64,
         /// How the write ended.
         outcome: Outcome,
         /// Dependencies of the session besides the commit timestamp: the key's dots, if the write
-        /// looked at what was there.
+        /// read the previous value.
         dots: Dots,
         /// The keys that were looked up, if this was a read between two writes.
         lookups: Lookups,
     },
-    /// A node did not take a forwarded write or read. Nothing of it was proposed.
+    /// A node rejected a forwarded write or read. Nothing was proposed.
     NotTaken {
         /// The group.
         group: GroupId,
-        /// The start of the coordinator that sent it.
+        /// The incarnation of the coordinator that sent it.
         incarnation: Incarnation,
-        /// The request that was not taken, by its number in the stream or by its id.
+        /// The rejected request.
         what: Untaken,
-        /// The reason, and so what the coordinator is to do.
+        /// The reason, which determines what the coordinator does next.
         why: WhyNotTaken,
     },
     /// A read for the group's leader, or for any replica that is new enough.
     ForwardRead {
         /// The group.
         group: GroupId,
-        /// The coordinator uses each id once in one start.
+        /// The coordinator uses each ID once in one incarnation.
         id: u64,
-        /// The coordinator's start.
+        /// The coordinator's incarnation.
         incarnation: Incarnation,
-        /// Requirements for the state that answers.
+        /// Requirements for the state that serves the read.
         demand: Demand,
-        /// The rest of the deadline, in milliseconds.
+        /// The remaining deadline, in milliseconds.
         deadline_ms: u64,
         /// The read itself.
         read: Read,
     },
-    /// The answer to a forwarded read.
+    /// The reply to a forwarded read.
     ReadAnswer {
-        /// The start of the coordinator that sent the read.
+        /// The incarnation of the coordinator that sent the read.
         incarnation: Incarnation,
-        /// The read's id.
+        /// The read's ID.
         id: u64,
         /// How the read ended.
         outcome: Outcome,
@@ -119,7 +120,7 @@ pub enum Message {
         /// The keys that were looked up.
         lookups: Lookups,
     },
-    /// Readers at the sender need the group's safe time to reach this. The sender repeats it until
+    /// Reads at the sender need the group's safe time to reach `at`. The sender repeats this until
     /// it does.
     TimeWanted {
         /// The group.
@@ -131,27 +132,27 @@ pub enum Message {
     ForwardTentative {
         /// The group.
         group: GroupId,
-        /// The coordinator uses each id once in one start.
+        /// The coordinator uses each ID once in one incarnation.
         id: u64,
-        /// The coordinator's start.
+        /// The coordinator's incarnation.
         incarnation: Incarnation,
-        /// The rest of the deadline, in milliseconds. No replica takes the write after it.
+        /// The remaining deadline, in milliseconds. No replica accepts the write after it.
         deadline_ms: u64,
         /// The writer's session, if the write is causal. An eventual write has none and depends on
         /// nothing.
         session: Option<Session>,
-        /// The client's own number, if it gave one.
+        /// The request ID, if the client gave one.
         client: Option<ClientNumber>,
-        /// On how many nodes the write must be durable before it is answered.
+        /// The number of nodes on which the write must be durable before the reply.
         acks: u8,
         /// The write itself.
         write: Write,
     },
-    /// The answer to a causal or eventual write.
+    /// The reply to a causal or eventual write.
     TentativeAnswer {
-        /// The start of the coordinator that sent the write.
+        /// The incarnation of the coordinator that sent the write.
         incarnation: Incarnation,
-        /// The write's id.
+        /// The write's ID.
         id: u64,
         /// How the write ended.
         outcome: Outcome,
@@ -182,8 +183,8 @@ pub enum Message {
         /// The sender's dots.
         covered: Dots,
     },
-    /// The sender has all tentative writes of this origin up to a number on its disk. The origin
-    /// counts such copies if the client asked for more than one (`ACKS`).
+    /// The sender has persisted all tentative writes of this origin up to a number. The origin
+    /// counts these acknowledgements if the client asked for more than one (`ACKS`).
     TentativeStored {
         /// The shard.
         group: GroupId,
@@ -205,14 +206,14 @@ pub enum Message {
         /// As their origins sent them.
         watermarks: Vec<Watermark>,
     },
-    /// The leader asks up to where deletions of this shard may be dropped, as far as this origin is
-    /// concerned.
+    /// The leader asks up to which time this origin allows the shard's deletions to be
+    /// garbage-collected.
     GcFloorWanted {
         /// The shard.
         group: GroupId,
     },
-    /// The sender has no unresolved write in this shard, and takes none, that had seen less than
-    /// this. The promise is durable before it is sent.
+    /// The sender has no unresolved write in this shard that saw a safe time below `gc_floor`, and
+    /// will accept none. The promise is durable before it is sent.
     GcFloorPromise {
         /// The shard.
         group: GroupId,
@@ -228,26 +229,26 @@ pub enum Message {
         /// The step.
         step: SnapshotStep,
     },
-    /// A change of the directory for its leader to propose. It is idempotent; the sender repeats it
-    /// until it shows in the directory.
+    /// A metadata change for the leader of the metadata group to propose. It is idempotent; the
+    /// sender repeats it until the metadata reflects it.
     ProposeDirectory {
-        /// The encoded change (`directory::Change`).
+        /// The encoded change.
         change: Bytes,
     },
-    /// The sender's copy of the directory stands at this index. The receiver sends its own if that
-    /// is newer.
+    /// The sender's copy of the cluster metadata is at this index. The receiver sends its own copy
+    /// if that is newer.
     DirectoryWanted {
         /// The index of the copy.
         have: LogIndex,
     },
-    /// A whole copy of the directory, for nodes that do not replicate it.
+    /// A full copy of the cluster metadata, for nodes that do not replicate it.
     DirectoryCopy {
-        /// The index that it stands for.
+        /// The log index that it reflects.
         index: LogIndex,
         /// The encoded state.
         state: Bytes,
     },
-    /// Hints for any replica of the shard, which the sender does not replicate. The receiver brings
+    /// Hints for any replica of a shard that the sender does not replicate. The receiver forwards
     /// them to the leader. This is idempotent; the sender repeats it until the hints are resolved.
     HandOffHints {
         /// The shard.
@@ -260,69 +261,69 @@ pub enum Message {
     HintsTaken {
         /// The shard.
         group: GroupId,
-        /// The origin of the hints. It stands for one data folder.
+        /// The origin of the hints. It identifies one data directory.
         origin: Origin,
         /// The number.
         number: u64,
     },
-    /// The sender's replica of this group is new, or has lost what it had promised, and wants to be
-    /// filled. It repeats this until it has taken a snapshot.
+    /// The sender's replica of this group is new or has lost its durable state, and requests a
+    /// rebuild. It repeats this until it has installed a snapshot.
     RebuildWanted {
         /// The group.
         group: GroupId,
         /// The replica.
         replica: ReplicaId,
-        /// The number that the replica drew when it began anew.
+        /// The random number that the replica chose when its rebuild began.
         nonce: u64,
-        /// Its data folder, counted from 1.
+        /// The number of its data directory, from 1.
         folder: u32,
-        /// Nothing of that folder's origin up to this number is unresolved in this group.
+        /// No write of that directory's origin up to this number is unresolved in this group.
         base: u64,
     },
     /// The leader asks whether a replica holds any unresolved write of this origin, whose data
-    /// folder is gone. It asks only once the shard's log records the loss.
+    /// directory is lost. It asks only after the shard's log has recorded the loss.
     LeftoversWanted {
         /// The shard.
         group: GroupId,
         /// The origin.
         origin: Origin,
     },
-    /// The sender holds none. A replica that does hold some does not answer; it sends them to the
-    /// leader as tentative writes to propose.
+    /// The sender holds none. A replica that holds some sends them to the leader to propose,
+    /// instead of this reply.
     NoLeftovers {
         /// The shard.
         group: GroupId,
         /// The origin.
         origin: Origin,
     },
-    /// The directory does not name the sender's replica any more. The replica asks whether it may
-    /// go: others may still need its vote.
+    /// The cluster metadata no longer lists the sender's replica. The replica asks whether it can
+    /// delete itself, because the group may still need its vote.
     MayGo {
         /// The group.
         group: GroupId,
         /// The replica.
         replica: ReplicaId,
     },
-    /// The replica may go: a majority of the others knows that it was removed.
+    /// The replica can delete itself: a majority of the others has recorded its removal.
     Go {
         /// The group.
         group: GroupId,
         /// The replica.
         replica: ReplicaId,
-        /// The last entry that the leader had applied. If the replica was named later, it stays.
+        /// The last entry that the leader had applied. A replica that was added after it stays.
         at: LogIndex,
     },
-    /// The sender has no replica of this shard any more. It asks which of the writes that it still
-    /// holds are resolved. Or it holds none, and its origin leaves the shard's list.
+    /// The sender no longer has a replica of this shard. It asks which of the writes that it still
+    /// holds are resolved. If it holds none, its origin leaves the shard's list.
     OriginLeaving {
         /// The shard.
         group: GroupId,
         /// The sender's origin.
         origin: Origin,
-        /// By which listing the origin leaves; `None` while the sender holds something.
+        /// When the origin was listed; `None` while the sender still holds writes.
         since: Option<Timestamp>,
     },
-    /// The answer of the shard's leader.
+    /// The reply of the shard's leader.
     OriginState {
         /// The shard.
         group: GroupId,
@@ -335,47 +336,47 @@ pub enum Message {
         /// When the shard listed the origin that asked; `None` if it does not.
         since: Option<Timestamp>,
     },
-    /// A step for a client that waits for an element.
+    /// A message about a blocked client.
     Waiting {
         /// The shard.
         group: GroupId,
         /// The step.
         step: WaitingStep,
     },
-    /// An order for the clients of all nodes, or the answer to one.
+    /// A Pub/Sub request to all nodes, or the reply to one.
     Subscribers {
-        /// The start of the node that sent the order.
+        /// The incarnation of the node that sent the request.
         incarnation: Incarnation,
-        /// Its number for it, which rises. A node carries out the orders of one start in their
-        /// order, each once.
+        /// The request's sequence number. A node executes the requests of one incarnation in order,
+        /// each once.
         number: u64,
-        /// The order or the answer.
+        /// The request or the reply.
         step: SubscribersStep,
     },
-    /// A step of a transaction over several shards.
+    /// A step of a cross-shard transaction.
     TwoPhase {
         /// The shard to whose leader it goes; for the coordinator, the one that decides.
         group: GroupId,
         /// The step.
         step: TwoPhaseStep,
     },
-    /// What the sender's own watermark lacks to cover all its writes. It sends this to the replicas
-    /// that receive new ones.
+    /// The conditions under which the sender's watermark covers all its writes. It sends this to
+    /// the replicas that receive new writes.
     PendingWatermark(PendingWatermark),
-    /// Up to where are the writes of this origin, which is away, resolved in this shard?
+    /// Asks up to which number the writes of an unreachable origin are resolved in this shard.
     ResolvedWanted {
         /// The shard.
         group: GroupId,
         /// The origin.
         origin: Origin,
     },
-    /// The answer of the shard's leader.
+    /// The reply of the shard's leader.
     Resolved {
         /// The shard.
         group: GroupId,
         /// The origin.
         origin: Origin,
-        /// The number up to which they are.
+        /// The number up to which they are resolved.
         number: u64,
         /// They were resolved by this time.
         at: Timestamp,
@@ -393,7 +394,7 @@ pub enum Message {
     Usage(Usage),
 }
 
-/// What the planner of moves needs to know about a node.
+/// A node's limits and load, for the replica planner.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Usage {
     /// The sender's memory limit, if it has one.
@@ -404,7 +405,7 @@ pub struct Usage {
     pub shard_bytes: Vec<(GroupId, u64)>,
 }
 
-/// The hash of a replica's state at one place of its group's log.
+/// The hash of a replica's state at one index of its group's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StateDigest {
     /// The group.
@@ -421,20 +422,19 @@ pub struct StateDigest {
 pub struct LinkState {
     /// The node that made this state.
     pub node: NodeId,
-    /// The node's start.
+    /// The node's incarnation.
     pub incarnation: Incarnation,
-    /// Rises with each state that the node makes in this start. The newest one counts.
+    /// Increases with each state that the node produces in this incarnation. The highest wins.
     pub number: u64,
     /// The nodes whose frames arrive there on links of their own, with the milliseconds since the
     /// last one.
     pub hears: Vec<(NodeId, u64)>,
 }
 
-/// The regular message of a node to its peers: that it lives, which groups it leads, its clocks,
-/// and its watermark.
+/// A node's periodic heartbeat: the groups that it leads, its clocks and its watermark.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Announce {
-    /// The sender's start.
+    /// The sender's incarnation.
     pub incarnation: Incarnation,
     /// The newest timestamp that the sender has from any log, its own proposals included.
     pub clock: Timestamp,
@@ -442,16 +442,16 @@ pub struct Announce {
     pub reading: ClockReading,
     /// The groups that the sender leads, with their terms.
     pub leads: Vec<(GroupId, Term)>,
-    /// The sender is stopping: no node may give it a leadership.
+    /// The sender is shutting down, so no node may transfer a leadership to it.
     pub stopping: bool,
-    /// The sender's disk is nearly full or hangs, or its wall clock is wrong: no node may give it a
-    /// leadership.
+    /// The sender's disk is nearly full or stalled, or its wall clock is wrong, so no node may
+    /// transfer a leadership to it.
     pub unfit: bool,
-    /// The index of the sender's copy of the directory.
+    /// The log index of the sender's copy of the cluster metadata.
     pub directory: LogIndex,
     /// How far the sender's own tentative writes are resolved.
     pub watermark: Option<Watermark>,
-    /// The newest version of the protocol that the sender speaks.
+    /// The newest protocol version that the sender supports.
     pub speaks: u8,
 }
 
@@ -467,10 +467,10 @@ pub struct ClockReading {
     pub echo: Option<Echo>,
 }
 
-/// A node's own reading, sent back to it. So the node learns how long messages take.
+/// A node's own clock reading, echoed back so that it can measure the round-trip time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Echo {
-    /// The start of the node that made the reading.
+    /// The incarnation of the node that made the reading.
     pub incarnation: Incarnation,
     /// The `sent_ns` of that reading.
     pub sent_ns: u64,
@@ -478,16 +478,16 @@ pub struct Echo {
     pub kept_ns: u64,
 }
 
-/// Requirements for the state that answers a read.
+/// Requirements for the state that serves a read.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Demand {
-    /// Linearizable: everything that was answered before the read arrived. Only the leader can
+    /// Linearizable: every write that was acknowledged before the read arrived. Only the leader can
     /// prove that.
     Everything {
-        /// The number of the connection's latest write in its stream to this group; 0 if there is
-        /// none. The leader answers after it has applied that write.
+        /// The number of the connection's latest write in the write channel to this group; 0 if
+        /// there is none. The leader replies after it has applied that write.
         after_write: u64,
-        /// The session's dots. The writes of this shard for which they stand must be resolved and
+        /// The session's dots. The writes of this shard that they cover must be resolved and
         /// applied.
         dots: Dots,
     },
@@ -514,33 +514,33 @@ pub enum Demand {
     },
 }
 
-/// A strong write on its way to the leader, or a read that stands between two of them.
+/// A strong write that is forwarded to the leader, or a read that is pipelined between two of them.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ForwardedWrite {
-    /// Its place in the coordinator's stream.
+    /// Its position in the coordinator's write channel.
     pub position: crate::log_entry::StreamPosition,
-    /// The rest of the deadline, in milliseconds. The leader does not propose it after that.
+    /// The remaining deadline, in milliseconds. The leader does not propose it after that.
     pub deadline_ms: u64,
     /// The time of the writer's session. The write is committed later than this.
     pub session: Timestamp,
-    /// The client's own number, if it gave one.
+    /// The request ID, if the client gave one.
     pub client: Option<ClientNumber>,
     /// The write, or the read.
     pub deed: Deed,
 }
 
-/// The request that a node did not take.
+/// Identifies a rejected request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Untaken {
-    /// A strong write, by its number in the stream.
+    /// A strong write, by its number in the write channel.
     Write(u64),
-    /// A read, by its id.
+    /// A read, by its ID.
     Read(u64),
-    /// A causal or eventual write, by its id.
+    /// A causal or eventual write, by its ID.
     Tentative(u64),
 }
 
-/// Why a node did not take a request.
+/// Why a node rejected a forwarded request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum WhyNotTaken {
     /// The node is not the leader, or has no replica of the group.
@@ -548,18 +548,18 @@ pub enum WhyNotTaken {
         /// The leader, if the node has one; otherwise 0.
         leader: NodeId,
     },
-    /// The number does not follow the newest one that the leader has of this stream. The
-    /// coordinator sends again from the one after `after`.
+    /// The number does not follow the newest one that the leader has in this write channel. The
+    /// coordinator resends everything after `after`.
     Gap {
-        /// The newest number of the stream that the leader has.
+        /// The newest number that the leader has in the write channel.
         after: u64,
     },
-    /// The node cannot take it at the moment, for instance because too much is in flight. The
-    /// coordinator sends again a little later.
+    /// The node cannot accept it now, for example because too much is in flight. The coordinator
+    /// retries shortly.
     Busy,
 }
 
-/// The kinds of Raft messages. Some never travel between nodes, and `node::consensus` refuses those
+/// The kinds of Raft messages. Some never travel between nodes, and `node::consensus` rejects those
 /// (`docs/internals/consensus.md`, rule 7).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[allow(missing_docs)] // Raft's own names
@@ -596,7 +596,7 @@ pub struct ConsensusMessage {
     pub entries: Vec<ConsensusEntry>,
 }
 
-/// One entry of a group's log, as consensus has it.
+/// One entry of a group's Raft log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConsensusEntry {
     /// Its index.
@@ -616,20 +616,20 @@ pub struct ConsensusEntry {
 pub enum EntryKind {
     /// A `LogEntry`, or empty.
     Normal,
-    /// A configuration change of the library's first kind.
+    /// A simple configuration change.
     ConfigurationChange,
-    /// A configuration change of the library's second (joint) kind.
+    /// A joint configuration change.
     ConfigurationChangeV2,
 }
 
-/// The replicas of a group, as consensus has them.
+/// The Raft configuration of a group.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Configuration {
     /// Voting replicas.
     pub voters: Vec<ReplicaId>,
     /// Voting replicas of the outgoing half of a joint configuration.
     pub voters_outgoing: Vec<ReplicaId>,
-    /// Replicas that follow without a vote.
+    /// Non-voting replicas.
     pub learners: Vec<ReplicaId>,
     /// Outgoing voters that become learners.
     pub learners_next: Vec<ReplicaId>,
@@ -656,7 +656,7 @@ impl Configuration {
     }
 }
 
-/// The place in the log that a snapshot stands for.
+/// The log position that a snapshot represents.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SnapshotPoint {
     /// The last entry that it contains.
@@ -677,10 +677,10 @@ pub enum SnapshotStep {
         transfer: u64,
         /// The leader's term.
         term: Term,
-        /// The place in the log that the snapshot stands for.
+        /// The log position that the snapshot represents.
         point: SnapshotPoint,
-        /// Each slot of the shard with the digest of its content, in order. Empty for the
-        /// directory.
+        /// Each slot of the shard with the digest of its content, in order. Empty for the metadata
+        /// group.
         slots: Vec<(Slot, u128)>,
         /// Bytes of everything that is not in slots.
         tables_bytes: u64,
@@ -695,8 +695,8 @@ pub enum SnapshotStep {
         /// The slots whose digests differ from those that the follower has.
         slots: Vec<Slot>,
     },
-    /// Leader to follower, before all slots: a piece of everything that is not in slots, such as
-    /// the newest timestamp and the dedup table, or the directory itself.
+    /// Leader to follower, before any slot: a piece of the state outside the slots, such as the
+    /// newest timestamp and the dedup table, or the cluster metadata.
     Tables {
         /// The transfer.
         transfer: u64,
@@ -718,7 +718,8 @@ pub enum SnapshotStep {
         /// Encoded items (`storage::snapshot`).
         data: Bytes,
     },
-    /// Follower to leader: so much of the transfer has arrived. The leader sends on.
+    /// Follower to leader: acknowledges the bytes received so far, so that the leader can send
+    /// more.
     Received {
         /// The transfer.
         transfer: u64,

@@ -1,10 +1,10 @@
-//! From bytes to a reply, without recursion.
+//! Decodes a reply without recursion.
 //!
-//! Open arrays, maps and sets wait on a stack of their own, at most `MAX_NESTING` deep. An
-//! announced length reserves room for a few elements only. The decoder keeps what it has decoded
-//! between calls: it looks only once at each element of a long reply that arrives in pieces.
+//! Unfinished arrays, maps and sets are kept on an explicit stack, at most `MAX_NESTING` deep. An
+//! announced length reserves room for only a few elements. The decoder keeps its progress between
+//! calls, so it reads each element of a long, fragmented reply once.
 //!
-//! It refuses attributes and pushes, because no client here asks for them.
+//! It rejects attributes and pushes, because no client in this workspace requests them.
 
 use super::encode::{PEER_BY_KEY, PEER_PAIRS};
 use crate::limits::{MAX_COMMAND_BYTES, MAX_INLINE_BYTES, MAX_NESTING, MAX_REPLY_ELEMENTS};
@@ -12,12 +12,12 @@ use crate::reply::Reply;
 use bytes::{Buf, Bytes, BytesMut};
 use std::fmt;
 
-/// Why bytes are no reply. The connection that they came from cannot be used any more.
+/// Why a reply is invalid. The connection cannot be used afterwards.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DecodeError {
     /// The bytes end inside the reply, or continue after it.
     Length,
-    /// A byte that is not allowed in this place.
+    /// An unexpected byte.
     Syntax,
     /// Nested deeper than `MAX_NESTING`.
     Depth,
@@ -28,10 +28,10 @@ pub enum DecodeError {
 impl fmt::Display for DecodeError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            DecodeError::Length => "a reply that is cut short, or has bytes after its end",
-            DecodeError::Syntax => "bytes that are not a RESP reply",
-            DecodeError::Depth => "a reply nested too deep",
-            DecodeError::Size => "a reply beyond the limits",
+            DecodeError::Length => "reply is truncated or has trailing bytes",
+            DecodeError::Syntax => "invalid RESP reply",
+            DecodeError::Depth => "reply is nested too deeply",
+            DecodeError::Size => "reply exceeds the size limit",
         })
     }
 }
@@ -192,8 +192,8 @@ impl Open {
     }
 }
 
-/// Where the first line ends (at its `\r`), once all of it is there. A line is bounded, so looking
-/// for its end again costs little.
+/// The position of the first line's `\r`, once the line is complete. Lines are bounded, so
+/// rescanning is cheap.
 fn line_end(input: &[u8]) -> Result<Option<usize>, DecodeError> {
     let window = &input[..input.len().min(MAX_INLINE_BYTES)];
     match window.iter().position(|&byte| byte == b'\n') {
@@ -221,8 +221,7 @@ fn double(line: &[u8]) -> Result<f64, DecodeError> {
     text(line)?.parse().map_err(|_| DecodeError::Syntax)
 }
 
-/// Statuses that we send ourselves become the same constants again, so that a reply survives the
-/// way to another node unchanged.
+/// Maps known statuses back to their constants, so that a reply is unchanged after it is forwarded.
 fn status(line: &[u8]) -> Result<Reply, DecodeError> {
     const KNOWN: [&str; 10] =
         ["OK", "PONG", "QUEUED", "RESET", "string", "none", "set", "hash", "list", "zset"];
@@ -300,7 +299,7 @@ mod tests {
         assert_eq!(decode_reply_exact(b"*16777216\r\n:1\r\n"), Err(DecodeError::Length));
     }
 
-    /// Redis repeats the arguments of a command that it does not know, whatever bytes they are.
+    /// Redis echoes the arguments of an unknown command, even if they are not UTF-8.
     #[test]
     fn an_error_that_repeats_bytes_that_are_no_text_is_still_that_error() {
         let reply = decode_reply_exact(b"-ERR unknown command 'HPTTL', with args beginning with: '\xff'\r\n");

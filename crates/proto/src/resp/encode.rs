@@ -1,11 +1,11 @@
-//! From a reply to its bytes.
+//! Encodes a reply as RESP2 or RESP3.
 //!
 //! For a RESP2 client, maps and sets become arrays, doubles and verbatim text become bulk strings,
 //! and booleans become integers. Encoding never fails: a line break inside a status or an error
 //! becomes a space, because it would end the line.
 //!
-//! Encoding recurses. Our own code or the bounded decoder makes all replies, so none is nested
-//! deeper than `MAX_NESTING`.
+//! Encoding recurses. All replies come from Quartet's own code or from the bounded decoder, so none
+//! is nested deeper than `MAX_NESTING`.
 
 use super::Version;
 use crate::reply::Reply;
@@ -17,14 +17,14 @@ use bytes::{BufMut, Bytes, BytesMut};
 enum Dialect {
     Resp2,
     Resp3,
-    /// RESP3 with three differences. The node that asked may have to pass the reply to a RESP2
-    /// client, so forms that are alike in RESP3 stay different.
+    /// RESP3 with three differences. The coordinator may have to pass the reply to a RESP2 client,
+    /// so variants that look the same in RESP3 must stay distinct.
     Peer,
 }
 
-/// The type byte of pairs on their way to a peer. No RESP version has it.
+/// The type byte of `Reply::Pairs` between nodes. No RESP version uses it.
 pub(super) const PEER_PAIRS: u8 = b'&';
-/// The same for what was found by key.
+/// The type byte of `Reply::ByKey` between nodes.
 pub(super) const PEER_BY_KEY: u8 = b'^';
 
 /// Appends the reply's bytes.
@@ -98,9 +98,8 @@ pub fn encode_to_bytes(reply: &Reply, version: Version) -> Bytes {
     out.freeze()
 }
 
-/// The reply in RESP3 with three differences: an absent array stays one (`*-1`), pairs stay pairs,
-/// and what was found by key is no map. The node that asked may have to pass them to a RESP2
-/// client.
+/// Encodes the reply as RESP3, except that `NilArray`, `Pairs` and `ByKey` stay distinct. The
+/// coordinator may have to pass them to a RESP2 client.
 pub fn encode_for_peer(reply: &Reply) -> Bytes {
     let mut out = BytesMut::with_capacity(reply.weight_bytes() + 32);
     put(reply, Dialect::Peer, &mut out);
@@ -142,7 +141,7 @@ fn line(kind: u8, text: &str, out: &mut BytesMut) {
     out.put_slice(b"\r\n");
 }
 
-/// A type byte, a decimal number and a line end. It does without `format!`, because every reply
+/// Writes a type byte, a decimal number and a line end. It avoids `format!`, because every reply
 /// takes this path.
 fn header(kind: u8, number: i64, out: &mut BytesMut) {
     let mut text = [0; 24];

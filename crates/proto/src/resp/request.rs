@@ -1,15 +1,14 @@
-//! From a client's bytes to the arguments of one command.
+//! Decodes a client's bytes into the arguments of one command.
 //!
-//! The decoder is incremental: it never looks again at bytes that it has decoded, so an argument
-//! that comes in a thousand pieces costs no more than one that comes whole. It checks lengths when
-//! they are announced, and reserves nothing for them.
+//! The decoder is incremental: it never rescans decoded bytes, so a fragmented argument costs no
+//! more than a whole one. It checks lengths when they are announced, and reserves nothing for them.
 //!
 //! The arguments of a multibulk command are slices of the read buffer, so all of it stays in memory
-//! until the last of them is dropped. Error texts are Redis's, word for word, because its clients
-//! and tests look for them.
+//! until the last of them is dropped. Error texts match Redis's exactly, because its clients and
+//! tests depend on them.
 //!
-//! After an error that breaks the protocol the connection is closed. A command that is only too
-//! long is read to its end and thrown away, and then refused; the next command begins behind it.
+//! A protocol violation closes the connection. A command that is only too long is read to its end,
+//! discarded and rejected, and decoding continues with the next command.
 
 use crate::commands::number::parse_i64;
 use crate::limits::{
@@ -19,14 +18,13 @@ use crate::reply::Reply;
 use bytes::{Buf, Bytes, BytesMut};
 use std::fmt;
 
-/// Why bytes are no command.
+/// Why a request is invalid.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ProtocolError {
-    /// The client gets this text, then the connection is closed: there is no way to find the next
-    /// command.
+    /// The client gets this error, and then the connection is closed, because the next command
+    /// cannot be located.
     Broken(String),
-    /// The client gets this text and may go on. The command was beyond a limit, and all of it has
-    /// been thrown away.
+    /// The client gets this error and can continue. The command exceeded a limit and was discarded.
     TooLong(String),
 }
 
@@ -41,7 +39,7 @@ impl fmt::Display for ProtocolError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             ProtocolError::Broken(text) => write!(f, "Protocol error: {text}"),
-            ProtocolError::TooLong(text) => write!(f, "{text}; nothing of the command was applied"),
+            ProtocolError::TooLong(text) => write!(f, "{text}; the command was not executed"),
         }
     }
 }
@@ -68,31 +66,31 @@ pub struct RequestDecoder {
     arguments: Vec<Bytes>,
     /// How many of its arguments have not arrived; 0 between commands.
     missing: usize,
-    /// The length of the argument that is arriving; if it is thrown away, the length of the rest.
+    /// The length of the current argument, or its remaining length if it is being discarded.
     bulk_bytes: Option<usize>,
     /// Announced bytes of the command that is arriving.
     total_bytes: usize,
     /// Bytes at the front of the buffer that hold no line end.
     scanned: usize,
-    /// Why the command that is arriving will be refused. The rest of it is thrown away.
+    /// Why the current command will be rejected. The rest of it is discarded.
     too_long: Option<String>,
-    /// The client has not sent the password yet, so it gets little room.
+    /// The client has not authenticated yet, so tighter limits apply.
     unauthenticated: bool,
 }
 
 impl RequestDecoder {
-    /// A decoder that gives a client no more room than it takes to authenticate, until
+    /// A decoder with limits that only allow authentication, until
     /// [`RequestDecoder::authenticated`] is called.
     pub fn unauthenticated() -> RequestDecoder {
         RequestDecoder { unauthenticated: true, ..RequestDecoder::default() }
     }
 
-    /// Notes that the client has sent the password.
+    /// Lifts the limits for unauthenticated clients.
     pub fn authenticated(&mut self) {
         self.unauthenticated = false;
     }
 
-    /// Whether the decoder throws the command that is arriving away.
+    /// Whether the decoder is discarding the current command.
     pub fn reads_away(&self) -> bool {
         self.too_long.is_some()
     }
@@ -129,7 +127,7 @@ impl RequestDecoder {
         }
     }
 
-    /// The command is beyond a limit: from now on its bytes are thrown away.
+    /// Starts discarding a command that exceeds a limit.
     fn begin_to_read_away(&mut self, why: String) {
         if self.too_long.is_none() {
             self.too_long = Some(why);
@@ -155,7 +153,7 @@ impl RequestDecoder {
         self.arguments = Vec::with_capacity(count.min(64));
         if count > MAX_ARGUMENTS {
             self.begin_to_read_away(format!(
-                "command has more than {MAX_ARGUMENTS} arguments: send it in several"
+                "command has more than {MAX_ARGUMENTS} arguments: split it into several commands"
             ));
         }
         Ok(true)
@@ -185,9 +183,9 @@ impl RequestDecoder {
                 if length > MAX_ARGUMENT_BYTES {
                     let advice = match self.arguments.first() {
                         Some(name) if name.eq_ignore_ascii_case(b"restore") => {
-                            "RESTORE takes no larger payload, so copy the key with `quartet import`"
+                            "RESTORE does not accept a larger payload, so copy the key with `quartet import`"
                         }
-                        _ => "cut it into pieces under several keys or fields",
+                        _ => "split it across several keys or fields",
                     };
                     self.begin_to_read_away(format!(
                         "value is longer than {} MiB: {advice}",
@@ -195,7 +193,7 @@ impl RequestDecoder {
                     ));
                 } else if self.total_bytes > MAX_COMMAND_BYTES {
                     self.begin_to_read_away(format!(
-                        "command is longer than {} MiB: send it in several",
+                        "command is longer than {} MiB: split it into several commands",
                         MAX_COMMAND_BYTES / MIB
                     ));
                 }
@@ -216,10 +214,10 @@ impl RequestDecoder {
         Ok(true)
     }
 
-    /// Throws away the bytes that have arrived of an argument that is `missing` bytes long, and its
-    /// line end. True once all of it is gone.
+    /// Discards the received bytes of an argument with `missing` bytes left, and its line end.
+    /// Returns true once all of it is gone.
     fn pass_over(&mut self, missing: usize, buffer: &mut BytesMut) -> bool {
-        // The line end goes together with the last byte, so `missing` never counts a part of it.
+        // The line end is consumed with the last byte, so `missing` never includes part of it.
         if buffer.len() >= missing + 2 {
             buffer.advance(missing + 2);
             self.bulk_bytes = None;
@@ -250,7 +248,7 @@ impl RequestDecoder {
         }
     }
 
-    /// Reads a command as a person types it: words, quotes and escapes on one line.
+    /// Reads an inline command: words, quotes and escapes on one line.
     fn inline(&mut self, buffer: &mut BytesMut) -> Result<Option<Vec<Bytes>>, ProtocolError> {
         let Some(end) = buffer[self.scanned..].iter().position(|&byte| byte == b'\n') else {
             self.scanned = buffer.len();
@@ -363,7 +361,7 @@ mod tests {
     }
 
     fn refusal(bytes: &[u8]) -> String {
-        all(bytes).expect_err("these bytes are refused").to_string()
+        all(bytes).expect_err("the request is invalid").to_string()
     }
 
     fn words(words: &[&str]) -> Vec<Bytes> {
@@ -421,8 +419,8 @@ mod tests {
         );
     }
 
-    /// Sends a command and a PING behind it in pieces, and returns why the command was refused. The
-    /// decoder must not keep any of it.
+    /// Sends a command and then a PING, in pieces, and returns why the command was rejected. The
+    /// decoder must not retain any of it.
     fn refusal_of_a_long_one(pieces: impl Iterator<Item = Vec<u8>>) -> String {
         let (mut decoder, mut buffer) = (RequestDecoder::default(), BytesMut::new());
         let mut refusal = None;
@@ -440,10 +438,10 @@ mod tests {
                 }
             }
             if decoder.reads_away() {
-                assert!(buffer.len() < 100 && decoder.arguments.capacity() == 0, "something is kept");
+                assert!(buffer.len() < 100 && decoder.arguments.capacity() == 0, "discarded bytes are retained");
             }
         }
-        panic!("the next command did not come")
+        panic!("the next command was not decoded")
     }
 
     #[test]

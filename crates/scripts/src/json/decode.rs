@@ -27,7 +27,7 @@ enum Token {
     Sign(u8),
     Scalar(Value),
     End,
-    /// What is wrong here.
+    /// The description of a syntax error.
     Invalid(&'static str),
 }
 

@@ -18,7 +18,7 @@ const IS_ARRAY: &str = "__is_cjson_array";
 const NEW_UNITS: usize = 5_000;
 const LARGEST_SETTING: i64 = i32::MAX as i64;
 
-/// What a script can set. Switches are indexes into `off`, `on` and `null`.
+/// The settings that a script can change. Switches are indexes into `off`, `on` and `null`.
 #[derive(Clone, Copy, Debug)]
 struct Options {
     encode_depth: i64,

@@ -162,7 +162,7 @@ fn memory_is_refused_before_it_is_taken() {
         &["pcall(function() local s = 'x' while true do s = s .. s end end)"],
     );
     all_exceed(Exceeded::Reply, DEFAULT_SCRIPT_BUDGET, &[&format!("{shared} return t")]);
-    fails(&format!("{shared} redis.call('SET', unpack(t))"), "a command has at most");
+    fails(&format!("{shared} redis.call('SET', unpack(t))"), "a command cannot be longer than");
     fails("cmsgpack.unpack('\\221\\255\\255\\255\\255')", "Missing bytes");
 }
 

@@ -1,5 +1,5 @@
-//! What scripts see and return. The interpreter runs on its own here, with data that knows a few
-//! fixed commands; `crates/cli/tests/e2e/script_limits.rs` has a real node.
+//! Tests of the interpreter alone, with a data source that has a few fixed commands.
+//! `crates/cli/tests/e2e/script_limits.rs` tests it on a real node.
 
 mod as_in_redis;
 mod limits;
@@ -13,7 +13,7 @@ use proto::script::{Budget, Exceeded};
 /// The budget of the tests: far too small for the CPU limit to be reached first.
 const UNITS: u64 = 10_000_000;
 
-/// Answers ECHO with its argument, and INCR with an error.
+/// Replies to ECHO with its argument, and to INCR with an error.
 struct Echo(Budget);
 
 impl Data for Echo {

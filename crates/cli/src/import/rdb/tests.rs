@@ -231,7 +231,7 @@ fn damage_is_found_wherever_it_is() {
     for end in 0..OLDER.len() {
         assert!(read_all(&OLDER[..end], None).end.is_err(), "cut at {end}");
     }
-    assert!(told(&REDIS_7_0[..2000]).contains("ends in the middle"));
+    assert!(told(&REDIS_7_0[..2000]).contains("is truncated"));
     // A letter of a value.
     let at = OLDER.windows(4).position(|four| four == b"last").unwrap();
     let mut changed = OLDER.to_vec();
