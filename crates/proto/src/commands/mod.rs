@@ -37,6 +37,7 @@ pub mod number;
 mod scripts;
 mod geo;
 mod sets;
+mod sort;
 mod sorted_set_ranges;
 mod sorted_sets;
 mod stream_groups;

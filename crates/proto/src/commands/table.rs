@@ -5,7 +5,7 @@
 
 use super::{
     Family, KeyRange, Row, bitmaps, blocking, consistency, field_expiries, hashes, keys, lists, scripts,
-    geo, sets, sorted_set_ranges, sorted_sets, stream_groups, streams, strings, pubsub, wait,
+    geo, sets, sort, sorted_set_ranges, sorted_sets, stream_groups, streams, strings, pubsub, wait,
 };
 
 const NONE: KeyRange = KeyRange::NONE;
@@ -278,8 +278,8 @@ pub(super) static ROWS: &[Row] = &[
     row("smembers", 2, &["readonly"], at(1, 1, 1), "set", "1.0.0", Family::Data(sets::smembers), "Answers all members of a set."),
     row("smismember", -3, &["readonly", "fast"], at(1, 1, 1), "set", "6.2.0", Family::Data(sets::smismember), "Answers whether each of several members is in a set."),
     row("smove", 4, &["write", "fast"], at(1, 2, 1), "set", "1.0.0", Family::Data(sets::smove), "Moves a member from one set to another."),
-    row("sort", -2, &["write", "denyoom"], at(1, 1, 1), "generic", "1.0.0", Family::Data(geo::sort), "Answers or stores elements in an order, by themselves or by other keys."),
-    row("sort_ro", -2, &["readonly"], at(1, 1, 1), "generic", "7.0.0", Family::Data(geo::sort_ro), "Answers elements in an order, by themselves or by other keys."),
+    row("sort", -2, &["write", "denyoom"], at(1, 1, 1), "generic", "1.0.0", Family::Data(sort::sort), "Answers or stores elements in an order, by themselves or by other keys."),
+    row("sort_ro", -2, &["readonly"], at(1, 1, 1), "generic", "7.0.0", Family::Data(sort::sort_ro), "Answers elements in an order, by themselves or by other keys."),
     row("spop", -2, &["write", "fast"], at(1, 1, 1), "set", "1.0.0", Family::Data(sets::spop), "Takes random members out of a set and answers them."),
     row("spublish", 3, &["pubsub", "loading", "stale", "fast"], at(1, 1, 1), "pubsub", "7.0.0", Family::Data(pubsub::publish), "Sends a message to the subscribers of a shard channel, at every node."),
     row("srandmember", -2, &["readonly"], at(1, 1, 1), "set", "1.0.0", Family::Data(sets::srandmember), "Answers random members of a set."),

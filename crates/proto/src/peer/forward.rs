@@ -1,0 +1,89 @@
+//! The parts of requests that a coordinator forwards to a replica, and of their rejections.
+
+use crate::hlc::Timestamp;
+use crate::ids::NodeId;
+use crate::log_entry::{ClientNumber, Deed};
+use crate::session::Session;
+use crate::tentative::Dots;
+use serde::{Deserialize, Serialize};
+
+/// Requirements for the state that serves a read.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Demand {
+    /// Linearizable: every write that was acknowledged before the read arrived. Only the leader can
+    /// prove that.
+    Everything {
+        /// The number of the connection's latest write in the write channel to this group; 0 if
+        /// there is none. The leader replies after it has applied that write.
+        after_write: u64,
+        /// The session's dots. The writes of this shard that they cover must be resolved and
+        /// applied.
+        dots: Dots,
+    },
+    /// Sequential: every write up to this time.
+    UpTo {
+        /// The session's time.
+        at: Timestamp,
+        /// The session's dots, as above.
+        dots: Dots,
+        /// How old the state may be, in milliseconds by the replica's wall clock.
+        max_staleness_ms: Option<u64>,
+    },
+    /// Causal: everything on which the session depends, committed or tentative.
+    Session {
+        /// The session.
+        session: Session,
+        /// As above.
+        max_staleness_ms: Option<u64>,
+    },
+    /// Eventual: whatever the replica has.
+    Nothing {
+        /// As above.
+        max_staleness_ms: Option<u64>,
+    },
+}
+
+/// A strong write that is forwarded to the leader, or a read that is pipelined between two of them.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct ForwardedWrite {
+    /// Its position in the coordinator's write channel.
+    pub position: crate::log_entry::StreamPosition,
+    /// The remaining deadline, in milliseconds. The leader does not propose it after that.
+    pub deadline_ms: u64,
+    /// The time of the writer's session. The write is committed later than this.
+    pub session: Timestamp,
+    /// The request ID, if the client gave one.
+    pub client: Option<ClientNumber>,
+    /// The write, or the read.
+    pub deed: Deed,
+}
+
+/// Identifies a rejected request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Untaken {
+    /// A strong write, by its number in the write channel.
+    Write(u64),
+    /// A read, by its ID.
+    Read(u64),
+    /// A causal or eventual write, by its ID.
+    Tentative(u64),
+}
+
+/// Why a node rejected a forwarded request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum WhyNotTaken {
+    /// The node is not the leader, or has no replica of the group.
+    NotLeader {
+        /// The leader, if the node has one; otherwise 0.
+        leader: NodeId,
+    },
+    /// The number does not follow the newest one that the leader has in this write channel. The
+    /// coordinator resends everything after `after`.
+    Gap {
+        /// The newest number that the leader has in the write channel.
+        after: u64,
+    },
+    /// The node cannot accept it now, for example because too much is in flight. The coordinator
+    /// retries shortly.
+    Busy,
+}
