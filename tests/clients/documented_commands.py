@@ -1,18 +1,18 @@
-"""docs/reference/redis-protocol.md and the program agree: what the table lists is answered, and what it leaves out is not supported."""
+"""docs/reference/commands.md matches the server: every listed command exists, and no other is supported."""
 
 import re
 
 from expect import holds, same
 from wire import Error, Wire, encode
 
-TABLE = "../../docs/reference/redis-protocol.md"
+TABLE = "../../docs/reference/commands.md"
 # They change the connection so that the next reply would not come.
 SILENT = {"CLIENT REPLY", "QUIT"}
 
 
 def documented():
     with open(TABLE) as page:
-        table = page.read().split("<!-- table -->")[1].split("<!-- /table -->")[0]
+        table = page.read().split("<!-- generated: commands -->")[1].split("<!-- end generated -->")[0]
     return re.findall(r"^\| `([A-Z_ ]+)` \|", table, re.MULTILINE)
 
 
@@ -23,7 +23,7 @@ def test_every_documented_command_is_there(cluster):
         if name in SILENT:
             continue
         with Wire(cluster.resp(0)) as wire:
-            # No arguments: what needs some says so, and nothing is changed but by FLUSHALL and FLUSHDB, which are asked for a mode that nobody has.
+            # Without arguments only FLUSHALL and FLUSHDB would change data, so they get an invalid mode.
             words = name.split() + (["NOSUCHMODE"] if name.startswith("FLUSH") else [])
             reply = wire.do(*words)
             strange = isinstance(reply, Error) and any(text in reply for text in ("unknown command", "unknown subcommand", "not supported yet"))

@@ -1,5 +1,4 @@
 //! The integration tests of the proto crate. They are one program, which links faster than many.
 
 mod codec;
-mod docs;
 mod stored_forms;

@@ -1,9 +1,9 @@
 //! Rows and parsers of the bitmap and HyperLogLog commands.
 
-use super::Row;
 use super::arguments::{is, read, syntax, write};
 use super::number::parse_i64;
 use super::sets::{read_of_keys, write_to_keys};
+use super::{Family, Levels, Row};
 use crate::command::Command;
 use crate::limits::MAX_VALUE_BYTES;
 use crate::ops::{BitField, BitOperation, BitRange, BitStep, BitmapRead, BitmapWrite, Overflow, Read, Write};
@@ -12,6 +12,62 @@ use bytes::Bytes;
 
 type Parsed = Result<Command, Reply>;
 
+pub(super) const ROWS: &[Row] = &[
+    Row::new("bitcount", -2, &["readonly"], Family::Data(bitcount))
+        .docs("bitmap", "2.6.0", "Counts the 1 bits in a bitmap.")
+        .syntax("key [start end [BYTE | BIT]]")
+        .keys(1, 1, 1, &["RO access"])
+        .levels(Levels::All),
+    Row::new("bitfield", -2, &["write", "denyoom"], Family::Data(bitfield))
+        .docs("bitmap", "3.2.0", "Reads and updates integer fields in a bitmap.")
+        .syntax(
+            "key [GET encoding offset | [OVERFLOW (WRAP | SAT | FAIL)] (SET encoding offset value | \
+             INCRBY encoding offset increment)]...",
+        )
+        .keys(1, 1, 1, &["RW access update"])
+        .levels(Levels::Strong),
+    Row::new("bitfield_ro", -2, &["readonly", "fast"], Family::Data(bitfield_ro))
+        .docs("bitmap", "6.0.0", "Reads integer fields in a bitmap.")
+        .syntax("key [GET encoding offset]...")
+        .keys(1, 1, 1, &["RO access"])
+        .levels(Levels::All),
+    Row::new("bitop", -4, &["write", "denyoom"], Family::Data(bitop))
+        .docs("bitmap", "2.6.0", "Stores the AND, OR, XOR or NOT of bitmaps.")
+        .syntax("(AND | OR | XOR | NOT) destkey key...")
+        .keys(2, -1, 1, &["OW update", "RO access"])
+        .levels(Levels::Strong),
+    Row::new("bitpos", -3, &["readonly"], Family::Data(bitpos))
+        .docs("bitmap", "2.8.7", "Finds the first 0 or 1 bit in a bitmap.")
+        .syntax("key bit [start [end [BYTE | BIT]]]")
+        .keys(1, 1, 1, &["RO access"])
+        .levels(Levels::All),
+    Row::new("getbit", 3, &["readonly", "fast"], Family::Data(getbit))
+        .docs("bitmap", "2.2.0", "Returns one bit of a bitmap.")
+        .syntax("key offset")
+        .keys(1, 1, 1, &["RO access"])
+        .levels(Levels::All),
+    Row::new("pfadd", -2, &["write", "denyoom", "fast"], Family::Data(pfadd))
+        .docs("hyperloglog", "2.8.9", "Records elements in a HyperLogLog.")
+        .syntax("key [element...]")
+        .keys(1, 1, 1, &["RW insert"])
+        .levels(Levels::Strong),
+    Row::new("pfcount", -2, &["readonly"], Family::Data(pfcount))
+        .docs("hyperloglog", "2.8.9", "Estimates the distinct elements in HyperLogLogs.")
+        .syntax("key...")
+        .keys(1, -1, 1, &["RO access"])
+        .levels(Levels::All),
+    Row::new("pfmerge", -2, &["write", "denyoom"], Family::Data(pfmerge))
+        .docs("hyperloglog", "2.8.9", "Stores the union of HyperLogLogs.")
+        .syntax("destkey [sourcekey...]")
+        .keys(1, -1, 1, &["RW access insert", "RO access"])
+        .levels(Levels::Strong),
+    Row::new("setbit", 4, &["write", "denyoom"], Family::Data(setbit))
+        .docs("bitmap", "2.2.0", "Sets one bit of a bitmap to 0 or 1.")
+        .syntax("key offset value")
+        .keys(1, 1, 1, &["RW access update"])
+        .levels(Levels::Strong),
+];
+
 fn offset(argument: &[u8]) -> Result<u64, Reply> {
     parse_i64(argument)
         .and_then(|bits| u64::try_from(bits).ok())
@@ -19,7 +75,7 @@ fn offset(argument: &[u8]) -> Result<u64, Reply> {
         .ok_or_else(|| Reply::error("ERR bit offset is not an integer or out of range"))
 }
 
-pub(super) fn setbit(_: &Row, argv: &[Bytes]) -> Parsed {
+fn setbit(_: &Row, argv: &[Bytes]) -> Parsed {
     let (key, offset) = (argv[1].clone(), offset(&argv[2])?);
     let bit = match &argv[3][..] {
         b"0" => false,
@@ -29,7 +85,7 @@ pub(super) fn setbit(_: &Row, argv: &[Bytes]) -> Parsed {
     write(&argv[1], Write::Bitmap(BitmapWrite::Set { key, offset, bit }))
 }
 
-pub(super) fn getbit(_: &Row, argv: &[Bytes]) -> Parsed {
+fn getbit(_: &Row, argv: &[Bytes]) -> Parsed {
     let (key, offset) = (argv[1].clone(), offset(&argv[2])?);
     read(&argv[1], Read::Bitmap(BitmapRead::Get { key, offset }))
 }
@@ -52,7 +108,7 @@ fn range(arguments: &[Bytes]) -> Result<Option<BitRange>, Reply> {
     })
 }
 
-pub(super) fn bitcount(_: &Row, argv: &[Bytes]) -> Parsed {
+fn bitcount(_: &Row, argv: &[Bytes]) -> Parsed {
     if argv.len() == 3 {
         return Err(syntax());
     }
@@ -60,7 +116,7 @@ pub(super) fn bitcount(_: &Row, argv: &[Bytes]) -> Parsed {
     read(&argv[1], Read::Bitmap(BitmapRead::Count { key, range }))
 }
 
-pub(super) fn bitpos(_: &Row, argv: &[Bytes]) -> Parsed {
+fn bitpos(_: &Row, argv: &[Bytes]) -> Parsed {
     let bit = match super::arguments::integer(&argv[2])? {
         0 => false,
         1 => true,
@@ -70,7 +126,7 @@ pub(super) fn bitpos(_: &Row, argv: &[Bytes]) -> Parsed {
     read(&argv[1], Read::Bitmap(BitmapRead::Position { key: argv[1].clone(), bit, range }))
 }
 
-pub(super) fn bitop(_: &Row, argv: &[Bytes]) -> Parsed {
+fn bitop(_: &Row, argv: &[Bytes]) -> Parsed {
     let operation = match () {
         () if is(&argv[1], "AND") => BitOperation::And,
         () if is(&argv[1], "OR") => BitOperation::Or,
@@ -149,25 +205,25 @@ fn fields(argv: &[Bytes], only_reads: bool) -> Parsed {
     write(&argv[1], Write::Bitmap(BitmapWrite::Fields { key, steps }))
 }
 
-pub(super) fn bitfield(_: &Row, argv: &[Bytes]) -> Parsed {
+fn bitfield(_: &Row, argv: &[Bytes]) -> Parsed {
     fields(argv, false)
 }
 
-pub(super) fn bitfield_ro(_: &Row, argv: &[Bytes]) -> Parsed {
+fn bitfield_ro(_: &Row, argv: &[Bytes]) -> Parsed {
     fields(argv, true)
 }
 
-pub(super) fn pfadd(_: &Row, argv: &[Bytes]) -> Parsed {
+fn pfadd(_: &Row, argv: &[Bytes]) -> Parsed {
     let (key, elements) = (argv[1].clone(), argv[2..].to_vec());
     write(&argv[1], Write::Bitmap(BitmapWrite::AddToSketch { key, elements }))
 }
 
-pub(super) fn pfmerge(_: &Row, argv: &[Bytes]) -> Parsed {
+fn pfmerge(_: &Row, argv: &[Bytes]) -> Parsed {
     let merge = BitmapWrite::MergeSketches { to: argv[1].clone(), keys: argv[2..].to_vec() };
     write_to_keys(argv[1..].iter(), Write::Bitmap(merge))
 }
 
-pub(super) fn pfcount(_: &Row, argv: &[Bytes]) -> Parsed {
+fn pfcount(_: &Row, argv: &[Bytes]) -> Parsed {
     let count = BitmapRead::CountDifferent { keys: argv[1..].to_vec() };
     read_of_keys(argv[1..].iter(), Read::Bitmap(count))
 }

@@ -1,12 +1,12 @@
 //! Rows and parsers of the blocking pops: BLPOP, BLMOVE, BZPOPMIN and related commands. XREAD is in
 //! `streams`.
 
-use super::Row;
 use super::arguments::{one_slot, syntax};
 use super::lists::{end, pop_count};
 use super::number::is_float;
 use super::sets::{counted_keys, numkeys_too_few};
 use super::sorted_sets::score_end;
+use super::{Family, Levels, Row};
 use crate::blocking::Blocking;
 use crate::command::Command;
 use crate::ids::Slot;
@@ -16,6 +16,49 @@ use crate::slots::slot_of;
 use bytes::Bytes;
 
 type Parsed = Result<Command, Reply>;
+
+pub(super) const ROWS: &[Row] = &[
+    Row::new("blmove", 6, &["write", "denyoom", "noscript", "blocking"], Family::Data(blmove))
+        .docs("list", "6.2.0", "Like LMOVE, but blocks while the source is empty.")
+        .syntax("source destination (LEFT | RIGHT) (LEFT | RIGHT) timeout")
+        .keys(1, 2, 1, &["RW access delete", "RW insert"])
+        .levels(Levels::Strong),
+    Row::new("blmpop", -5, &["write", "blocking", "movablekeys"], Family::Data(blmpop))
+        .docs("list", "7.0.0", "Like LMPOP, but blocks while all lists are empty.")
+        .syntax("timeout numkeys key... (LEFT | RIGHT) [COUNT count]")
+        .movable_keys(&["RW access delete"])
+        .levels(Levels::Strong),
+    Row::new("blpop", -3, &["write", "noscript", "blocking"], Family::Data(blpop))
+        .docs("list", "2.0.0", "Pops the head of the first non-empty list, or blocks.")
+        .syntax("key... timeout")
+        .keys(1, -2, 1, &["RW access delete"])
+        .levels(Levels::Strong),
+    Row::new("brpop", -3, &["write", "noscript", "blocking"], Family::Data(brpop))
+        .docs("list", "2.0.0", "Pops the tail of the first non-empty list, or blocks.")
+        .syntax("key... timeout")
+        .keys(1, -2, 1, &["RW access delete"])
+        .levels(Levels::Strong),
+    Row::new("brpoplpush", 4, &["write", "denyoom", "noscript", "blocking"], Family::Data(brpoplpush))
+        .docs("list", "2.2.0", "Like RPOPLPUSH, but blocks while the source is empty.")
+        .syntax("source destination timeout")
+        .keys(1, 2, 1, &["RW access delete", "RW insert"])
+        .levels(Levels::Strong),
+    Row::new("bzmpop", -5, &["write", "blocking", "movablekeys"], Family::Data(bzmpop))
+        .docs("sorted-set", "7.0.0", "Like ZMPOP, but blocks while all sorted sets are empty.")
+        .syntax("timeout numkeys key... (MIN | MAX) [COUNT count]")
+        .movable_keys(&["RW access delete"])
+        .levels(Levels::Strong),
+    Row::new("bzpopmax", -3, &["write", "noscript", "blocking", "fast"], Family::Data(bzpopmax))
+        .docs("sorted-set", "5.0.0", "Pops the highest-scored member, or blocks.")
+        .syntax("key... timeout")
+        .keys(1, -2, 1, &["RW access delete"])
+        .levels(Levels::Strong),
+    Row::new("bzpopmin", -3, &["write", "noscript", "blocking", "fast"], Family::Data(bzpopmin))
+        .docs("sorted-set", "5.0.0", "Pops the lowest-scored member, or blocks.")
+        .syntax("key... timeout")
+        .keys(1, -2, 1, &["RW access delete"])
+        .levels(Levels::Strong),
+];
 
 /// Parses a timeout in seconds, which can have a fraction. 0 means no timeout.
 fn timeout(argument: &[u8]) -> Result<Option<u64>, Reply> {
@@ -59,19 +102,19 @@ fn first(argv: &[Bytes], pop: impl Fn(Vec<Bytes>) -> Write) -> Parsed {
     blocking(by_slot(keys, pop), timeout(last)?)
 }
 
-pub(super) fn blpop(_: &Row, argv: &[Bytes]) -> Parsed {
+fn blpop(_: &Row, argv: &[Bytes]) -> Parsed {
     first(argv, |keys| Write::List(ListWrite::PopFirst { keys, end: End::Left }))
 }
 
-pub(super) fn brpop(_: &Row, argv: &[Bytes]) -> Parsed {
+fn brpop(_: &Row, argv: &[Bytes]) -> Parsed {
     first(argv, |keys| Write::List(ListWrite::PopFirst { keys, end: End::Right }))
 }
 
-pub(super) fn bzpopmin(_: &Row, argv: &[Bytes]) -> Parsed {
+fn bzpopmin(_: &Row, argv: &[Bytes]) -> Parsed {
     first(argv, |keys| Write::SortedSet(SortedSetWrite::PopFirst { keys, end: ScoreEnd::Min }))
 }
 
-pub(super) fn bzpopmax(_: &Row, argv: &[Bytes]) -> Parsed {
+fn bzpopmax(_: &Row, argv: &[Bytes]) -> Parsed {
     first(argv, |keys| Write::SortedSet(SortedSetWrite::PopFirst { keys, end: ScoreEnd::Max }))
 }
 
@@ -81,15 +124,15 @@ fn move_element(argv: &[Bytes], from_end: End, to_end: End) -> Parsed {
     blocking(vec![(slot_of(&from), Write::List(ListWrite::Move { from, to, from_end, to_end }))], timeout_ms)
 }
 
-pub(super) fn blmove(_: &Row, argv: &[Bytes]) -> Parsed {
+fn blmove(_: &Row, argv: &[Bytes]) -> Parsed {
     move_element(argv, end(&argv[3])?, end(&argv[4])?)
 }
 
-pub(super) fn brpoplpush(_: &Row, argv: &[Bytes]) -> Parsed {
+fn brpoplpush(_: &Row, argv: &[Bytes]) -> Parsed {
     move_element(argv, End::Right, End::Left)
 }
 
-pub(super) fn blmpop(_: &Row, argv: &[Bytes]) -> Parsed {
+fn blmpop(_: &Row, argv: &[Bytes]) -> Parsed {
     let timeout_ms = timeout(&argv[1])?;
     let (keys, rest) = counted_keys(argv, 2, numkeys_too_few, syntax)?;
     let end = end(argv.get(rest).ok_or_else(syntax)?)?;
@@ -97,7 +140,7 @@ pub(super) fn blmpop(_: &Row, argv: &[Bytes]) -> Parsed {
     blocking(by_slot(&keys, |keys| Write::List(ListWrite::MultiPop { keys, end, count })), timeout_ms)
 }
 
-pub(super) fn bzmpop(_: &Row, argv: &[Bytes]) -> Parsed {
+fn bzmpop(_: &Row, argv: &[Bytes]) -> Parsed {
     let timeout_ms = timeout(&argv[1])?;
     let (keys, rest) = counted_keys(argv, 2, numkeys_too_few, syntax)?;
     let end = score_end(argv.get(rest).ok_or_else(syntax)?)?;

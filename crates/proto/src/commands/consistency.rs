@@ -7,12 +7,28 @@
 
 use super::arguments::{is, syntax};
 use super::number::parse_u64;
+use super::{Family, Row};
 use crate::command::{Command, Request};
 use crate::level::Ladder;
 use crate::limits::{MAX_DEADLINE_MS, MAX_REPLICAS};
 use crate::reply::Reply;
 use crate::span::Spans;
 use bytes::Bytes;
+
+pub(super) const ROWS: &[Row] = &[
+    Row::new("consistency", -1, &["noscript", "loading", "stale", "fast"], Family::Connection)
+        .docs("quartet", "quartet", "Gets or sets this connection's default consistency level.")
+        .syntax("[ladder] [MAXSTALE milliseconds] [DEADLINE milliseconds] [ACKS nodes]"),
+    Row::new("session", -2, &[], Family::Connection)
+        .docs("quartet", "quartet", "Exports and resumes sessions."),
+    Row::new("session|help", 2, &["loading", "stale"], Family::Connection)
+        .docs("quartet", "quartet", "Lists the subcommands."),
+    Row::new("session|resume", 3, &["fast"], Family::Data(session_resume))
+        .docs("quartet", "quartet", "Merges a session token into this connection's session.")
+        .syntax("token"),
+    Row::new("session|token", 2, &["fast"], Family::Data(session_token))
+        .docs("quartet", "quartet", "Returns this connection's session token."),
+];
 
 /// Options for requests that do not set them themselves.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -126,12 +142,12 @@ fn span(option: &str, argument: &[u8]) -> Result<u64, Reply> {
 }
 
 /// `SESSION TOKEN`
-pub(super) fn session_token(_: &super::Row, _: &[Bytes]) -> Result<Command, Reply> {
+fn session_token(_: &Row, _: &[Bytes]) -> Result<Command, Reply> {
     Ok(Command::SessionToken)
 }
 
 /// `SESSION RESUME token`
-pub(super) fn session_resume(_: &super::Row, argv: &[Bytes]) -> Result<Command, Reply> {
+fn session_resume(_: &Row, argv: &[Bytes]) -> Result<Command, Reply> {
     Ok(Command::SessionResume { token: argv[2].clone() })
 }
 

@@ -179,7 +179,7 @@ fn docs(row: &'static Row) -> Reply {
         (word("group"), word(row.group)),
     ];
     pairs.extend(
-        syntax::arguments(row, key_specs::count(row)).map(|arguments| (word("arguments"), arguments)),
+        syntax::arguments(row, row.key_usage.len()).map(|arguments| (word("arguments"), arguments)),
     );
     let subcommands = row.subcommands();
     if !subcommands.is_empty() {

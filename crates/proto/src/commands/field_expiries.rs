@@ -1,8 +1,8 @@
 //! Rows and parsers of the hash field TTL commands: HEXPIRE, HTTL, HPERSIST and related commands.
 
-use super::Row;
 use super::arguments::{integer, invalid_expire, is, read, write};
 use super::number::parse_i64;
+use super::{Family, Levels, Row};
 use crate::command::Command;
 use crate::limits::MAX_FIELD_EXPIRY_MS;
 use crate::ops::{ExpireCondition, HashRead, HashWrite, Read, TtlUnit, Write};
@@ -10,6 +10,54 @@ use crate::reply::Reply;
 use bytes::Bytes;
 
 type Parsed = Result<Command, Reply>;
+
+pub(super) const ROWS: &[Row] = &[
+    Row::new("hexpire", -6, &["write", "denyoom", "fast"], Family::Data(expire))
+        .docs("hash", "7.4.0", "Sets the TTL of hash fields in seconds.")
+        .syntax("key seconds [NX | XX | GT | LT] FIELDS numfields field...")
+        .keys(1, 1, 1, &["RW update"])
+        .levels(Levels::Strong),
+    Row::new("hexpireat", -6, &["write", "denyoom", "fast"], Family::Data(expire))
+        .docs("hash", "7.4.0", "Sets the expiry of hash fields as Unix time in seconds.")
+        .syntax("key unix-time-seconds [NX | XX | GT | LT] FIELDS numfields field...")
+        .keys(1, 1, 1, &["RW update"])
+        .levels(Levels::Strong),
+    Row::new("hexpiretime", -5, &["readonly", "fast"], Family::Data(time_to_live))
+        .docs("hash", "7.4.0", "Returns the expiry of hash fields as Unix time in seconds.")
+        .syntax("key FIELDS numfields field...")
+        .keys(1, 1, 1, &["RO access"])
+        .levels(Levels::All),
+    Row::new("hpersist", -5, &["write", "fast"], Family::Data(persist))
+        .docs("hash", "7.4.0", "Clears the TTL of hash fields.")
+        .syntax("key FIELDS numfields field...")
+        .keys(1, 1, 1, &["RW update"])
+        .levels(Levels::Strong),
+    Row::new("hpexpire", -6, &["write", "denyoom", "fast"], Family::Data(expire))
+        .docs("hash", "7.4.0", "Like HEXPIRE, in milliseconds.")
+        .syntax("key milliseconds [NX | XX | GT | LT] FIELDS numfields field...")
+        .keys(1, 1, 1, &["RW update"])
+        .levels(Levels::Strong),
+    Row::new("hpexpireat", -6, &["write", "denyoom", "fast"], Family::Data(expire))
+        .docs("hash", "7.4.0", "Like HEXPIREAT, in milliseconds.")
+        .syntax("key unix-time-milliseconds [NX | XX | GT | LT] FIELDS numfields field...")
+        .keys(1, 1, 1, &["RW update"])
+        .levels(Levels::Strong),
+    Row::new("hpexpiretime", -5, &["readonly", "fast"], Family::Data(time_to_live))
+        .docs("hash", "7.4.0", "Like HEXPIRETIME, in milliseconds.")
+        .syntax("key FIELDS numfields field...")
+        .keys(1, 1, 1, &["RO access"])
+        .levels(Levels::All),
+    Row::new("hpttl", -5, &["readonly", "fast"], Family::Data(time_to_live))
+        .docs("hash", "7.4.0", "Like HTTL, in milliseconds.")
+        .syntax("key FIELDS numfields field...")
+        .keys(1, 1, 1, &["RO access"])
+        .levels(Levels::All),
+    Row::new("httl", -5, &["readonly", "fast"], Family::Data(time_to_live))
+        .docs("hash", "7.4.0", "Returns the TTL of hash fields in seconds.")
+        .syntax("key FIELDS numfields field...")
+        .keys(1, 1, 1, &["RO access"])
+        .levels(Levels::All),
+];
 
 const NO_COUNT: &str = "ERR Number of fields must be a positive integer";
 
@@ -28,7 +76,7 @@ fn fields(words: &[Bytes], no_count: &'static str) -> Result<Vec<Bytes>, Reply> 
 }
 
 /// HEXPIRE, HPEXPIRE, HEXPIREAT and HPEXPIREAT.
-pub(super) fn expire(row: &Row, argv: &[Bytes]) -> Parsed {
+fn expire(row: &Row, argv: &[Bytes]) -> Parsed {
     let unit_ms = if row.name.starts_with("hp") { 1 } else { 1_000 };
     let time = u64::try_from(integer(&argv[2])?)
         .map_err(|_| Reply::error("ERR invalid expire time, must be >= 0"))?;
@@ -46,13 +94,13 @@ pub(super) fn expire(row: &Row, argv: &[Bytes]) -> Parsed {
     )
 }
 
-pub(super) fn persist(_: &Row, argv: &[Bytes]) -> Parsed {
+fn persist(_: &Row, argv: &[Bytes]) -> Parsed {
     let (key, fields) = (argv[1].clone(), fields(&argv[2..], NO_COUNT)?);
     write(&argv[1], Write::Hash(HashWrite::Persist { key, fields }))
 }
 
 /// HTTL, HPTTL, HEXPIRETIME and HPEXPIRETIME.
-pub(super) fn time_to_live(row: &Row, argv: &[Bytes]) -> Parsed {
+fn time_to_live(row: &Row, argv: &[Bytes]) -> Parsed {
     let unit = match row.name {
         "httl" => TtlUnit::Seconds,
         "hpttl" => TtlUnit::Milliseconds,

@@ -1,9 +1,9 @@
 //! Rows and parsers of the geospatial commands.
 
-use super::Row;
 use super::arguments::{integer, is, read, syntax, write};
 use super::number::is_float;
 use super::sets::write_to_keys;
+use super::{Family, Levels, Row};
 use crate::command::Command;
 use crate::geo;
 use crate::ops::{
@@ -15,6 +15,79 @@ use crate::score::Score;
 use bytes::Bytes;
 
 type Parsed = Result<Command, Reply>;
+
+pub(super) const ROWS: &[Row] = &[
+    Row::new("geoadd", -5, &["write", "denyoom"], Family::Data(geoadd))
+        .docs("geo", "3.2.0", "Adds members with coordinates to a geospatial index.")
+        .syntax("key [NX | XX] [CH] (longitude latitude member)...")
+        .keys(1, 1, 1, &["RW update"])
+        .levels(Levels::AllWithout(&["NX", "XX"])),
+    Row::new("geodist", -4, &["readonly"], Family::Data(geodist))
+        .docs("geo", "3.2.0", "Computes the distance between two members.")
+        .syntax("key member1 member2 [M | KM | FT | MI]")
+        .keys(1, 1, 1, &["RO access"])
+        .levels(Levels::All),
+    Row::new("geohash", -2, &["readonly"], Family::Data(geohash))
+        .docs("geo", "3.2.0", "Returns the geohash strings of members.")
+        .syntax("key [member...]")
+        .keys(1, 1, 1, &["RO access"])
+        .levels(Levels::All),
+    Row::new("geopos", -2, &["readonly"], Family::Data(geopos))
+        .docs("geo", "3.2.0", "Returns the coordinates of members.")
+        .syntax("key [member...]")
+        .keys(1, 1, 1, &["RO access"])
+        .levels(Levels::All),
+    Row::new("georadius", -6, &["write", "denyoom"], Family::Data(georadius))
+        .docs("geo", "3.2.0", "Finds members near a point, and can store them.")
+        .syntax(
+            "key longitude latitude radius (M | KM | FT | MI) [WITHCOORD] [WITHDIST] [WITHHASH] [COUNT \
+             count [ANY]] [ASC | DESC] [STORE key | STOREDIST key]",
+        )
+        .keys(1, 1, 1, &["RO access"])
+        .levels(Levels::Strong),
+    Row::new("georadius_ro", -6, &["readonly"], Family::Data(georadius))
+        .docs("geo", "3.2.10", "Finds members near a point.")
+        .syntax(
+            "key longitude latitude radius (M | KM | FT | MI) [WITHCOORD] [WITHDIST] [WITHHASH] [COUNT \
+             count [ANY]] [ASC | DESC]",
+        )
+        .keys(1, 1, 1, &["RO access"])
+        .levels(Levels::All),
+    Row::new("georadiusbymember", -5, &["write", "denyoom"], Family::Data(georadiusbymember))
+        .docs("geo", "3.2.0", "Finds members near a member, and can store them.")
+        .syntax(
+            "key member radius (M | KM | FT | MI) [WITHCOORD] [WITHDIST] [WITHHASH] [COUNT count [ANY]] \
+             [ASC | DESC] [STORE key | STOREDIST key]",
+        )
+        .keys(1, 1, 1, &["RO access"])
+        .levels(Levels::Strong),
+    Row::new("georadiusbymember_ro", -5, &["readonly"], Family::Data(georadiusbymember))
+        .docs("geo", "3.2.10", "Finds members near a member.")
+        .syntax(
+            "key member radius (M | KM | FT | MI) [WITHCOORD] [WITHDIST] [WITHHASH] [COUNT count [ANY]] \
+             [ASC | DESC]",
+        )
+        .keys(1, 1, 1, &["RO access"])
+        .levels(Levels::All),
+    Row::new("geosearch", -7, &["readonly"], Family::Data(geosearch))
+        .docs("geo", "6.2.0", "Finds members within a circle or a box.")
+        .syntax(
+            "key (FROMMEMBER member | FROMLONLAT longitude latitude) (BYRADIUS radius (M | KM | FT | MI) \
+             | BYBOX width height (M | KM | FT | MI)) [ASC | DESC] [COUNT count [ANY]] [WITHCOORD] \
+             [WITHDIST] [WITHHASH]",
+        )
+        .keys(1, 1, 1, &["RO access"])
+        .levels(Levels::All),
+    Row::new("geosearchstore", -8, &["write", "denyoom"], Family::Data(geosearchstore))
+        .docs("geo", "6.2.0", "Stores the result of a GEOSEARCH.")
+        .syntax(
+            "destination source (FROMMEMBER member | FROMLONLAT longitude latitude) (BYRADIUS radius (M \
+             | KM | FT | MI) | BYBOX width height (M | KM | FT | MI)) [ASC | DESC] [COUNT count [ANY]] \
+             [STOREDIST]",
+        )
+        .keys(1, 2, 1, &["OW update", "RO access"])
+        .levels(Levels::Strong),
+];
 
 fn number(argument: &[u8], refusal: &str) -> Result<f64, Reply> {
     let text = std::str::from_utf8(argument).ok().filter(|_| is_float(argument));
@@ -42,7 +115,7 @@ fn unit(argument: &[u8]) -> Result<f64, Reply> {
     })
 }
 
-pub(super) fn geoadd(_: &Row, argv: &[Bytes]) -> Parsed {
+fn geoadd(_: &Row, argv: &[Bytes]) -> Parsed {
     let (mut options, mut rest) = (AddOptions::default(), &argv[2..]);
     while let [word, after @ ..] = rest {
         let flag = match () {
@@ -66,17 +139,17 @@ pub(super) fn geoadd(_: &Row, argv: &[Bytes]) -> Parsed {
     write(&argv[1], Write::SortedSet(SortedSetWrite::Add { key: argv[1].clone(), options, members }))
 }
 
-pub(super) fn geopos(_: &Row, argv: &[Bytes]) -> Parsed {
+fn geopos(_: &Row, argv: &[Bytes]) -> Parsed {
     let (key, members) = (argv[1].clone(), argv[2..].to_vec());
     read(&argv[1], Read::Selection(SelectionRead::Positions { key, members }))
 }
 
-pub(super) fn geohash(_: &Row, argv: &[Bytes]) -> Parsed {
+fn geohash(_: &Row, argv: &[Bytes]) -> Parsed {
     let (key, members) = (argv[1].clone(), argv[2..].to_vec());
     read(&argv[1], Read::Selection(SelectionRead::Hashes { key, members }))
 }
 
-pub(super) fn geodist(_: &Row, argv: &[Bytes]) -> Parsed {
+fn geodist(_: &Row, argv: &[Bytes]) -> Parsed {
     let unit_m = match &argv[4..] {
         [] => 1.0,
         [name] => unit(name)?,
@@ -208,7 +281,7 @@ impl Search {
     }
 }
 
-pub(super) fn geosearch(_: &Row, argv: &[Bytes]) -> Parsed {
+fn geosearch(_: &Row, argv: &[Bytes]) -> Parsed {
     let mut search = Search::default();
     search.options(&argv[2..], true)?;
     if search.by_distance {
@@ -223,7 +296,7 @@ fn store(to: &Bytes, from: &Bytes, query: Box<GeoQuery>, by_distance: bool) -> P
     write_to_keys([to, from].into_iter(), Write::Selection(places))
 }
 
-pub(super) fn geosearchstore(_: &Row, argv: &[Bytes]) -> Parsed {
+fn geosearchstore(_: &Row, argv: &[Bytes]) -> Parsed {
     let mut search = Search::default();
     search.options(&argv[3..], true)?;
     if search.shows_more() {
@@ -254,11 +327,11 @@ fn georadius_of(argv: &[Bytes], center: Center, rest: &[Bytes], may_store: bool)
     }
 }
 
-pub(super) fn georadius(row: &Row, argv: &[Bytes]) -> Parsed {
+fn georadius(row: &Row, argv: &[Bytes]) -> Parsed {
     let (longitude, latitude, _) = coordinates(&argv[2], &argv[3])?;
     georadius_of(argv, Center::At { longitude, latitude }, &argv[4..], row.is_write())
 }
 
-pub(super) fn georadiusbymember(row: &Row, argv: &[Bytes]) -> Parsed {
+fn georadiusbymember(row: &Row, argv: &[Bytes]) -> Parsed {
     georadius_of(argv, Center::Member(argv[2].clone()), &argv[3..], row.is_write())
 }

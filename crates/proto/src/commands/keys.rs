@@ -1,9 +1,9 @@
 //! Rows and parsers of the commands on keys of any type and on the keyspace.
 
-use super::Row;
 use super::arguments::{integer, invalid_expire, is, of_keys, one_slot, read, syntax, write};
 use super::number::parse_u64;
 use super::strings::LAST_WALL_MS;
+use super::{Family, Levels, Row};
 use crate::command::Command;
 use crate::database::Database;
 use crate::ids::Slot;
@@ -14,7 +14,171 @@ use bytes::Bytes;
 
 type Parsed = Result<Command, Reply>;
 
-pub(super) fn del(_: &Row, argv: &[Bytes]) -> Parsed {
+pub(super) const ROWS: &[Row] = &[
+    Row::new("cluster|countkeysinslot", 3, &["stale"], Family::Data(count_in_slot))
+        .docs("cluster", "3.0.0", "Counts the keys in a hash slot.")
+        .syntax("slot")
+        .levels(Levels::AllButCausal),
+    Row::new("cluster|getkeysinslot", 4, &["stale"], Family::Data(keys_in_slot))
+        .docs("cluster", "3.0.0", "Lists keys in a hash slot.")
+        .syntax("slot count")
+        .levels(Levels::AllButCausal),
+    Row::new("conflicts", 2, &["readonly"], Family::Data(conflicts))
+        .docs("quartet", "quartet", "Lists a key's recent superseded writes from the conflict log.")
+        .syntax("key")
+        .keys(1, 1, 1, &["RO access"])
+        .levels(Levels::All),
+    Row::new("copy", -3, &["write", "denyoom"], Family::Data(copy))
+        .docs("generic", "6.2.0", "Duplicates a value under another key.")
+        .syntax("source destination [DB destination-db] [REPLACE]")
+        .keys(1, 2, 1, &["RO access", "OW update"])
+        .levels(Levels::Strong),
+    Row::new("dbsize", 1, &["readonly", "fast"], Family::Data(dbsize))
+        .docs("server", "1.0.0", "Counts the keys in the selected database.")
+        .levels(Levels::AllButCausal),
+    Row::new("del", -2, &["write"], Family::Data(del))
+        .docs("generic", "1.0.0", "Deletes keys.")
+        .syntax("key...")
+        .keys(1, -1, 1, &["RM delete"])
+        .levels(Levels::All),
+    Row::new("dump", 2, &["readonly"], Family::Payload)
+        .docs("generic", "2.6.0", "Serializes a value in RDB format.")
+        .syntax("key")
+        .keys(1, 1, 1, &["RO access"]),
+    Row::new("exists", -2, &["readonly", "fast"], Family::Data(exists))
+        .docs("generic", "1.0.0", "Counts how many of the given keys exist.")
+        .syntax("key...")
+        .keys(1, -1, 1, &["RO"])
+        .levels(Levels::All),
+    Row::new("expire", -3, &["write", "fast"], Family::Data(expire))
+        .docs("generic", "1.0.0", "Sets a key's TTL in seconds.")
+        .syntax("key seconds [NX | XX | GT | LT]")
+        .keys(1, 1, 1, &["RW update"])
+        .levels(Levels::AllWithout(&["NX", "XX", "GT", "LT"])),
+    Row::new("expireat", -3, &["write", "fast"], Family::Data(expireat))
+        .docs("generic", "1.2.0", "Sets a key's expiry as Unix time in seconds.")
+        .syntax("key unix-time-seconds [NX | XX | GT | LT]")
+        .keys(1, 1, 1, &["RW update"])
+        .levels(Levels::AllWithout(&["NX", "XX", "GT", "LT"])),
+    Row::new("expiretime", 2, &["readonly", "fast"], Family::Data(expiretime))
+        .docs("generic", "7.0.0", "Returns a key's expiry as Unix time in seconds.")
+        .syntax("key")
+        .keys(1, 1, 1, &["RO access"])
+        .levels(Levels::All),
+    Row::new("flushall", -1, &["write"], Family::Data(flush))
+        .docs("server", "1.0.0", "Deletes all keys in all databases.")
+        .syntax("[ASYNC | SYNC]")
+        .levels(Levels::Strong),
+    Row::new("flushdb", -1, &["write"], Family::Data(flush))
+        .docs("server", "1.0.0", "Deletes all keys in the selected database.")
+        .syntax("[ASYNC | SYNC]")
+        .levels(Levels::Strong),
+    Row::new("keys", 2, &["readonly"], Family::Data(keys))
+        .docs("generic", "1.0.0", "Lists all keys that match a glob pattern.")
+        .syntax("pattern")
+        .levels(Levels::AllButCausal),
+    Row::new("memory|usage", -3, &["readonly"], Family::Data(memory_usage))
+        .docs("server", "4.0.0", "Estimates the bytes that a key and its value use.")
+        .syntax("key [SAMPLES count]")
+        .keys(2, 2, 1, &["RO"])
+        .levels(Levels::All),
+    Row::new("object", -2, &[], Family::Server)
+        .docs("generic", "2.2.3", "Inspects how a value is stored."),
+    Row::new("object|encoding", 3, &["readonly"], Family::Data(object))
+        .docs("generic", "2.2.3", "Returns the name of a value's encoding.")
+        .syntax("key")
+        .keys(2, 2, 1, &["RO"])
+        .levels(Levels::All),
+    Row::new("object|freq", 3, &["readonly"], Family::Data(object))
+        .docs("generic", "4.0.0", "Returns an error: access frequency is not tracked.")
+        .syntax("key")
+        .keys(2, 2, 1, &["RO"])
+        .levels(Levels::All),
+    Row::new("object|help", 2, &["loading", "stale"], Family::Server)
+        .docs("generic", "6.2.0", "Lists the subcommands."),
+    Row::new("object|idletime", 3, &["readonly"], Family::Data(object))
+        .docs("generic", "2.2.3", "Returns 0: idle time is not tracked.")
+        .syntax("key")
+        .keys(2, 2, 1, &["RO"])
+        .levels(Levels::All),
+    Row::new("object|refcount", 3, &["readonly"], Family::Data(object))
+        .docs("generic", "2.2.3", "Returns 1: values are not shared.")
+        .syntax("key")
+        .keys(2, 2, 1, &["RO"])
+        .levels(Levels::All),
+    Row::new("persist", 2, &["write", "fast"], Family::Data(persist))
+        .docs("generic", "2.2.0", "Clears a key's TTL.")
+        .syntax("key")
+        .keys(1, 1, 1, &["RW update"])
+        .levels(Levels::All),
+    Row::new("pexpire", -3, &["write", "fast"], Family::Data(pexpire))
+        .docs("generic", "2.6.0", "Like EXPIRE, in milliseconds.")
+        .syntax("key milliseconds [NX | XX | GT | LT]")
+        .keys(1, 1, 1, &["RW update"])
+        .levels(Levels::AllWithout(&["NX", "XX", "GT", "LT"])),
+    Row::new("pexpireat", -3, &["write", "fast"], Family::Data(pexpireat))
+        .docs("generic", "2.6.0", "Like EXPIREAT, in milliseconds.")
+        .syntax("key unix-time-milliseconds [NX | XX | GT | LT]")
+        .keys(1, 1, 1, &["RW update"])
+        .levels(Levels::AllWithout(&["NX", "XX", "GT", "LT"])),
+    Row::new("pexpiretime", 2, &["readonly", "fast"], Family::Data(pexpiretime))
+        .docs("generic", "7.0.0", "Like EXPIRETIME, in milliseconds.")
+        .syntax("key")
+        .keys(1, 1, 1, &["RO access"])
+        .levels(Levels::All),
+    Row::new("pttl", 2, &["readonly", "fast"], Family::Data(pttl))
+        .docs("generic", "2.6.0", "Like TTL, in milliseconds.")
+        .syntax("key")
+        .keys(1, 1, 1, &["RO access"])
+        .levels(Levels::All),
+    Row::new("randomkey", 1, &["readonly"], Family::Data(randomkey))
+        .docs("generic", "1.0.0", "Picks a random key.")
+        .levels(Levels::AllButCausal),
+    Row::new("rename", 3, &["write"], Family::Data(rename))
+        .docs("generic", "1.0.0", "Renames a key, replacing any key with the new name.")
+        .syntax("key newkey")
+        .keys(1, 2, 1, &["RW access delete", "OW update"])
+        .levels(Levels::Strong),
+    Row::new("renamenx", 3, &["write", "fast"], Family::Data(renamenx))
+        .docs("generic", "1.0.0", "Renames a key unless the new name exists.")
+        .syntax("key newkey")
+        .keys(1, 2, 1, &["RW access delete", "OW insert"])
+        .levels(Levels::Strong),
+    Row::new("restore", -4, &["write", "denyoom"], Family::Payload)
+        .docs("generic", "2.6.0", "Writes a value serialized by DUMP.")
+        .syntax("key ttl value [REPLACE | ABSTTL | IDLETIME seconds | FREQ frequency]...")
+        .keys(1, 1, 1, &["RW update"]),
+    Row::new("scan", -2, &["readonly"], Family::Data(scan))
+        .docs("generic", "2.8.0", "Pages through the keys with a cursor.")
+        .syntax("cursor [MATCH pattern] [COUNT count] [TYPE type]")
+        .levels(Levels::AllButCausal),
+    Row::new("touch", -2, &["readonly", "fast"], Family::Data(exists))
+        .docs("generic", "3.2.1", "Same as EXISTS: access times are not tracked.")
+        .syntax("key...")
+        .keys(1, -1, 1, &["RO"])
+        .levels(Levels::All),
+    Row::new("ttl", 2, &["readonly", "fast"], Family::Data(ttl))
+        .docs("generic", "1.0.0", "Returns a key's TTL in seconds.")
+        .syntax("key")
+        .keys(1, 1, 1, &["RO access"])
+        .levels(Levels::All),
+    Row::new("type", 2, &["readonly", "fast"], Family::Data(key_type))
+        .docs("generic", "1.0.0", "Returns a key's data type.")
+        .syntax("key")
+        .keys(1, 1, 1, &["RO"])
+        .levels(Levels::All),
+    Row::new("unlink", -2, &["write", "fast"], Family::Data(del))
+        .docs("generic", "4.0.0", "Same as DEL.")
+        .syntax("key...")
+        .keys(1, -1, 1, &["RM delete"])
+        .levels(Levels::All),
+    Row::new("watch", -2, &["noscript", "loading", "stale", "fast", "allow_busy"], Family::Data(watch))
+        .docs("transactions", "2.2.0", "Aborts the next EXEC if one of the keys changes first.")
+        .syntax("key...")
+        .keys(1, -1, 1, &["RO"]),
+];
+
+fn del(_: &Row, argv: &[Bytes]) -> Parsed {
     let keys = argv[1..].to_vec();
     Ok(match one_slot(keys.iter()) {
         Some(slot) => Command::Write { slot, write: Write::Key(KeyWrite::Del { keys }) },
@@ -22,7 +186,7 @@ pub(super) fn del(_: &Row, argv: &[Bytes]) -> Parsed {
     })
 }
 
-pub(super) fn exists(_: &Row, argv: &[Bytes]) -> Parsed {
+fn exists(_: &Row, argv: &[Bytes]) -> Parsed {
     let keys = argv[1..].to_vec();
     Ok(match one_slot(keys.iter()) {
         Some(slot) => Command::Read { slot, read: Read::Key(KeyRead::Exists { keys }) },
@@ -31,11 +195,11 @@ pub(super) fn exists(_: &Row, argv: &[Bytes]) -> Parsed {
 }
 
 /// `CONFLICTS key`
-pub(super) fn conflicts(_: &Row, argv: &[Bytes]) -> Parsed {
+fn conflicts(_: &Row, argv: &[Bytes]) -> Parsed {
     read(&argv[1], Read::Key(KeyRead::Conflicts { key: argv[1].clone() }))
 }
 
-pub(super) fn key_type(_: &Row, argv: &[Bytes]) -> Parsed {
+fn key_type(_: &Row, argv: &[Bytes]) -> Parsed {
     read(&argv[1], Read::Key(KeyRead::Type { key: argv[1].clone() }))
 }
 
@@ -79,19 +243,19 @@ fn expire_at(row: &Row, argv: &[Bytes], unit_ms: i64) -> Parsed {
     write(&argv[1], Write::Key(KeyWrite::ExpireAt { key: argv[1].clone(), at_ms, condition }))
 }
 
-pub(super) fn expire(row: &Row, argv: &[Bytes]) -> Parsed {
+fn expire(row: &Row, argv: &[Bytes]) -> Parsed {
     expire_after(row, argv, 1000)
 }
 
-pub(super) fn pexpire(row: &Row, argv: &[Bytes]) -> Parsed {
+fn pexpire(row: &Row, argv: &[Bytes]) -> Parsed {
     expire_after(row, argv, 1)
 }
 
-pub(super) fn expireat(row: &Row, argv: &[Bytes]) -> Parsed {
+fn expireat(row: &Row, argv: &[Bytes]) -> Parsed {
     expire_at(row, argv, 1000)
 }
 
-pub(super) fn pexpireat(row: &Row, argv: &[Bytes]) -> Parsed {
+fn pexpireat(row: &Row, argv: &[Bytes]) -> Parsed {
     expire_at(row, argv, 1)
 }
 
@@ -99,23 +263,23 @@ fn time_to_live(argv: &[Bytes], unit: TtlUnit) -> Parsed {
     read(&argv[1], Read::Key(KeyRead::Ttl { key: argv[1].clone(), unit }))
 }
 
-pub(super) fn ttl(_: &Row, argv: &[Bytes]) -> Parsed {
+fn ttl(_: &Row, argv: &[Bytes]) -> Parsed {
     time_to_live(argv, TtlUnit::Seconds)
 }
 
-pub(super) fn pttl(_: &Row, argv: &[Bytes]) -> Parsed {
+fn pttl(_: &Row, argv: &[Bytes]) -> Parsed {
     time_to_live(argv, TtlUnit::Milliseconds)
 }
 
-pub(super) fn expiretime(_: &Row, argv: &[Bytes]) -> Parsed {
+fn expiretime(_: &Row, argv: &[Bytes]) -> Parsed {
     time_to_live(argv, TtlUnit::UnixSeconds)
 }
 
-pub(super) fn pexpiretime(_: &Row, argv: &[Bytes]) -> Parsed {
+fn pexpiretime(_: &Row, argv: &[Bytes]) -> Parsed {
     time_to_live(argv, TtlUnit::UnixMilliseconds)
 }
 
-pub(super) fn persist(_: &Row, argv: &[Bytes]) -> Parsed {
+fn persist(_: &Row, argv: &[Bytes]) -> Parsed {
     write(&argv[1], Write::Key(KeyWrite::Persist { key: argv[1].clone() }))
 }
 
@@ -124,15 +288,15 @@ fn rename_to(argv: &[Bytes], only_if_absent: bool) -> Parsed {
     Ok(of_keys(argv[1..3].iter(), Step::Write(Write::Key(KeyWrite::Rename { from, to, only_if_absent }))))
 }
 
-pub(super) fn rename(_: &Row, argv: &[Bytes]) -> Parsed {
+fn rename(_: &Row, argv: &[Bytes]) -> Parsed {
     rename_to(argv, false)
 }
 
-pub(super) fn renamenx(_: &Row, argv: &[Bytes]) -> Parsed {
+fn renamenx(_: &Row, argv: &[Bytes]) -> Parsed {
     rename_to(argv, true)
 }
 
-pub(super) fn copy(_: &Row, argv: &[Bytes]) -> Parsed {
+fn copy(_: &Row, argv: &[Bytes]) -> Parsed {
     let mut replace = false;
     let mut rest = argv[3..].iter();
     while let Some(word) = rest.next() {
@@ -166,11 +330,11 @@ fn bounded_pattern(argument: &Bytes) -> Result<Bytes, Reply> {
     Ok(argument.clone())
 }
 
-pub(super) fn keys(_: &Row, argv: &[Bytes]) -> Parsed {
+fn keys(_: &Row, argv: &[Bytes]) -> Parsed {
     Ok(Command::Keys { pattern: bounded_pattern(&argv[1])? })
 }
 
-pub(super) fn scan(_: &Row, argv: &[Bytes]) -> Parsed {
+fn scan(_: &Row, argv: &[Bytes]) -> Parsed {
     let cursor = parse_u64(&argv[1]).ok_or_else(|| Reply::error("ERR invalid cursor"))?;
     let (mut count, mut pattern, mut type_filter) = (10, None, None);
     let mut rest = argv[2..].iter();
@@ -192,15 +356,15 @@ pub(super) fn scan(_: &Row, argv: &[Bytes]) -> Parsed {
     Ok(Command::Scan { cursor, count, pattern, type_filter })
 }
 
-pub(super) fn randomkey(_: &Row, _: &[Bytes]) -> Parsed {
+fn randomkey(_: &Row, _: &[Bytes]) -> Parsed {
     Ok(Command::RandomKey)
 }
 
-pub(super) fn dbsize(_: &Row, _: &[Bytes]) -> Parsed {
+fn dbsize(_: &Row, _: &[Bytes]) -> Parsed {
     Ok(Command::DbSize)
 }
 
-pub(super) fn flush(row: &Row, argv: &[Bytes]) -> Parsed {
+fn flush(row: &Row, argv: &[Bytes]) -> Parsed {
     match &argv[1..] {
         [] => {}
         [word] if is(word, "SYNC") || is(word, "ASYNC") => {}
@@ -209,17 +373,17 @@ pub(super) fn flush(row: &Row, argv: &[Bytes]) -> Parsed {
     Ok(if row.name == "flushall" { Command::FlushAll } else { Command::FlushMain })
 }
 
-pub(super) fn watch(_: &Row, argv: &[Bytes]) -> Parsed {
+fn watch(_: &Row, argv: &[Bytes]) -> Parsed {
     Ok(Command::Watch { keys: argv[1..].to_vec() })
 }
 
-pub(super) fn object(row: &Row, argv: &[Bytes]) -> Parsed {
+fn object(row: &Row, argv: &[Bytes]) -> Parsed {
     let subcommand = row.name.rsplit('|').next().expect("rsplit yields at least one part");
     let subcommand = Bytes::from_static(subcommand.as_bytes());
     read(&argv[2], Read::Key(KeyRead::Object { key: argv[2].clone(), subcommand }))
 }
 
-pub(super) fn memory_usage(_: &Row, argv: &[Bytes]) -> Parsed {
+fn memory_usage(_: &Row, argv: &[Bytes]) -> Parsed {
     let mut rest = argv[3..].iter();
     while let Some(word) = rest.next() {
         if !is(word, "SAMPLES") || integer(rest.next().ok_or_else(syntax)?)? < 0 {
@@ -236,12 +400,12 @@ fn slot(argument: &[u8]) -> Result<Slot, Reply> {
     }
 }
 
-pub(super) fn count_in_slot(_: &Row, argv: &[Bytes]) -> Parsed {
+fn count_in_slot(_: &Row, argv: &[Bytes]) -> Parsed {
     let slot = slot(&argv[2])?;
     Ok(Command::Read { slot, read: Read::Key(KeyRead::CountInSlot { slot }) })
 }
 
-pub(super) fn keys_in_slot(_: &Row, argv: &[Bytes]) -> Parsed {
+fn keys_in_slot(_: &Row, argv: &[Bytes]) -> Parsed {
     let slot = slot(&argv[2])?;
     let count = integer(&argv[3])?;
     if count < 0 {

@@ -1,88 +1,44 @@
-//! The levels at which each command has a meaning, by its name alone. `COMMAND` lists a name with
-//! each of its levels, and the page `docs/reference/redis-protocol.md` shows them.
+//! The consistency levels that a command accepts, as its row declares them. `COMMAND` lists a name
+//! with each of its levels, and so does `docs/reference/commands.md`.
 //!
-//! For a request, [`Command::has`](crate::command::Command::has) decides, which looks at the
-//! options too; the tests below compare both. A command whose answer is a decision (a condition, a
-//! pop, a move) has the two strong levels. One that lists or counts keys sees committed state only,
-//! so it is not causal.
+//! For an actual request, [`Command::has`](crate::command::Command::has) decides, and it also
+//! considers the options. The tests below compare the two.
 
 use super::Row;
 use crate::level::Level;
 
-/// Writes that have a meaning below sequential, and the options with which they have none.
-const WEAK: &[(&str, &str)] = &[
-    ("append", ""),
-    ("decr", ""),
-    ("decrby", ""),
-    ("del", ""),
-    ("expire", "without NX, XX, GT, LT"),
-    ("expireat", "without NX, XX, GT, LT"),
-    ("geoadd", "without NX, XX"),
-    ("getex", "without EX, PX, EXAT, PXAT, PERSIST"),
-    ("hdel", ""),
-    ("hincrby", ""),
-    ("hincrbyfloat", ""),
-    ("hmset", ""),
-    ("hset", ""),
-    ("incr", ""),
-    ("incrby", ""),
-    ("incrbyfloat", ""),
-    ("lpush", ""),
-    ("mset", ""),
-    ("persist", ""),
-    ("pexpire", "without NX, XX, GT, LT"),
-    ("pexpireat", "without NX, XX, GT, LT"),
-    ("psetex", ""),
-    ("rpush", ""),
-    ("sadd", ""),
-    ("set", "without NX, XX, IFEQ, IFNE, GET, KEEPTTL"),
-    ("setex", ""),
-    ("srem", ""),
-    ("unlink", ""),
-    ("zadd", "without NX, XX, GT, LT"),
-    ("zincrby", ""),
-    ("zrem", ""),
-];
-
-/// Reads that list or count keys.
-const OF_THE_KEY_SPACE: &[&str] =
-    &["cluster|countkeysinslot", "cluster|getkeysinslot", "dbsize", "keys", "randomkey", "scan"];
-
-/// Scripts decide something, whatever they do.
-const SCRIPTS: &[&str] = &["eval", "eval_ro", "evalsha", "evalsha_ro", "fcall", "fcall_ro"];
+/// The consistency levels that a command accepts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Levels {
+    /// It takes no level. A container has the levels of its subcommands.
+    None,
+    /// Linearizable and sequential. This is for scripts, and for writes whose reply is a decision:
+    /// a condition, a pop, a move.
+    Strong,
+    /// All but causal. This is for reads that list or count keys, which see only committed state.
+    AllButCausal,
+    /// All four levels.
+    All,
+    /// All four levels, but only the strong ones with any of these options.
+    AllWithout(&'static [&'static str]),
+}
 
 impl Row {
-    /// Whether the command has a meaning at this level, at least with some options.
+    /// Whether the command accepts this level, at least with some options.
     pub fn has_level(&self, level: Level) -> bool {
-        let has = |row: &Row| match level {
-            Level::Linearizable | Level::Sequential => true,
-            Level::Causal | Level::Eventual if row.is_write() => {
-                WEAK.iter().any(|(name, _)| *name == row.name)
-            }
-            Level::Causal | Level::Eventual if SCRIPTS.contains(&row.name) => false,
-            Level::Causal => !OF_THE_KEY_SPACE.contains(&row.name),
-            Level::Eventual => true,
-        };
-        let subcommands = self.subcommands();
-        self.takes_level()
-            && if subcommands.is_empty() {
-                has(self)
-            } else {
-                subcommands.iter().any(|row| row.takes_level() && has(row))
-            }
-    }
-
-    /// The options that the command cannot have below sequential, in words. Empty if there are
-    /// none.
-    pub fn weak_condition(&self) -> &'static str {
-        WEAK.iter().find(|(name, _)| *name == self.name).map_or("", |(_, condition)| condition)
+        match self.levels {
+            Levels::None => self.subcommands().iter().any(|row| row.has_level(level)),
+            Levels::Strong => !level.is_weak(),
+            Levels::AllButCausal => level != Level::Causal,
+            Levels::All | Levels::AllWithout(_) => true,
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::commands::{Family, lookup, parse_request, syntax, table};
+    use crate::commands::{Family, lookup, parse_request, table};
     use bytes::Bytes;
 
     /// Each write with its simplest arguments. Some come again with options that make their answer
@@ -115,12 +71,12 @@ mod tests {
                     "{line}, {level}"
                 );
             }
-            assert!(is_plain || !row.weak_condition().is_empty(), "{line}");
+            assert!(is_plain || matches!(row.levels, Levels::AllWithout(_)), "{line}");
             seen.push(row.name);
         }
         let writes = table().iter().filter(|row| row.is_write() && matches!(row.family, Family::Data(_)));
         for row in writes {
-            assert!(seen.contains(&row.name), "{} is not tried", row.name);
+            assert!(seen.contains(&row.name), "{} is missing from WRITES", row.name);
         }
     }
 
@@ -138,21 +94,33 @@ mod tests {
         }
     }
 
-    /// Takes the options from `syntax`, so none can be forgotten here.
+    #[test]
+    fn data_commands_and_stored_scripts_declare_levels() {
+        for row in table() {
+            let is_data = matches!(row.family, Family::Data(_)) && !row.is_of_its_connection();
+            let needs_levels = is_data || row.calls_stored_script();
+            assert_eq!(row.levels != Levels::None, needs_levels, "{}: check `.levels(…)`", row.name);
+        }
+    }
+
+    /// Takes the options from each row's syntax, so none can be forgotten here.
     #[test]
     fn an_option_is_named_if_and_only_if_it_has_no_meaning_below_sequential() {
-        let mut named = 0;
-        for (name, condition) in WEAK {
-            let row = lookup(name.as_bytes()).expect(name);
-            let listed: Vec<&str> = condition.trim_start_matches("without ").split(", ").collect();
-            let words = syntax::syntax_of(row).split(|letter: char| !letter.is_ascii_alphanumeric());
+        for row in table().iter().filter(|row| row.is_write()) {
+            let listed = match row.levels {
+                Levels::All => &[][..],
+                Levels::AllWithout(options) => options,
+                _ => continue,
+            };
+            let (name, mut named) = (row.name, 0);
+            let words = row.syntax.split(|letter: char| !letter.is_ascii_alphanumeric());
             for option in words.filter(|word| word.starts_with(|first: char| first.is_ascii_uppercase())) {
                 let value = match option {
                     "IFEQ" | "IFNE" => "w",
                     "EX" | "PX" | "EXAT" | "PXAT" => "9",
                     _ => "",
                 };
-                let line = match *name {
+                let line = match name {
                     "getex" => format!("getex k {option} {value}"),
                     "zadd" => format!("zadd z {option} 1 a"),
                     "geoadd" => format!("geoadd z {option} 1 1 a"),
@@ -167,8 +135,7 @@ mod tests {
                 }
                 named += usize::from(is_listed);
             }
+            assert_eq!(named, listed.len(), "{name}: a listed option is not in its syntax");
         }
-        let all = WEAK.iter().filter(|(_, condition)| !condition.is_empty());
-        assert_eq!(named, all.map(|(_, condition)| condition.split(", ").count()).sum::<usize>());
     }
 }

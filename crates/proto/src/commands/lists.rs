@@ -1,16 +1,104 @@
 //! Rows and parsers of the list commands.
 
-use super::Row;
 use super::arguments::{integer, is, read, syntax, write, wrong_number};
 use super::blocking::first_of;
 use super::number::parse_i64;
 use super::sets::{count_not_negative, counted_keys, numkeys_too_few, write_to_keys};
+use super::{Family, Levels, Row};
 use crate::command::Command;
 use crate::ops::{End, ListRead, ListWrite, Read, Write};
 use crate::reply::Reply;
 use bytes::Bytes;
 
 type Parsed = Result<Command, Reply>;
+
+pub(super) const ROWS: &[Row] = &[
+    Row::new("lindex", 3, &["readonly"], Family::Data(lindex))
+        .docs("list", "1.0.0", "Returns the list element at an index.")
+        .syntax("key index")
+        .keys(1, 1, 1, &["RO access"])
+        .levels(Levels::All),
+    Row::new("linsert", 5, &["write", "denyoom"], Family::Data(linsert))
+        .docs("list", "2.2.0", "Inserts a list element next to a pivot element.")
+        .syntax("key (BEFORE | AFTER) pivot element")
+        .keys(1, 1, 1, &["RW insert"])
+        .levels(Levels::Strong),
+    Row::new("llen", 2, &["readonly", "fast"], Family::Data(llen))
+        .docs("list", "1.0.0", "Counts the elements of a list.")
+        .syntax("key")
+        .keys(1, 1, 1, &["RO"])
+        .levels(Levels::All),
+    Row::new("lmove", 5, &["write", "denyoom"], Family::Data(lmove))
+        .docs("list", "6.2.0", "Moves an element between the ends of two lists.")
+        .syntax("source destination (LEFT | RIGHT) (LEFT | RIGHT)")
+        .keys(1, 2, 1, &["RW access delete", "RW insert"])
+        .levels(Levels::Strong),
+    Row::new("lmpop", -4, &["write", "movablekeys"], Family::Data(lmpop))
+        .docs("list", "7.0.0", "Pops elements from the first non-empty list.")
+        .syntax("numkeys key... (LEFT | RIGHT) [COUNT count]")
+        .movable_keys(&["RW access delete"])
+        .levels(Levels::Strong),
+    Row::new("lpop", -2, &["write", "fast"], Family::Data(lpop))
+        .docs("list", "1.0.0", "Pops elements from the head of a list.")
+        .syntax("key [count]")
+        .keys(1, 1, 1, &["RW access delete"])
+        .levels(Levels::Strong),
+    Row::new("lpos", -3, &["readonly"], Family::Data(lpos))
+        .docs("list", "6.0.6", "Finds the indexes of a value in a list.")
+        .syntax("key element [RANK rank] [COUNT num-matches] [MAXLEN len]")
+        .keys(1, 1, 1, &["RO access"])
+        .levels(Levels::All),
+    Row::new("lpush", -3, &["write", "denyoom", "fast"], Family::Data(lpush))
+        .docs("list", "1.0.0", "Pushes elements onto the head of a list.")
+        .syntax("key element...")
+        .keys(1, 1, 1, &["RW insert"])
+        .levels(Levels::All),
+    Row::new("lpushx", -3, &["write", "denyoom", "fast"], Family::Data(lpushx))
+        .docs("list", "2.2.0", "Like LPUSH, but only if the list exists.")
+        .syntax("key element...")
+        .keys(1, 1, 1, &["RW insert"])
+        .levels(Levels::Strong),
+    Row::new("lrange", 4, &["readonly"], Family::Data(lrange))
+        .docs("list", "1.0.0", "Returns the list elements in an index range.")
+        .syntax("key start stop")
+        .keys(1, 1, 1, &["RO access"])
+        .levels(Levels::All),
+    Row::new("lrem", 4, &["write"], Family::Data(lrem))
+        .docs("list", "1.0.0", "Removes occurrences of a value from a list.")
+        .syntax("key count element")
+        .keys(1, 1, 1, &["RW delete"])
+        .levels(Levels::Strong),
+    Row::new("lset", 4, &["write", "denyoom"], Family::Data(lset))
+        .docs("list", "1.0.0", "Replaces the list element at an index.")
+        .syntax("key index element")
+        .keys(1, 1, 1, &["RW update"])
+        .levels(Levels::Strong),
+    Row::new("ltrim", 4, &["write"], Family::Data(ltrim))
+        .docs("list", "1.0.0", "Trims a list to an index range.")
+        .syntax("key start stop")
+        .keys(1, 1, 1, &["RW delete"])
+        .levels(Levels::Strong),
+    Row::new("rpop", -2, &["write", "fast"], Family::Data(rpop))
+        .docs("list", "1.0.0", "Pops elements from the tail of a list.")
+        .syntax("key [count]")
+        .keys(1, 1, 1, &["RW access delete"])
+        .levels(Levels::Strong),
+    Row::new("rpoplpush", 3, &["write", "denyoom"], Family::Data(rpoplpush))
+        .docs("list", "1.2.0", "Moves the tail of one list to the head of another.")
+        .syntax("source destination")
+        .keys(1, 2, 1, &["RW access delete", "RW insert"])
+        .levels(Levels::Strong),
+    Row::new("rpush", -3, &["write", "denyoom", "fast"], Family::Data(rpush))
+        .docs("list", "1.0.0", "Pushes elements onto the tail of a list.")
+        .syntax("key element...")
+        .keys(1, 1, 1, &["RW insert"])
+        .levels(Levels::All),
+    Row::new("rpushx", -3, &["write", "denyoom", "fast"], Family::Data(rpushx))
+        .docs("list", "2.2.0", "Like RPUSH, but only if the list exists.")
+        .syntax("key element...")
+        .keys(1, 1, 1, &["RW insert"])
+        .levels(Levels::Strong),
+];
 
 pub(super) fn end(word: &[u8]) -> Result<End, Reply> {
     if is(word, "LEFT") {
@@ -27,19 +115,19 @@ fn push(argv: &[Bytes], end: End, only_if_present: bool) -> Parsed {
     write(&argv[1], Write::List(ListWrite::Push { key, values, end, only_if_present }))
 }
 
-pub(super) fn lpush(_: &Row, argv: &[Bytes]) -> Parsed {
+fn lpush(_: &Row, argv: &[Bytes]) -> Parsed {
     push(argv, End::Left, false)
 }
 
-pub(super) fn rpush(_: &Row, argv: &[Bytes]) -> Parsed {
+fn rpush(_: &Row, argv: &[Bytes]) -> Parsed {
     push(argv, End::Right, false)
 }
 
-pub(super) fn lpushx(_: &Row, argv: &[Bytes]) -> Parsed {
+fn lpushx(_: &Row, argv: &[Bytes]) -> Parsed {
     push(argv, End::Left, true)
 }
 
-pub(super) fn rpushx(_: &Row, argv: &[Bytes]) -> Parsed {
+fn rpushx(_: &Row, argv: &[Bytes]) -> Parsed {
     push(argv, End::Right, true)
 }
 
@@ -52,11 +140,11 @@ fn pop(row: &Row, argv: &[Bytes], end: End) -> Parsed {
     write(&argv[1], Write::List(ListWrite::Pop { key: argv[1].clone(), end, count }))
 }
 
-pub(super) fn lpop(row: &Row, argv: &[Bytes]) -> Parsed {
+fn lpop(row: &Row, argv: &[Bytes]) -> Parsed {
     pop(row, argv, End::Left)
 }
 
-pub(super) fn rpop(row: &Row, argv: &[Bytes]) -> Parsed {
+fn rpop(row: &Row, argv: &[Bytes]) -> Parsed {
     pop(row, argv, End::Right)
 }
 
@@ -72,29 +160,29 @@ pub(super) fn pop_count(rest: &[Bytes]) -> Result<u64, Reply> {
     }
 }
 
-pub(super) fn lmpop(_: &Row, argv: &[Bytes]) -> Parsed {
+fn lmpop(_: &Row, argv: &[Bytes]) -> Parsed {
     let (keys, rest) = counted_keys(argv, 1, numkeys_too_few, syntax)?;
     let end = end(argv.get(rest).ok_or_else(syntax)?)?;
     let count = pop_count(&argv[rest + 1..])?;
     first_of(keys, |keys| Write::List(ListWrite::MultiPop { keys, end, count }))
 }
 
-pub(super) fn lset(_: &Row, argv: &[Bytes]) -> Parsed {
+fn lset(_: &Row, argv: &[Bytes]) -> Parsed {
     let (key, index, value) = (argv[1].clone(), integer(&argv[2])?, argv[3].clone());
     write(&argv[1], Write::List(ListWrite::Set { key, index, value }))
 }
 
-pub(super) fn lrem(_: &Row, argv: &[Bytes]) -> Parsed {
+fn lrem(_: &Row, argv: &[Bytes]) -> Parsed {
     let (key, count, value) = (argv[1].clone(), integer(&argv[2])?, argv[3].clone());
     write(&argv[1], Write::List(ListWrite::Remove { key, count, value }))
 }
 
-pub(super) fn ltrim(_: &Row, argv: &[Bytes]) -> Parsed {
+fn ltrim(_: &Row, argv: &[Bytes]) -> Parsed {
     let (key, start, stop) = (argv[1].clone(), integer(&argv[2])?, integer(&argv[3])?);
     write(&argv[1], Write::List(ListWrite::Trim { key, start, stop }))
 }
 
-pub(super) fn linsert(_: &Row, argv: &[Bytes]) -> Parsed {
+fn linsert(_: &Row, argv: &[Bytes]) -> Parsed {
     let before = is(&argv[2], "BEFORE");
     if !before && !is(&argv[2], "AFTER") {
         return Err(syntax());
@@ -108,29 +196,29 @@ fn move_element(argv: &[Bytes], from_end: End, to_end: End) -> Parsed {
     write_to_keys(argv[1..3].iter(), Write::List(ListWrite::Move { from, to, from_end, to_end }))
 }
 
-pub(super) fn lmove(_: &Row, argv: &[Bytes]) -> Parsed {
+fn lmove(_: &Row, argv: &[Bytes]) -> Parsed {
     move_element(argv, end(&argv[3])?, end(&argv[4])?)
 }
 
-pub(super) fn rpoplpush(_: &Row, argv: &[Bytes]) -> Parsed {
+fn rpoplpush(_: &Row, argv: &[Bytes]) -> Parsed {
     move_element(argv, End::Right, End::Left)
 }
 
-pub(super) fn lrange(_: &Row, argv: &[Bytes]) -> Parsed {
+fn lrange(_: &Row, argv: &[Bytes]) -> Parsed {
     let (key, start, stop) = (argv[1].clone(), integer(&argv[2])?, integer(&argv[3])?);
     read(&argv[1], Read::List(ListRead::Range { key, start, stop }))
 }
 
-pub(super) fn llen(_: &Row, argv: &[Bytes]) -> Parsed {
+fn llen(_: &Row, argv: &[Bytes]) -> Parsed {
     read(&argv[1], Read::List(ListRead::Len { key: argv[1].clone() }))
 }
 
-pub(super) fn lindex(_: &Row, argv: &[Bytes]) -> Parsed {
+fn lindex(_: &Row, argv: &[Bytes]) -> Parsed {
     let (key, index) = (argv[1].clone(), integer(&argv[2])?);
     read(&argv[1], Read::List(ListRead::Index { key, index }))
 }
 
-pub(super) fn lpos(_: &Row, argv: &[Bytes]) -> Parsed {
+fn lpos(_: &Row, argv: &[Bytes]) -> Parsed {
     let (key, value) = (argv[1].clone(), argv[2].clone());
     let (mut rank, mut count, mut max_len) = (1, None, 0);
     let not_negative = |argument: &Bytes, name: &str| {

@@ -1,26 +1,26 @@
-//! The command table, and everything that is made from it: parsers, error texts, `COMMAND`, and the
-//! list in `docs/reference/redis-protocol.md`.
+//! The command table, and everything derived from it: parsing, errors, the replies to `COMMAND` and
+//! `HELP`, and `docs/reference/commands.md`.
 //!
-//! * `table`: one row for each command and subcommand.
-//! * `strings`, `keys`, `sets`, `hashes`, `lists`, `sorted_sets`, `sorted_set_ranges`: from
-//!   arguments to [`Command`]s, with errors in Redis's words.
-//! * `streams`, `stream_groups`: entries, and the consumers that share them.
-//! * `bitmaps`: bits of strings, and sketches. `selections`: places on the earth, and SORT.
-//! * `consistency`: levels, for a connection or by a command's suffix.
-//! * `levels`: at which levels each command has a meaning.
-//! * `with`: the command that sets level, number and deadline of one request.
-//! * `wait`: how many nodes hold a connection's writes. `scripts`: EVAL.
-//! * `blocking`: pops that wait for an element. `subscribers`: messages between clients.
-//! * `later`: commands of Redis that this version does not have.
-//! * `describe`, `key_specs`, `counted_keys`, `syntax`, `help`: the replies to `COMMAND` and
-//!   `HELP`.
+//! Each command has one [`Row`], in the `ROWS` of the module that has its parser. `table` merges
+//! and sorts them at compile time. `CONTRIBUTING.md` lists the steps for adding a command.
 //!
-//! Invariant: a command that the table does not list exists nowhere. A front calls [`resolve`]
-//! first and dispatches on the row.
+//! * `strings`, `keys`, `sets`, `hashes`, `field_expiries`, `lists`, `sorted_sets`,
+//!   `sorted_set_ranges`, `streams`, `stream_groups`, `bitmaps`, `geo`, `sort`, `blocking`,
+//!   `scripts`, `pubsub`, `wait`: data commands, parsed into [`Command`]s with Redis's error texts.
+//! * `consistency`, `with`: the level and other options of a connection or a request.
+//! * `connection`, `transactions`, `server`, `cluster`: commands that the frontend executes.
+//! * `unsupported`: Redis commands that Quartet lacks.
+//! * `levels`, `syntax`, `key_specs`, `key_positions`: interpret the fields of a row.
+//! * `describe`, `help`: the replies to `COMMAND` and `HELP`.
+//!
+//! Invariant: a command that is not in the table does not exist. A frontend calls [`resolve`] first
+//! and dispatches on the row.
 
 mod arguments;
 mod bitmaps;
 mod blocking;
+mod cluster;
+mod connection;
 pub mod consistency;
 mod key_positions;
 mod describe;
@@ -36,6 +36,7 @@ mod lists;
 pub mod number;
 mod scripts;
 mod geo;
+mod server;
 mod sets;
 mod sort;
 mod sorted_set_ranges;
@@ -46,6 +47,7 @@ mod strings;
 mod pubsub;
 mod syntax;
 mod table;
+mod transactions;
 mod wait;
 mod with;
 
@@ -53,6 +55,7 @@ pub use describe::{
     command_count, command_docs, command_getkeys, command_getkeysandflags, command_info, command_list,
 };
 pub use help::help;
+pub use levels::Levels;
 pub use unsupported::LATER;
 pub use scripts::StoredCall;
 pub use with::client_number;
@@ -63,55 +66,64 @@ use crate::limits::{MAX_KEY_BYTES, MAX_KEYS_PER_COMMAND};
 use crate::reply::Reply;
 use bytes::Bytes;
 
-/// Makes a command of arguments whose number has been checked.
+/// Parses arguments whose count has already been checked against the arity.
 pub type Parser = fn(&Row, &[Bytes]) -> Result<Command, Reply>;
 
-/// One command or subcommand.
+/// One command or subcommand. Arities, flags and key positions match Redis 7, because clients route
+/// by them.
 #[derive(Clone, Copy, Debug)]
 pub struct Row {
     /// In lower case. A subcommand is `container|subcommand`.
     pub name: &'static str,
-    /// How many arguments there must be, the name (and the subcommand's) included. If negative,
-    /// there may be more.
+    /// The number of arguments, including the name and the subcommand. A negative arity is a
+    /// minimum.
     pub arity: i32,
     /// The flags in `COMMAND`.
     pub flags: &'static [&'static str],
     /// The positions of its keys.
     pub keys: KeyRange,
+    /// The flags of each key specification, such as `RW access update`. The first is `RO`, `RW`,
+    /// `OW` (overwritten) or `RM` (removed); the rest describe what happens to the value. The last
+    /// specification applies to all remaining keys.
+    pub key_usage: &'static [&'static str],
+    /// Its arguments, in the notation that `syntax.rs` describes.
+    pub syntax: &'static str,
+    /// The consistency levels that it accepts.
+    pub levels: Levels,
     /// The group in Redis's documentation.
     pub group: &'static str,
-    /// The version of Redis that introduced it; `quartet` for our own.
+    /// The Redis version that introduced it, or `quartet` for Quartet's own commands.
     pub since: &'static str,
-    /// One sentence.
+    /// One sentence for `COMMAND DOCS`, `HELP` and the manual.
     pub summary: &'static str,
-    /// The part of the node that answers it.
+    /// The component that executes it.
     pub family: Family,
 }
 
-/// The part of the node that answers a command.
+/// The component that executes a command.
 #[derive(Clone, Copy, Debug)]
 pub enum Family {
-    /// The front, from the state of the connection.
+    /// The frontend, from the connection's state.
     Connection,
-    /// The front, from the state of the node.
+    /// The frontend, from the node's state.
     Server,
-    /// The front, from the shard map.
+    /// The frontend, from the shard map.
     Cluster,
-    /// The core, from the shards.
+    /// The core, on the shards.
     Data(Parser),
-    /// `WITH`: the core, after the front has read the options.
+    /// `WITH`: the core, after the frontend has parsed the options.
     Wrapper,
-    /// MULTI, EXEC and the like: the front keeps the commands in between.
+    /// MULTI, EXEC and related commands: the frontend queues the commands in between.
     Transaction,
-    /// Scripts by their names: the front knows them, or asks the core.
+    /// Stored scripts and functions: the frontend has them cached, or fetches them from the core.
     Scripts,
-    /// DUMP and RESTORE: the front translates a value, and the core reads or writes it.
+    /// DUMP and RESTORE: the frontend converts the value, and the core reads or writes it.
     Payload,
-    /// SUBSCRIBE and the like: the front and the core keep who has subscribed.
+    /// SUBSCRIBE and related commands: the frontend and the core track the subscribers.
     Subscription,
 }
 
-/// Positions of keys among the arguments, in the form of `COMMAND`.
+/// The positions of the keys among the arguments, as `COMMAND` reports them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeyRange {
     /// The first key's position; 0 if there are no keys.
@@ -126,7 +138,7 @@ impl KeyRange {
     /// No keys.
     pub const NONE: KeyRange = KeyRange { first: 0, last: 0, step: 0 };
 
-    /// The key positions in a command of so many arguments.
+    /// The key positions in a command line with this many arguments.
     pub fn positions(self, arguments: usize) -> impl Iterator<Item = usize> {
         let count = i32::try_from(arguments).unwrap_or(i32::MAX);
         let last = if self.last < 0 { count + self.last } else { self.last.min(count - 1) };
@@ -136,6 +148,46 @@ impl KeyRange {
 }
 
 impl Row {
+    /// Starts a row without arguments, keys or levels. The methods below add them, and `table` or a
+    /// unit test fails if one that the command needs is missing.
+    const fn new(name: &'static str, arity: i32, flags: &'static [&'static str], family: Family) -> Row {
+        Row {
+            name,
+            arity,
+            flags,
+            keys: KeyRange::NONE,
+            key_usage: &[],
+            syntax: "",
+            levels: Levels::None,
+            group: "",
+            since: "",
+            summary: "",
+            family,
+        }
+    }
+
+    const fn docs(self, group: &'static str, since: &'static str, summary: &'static str) -> Row {
+        Row { group, since, summary, ..self }
+    }
+
+    const fn syntax(self, syntax: &'static str) -> Row {
+        Row { syntax, ..self }
+    }
+
+    /// Sets the fixed key positions, and the usage of all keys.
+    const fn keys(self, first: i32, last: i32, step: i32, key_usage: &'static [&'static str]) -> Row {
+        Row { keys: KeyRange { first, last, step }, key_usage, ..self }
+    }
+
+    /// Sets the key usage of a command that has no fixed key positions.
+    const fn movable_keys(self, key_usage: &'static [&'static str]) -> Row {
+        Row { key_usage, ..self }
+    }
+
+    const fn levels(self, levels: Levels) -> Row {
+        Row { levels, ..self }
+    }
+
     /// The command whose subcommand this is.
     pub fn container(&self) -> Option<&'static str> {
         self.name.split_once('|').map(|(container, _)| container)
@@ -152,23 +204,18 @@ impl Row {
         &rest[..count]
     }
 
-    /// Whether so many arguments (name and subcommand included) are right.
+    /// Whether this number of arguments, including name and subcommand, matches the arity.
     pub fn takes(&self, arguments: usize) -> bool {
         let wanted = self.arity.unsigned_abs() as usize;
         if self.arity < 0 { arguments >= wanted } else { arguments == wanted }
     }
 
-    /// Whether its name may end in a level.
+    /// Whether its name accepts a level suffix. A container does if one of its subcommands does.
     pub fn takes_level(&self) -> bool {
-        match self.family {
-            Family::Data(_) => !self.is_of_its_connection(),
-            Family::Scripts => self.calls_stored_script(),
-            // The container of subcommands on keys.
-            _ => self.subcommands().iter().any(|row| row.takes_level()),
-        }
+        !matches!(self.levels, Levels::None) || self.subcommands().iter().any(Row::takes_level)
     }
 
-    /// Whether the core answers it from the state of the connection, without a key or a level.
+    /// Whether the core executes it on the connection's state, and so without a level.
     pub fn is_of_its_connection(&self) -> bool {
         self.name.starts_with("session")
             || matches!(self.name, "wait" | "watch" | "publish" | "spublish")
@@ -181,22 +228,21 @@ impl Row {
     }
 }
 
-/// Every command and subcommand of this version, sorted by name. Subcommands follow their
-/// container.
+/// All commands and subcommands, sorted by name. Subcommands follow their container.
 pub fn table() -> &'static [Row] {
-    table::ROWS
+    &table::ROWS
 }
 
-/// The row of a command by its name in any case of letters; for a subcommand, by
-/// `container|subcommand`. The name of a data command may end in a level: `get@sequential`.
+/// Finds a row by name, ignoring case. A subcommand is `container|subcommand`. The name of a data
+/// command can have a level suffix: `get@sequential`.
 pub fn lookup(name: &[u8]) -> Option<&'static Row> {
     let (name, level) = consistency::split(name);
     let row = &table()[index::place_of(name)?];
     (level.is_none() || row.takes_level()).then_some(row)
 }
 
-/// Finds the row for these arguments, subcommands included, and checks the number of arguments.
-/// Otherwise returns the error for the client. `argv` is never empty.
+/// Finds the row of a command line, resolving subcommands, and checks the arity. Otherwise returns
+/// the error reply. `argv` is never empty.
 pub fn resolve(argv: &[Bytes]) -> Result<&'static Row, Reply> {
     let Some(mut row) = lookup(&argv[0]).filter(|row| row.container().is_none()) else {
         return Err(unsupported::unknown(argv));
@@ -214,15 +260,15 @@ pub fn resolve(argv: &[Bytes]) -> Result<&'static Row, Reply> {
     Ok(row)
 }
 
-/// Parses a data command, or returns the error for the client. It refuses `WITH`, and commands that
-/// the front answers itself.
+/// Parses a data command, or returns the error reply. Rejects `WITH` and the commands that the
+/// frontend executes.
 pub fn parse(argv: &[Bytes]) -> Result<Command, Reply> {
     parse_row(resolve(argv)?, argv, Database::MAIN)
 }
 
 fn parse_row(row: &Row, argv: &[Bytes], database: Database) -> Result<Command, Reply> {
     let Family::Data(parser) = row.family else {
-        return Err(Reply::error(format!("ERR '{}' is not a command on keys", row.name)));
+        return Err(Reply::error(format!("ERR '{}' is not a data command", row.name)));
     };
     let positions = row.key_positions(argv);
     let longest = if database == Database::MAIN { MAX_KEY_BYTES } else { MAX_KEY_BYTES - TAG_BYTES };
@@ -232,7 +278,7 @@ fn parse_row(row: &Row, argv: &[Bytes], database: Database) -> Result<Command, R
         }
         if Database::of(&argv[at]) != Database::MAIN {
             return Err(Reply::error(
-                "ERR keys that begin with these five bytes belong to another database; SELECT it",
+                "ERR the first five bytes of this key are reserved for another database; use SELECT to access it",
             ));
         }
     }
@@ -250,13 +296,12 @@ fn parse_row(row: &Row, argv: &[Bytes], database: Database) -> Result<Command, R
     parser(row, &stored).map(|command| command.within(database))
 }
 
-/// A request for the core, and how its client wants the answer.
+/// A request for the core, and the reply format that the client asked for.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Parsed {
     /// The request.
     pub request: Request,
-    /// Whether the answer is `[reply, {level, node, version, as_of, …}]` instead of the reply
-    /// alone.
+    /// Whether the reply is `[reply, {level, node, version, as_of, …}]` instead of the plain reply.
     pub meta: bool,
 }
 
@@ -270,7 +315,7 @@ pub fn parse_request(argv: &[Bytes]) -> Result<Parsed, Reply> {
     parse_request_in(Database::MAIN, argv)
 }
 
-/// The same for a client that has selected a database.
+/// Like [`parse_request`], for a client that has selected a database.
 pub fn parse_request_in(database: Database, argv: &[Bytes]) -> Result<Parsed, Reply> {
     let row = resolve(argv)?;
     if matches!(row.family, Family::Wrapper) {

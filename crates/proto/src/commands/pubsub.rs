@@ -1,7 +1,7 @@
 //! Rows of the Pub/Sub commands, and the parsers of PUBLISH and PUBSUB. The frontend tracks each
 //! client's subscriptions.
 
-use super::Row;
+use super::{Family, Row};
 use crate::command::Command;
 use crate::reply::Reply;
 use crate::subscribers::{Publication, ToSubscribers};
@@ -9,12 +9,60 @@ use bytes::Bytes;
 
 type Parsed = Result<Command, Reply>;
 
-pub(super) fn publish(row: &Row, argv: &[Bytes]) -> Parsed {
+pub(super) const ROWS: &[Row] = &[
+    Row::new("psubscribe", -2, &["pubsub", "noscript", "loading", "stale"], Family::Subscription)
+        .docs("pubsub", "2.0.0", "Subscribes to channels that match glob patterns.")
+        .syntax("pattern..."),
+    Row::new("publish", 3, &["pubsub", "loading", "stale", "fast"], Family::Data(publish))
+        .docs("pubsub", "2.0.0", "Sends a message to a channel's subscribers on all nodes.")
+        .syntax("channel message"),
+    Row::new("pubsub", -2, &[], Family::Server)
+        .docs("pubsub", "2.8.0", "Inspects Pub/Sub subscriptions."),
+    Row::new("pubsub|channels", -2, &["pubsub", "loading", "stale"], Family::Data(pubsub))
+        .docs("pubsub", "2.8.0", "Lists the channels that have subscribers.")
+        .syntax("[pattern]"),
+    Row::new("pubsub|help", 2, &["loading", "stale"], Family::Server)
+        .docs("pubsub", "6.2.0", "Lists the subcommands."),
+    Row::new("pubsub|numpat", 2, &["pubsub", "loading", "stale"], Family::Data(pubsub))
+        .docs("pubsub", "2.8.0", "Counts the patterns that have subscribers."),
+    Row::new("pubsub|numsub", -2, &["pubsub", "loading", "stale"], Family::Data(pubsub))
+        .docs("pubsub", "2.8.0", "Counts the subscribers of each given channel.")
+        .syntax("[channel...]"),
+    Row::new("pubsub|shardchannels", -2, &["pubsub", "loading", "stale"], Family::Data(pubsub))
+        .docs("pubsub", "7.0.0", "Lists the shard channels that have subscribers.")
+        .syntax("[pattern]"),
+    Row::new("pubsub|shardnumsub", -2, &["pubsub", "loading", "stale"], Family::Data(pubsub))
+        .docs("pubsub", "7.0.0", "Counts the subscribers of each given shard channel.")
+        .syntax("[shardchannel...]"),
+    Row::new("punsubscribe", -1, &["pubsub", "noscript", "loading", "stale"], Family::Subscription)
+        .docs("pubsub", "2.0.0", "Unsubscribes from patterns.")
+        .syntax("[pattern...]"),
+    Row::new("spublish", 3, &["pubsub", "loading", "stale", "fast"], Family::Data(publish))
+        .docs("pubsub", "7.0.0", "Sends a message to a shard channel's subscribers on all nodes.")
+        .syntax("shardchannel message")
+        .keys(1, 1, 1, &["RO access"]),
+    Row::new("ssubscribe", -2, &["pubsub", "noscript", "loading", "stale"], Family::Subscription)
+        .docs("pubsub", "7.0.0", "Subscribes to shard channels.")
+        .syntax("shardchannel...")
+        .keys(1, -1, 1, &["RO access"]),
+    Row::new("subscribe", -2, &["pubsub", "noscript", "loading", "stale"], Family::Subscription)
+        .docs("pubsub", "2.0.0", "Subscribes to channels.")
+        .syntax("channel..."),
+    Row::new("sunsubscribe", -1, &["pubsub", "noscript", "loading", "stale"], Family::Subscription)
+        .docs("pubsub", "7.0.0", "Unsubscribes from shard channels.")
+        .syntax("[shardchannel...]")
+        .keys(1, -1, 1, &["RO access"]),
+    Row::new("unsubscribe", -1, &["pubsub", "noscript", "loading", "stale"], Family::Subscription)
+        .docs("pubsub", "2.0.0", "Unsubscribes from channels.")
+        .syntax("[channel...]"),
+];
+
+fn publish(row: &Row, argv: &[Bytes]) -> Parsed {
     let (channel, message, is_sharded) = (argv[1].clone(), argv[2].clone(), row.name == "spublish");
     Ok(Command::ToSubscribers(ToSubscribers::Publish(Publication { channel, message, is_sharded })))
 }
 
-pub(super) fn pubsub(row: &Row, argv: &[Bytes]) -> Parsed {
+fn pubsub(row: &Row, argv: &[Bytes]) -> Parsed {
     let is_sharded = row.name.contains("|shard");
     Ok(Command::ToSubscribers(match row.name {
         "pubsub|numpat" => ToSubscribers::Patterns,

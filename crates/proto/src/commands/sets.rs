@@ -1,9 +1,9 @@
 //! Rows and parsers of the set commands, and the argument parsers that other collections share:
 //! scans, counts and key lists.
 
-use super::Row;
 use super::arguments::{integer, is, of_keys, read, syntax, write};
 use super::number::{parse_i64, parse_u64};
+use super::{Family, Levels, Row};
 use crate::command::Command;
 use crate::limits::{MAX_PATTERN_BYTES, MAX_SCAN_COUNT};
 use crate::ops::{ElementScan, Read, SetOperation, SetRead, SetWrite, Step, Write};
@@ -11,6 +11,94 @@ use crate::reply::Reply;
 use bytes::Bytes;
 
 type Parsed = Result<Command, Reply>;
+
+pub(super) const ROWS: &[Row] = &[
+    Row::new("sadd", -3, &["write", "denyoom", "fast"], Family::Data(sadd))
+        .docs("set", "1.0.0", "Adds members to a set.")
+        .syntax("key member...")
+        .keys(1, 1, 1, &["RW insert"])
+        .levels(Levels::All),
+    Row::new("scard", 2, &["readonly", "fast"], Family::Data(scard))
+        .docs("set", "1.0.0", "Counts the members of a set.")
+        .syntax("key")
+        .keys(1, 1, 1, &["RO"])
+        .levels(Levels::All),
+    Row::new("sdiff", -2, &["readonly"], Family::Data(sdiff))
+        .docs("set", "1.0.0", "Subtracts the other sets from the first.")
+        .syntax("key...")
+        .keys(1, -1, 1, &["RO access"])
+        .levels(Levels::All),
+    Row::new("sdiffstore", -3, &["write", "denyoom"], Family::Data(sdiffstore))
+        .docs("set", "1.0.0", "Stores the result of an SDIFF.")
+        .syntax("destination key...")
+        .keys(1, -1, 1, &["OW update", "RO access"])
+        .levels(Levels::Strong),
+    Row::new("sinter", -2, &["readonly"], Family::Data(sinter))
+        .docs("set", "1.0.0", "Computes the intersection of sets.")
+        .syntax("key...")
+        .keys(1, -1, 1, &["RO access"])
+        .levels(Levels::All),
+    Row::new("sintercard", -3, &["readonly", "movablekeys"], Family::Data(sintercard))
+        .docs("set", "7.0.0", "Counts the members common to several sets.")
+        .syntax("numkeys key... [LIMIT limit]")
+        .movable_keys(&["RO access"])
+        .levels(Levels::All),
+    Row::new("sinterstore", -3, &["write", "denyoom"], Family::Data(sinterstore))
+        .docs("set", "1.0.0", "Stores the result of an SINTER.")
+        .syntax("destination key...")
+        .keys(1, -1, 1, &["RW update", "RO access"])
+        .levels(Levels::Strong),
+    Row::new("sismember", 3, &["readonly", "fast"], Family::Data(sismember))
+        .docs("set", "1.0.0", "Checks whether a set contains a member.")
+        .syntax("key member")
+        .keys(1, 1, 1, &["RO"])
+        .levels(Levels::All),
+    Row::new("smembers", 2, &["readonly"], Family::Data(smembers))
+        .docs("set", "1.0.0", "Lists the members of a set.")
+        .syntax("key")
+        .keys(1, 1, 1, &["RO access"])
+        .levels(Levels::All),
+    Row::new("smismember", -3, &["readonly", "fast"], Family::Data(smismember))
+        .docs("set", "6.2.0", "Checks which of the given members a set contains.")
+        .syntax("key member...")
+        .keys(1, 1, 1, &["RO access"])
+        .levels(Levels::All),
+    Row::new("smove", 4, &["write", "fast"], Family::Data(smove))
+        .docs("set", "1.0.0", "Transfers a member between two sets.")
+        .syntax("source destination member")
+        .keys(1, 2, 1, &["RW access delete", "RW insert"])
+        .levels(Levels::Strong),
+    Row::new("spop", -2, &["write", "fast"], Family::Data(spop))
+        .docs("set", "1.0.0", "Pops random members from a set.")
+        .syntax("key [count]")
+        .keys(1, 1, 1, &["RW access delete"])
+        .levels(Levels::Strong),
+    Row::new("srandmember", -2, &["readonly"], Family::Data(srandmember))
+        .docs("set", "1.0.0", "Picks random members from a set.")
+        .syntax("key [count]")
+        .keys(1, 1, 1, &["RO access"])
+        .levels(Levels::All),
+    Row::new("srem", -3, &["write", "fast"], Family::Data(srem))
+        .docs("set", "1.0.0", "Removes members from a set.")
+        .syntax("key member...")
+        .keys(1, 1, 1, &["RW delete"])
+        .levels(Levels::All),
+    Row::new("sscan", -3, &["readonly"], Family::Data(sscan))
+        .docs("set", "2.8.0", "Pages through a set with a cursor.")
+        .syntax("key cursor [MATCH pattern] [COUNT count]")
+        .keys(1, 1, 1, &["RO access"])
+        .levels(Levels::All),
+    Row::new("sunion", -2, &["readonly"], Family::Data(sunion))
+        .docs("set", "1.0.0", "Computes the union of sets.")
+        .syntax("key...")
+        .keys(1, -1, 1, &["RO access"])
+        .levels(Levels::All),
+    Row::new("sunionstore", -3, &["write", "denyoom"], Family::Data(sunionstore))
+        .docs("set", "1.0.0", "Stores the result of an SUNION.")
+        .syntax("destination key...")
+        .keys(1, -1, 1, &["OW update", "RO access"])
+        .levels(Levels::Strong),
+];
 
 /// A write that needs all these keys at once.
 pub(super) fn write_to_keys<'a>(keys: impl Iterator<Item = &'a Bytes>, write: Write) -> Parsed {
@@ -99,17 +187,17 @@ pub(super) fn limit(rest: &[Bytes]) -> Result<u64, Reply> {
     }
 }
 
-pub(super) fn sadd(_: &Row, argv: &[Bytes]) -> Parsed {
+fn sadd(_: &Row, argv: &[Bytes]) -> Parsed {
     let (key, members) = (argv[1].clone(), argv[2..].to_vec());
     write(&argv[1], Write::Set(SetWrite::Add { key, members }))
 }
 
-pub(super) fn srem(_: &Row, argv: &[Bytes]) -> Parsed {
+fn srem(_: &Row, argv: &[Bytes]) -> Parsed {
     let (key, members) = (argv[1].clone(), argv[2..].to_vec());
     write(&argv[1], Write::Set(SetWrite::Remove { key, members }))
 }
 
-pub(super) fn spop(_: &Row, argv: &[Bytes]) -> Parsed {
+fn spop(_: &Row, argv: &[Bytes]) -> Parsed {
     let count = match &argv[2..] {
         [] => None,
         [count] => Some(count_not_negative(count)?),
@@ -118,30 +206,30 @@ pub(super) fn spop(_: &Row, argv: &[Bytes]) -> Parsed {
     write(&argv[1], Write::Set(SetWrite::Pop { key: argv[1].clone(), count, seed: 0 }))
 }
 
-pub(super) fn smove(_: &Row, argv: &[Bytes]) -> Parsed {
+fn smove(_: &Row, argv: &[Bytes]) -> Parsed {
     let (from, to, member) = (argv[1].clone(), argv[2].clone(), argv[3].clone());
     write_to_keys(argv[1..3].iter(), Write::Set(SetWrite::Move { from, to, member }))
 }
 
-pub(super) fn smembers(_: &Row, argv: &[Bytes]) -> Parsed {
+fn smembers(_: &Row, argv: &[Bytes]) -> Parsed {
     read(&argv[1], Read::Set(SetRead::Members { key: argv[1].clone() }))
 }
 
-pub(super) fn sismember(_: &Row, argv: &[Bytes]) -> Parsed {
+fn sismember(_: &Row, argv: &[Bytes]) -> Parsed {
     let (key, member) = (argv[1].clone(), argv[2].clone());
     read(&argv[1], Read::Set(SetRead::IsMember { key, member }))
 }
 
-pub(super) fn smismember(_: &Row, argv: &[Bytes]) -> Parsed {
+fn smismember(_: &Row, argv: &[Bytes]) -> Parsed {
     let (key, members) = (argv[1].clone(), argv[2..].to_vec());
     read(&argv[1], Read::Set(SetRead::AreMembers { key, members }))
 }
 
-pub(super) fn scard(_: &Row, argv: &[Bytes]) -> Parsed {
+fn scard(_: &Row, argv: &[Bytes]) -> Parsed {
     read(&argv[1], Read::Set(SetRead::Card { key: argv[1].clone() }))
 }
 
-pub(super) fn srandmember(_: &Row, argv: &[Bytes]) -> Parsed {
+fn srandmember(_: &Row, argv: &[Bytes]) -> Parsed {
     let count = match &argv[2..] {
         [] => None,
         [count] => Some(random_count(count, false)?),
@@ -150,7 +238,7 @@ pub(super) fn srandmember(_: &Row, argv: &[Bytes]) -> Parsed {
     read(&argv[1], Read::Set(SetRead::RandomMember { key: argv[1].clone(), count, seed: 0 }))
 }
 
-pub(super) fn sscan(_: &Row, argv: &[Bytes]) -> Parsed {
+fn sscan(_: &Row, argv: &[Bytes]) -> Parsed {
     let scan = element_scan(argv)?;
     read(&argv[1], Read::Set(SetRead::Scan { key: argv[1].clone(), scan }))
 }
@@ -160,19 +248,19 @@ fn combine(argv: &[Bytes], operation: SetOperation) -> Parsed {
     read_of_keys(argv[1..].iter(), Read::Set(SetRead::Combine { keys, operation }))
 }
 
-pub(super) fn sinter(_: &Row, argv: &[Bytes]) -> Parsed {
+fn sinter(_: &Row, argv: &[Bytes]) -> Parsed {
     combine(argv, SetOperation::Intersection)
 }
 
-pub(super) fn sunion(_: &Row, argv: &[Bytes]) -> Parsed {
+fn sunion(_: &Row, argv: &[Bytes]) -> Parsed {
     combine(argv, SetOperation::Union)
 }
 
-pub(super) fn sdiff(_: &Row, argv: &[Bytes]) -> Parsed {
+fn sdiff(_: &Row, argv: &[Bytes]) -> Parsed {
     combine(argv, SetOperation::Difference)
 }
 
-pub(super) fn sintercard(_: &Row, argv: &[Bytes]) -> Parsed {
+fn sintercard(_: &Row, argv: &[Bytes]) -> Parsed {
     let many = || Reply::error("ERR Number of keys can't be greater than number of args");
     let (keys, end) = counted_keys(argv, 1, numkeys_too_few, many)?;
     let limit = limit(&argv[end..])?;
@@ -184,14 +272,14 @@ fn store(argv: &[Bytes], operation: SetOperation) -> Parsed {
     write_to_keys(argv[1..].iter(), Write::Set(SetWrite::Store { to, keys, operation }))
 }
 
-pub(super) fn sinterstore(_: &Row, argv: &[Bytes]) -> Parsed {
+fn sinterstore(_: &Row, argv: &[Bytes]) -> Parsed {
     store(argv, SetOperation::Intersection)
 }
 
-pub(super) fn sunionstore(_: &Row, argv: &[Bytes]) -> Parsed {
+fn sunionstore(_: &Row, argv: &[Bytes]) -> Parsed {
     store(argv, SetOperation::Union)
 }
 
-pub(super) fn sdiffstore(_: &Row, argv: &[Bytes]) -> Parsed {
+fn sdiffstore(_: &Row, argv: &[Bytes]) -> Parsed {
     store(argv, SetOperation::Difference)
 }

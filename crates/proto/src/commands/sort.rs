@@ -1,8 +1,8 @@
 //! Rows and parsers of SORT and SORT_RO.
 
-use super::Row;
 use super::arguments::{cross_slot, integer, is, one_slot, read, syntax};
 use super::sets::write_to_keys;
+use super::{Family, Levels, Row};
 use crate::command::Command;
 use crate::database::Database;
 use crate::ops::{Read, SelectionRead, SelectionWrite, SortQuery, Write};
@@ -11,6 +11,22 @@ use crate::slots::slot_of;
 use bytes::Bytes;
 
 type Parsed = Result<Command, Reply>;
+
+pub(super) const ROWS: &[Row] = &[
+    Row::new("sort", -2, &["write", "denyoom"], Family::Data(sort))
+        .docs("generic", "1.0.0", "Sorts a list, set or sorted set, and can store the result.")
+        .syntax(
+            "key [BY pattern] [LIMIT offset count] [GET pattern]... [ASC | DESC] [ALPHA] [STORE \
+             destination]",
+        )
+        .keys(1, 1, 1, &["RO access"])
+        .levels(Levels::Strong),
+    Row::new("sort_ro", -2, &["readonly"], Family::Data(sort_ro))
+        .docs("generic", "7.0.0", "Like SORT, without STORE.")
+        .syntax("key [BY pattern] [LIMIT offset count] [GET pattern]... [ASC | DESC] [ALPHA]")
+        .keys(1, 1, 1, &["RO access"])
+        .levels(Levels::All),
+];
 
 /// Checks a BY or GET pattern. It can name other keys, which in database 0 must be in the slot of
 /// `key`.
@@ -75,10 +91,10 @@ fn sort_of(argv: &[Bytes], may_store: bool) -> Parsed {
     write_to_keys([key, &to].into_iter(), Write::Selection(sorted))
 }
 
-pub(super) fn sort(_: &Row, argv: &[Bytes]) -> Parsed {
+fn sort(_: &Row, argv: &[Bytes]) -> Parsed {
     sort_of(argv, true)
 }
 
-pub(super) fn sort_ro(_: &Row, argv: &[Bytes]) -> Parsed {
+fn sort_ro(_: &Row, argv: &[Bytes]) -> Parsed {
     sort_of(argv, false)
 }

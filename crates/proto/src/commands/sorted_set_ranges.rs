@@ -1,9 +1,9 @@
 //! Rows and parsers of the sorted set range commands: ZRANGE, the five older commands that it
 //! replaces, and those that count, remove or store a range.
 
-use super::Row;
 use super::arguments::{integer, is, read, syntax, write};
 use super::sets::write_to_keys;
+use super::{Family, Levels, Row};
 use crate::command::Command;
 use crate::ops::{NameBound, Range, RangeQuery, Read, ScoreBound, SortedSetRead, SortedSetWrite, Write};
 use crate::reply::Reply;
@@ -11,6 +11,69 @@ use crate::score::Score;
 use bytes::Bytes;
 
 type Parsed = Result<Command, Reply>;
+
+pub(super) const ROWS: &[Row] = &[
+    Row::new("zcount", 4, &["readonly", "fast"], Family::Data(zcount))
+        .docs("sorted-set", "2.0.0", "Counts the members in a score range.")
+        .syntax("key min max")
+        .keys(1, 1, 1, &["RO access"])
+        .levels(Levels::All),
+    Row::new("zlexcount", 4, &["readonly", "fast"], Family::Data(zlexcount))
+        .docs("sorted-set", "2.8.9", "Counts the members in a lexicographic range.")
+        .syntax("key min max")
+        .keys(1, 1, 1, &["RO access"])
+        .levels(Levels::All),
+    Row::new("zrange", -4, &["readonly"], Family::Data(zrange))
+        .docs("sorted-set", "1.2.0", "Returns members by rank, score or lexicographic range.")
+        .syntax("key start stop [BYSCORE | BYLEX] [REV] [LIMIT offset count] [WITHSCORES]")
+        .keys(1, 1, 1, &["RO access"])
+        .levels(Levels::All),
+    Row::new("zrangebylex", -4, &["readonly"], Family::Data(zrangebylex))
+        .docs("sorted-set", "2.8.9", "Returns the members in a lexicographic range.")
+        .syntax("key min max [LIMIT offset count]")
+        .keys(1, 1, 1, &["RO access"])
+        .levels(Levels::All),
+    Row::new("zrangebyscore", -4, &["readonly"], Family::Data(zrangebyscore))
+        .docs("sorted-set", "1.0.5", "Returns the members in a score range.")
+        .syntax("key min max [WITHSCORES] [LIMIT offset count]")
+        .keys(1, 1, 1, &["RO access"])
+        .levels(Levels::All),
+    Row::new("zrangestore", -5, &["write", "denyoom"], Family::Data(zrangestore))
+        .docs("sorted-set", "6.2.0", "Stores the result of a ZRANGE.")
+        .syntax("dst src min max [BYSCORE | BYLEX] [REV] [LIMIT offset count]")
+        .keys(1, 2, 1, &["OW update", "RO access"])
+        .levels(Levels::Strong),
+    Row::new("zremrangebylex", 4, &["write"], Family::Data(zremrangebylex))
+        .docs("sorted-set", "2.8.9", "Removes the members in a lexicographic range.")
+        .syntax("key min max")
+        .keys(1, 1, 1, &["RW delete"])
+        .levels(Levels::Strong),
+    Row::new("zremrangebyrank", 4, &["write"], Family::Data(zremrangebyrank))
+        .docs("sorted-set", "2.0.0", "Removes the members in a rank range.")
+        .syntax("key start stop")
+        .keys(1, 1, 1, &["RW delete"])
+        .levels(Levels::Strong),
+    Row::new("zremrangebyscore", 4, &["write"], Family::Data(zremrangebyscore))
+        .docs("sorted-set", "1.2.0", "Removes the members in a score range.")
+        .syntax("key min max")
+        .keys(1, 1, 1, &["RW delete"])
+        .levels(Levels::Strong),
+    Row::new("zrevrange", -4, &["readonly"], Family::Data(zrevrange))
+        .docs("sorted-set", "1.2.0", "Returns the members in a rank range, highest score first.")
+        .syntax("key start stop [WITHSCORES]")
+        .keys(1, 1, 1, &["RO access"])
+        .levels(Levels::All),
+    Row::new("zrevrangebylex", -4, &["readonly"], Family::Data(zrevrangebylex))
+        .docs("sorted-set", "2.8.9", "Like ZRANGEBYLEX, in descending order.")
+        .syntax("key max min [LIMIT offset count]")
+        .keys(1, 1, 1, &["RO access"])
+        .levels(Levels::All),
+    Row::new("zrevrangebyscore", -4, &["readonly"], Family::Data(zrevrangebyscore))
+        .docs("sorted-set", "2.2.0", "Like ZRANGEBYSCORE, in descending order.")
+        .syntax("key max min [WITHSCORES] [LIMIT offset count]")
+        .keys(1, 1, 1, &["RO access"])
+        .levels(Levels::All),
+];
 
 /// The ordering that a range refers to.
 #[derive(Clone, Copy, PartialEq)]
@@ -107,31 +170,31 @@ fn ranged(argv: &[Bytes], said: &Said) -> Parsed {
     read(&argv[1], Read::SortedSet(SortedSetRead::Range { key, query, with_scores }))
 }
 
-pub(super) fn zrange(_: &Row, argv: &[Bytes]) -> Parsed {
+fn zrange(_: &Row, argv: &[Bytes]) -> Parsed {
     ranged(argv, &Said { by: None, reverse: None, scores_allowed: true })
 }
 
-pub(super) fn zrevrange(_: &Row, argv: &[Bytes]) -> Parsed {
+fn zrevrange(_: &Row, argv: &[Bytes]) -> Parsed {
     ranged(argv, &Said { by: Some(By::Rank), reverse: Some(true), scores_allowed: true })
 }
 
-pub(super) fn zrangebyscore(_: &Row, argv: &[Bytes]) -> Parsed {
+fn zrangebyscore(_: &Row, argv: &[Bytes]) -> Parsed {
     ranged(argv, &Said { by: Some(By::Score), reverse: Some(false), scores_allowed: true })
 }
 
-pub(super) fn zrevrangebyscore(_: &Row, argv: &[Bytes]) -> Parsed {
+fn zrevrangebyscore(_: &Row, argv: &[Bytes]) -> Parsed {
     ranged(argv, &Said { by: Some(By::Score), reverse: Some(true), scores_allowed: true })
 }
 
-pub(super) fn zrangebylex(_: &Row, argv: &[Bytes]) -> Parsed {
+fn zrangebylex(_: &Row, argv: &[Bytes]) -> Parsed {
     ranged(argv, &Said { by: Some(By::Name), reverse: Some(false), scores_allowed: true })
 }
 
-pub(super) fn zrevrangebylex(_: &Row, argv: &[Bytes]) -> Parsed {
+fn zrevrangebylex(_: &Row, argv: &[Bytes]) -> Parsed {
     ranged(argv, &Said { by: Some(By::Name), reverse: Some(true), scores_allowed: true })
 }
 
-pub(super) fn zrangestore(_: &Row, argv: &[Bytes]) -> Parsed {
+fn zrangestore(_: &Row, argv: &[Bytes]) -> Parsed {
     let (query, _) = query(argv, 3, &Said { by: None, reverse: None, scores_allowed: false })?;
     let (to, from) = (argv[1].clone(), argv[2].clone());
     let store = Write::SortedSet(SortedSetWrite::StoreRange { to, from, query: Box::new(query) });
@@ -143,11 +206,11 @@ fn counted(argv: &[Bytes], by: By) -> Parsed {
     read(&argv[1], Read::SortedSet(SortedSetRead::Count { key: argv[1].clone(), range }))
 }
 
-pub(super) fn zcount(_: &Row, argv: &[Bytes]) -> Parsed {
+fn zcount(_: &Row, argv: &[Bytes]) -> Parsed {
     counted(argv, By::Score)
 }
 
-pub(super) fn zlexcount(_: &Row, argv: &[Bytes]) -> Parsed {
+fn zlexcount(_: &Row, argv: &[Bytes]) -> Parsed {
     counted(argv, By::Name)
 }
 
@@ -156,14 +219,14 @@ fn removed(argv: &[Bytes], by: By) -> Parsed {
     write(&argv[1], Write::SortedSet(SortedSetWrite::RemoveRange { key: argv[1].clone(), range }))
 }
 
-pub(super) fn zremrangebyrank(_: &Row, argv: &[Bytes]) -> Parsed {
+fn zremrangebyrank(_: &Row, argv: &[Bytes]) -> Parsed {
     removed(argv, By::Rank)
 }
 
-pub(super) fn zremrangebyscore(_: &Row, argv: &[Bytes]) -> Parsed {
+fn zremrangebyscore(_: &Row, argv: &[Bytes]) -> Parsed {
     removed(argv, By::Score)
 }
 
-pub(super) fn zremrangebylex(_: &Row, argv: &[Bytes]) -> Parsed {
+fn zremrangebylex(_: &Row, argv: &[Bytes]) -> Parsed {
     removed(argv, By::Name)
 }

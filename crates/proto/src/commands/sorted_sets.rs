@@ -1,9 +1,9 @@
 //! Rows and parsers of the sorted set commands. The range commands are in `sorted_set_ranges`.
 
-use super::Row;
 use super::arguments::{integer, is, read, syntax, write, wrong_number};
 use super::blocking::first_of;
 use super::lists::pop_count;
+use super::{Family, Levels, Row};
 use super::sets::{
     count_not_negative, counted_keys, element_scan, limit, numkeys_too_few, random_count, read_of_keys,
     write_to_keys,
@@ -18,11 +18,114 @@ use bytes::Bytes;
 
 type Parsed = Result<Command, Reply>;
 
+pub(super) const ROWS: &[Row] = &[
+    Row::new("zadd", -4, &["write", "denyoom", "fast"], Family::Data(zadd))
+        .docs("sorted-set", "1.2.0", "Adds members to a sorted set, or updates their scores.")
+        .syntax("key [NX | XX] [GT | LT] [CH] [INCR] (score member)...")
+        .keys(1, 1, 1, &["RW update"])
+        .levels(Levels::AllWithout(&["NX", "XX", "GT", "LT"])),
+    Row::new("zcard", 2, &["readonly", "fast"], Family::Data(zcard))
+        .docs("sorted-set", "1.2.0", "Counts the members of a sorted set.")
+        .syntax("key")
+        .keys(1, 1, 1, &["RO"])
+        .levels(Levels::All),
+    Row::new("zdiff", -3, &["readonly", "movablekeys"], Family::Data(zdiff))
+        .docs("sorted-set", "6.2.0", "Subtracts the other sorted sets from the first.")
+        .syntax("numkeys key... [WITHSCORES]")
+        .movable_keys(&["RO access"])
+        .levels(Levels::All),
+    Row::new("zdiffstore", -4, &["write", "denyoom", "movablekeys"], Family::Data(zdiffstore))
+        .docs("sorted-set", "6.2.0", "Stores the result of a ZDIFF.")
+        .syntax("destination numkeys key...")
+        .keys(1, 1, 1, &["OW update", "RO access"])
+        .levels(Levels::Strong),
+    Row::new("zincrby", 4, &["write", "denyoom", "fast"], Family::Data(zincrby))
+        .docs("sorted-set", "1.2.0", "Adds an amount to a member's score.")
+        .syntax("key increment member")
+        .keys(1, 1, 1, &["RW access update"])
+        .levels(Levels::All),
+    Row::new("zinter", -3, &["readonly", "movablekeys"], Family::Data(zinter))
+        .docs("sorted-set", "6.2.0", "Computes the intersection of sorted sets.")
+        .syntax("numkeys key... [WEIGHTS weight...] [AGGREGATE (SUM | MIN | MAX)] [WITHSCORES]")
+        .movable_keys(&["RO access"])
+        .levels(Levels::All),
+    Row::new("zintercard", -3, &["readonly", "movablekeys"], Family::Data(zintercard))
+        .docs("sorted-set", "7.0.0", "Counts the members common to several sorted sets.")
+        .syntax("numkeys key... [LIMIT limit]")
+        .movable_keys(&["RO access"])
+        .levels(Levels::All),
+    Row::new("zinterstore", -4, &["write", "denyoom", "movablekeys"], Family::Data(zinterstore))
+        .docs("sorted-set", "2.0.0", "Stores the result of a ZINTER.")
+        .syntax("destination numkeys key... [WEIGHTS weight...] [AGGREGATE (SUM | MIN | MAX)]")
+        .keys(1, 1, 1, &["OW update", "RO access"])
+        .levels(Levels::Strong),
+    Row::new("zmpop", -4, &["write", "movablekeys"], Family::Data(zmpop))
+        .docs("sorted-set", "7.0.0", "Pops members from the first non-empty sorted set.")
+        .syntax("numkeys key... (MIN | MAX) [COUNT count]")
+        .movable_keys(&["RW access delete"])
+        .levels(Levels::Strong),
+    Row::new("zmscore", -3, &["readonly", "fast"], Family::Data(zmscore))
+        .docs("sorted-set", "6.2.0", "Returns the scores of several members.")
+        .syntax("key member...")
+        .keys(1, 1, 1, &["RO access"])
+        .levels(Levels::All),
+    Row::new("zpopmax", -2, &["write", "fast"], Family::Data(zpopmax))
+        .docs("sorted-set", "5.0.0", "Pops the highest-scored members.")
+        .syntax("key [count]")
+        .keys(1, 1, 1, &["RW access delete"])
+        .levels(Levels::Strong),
+    Row::new("zpopmin", -2, &["write", "fast"], Family::Data(zpopmin))
+        .docs("sorted-set", "5.0.0", "Pops the lowest-scored members.")
+        .syntax("key [count]")
+        .keys(1, 1, 1, &["RW access delete"])
+        .levels(Levels::Strong),
+    Row::new("zrandmember", -2, &["readonly"], Family::Data(zrandmember))
+        .docs("sorted-set", "6.2.0", "Picks random members from a sorted set.")
+        .syntax("key [count [WITHSCORES]]")
+        .keys(1, 1, 1, &["RO access"])
+        .levels(Levels::All),
+    Row::new("zrank", -3, &["readonly", "fast"], Family::Data(zrank))
+        .docs("sorted-set", "2.0.0", "Returns a member's rank, lowest score first.")
+        .syntax("key member [WITHSCORE]")
+        .keys(1, 1, 1, &["RO access"])
+        .levels(Levels::All),
+    Row::new("zrem", -3, &["write", "fast"], Family::Data(zrem))
+        .docs("sorted-set", "1.2.0", "Removes members from a sorted set.")
+        .syntax("key member...")
+        .keys(1, 1, 1, &["RW delete"])
+        .levels(Levels::All),
+    Row::new("zrevrank", -3, &["readonly", "fast"], Family::Data(zrevrank))
+        .docs("sorted-set", "2.0.0", "Returns a member's rank, highest score first.")
+        .syntax("key member [WITHSCORE]")
+        .keys(1, 1, 1, &["RO access"])
+        .levels(Levels::All),
+    Row::new("zscan", -3, &["readonly"], Family::Data(zscan))
+        .docs("sorted-set", "2.8.0", "Pages through a sorted set with a cursor.")
+        .syntax("key cursor [MATCH pattern] [COUNT count]")
+        .keys(1, 1, 1, &["RO access"])
+        .levels(Levels::All),
+    Row::new("zscore", 3, &["readonly", "fast"], Family::Data(zscore))
+        .docs("sorted-set", "1.2.0", "Returns a member's score.")
+        .syntax("key member")
+        .keys(1, 1, 1, &["RO access"])
+        .levels(Levels::All),
+    Row::new("zunion", -3, &["readonly", "movablekeys"], Family::Data(zunion))
+        .docs("sorted-set", "6.2.0", "Computes the union of sorted sets.")
+        .syntax("numkeys key... [WEIGHTS weight...] [AGGREGATE (SUM | MIN | MAX)] [WITHSCORES]")
+        .movable_keys(&["RO access"])
+        .levels(Levels::All),
+    Row::new("zunionstore", -4, &["write", "denyoom", "movablekeys"], Family::Data(zunionstore))
+        .docs("sorted-set", "2.0.0", "Stores the result of a ZUNION.")
+        .syntax("destination numkeys key... [WEIGHTS weight...] [AGGREGATE (SUM | MIN | MAX)]")
+        .keys(1, 1, 1, &["OW update", "RO access"])
+        .levels(Levels::Strong),
+];
+
 fn score(argument: &[u8]) -> Result<Score, Reply> {
     Score::parse(argument).ok_or_else(|| Reply::error("ERR value is not a valid float"))
 }
 
-pub(super) fn zadd(_: &Row, argv: &[Bytes]) -> Parsed {
+fn zadd(_: &Row, argv: &[Bytes]) -> Parsed {
     let mut options = AddOptions::default();
     let mut rest = &argv[2..];
     while let [word, more @ ..] = rest {
@@ -56,28 +159,28 @@ pub(super) fn zadd(_: &Row, argv: &[Bytes]) -> Parsed {
     write(&argv[1], Write::SortedSet(SortedSetWrite::Add { key: argv[1].clone(), options, members }))
 }
 
-pub(super) fn zincrby(_: &Row, argv: &[Bytes]) -> Parsed {
+fn zincrby(_: &Row, argv: &[Bytes]) -> Parsed {
     let members = vec![(score(&argv[2])?, argv[3].clone())];
     let options = AddOptions { incr: true, ..AddOptions::default() };
     write(&argv[1], Write::SortedSet(SortedSetWrite::Add { key: argv[1].clone(), options, members }))
 }
 
-pub(super) fn zrem(_: &Row, argv: &[Bytes]) -> Parsed {
+fn zrem(_: &Row, argv: &[Bytes]) -> Parsed {
     let (key, members) = (argv[1].clone(), argv[2..].to_vec());
     write(&argv[1], Write::SortedSet(SortedSetWrite::Remove { key, members }))
 }
 
-pub(super) fn zscore(_: &Row, argv: &[Bytes]) -> Parsed {
+fn zscore(_: &Row, argv: &[Bytes]) -> Parsed {
     let (key, member) = (argv[1].clone(), argv[2].clone());
     read(&argv[1], Read::SortedSet(SortedSetRead::Score { key, member }))
 }
 
-pub(super) fn zmscore(_: &Row, argv: &[Bytes]) -> Parsed {
+fn zmscore(_: &Row, argv: &[Bytes]) -> Parsed {
     let (key, members) = (argv[1].clone(), argv[2..].to_vec());
     read(&argv[1], Read::SortedSet(SortedSetRead::Scores { key, members }))
 }
 
-pub(super) fn zcard(_: &Row, argv: &[Bytes]) -> Parsed {
+fn zcard(_: &Row, argv: &[Bytes]) -> Parsed {
     read(&argv[1], Read::SortedSet(SortedSetRead::Card { key: argv[1].clone() }))
 }
 
@@ -92,20 +195,20 @@ fn rank(row: &Row, argv: &[Bytes], reverse: bool) -> Parsed {
     read(&argv[1], Read::SortedSet(SortedSetRead::Rank { key, member, reverse, with_score }))
 }
 
-pub(super) fn zrank(row: &Row, argv: &[Bytes]) -> Parsed {
+fn zrank(row: &Row, argv: &[Bytes]) -> Parsed {
     rank(row, argv, false)
 }
 
-pub(super) fn zrevrank(row: &Row, argv: &[Bytes]) -> Parsed {
+fn zrevrank(row: &Row, argv: &[Bytes]) -> Parsed {
     rank(row, argv, true)
 }
 
-pub(super) fn zscan(_: &Row, argv: &[Bytes]) -> Parsed {
+fn zscan(_: &Row, argv: &[Bytes]) -> Parsed {
     let scan = element_scan(argv)?;
     read(&argv[1], Read::SortedSet(SortedSetRead::Scan { key: argv[1].clone(), scan }))
 }
 
-pub(super) fn zrandmember(_: &Row, argv: &[Bytes]) -> Parsed {
+fn zrandmember(_: &Row, argv: &[Bytes]) -> Parsed {
     let (count, with_scores) = match &argv[2..] {
         [] => (None, false),
         [count] => (Some(random_count(count, false)?), false),
@@ -125,11 +228,11 @@ fn pop(argv: &[Bytes], end: ScoreEnd) -> Parsed {
     write(&argv[1], Write::SortedSet(SortedSetWrite::Pop { key: argv[1].clone(), end, count }))
 }
 
-pub(super) fn zpopmin(_: &Row, argv: &[Bytes]) -> Parsed {
+fn zpopmin(_: &Row, argv: &[Bytes]) -> Parsed {
     pop(argv, ScoreEnd::Min)
 }
 
-pub(super) fn zpopmax(_: &Row, argv: &[Bytes]) -> Parsed {
+fn zpopmax(_: &Row, argv: &[Bytes]) -> Parsed {
     pop(argv, ScoreEnd::Max)
 }
 
@@ -141,7 +244,7 @@ pub(super) fn score_end(word: &[u8]) -> Result<ScoreEnd, Reply> {
     }
 }
 
-pub(super) fn zmpop(_: &Row, argv: &[Bytes]) -> Parsed {
+fn zmpop(_: &Row, argv: &[Bytes]) -> Parsed {
     let (keys, rest) = counted_keys(argv, 1, numkeys_too_few, syntax)?;
     let end = score_end(argv.get(rest).ok_or_else(syntax)?)?;
     let count = pop_count(&argv[rest + 1..])?;
@@ -203,19 +306,19 @@ fn combine(row: &Row, argv: &[Bytes], operation: SetOperation) -> Parsed {
     read_of_keys(keys.iter(), Read::SortedSet(SortedSetRead::Combine { combination, with_scores }))
 }
 
-pub(super) fn zunion(row: &Row, argv: &[Bytes]) -> Parsed {
+fn zunion(row: &Row, argv: &[Bytes]) -> Parsed {
     combine(row, argv, SetOperation::Union)
 }
 
-pub(super) fn zinter(row: &Row, argv: &[Bytes]) -> Parsed {
+fn zinter(row: &Row, argv: &[Bytes]) -> Parsed {
     combine(row, argv, SetOperation::Intersection)
 }
 
-pub(super) fn zdiff(row: &Row, argv: &[Bytes]) -> Parsed {
+fn zdiff(row: &Row, argv: &[Bytes]) -> Parsed {
     combine(row, argv, SetOperation::Difference)
 }
 
-pub(super) fn zintercard(row: &Row, argv: &[Bytes]) -> Parsed {
+fn zintercard(row: &Row, argv: &[Bytes]) -> Parsed {
     let (keys, rest) = inputs(row, argv, 1)?;
     let limit = limit(&argv[rest..])?;
     read_of_keys(argv[2..rest].iter(), Read::SortedSet(SortedSetRead::InterCard { keys, limit }))
@@ -229,14 +332,14 @@ fn store(row: &Row, argv: &[Bytes], operation: SetOperation) -> Parsed {
     write_to_keys(all, Write::SortedSet(SortedSetWrite::Store { to, combination }))
 }
 
-pub(super) fn zunionstore(row: &Row, argv: &[Bytes]) -> Parsed {
+fn zunionstore(row: &Row, argv: &[Bytes]) -> Parsed {
     store(row, argv, SetOperation::Union)
 }
 
-pub(super) fn zinterstore(row: &Row, argv: &[Bytes]) -> Parsed {
+fn zinterstore(row: &Row, argv: &[Bytes]) -> Parsed {
     store(row, argv, SetOperation::Intersection)
 }
 
-pub(super) fn zdiffstore(row: &Row, argv: &[Bytes]) -> Parsed {
+fn zdiffstore(row: &Row, argv: &[Bytes]) -> Parsed {
     store(row, argv, SetOperation::Difference)
 }

@@ -2,7 +2,7 @@
 
 use super::arguments::{integer, is, read, subcommand_syntax, syntax, write};
 use super::streams::{Reading, count, first, id, last, place};
-use super::{Row, number};
+use super::{Family, Levels, Row, number};
 use crate::command::Command;
 use crate::limits::MAX_KEY_BYTES;
 use crate::ops::{ClaimOptions, Delivered, Read, Step, StreamRead, StreamWrite, Write};
@@ -11,6 +11,80 @@ use crate::stream_id::StreamId;
 use bytes::Bytes;
 
 type Parsed = Result<Command, Reply>;
+
+pub(super) const ROWS: &[Row] = &[
+    Row::new("xack", -4, &["write", "fast"], Family::Data(xack))
+        .docs("stream", "5.0.0", "Acknowledges pending entries of a consumer group.")
+        .syntax("key group id...")
+        .keys(1, 1, 1, &["RW update"])
+        .levels(Levels::Strong),
+    Row::new("xautoclaim", -6, &["write", "fast"], Family::Data(xautoclaim))
+        .docs("stream", "6.2.0", "Reassigns idle pending entries to a consumer.")
+        .syntax("key group consumer min-idle-time start [COUNT count] [JUSTID]")
+        .keys(1, 1, 1, &["RW delete"])
+        .levels(Levels::Strong),
+    Row::new("xclaim", -6, &["write", "fast"], Family::Data(xclaim))
+        .docs("stream", "5.0.0", "Reassigns the given pending entries to a consumer.")
+        .syntax(
+            "key group consumer min-idle-time id... [IDLE milliseconds] [TIME unix-time-milliseconds] \
+             [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID last-id]",
+        )
+        .keys(1, 1, 1, &["RW update"])
+        .levels(Levels::Strong),
+    Row::new("xgroup", -2, &[], Family::Server)
+        .docs("stream", "5.0.0", "Manages consumer groups."),
+    Row::new("xgroup|create", -5, &["write", "denyoom"], Family::Data(create))
+        .docs("stream", "5.0.0", "Adds a consumer group to a stream.")
+        .syntax("key group id [MKSTREAM] [ENTRIESREAD entries-read]")
+        .keys(2, 2, 1, &["RW insert"])
+        .levels(Levels::Strong),
+    Row::new("xgroup|createconsumer", 5, &["write", "denyoom"], Family::Data(create_consumer))
+        .docs("stream", "6.2.0", "Adds a consumer to a consumer group.")
+        .syntax("key group consumer")
+        .keys(2, 2, 1, &["RW insert"])
+        .levels(Levels::Strong),
+    Row::new("xgroup|delconsumer", 5, &["write"], Family::Data(delete_consumer))
+        .docs("stream", "5.0.0", "Removes a consumer and its pending entries.")
+        .syntax("key group consumer")
+        .keys(2, 2, 1, &["RW delete"])
+        .levels(Levels::Strong),
+    Row::new("xgroup|destroy", 4, &["write"], Family::Data(destroy))
+        .docs("stream", "5.0.0", "Removes a consumer group from a stream.")
+        .syntax("key group")
+        .keys(2, 2, 1, &["RW delete"])
+        .levels(Levels::Strong),
+    Row::new("xgroup|help", 2, &["loading", "stale"], Family::Server)
+        .docs("stream", "5.0.0", "Lists the subcommands."),
+    Row::new("xgroup|setid", -5, &["write"], Family::Data(setid))
+        .docs("stream", "5.0.0", "Moves a consumer group's read position.")
+        .syntax("key group id [ENTRIESREAD entries-read]")
+        .keys(2, 2, 1, &["RW update"])
+        .levels(Levels::Strong),
+    Row::new("xinfo", -2, &[], Family::Server)
+        .docs("stream", "5.0.0", "Inspects streams and consumer groups."),
+    Row::new("xinfo|consumers", 4, &["readonly"], Family::Data(xinfo_consumers))
+        .docs("stream", "5.0.0", "Describes the consumers of a consumer group.")
+        .syntax("key group")
+        .keys(2, 2, 1, &["RO access"])
+        .levels(Levels::All),
+    Row::new("xinfo|groups", 3, &["readonly"], Family::Data(xinfo_groups))
+        .docs("stream", "5.0.0", "Describes the consumer groups of a stream.")
+        .syntax("key")
+        .keys(2, 2, 1, &["RO access"])
+        .levels(Levels::All),
+    Row::new("xinfo|help", 2, &["loading", "stale"], Family::Server)
+        .docs("stream", "5.0.0", "Lists the subcommands."),
+    Row::new("xpending", -3, &["readonly"], Family::Data(xpending))
+        .docs("stream", "5.0.0", "Lists a consumer group's unacknowledged entries.")
+        .syntax("key group [[IDLE min-idle-time] start end count [consumer]]")
+        .keys(1, 1, 1, &["RO access"])
+        .levels(Levels::All),
+    Row::new("xreadgroup", -7, &["write", "blocking", "movablekeys"], Family::Data(xreadgroup))
+        .docs("stream", "5.0.0", "Reads stream entries for a consumer group, and can block.")
+        .syntax("GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key... id...")
+        .movable_keys(&["RO access"])
+        .levels(Levels::Strong),
+];
 
 /// The name of a group or a consumer.
 fn name(argument: &Bytes) -> Result<Bytes, Reply> {
@@ -29,7 +103,7 @@ fn entries_read(argument: &[u8]) -> Result<Option<u64>, Reply> {
     }
 }
 
-pub(super) fn create(_: &Row, argv: &[Bytes]) -> Parsed {
+fn create(_: &Row, argv: &[Bytes]) -> Parsed {
     let (mut make_stream, mut read, mut rest) = (false, None, &argv[5..]);
     while let [word, after @ ..] = rest {
         rest = match after {
@@ -49,7 +123,7 @@ pub(super) fn create(_: &Row, argv: &[Bytes]) -> Parsed {
     write(&argv[2], Write::Stream(create))
 }
 
-pub(super) fn setid(_: &Row, argv: &[Bytes]) -> Parsed {
+fn setid(_: &Row, argv: &[Bytes]) -> Parsed {
     let entries_read = match &argv[5..] {
         [] => None,
         [word, number] if is(word, "ENTRIESREAD") => entries_read(number)?,
@@ -59,22 +133,22 @@ pub(super) fn setid(_: &Row, argv: &[Bytes]) -> Parsed {
     write(&argv[2], Write::Stream(StreamWrite::SetGroup { key, group, from, entries_read }))
 }
 
-pub(super) fn destroy(_: &Row, argv: &[Bytes]) -> Parsed {
+fn destroy(_: &Row, argv: &[Bytes]) -> Parsed {
     let (key, group) = (argv[2].clone(), name(&argv[3])?);
     write(&argv[2], Write::Stream(StreamWrite::DestroyGroup { key, group }))
 }
 
-pub(super) fn create_consumer(_: &Row, argv: &[Bytes]) -> Parsed {
+fn create_consumer(_: &Row, argv: &[Bytes]) -> Parsed {
     let (key, group, consumer) = (argv[2].clone(), name(&argv[3])?, name(&argv[4])?);
     write(&argv[2], Write::Stream(StreamWrite::CreateConsumer { key, group, consumer }))
 }
 
-pub(super) fn delete_consumer(_: &Row, argv: &[Bytes]) -> Parsed {
+fn delete_consumer(_: &Row, argv: &[Bytes]) -> Parsed {
     let (key, group, consumer) = (argv[2].clone(), name(&argv[3])?, name(&argv[4])?);
     write(&argv[2], Write::Stream(StreamWrite::DeleteConsumer { key, group, consumer }))
 }
 
-pub(super) fn xreadgroup(_: &Row, argv: &[Bytes]) -> Parsed {
+fn xreadgroup(_: &Row, argv: &[Bytes]) -> Parsed {
     let reading = Reading::parse(argv, true)?;
     let (group, consumer) = reading.group.as_ref().ok_or_else(syntax)?;
     let (group, consumer) = (name(group)?, name(consumer)?);
@@ -99,7 +173,7 @@ pub(super) fn xreadgroup(_: &Row, argv: &[Bytes]) -> Parsed {
     })
 }
 
-pub(super) fn xack(_: &Row, argv: &[Bytes]) -> Parsed {
+fn xack(_: &Row, argv: &[Bytes]) -> Parsed {
     let ids = argv[3..].iter().map(|argument| id(argument)).collect::<Result<_, _>>()?;
     let (key, group) = (argv[1].clone(), name(&argv[2])?);
     write(&argv[1], Write::Stream(StreamWrite::Acknowledge { key, group, ids }))
@@ -111,7 +185,7 @@ fn idle(argument: &[u8], command: &str) -> Result<u64, Reply> {
         .ok_or_else(|| Reply::error(format!("ERR Invalid min-idle-time argument for {command}")))
 }
 
-pub(super) fn xclaim(_: &Row, argv: &[Bytes]) -> Parsed {
+fn xclaim(_: &Row, argv: &[Bytes]) -> Parsed {
     let min_idle_ms = idle(&argv[4], "XCLAIM")?;
     let ids: Vec<StreamId> = argv[5..].iter().map_while(|argument| id(argument).ok()).collect();
     let mut options = ClaimOptions {
@@ -163,7 +237,7 @@ pub(super) fn xclaim(_: &Row, argv: &[Bytes]) -> Parsed {
     write(&argv[1], Write::Stream(claim))
 }
 
-pub(super) fn xautoclaim(_: &Row, argv: &[Bytes]) -> Parsed {
+fn xautoclaim(_: &Row, argv: &[Bytes]) -> Parsed {
     /// Redis accepts larger counts, and then runs out of memory.
     const MOST: i64 = i64::MAX / 16;
     let (min_idle_ms, from) = (idle(&argv[4], "XAUTOCLAIM")?, first(&argv[5])?);
@@ -188,7 +262,7 @@ pub(super) fn xautoclaim(_: &Row, argv: &[Bytes]) -> Parsed {
     write(&argv[1], Write::Stream(claim))
 }
 
-pub(super) fn xpending(_: &Row, argv: &[Bytes]) -> Parsed {
+fn xpending(_: &Row, argv: &[Bytes]) -> Parsed {
     let (key, group) = (argv[1].clone(), name(&argv[2])?);
     let (min_idle_ms, rest) = match &argv[3..] {
         [] => return read(&argv[1], Read::Stream(StreamRead::PendingSummary { key, group })),
@@ -205,11 +279,11 @@ pub(super) fn xpending(_: &Row, argv: &[Bytes]) -> Parsed {
     read(&argv[1], Read::Stream(pending))
 }
 
-pub(super) fn xinfo_groups(_: &Row, argv: &[Bytes]) -> Parsed {
+fn xinfo_groups(_: &Row, argv: &[Bytes]) -> Parsed {
     read(&argv[2], Read::Stream(StreamRead::Groups { key: argv[2].clone() }))
 }
 
-pub(super) fn xinfo_consumers(_: &Row, argv: &[Bytes]) -> Parsed {
+fn xinfo_consumers(_: &Row, argv: &[Bytes]) -> Parsed {
     let (key, group) = (argv[2].clone(), name(&argv[3])?);
     read(&argv[2], Read::Stream(StreamRead::Consumers { key, group }))
 }

@@ -1,7 +1,7 @@
 //! Rows and parsers of the commands on stream entries. Consumer groups are in `stream_groups`.
 
-use super::Row;
 use super::arguments::{integer, is, of_keys, one_slot, read, syntax, write, wrong_number};
+use super::{Family, Levels, Row};
 use crate::blocking::Blocking;
 use crate::command::Command;
 use crate::limits::MAX_VALUE_BYTES;
@@ -12,6 +12,54 @@ use crate::stream_id::StreamId;
 use bytes::Bytes;
 
 type Parsed = Result<Command, Reply>;
+
+pub(super) const ROWS: &[Row] = &[
+    Row::new("xadd", -5, &["write", "denyoom", "fast"], Family::Data(xadd))
+        .docs("stream", "5.0.0", "Appends an entry to a stream, and can trim it.")
+        .syntax("key [NOMKSTREAM] [(MAXLEN | MINID) [= | ~] threshold [LIMIT count]] id (field value)...")
+        .keys(1, 1, 1, &["RW update"])
+        .levels(Levels::Strong),
+    Row::new("xdel", -3, &["write", "fast"], Family::Data(xdel))
+        .docs("stream", "5.0.0", "Deletes stream entries by ID.")
+        .syntax("key id...")
+        .keys(1, 1, 1, &["RW delete"])
+        .levels(Levels::Strong),
+    Row::new("xinfo|stream", -3, &["readonly"], Family::Data(xinfo_stream))
+        .docs("stream", "5.0.0", "Describes a stream.")
+        .syntax("key [FULL [COUNT count]]")
+        .keys(2, 2, 1, &["RO access"])
+        .levels(Levels::All),
+    Row::new("xlen", 2, &["readonly", "fast"], Family::Data(xlen))
+        .docs("stream", "5.0.0", "Counts the entries of a stream.")
+        .syntax("key")
+        .keys(1, 1, 1, &["RO"])
+        .levels(Levels::All),
+    Row::new("xrange", -4, &["readonly"], Family::Data(xrange))
+        .docs("stream", "5.0.0", "Returns the stream entries in an ID range.")
+        .syntax("key start end [COUNT count]")
+        .keys(1, 1, 1, &["RO access"])
+        .levels(Levels::All),
+    Row::new("xread", -4, &["readonly", "blocking", "movablekeys"], Family::Data(xread))
+        .docs("stream", "5.0.0", "Reads stream entries after given IDs, and can block.")
+        .syntax("[COUNT count] [BLOCK milliseconds] STREAMS key... id...")
+        .movable_keys(&["RO access"])
+        .levels(Levels::All),
+    Row::new("xrevrange", -4, &["readonly"], Family::Data(xrevrange))
+        .docs("stream", "5.0.0", "Like XRANGE, newest first.")
+        .syntax("key end start [COUNT count]")
+        .keys(1, 1, 1, &["RO access"])
+        .levels(Levels::All),
+    Row::new("xsetid", -3, &["write", "denyoom", "fast"], Family::Data(xsetid))
+        .docs("stream", "5.0.0", "Sets the last ID of a stream.")
+        .syntax("key last-id [ENTRIESADDED entries-added] [MAXDELETEDID max-deleted-id]")
+        .keys(1, 1, 1, &["RW update"])
+        .levels(Levels::Strong),
+    Row::new("xtrim", -4, &["write"], Family::Data(xtrim))
+        .docs("stream", "5.0.0", "Drops the oldest entries of a stream.")
+        .syntax("key (MAXLEN | MINID) [= | ~] threshold [LIMIT count]")
+        .keys(1, 1, 1, &["RW delete"])
+        .levels(Levels::Strong),
+];
 
 /// The default LIMIT of approximate trimming. Redis trims up to 100 nodes of 100 entries each.
 const ROUGHLY_TRIMMED: u64 = 100 * 100;
@@ -135,7 +183,7 @@ impl Options {
     }
 }
 
-pub(super) fn xadd(row: &Row, argv: &[Bytes]) -> Parsed {
+fn xadd(row: &Row, argv: &[Bytes]) -> Parsed {
     let (mut options, mut rest) = (Options::default(), &argv[2..]);
     while options.take(&mut rest)? || rest.first().is_some_and(|word| is(word, "NOMKSTREAM")) {
         if rest.first().is_some_and(|word| is(word, "NOMKSTREAM")) {
@@ -166,7 +214,7 @@ pub(super) fn xadd(row: &Row, argv: &[Bytes]) -> Parsed {
     write(&argv[1], Write::Stream(StreamWrite::Add { key, id: new, fields, trim, only_if_present }))
 }
 
-pub(super) fn xtrim(_: &Row, argv: &[Bytes]) -> Parsed {
+fn xtrim(_: &Row, argv: &[Bytes]) -> Parsed {
     let (mut options, mut rest) = (Options::default(), &argv[2..]);
     while options.take(&mut rest)? {}
     if !rest.is_empty() {
@@ -178,12 +226,12 @@ pub(super) fn xtrim(_: &Row, argv: &[Bytes]) -> Parsed {
     write(&argv[1], Write::Stream(StreamWrite::Trim { key: argv[1].clone(), trim }))
 }
 
-pub(super) fn xdel(_: &Row, argv: &[Bytes]) -> Parsed {
+fn xdel(_: &Row, argv: &[Bytes]) -> Parsed {
     let ids = argv[2..].iter().map(|argument| id(argument)).collect::<Result<_, _>>()?;
     write(&argv[1], Write::Stream(StreamWrite::Delete { key: argv[1].clone(), ids }))
 }
 
-pub(super) fn xsetid(_: &Row, argv: &[Bytes]) -> Parsed {
+fn xsetid(_: &Row, argv: &[Bytes]) -> Parsed {
     let (key, last) = (argv[1].clone(), id(&argv[2])?);
     let (mut added, mut newest_deleted) = (None, None);
     for pair in argv[3..].chunks(2) {
@@ -207,7 +255,7 @@ pub(super) fn xsetid(_: &Row, argv: &[Bytes]) -> Parsed {
     write(&argv[1], Write::Stream(StreamWrite::SetId { key, last, added, newest_deleted }))
 }
 
-pub(super) fn xlen(_: &Row, argv: &[Bytes]) -> Parsed {
+fn xlen(_: &Row, argv: &[Bytes]) -> Parsed {
     read(&argv[1], Read::Stream(StreamRead::Len { key: argv[1].clone() }))
 }
 
@@ -221,11 +269,11 @@ fn range(argv: &[Bytes], (from, to): (&Bytes, &Bytes), is_reverse: bool) -> Pars
     read(&argv[1], Read::Stream(StreamRead::Range { key, first, last, count, is_reverse }))
 }
 
-pub(super) fn xrange(_: &Row, argv: &[Bytes]) -> Parsed {
+fn xrange(_: &Row, argv: &[Bytes]) -> Parsed {
     range(argv, (&argv[2], &argv[3]), false)
 }
 
-pub(super) fn xrevrange(_: &Row, argv: &[Bytes]) -> Parsed {
+fn xrevrange(_: &Row, argv: &[Bytes]) -> Parsed {
     range(argv, (&argv[3], &argv[2]), true)
 }
 
@@ -312,7 +360,7 @@ fn timeout(argument: &[u8]) -> Result<Option<u64>, Reply> {
     Ok((ms > 0).then_some(ms))
 }
 
-pub(super) fn xread(_: &Row, argv: &[Bytes]) -> Parsed {
+fn xread(_: &Row, argv: &[Bytes]) -> Parsed {
     let reading = Reading::parse(argv, false)?;
     reading.command(|keys, ids| {
         let after = |id: &Bytes| match &id[..] {
@@ -327,7 +375,7 @@ pub(super) fn xread(_: &Row, argv: &[Bytes]) -> Parsed {
     })
 }
 
-pub(super) fn xinfo_stream(_: &Row, argv: &[Bytes]) -> Parsed {
+fn xinfo_stream(_: &Row, argv: &[Bytes]) -> Parsed {
     let key = argv[2].clone();
     let info = match &argv[3..] {
         [] => StreamRead::Info { key },

@@ -1,8 +1,8 @@
 //! Rows and parsers of the string commands.
 
-use super::Row;
 use super::arguments::{integer, invalid_expire, is, of_keys, one_slot, read, syntax, write, wrong_number};
 use super::number::is_float;
+use super::{Family, Levels, Row};
 use crate::command::Command;
 use crate::ops::{Condition, Read, SetExpiry, Step, StringRead, StringWrite, Write};
 use crate::reply::Reply;
@@ -10,11 +10,135 @@ use bytes::Bytes;
 
 type Parsed = Result<Command, Reply>;
 
+pub(super) const ROWS: &[Row] = &[
+    Row::new("append", 3, &["write", "denyoom", "fast"], Family::Data(append))
+        .docs("string", "2.0.0", "Appends bytes to a string.")
+        .syntax("key value")
+        .keys(1, 1, 1, &["RW insert"])
+        .levels(Levels::All),
+    Row::new("decr", 2, &["write", "denyoom", "fast"], Family::Data(decr))
+        .docs("string", "1.0.0", "Subtracts 1 from an integer value.")
+        .syntax("key")
+        .keys(1, 1, 1, &["RW access update"])
+        .levels(Levels::All),
+    Row::new("decrby", 3, &["write", "denyoom", "fast"], Family::Data(decrby))
+        .docs("string", "1.0.0", "Subtracts an amount from an integer value.")
+        .syntax("key decrement")
+        .keys(1, 1, 1, &["RW access update"])
+        .levels(Levels::All),
+    Row::new("delifeq", 3, &["write", "fast"], Family::Data(delifeq))
+        .docs("string", "Valkey 9.0.0", "Deletes a key if it holds the given string.")
+        .syntax("key value")
+        .keys(1, 1, 1, &["RW delete"])
+        .levels(Levels::Strong),
+    Row::new("get", 2, &["readonly", "fast"], Family::Data(get))
+        .docs("string", "1.0.0", "Returns the value of a string key.")
+        .syntax("key")
+        .keys(1, 1, 1, &["RO access"])
+        .levels(Levels::All),
+    Row::new("getdel", 2, &["write", "fast"], Family::Data(getdel))
+        .docs("string", "6.2.0", "Deletes a string key and returns its value.")
+        .syntax("key")
+        .keys(1, 1, 1, &["RW access delete"])
+        .levels(Levels::Strong),
+    Row::new("getex", -2, &["write", "fast"], Family::Data(getex))
+        .docs("string", "6.2.0", "Returns a string, and can set or clear its TTL.")
+        .syntax(
+            "key [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | \
+             PERSIST]",
+        )
+        .keys(1, 1, 1, &["RW access update"])
+        .levels(Levels::AllWithout(&["EX", "PX", "EXAT", "PXAT", "PERSIST"])),
+    Row::new("getrange", 4, &["readonly"], Family::Data(getrange))
+        .docs("string", "2.4.0", "Returns a byte range of a string.")
+        .syntax("key start end")
+        .keys(1, 1, 1, &["RO access"])
+        .levels(Levels::All),
+    Row::new("getset", 3, &["write", "denyoom", "fast"], Family::Data(getset))
+        .docs("string", "1.0.0", "Replaces a string and returns the old value.")
+        .syntax("key value")
+        .keys(1, 1, 1, &["RW access update"])
+        .levels(Levels::Strong),
+    Row::new("incr", 2, &["write", "denyoom", "fast"], Family::Data(incr))
+        .docs("string", "1.0.0", "Adds 1 to an integer value.")
+        .syntax("key")
+        .keys(1, 1, 1, &["RW access update"])
+        .levels(Levels::All),
+    Row::new("incrby", 3, &["write", "denyoom", "fast"], Family::Data(incrby))
+        .docs("string", "1.0.0", "Adds an amount to an integer value.")
+        .syntax("key increment")
+        .keys(1, 1, 1, &["RW access update"])
+        .levels(Levels::All),
+    Row::new("incrbyfloat", 3, &["write", "denyoom", "fast"], Family::Data(incrbyfloat))
+        .docs("string", "2.6.0", "Adds a floating-point amount to a numeric value.")
+        .syntax("key increment")
+        .keys(1, 1, 1, &["RW access update"])
+        .levels(Levels::All),
+    Row::new("lcs", -3, &["readonly"], Family::Data(lcs))
+        .docs("string", "7.0.0", "Computes the longest common subsequence of two strings.")
+        .syntax("key1 key2 [LEN] [IDX] [MINMATCHLEN min-match-len] [WITHMATCHLEN]")
+        .keys(1, 2, 1, &["RO access"])
+        .levels(Levels::All),
+    Row::new("mget", -2, &["readonly", "fast"], Family::Data(mget))
+        .docs("string", "1.0.0", "Returns the values of several string keys.")
+        .syntax("key...")
+        .keys(1, -1, 1, &["RO access"])
+        .levels(Levels::All),
+    Row::new("mset", -3, &["write", "denyoom"], Family::Data(mset))
+        .docs("string", "1.0.1", "Sets several string keys.")
+        .syntax("(key value)...")
+        .keys(1, -1, 2, &["OW update"])
+        .levels(Levels::All),
+    Row::new("msetnx", -3, &["write", "denyoom"], Family::Data(msetnx))
+        .docs("string", "1.0.1", "Sets several string keys if none of them exists.")
+        .syntax("(key value)...")
+        .keys(1, -1, 2, &["OW insert"])
+        .levels(Levels::Strong),
+    Row::new("psetex", 4, &["write", "denyoom"], Family::Data(psetex))
+        .docs("string", "2.6.0", "Like SETEX, in milliseconds.")
+        .syntax("key milliseconds value")
+        .keys(1, 1, 1, &["OW update"])
+        .levels(Levels::All),
+    Row::new("set", -3, &["write", "denyoom"], Family::Data(set))
+        .docs("string", "1.0.0", "Sets a string key, with an optional condition and TTL.")
+        .syntax(
+            "key value [NX | XX | IFEQ comparison-value | IFNE comparison-value] [GET] [EX seconds | PX \
+             milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL]",
+        )
+        .keys(1, 1, 1, &["RW access update variable_flags"])
+        .levels(Levels::AllWithout(&["NX", "XX", "IFEQ", "IFNE", "GET", "KEEPTTL"])),
+    Row::new("setex", 4, &["write", "denyoom"], Family::Data(setex))
+        .docs("string", "2.0.0", "Sets a string key with a TTL in seconds.")
+        .syntax("key seconds value")
+        .keys(1, 1, 1, &["OW update"])
+        .levels(Levels::All),
+    Row::new("setnx", 3, &["write", "denyoom", "fast"], Family::Data(setnx))
+        .docs("string", "1.0.0", "Sets a string key unless it exists.")
+        .syntax("key value")
+        .keys(1, 1, 1, &["OW insert"])
+        .levels(Levels::Strong),
+    Row::new("setrange", 4, &["write", "denyoom"], Family::Data(setrange))
+        .docs("string", "2.2.0", "Overwrites a string from a byte offset.")
+        .syntax("key offset value")
+        .keys(1, 1, 1, &["RW update"])
+        .levels(Levels::Strong),
+    Row::new("strlen", 2, &["readonly", "fast"], Family::Data(strlen))
+        .docs("string", "2.2.0", "Returns the size of a string in bytes.")
+        .syntax("key")
+        .keys(1, 1, 1, &["RO"])
+        .levels(Levels::All),
+    Row::new("substr", 4, &["readonly"], Family::Data(getrange))
+        .docs("string", "1.0.0", "Alias of GETRANGE.")
+        .syntax("key start end")
+        .keys(1, 1, 1, &["RO access"])
+        .levels(Levels::All),
+];
+
 /// No commit timestamp is later than this. So adding a relative expiry to one cannot overflow an
 /// `i64`, if the expiry is at most `i64::MAX - LAST_WALL_MS`.
 pub(super) const LAST_WALL_MS: i64 = (1 << 48) - 1;
 
-pub(super) fn get(_: &Row, argv: &[Bytes]) -> Parsed {
+fn get(_: &Row, argv: &[Bytes]) -> Parsed {
     read(&argv[1], Read::String(StringRead::Get { key: argv[1].clone() }))
 }
 
@@ -101,7 +225,7 @@ fn set_options(row: &Row, options: &[Bytes]) -> Result<Options, Reply> {
     Ok(Options { expiry, condition, get })
 }
 
-pub(super) fn set(row: &Row, argv: &[Bytes]) -> Parsed {
+fn set(row: &Row, argv: &[Bytes]) -> Parsed {
     let Options { expiry, condition, get } = if argv.len() == 3 {
         Options { expiry: SetExpiry::Never, condition: Condition::Always, get: false }
     } else {
@@ -114,7 +238,7 @@ pub(super) fn set(row: &Row, argv: &[Bytes]) -> Parsed {
     )
 }
 
-pub(super) fn setnx(_: &Row, argv: &[Bytes]) -> Parsed {
+fn setnx(_: &Row, argv: &[Bytes]) -> Parsed {
     let (key, value) = (argv[1].clone(), argv[2].clone());
     let set = StringWrite::Set {
         key,
@@ -127,11 +251,11 @@ pub(super) fn setnx(_: &Row, argv: &[Bytes]) -> Parsed {
     write(&argv[1], Write::String(set))
 }
 
-pub(super) fn setex(row: &Row, argv: &[Bytes]) -> Parsed {
+fn setex(row: &Row, argv: &[Bytes]) -> Parsed {
     set_for(row, argv, Unit::Ex)
 }
 
-pub(super) fn psetex(row: &Row, argv: &[Bytes]) -> Parsed {
+fn psetex(row: &Row, argv: &[Bytes]) -> Parsed {
     set_for(row, argv, Unit::Px)
 }
 
@@ -147,7 +271,7 @@ fn set_for(row: &Row, argv: &[Bytes], unit: Unit) -> Parsed {
     write(&argv[1], Write::String(set))
 }
 
-pub(super) fn getset(_: &Row, argv: &[Bytes]) -> Parsed {
+fn getset(_: &Row, argv: &[Bytes]) -> Parsed {
     let set = StringWrite::Set {
         key: argv[1].clone(),
         value: argv[2].clone(),
@@ -159,15 +283,15 @@ pub(super) fn getset(_: &Row, argv: &[Bytes]) -> Parsed {
     write(&argv[1], Write::String(set))
 }
 
-pub(super) fn getdel(_: &Row, argv: &[Bytes]) -> Parsed {
+fn getdel(_: &Row, argv: &[Bytes]) -> Parsed {
     write(&argv[1], Write::String(StringWrite::GetDel { key: argv[1].clone() }))
 }
 
-pub(super) fn delifeq(_: &Row, argv: &[Bytes]) -> Parsed {
+fn delifeq(_: &Row, argv: &[Bytes]) -> Parsed {
     write(&argv[1], Write::String(StringWrite::DelIfEq { key: argv[1].clone(), value: argv[2].clone() }))
 }
 
-pub(super) fn getex(row: &Row, argv: &[Bytes]) -> Parsed {
+fn getex(row: &Row, argv: &[Bytes]) -> Parsed {
     let mut persist = false;
     let mut given: Option<(Unit, &Bytes)> = None;
     let mut rest = argv[2..].iter();
@@ -196,11 +320,11 @@ pub(super) fn getex(row: &Row, argv: &[Bytes]) -> Parsed {
     }
 }
 
-pub(super) fn append(_: &Row, argv: &[Bytes]) -> Parsed {
+fn append(_: &Row, argv: &[Bytes]) -> Parsed {
     write(&argv[1], Write::String(StringWrite::Append { key: argv[1].clone(), value: argv[2].clone() }))
 }
 
-pub(super) fn strlen(_: &Row, argv: &[Bytes]) -> Parsed {
+fn strlen(_: &Row, argv: &[Bytes]) -> Parsed {
     read(&argv[1], Read::String(StringRead::StrLen { key: argv[1].clone() }))
 }
 
@@ -208,33 +332,33 @@ fn increase(key: &Bytes, delta: i64) -> Parsed {
     write(key, Write::String(StringWrite::IncrBy { key: key.clone(), delta }))
 }
 
-pub(super) fn incr(_: &Row, argv: &[Bytes]) -> Parsed {
+fn incr(_: &Row, argv: &[Bytes]) -> Parsed {
     increase(&argv[1], 1)
 }
 
-pub(super) fn decr(_: &Row, argv: &[Bytes]) -> Parsed {
+fn decr(_: &Row, argv: &[Bytes]) -> Parsed {
     increase(&argv[1], -1)
 }
 
-pub(super) fn incrby(_: &Row, argv: &[Bytes]) -> Parsed {
+fn incrby(_: &Row, argv: &[Bytes]) -> Parsed {
     increase(&argv[1], integer(&argv[2])?)
 }
 
-pub(super) fn decrby(_: &Row, argv: &[Bytes]) -> Parsed {
+fn decrby(_: &Row, argv: &[Bytes]) -> Parsed {
     match integer(&argv[2])?.checked_neg() {
         Some(delta) => increase(&argv[1], delta),
         None => Err(Reply::error("ERR decrement would overflow")),
     }
 }
 
-pub(super) fn incrbyfloat(_: &Row, argv: &[Bytes]) -> Parsed {
+fn incrbyfloat(_: &Row, argv: &[Bytes]) -> Parsed {
     if !is_float(&argv[2]) {
         return Err(Reply::error("ERR value is not a valid float"));
     }
     write(&argv[1], Write::String(StringWrite::IncrByFloat { key: argv[1].clone(), delta: argv[2].clone() }))
 }
 
-pub(super) fn mget(_: &Row, argv: &[Bytes]) -> Parsed {
+fn mget(_: &Row, argv: &[Bytes]) -> Parsed {
     let keys = argv[1..].to_vec();
     Ok(match one_slot(keys.iter()) {
         Some(slot) => Command::Read { slot, read: Read::String(StringRead::MGet { keys }) },
@@ -250,7 +374,7 @@ fn pairs(row: &Row, argv: &[Bytes]) -> Result<Vec<(Bytes, Bytes)>, Reply> {
     Ok(pairs.iter().map(|[key, value]| (key.clone(), value.clone())).collect())
 }
 
-pub(super) fn mset(row: &Row, argv: &[Bytes]) -> Parsed {
+fn mset(row: &Row, argv: &[Bytes]) -> Parsed {
     let pairs = pairs(row, argv)?;
     Ok(match one_slot(pairs.iter().map(|(key, _)| key)) {
         Some(slot) => Command::Write { slot, write: Write::String(StringWrite::MSet { pairs }) },
@@ -258,18 +382,18 @@ pub(super) fn mset(row: &Row, argv: &[Bytes]) -> Parsed {
     })
 }
 
-pub(super) fn msetnx(row: &Row, argv: &[Bytes]) -> Parsed {
+fn msetnx(row: &Row, argv: &[Bytes]) -> Parsed {
     let pairs = pairs(row, argv)?;
     let keys: Vec<Bytes> = pairs.iter().map(|(key, _)| key.clone()).collect();
     Ok(of_keys(keys.iter(), Step::Write(Write::String(StringWrite::MSetNx { pairs }))))
 }
 
-pub(super) fn getrange(_: &Row, argv: &[Bytes]) -> Parsed {
+fn getrange(_: &Row, argv: &[Bytes]) -> Parsed {
     let (start, end) = (integer(&argv[2])?, integer(&argv[3])?);
     read(&argv[1], Read::String(StringRead::GetRange { key: argv[1].clone(), start, end }))
 }
 
-pub(super) fn setrange(_: &Row, argv: &[Bytes]) -> Parsed {
+fn setrange(_: &Row, argv: &[Bytes]) -> Parsed {
     let offset = u64::try_from(integer(&argv[2])?).map_err(|_| Reply::error("ERR offset is out of range"))?;
     write(
         &argv[1],
@@ -277,7 +401,7 @@ pub(super) fn setrange(_: &Row, argv: &[Bytes]) -> Parsed {
     )
 }
 
-pub(super) fn lcs(_: &Row, argv: &[Bytes]) -> Parsed {
+fn lcs(_: &Row, argv: &[Bytes]) -> Parsed {
     let (first, second) = (argv[1].clone(), argv[2].clone());
     let (mut len_only, mut idx, mut min_match_len, mut with_match_len) = (false, false, 0, false);
     let mut rest = argv[3..].iter();

@@ -27,8 +27,27 @@ fn rows_are_sorted_and_none_is_also_later() {
         assert!(!LATER.contains(&row.name), "{}", row.name);
         assert!(row.name.len() < 48 && row.name == row.name.to_ascii_lowercase());
         if let Some(container) = row.container() {
-            assert!(lookup(container.as_bytes()).is_some());
+            let subcommands = lookup(container.as_bytes()).expect(container).subcommands();
+            assert!(subcommands.iter().any(|known| known.name == row.name), "{}", row.name);
         }
+    }
+}
+
+#[test]
+fn rows_declare_the_keys_that_their_commands_have() {
+    for row in table() {
+        let has_keys = row.keys != KeyRange::NONE || row.counts_its_keys();
+        let fix = "add `.keys(…)` or `.movable_keys(…)`";
+        assert_eq!(!row.key_usage.is_empty(), has_keys, "{}: {fix}", row.name);
+        for usage in row.key_usage {
+            let access = usage.split(' ').next();
+            assert!(matches!(access, Some("RO" | "RW" | "OW" | "RM")), "{}: {usage}", row.name);
+        }
+        let mut words = row.syntax.split(|letter: char| !letter.is_ascii_alphanumeric());
+        let names_key = words.any(|word| matches!(word, "key" | "key1" | "source" | "src"));
+        // These two compute the location of a key without accessing it.
+        let locates_key = matches!(row.name, "cluster|keyslot" | "quartet|where");
+        assert!(has_keys || locates_key || !names_key, "{}: {fix}", row.name);
     }
 }
 

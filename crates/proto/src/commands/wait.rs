@@ -1,15 +1,21 @@
 //! Row and parser of `WAIT numreplicas timeout`. `node::coordinator::wait_command` does the
 //! waiting.
 
-use super::Row;
 use super::arguments::integer;
 use super::number::parse_i64;
+use super::{Family, Row};
 use crate::command::Command;
 use crate::limits::MAX_DEADLINE_MS;
 use crate::reply::Reply;
 use bytes::Bytes;
 
-pub(super) fn wait(_: &Row, argv: &[Bytes]) -> Result<Command, Reply> {
+pub(super) const ROWS: &[Row] = &[
+    Row::new("wait", 3, &["noscript"], Family::Data(wait))
+        .docs("generic", "3.0.0", "Waits until this connection's writes reach a number of other nodes.")
+        .syntax("numreplicas timeout"),
+];
+
+fn wait(_: &Row, argv: &[Bytes]) -> Result<Command, Reply> {
     // A negative count is satisfied immediately, as in Redis.
     let nodes = usize::try_from(integer(&argv[1])?).unwrap_or(0);
     let timeout = parse_i64(&argv[2])

@@ -8,13 +8,23 @@
 use super::arguments::{is, syntax};
 use super::consistency::{Consistency, ladder, split};
 use super::number::parse_u64;
-use super::{Parsed, parse_row, resolve};
+use super::{Family, Parsed, Row, parse_row, resolve};
 use crate::command::{Command, InSession, Request};
 use crate::database::Database;
 use crate::limits::MAX_CLIENT_NAME_BYTES;
 use crate::log_entry::ClientNumber;
 use crate::reply::Reply;
 use bytes::Bytes;
+
+pub(super) const ROWS: &[Row] = &[
+    Row::new("with", -5, &["write", "denyoom"], Family::Wrapper)
+        .docs("quartet", "quartet", "Runs one command with its own level, session, request ID or deadline.")
+        .syntax(
+            "key ladder [AFTER token] [ID client-and-number] [MAXSTALE milliseconds] [DEADLINE \
+             milliseconds] [ACKS nodes] [META] DO command [argument...]",
+        )
+        .keys(1, 1, 1, &["RW update"]),
+];
 
 pub(super) fn parse(database: Database, argv: &[Bytes]) -> Result<Parsed, Reply> {
     let mut consistency = Consistency { ladder: Some(ladder(&argv[2])?), ..Consistency::default() };

@@ -1,1 +1,66 @@
-//! Generates the commands reference.
+//! Generates the command reference from the command table.
+
+use super::{assert_generated, cell};
+use proto::commands::{Levels, Row, table};
+use std::fmt::Write as _;
+
+/// The groups of `COMMAND DOCS`, with their headings, in the order of the page.
+const GROUPS: &[(&str, &str)] = &[
+    ("string", "Strings"),
+    ("hash", "Hashes"),
+    ("list", "Lists"),
+    ("set", "Sets"),
+    ("sorted-set", "Sorted sets"),
+    ("stream", "Streams"),
+    ("bitmap", "Bitmaps"),
+    ("hyperloglog", "HyperLogLog"),
+    ("geo", "Geospatial"),
+    ("generic", "Generic"),
+    ("transactions", "Transactions"),
+    ("scripting", "Scripting and functions"),
+    ("pubsub", "Pub/Sub"),
+    ("connection", "Connection"),
+    ("server", "Server"),
+    ("cluster", "Cluster"),
+    ("quartet", "Quartet"),
+];
+
+fn levels(row: &Row) -> String {
+    match row.levels {
+        Levels::None => "–".to_owned(),
+        Levels::Strong => "strong".to_owned(),
+        Levels::AllButCausal => "all but causal".to_owned(),
+        Levels::All => "all".to_owned(),
+        Levels::AllWithout(options) => format!("all; strong with `{}`", options.join("`, `")),
+    }
+}
+
+fn section(group: &str, heading: &str) -> Result<String, std::fmt::Error> {
+    // A container such as CLIENT is listed only if it also runs without a subcommand.
+    let is_listed = |row: &&Row| row.group == group && (row.subcommands().is_empty() || row.takes(1));
+    let rows: Vec<&Row> = table().iter().filter(is_listed).collect();
+    let has_levels = rows.iter().any(|row| row.takes_level());
+    let (column, rule) = if has_levels { (" Levels |", "---|") } else { ("", "") };
+    let mut text = format!("## {heading}\n\n| Command | Summary |{column}\n|---|---|{rule}\n");
+    for row in rows {
+        let name = row.name.to_ascii_uppercase().replace('|', " ");
+        write!(text, "| `{name}` | {} |", cell(row.summary))?;
+        if has_levels {
+            write!(text, " {} |", levels(row))?;
+        }
+        text.push('\n');
+    }
+    Ok(text)
+}
+
+#[test]
+fn the_command_reference_matches_the_command_table() {
+    for row in table() {
+        assert!(GROUPS.iter().any(|(group, _)| *group == row.group), "{}: unknown group", row.name);
+    }
+    let sections: Vec<String> = GROUPS
+        .iter()
+        .map(|(group, heading)| section(group, heading).expect("writing to a string cannot fail"))
+        .collect();
+    assert_generated("reference/commands.md", "commands", &sections.join("\n"));
+}
