@@ -25,29 +25,29 @@ fn owner(incarnation: u64) -> LogOwner {
 /// The files of a directory, by name.
 pub(crate) type Files = Vec<(String, Vec<u8>)>;
 
-pub(crate) fn files(folder: &mut MemoryDisk) -> Files {
-    let names = folder.list().expect("in-memory I/O cannot fail");
+pub(crate) fn files(dir: &mut MemoryDisk) -> Files {
+    let names = dir.list().expect("in-memory I/O cannot fail");
     let content = |name: String| {
-        let bytes = folder.read(&name, 0, u64::MAX).expect("in-memory I/O cannot fail").to_vec();
+        let bytes = dir.read(&name, 0, u64::MAX).expect("in-memory I/O cannot fail").to_vec();
         (name, bytes)
     };
     names.into_iter().map(content).collect()
 }
 
-fn folder(files: &[(String, Vec<u8>)]) -> MemoryDisk {
-    let mut folder = MemoryDisk::default();
+fn dir_with(files: &[(String, Vec<u8>)]) -> MemoryDisk {
+    let mut dir = MemoryDisk::default();
     for (name, bytes) in files {
-        folder.write(name, 0, bytes).expect("in-memory I/O cannot fail");
+        dir.write(name, 0, bytes).expect("in-memory I/O cannot fail");
     }
-    folder
+    dir
 }
 
 /// A valid WAL with several batches and segments.
-pub(crate) fn sound_log() -> &'static Files {
+pub(crate) fn valid_log() -> &'static Files {
     static LOG: OnceLock<Files> = OnceLock::new();
     LOG.get_or_init(|| {
-        let mut folder = MemoryDisk::default();
-        let (mut log, _) = Log::open_sized(&mut folder, &owner(1), SIZES).expect("an empty directory opens");
+        let mut dir = MemoryDisk::default();
+        let (mut log, _) = Log::open_sized(&mut dir, &owner(1), SIZES).expect("an empty directory opens");
         for round in 0..12_u64 {
             let entry = |index| ConsensusEntry {
                 index: LogIndex(index),
@@ -62,25 +62,25 @@ pub(crate) fn sound_log() -> &'static Files {
                 HardState { term: Term(1 + round / 5), vote: ReplicaId(1), commit: LogIndex(round * 3) };
             log.push(Record::HardState { group: GROUP, state });
             while let Some((number, ops)) = log.seal() {
-                run(&mut folder, &ops).expect("in-memory I/O cannot fail");
+                run(&mut dir, &ops).expect("in-memory I/O cannot fail");
                 log.completed(number);
                 if let Some(ops) = log.maintenance() {
-                    let done = run(&mut folder, &ops).is_ok();
+                    let done = run(&mut dir, &ops).is_ok();
                     log.maintenance_done(done);
                 }
             }
         }
-        files(&mut folder)
+        files(&mut dir)
     })
 }
 
 /// Opening the WAL succeeds or returns an error. A WAL that opened once opens again with the same
 /// content.
 fn open(files: &[(String, Vec<u8>)]) {
-    let mut folder = folder(files);
-    match Log::open_sized(&mut folder, &owner(2), SIZES) {
+    let mut dir = dir_with(files);
+    match Log::open_sized(&mut dir, &owner(2), SIZES) {
         Ok((_, recovered)) => {
-            let (_, again) = Log::open_sized(&mut folder, &owner(3), SIZES).expect("a WAL that opened once opens again");
+            let (_, again) = Log::open_sized(&mut dir, &owner(3), SIZES).expect("a WAL that opened once opens again");
             assert_eq!(format!("{:?}", recovered.groups), format!("{:?}", again.groups));
         }
         Err(error) => assert!(!error.to_string().is_empty()),
@@ -89,25 +89,25 @@ fn open(files: &[(String, Vec<u8>)]) {
 
 /// A whole segment of a log: the input is the file.
 pub fn log_files(bytes: &[u8]) {
-    let name = sound_log().iter().map(|(name, _)| name.clone()).find(|name| !name.contains("spare"));
+    let name = valid_log().iter().map(|(name, _)| name.clone()).find(|name| !name.contains("spare"));
     open(&[(name.expect("a segment"), bytes.to_vec())]);
 }
 
 /// Corrupts valid files. In each group of four bytes, the first selects a file and the next two an
 /// offset. The last is added to the byte there; 0xff truncates the file at the offset, and 0xfe
 /// removes it.
-fn damaged(sound: &Files, bytes: &[u8]) -> Files {
-    let mut files = sound.clone();
-    for wound in bytes.chunks_exact(4) {
+fn damaged(valid: &Files, bytes: &[u8]) -> Files {
+    let mut files = valid.clone();
+    for mutation in bytes.chunks_exact(4) {
         let count = files.len();
         if count == 0 {
             break;
         }
-        let file = &mut files[usize::from(wound[0]) % count].1;
-        let at = usize::from(wound[1]) << 8 | usize::from(wound[2]);
-        match wound[3] {
+        let file = &mut files[usize::from(mutation[0]) % count].1;
+        let at = usize::from(mutation[1]) << 8 | usize::from(mutation[2]);
+        match mutation[3] {
             0xff => file.truncate(at),
-            0xfe => drop(files.remove(usize::from(wound[0]) % count)),
+            0xfe => drop(files.remove(usize::from(mutation[0]) % count)),
             more => {
                 if let Some(byte) = file.get_mut(at) {
                     *byte = byte.wrapping_add(more);
@@ -120,7 +120,7 @@ fn damaged(sound: &Files, bytes: &[u8]) -> Files {
 
 /// Corruption of a valid WAL.
 pub fn log_damage(bytes: &[u8]) {
-    open(&damaged(sound_log(), bytes));
+    open(&damaged(valid_log(), bytes));
 }
 
 /// The payload of a WAL frame, after its checksum.
@@ -128,7 +128,7 @@ pub fn log_payloads(bytes: &[u8]) {
     let _ = storage::log::is_payload(bytes);
 }
 
-fn sound_slot() -> SlotState {
+fn valid_slot() -> SlotState {
     let mut state = SlotState::default();
     for at in 0..5 {
         let key = format!("{{tag}}{at}");
@@ -139,23 +139,23 @@ fn sound_slot() -> SlotState {
 }
 
 /// A snapshot file.
-pub(crate) fn sound_snapshot() -> &'static Files {
+pub(crate) fn valid_snapshot() -> &'static Files {
     static SNAPSHOT: OnceLock<Files> = OnceLock::new();
     SNAPSHOT.get_or_init(|| {
-        let mut folder = MemoryDisk::default();
+        let mut dir = MemoryDisk::default();
         let point = SnapshotPoint { index: INDEX, term: Term(2), ..SnapshotPoint::default() };
-        let slots = vec![(slot_of(b"{tag}"), Arc::new(sound_slot()))];
+        let slots = vec![(slot_of(b"{tag}"), Arc::new(valid_slot()))];
         let mut writer = SnapshotWriter::new(GROUP, point, slots, Bytes::from_static(b"tables"));
         while let Some(ops) = writer.next(1 << 20) {
-            run(&mut folder, &ops).expect("in-memory I/O cannot fail");
+            run(&mut dir, &ops).expect("in-memory I/O cannot fail");
         }
-        files(&mut folder)
+        files(&mut dir)
     })
 }
 
 fn read_snapshot(files: &[(String, Vec<u8>)]) {
-    let mut folder = folder(files);
-    match snapshot::read(&mut folder, GROUP, INDEX) {
+    let mut dir = dir_with(files);
+    match snapshot::read(&mut dir, GROUP, INDEX) {
         Ok(whole) => assert_eq!(whole.point.index, INDEX),
         Err(error) => assert!(!error.to_string().is_empty()),
     }
@@ -164,21 +164,21 @@ fn read_snapshot(files: &[(String, Vec<u8>)]) {
 /// A whole snapshot, and a part of one that was being received: the input is the file.
 pub fn snapshot_files(bytes: &[u8]) {
     read_snapshot(&[(snapshot::file_name(GROUP, INDEX), bytes.to_vec())]);
-    let mut folder = MemoryDisk::default();
+    let mut dir = MemoryDisk::default();
     let name = format!("incoming-{GROUP}.part");
-    folder.write(&name, 0, bytes).expect("in-memory I/O cannot fail");
-    let _ = Partial::recover(&mut folder, GROUP);
+    dir.write(&name, 0, bytes).expect("in-memory I/O cannot fail");
+    let _ = Partial::recover(&mut dir, GROUP);
 }
 
 /// Corruption of a valid snapshot.
 pub fn snapshot_damage(bytes: &[u8]) {
-    read_snapshot(&damaged(sound_snapshot(), bytes));
+    read_snapshot(&damaged(valid_snapshot(), bytes));
 }
 
 /// Pieces of a slot from a peer. Each is preceded by a two-byte length, whose top bit marks the
 /// last piece. The first piece is number 0.
 pub fn snapshot_pieces(bytes: &[u8]) {
-    let mut assembler = SlotAssembler::new(slot_of(b"{tag}"), sound_slot().digest(), 1 << 16);
+    let mut assembler = SlotAssembler::new(slot_of(b"{tag}"), valid_slot().digest(), 1 << 16);
     let mut rest = bytes;
     for number in 0.. {
         let Some((head, after)) = rest.split_first_chunk::<2>() else { return };
@@ -188,7 +188,7 @@ pub fn snapshot_pieces(bytes: &[u8]) {
         match assembler.push(number, head[0] & 0x80 != 0, &Bytes::copy_from_slice(piece)) {
             Err(_) => return,
             Ok(Some(state)) => {
-                assert_eq!(state.digest(), sound_slot().digest());
+                assert_eq!(state.digest(), valid_slot().digest());
                 let pieces: Vec<_> = SlotPieces::new(Arc::new(state)).collect();
                 assert!(!pieces.is_empty());
                 return;
@@ -200,7 +200,7 @@ pub fn snapshot_pieces(bytes: &[u8]) {
 
 /// The pieces of a slot with all kinds of values, as `snapshot_pieces` reads them.
 pub(crate) fn pieces() -> Vec<u8> {
-    let mut state = sound_slot();
+    let mut state = valid_slot();
     state.note_deletion(Timestamp(78));
     let mut out = Vec::new();
     for piece in SlotPieces::new(Arc::new(state)) {
@@ -213,12 +213,12 @@ pub(crate) fn pieces() -> Vec<u8> {
 
 /// The identity file of a data directory: the input is the file.
 pub fn identity_files(bytes: &[u8]) {
-    let mut folder = MemoryDisk::default();
-    folder.write(IDENTITY_FILE, 0, bytes).expect("in-memory I/O cannot fail");
-    match identity::load(&mut folder) {
+    let mut dir = MemoryDisk::default();
+    dir.write(IDENTITY_FILE, 0, bytes).expect("in-memory I/O cannot fail");
+    match identity::load(&mut dir) {
         Ok(Some(found)) => {
-            identity::store(&mut folder, &found).expect("in-memory I/O cannot fail");
-            assert_eq!(identity::load(&mut folder), Ok(Some(found)));
+            identity::store(&mut dir, &found).expect("in-memory I/O cannot fail");
+            assert_eq!(identity::load(&mut dir), Ok(Some(found)));
         }
         Ok(None) => unreachable!("the file is there"),
         Err(error) => assert!(!error.to_string().is_empty()),
@@ -226,8 +226,8 @@ pub fn identity_files(bytes: &[u8]) {
 }
 
 /// An identity file.
-pub(crate) fn sound_identity() -> Vec<u8> {
-    let mut folder = MemoryDisk::default();
+pub(crate) fn valid_identity() -> Vec<u8> {
+    let mut dir = MemoryDisk::default();
     let identity = Identity {
         cluster: ClusterId([7; 16]),
         node: NodeId(1),
@@ -235,6 +235,6 @@ pub(crate) fn sound_identity() -> Vec<u8> {
         cores: 1,
         founding: Bytes::from_static(b"the encoded bootstrap set"),
     };
-    identity::store(&mut folder, &identity).expect("in-memory I/O cannot fail");
-    files(&mut folder).pop().expect("the file").1
+    identity::store(&mut dir, &identity).expect("in-memory I/O cannot fail");
+    files(&mut dir).pop().expect("the file").1
 }

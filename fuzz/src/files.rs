@@ -20,14 +20,14 @@ pub fn histories(bytes: &[u8]) {
     let search = SearchLimits { operations: 60, steps: 3_000, cache_bytes: 1 << 20 };
     let shrink = ShrinkLimits { judgements: 60, operations: 2_000, violations: 1 };
     let Ok(report) = check_history(&history, Scope::All, search) else { return };
-    let told = report.to_string();
+    let first_report = report.to_string();
     let examples = counterexamples(&history, &report, search, shrink);
     let drawn: String = examples.iter().map(ToString::to_string).collect();
     assert!(examples.is_empty() || !drawn.is_empty());
     let svg = to_svg(&examples);
     assert!(svg.ends_with("</svg>\n"));
     let report = check_history(&history, Scope::All, search).expect("as before");
-    assert_eq!(report.to_string(), told);
+    assert_eq!(report.to_string(), first_report);
 }
 
 /// Configuration files of `quartet start`.

@@ -10,7 +10,7 @@ use proto::script::{Budget, Data, Exceeded, Interpreter, Script};
 use scripts::LuaScripts;
 
 /// Deeper productions are replaced by the first one of their kind, which is a terminal.
-const MOST_DEPTH: usize = 8;
+const MAX_DEPTH: usize = 8;
 
 /// In a production, `@` and a letter expand to a production of that kind (see `productions`).
 const STATEMENTS: &[&str] = &[
@@ -155,7 +155,7 @@ fn expand(production: &str, choices: &mut &[u8], depth: usize, out: &mut String)
             continue;
         }
         let all = productions(characters.next().expect("a kind follows"));
-        let choice = if depth < MOST_DEPTH { choices.split_off_first().copied().unwrap_or(0) } else { 0 };
+        let choice = if depth < MAX_DEPTH { choices.split_off_first().copied().unwrap_or(0) } else { 0 };
         expand(all[usize::from(choice) % all.len()], choices, depth + 1, out);
     }
 }

@@ -3,9 +3,9 @@
 
 /// SplitMix64.
 #[derive(Clone, Debug)]
-pub struct Draw(pub u64);
+pub struct Rng(pub u64);
 
-impl Draw {
+impl Rng {
     /// The next number.
     pub fn number(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9E37_79B9_7F4A_7C15);
@@ -52,45 +52,45 @@ const ODD: &[&[u8]] = &[
 ];
 
 /// A file of the corpus, changed in a few places.
-pub fn mutated(draw: &mut Draw, corpus: &[Vec<u8>], longest_bytes: usize) -> Vec<u8> {
-    let mut bytes = corpus.get(draw.below(corpus.len())).cloned().unwrap_or_default();
-    for _ in 0..1 + draw.below(5) {
-        let at = draw.below(bytes.len() + 1);
-        match draw.below(9) {
+pub fn mutated(rng: &mut Rng, corpus: &[Vec<u8>], longest_bytes: usize) -> Vec<u8> {
+    let mut bytes = corpus.get(rng.below(corpus.len())).cloned().unwrap_or_default();
+    for _ in 0..1 + rng.below(5) {
+        let at = rng.below(bytes.len() + 1);
+        match rng.below(9) {
             0 | 1 => {
                 if let Some(byte) = bytes.get_mut(at) {
-                    *byte ^= 1 << draw.below(8);
+                    *byte ^= 1 << rng.below(8);
                 }
             }
             2 => {
-                let new = draw.number() as u8;
+                let new = rng.number() as u8;
                 if let Some(byte) = bytes.get_mut(at) {
                     *byte = new;
                 }
             }
             3 => {
-                let odd = ODD[draw.below(ODD.len())];
+                let odd = ODD[rng.below(ODD.len())];
                 bytes.splice(at..at, odd.iter().copied());
             }
             4 => {
-                let odd = ODD[draw.below(ODD.len())];
+                let odd = ODD[rng.below(ODD.len())];
                 let end = (at + odd.len()).min(bytes.len());
                 bytes.splice(at..end, odd.iter().copied());
             }
             5 => {
-                let end = (at + draw.below(16)).min(bytes.len());
+                let end = (at + rng.below(16)).min(bytes.len());
                 bytes.drain(at..end);
             }
             6 => {
-                let end = (at + draw.below(40)).min(bytes.len());
+                let end = (at + rng.below(40)).min(bytes.len());
                 let part = bytes[at..end].to_vec();
-                let to = draw.below(bytes.len() + 1);
+                let to = rng.below(bytes.len() + 1);
                 bytes.splice(to..to, part);
             }
             7 => {
-                let other = corpus.get(draw.below(corpus.len())).cloned().unwrap_or_default();
-                let from = draw.below(other.len() + 1);
-                let end = (from + draw.below(200)).min(other.len());
+                let other = corpus.get(rng.below(corpus.len())).cloned().unwrap_or_default();
+                let from = rng.below(other.len() + 1);
+                let end = (from + rng.below(200)).min(other.len());
                 bytes.splice(at..at, other[from..end].iter().copied());
             }
             _ => bytes.truncate(at),

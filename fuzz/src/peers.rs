@@ -56,7 +56,7 @@ pub fn peer_frames(bytes: &[u8]) {
 
 /// The entries of the log, as replicas apply them.
 pub fn log_entries(bytes: &[u8]) {
-    let _ = LogEntry::is_unhurried(bytes);
+    let _ = LogEntry::is_background(bytes);
     if let Ok((entry, _)) = postcard::take_from_bytes::<LogEntry>(bytes) {
         let again = postcard::to_stdvec(&entry).expect("writing to memory cannot fail");
         let decoded: LogEntry = postcard::from_bytes(&again).expect("encoded bytes can be decoded");
@@ -65,7 +65,7 @@ pub fn log_entries(bytes: &[u8]) {
 }
 
 /// The cluster of the core in `core_frames`: the one of the scenario tests, with three nodes.
-fn founding_set() -> FoundingSet {
+fn bootstrap_set() -> FoundingSet {
     let address = |port| Address::new("127.0.0.1", port);
     let members = (1..=3_u16)
         .map(|i| Founder {
@@ -81,7 +81,7 @@ fn founding_set() -> FoundingSet {
 /// Frames from authenticated peers to a core. The input is split into payloads. Each is preceded by
 /// two bytes with its sender, its length, and the time that passes before it.
 pub fn core_frames(bytes: &[u8]) {
-    let set = founding_set();
+    let set = bootstrap_set();
     let identity = Identity {
         cluster: set.cluster,
         node: NodeId(1),
@@ -94,8 +94,8 @@ pub fn core_frames(bytes: &[u8]) {
     let mut config = Config::new(identity, set, member, 42);
     config.segment_sizes = SegmentSizes { first_bytes: 64 << 10, largest_bytes: 1 << 20 };
     let mut now = Now { mono: Mono(1_000_000_000), wall_ms: 1_700_000_000_000 };
-    let mut folder = MemoryDisk::default();
-    let mut core = Core::start(config, &mut folder, now).expect("a core starts on an empty directory");
+    let mut dir = MemoryDisk::default();
+    let mut core = Core::start(config, &mut dir, now).expect("a core starts on an empty directory");
     for node in [2, 3] {
         core.step(now, Input::LinkUp { node: NodeId(node) });
     }
@@ -109,21 +109,21 @@ pub fn core_frames(bytes: &[u8]) {
         let (payload, after) = after.split_at(length);
         rest = after;
         core.step(now, Input::Frame { from, bytes: sealed(from, NodeId(1), payload) });
-        settle(&mut core, &mut folder, &mut now);
+        settle(&mut core, &mut dir, &mut now);
     }
     now.mono.0 += 1_000_000_000;
     core.step(now, Input::Tick);
-    settle(&mut core, &mut folder, &mut now);
+    settle(&mut core, &mut dir, &mut now);
 }
 
 /// Runs the core's disk jobs until it has no more.
-fn settle(core: &mut Core, folder: &mut MemoryDisk, now: &mut Now) {
+fn settle(core: &mut Core, dir: &mut MemoryDisk, now: &mut Now) {
     for _ in 0..64 {
         let mut done = Vec::new();
         for output in core.drain(*now) {
             match output {
                 Output::Disk(job) => {
-                    let result = storage::disk::run(folder, &job.ops);
+                    let result = storage::disk::run(dir, &job.ops);
                     done.push(Input::DiskDone { job: job.id, result });
                 }
                 Output::Fatal { message } => panic!("a peer message stopped the node: {message}"),

@@ -32,17 +32,17 @@ pub fn of(target: &str) -> Vec<Vec<u8>> {
             .collect(),
         "log_entries" => entries(),
         "core_frames" => core_frames(),
-        "bootstrap_messages" => founding(),
+        "bootstrap_messages" => bootstrap(),
         "handshakes" => handshakes(),
         "fault_orders" => orders(),
-        "log_files" => disk::sound_log().iter().map(|(_, bytes)| bytes.clone()).collect(),
+        "log_files" => disk::valid_log().iter().map(|(_, bytes)| bytes.clone()).collect(),
         "log_damage" | "snapshot_damage" => {
             vec![vec![0, 0, 70, 1], vec![1, 16, 20, 0xff], vec![0, 16, 3, 9, 2, 0, 0, 0xfe]]
         }
         "log_payloads" => log_payloads(),
-        "snapshot_files" => disk::sound_snapshot().iter().map(|(_, bytes)| bytes.clone()).collect(),
+        "snapshot_files" => disk::valid_snapshot().iter().map(|(_, bytes)| bytes.clone()).collect(),
         "snapshot_pieces" => vec![disk::pieces()],
-        "identity_files" => vec![disk::sound_identity()],
+        "identity_files" => vec![disk::valid_identity()],
         "histories" => histories(),
         "config_files" => lines(&[
             "# a node\r\ndata = ~/d # fast\r\njoin = a:1, [::1]:2\r\nshards = 1_0\r\n",
@@ -180,20 +180,20 @@ fn tokens() -> Vec<Vec<u8>> {
 }
 
 /// Messages of a small cluster at work, one or two of each kind.
-fn spoken() -> Vec<Message> {
-    let heard: Rc<RefCell<BTreeMap<String, Vec<Message>>>> = Rc::default();
+fn sample_messages() -> Vec<Message> {
+    let recorded: Rc<RefCell<BTreeMap<String, Vec<Message>>>> = Rc::default();
     let mut cluster = Cluster::new(3, 4);
-    let ear = heard.clone();
+    let recorder = recorded.clone();
     cluster.lost = Some(Box::new(move |message| {
-        let said = format!("{message:?}");
-        let mut kind: String = said.chars().take_while(|letter| letter.is_alphanumeric()).collect();
+        let debug = format!("{message:?}");
+        let mut kind: String = debug.chars().take_while(|letter| letter.is_alphanumeric()).collect();
         if let Message::Consensus { message, .. } = message {
             // Each kind of log entry counts as a kind of message, by the first byte of its data.
             let content = message.entries.iter().find_map(|entry| entry.data.first());
             kind = format!("{:?} {} {content:?}", message.kind, message.entries.len().min(1));
         }
-        let mut heard = ear.borrow_mut();
-        let of_kind = heard.entry(kind).or_default();
+        let mut recorded = recorder.borrow_mut();
+        let of_kind = recorded.entry(kind).or_default();
         if of_kind.len() < 2 {
             of_kind.push(message.clone());
         }
@@ -216,7 +216,7 @@ fn spoken() -> Vec<Message> {
     for _ in 0..300 {
         cluster.round();
     }
-    let all: Vec<Message> = heard.borrow().values().flatten().cloned().collect();
+    let all: Vec<Message> = recorded.borrow().values().flatten().cloned().collect();
     all
 }
 
@@ -225,12 +225,12 @@ fn payload(messages: &[Message]) -> Vec<u8> {
 }
 
 fn messages() -> Vec<Vec<u8>> {
-    spoken().iter().map(|message| payload(std::slice::from_ref(message))).collect()
+    sample_messages().iter().map(|message| payload(std::slice::from_ref(message))).collect()
 }
 
 fn entries() -> Vec<Vec<u8>> {
     let mut all = Vec::new();
-    for message in spoken() {
+    for message in sample_messages() {
         if let Message::Consensus { message, .. } = message {
             all.extend(
                 message.entries.iter().map(|entry| entry.data.to_vec()).filter(|data| !data.is_empty()),
@@ -246,10 +246,10 @@ fn core_frames() -> Vec<Vec<u8>> {
         out.extend_from_slice(payload);
         out
     };
-    let spoken = spoken();
+    let sample_messages = sample_messages();
     let mut all: Vec<Vec<u8>> = Vec::new();
     let (mut first, mut second) = (Vec::new(), Vec::new());
-    for message in &spoken {
+    for message in &sample_messages {
         let payload = payload(std::slice::from_ref(message));
         if payload.len() > 0xfff {
             continue;
@@ -266,11 +266,11 @@ fn core_frames() -> Vec<Vec<u8>> {
     all
 }
 
-fn founding() -> Vec<Vec<u8>> {
+fn bootstrap() -> Vec<Vec<u8>> {
     let address = |port| Address::new("127.0.0.1", port);
-    let founder = Founder { id: 7, peer: address(7200), resp: address(7000), http: address(7100) };
+    let member = Founder { id: 7, peer: address(7200), resp: address(7000), http: address(7100) };
     let message = |stage| FoundingMessage {
-        founder: founder.clone(),
+        founder: member.clone(),
         expect: 3,
         replicas: 3,
         shards: 32,
@@ -284,9 +284,9 @@ fn founding() -> Vec<Vec<u8>> {
     let set = Cluster::new(3, 4).set;
     let mut confirmed = message(Stage::Confirmed { set: set.clone() });
     confirmed.founder = set.members[0].clone();
-    let mut founded = message(Stage::Founded { set });
-    founded.founder = confirmed.founder.clone();
-    let all = [message(Stage::Seeking { choice: vec![7, 8, 9] }), confirmed, founded];
+    let mut bootstrapped = message(Stage::Founded { set });
+    bootstrapped.founder = confirmed.founder.clone();
+    let all = [message(Stage::Seeking { choice: vec![7, 8, 9] }), confirmed, bootstrapped];
     all.iter()
         .flat_map(|message| {
             let bytes = message.encode();
@@ -314,13 +314,13 @@ fn handshakes() -> Vec<Vec<u8>> {
     let alone = accepted.clone();
     accepted.extend_from_slice(&head(2, 2));
     accepted.extend_from_slice(&[0, 0]);
-    let mut refused = alone.clone();
-    refused.extend_from_slice(&head(2, 7));
-    refused.extend_from_slice(&[0, 1, 0, 3, b'n', b'o', b'\n']);
+    let mut rejected = alone.clone();
+    rejected.extend_from_slice(&head(2, 7));
+    rejected.extend_from_slice(&[0, 1, 0, 3, b'n', b'o', b'\n']);
     let mut secret = alone.clone();
     let at = secret.len() - 3;
     secret[at] = 1;
-    vec![alone, accepted, refused, secret]
+    vec![alone, accepted, rejected, secret]
 }
 
 fn orders() -> Vec<Vec<u8>> {
@@ -347,7 +347,7 @@ fn orders() -> Vec<Vec<u8>> {
 fn log_payloads() -> Vec<Vec<u8>> {
     // From the frames of a valid WAL: 32 bytes of header, with the payload's length at byte 16.
     let mut all = Vec::new();
-    for (_, file) in disk::sound_log() {
+    for (_, file) in disk::valid_log() {
         for block in file.chunks(512) {
             let Some(length) = block.get(16..20) else { continue };
             let length = u32::from_le_bytes([length[0], length[1], length[2], length[3]]) as usize;

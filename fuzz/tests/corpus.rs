@@ -4,7 +4,7 @@
 //! announced length fails the test. Each test therefore needs its own process, which nextest
 //! provides.
 
-use fuzz::mutate::{Draw, mutated};
+use fuzz::mutate::{Rng, mutated};
 use fuzz::{TARGETS, Target};
 use std::path::PathBuf;
 
@@ -12,13 +12,13 @@ use std::path::PathBuf;
 /// Announced lengths go to half a gigabyte and more.
 const ROOM_BYTES: u64 = 192 << 20;
 
-fn folder(target: &Target) -> PathBuf {
+fn dir(target: &Target) -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("corpus").join(target.name)
 }
 
 /// The files, in the order of their names.
 fn corpus(target: &Target) -> Vec<(PathBuf, Vec<u8>)> {
-    let Ok(files) = std::fs::read_dir(folder(target)) else { return Vec::new() };
+    let Ok(files) = std::fs::read_dir(dir(target)) else { return Vec::new() };
     let mut paths: Vec<PathBuf> = files.map(|file| file.expect("a file").path()).collect();
     paths.sort();
     paths.into_iter().map(|path| (path.clone(), std::fs::read(&path).expect("a readable file"))).collect()
@@ -59,7 +59,7 @@ fn run_all(target: &Target, corpus: Vec<(PathBuf, Vec<u8>)>) {
     let files: Vec<Vec<u8>> = corpus.into_iter().map(|(_, bytes)| bytes).collect();
     let rounds = std::env::var("QUARTET_FUZZ_ROUNDS").ok().and_then(|text| text.parse().ok());
     for round in 0..rounds.unwrap_or(target.rounds) {
-        let bytes = mutated(&mut Draw(round), &files, target.longest_bytes);
+        let bytes = mutated(&mut Rng(round), &files, target.longest_bytes);
         run(target, &format!("round {round}"), &bytes);
     }
 }
@@ -91,7 +91,7 @@ targets! {
 
 #[test]
 #[ignore = "ci: limits the memory of its process"]
-fn what_was_only_announced_is_not_to_be_had_by_any_input() {
+fn the_memory_limit_rejects_large_allocations() {
     let run = |_: &[u8]| {
         let mut announced: Vec<u8> = Vec::new();
         assert!(std::hint::black_box(&mut announced).try_reserve_exact(512 << 20).is_err());
@@ -104,9 +104,9 @@ fn what_was_only_announced_is_not_to_be_had_by_any_input() {
 #[ignore = "manual: writes files"]
 fn write_seeds() {
     for target in TARGETS {
-        std::fs::create_dir_all(folder(target)).expect("the corpus directory can be created");
+        std::fs::create_dir_all(dir(target)).expect("the corpus directory can be created");
         for (number, bytes) in fuzz::seeds::of(target.name).into_iter().enumerate() {
-            std::fs::write(folder(target).join(format!("seed-{number:02}")), bytes).expect("a file");
+            std::fs::write(dir(target).join(format!("seed-{number:02}")), bytes).expect("a file");
         }
     }
 }

@@ -11,7 +11,7 @@ use crate::operator::Operator;
 use crate::output;
 use client::operations;
 use proto::printable::escape;
-use proto::superseded::{By, Superseded};
+use proto::superseded::{SupersededBy, Superseded};
 use std::os::unix::ffi::OsStrExt;
 
 pub(crate) fn run(arguments: &Conflicts) -> Result<Exit, Failure> {
@@ -48,14 +48,14 @@ pub(crate) fn shown(conflict: &Superseded) -> String {
 }
 
 /// The write or the rule that superseded it.
-pub(crate) fn winner(by: &By) -> String {
+pub(crate) fn winner(by: &SupersededBy) -> String {
     match by {
-        By::StrongWrite { at } => format!("a strong write of {} that it had not seen", utc(*at)),
-        By::NewerWrite { operation, at } => format!("the newer {operation}, decided {}", utc(*at)),
-        By::Floor { at } => {
+        SupersededBy::StrongWrite { at } => format!("a strong write of {} that it had not seen", utc(*at)),
+        SupersededBy::NewerWrite { operation, at } => format!("the newer {operation}, decided {}", utc(*at)),
+        SupersededBy::Floor { at } => {
             format!("what is forgotten: deletions up to {}, and it had seen less", utc(*at))
         }
-        By::Value => by.to_string(),
+        SupersededBy::Value => by.to_string(),
     }
 }
 
@@ -72,14 +72,14 @@ mod tests {
             operation: "n3.0.1:4".to_owned(),
             taken: Timestamp::from_wall_ms(1_000),
             seen: Timestamp::ZERO,
-            by: By::StrongWrite { at: Timestamp::from_wall_ms(2_000) },
+            by: SupersededBy::StrongWrite { at: Timestamp::from_wall_ms(2_000) },
             decided: Timestamp::from_wall_ms(3_000),
         };
         assert_eq!(
             shown(&lost),
             "SET \"mine\"\n  taken       1970-01-01 00:00:01.000 UTC as n3.0.1:4\n  superseded  1970-01-01 00:00:03.000 UTC by a strong write of 1970-01-01 00:00:02.000 UTC that it had not seen"
         );
-        let newer = By::NewerWrite { operation: "n1.0.1:9".to_owned(), at: Timestamp::ZERO };
+        let newer = SupersededBy::NewerWrite { operation: "n1.0.1:9".to_owned(), at: Timestamp::ZERO };
         assert_eq!(winner(&newer), "the newer n1.0.1:9, decided 1970-01-01 00:00:00.000 UTC");
     }
 }

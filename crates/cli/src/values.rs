@@ -2,15 +2,15 @@
 
 use proto::level::Ladder;
 use proto::limits::MAX_DEADLINE_MS;
-use proto::span::Spans;
+use proto::span::DurationFormat;
 use std::time::Duration;
 
 /// A span in any unit, or a bare number of seconds.
-const SECONDS: Spans = Spans {
+const SECONDS: DurationFormat = DurationFormat {
     bare_ms: Some(1_000),
     units: &["ms", "s", "m", "min", "h", "d"],
     blanks: true,
-    most_ms: u64::MAX,
+    max_ms: u64::MAX,
 };
 
 /// Reads `sequential=7011`, or `linearizable;50ms, sequential=7011`.
@@ -23,7 +23,7 @@ pub(crate) fn level_port(text: &str) -> Result<(Ladder, u16), String> {
 
 /// Reads how long a command or a read may wait. A bare number counts milliseconds.
 pub(crate) fn milliseconds(text: &str) -> Result<Duration, String> {
-    let spans = Spans { bare_ms: Some(1), most_ms: MAX_DEADLINE_MS, ..SECONDS };
+    let spans = DurationFormat { bare_ms: Some(1), max_ms: MAX_DEADLINE_MS, ..SECONDS };
     spans
         .read(text)
         .map(Duration::from_millis)
@@ -43,7 +43,7 @@ pub(crate) fn delay(text: &str) -> Result<Duration, String> {
     if matches!(text.trim(), "0" | "0s" | "0ms") {
         return Ok(Duration::ZERO);
     }
-    Spans { most_ms: MAX_DEADLINE_MS, ..SECONDS }
+    DurationFormat { max_ms: MAX_DEADLINE_MS, ..SECONDS }
         .read(text)
         .map(Duration::from_millis)
         .ok_or_else(|| format!("write a time such as 500ms or 5s, at most {}s", MAX_DEADLINE_MS / 1_000))

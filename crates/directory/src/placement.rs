@@ -76,7 +76,7 @@ impl Placement {
     /// (`recovery`), until that replica has reported itself. Any other replica with a number came
     /// by a report, and stands at its place in the log.
     pub fn refounded(&self) -> Option<ReplicaId> {
-        let is_new = |replica: &&ReplicaId| replica.number() != ReplicaNumber::FOUNDER;
+        let is_new = |replica: &&ReplicaId| replica.number() != ReplicaNumber::INITIAL;
         match &self.now.voters[..] {
             [replica] if self.at == LogIndex(0) => Some(replica).filter(is_new).copied(),
             _ => None,

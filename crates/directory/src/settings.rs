@@ -7,7 +7,7 @@
 use crate::change::{Change, ChangeOutcome, Refusal};
 use crate::state::DirectoryState;
 use proto::limits::{MAX_REPLACE_AFTER_MS, MAX_REPLICAS, MIN_REPLACE_AFTER_MS};
-use proto::span::Spans;
+use proto::span::DurationFormat;
 use std::time::Duration;
 
 /// The number of voting replicas of each shard.
@@ -15,11 +15,11 @@ pub const REPLICAS: &str = "replicas";
 /// The time after which the replicas of a silent node are replaced. Stored in milliseconds.
 pub const REPLACE_AFTER: &str = "replace-after";
 
-const SPANS: Spans = Spans {
+const SPANS: DurationFormat = DurationFormat {
     bare_ms: Some(1_000),
     units: &["ms", "s", "m", "min", "h", "d"],
     blanks: true,
-    most_ms: MAX_REPLACE_AFTER_MS,
+    max_ms: MAX_REPLACE_AFTER_MS,
 };
 
 /// The change that sets `name` to `value`, as an operator writes them.

@@ -87,7 +87,7 @@ pub struct Membership {
 impl Membership {
     /// What follows from the founding, before anybody comes or goes.
     fn founded(members: &BTreeMap<NodeId, Member>, map: &ShardMap) -> Membership {
-        let founder = |node: &NodeId| ReplicaId::of(ReplicaNumber::FOUNDER, *node);
+        let founder = |node: &NodeId| ReplicaId::of(ReplicaNumber::INITIAL, *node);
         let directory = members.keys().take(MAX_REPLICAS).map(founder);
         let mut groups = BTreeMap::from([(GroupId::DIRECTORY, Placement::founded(directory))]);
         for placement in &map.shards {

@@ -5,7 +5,7 @@
 //! until it has a name. From then on the coverage of `sim` fails a batch of runs that never reaches
 //! it.
 
-use proto::peer::{ConsensusKind, ConsensusMessage, Demand, Message, SnapshotStep, WhyNotTaken};
+use proto::peer::{ConsensusKind, ConsensusMessage, ReadRequirement, Message, SnapshotStep, RejectReason};
 
 /// Makes an enum of kinds from the patterns for which they stand.
 #[macro_export]
@@ -72,18 +72,18 @@ kinds! {
         TimeoutNow "timeout-now" = consensus!(TimeoutNow),
         TransferLeader "transfer-leader" = consensus!(TransferLeader),
         ForwardWrite "forward-write" = Message::ForwardWrite { .. },
-        WriteAnswer "write-answer" = Message::WriteAnswer { .. },
-        NotTakenNotLeader "not-taken: not leader" = Message::NotTaken { why: WhyNotTaken::NotLeader { .. }, .. },
-        NotTakenGap "not-taken: gap" = Message::NotTaken { why: WhyNotTaken::Gap { .. }, .. },
-        NotTakenBusy "not-taken: busy" = Message::NotTaken { why: WhyNotTaken::Busy, .. },
-        ReadEverything "forward-read: everything" = Message::ForwardRead { demand: Demand::Everything { .. }, .. },
-        ReadUpTo "forward-read: up to a time" = Message::ForwardRead { demand: Demand::UpTo { .. }, .. },
-        ReadSession "forward-read: a session" = Message::ForwardRead { demand: Demand::Session { .. }, .. },
-        ReadNothing "forward-read: whatever is there" = Message::ForwardRead { demand: Demand::Nothing { .. }, .. },
-        ReadAnswer "read-answer" = Message::ReadAnswer { .. },
+        WriteAnswer "write-answer" = Message::WriteReply { .. },
+        NotTakenNotLeader "not-taken: not leader" = Message::NotTaken { why: RejectReason::NotLeader { .. }, .. },
+        NotTakenGap "not-taken: gap" = Message::NotTaken { why: RejectReason::Gap { .. }, .. },
+        NotTakenBusy "not-taken: busy" = Message::NotTaken { why: RejectReason::Busy, .. },
+        ReadEverything "forward-read: everything" = Message::ForwardRead { demand: ReadRequirement::Everything { .. }, .. },
+        ReadUpTo "forward-read: up to a time" = Message::ForwardRead { demand: ReadRequirement::UpTo { .. }, .. },
+        ReadSession "forward-read: a session" = Message::ForwardRead { demand: ReadRequirement::Session { .. }, .. },
+        ReadNothing "forward-read: whatever is there" = Message::ForwardRead { demand: ReadRequirement::Nothing { .. }, .. },
+        ReadAnswer "read-answer" = Message::ReadReply { .. },
         TimeWanted "time-wanted" = Message::TimeWanted { .. },
         ForwardTentative "forward-tentative" = Message::ForwardTentative { .. },
-        TentativeAnswer "tentative-answer" = Message::TentativeAnswer { .. },
+        TentativeAnswer "tentative-answer" = Message::TentativeReply { .. },
         ReplicateTentative "replicate-tentative" = Message::ReplicateTentative { .. },
         TentativeWanted "tentative-wanted" = Message::TentativeWanted { .. },
         TentativeStored "tentative-stored" = Message::TentativeStored { .. },

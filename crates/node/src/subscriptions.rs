@@ -175,7 +175,7 @@ impl Subscriptions {
         }
         self.last += 1;
         for node in &others {
-            let step = SubscribersStep::Order(order.clone());
+            let step = SubscribersStep::Request(order.clone());
             outbox.send(*node, Message::Subscribers { incarnation, number: self.last, step });
         }
         let sent = Sent { order, asker, missing: others, replies: vec![reply], until: now + PATIENCE };

@@ -15,11 +15,11 @@ use proto::commands;
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, Incarnation, NodeId, Slot};
 use proto::limits::{MAX_CONFLICTS, SLOT_COUNT};
-use proto::log_entry::{ClientNumber, Deed, LogEntry, StreamPosition};
+use proto::log_entry::{ClientRequestId, EntryAction, LogEntry, ChannelPosition};
 use proto::ops::{HashRead, KeyRead, KeyWrite, Read, SetRead, StringRead, StringWrite, Write};
 use proto::outcome::{Outcome, State};
 use proto::reply::Reply;
-use proto::tentative::{Dot, Dots, Operation, Origin, Watermark, WhySuperseded};
+use proto::tentative::{Dot, Dots, Operation, Origin, Watermark, SupersedeReason};
 use std::collections::BTreeMap;
 
 fn write(text: &str) -> Write {
@@ -87,15 +87,15 @@ impl Shard {
     fn strong_write(&mut self, write: Write) -> (Reply, Dots) {
         let (coordinator, incarnation, previous) = (NodeId(9), Incarnation(1), self.written);
         self.written += 1;
-        let position = StreamPosition {
+        let position = ChannelPosition {
             coordinator: CoordinatorId(coordinator.0),
             incarnation,
             number: self.written,
             previous,
             acknowledged: previous,
         };
-        let deed = Deed::Apply(write);
-        match self.enter(&LogEntry::Write { proposed: Timestamp::ZERO, position, client: None, deed }) {
+        let action = EntryAction::Apply(write);
+        match self.enter(&LogEntry::Write { proposed: Timestamp::ZERO, position, client: None, action }) {
             Applied::Write { outcome: Outcome::Done { reply, .. }, dots, .. } => (reply, dots),
             other => panic!("{other:?}"),
         }
@@ -172,7 +172,7 @@ fn text(reply: Reply) -> Option<String> {
 }
 
 fn superseded_by_strong(verdict: Verdict) -> bool {
-    matches!(verdict, Verdict::Superseded(WhySuperseded::Strong(_)))
+    matches!(verdict, Verdict::Superseded(SupersedeReason::Strong(_)))
 }
 
 #[test]
@@ -180,7 +180,7 @@ fn a_strong_write_wins_over_an_unseen_weak_set_and_not_over_one_that_saw_it() {
     let mut shard = Shard::new();
     let at = shard.strong("SET k strong");
     let unseen = Operation { seen: Timestamp(at.0 - 1), ..operation(1, 1, 100, "SET k unseen") };
-    assert_eq!(shard.commit(&unseen), Verdict::Superseded(WhySuperseded::Strong(at)));
+    assert_eq!(shard.commit(&unseen), Verdict::Superseded(SupersedeReason::Strong(at)));
     assert_eq!(shard.get("k").as_deref(), Some("strong"));
     let seen = Operation { seen: at, ..operation(2, 1, 90, "SET k seen") };
     assert_eq!(shard.commit(&seen), Verdict::Applied);
@@ -198,7 +198,7 @@ fn the_newest_assignment_wins_in_any_resolution_order() {
     let mut shard = Shard::new();
     shard.commit(&new);
     let at = shard.now();
-    assert_eq!(shard.commit(&old), Verdict::Superseded(WhySuperseded::Newer { dot: new.dot, at }));
+    assert_eq!(shard.commit(&old), Verdict::Superseded(SupersedeReason::Newer { dot: new.dot, at }));
 }
 
 #[test]
@@ -341,7 +341,7 @@ fn an_assignment_of_the_whole_key_must_beat_its_elements_and_they_must_beat_it()
     assert!(matches!(shard.commit(&operation(2, 1, 9, "DEL h")), Verdict::Superseded(_)));
     assert_eq!(shard.commit(&Operation { predecessor: 1, ..operation(2, 2, 20, "DEL h") }), Verdict::Applied);
     let late = Operation { predecessor: 1, ..operation(1, 2, 15, "HSET h g v") };
-    assert!(matches!(shard.commit(&late), Verdict::Superseded(WhySuperseded::Newer { .. })));
+    assert!(matches!(shard.commit(&late), Verdict::Superseded(SupersedeReason::Newer { .. })));
     assert_eq!(shard.answer(&field("h", "g")).reply, Reply::Nil);
 }
 
@@ -370,7 +370,7 @@ fn a_strong_deletion_is_kept_until_the_gc_floor_replaces_it() {
     assert!(shard.shard().arbitration.wants_floor());
     shard.floor(deleted, vec![]);
     assert!(!shard.shard().arbitration.wants_floor());
-    assert_eq!(shard.commit(&late), Verdict::Superseded(WhySuperseded::Floor(deleted)));
+    assert_eq!(shard.commit(&late), Verdict::Superseded(SupersedeReason::Floor(deleted)));
     assert_eq!(shard.get("k"), None);
     let effect = Operation { predecessor: 1, seen, ..operation(1, 2, 101, "INCR k") };
     assert_eq!(shard.commit(&effect), Verdict::Applied);
@@ -408,7 +408,7 @@ fn a_strong_write_that_changes_nothing_still_wins_unless_its_condition_failed() 
             let verdict = shard.restored().commit(&late);
             assert_eq!(
                 verdict,
-                Verdict::Superseded(WhySuperseded::Strong(at)),
+                Verdict::Superseded(SupersedeReason::Strong(at)),
                 "{before}, {strong}, {late:?}"
             );
             let had_seen = Operation { seen: at, ..late };
@@ -449,7 +449,7 @@ fn a_write_that_fails_on_the_current_value_is_superseded_and_logged() {
     for (number, text) in (1_u64..).zip(cases) {
         let operation = Operation { predecessor: number - 1, seen, ..operation(1, number, 9, text) };
         assert!(!shard.shown(&[&operation], &get("k")).reply.is_error());
-        assert_eq!(shard.commit(&operation), Verdict::Superseded(WhySuperseded::Refused), "{text}");
+        assert_eq!(shard.commit(&operation), Verdict::Superseded(SupersedeReason::Rejected), "{text}");
     }
     let lost: Vec<&str> = shard.shard().arbitration.conflicts().map(|conflict| &conflict.write[..]).collect();
     let words = [
@@ -499,7 +499,7 @@ fn a_strong_time_outlives_a_weak_overwrite() {
     shard.commit(&Operation { seen: strong, ..operation(1, 1, 10, "SET k weak") });
     assert_eq!(strong_time(shard.shard(), b"k"), strong);
     let unseen = Operation { seen: Timestamp(strong.0 - 1), ..operation(2, 1, 99, "SET k unseen") };
-    assert_eq!(shard.commit(&unseen), Verdict::Superseded(WhySuperseded::Strong(strong)));
+    assert_eq!(shard.commit(&unseen), Verdict::Superseded(SupersedeReason::Strong(strong)));
     assert_eq!(shard.get("k").as_deref(), Some("weak"));
 }
 
@@ -524,7 +524,7 @@ fn a_flush_is_a_strong_write_of_every_key() {
     let seen = shard.now();
     let flushed = shard.strong("FLUSHALL");
     let late = Operation { seen, ..operation(2, 1, 99, "SET b v") };
-    assert_eq!(shard.commit(&late), Verdict::Superseded(WhySuperseded::Strong(flushed)));
+    assert_eq!(shard.commit(&late), Verdict::Superseded(SupersedeReason::Strong(flushed)));
     assert_eq!(shard.commit(&Operation { seen: flushed, ..operation(3, 1, 3, "SET b v") }), Verdict::Applied);
 }
 
@@ -574,13 +574,13 @@ fn folded_dots_leave_the_keys_and_their_time_is_seen() {
 #[test]
 fn an_idempotent_write_takes_effect_once_at_any_level() {
     let mut shard = Shard::new();
-    let client = Some(ClientNumber { client: key("c"), number: 1 });
+    let client = Some(ClientRequestId { client: key("c"), number: 1 });
     shard.commit(&Operation { client: client.clone(), ..operation(1, 1, 1, "INCR n") });
     let again = Operation { client: client.clone(), ..operation(2, 1, 2, "INCR n") };
     assert!(shard.shown(&[&again], &get("n")).state == State::Committed);
     assert_eq!(shard.commit(&again), Verdict::Applied);
     assert_eq!(shard.get("n").as_deref(), Some("1"));
-    let (one, two) = (ClientNumber { client: key("c"), number: 2 }, 3);
+    let (one, two) = (ClientRequestId { client: key("c"), number: 2 }, 3);
     let (first, second) = (
         Operation { predecessor: 1, client: Some(one.clone()), ..operation(1, 2, two, "INCR n") },
         Operation { predecessor: 1, client: Some(one), ..operation(2, 2, 4, "INCR n") },

@@ -165,7 +165,7 @@ fn a_script_that_has_seen_two_leaders_die_is_not_sent_to_a_third() {
     let reached = Rc::new(Cell::new(None));
     let seen = reached.clone();
     cluster.tampers = Some(Box::new(move |to, message| {
-        if matches!(message, Message::ForwardWrite { forward, .. } if matches!(forward.deed, proto::log_entry::Deed::Run(_)))
+        if matches!(message, Message::ForwardWrite { forward, .. } if matches!(forward.action, proto::log_entry::EntryAction::Run(_)))
         {
             seen.set(Some(to));
         }

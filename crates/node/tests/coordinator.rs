@@ -19,7 +19,7 @@ use proto::ids::{
 };
 use proto::level::Level;
 use proto::outcome::{Certificate, Lookups, Outcome, State};
-use proto::peer::{Demand, Message, Untaken, WhyNotTaken};
+use proto::peer::{ReadRequirement, Message, RejectedRequest, RejectReason};
 use proto::reply::Reply;
 use proto::session::{Session, TokenKey};
 use proto::tentative::{Dot, Dots, Origin, Watermark};
@@ -140,7 +140,7 @@ impl Alone {
     }
 
     fn reject(&mut self, id: u64) {
-        let (what, why) = (Untaken::Tentative(id), WhyNotTaken::Busy);
+        let (what, why) = (RejectedRequest::Tentative(id), RejectReason::Busy);
         self.coordinator.not_taken(ME, true, ShardId(0).group(), START, what, why, self.now);
         self.messages
             .retain(|message| !matches!(message, Message::ForwardTentative { id: of, .. } if *of == id));
@@ -161,7 +161,7 @@ impl Alone {
     /// The reads that were handed to a leader, the first one first.
     fn reads(&self) -> Vec<u64> {
         let of = |message: &Message| match message {
-            Message::ForwardRead { id, demand: Demand::Everything { .. }, .. } => Some(*id),
+            Message::ForwardRead { id, demand: ReadRequirement::Everything { .. }, .. } => Some(*id),
             _ => None,
         };
         self.messages.iter().filter_map(of).collect()
@@ -249,7 +249,7 @@ fn a_strong_write_waits_until_its_session_is_resolved() {
     assert!(alone.answers.contains_key(&write) && !alone.answers.contains_key(&behind));
     assert!(alone.messages.iter().any(|message| matches!(
         message,
-        Message::ForwardRead { demand: Demand::Nothing { max_staleness_ms: None }, .. }
+        Message::ForwardRead { demand: ReadRequirement::Nothing { max_staleness_ms: None }, .. }
     )));
 }
 
@@ -327,7 +327,7 @@ fn weak_writes_are_pipelined_and_everything_else_waits_for_them() {
     assert_eq!(alone.messages.len(), 1);
     alone.take(&Session::default(), dot(1, 3));
     let dots = match &alone.messages[..] {
-        [Message::ForwardRead { demand: Demand::Everything { dots, .. }, .. }] => dots.clone(),
+        [Message::ForwardRead { demand: ReadRequirement::Everything { dots, .. }, .. }] => dots.clone(),
         other => panic!("{other:?}"),
     };
     assert_eq!(dots, [dot(1, 2)].into_iter().collect());

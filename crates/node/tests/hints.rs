@@ -16,13 +16,13 @@ use proto::frame::Frame;
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, Incarnation, NodeId, Slot};
 use proto::limits::SLOT_COUNT;
-use proto::log_entry::{Deed, LogEntry, StreamPosition};
+use proto::log_entry::{EntryAction, LogEntry, ChannelPosition};
 use proto::ops::{StringRead, Write};
 use proto::outcome::State;
 use proto::peer::Message;
 use proto::reply::Reply;
 use proto::slots::slot_of;
-use proto::tentative::{Dot, Dots, Operation, Origin, WhySuperseded};
+use proto::tentative::{Dot, Dots, Operation, Origin, SupersedeReason};
 
 /// Enough rounds until every tentative write is resolved and every node has the watermarks.
 const SETTLING_ROUNDS: usize = 1_500;
@@ -352,15 +352,15 @@ impl Shard {
     fn strong(&mut self, line: &str) -> Timestamp {
         let (coordinator, incarnation, previous) = (NodeId(9), Incarnation(1), self.written);
         self.written += 1;
-        let position = StreamPosition {
+        let position = ChannelPosition {
             coordinator: CoordinatorId(coordinator.0),
             incarnation,
             number: self.written,
             previous,
             acknowledged: previous,
         };
-        let deed = Deed::Apply(write(line));
-        self.enter(&LogEntry::Write { proposed: Timestamp::ZERO, position, client: None, deed });
+        let action = EntryAction::Apply(write(line));
+        self.enter(&LogEntry::Write { proposed: Timestamp::ZERO, position, client: None, action });
         self.machine.last()
     }
 
@@ -430,7 +430,7 @@ impl Shard {
 }
 
 fn is_unsure(verdict: Verdict) -> bool {
-    matches!(verdict, Verdict::Superseded(WhySuperseded::Floor(_)))
+    matches!(verdict, Verdict::Superseded(SupersedeReason::Floor(_)))
 }
 
 #[test]
@@ -448,14 +448,14 @@ fn among_hints_and_other_tentative_writes_the_newest_wins() {
     let mut shard = Shard::new();
     assert_eq!(shard.weak(1, 30, "SET k newer"), Verdict::Applied);
     let lost = shard.hint(20, "SET k older");
-    assert!(matches!(lost, Verdict::Superseded(WhySuperseded::Newer { .. })), "{lost:?}");
+    assert!(matches!(lost, Verdict::Superseded(SupersedeReason::Newer { .. })), "{lost:?}");
     assert_eq!(shard.hint(40, "SET k newest"), Verdict::Applied);
     assert_eq!(shard.hint(41, "DEL k"), Verdict::Applied);
     assert_eq!(shard.hint(42, "SET k again"), Verdict::Applied, "its own deletion is remembered");
     assert_eq!(shard.get("k").as_deref(), Some("again"));
     assert_eq!(shard.commit(Origin::first_of(NodeId(1)), 2, 41, shard.machine.last(), "SET k late"), {
         let at = shard.machine.last();
-        Verdict::Superseded(WhySuperseded::Newer {
+        Verdict::Superseded(SupersedeReason::Newer {
             dot: Dot { origin: Origin::hints_of(NodeId(5)), number: 4 },
             at: Timestamp(at.0 - 1),
         })
@@ -466,9 +466,9 @@ fn among_hints_and_other_tentative_writes_the_newest_wins() {
 fn a_hint_loses_to_every_strong_write_however_it_was_overwritten() {
     let mut shard = Shard::new();
     let at = shard.strong("SET k strong");
-    assert_eq!(shard.hint(90, "SET k hint"), Verdict::Superseded(WhySuperseded::Strong(at)));
+    assert_eq!(shard.hint(90, "SET k hint"), Verdict::Superseded(SupersedeReason::Strong(at)));
     assert_eq!(shard.weak(1, 50, "SET k weak"), Verdict::Applied);
-    assert_eq!(shard.hint(91, "SET k hint"), Verdict::Superseded(WhySuperseded::Strong(at)));
+    assert_eq!(shard.hint(91, "SET k hint"), Verdict::Superseded(SupersedeReason::Strong(at)));
     shard.floor();
     assert!(is_unsure(shard.hint(92, "SET k hint")), "what made it is forgotten");
     assert_eq!(shard.get("k").as_deref(), Some("weak"));
@@ -513,7 +513,7 @@ fn fields_are_resolved_by_the_same_rule() {
     for line in ["HSET h b 3", "HSET h a 3", "HDEL h a"] {
         assert_eq!(
             shard.hint(20, line),
-            Verdict::Superseded(WhySuperseded::Strong(at)),
+            Verdict::Superseded(SupersedeReason::Strong(at)),
             "whatever the field"
         );
     }
@@ -536,7 +536,7 @@ fn a_hint_does_not_undo_what_is_forgotten_of_one_field() {
     assert_eq!(shard.weak(3, 60, "HSET h b v"), Verdict::Applied);
     assert_eq!(shard.weak(4, 61, "SADD s other"), Verdict::Applied);
     let lost = shard.hint(40, "HSET h a older");
-    assert!(matches!(lost, Verdict::Superseded(WhySuperseded::Newer { .. })), "{lost:?}");
+    assert!(matches!(lost, Verdict::Superseded(SupersedeReason::Newer { .. })), "{lost:?}");
     assert!(is_unsure(shard.hint(70, "SREM s theirs")), "the write that added it is forgotten");
     assert_eq!(shard.hint(71, "SADD s theirs"), Verdict::Applied);
     assert!(is_unsure(shard.hint(72, "SREM s theirs")), "also if it was put in twice");

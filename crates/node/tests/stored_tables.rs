@@ -14,11 +14,11 @@ use proto::commands;
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, Incarnation, NodeId, ReplicaId, Slot};
 use proto::limits::SLOT_COUNT;
-use proto::log_entry::{ClientNumber, Deed, LogEntry, StreamPosition};
+use proto::log_entry::{ClientRequestId, EntryAction, LogEntry, ChannelPosition};
 use proto::ops::Write;
 use proto::outcome::Outcome;
 use proto::reply::Reply;
-use proto::tentative::{Dot, Dots, Operation, Origin, Watermark, WhySuperseded};
+use proto::tentative::{Dot, Dots, Operation, Origin, Watermark, SupersedeReason};
 use std::fmt::Write as _;
 
 const RECORDED_1: &str = include_str!("fixtures/shard-tables-1.txt");
@@ -32,8 +32,8 @@ fn write(text: &str) -> Write {
     }
 }
 
-fn client(number: u64) -> Option<ClientNumber> {
-    Some(ClientNumber { client: Bytes::from_static(b"cart-7"), number })
+fn client(number: u64) -> Option<ClientRequestId> {
+    Some(ClientRequestId { client: Bytes::from_static(b"cart-7"), number })
 }
 
 fn dot(node: u64, number: u64) -> Dot {
@@ -48,16 +48,16 @@ impl Life {
         self.0.apply(&postcard::to_stdvec(entry).expect("encoding to memory cannot fail"))
     }
 
-    fn strong(&mut self, client: Option<ClientNumber>, deed: Deed) -> Outcome {
+    fn strong(&mut self, client: Option<ClientRequestId>, action: EntryAction) -> Outcome {
         self.1 += 1;
-        let position = StreamPosition {
+        let position = ChannelPosition {
             coordinator: CoordinatorId(9),
             incarnation: Incarnation(2),
             number: self.1,
             previous: self.1 - 1,
             acknowledged: 1,
         };
-        match self.enter(&LogEntry::Write { proposed: Timestamp::ZERO, position, client, deed }) {
+        match self.enter(&LogEntry::Write { proposed: Timestamp::ZERO, position, client, action }) {
             Applied::Write { outcome, .. } => outcome,
             other => panic!("{other:?}"),
         }
@@ -105,18 +105,18 @@ fn earlier_life() -> Life {
         "PERSIST b",
         "COPY b {b}c",
     ] {
-        life.strong(None, Deed::Apply(write(text)));
+        life.strong(None, EntryAction::Apply(write(text)));
     }
-    life.strong(client(3), Deed::Apply(write("INCRBY n 40")));
-    life.strong(client(4), Deed::Nothing);
-    life.strong(None, Deed::RefuseForMemory);
-    life.strong(None, Deed::RefuseForDisk);
+    life.strong(client(3), EntryAction::Apply(write("INCRBY n 40")));
+    life.strong(client(4), EntryAction::Nothing);
+    life.strong(None, EntryAction::RejectOutOfMemory);
+    life.strong(None, EntryAction::RejectDiskFull);
     // These are late writes: one that wins, one that had not seen a strong write, an older one, one
     // on a value of another type, adds and removals of members, and a field.
     assert_eq!(life.weak(dot(1, 1), 100, "SET a 2"), Verdict::Applied);
-    assert!(matches!(life.weak(dot(1, 2), 4, "SET b 2"), Verdict::Superseded(WhySuperseded::Strong(_))));
-    assert!(matches!(life.weak(dot(2, 1), 90, "SET a 3"), Verdict::Superseded(WhySuperseded::Newer { .. })));
-    assert_eq!(life.weak(dot(2, 2), 91, "INCR h"), Verdict::Superseded(WhySuperseded::Refused));
+    assert!(matches!(life.weak(dot(1, 2), 4, "SET b 2"), Verdict::Superseded(SupersedeReason::Strong(_))));
+    assert!(matches!(life.weak(dot(2, 1), 90, "SET a 3"), Verdict::Superseded(SupersedeReason::Newer { .. })));
+    assert_eq!(life.weak(dot(2, 2), 91, "INCR h"), Verdict::Superseded(SupersedeReason::Rejected));
     assert_eq!(life.weak(dot(2, 3), 92, "SADD u p q"), Verdict::Applied);
     assert_eq!(life.weak(dot(2, 4), 93, "SREM u p"), Verdict::Applied);
     assert_eq!(life.weak(dot(1, 3), 94, "HSET k f v"), Verdict::Applied);
@@ -127,8 +127,8 @@ fn earlier_life() -> Life {
         gc_floor: Timestamp(22),
         watermarks: vec![watermark],
     });
-    assert!(matches!(life.weak(dot(1, 5), 40, "SET d 1"), Verdict::Superseded(WhySuperseded::Floor(_))));
-    life.enter(&LogEntry::Rebuilt { proposed: Timestamp::ZERO, replica: ReplicaId(2), nonce: 77, folder: 2 });
+    assert!(matches!(life.weak(dot(1, 5), 40, "SET d 1"), Verdict::Superseded(SupersedeReason::Floor(_))));
+    life.enter(&LogEntry::Rebuilt { proposed: Timestamp::ZERO, replica: ReplicaId(2), nonce: 77, data_dir: 2 });
     life.enter(&LogEntry::Closed { proposed: Timestamp::ZERO, origin: Origin::first_of(NodeId(3)) });
     life
 }
@@ -136,7 +136,7 @@ fn earlier_life() -> Life {
 fn life() -> Life {
     let mut life = earlier_life();
     let (proposed, replica) = (Timestamp::ZERO, ReplicaId(1));
-    life.enter(&LogEntry::Admitted { proposed, replica, nonce: 78, folder: 2, base: 300 });
+    life.enter(&LogEntry::Admitted { proposed, replica, nonce: 78, data_dir: 2, base: 300 });
     life
 }
 
@@ -167,7 +167,7 @@ fn tables_without_a_list_of_origins_get_the_one_that_their_log_makes() {
     assert_eq!(after.digest(), before.0.digest());
     assert_eq!(after.freeze().tables, frozen.tables);
     let listed = after.as_shard().expect("it has the expected type").origins.iter().collect::<Vec<_>>();
-    let second = |number| Origin::of_folder(NodeId(2), number);
+    let second = |number| Origin::of_data_dir(NodeId(2), number);
     assert_eq!(listed, [Origin::first_of(NodeId(1)), second(1), second(2)], "that of node 3 is closed");
 }
 
@@ -185,7 +185,7 @@ fn the_encoding_of_snapshot_tables_is_unchanged() {
 
     // The restored tables work: a repeated request ID returns its first reply, and a resolved late
     // write is not resolved again.
-    let repeated = after.strong(client(3), Deed::Apply(write("INCRBY n 40")));
+    let repeated = after.strong(client(3), EntryAction::Apply(write("INCRBY n 40")));
     assert!(matches!(repeated, Outcome::Done { reply: Reply::Int(40), .. }), "{repeated:?}");
     assert_eq!(after.weak(dot(2, 4), 93, "SREM u p"), Verdict::Repeated);
     assert_eq!(after.weak(dot(3, 1), 300, "SET late 1"), Verdict::Repeated, "its origin is closed");

@@ -13,7 +13,7 @@ use proto::commands::parse;
 use proto::error::ErrorKind;
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, GroupId, Incarnation, ShardId, Slot};
-use proto::log_entry::{Deed, LogEntry, StreamPosition};
+use proto::log_entry::{EntryAction, LogEntry, ChannelPosition};
 use proto::ops::{Transaction, Watch};
 use proto::outcome::Outcome;
 use proto::peer::Message;
@@ -57,7 +57,7 @@ fn is_step(message: &Message) -> bool {
 }
 
 fn is_commit(message: &Message) -> bool {
-    matches!(message, Message::ForwardWrite { forward, .. } if matches!(forward.deed, Deed::Commit(_)))
+    matches!(message, Message::ForwardWrite { forward, .. } if matches!(forward.action, EntryAction::Commit(_)))
 }
 
 /// Whether a message tells node `at` the entries or the clock of node `of`.
@@ -310,19 +310,19 @@ fn part() -> Transaction {
     Transaction { steps, ..Transaction::default() }
 }
 
-fn entry(at: u64, deed: Deed) -> LogEntry {
-    let position = StreamPosition {
+fn entry(at: u64, action: EntryAction) -> LogEntry {
+    let position = ChannelPosition {
         coordinator: CoordinatorId(1),
         incarnation: Incarnation(1),
         number: 1,
         previous: 0,
         acknowledged: 0,
     };
-    LogEntry::Write { proposed: Timestamp(at), position, client: None, deed }
+    LogEntry::Write { proposed: Timestamp(at), position, client: None, action }
 }
 
 fn prepared() -> LogEntry {
-    entry(10, Deed::Prepare(Box::new(Prepare { id: id(), transaction: part() })))
+    entry(10, EntryAction::Prepare(Box::new(Prepare { id: id(), transaction: part() })))
 }
 
 fn decided(committed: Option<Timestamp>) -> LogEntry {
@@ -342,7 +342,7 @@ fn after(planted: Planted, entries: &[LogEntry]) -> StateMachine {
 
 #[test]
 fn a_commit_is_too_late_once_its_abort_record_is_dropped() {
-    let commit = Deed::Commit(Box::new(Commit { id: id(), participants: Vec::new(), transaction: part() }));
+    let commit = EntryAction::Commit(Box::new(Commit { id: id(), participants: Vec::new(), transaction: part() }));
     let entries = [decided(None), entry(200, commit)];
     only_without(Planted::PreparesTooLate, |planted| after(planted, &entries).freeze().keys() == 0);
 }

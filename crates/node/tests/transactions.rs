@@ -7,7 +7,7 @@ use proto::command::{Command, Request};
 use proto::commands::{parse, parse_in};
 use proto::database::Database;
 use proto::hlc::Timestamp;
-use proto::log_entry::ClientNumber;
+use proto::log_entry::ClientRequestId;
 use proto::ops::Watch;
 use proto::outcome::Outcome;
 use proto::reply::Reply;
@@ -143,7 +143,7 @@ fn scripts_lose_no_update_and_write_all_or_nothing() {
 fn a_script_sees_what_the_entries_before_it_will_do_and_no_more() {
     let mut cluster = started(3, 1);
     let numbered = |number| Request {
-        client: Some(ClientNumber { client: Bytes::from_static(b"till"), number }),
+        client: Some(ClientRequestId { client: Bytes::from_static(b"till"), number }),
         ..Request::new(parse(&words("INCR n")).expect("a command"))
     };
     let first = cluster.send_request(0, numbered(1));

@@ -1,7 +1,7 @@
 //! Blocking commands, and the messages about them between the coordinator and the shard leader.
 
 use crate::ids::{Incarnation, Slot};
-use crate::ops::{ListWrite, Place, Read, SortedSetWrite, Step, StreamRead, StreamWrite, Write};
+use crate::ops::{ListWrite, StreamCursor, Read, SortedSetWrite, Step, StreamRead, StreamWrite, Write};
 use crate::reply::Reply;
 use crate::slots::slot_of;
 use crate::stream_id::StreamId;
@@ -110,9 +110,9 @@ pub fn awaited(step: &Step) -> Vec<(Bytes, Awaited)> {
             all(keys, Awaited::EntryFor(group.clone()))
         }
         Step::Read(Read::Stream(StreamRead::Read { keys, after, .. })) => {
-            let behind = |place: &Place| match place {
-                Place::After(id) => Awaited::Entry(*id),
-                Place::End => Awaited::Entry(StreamId::MAX),
+            let behind = |place: &StreamCursor| match place {
+                StreamCursor::After(id) => Awaited::Entry(*id),
+                StreamCursor::End => Awaited::Entry(StreamId::MAX),
             };
             keys.iter().cloned().zip(after.iter().map(behind)).collect()
         }

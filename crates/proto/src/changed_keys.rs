@@ -19,7 +19,7 @@ pub enum ChangedKeysStep {
         after: Timestamp,
     },
     /// A replica's reply.
-    Told {
+    Reply {
         /// The requested time, or a later one if the replica's history does not reach back that
         /// far. In that case any key may have changed in between.
         after: Timestamp,

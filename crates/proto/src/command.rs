@@ -11,7 +11,7 @@ use crate::blocking::Blocking;
 use crate::database::Database;
 use crate::ids::Slot;
 use crate::level::{Ladder, Level};
-use crate::log_entry::ClientNumber;
+use crate::log_entry::ClientRequestId;
 use crate::ops::{
     HashRead, HashWrite, ItemPart, KeyRead, KeySpaceRead, KeyWrite, Read, Step, StreamWrite, StringRead,
     StringWrite, TypeFilter, Watch, Write,
@@ -169,7 +169,7 @@ impl Command {
     /// state, so at causal a session could miss its own tentative writes.
     pub fn has(&self, level: Level) -> bool {
         match self {
-            Command::Write { write, .. } => !level.is_weak() || write.has_meaning_below_sequential(),
+            Command::Write { write, .. } => !level.is_weak() || write.supports_weak_levels(),
             Command::Across(across) if matches!(across.step, Step::Read(Read::Stream(_))) => true,
             Command::FlushAll
             | Command::FlushMain
@@ -178,7 +178,7 @@ impl Command {
             | Command::Blocking(_)
             | Command::Across(_)
             | Command::Items { .. } => !level.is_weak(),
-            Command::Read { read, .. } => level != Level::Causal || !read.is_of_the_key_space(),
+            Command::Read { read, .. } => level != Level::Causal || !read.is_keyspace_read(),
             Command::DbSize | Command::Keys { .. } | Command::Scan { .. } | Command::RandomKey => {
                 level != Level::Causal
             }
@@ -357,7 +357,7 @@ pub struct Request {
     /// means one.
     pub acks: Option<u8>,
     /// The request ID of an idempotent write. The coordinator rejects it for cross-shard commands.
-    pub client: Option<ClientNumber>,
+    pub client: Option<ClientRequestId>,
 }
 
 impl Request {

@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stored_name_is_parted_as_it_was_made() {
+    fn a_stored_name_splits_into_database_and_key() {
         let key = Bytes::from_static(b"k{t}");
         for database in Database::numbered() {
             let stored = database.stored(&key);
@@ -110,7 +110,7 @@ mod tests {
 
     /// Stored key names must never change their meaning.
     #[test]
-    fn the_first_and_the_last_tag_are_as_they_always_were() {
+    fn database_tags_are_stable() {
         assert_eq!(Database(1).stored(&Bytes::from_static(b"k")), &b"{\0\x01\x34}k"[..]);
         assert_eq!(Database(16).stored(&Bytes::from_static(b"k")), &b"{\0\x10\x15}k"[..]);
     }

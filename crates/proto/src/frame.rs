@@ -179,7 +179,7 @@ impl Frame {
         if buffer.len() < HEADER_BYTES {
             return Ok(None);
         }
-        if !Versions::OURS.have(buffer[4]) {
+        if !Versions::OURS.contains(buffer[4]) {
             return Err(FrameError::Version(buffer[4]));
         }
         let length = u32::from_le_bytes(buffer[32..36].try_into().expect("four bytes")) as usize;

@@ -71,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_place_has_the_score_that_redis_gives_it_and_is_found_again() {
+    fn geohash_scores_match_redis_and_round_trip() {
         let palermo = encode(13.361389, 38.115556).expect("on the map");
         assert_eq!(palermo, 3_479_099_956_230_698);
         assert_eq!(encode(15.087269, 37.502669), Some(3_479_447_370_796_909));

@@ -129,7 +129,7 @@ impl CoordinatorId {
 
 impl ReplicaNumber {
     /// The number of every replica that was created at bootstrap.
-    pub const FOUNDER: ReplicaNumber = ReplicaNumber(0);
+    pub const INITIAL: ReplicaNumber = ReplicaNumber(0);
 }
 
 impl ReplicaId {
@@ -172,12 +172,12 @@ mod tests {
 
     /// Logs and snapshots of the earliest clusters store node IDs where replica IDs are expected.
     #[test]
-    fn the_replicas_of_the_founding_have_the_ids_of_their_nodes() {
-        let founder = ReplicaId::of(ReplicaNumber::FOUNDER, NodeId(3));
-        assert_eq!((founder, founder.node(), founder.number()), (ReplicaId(3), NodeId(3), ReplicaNumber(0)));
+    fn initial_replicas_have_the_ids_of_their_nodes() {
+        let initial = ReplicaId::of(ReplicaNumber::INITIAL, NodeId(3));
+        assert_eq!((initial, initial.node(), initial.number()), (ReplicaId(3), NodeId(3), ReplicaNumber(0)));
         let later = ReplicaId::of(ReplicaNumber(7), NodeId(3));
         assert_eq!((later.node(), later.number()), (NodeId(3), ReplicaNumber(7)));
-        assert_ne!(later, founder);
+        assert_ne!(later, initial);
         assert_eq!(ReplicaId(0).node(), NodeId(0), "none");
     }
 }

@@ -70,24 +70,24 @@ impl KeyEvents {
     }
 
     /// Whether this set contains all of `others`.
-    pub fn have(self, others: KeyEvents) -> bool {
+    pub fn contains(self, others: KeyEvents) -> bool {
         self.0 & others.0 == others.0
     }
 
     /// Whether at least one notification channel is enabled.
-    pub fn are_told(self) -> bool {
-        self.have(KeyEvents::BY_KEY) || self.have(KeyEvents::BY_EVENT)
+    pub fn is_enabled(self) -> bool {
+        self.contains(KeyEvents::BY_KEY) || self.contains(KeyEvents::BY_EVENT)
     }
 }
 
 impl fmt::Display for KeyEvents {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let has_all = self.have(KeyEvents::ALL);
+        let has_all = self.contains(KeyEvents::ALL);
         if has_all {
             write!(formatter, "A")?;
         }
         let named =
-            LETTERS.iter().filter(|(_, one)| self.have(*one) && !(has_all && KeyEvents::ALL.have(*one)));
+            LETTERS.iter().filter(|(_, one)| self.contains(*one) && !(has_all && KeyEvents::ALL.contains(*one)));
         named.into_iter().try_for_each(|(letter, _)| write!(formatter, "{letter}"))
     }
 }
@@ -116,8 +116,8 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_told_without_a_channel() {
-        assert!(!KeyEvents::parse(b"A").expect("a letter").are_told());
-        assert!(KeyEvents::parse(b"Ex").expect("letters").are_told());
+    fn notifications_are_disabled_without_a_channel() {
+        assert!(!KeyEvents::parse(b"A").expect("a letter").is_enabled());
+        assert!(KeyEvents::parse(b"Ex").expect("letters").is_enabled());
     }
 }

@@ -9,12 +9,12 @@
 //!
 //! `node` implements the levels, and `command` defines which levels a command supports.
 
-use crate::span::Spans;
+use crate::span::DurationFormat;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
 /// The maximum number of steps in a ladder: one for each level.
-pub const MAX_RUNGS: usize = 4;
+pub const MAX_LADDER_STEPS: usize = 4;
 
 /// The consistency guarantee of an operation, ordered from weakest to strongest.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -63,7 +63,7 @@ impl fmt::Display for Level {
 
 /// One step of a ladder: a level, and how long to try it before the next one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Rung {
+pub struct LadderStep {
     /// The level.
     pub level: Level,
     /// The timeout in milliseconds. `None` means an even share of the remaining deadline. The name
@@ -74,7 +74,7 @@ pub struct Rung {
 /// Levels to try one after the other, each weaker than the one before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Ladder {
-    rungs: [Rung; MAX_RUNGS],
+    steps: [LadderStep; MAX_LADDER_STEPS],
     count: usize,
 }
 
@@ -91,37 +91,37 @@ pub struct BadLadder(pub String);
 impl Ladder {
     /// A ladder with a single step.
     pub fn of(level: Level) -> Ladder {
-        let mut rungs = [Rung::default(); MAX_RUNGS];
-        rungs[0].level = level;
-        Ladder { rungs, count: 1 }
+        let mut steps = [LadderStep::default(); MAX_LADDER_STEPS];
+        steps[0].level = level;
+        Ladder { steps, count: 1 }
     }
 
     /// The steps, strongest first. There is at least one.
-    pub fn steps(&self) -> &[Rung] {
-        &self.rungs[..self.count]
+    pub fn steps(&self) -> &[LadderStep] {
+        &self.steps[..self.count]
     }
 
     /// The released name of [`Ladder::steps`], which `client::Ladder` must keep.
-    pub fn RELEASED_NAME(&self) -> &[Rung] {
+    pub fn rungs(&self) -> &[LadderStep] {
         self.steps()
     }
 
     /// The level of the first step.
     pub fn strongest(&self) -> Level {
-        self.rungs[0].level
+        self.steps[0].level
     }
 
     /// Whether some step lets a replica reply without its leader. This is public API through
     /// `client::Ladder`.
     pub fn has_below_linearizable(&self) -> bool {
-        self.rungs().iter().any(|rung| rung.level < Level::Linearizable)
+        self.steps().iter().any(|step| step.level < Level::Linearizable)
     }
 
     /// Parses `linearizable;50ms, sequential`: comma-separated steps, each with an optional timeout
     /// in `ms` or `s`. Whitespace is ignored.
     pub fn parse(text: &[u8]) -> Result<Ladder, BadLadder> {
         let shown = || String::from_utf8_lossy(text).into_owned();
-        let mut ladder = Ladder { rungs: [Rung::default(); MAX_RUNGS], count: 0 };
+        let mut ladder = Ladder { steps: [LadderStep::default(); MAX_LADDER_STEPS], count: 0 };
         for part in text.split(|&byte| byte == b',') {
             let mut halves = part.splitn(2, |&byte| byte == b';');
             let name = halves.next().unwrap_or_default().trim_ascii();
@@ -131,7 +131,7 @@ impl Ladder {
                     String::from_utf8_lossy(name)
                 )));
             };
-            let patience_ms = match halves.next().map(<[u8]>::trim_ascii) {
+            let timeout_ms = match halves.next().map(<[u8]>::trim_ascii) {
                 None => None,
                 Some(span) => Some(milliseconds(span).ok_or_else(|| {
                     BadLadder(format!(
@@ -140,14 +140,14 @@ impl Ladder {
                     ))
                 })?),
             };
-            if ladder.count > 0 && ladder.rungs[ladder.count - 1].level <= level {
+            if ladder.count > 0 && ladder.steps[ladder.count - 1].level <= level {
                 return Err(BadLadder(format!(
                     "invalid ladder '{}': each level must be weaker than the one before it",
                     shown()
                 )));
             }
             // There are four levels and they strictly decrease, so this index is in bounds.
-            ladder.rungs[ladder.count] = Rung { level, patience_ms };
+            ladder.steps[ladder.count] = LadderStep { level, patience_ms: timeout_ms };
             ladder.count += 1;
         }
         Ok(ladder)
@@ -178,13 +178,13 @@ impl std::error::Error for BadLadder {}
 
 impl fmt::Display for Ladder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (at, rung) in self.rungs().iter().enumerate() {
+        for (at, step) in self.steps().iter().enumerate() {
             if at > 0 {
                 f.write_str(", ")?;
             }
-            f.write_str(rung.level.name())?;
-            if let Some(patience_ms) = rung.patience_ms {
-                write!(f, ";{patience_ms}ms")?;
+            f.write_str(step.level.name())?;
+            if let Some(timeout_ms) = step.patience_ms {
+                write!(f, ";{timeout_ms}ms")?;
             }
         }
         Ok(())
@@ -193,8 +193,8 @@ impl fmt::Display for Ladder {
 
 /// Parses `50ms`, `2s` or a bare number of milliseconds, from 1 to the maximum deadline.
 pub fn milliseconds(text: &[u8]) -> Option<u64> {
-    let most_ms = crate::limits::MAX_DEADLINE_MS;
-    Spans { bare_ms: Some(1), units: &["ms", "s"], blanks: true, most_ms }.read(text)
+    let max_ms = crate::limits::MAX_DEADLINE_MS;
+    DurationFormat { bare_ms: Some(1), units: &["ms", "s"], blanks: true, max_ms }.read(text)
 }
 
 #[cfg(test)]
@@ -202,7 +202,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_ladder_is_read_and_shown() {
+    fn a_ladder_is_parsed_and_displayed() {
         let ladder = Ladder::parse(b" Linearizable ; 50ms ,sequential;2s").unwrap();
         assert_eq!(ladder.to_string(), "linearizable;50ms, sequential;2000ms");
         assert_eq!(Ladder::parse(b"sequential").unwrap(), Ladder::of(Level::Sequential));
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn what_makes_no_sense_is_refused_with_a_sentence() {
+    fn invalid_ladders_are_rejected_with_a_reason() {
         let why = |text: &str| Ladder::parse(text.as_bytes()).unwrap_err().0;
         assert!(why("strong").contains("unknown consistency level 'strong'"));
         assert!(why("").contains("unknown consistency level ''"));

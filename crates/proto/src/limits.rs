@@ -21,7 +21,7 @@ pub const MAX_ARGUMENTS: usize = 1024 * 1024;
 pub const MAX_COMMAND_BYTES: usize = 32 * 1024 * 1024;
 /// The largest oversized command, by announced length, that a node still reads and discards. The
 /// client gets an error and can continue. A larger command closes the connection.
-pub const MAX_REFUSED_COMMAND_BYTES: usize = 512 * 1024 * 1024;
+pub const MAX_DISCARDED_COMMAND_BYTES: usize = 512 * 1024 * 1024;
 /// Keys of one multi-key command.
 pub const MAX_KEYS_PER_COMMAND: usize = 65_536;
 /// Keys that one SCAN call examines, regardless of COUNT.
@@ -128,7 +128,7 @@ pub const MAX_CONNECTIONS: usize = 10_000;
 pub const MAX_LEVEL_PORTS: usize = 16;
 /// Commands in flight on one node, beyond one per connection. Further commands are queued, and
 /// rejected after half of their deadline.
-pub const MAX_COMMANDS_UNDER_WAY: usize = 16_384;
+pub const MAX_COMMANDS_IN_FLIGHT: usize = 16_384;
 /// Commands of one connection in flight at once. Further ones wait in its socket.
 pub const MAX_PIPELINE_DEPTH: usize = 1_024;
 /// Bytes of parsed requests in flight on one connection. Further requests stay in its socket.
@@ -171,9 +171,9 @@ pub const MAX_LINK_QUEUE_BYTES: usize = 128 * 1024 * 1024;
 pub const MAX_RELAY_QUEUE_BYTES: usize = 16 * 1024 * 1024;
 /// Writes in flight in one coordinator's write channel to one shard. Further writes are rejected
 /// with TRYAGAIN.
-pub const MAX_STREAM_WINDOW: usize = 16_384;
+pub const MAX_WRITE_CHANNEL_WINDOW: usize = 16_384;
 /// Bytes of these writes.
-pub const MAX_STREAM_BYTES: usize = 128 * 1024 * 1024;
+pub const MAX_WRITE_CHANNEL_BYTES: usize = 128 * 1024 * 1024;
 /// Sequential reads that wait at one replica of a shard. The replica rejects further reads, and
 /// their coordinator retries there or at another replica.
 pub const MAX_WAITING_READS: usize = 16_384;
@@ -182,16 +182,16 @@ pub const MAX_WAITING_READS: usize = 16_384;
 pub const MAX_DEDUP_REPLY_BYTES: usize = 4 * 1024 * 1024;
 
 /// Clients with idempotent writes that one shard's dedup table tracks.
-pub const MAX_NUMBERED_CLIENTS: usize = 65_536;
+pub const MAX_IDEMPOTENT_CLIENTS: usize = 65_536;
 /// Replies retained for one such client.
 pub const MAX_REPLIES_PER_CLIENT: usize = 64;
 /// Bytes of replies retained for one such client.
 pub const MAX_REPLY_BYTES_PER_CLIENT: usize = 1024 * 1024;
 /// Bytes of replies retained for all such clients of one shard. Beyond that the shard rejects
 /// idempotent writes until it has dropped old replies.
-pub const MAX_NUMBERED_REPLY_BYTES: usize = 16 * 1024 * 1024;
+pub const MAX_IDEMPOTENT_REPLY_BYTES: usize = 16 * 1024 * 1024;
 /// How long the replies to idempotent writes are retained, in milliseconds of commit time.
-pub const NUMBERED_CLIENT_KEPT_MS: u64 = 10 * 60 * 1000;
+pub const IDEMPOTENT_REPLY_RETENTION_MS: u64 = 10 * 60 * 1000;
 /// The longest client name in a request ID.
 pub const MAX_CLIENT_NAME_BYTES: usize = 64;
 
@@ -202,7 +202,7 @@ pub const MAX_TAIL_BYTES_PER_GROUP: usize = 2 * 1024 * 1024;
 /// is less.
 pub const MAX_MEMORY_MARGIN_BYTES: u64 = 16 * 1024 * 1024;
 /// Bytes of one group's proposals that are not yet committed.
-pub const MAX_UNDECIDED_BYTES_PER_GROUP: usize = 64 * 1024 * 1024;
+pub const MAX_UNCOMMITTED_BYTES_PER_GROUP: usize = 64 * 1024 * 1024;
 /// Bytes of one snapshot chunk that is sent to another node or written to disk.
 pub const SNAPSHOT_CHUNK_BYTES: usize = 256 * 1024;
 
@@ -238,7 +238,7 @@ pub const MAX_HELD_OPERATIONS: usize = 65_536;
 pub const MAX_HELD_OF_KEY: usize = 1_024;
 /// Watermarks of one origin that a node keeps. Beyond that it drops every second one. A dot that
 /// only a dropped watermark covered maps to the later time of the next one.
-pub const MAX_FOLDS_OF_ORIGIN: usize = 64;
+pub const MAX_WATERMARKS_PER_ORIGIN: usize = 64;
 /// Shards that a pending watermark can list. An origin with unresolved writes in more shards sends
 /// none, because the list would be longer than the writes.
 pub const MAX_UNRESOLVED_SHARDS: usize = 64;
@@ -296,9 +296,9 @@ pub const MAX_CLOCK_OFFSET_MS: u64 = 500;
 pub const DISK_RESERVE_BYTES: u64 = 256 * 1024 * 1024;
 
 /// One bootstrap or join message. A joining node receives the whole cluster metadata.
-pub const MAX_FOUNDING_MESSAGE_BYTES: usize = 256 * 1024 + MAX_DIRECTORY_BYTES;
+pub const MAX_BOOTSTRAP_MESSAGE_BYTES: usize = 256 * 1024 + MAX_DIRECTORY_BYTES;
 /// Addresses that a node keeps during bootstrap: its own list and those learned from peers.
-pub const MAX_FOUNDING_ADDRESSES: usize = 128;
+pub const MAX_BOOTSTRAP_ADDRESSES: usize = 128;
 /// The encoded cluster metadata.
 pub const MAX_DIRECTORY_BYTES: usize = 4 * 1024 * 1024;
 /// Settings in the cluster metadata.

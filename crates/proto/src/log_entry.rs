@@ -23,7 +23,7 @@ use serde::{Deserialize, Serialize};
 /// changes nothing, and the coordinator resends. So a failover never applies a write twice and
 /// never reorders writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct StreamPosition {
+pub struct ChannelPosition {
     /// The node and core that hold the client's connection.
     pub coordinator: CoordinatorId,
     /// The incarnation of that node.
@@ -40,7 +40,7 @@ pub struct StreamPosition {
 /// The request ID that a client gave to an idempotent write, so that it can retry safely (`WITH …
 /// ID client:n`).
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct ClientNumber {
+pub struct ClientRequestId {
     /// The client's name. It must be unique for as long as the client retries writes.
     pub client: Bytes,
     /// The client's sequence number for the write, increasing from 1.
@@ -50,16 +50,16 @@ pub struct ClientNumber {
 /// The action of a write entry. Every action consumes the entry's number in the write channel. Only
 /// the first entry with a given number counts, so the client's reply holds for every attempt.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub enum Deed {
+pub enum EntryAction {
     /// No effect, and no client is waiting: the deadline passed while it was unknown whether a
     /// leader had the write.
     Nothing,
     /// Applies the write.
     Apply(Write),
     /// Rejects the write: it would grow the data, and the leader had reached its memory limit.
-    RefuseForMemory,
+    RejectOutOfMemory,
     /// Rejects the write: it would grow the data, and the leader's disk was nearly full.
-    RefuseForDisk,
+    RejectDiskFull,
     /// Serves a read from the state at this log position. The client pipelined the read between two
     /// writes (`docs/internals/decisions/0043`). It is stored as bytes that only the replying node
     /// decodes, so reads can change between versions and old logs stay valid.
@@ -76,23 +76,23 @@ pub enum Deed {
     Commit(Box<Commit>),
 }
 
-impl Deed {
+impl EntryAction {
     /// The action for a read that goes through the log.
-    pub fn reading(read: &Read) -> Deed {
-        Deed::Read(Bytes::from(postcard::to_stdvec(read).expect("encoding to memory cannot fail")))
+    pub fn from_read(read: &Read) -> EntryAction {
+        EntryAction::Read(Bytes::from(postcard::to_stdvec(read).expect("encoding to memory cannot fail")))
     }
 
-    /// Decodes the read of a [`Deed::Read`]; `None` if this version cannot.
-    pub fn asked(read: &[u8]) -> Option<Read> {
+    /// Decodes the read of a [`EntryAction::Read`]; `None` if this version cannot.
+    pub fn decode_read(read: &[u8]) -> Option<Read> {
         postcard::from_bytes(read).ok()
     }
 
     /// Whether the action can turn out to have no effect when it is applied.
     pub fn may_do_nothing(&self) -> bool {
         match self {
-            Deed::Together(transaction) => !transaction.watches.is_empty(),
-            Deed::Run(program) => !program.watches.is_empty(),
-            Deed::Prepare(_) | Deed::Commit(_) => true,
+            EntryAction::Together(transaction) => !transaction.watches.is_empty(),
+            EntryAction::Run(program) => !program.watches.is_empty(),
+            EntryAction::Prepare(_) | EntryAction::Commit(_) => true,
             _ => false,
         }
     }
@@ -100,13 +100,13 @@ impl Deed {
     /// The approximate size in bytes.
     pub fn weight_bytes(&self) -> usize {
         match self {
-            Deed::Apply(write) => write.weight_bytes(),
-            Deed::Read(read) => 64 + read.len(),
-            Deed::Together(transaction) => transaction.weight_bytes(),
-            Deed::Run(program) => program.weight_bytes(),
-            Deed::Prepare(part) => 64 + part.transaction.weight_bytes(),
-            Deed::Commit(part) => 64 + 8 * part.participants.len() + part.transaction.weight_bytes(),
-            Deed::Nothing | Deed::RefuseForMemory | Deed::RefuseForDisk => 64,
+            EntryAction::Apply(write) => write.weight_bytes(),
+            EntryAction::Read(read) => 64 + read.len(),
+            EntryAction::Together(transaction) => transaction.weight_bytes(),
+            EntryAction::Run(program) => program.weight_bytes(),
+            EntryAction::Prepare(part) => 64 + part.transaction.weight_bytes(),
+            EntryAction::Commit(part) => 64 + 8 * part.participants.len() + part.transaction.weight_bytes(),
+            EntryAction::Nothing | EntryAction::RejectOutOfMemory | EntryAction::RejectDiskFull => 64,
         }
     }
 }
@@ -125,11 +125,11 @@ pub enum LogEntry {
         /// The leader's clock when it proposed.
         proposed: Timestamp,
         /// The write's position in its write channel.
-        position: StreamPosition,
+        position: ChannelPosition,
         /// The request ID, if the client gave one.
-        client: Option<ClientNumber>,
+        client: Option<ClientRequestId>,
         /// The action to apply.
-        deed: Deed,
+        action: EntryAction,
     },
     /// An encoded change of the cluster metadata. It is idempotent, so it needs no sequence number.
     Directory {
@@ -169,7 +169,7 @@ pub enum LogEntry {
         nonce: u64,
         /// The number of the replica's data directory, from 1. Each data directory is a separate
         /// origin.
-        folder: u32,
+        data_dir: u32,
     },
     /// Closes an origin whose data directory is lost. Its unresolved writes will never be resolved,
     /// and no session waits for them.
@@ -208,7 +208,7 @@ pub enum LogEntry {
         nonce: u64,
         /// The number of the replica's data directory, from 1. Each data directory is a separate
         /// origin.
-        folder: u32,
+        data_dir: u32,
         /// Nothing of this origin up to this number is unresolved in the shard.
         base: u64,
     },
@@ -264,14 +264,14 @@ impl LogEntry {
 
     /// Whether these bytes encode an entry that no client waits for. The origin has already
     /// acknowledged a tentative write; GC floors and expiries are housekeeping.
-    pub fn is_unhurried(bytes: &[u8]) -> bool {
+    pub fn is_background(bytes: &[u8]) -> bool {
         matches!(bytes.first(), Some(3 | 4 | 8 | 10 | 12))
     }
 
     /// The key of a strong write, found without decoding the entry. Nearly all writes begin with
     /// their key; for the others these are any bytes, so they serve only as a hint.
     pub fn likely_key(bytes: &[u8]) -> Option<&[u8]> {
-        type Head<'a> = (Timestamp, StreamPosition, Option<(&'a [u8], u64)>);
+        type Head<'a> = (Timestamp, ChannelPosition, Option<(&'a [u8], u64)>);
         let [1, write @ ..] = bytes else { return None };
         let (_, [1, _family, _kind, fields @ ..]) = postcard::take_from_bytes::<Head<'_>>(write).ok()? else {
             return None;
@@ -290,21 +290,21 @@ mod tests {
     /// Logs outlive the program that wrote them. The first two actions are encoded like the
     /// `Option<Write>` that they replaced.
     #[test]
-    fn deeds_are_written_as_they_always_were() {
+    fn the_encoding_of_actions_is_stable() {
         let write = Write::String(StringWrite::GetDel { key: Bytes::from_static(b"k") });
-        let bytes = |deed: &Deed| postcard::to_stdvec(deed).expect("encoding to memory cannot fail");
-        assert_eq!(bytes(&Deed::Nothing), bytes_of(&None));
-        assert_eq!(bytes(&Deed::Apply(write.clone())), bytes_of(&Some(write)));
-        assert_eq!(bytes(&Deed::RefuseForMemory), [2]);
-        assert_eq!(bytes(&Deed::RefuseForDisk), [3]);
+        let bytes = |action: &EntryAction| postcard::to_stdvec(action).expect("encoding to memory cannot fail");
+        assert_eq!(bytes(&EntryAction::Nothing), bytes_of(&None));
+        assert_eq!(bytes(&EntryAction::Apply(write.clone())), bytes_of(&Some(write)));
+        assert_eq!(bytes(&EntryAction::RejectOutOfMemory), [2]);
+        assert_eq!(bytes(&EntryAction::RejectDiskFull), [3]);
         let read = Read::String(StringRead::Get { key: Bytes::from_static(b"k") });
-        assert_eq!(bytes(&Deed::reading(&read)), [4, 4, 0, 0, 1, b'k']);
-        assert_eq!(Deed::asked(&[0, 0, 1, b'k']), Some(read));
-        assert_eq!(Deed::asked(&[255]), None);
+        assert_eq!(bytes(&EntryAction::from_read(&read)), [4, 4, 0, 0, 1, b'k']);
+        assert_eq!(EntryAction::decode_read(&[0, 0, 1, b'k']), Some(read));
+        assert_eq!(EntryAction::decode_read(&[255]), None);
     }
 
     #[test]
-    fn only_tentative_operations_and_housekeeping_are_in_no_hurry() {
+    fn only_tentative_writes_and_housekeeping_are_background_entries() {
         let proposed = Timestamp(7);
         let write = Write::String(StringWrite::GetDel { key: Bytes::from_static(b"k") });
         let dot = Dot { origin: Origin::first_of(NodeId(1)), number: 2 };
@@ -319,44 +319,44 @@ mod tests {
             client: None,
             write,
         };
-        let position = StreamPosition {
+        let position = ChannelPosition {
             coordinator: CoordinatorId(1),
             incarnation: Incarnation(1),
             number: 1,
             previous: 0,
             acknowledged: 0,
         };
-        let is_unhurried =
-            |entry: &LogEntry| LogEntry::is_unhurried(&postcard::to_stdvec(entry).expect("encoding to memory cannot fail"));
-        assert!(is_unhurried(&LogEntry::Tentative { proposed, operation }));
-        assert!(is_unhurried(&LogEntry::GcFloor { proposed, gc_floor: proposed, watermarks: vec![] }));
-        assert!(is_unhurried(&LogEntry::Expire { proposed, most: 9 }));
-        assert!(is_unhurried(&LogEntry::Finished { proposed, ids: vec![] }));
+        let is_background =
+            |entry: &LogEntry| LogEntry::is_background(&postcard::to_stdvec(entry).expect("encoding to memory cannot fail"));
+        assert!(is_background(&LogEntry::Tentative { proposed, operation }));
+        assert!(is_background(&LogEntry::GcFloor { proposed, gc_floor: proposed, watermarks: vec![] }));
+        assert!(is_background(&LogEntry::Expire { proposed, most: 9 }));
+        assert!(is_background(&LogEntry::Finished { proposed, ids: vec![] }));
         let id = TransactionId::default();
-        assert!(!is_unhurried(&LogEntry::Decided { proposed, id, committed: None }));
-        assert!(!is_unhurried(&LogEntry::Empty { proposed }));
-        assert!(!is_unhurried(&LogEntry::Write { proposed, position, client: None, deed: Deed::Nothing }));
-        assert!(!is_unhurried(&LogEntry::Directory { proposed, change: Bytes::new() }));
-        assert!(!LogEntry::is_unhurried(&[]), "an entry of the Raft library");
+        assert!(!is_background(&LogEntry::Decided { proposed, id, committed: None }));
+        assert!(!is_background(&LogEntry::Empty { proposed }));
+        assert!(!is_background(&LogEntry::Write { proposed, position, client: None, action: EntryAction::Nothing }));
+        assert!(!is_background(&LogEntry::Directory { proposed, change: Bytes::new() }));
+        assert!(!LogEntry::is_background(&[]), "an entry of the Raft library");
     }
 
     #[test]
     fn the_key_of_a_write_is_found_without_decoding_its_entry() {
-        let position = StreamPosition {
+        let position = ChannelPosition {
             coordinator: CoordinatorId(1),
             incarnation: Incarnation(1),
             number: 300,
             previous: 299,
             acknowledged: 0,
         };
-        let numbered = Some(ClientNumber { client: Bytes::from_static(b"me"), number: 7 });
+        let numbered = Some(ClientRequestId { client: Bytes::from_static(b"me"), number: 7 });
         for line in ["SET key v", "INCR key", "HSET key f v", "LPUSH key v", "ZADD key 1 m"] {
             let words: Vec<Bytes> = line.split(' ').map(|word| Bytes::from_static(word.as_bytes())).collect();
             let command = crate::commands::parse_request(&words).expect(line).request.command;
             let crate::command::Command::Write { write, .. } = command else { panic!("{line} writes") };
             for client in [None, numbered.clone()] {
-                let deed = Deed::Apply(write.clone());
-                let entry = LogEntry::Write { proposed: Timestamp(1 << 60), position, client, deed };
+                let action = EntryAction::Apply(write.clone());
+                let entry = LogEntry::Write { proposed: Timestamp(1 << 60), position, client, action };
                 let bytes = postcard::to_stdvec(&entry).expect("encoding to memory cannot fail");
                 assert_eq!(LogEntry::likely_key(&bytes), Some(&b"key"[..]), "{line}");
                 assert_eq!(LogEntry::likely_key(&bytes[..12]), None);

@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn scores_are_ordered_and_what_is_none_is_refused() {
+    fn scores_are_ordered_and_invalid_ones_are_rejected() {
         assert_eq!(Score::new(-0.0), Score::new(0.0));
         assert_eq!(Score::new(-0.0).map(|score| score.to_string()), Some("0".to_owned()));
         assert_eq!(Score::new(f64::NAN), None);

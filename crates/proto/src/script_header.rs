@@ -56,7 +56,7 @@ impl Header {
                         is_read_only |= flag == NO_WRITES;
                     }
                 }
-                CALLED => {}
+                CALL_OPTION => {}
                 _ => return Err(Reply::error(format!("ERR Unknown lua shebang option: {name}"))),
             }
         }
@@ -69,14 +69,14 @@ pub const NO_WRITES: &str = "no-writes";
 /// The valid flags of scripts and functions. Only `no-writes` has an effect.
 pub const FLAGS: [&str; 5] = [NO_WRITES, "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys"];
 /// The option that names the function to call. A library is stored once for each of its functions.
-pub const CALLED: &str = "call";
+pub const CALL_OPTION: &str = "call";
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn a_header_says_what_a_script_is_and_does() {
+    fn a_header_is_parsed_into_options_and_flags() {
         let header = Header::of(b"#!lua flags=no-writes,allow-stale\nreturn 1").expect("it has one");
         assert_eq!((header.len_bytes, header.is_read_only()), (33, Ok(true)));
         let library = Header::of(b"#!lua name=orders").expect("it has one");
@@ -85,14 +85,14 @@ mod tests {
     }
 
     #[test]
-    fn what_makes_no_sense_is_named() {
+    fn errors_name_the_invalid_part() {
         for (source, why) in [
             ("#!perl\n", "engine in script shebang: perl"),
             ("#!lua flags=fast\n", "flag in script shebang: fast"),
             ("#!lua name=x\n", "option: name"),
         ] {
-            let refusal = Header::of(source.as_bytes()).expect("it has one").is_read_only().unwrap_err();
-            assert!(matches!(&refusal, Reply::Error(text) if text.contains(why)), "{refusal:?}");
+            let error = Header::of(source.as_bytes()).expect("it has one").is_read_only().unwrap_err();
+            assert!(matches!(&error, Reply::Error(text) if text.contains(why)), "{error:?}");
         }
     }
 }

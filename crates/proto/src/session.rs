@@ -254,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn twelve_dots_fit_and_come_back() {
+    fn twelve_dots_fit_and_round_trip() {
         let dots = (1..=MAX_SESSION_DOTS as u64).map(|at| Dot {
             origin: Origin { node: NodeId((1 << 24) - at), core: 7, incarnation: 3 + at as u32 },
             number: (1 << 48) - at,
@@ -291,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn a_foreign_a_forged_and_a_mangled_token_are_told_apart() {
+    fn foreign_forged_and_malformed_tokens_get_different_errors() {
         let token = key(1, 2).seal(&Session::at(Timestamp(7)));
         assert_eq!(key(3, 2).open(token.as_bytes()), Err(BadToken::Foreign));
         assert_eq!(key(1, 3).open(token.as_bytes()), Err(BadToken::Forged));

@@ -1,11 +1,11 @@
 //! Parses durations: `50ms`, `2s`, or a bare number.
 //!
 //! Commands, headers and options all accept durations, and a unit means the same in each. Every
-//! caller has a [`Spans`] with its own units and bounds, and its own error message.
+//! caller has a [`DurationFormat`] with its own units and bounds, and its own error message.
 
 /// The durations that one option accepts.
 #[derive(Clone, Copy, Debug)]
-pub struct Spans {
+pub struct DurationFormat {
     /// The unit of a bare number, in milliseconds; `None` if a unit is required.
     pub bare_ms: Option<u64>,
     /// The units that may follow the number: `ms`, `s`, `m` or `min`, `h`, `d`.
@@ -13,10 +13,10 @@ pub struct Spans {
     /// Whether whitespace is allowed around the number and its unit.
     pub blanks: bool,
     /// The maximum duration in milliseconds. The minimum is 1.
-    pub most_ms: u64,
+    pub max_ms: u64,
 }
 
-impl Spans {
+impl DurationFormat {
     /// The duration in milliseconds; `None` if the text is invalid in this format.
     pub fn read(&self, text: impl AsRef<[u8]>) -> Option<u64> {
         let text = std::str::from_utf8(text.as_ref()).ok()?;
@@ -35,7 +35,7 @@ impl Spans {
             _ => return None,
         };
         let ms = number.parse::<u64>().ok()?.checked_mul(unit_ms)?;
-        (1..=self.most_ms).contains(&ms).then_some(ms)
+        (1..=self.max_ms).contains(&ms).then_some(ms)
     }
 }
 
@@ -43,24 +43,24 @@ impl Spans {
 mod tests {
     use super::*;
 
-    const ALL: Spans = Spans {
+    const ALL: DurationFormat = DurationFormat {
         bare_ms: Some(1_000),
         units: &["ms", "s", "m", "min", "h", "d"],
         blanks: true,
-        most_ms: u64::MAX,
+        max_ms: u64::MAX,
     };
 
     #[test]
-    fn units_mean_the_same_everywhere_and_a_bare_number_what_the_place_says() {
+    fn units_are_fixed_and_the_format_sets_the_default_unit() {
         let read = ["250ms", "10s", "5m", "5min", "2 h", " 7d ", "60"].map(|text| ALL.read(text));
         assert_eq!(read, [250, 10_000, 300_000, 300_000, 7_200_000, 604_800_000, 60_000].map(Some));
-        assert_eq!(Spans { bare_ms: Some(1), ..ALL }.read("60"), Some(60));
-        assert_eq!(Spans { bare_ms: None, ..ALL }.read("60"), None);
+        assert_eq!(DurationFormat { bare_ms: Some(1), ..ALL }.read("60"), Some(60));
+        assert_eq!(DurationFormat { bare_ms: None, ..ALL }.read("60"), None);
     }
 
     #[test]
-    fn a_place_takes_its_own_units_blanks_and_bounds_alone() {
-        let strict = Spans { units: &["ms", "s"], blanks: false, most_ms: 5_000, ..ALL };
+    fn a_format_enforces_its_units_whitespace_and_bounds() {
+        let strict = DurationFormat { units: &["ms", "s"], blanks: false, max_ms: 5_000, ..ALL };
         assert_eq!(["5s", "5000ms", "5"].map(|text| strict.read(text)), [Some(5_000); 3]);
         for bad in ["1m", "1 s", " 1s", "1s ", "6s", "5001ms", "0s"] {
             assert_eq!(strict.read(bad), None, "{bad:?}");
@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn other_text_is_no_span() {
+    fn invalid_durations_are_rejected() {
         let texts = ["", "s", "0", "-1", "+1s", "1.5s", "1 0s", "10 parsecs", "1S", "５s"];
         for bad in texts.into_iter().chain(["99999999999999999999", "18446744073709551615d"]) {
             assert_eq!(ALL.read(bad), None, "{bad:?}");

@@ -45,9 +45,9 @@ pub enum ToSubscribers {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum SubscribersStep {
     /// The request.
-    Order(ToSubscribers),
+    Request(ToSubscribers),
     /// The reply.
-    Told(Reply),
+    Reply(Reply),
 }
 
 /// The target of a subscription.

@@ -32,14 +32,14 @@ pub struct Superseded {
     /// The origin's safe time of the shard at that moment.
     pub seen: Timestamp,
     /// Why it had no effect.
-    pub by: By,
+    pub by: SupersededBy,
     /// The commit timestamp of the entry that resolved it.
     pub decided: Timestamp,
 }
 
 /// Why a write was superseded.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum By {
+pub enum SupersededBy {
     /// The origin had not seen this strong write of the same key or field.
     StrongWrite {
         /// Its commit timestamp.
@@ -61,43 +61,43 @@ pub enum By {
     Value,
 }
 
-impl By {
+impl SupersededBy {
     /// The stable identifier of the reason, for programs.
     pub fn word(&self) -> &'static str {
         match self {
-            By::StrongWrite { .. } => "strong write",
-            By::NewerWrite { .. } => "newer write",
-            By::Floor { .. } => "floor",
-            By::Value => "value",
+            SupersededBy::StrongWrite { .. } => "strong write",
+            SupersededBy::NewerWrite { .. } => "newer write",
+            SupersededBy::Floor { .. } => "floor",
+            SupersededBy::Value => "value",
         }
     }
 
     /// The winner's dot, if a tentative write won.
     pub fn operation(&self) -> Option<&str> {
         match self {
-            By::NewerWrite { operation, .. } => Some(operation),
-            By::StrongWrite { .. } | By::Floor { .. } | By::Value => None,
+            SupersededBy::NewerWrite { operation, .. } => Some(operation),
+            SupersededBy::StrongWrite { .. } | SupersededBy::Floor { .. } | SupersededBy::Value => None,
         }
     }
 
     /// The winner's commit timestamp, or the GC floor.
     pub fn at(&self) -> Option<Timestamp> {
         match self {
-            By::StrongWrite { at } | By::NewerWrite { at, .. } | By::Floor { at } => Some(*at),
-            By::Value => None,
+            SupersededBy::StrongWrite { at } | SupersededBy::NewerWrite { at, .. } | SupersededBy::Floor { at } => Some(*at),
+            SupersededBy::Value => None,
         }
     }
 }
 
-impl fmt::Display for By {
+impl fmt::Display for SupersededBy {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            By::StrongWrite { at } => write!(f, "a strong write at {at} that it had not seen"),
-            By::NewerWrite { operation, at } => write!(f, "the newer operation {operation}, decided at {at}"),
-            By::Floor { at } => {
+            SupersededBy::StrongWrite { at } => write!(f, "a strong write at {at} that it had not seen"),
+            SupersededBy::NewerWrite { operation, at } => write!(f, "the newer operation {operation}, decided at {at}"),
+            SupersededBy::Floor { at } => {
                 write!(f, "writes and deletions up to {at} may be forgotten, and it had seen less")
             }
-            By::Value => {
+            SupersededBy::Value => {
                 f.write_str("what the key held when it was decided: the command answers an error there")
             }
         }
@@ -143,10 +143,10 @@ impl Superseded {
         let text = |name| Some(String::from_utf8_lossy(bytes(name)?).into_owned());
         let time = |name| text(name)?.parse().ok().map(Timestamp);
         let by = match &*text("by")? {
-            "strong write" => By::StrongWrite { at: time("by time")? },
-            "newer write" => By::NewerWrite { operation: text("by operation")?, at: time("by time")? },
-            "floor" => By::Floor { at: time("by time")? },
-            "value" => By::Value,
+            "strong write" => SupersededBy::StrongWrite { at: time("by time")? },
+            "newer write" => SupersededBy::NewerWrite { operation: text("by operation")?, at: time("by time")? },
+            "floor" => SupersededBy::Floor { at: time("by time")? },
+            "value" => SupersededBy::Value,
             _ => return None,
         };
         Some(Superseded {
@@ -165,7 +165,7 @@ impl Superseded {
 pub const FIELDS: [&str; 7] =
     ["write", "operation", "taken", "taken_ms", "superseded_by", "decided", "decided_ms"];
 /// The field names of `superseded_by`.
-pub const FIELDS_OF_BY: [&str; 3] = ["what", "operation", "at"];
+pub const SUPERSEDED_BY_FIELDS: [&str; 3] = ["what", "operation", "at"];
 
 /// Omits the key, which the request names.
 impl Serialize for Superseded {
@@ -182,12 +182,12 @@ impl Serialize for Superseded {
     }
 }
 
-impl Serialize for By {
+impl Serialize for SupersededBy {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let mut fields = serializer.serialize_struct("By", FIELDS_OF_BY.len())?;
-        fields.serialize_field(FIELDS_OF_BY[0], self.word())?;
-        fields.serialize_field(FIELDS_OF_BY[1], &self.operation())?;
-        fields.serialize_field(FIELDS_OF_BY[2], &self.at().map(|at| at.to_string()))?;
+        let mut fields = serializer.serialize_struct("By", SUPERSEDED_BY_FIELDS.len())?;
+        fields.serialize_field(SUPERSEDED_BY_FIELDS[0], self.word())?;
+        fields.serialize_field(SUPERSEDED_BY_FIELDS[1], &self.operation())?;
+        fields.serialize_field(SUPERSEDED_BY_FIELDS[2], &self.at().map(|at| at.to_string()))?;
         fields.end()
     }
 }
@@ -197,15 +197,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_told_is_understood() {
+    fn the_reply_round_trips() {
         let at = Timestamp::from_wall_ms(7);
         for by in [
-            By::StrongWrite { at },
-            By::NewerWrite { operation: "n2.0.1:5".to_owned(), at },
-            By::Floor { at: Timestamp(u64::MAX) },
-            By::Value,
+            SupersededBy::StrongWrite { at },
+            SupersededBy::NewerWrite { operation: "n2.0.1:5".to_owned(), at },
+            SupersededBy::Floor { at: Timestamp(u64::MAX) },
+            SupersededBy::Value,
         ] {
-            let told = Superseded {
+            let superseded = Superseded {
                 key: Bytes::from_static(b"k\xff"),
                 write: "SET \"red\"".to_owned(),
                 operation: "n1.0.1:17".to_owned(),
@@ -214,8 +214,8 @@ mod tests {
                 by,
                 decided: at.next(),
             };
-            let reply = Reply::Array(vec![told.clone().reply()]);
-            assert_eq!(Superseded::read(&reply), Some(vec![told]));
+            let reply = Reply::Array(vec![superseded.clone().reply()]);
+            assert_eq!(Superseded::read(&reply), Some(vec![superseded]));
         }
         assert_eq!(Superseded::read(&Reply::Array(Vec::new())), Some(Vec::new()));
         assert_eq!(Superseded::read(&Reply::Nil), None);

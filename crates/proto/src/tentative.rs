@@ -12,7 +12,7 @@
 
 use crate::hlc::Timestamp;
 use crate::ids::{GroupId, NodeId};
-use crate::log_entry::ClientNumber;
+use crate::log_entry::ClientRequestId;
 use crate::ops::Write;
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -45,12 +45,12 @@ impl Origin {
     }
 
     /// The origin of a node with the data directory of this number, from 1.
-    pub fn of_folder(node: NodeId, incarnation: u32) -> Origin {
+    pub fn of_data_dir(node: NodeId, incarnation: u32) -> Origin {
         Origin { node, core: 0, incarnation }
     }
 
     /// The origin of the node's hints with that data directory.
-    pub fn hints_of_folder(node: NodeId, incarnation: u32) -> Origin {
+    pub fn hints_of_data_dir(node: NodeId, incarnation: u32) -> Origin {
         Origin { node, core: HINTS, incarnation }
     }
 
@@ -185,7 +185,7 @@ pub struct Operation {
     /// The dots of the writer's session.
     pub dots: Dots,
     /// The request ID, if the client gave one.
-    pub client: Option<ClientNumber>,
+    pub client: Option<ClientRequestId>,
     /// The write itself. It has one key and supports the weak levels ([`Write::into_tentative`]).
     pub write: Write,
 }
@@ -199,7 +199,7 @@ impl Operation {
 
 /// Why a tentative write was superseded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum WhySuperseded {
+pub enum SupersedeReason {
     /// A strong write of the same key or field was committed at this time, and the origin had not
     /// seen it.
     Strong(Timestamp),
@@ -214,7 +214,7 @@ pub enum WhySuperseded {
     Floor(Timestamp),
     /// The command fails on the key's current value, for example because of a wrong type or an
     /// overflow.
-    Refused,
+    Rejected,
 }
 
 #[cfg(test)]
@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn hints_have_a_sequence_of_their_own_and_say_so() {
+    fn hints_have_a_distinct_origin() {
         let (own, hints) = (Origin::first_of(NodeId(4)), Origin::hints_of(NodeId(4)));
         assert!(own != hints && hints.is_hints() && !own.is_hints());
         assert_eq!((own.to_string(), hints.to_string()), ("n4.0.1".to_owned(), "n4.hints.1".to_owned()));

@@ -47,12 +47,12 @@ impl Versions {
     pub const KEEPS_TWO_VOTERS: u8 = 13;
 
     /// Whether both support a common version.
-    pub fn meet(self, other: Versions) -> bool {
+    pub fn overlaps(self, other: Versions) -> bool {
         self.oldest <= other.newest && other.oldest <= self.newest
     }
 
     /// Whether the range contains this version.
-    pub fn have(self, version: u8) -> bool {
+    pub fn contains(self, version: u8) -> bool {
         (self.oldest..=self.newest).contains(&version)
     }
 }
@@ -62,10 +62,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn builds_work_together_if_they_are_next_to_each_other() {
+    fn adjacent_builds_are_compatible() {
         let build = |newest: u8| Versions { oldest: newest - 1, newest };
-        assert!(build(7).meet(build(7)) && build(7).meet(build(8)) && build(8).meet(build(7)));
-        assert!(!build(7).meet(build(9)) && !build(9).meet(build(7)));
-        assert!(build(8).have(7) && !build(8).have(6) && !build(8).have(9));
+        assert!(build(7).overlaps(build(7)) && build(7).overlaps(build(8)) && build(8).overlaps(build(7)));
+        assert!(!build(7).overlaps(build(9)) && !build(9).overlaps(build(7)));
+        assert!(build(8).contains(7) && !build(8).contains(6) && !build(8).contains(9));
     }
 }

@@ -115,7 +115,7 @@ proptest! {
     }
 
     #[test]
-    fn random_bytes_are_answered_and_never_reserve_more_than_they_are(bytes in nearly_protocol()) {
+    fn random_bytes_cause_no_panic_or_large_allocation(bytes in nearly_protocol()) {
         let mut buffer = BytesMut::from(&bytes[..]);
         let mut decoder = RequestDecoder::default();
         while let Ok(Some(argv)) = decoder.decode(&mut buffer) {

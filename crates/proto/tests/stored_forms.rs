@@ -10,7 +10,7 @@ use proto::commands;
 use proto::database::Database;
 use proto::hlc::Timestamp;
 use proto::ids::{ClusterId, CoordinatorId, GroupId, Incarnation, NodeId, ReplicaId};
-use proto::log_entry::{ClientNumber, Deed, LogEntry, StreamPosition};
+use proto::log_entry::{ClientRequestId, EntryAction, LogEntry, ChannelPosition};
 use proto::ops::{
     AddOptions, Aggregate, Combination, Condition, End, ExpireCondition, HashWrite, KeyRead, KeyWrite,
     ListWrite, NameBound, Range, RangeQuery, Read, ScoreBound, ScoreEnd, ScriptResult, SetExpiry,
@@ -189,20 +189,20 @@ fn dot(node: u64, number: u64) -> Dot {
 
 fn operation() -> Operation {
     Operation {
-        dot: Dot { origin: Origin::hints_of_folder(NodeId(4), 2), number: 300 },
+        dot: Dot { origin: Origin::hints_of_data_dir(NodeId(4), 2), number: 300 },
         predecessor: 299,
         time: at(1_700_000_000_000),
         seen: at(1_699_999_999_000),
         held: [dot(1, 7), dot(2, 9)].into_iter().collect(),
         dep_hlc: at(1_699_999_999_500),
         dots: [dot(3, 1)].into_iter().collect(),
-        client: Some(ClientNumber { client: b("me"), number: 8 }),
+        client: Some(ClientRequestId { client: b("me"), number: 8 }),
         write: Write::String(StringWrite::IncrBy { key: b("k"), delta: 1 }),
     }
 }
 
 /// Writes that were added later, as command lines.
-const LATER: &str = "BLPOP l 0
+const ADDED_LATER: &str = "BLPOP l 0
 BZPOPMAX z 0
 XADD s MAXLEN ~ 5 LIMIT 9 5-1 f v
 XADD s NOMKSTREAM * f v
@@ -239,51 +239,51 @@ fn parsed(line: &str) -> Write {
 
 fn samples() -> Vec<(String, LogEntry)> {
     let proposed = at(1_700_000_000_000).next();
-    let position = StreamPosition {
+    let position = ChannelPosition {
         coordinator: CoordinatorId(3),
         incarnation: Incarnation(12),
         number: 1_000,
         previous: 998,
         acknowledged: 990,
     };
-    let write = |client, deed| LogEntry::Write { proposed, position, client, deed };
-    let client = Some(ClientNumber { client: b("cart-7"), number: 41 });
+    let write = |client, action| LogEntry::Write { proposed, position, client, action };
+    let client = Some(ClientRequestId { client: b("cart-7"), number: 41 });
     let mut all: Vec<(String, LogEntry)> = writes()
         .into_iter()
-        .map(|(name, operation)| (name.to_owned(), write(None, Deed::Apply(operation))))
+        .map(|(name, operation)| (name.to_owned(), write(None, EntryAction::Apply(operation))))
         .collect();
     let watermark = Watermark { origin: Origin::first_of(NodeId(2)), number: 77, at: at(1_699_999_999_999) };
     let others = [
         ("empty", LogEntry::Empty { proposed }),
-        ("numbered", write(client, Deed::Nothing)),
-        ("refused for memory", write(None, Deed::RefuseForMemory)),
-        ("refused for disk", write(None, Deed::RefuseForDisk)),
+        ("numbered", write(client, EntryAction::Nothing)),
+        ("refused for memory", write(None, EntryAction::RejectOutOfMemory)),
+        ("refused for disk", write(None, EntryAction::RejectDiskFull)),
         ("directory", LogEntry::Directory { proposed, change: b("change") }),
         ("tentative", LogEntry::Tentative { proposed, operation: operation() }),
         (
             "floor",
             LogEntry::GcFloor { proposed, gc_floor: at(1_699_999_990_000), watermarks: vec![watermark] },
         ),
-        ("rebuilt", LogEntry::Rebuilt { proposed, replica: ReplicaId(2), nonce: u64::MAX, folder: 3 }),
-        ("closed", LogEntry::Closed { proposed, origin: Origin::of_folder(NodeId(2), 2) }),
+        ("rebuilt", LogEntry::Rebuilt { proposed, replica: ReplicaId(2), nonce: u64::MAX, data_dir: 3 }),
+        ("closed", LogEntry::Closed { proposed, origin: Origin::of_data_dir(NodeId(2), 2) }),
         ("stepped", LogEntry::Stepped { proposed, by_ms: 3_600_000 }),
-        ("read between writes", write(None, Deed::Read(b("read")))),
+        ("read between writes", write(None, EntryAction::Read(b("read")))),
         ("expire", LogEntry::Expire { proposed, most: 64 }),
         (
             "admitted",
-            LogEntry::Admitted { proposed, replica: ReplicaId(2), nonce: u64::MAX, folder: 3, base: 9 },
+            LogEntry::Admitted { proposed, replica: ReplicaId(2), nonce: u64::MAX, data_dir: 3, base: 9 },
         ),
-        ("left", LogEntry::Left { proposed, origin: Origin::of_folder(NodeId(2), 2), since: at(5) }),
+        ("left", LogEntry::Left { proposed, origin: Origin::of_data_dir(NodeId(2), 2), since: at(5) }),
     ];
     all.extend(others.into_iter().map(|(name, entry)| (name.to_owned(), entry)));
-    all.extend(LATER.lines().map(|line| (line.to_owned(), write(None, Deed::Apply(parsed(line.trim()))))));
+    all.extend(ADDED_LATER.lines().map(|line| (line.to_owned(), write(None, EntryAction::Apply(parsed(line.trim()))))));
     let one = Database::selected(1).expect("there is one");
     let flush = Write::Key(KeyWrite::FlushDatabase { database: one });
-    all.push(("flushdb of 1".to_owned(), write(None, Deed::Apply(flush))));
+    all.push(("flushdb of 1".to_owned(), write(None, EntryAction::Apply(flush))));
     // A string without an expiry, as `storage::state::item` has it.
     let item = b("\u{1}\u{1}\0\u{5}\0\0\0\0\0\0\0\u{1}\0\0\0k\u{1}\0\0\0v");
     let restore = Write::Key(KeyWrite::Restore { key: b("to"), item });
-    all.push(("restore".to_owned(), write(None, Deed::Apply(restore))));
+    all.push(("restore".to_owned(), write(None, EntryAction::Apply(restore))));
     let transaction = Transaction {
         watches: vec![
             Watch { key: b("k"), version: Some(at(5)), as_of: at(6) },
@@ -305,9 +305,9 @@ fn samples() -> Vec<(String, LogEntry)> {
     };
     let prepare = Prepare { id, transaction: transaction.clone() };
     let commit = Commit { id, participants: vec![GroupId(2), GroupId(4)], transaction: transaction.clone() };
-    all.push(("together".to_owned(), write(None, Deed::Together(Box::new(transaction)))));
-    all.push(("prepared".to_owned(), write(None, Deed::Prepare(Box::new(prepare)))));
-    all.push(("committed".to_owned(), write(None, Deed::Commit(Box::new(commit)))));
+    all.push(("together".to_owned(), write(None, EntryAction::Together(Box::new(transaction)))));
+    all.push(("prepared".to_owned(), write(None, EntryAction::Prepare(Box::new(prepare)))));
+    all.push(("committed".to_owned(), write(None, EntryAction::Commit(Box::new(commit)))));
     all.push(("decided".to_owned(), LogEntry::Decided { proposed, id, committed: Some(at(5)) }));
     all.push(("given up".to_owned(), LogEntry::Decided { proposed, id, committed: None }));
     all.push(("finished".to_owned(), LogEntry::Finished { proposed, ids: vec![id] }));
@@ -331,7 +331,7 @@ fn recorded(fixture: &str) -> BTreeMap<&str, &str> {
 }
 
 #[test]
-fn what_version_1_wrote_into_logs_is_read_and_written_as_ever() {
+fn the_log_entry_encoding_of_version_1_is_stable() {
     let (mut recorded, mut missing) = (recorded(ENTRIES), String::new());
     for (name, entry) in samples() {
         let bytes = postcard::to_stdvec(&entry).expect("encoding to memory cannot fail");
@@ -348,7 +348,7 @@ fn what_version_1_wrote_into_logs_is_read_and_written_as_ever() {
 }
 
 #[test]
-fn session_tokens_of_version_1_are_given_and_taken_as_ever() {
+fn the_session_token_encoding_of_version_1_is_stable() {
     let key = TokenKey::new(ClusterId([7; 16]), [9; 32]);
     let wide: Dots = (1..=12).map(|node| dot(node, node << 40)).collect();
     let sessions = [

@@ -6,31 +6,31 @@ use crate::input::Input;
 use std::io::BufRead;
 
 /// Skips a module value, in which each piece is tagged with its type.
-pub fn pass_module<R: BufRead>(input: &mut Input<R>) -> Result<(), Damaged> {
+pub fn skip_module<R: BufRead>(input: &mut Input<R>) -> Result<(), Damaged> {
     loop {
         match input.number()? {
             0 => return Ok(()),
             1 | 2 => drop(input.number()?),
-            3 => input.pass(4)?,
-            4 => input.pass(8)?,
-            5 => input.pass_string()?,
+            3 => input.skip(4)?,
+            4 => input.skip(8)?,
+            5 => input.skip_string()?,
             _ => return Err(input.damaged("a module value has an unknown encoding")),
         }
     }
 }
 
 /// Skips the metadata that modules have attached to the next key, since Redis 8.6.
-pub fn pass_key_metadata<R: BufRead>(input: &mut Input<R>) -> Result<(), Damaged> {
+pub fn skip_key_metadata<R: BufRead>(input: &mut Input<R>) -> Result<(), Damaged> {
     for _ in 0..input.number()? {
         // The name and version of the metadata's class.
-        input.pass(4)?;
-        pass_module(input)?;
+        input.skip(4)?;
+        skip_module(input)?;
     }
     Ok(())
 }
 
 /// Skips an array of Redis 8.8.
-pub fn pass_array<R: BufRead>(input: &mut Input<R>) -> Result<(), Damaged> {
+pub fn skip_array<R: BufRead>(input: &mut Input<R>) -> Result<(), Damaged> {
     let elements = input.number()?;
     // Whether the position of the last insertion follows.
     if input.number()? != 0 {
@@ -40,9 +40,9 @@ pub fn pass_array<R: BufRead>(input: &mut Input<R>) -> Result<(), Damaged> {
         let (_index, encoding) = (input.number()?, input.number()?);
         match encoding {
             // A long or a short string.
-            0 | 3 => input.pass_string()?,
+            0 | 3 => input.skip_string()?,
             // An integer or a double.
-            1 | 2 => input.pass(8)?,
+            1 | 2 => input.skip(8)?,
             _ => return Err(input.damaged("an element of an array has an unknown encoding")),
         }
     }

@@ -73,7 +73,7 @@ impl<R: BufRead> Input<R> {
         let mut bytes = [0; N];
         match self.from.read_exact(&mut bytes) {
             Ok(()) => self.count(&bytes),
-            Err(error) => return Err(self.unread(&error)),
+            Err(error) => return Err(self.read_error(&error)),
         }
         Ok(bytes)
     }
@@ -90,22 +90,22 @@ impl<R: BufRead> Input<R> {
         self.count(&bytes);
         match read {
             Ok(read) if read as u64 == count => Ok(bytes),
-            Ok(_) => Err(self.damaged(ENDS)),
-            Err(error) => Err(self.unread(&error)),
+            Ok(_) => Err(self.damaged(TRUNCATED)),
+            Err(error) => Err(self.read_error(&error)),
         }
     }
 
     /// Skips `count` bytes.
-    pub fn pass(&mut self, mut count: u64) -> Result<(), Damaged> {
+    pub fn skip(&mut self, mut count: u64) -> Result<(), Damaged> {
         while count > 0 {
             let most = usize::try_from(count).unwrap_or(usize::MAX);
             let (sum, used) = match self.from.fill_buf() {
-                Ok([]) => return Err(self.damaged(ENDS)),
+                Ok([]) => return Err(self.damaged(TRUNCATED)),
                 Ok(ready) => {
                     let ready = &ready[..ready.len().min(most)];
                     (crc(self.checksum, ready), ready.len())
                 }
-                Err(error) => return Err(self.unread(&error)),
+                Err(error) => return Err(self.read_error(&error)),
             };
             self.from.consume(used);
             self.checksum = sum;
@@ -136,27 +136,27 @@ impl<R: BufRead> Input<R> {
         })
     }
 
-    /// Reads a string, or skips it if it is longer than `most_bytes`.
-    pub fn string(&mut self, most_bytes: usize) -> Result<Text, Damaged> {
+    /// Reads a string, or skips it if it is longer than `max_bytes`.
+    pub fn string(&mut self, max_bytes: usize) -> Result<Text, Damaged> {
         let text = |number: i64| Ok(Text::Whole(Bytes::from(number.to_string())));
         match self.length()? {
-            Length::Number(length) if length > most_bytes as u64 => {
-                self.pass(length)?;
+            Length::Number(length) if length > max_bytes as u64 => {
+                self.skip(length)?;
                 Ok(Text::TooLong(length))
             }
             Length::Number(length) => Ok(Text::Whole(Bytes::from(self.bytes(length)?))),
             Length::Special(0) => text(i64::from(i8::from_le_bytes(self.array()?))),
             Length::Special(1) => text(i64::from(i16::from_le_bytes(self.array()?))),
             Length::Special(2) => text(i64::from(i32::from_le_bytes(self.array()?))),
-            Length::Special(3) => self.compressed(most_bytes),
+            Length::Special(3) => self.compressed(max_bytes),
             Length::Special(_) => Err(self.damaged("a string has an unknown encoding")),
         }
     }
 
-    fn compressed(&mut self, most_bytes: usize) -> Result<Text, Damaged> {
+    fn compressed(&mut self, max_bytes: usize) -> Result<Text, Damaged> {
         let (packed, length) = (self.number()?, self.number()?);
-        if length > most_bytes as u64 {
-            self.pass(packed)?;
+        if length > max_bytes as u64 {
+            self.skip(packed)?;
             return Ok(Text::TooLong(length));
         }
         if packed > length {
@@ -170,7 +170,7 @@ impl<R: BufRead> Input<R> {
     }
 
     /// Skips a string.
-    pub fn pass_string(&mut self) -> Result<(), Damaged> {
+    pub fn skip_string(&mut self) -> Result<(), Damaged> {
         self.string(0).map(drop)
     }
 
@@ -179,15 +179,15 @@ impl<R: BufRead> Input<R> {
         self.at += bytes.len() as u64;
     }
 
-    fn unread(&self, error: &std::io::Error) -> Damaged {
+    fn read_error(&self, error: &std::io::Error) -> Damaged {
         match error.kind() {
-            std::io::ErrorKind::UnexpectedEof => self.damaged(ENDS),
+            std::io::ErrorKind::UnexpectedEof => self.damaged(TRUNCATED),
             _ => Damaged(format!("cannot read the RDB file: {error}")),
         }
     }
 }
 
-const ENDS: &str = "it is truncated; copy it again after Redis has finished writing it";
+const TRUNCATED: &str = "it is truncated; copy it again after Redis has finished writing it";
 
 /// Extends the checksum `sum`, Redis's CRC-64, with these bytes.
 pub fn crc(sum: u64, bytes: &[u8]) -> u64 {
@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_compressed_comes_back_and_what_is_none_is_refused() {
+    fn lzf_is_decompressed_and_invalid_input_is_rejected() {
         assert_eq!(decompressed(b"\x01ab\xe0\x01\x01\x00!").unwrap(), b"abababababab!");
         assert_eq!(decompressed(b"\x00a\xe0\xff\x00").unwrap(), [b'a'; 265]);
         for bad in [&b"\x05ab"[..], b"\x20\x00", b"\x00a\x20\x01", b"\x00a\xe0"] {
@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn lengths_have_five_forms_and_only_what_arrives_takes_memory() {
+    fn lengths_have_five_encodings_and_reserve_no_memory() {
         let number = |bytes: &[u8]| Input::new(bytes).number().ok();
         assert_eq!(number(b"\x3f"), Some(63));
         assert_eq!(number(b"\x41\x02"), Some(258));

@@ -27,12 +27,12 @@ pub use input::{Input, Text, crc};
 pub use stream::{Consumer, Counters, Group, Pending};
 
 use bytes::Bytes;
-use packed::{Form, Packed};
+use packed::{Encoding, Packed};
 use proto::commands::number::parse_u64;
 use proto::limits::{MAX_IMPORT_PACKED_BYTES, MAX_VALUE_BYTES};
 use proto::stream_id::StreamId;
 use std::io::BufRead;
-use stream::StreamForm;
+use stream::StreamVersion;
 
 /// Why bytes could not be read, and where.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -98,7 +98,7 @@ pub trait Elements {
     ///
     /// # Errors
     /// Ends the reading.
-    fn leave_packed(&mut self, bytes: u64) -> Result<(), Self::Error>;
+    fn skip_packed(&mut self, bytes: u64) -> Result<(), Self::Error>;
 
     /// The next field expires at this time, in milliseconds since the Unix epoch.
     fn expiry(&mut self, field: Bytes, at_ms: u64);
@@ -114,23 +114,23 @@ pub fn read<R: BufRead, E: Elements>(input: &mut Input<R>, byte: u8, to: &mut E)
         3 => scores_as_text(input, to),
         4 => pairs(input, to),
         5 => scores_as_doubles(input, to),
-        9 => unpack(input, Form::Zipmap, to),
-        10 | 12 | 13 => unpack(input, Form::Ziplist, to),
-        11 => unpack(input, Form::Intset, to),
-        14 => (0..input.number()?).try_for_each(|_| unpack(input, Form::Ziplist, to)),
-        15 => stream::read(input, StreamForm::First, to),
-        16 | 17 | 20 => unpack(input, Form::Listpack, to),
+        9 => unpack(input, Encoding::Zipmap, to),
+        10 | 12 | 13 => unpack(input, Encoding::Ziplist, to),
+        11 => unpack(input, Encoding::Intset, to),
+        14 => (0..input.number()?).try_for_each(|_| unpack(input, Encoding::Ziplist, to)),
+        15 => stream::read(input, StreamVersion::First, to),
+        16 | 17 | 20 => unpack(input, Encoding::Listpack, to),
         18 => quicklist(input, to),
-        19 => stream::read(input, StreamForm::Second, to),
-        21 => stream::read(input, StreamForm::Third, to),
-        26 => stream::read(input, StreamForm::Fourth, to),
-        27 => stream::read(input, StreamForm::Fifth, to),
+        19 => stream::read(input, StreamVersion::Second, to),
+        21 => stream::read(input, StreamVersion::Third, to),
+        26 => stream::read(input, StreamVersion::Fourth, to),
+        27 => stream::read(input, StreamVersion::Fifth, to),
         22 => valkey_expiring_pairs(input, to),
         // Hashes with field TTLs, since Redis 7.4.
         24 => expiring_pairs(input, to),
         25 => {
-            input.pass(8)?;
-            unpack_with(input, Form::Listpack, true, to)
+            input.skip(8)?;
+            unpack_with(input, Encoding::Listpack, true, to)
         }
         _ => Err(input.damaged(&format!("type {byte} is not a collection type")).into()),
     }
@@ -204,14 +204,14 @@ fn quicklist<R: BufRead, E: Elements>(input: &mut Input<R>, to: &mut E) -> Resul
     for _ in 0..input.number()? {
         match input.number()? {
             1 => to.add(input.string(MAX_VALUE_BYTES)?, None)?,
-            2 => unpack(input, Form::Listpack, to)?,
+            2 => unpack(input, Encoding::Listpack, to)?,
             _ => return Err(input.damaged("a list node has an unknown encoding").into()),
         }
     }
     Ok(())
 }
 
-fn unpack<R: BufRead, E: Elements>(input: &mut Input<R>, form: Form, to: &mut E) -> Result<(), E::Error> {
+fn unpack<R: BufRead, E: Elements>(input: &mut Input<R>, form: Encoding, to: &mut E) -> Result<(), E::Error> {
     unpack_with(input, form, false, to)
 }
 
@@ -219,13 +219,13 @@ fn unpack<R: BufRead, E: Elements>(input: &mut Input<R>, form: Form, to: &mut E)
 /// time, or 0.
 fn unpack_with<R: BufRead, E: Elements>(
     input: &mut Input<R>,
-    form: Form,
+    form: Encoding,
     has_expiries: bool,
     to: &mut E,
 ) -> Result<(), E::Error> {
     let bytes = match input.string(MAX_IMPORT_PACKED_BYTES)? {
         Text::Whole(bytes) => bytes,
-        Text::TooLong(length) => return to.leave_packed(length),
+        Text::TooLong(length) => return to.skip_packed(length),
     };
     let damaged = || input.damaged("a packed collection has an unknown encoding");
     let mut packed = Packed::new(form, &bytes).ok_or_else(damaged)?;

@@ -174,17 +174,17 @@ impl Listpack {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::packed::{Form, Packed};
+    use crate::packed::{Encoding, Packed};
 
     #[test]
-    fn what_is_packed_comes_apart_again() {
+    fn a_listpack_round_trips() {
         let long = vec![b'x'; 5_000];
         let texts: [&[u8]; 4] = [b"", b"short", &long[..100], &long];
         let mut pack = Listpack::default();
         [0, 127, 128, -1, i64::MIN].into_iter().for_each(|number| pack.number(number));
         texts.into_iter().for_each(|text| pack.text(text));
         let bytes = pack.end();
-        let mut packed = Packed::new(Form::Listpack, &bytes).expect("it has a head");
+        let mut packed = Packed::new(Encoding::Listpack, &bytes).expect("it has a head");
         let mut next = || packed.next().expect("it is whole").expect("there are more");
         assert_eq!([next(), next(), next(), next()], ["0", "127", "128", "-1"].map(bytes::Bytes::from));
         assert_eq!(next(), i64::MIN.to_string());

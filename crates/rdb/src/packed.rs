@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 /// The compact encodings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Form {
+pub(super) enum Encoding {
     Listpack,
     Ziplist,
     Intset,
@@ -17,7 +17,7 @@ pub(super) enum Form {
 
 /// The elements that are left.
 pub(super) struct Packed<'a> {
-    form: Form,
+    form: Encoding,
     rest: &'a [u8],
     /// The size of an intset's numbers.
     width: usize,
@@ -29,17 +29,17 @@ const END: u8 = 0xff;
 
 impl<'a> Packed<'a> {
     /// `None` if the string is too short for its encoding.
-    pub(super) fn new(form: Form, bytes: &'a [u8]) -> Option<Packed<'a>> {
+    pub(super) fn new(form: Encoding, bytes: &'a [u8]) -> Option<Packed<'a>> {
         // Sizes and counts.
         let head = match form {
-            Form::Listpack => 6,
-            Form::Ziplist => 10,
-            Form::Intset => 8,
-            Form::Zipmap => 1,
+            Encoding::Listpack => 6,
+            Encoding::Ziplist => 10,
+            Encoding::Intset => 8,
+            Encoding::Zipmap => 1,
         };
         let (head, rest) = bytes.split_at_checked(head)?;
-        let width = if form == Form::Intset { usize::from(head[0]) } else { 0 };
-        (form != Form::Intset || matches!(width, 2 | 4 | 8)).then_some(Packed {
+        let width = if form == Encoding::Intset { usize::from(head[0]) } else { 0 };
+        (form != Encoding::Intset || matches!(width, 2 | 4 | 8)).then_some(Packed {
             form,
             rest,
             width,
@@ -49,7 +49,7 @@ impl<'a> Packed<'a> {
 
     /// The next element. `Ok(None)` is the end, and an error means that the encoding is invalid.
     pub(super) fn next(&mut self) -> Result<Option<Bytes>, ()> {
-        if self.form == Form::Intset {
+        if self.form == Encoding::Intset {
             return match self.rest {
                 [] => Ok(None),
                 _ => self.integer(self.width).map(Some).ok_or(()),
@@ -59,9 +59,9 @@ impl<'a> Packed<'a> {
             return Ok(None);
         }
         let next = match self.form {
-            Form::Listpack => self.of_listpack(),
-            Form::Ziplist => self.of_ziplist(),
-            Form::Intset | Form::Zipmap => self.of_zipmap(),
+            Encoding::Listpack => self.of_listpack(),
+            Encoding::Ziplist => self.of_ziplist(),
+            Encoding::Intset | Encoding::Zipmap => self.of_zipmap(),
         };
         next.map(Some).ok_or(())
     }

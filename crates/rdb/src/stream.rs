@@ -5,7 +5,7 @@
 //! field names store only their values.
 
 use crate::input::{Input, Text};
-use crate::packed::{Form, Packed};
+use crate::packed::{Encoding, Packed};
 use crate::{Damaged, Elements};
 use bytes::Bytes;
 use proto::limits::{MAX_IMPORT_PACKED_BYTES, MAX_VALUE_BYTES};
@@ -22,7 +22,7 @@ const FLAG_SAME_FIELDS: u64 = 2;
 
 /// The versions of the stream encoding. Each extends the previous one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum StreamForm {
+pub(super) enum StreamVersion {
     /// Redis 5.
     First,
     /// Redis 7.0.
@@ -85,7 +85,7 @@ pub struct Pending {
 
 pub(super) fn read<R: BufRead, E: Elements>(
     input: &mut Input<R>,
-    form: StreamForm,
+    form: StreamVersion,
     to: &mut E,
 ) -> Result<(), E::Error> {
     for _ in 0..input.number()? {
@@ -97,14 +97,14 @@ pub(super) fn read<R: BufRead, E: Elements>(
                     to.add_entry(id, pieces)?;
                 }
             }
-            (_, Text::TooLong(bytes)) => to.leave_packed(bytes)?,
+            (_, Text::TooLong(bytes)) => to.skip_packed(bytes)?,
             _ => return Err(input.damaged("a stream ID has an unknown encoding").into()),
         }
     }
     // How many entries there are.
     input.number()?;
     let last = id(input)?;
-    let more = if form >= StreamForm::Second {
+    let more = if form >= StreamVersion::Second {
         let (_first, newest_deleted) = (id(input)?, id(input)?);
         Some((input.number()?, newest_deleted))
     } else {
@@ -114,7 +114,7 @@ pub(super) fn read<R: BufRead, E: Elements>(
     for _ in 0..input.number()? {
         to.add_group(group(input, form)?)?;
     }
-    if form >= StreamForm::Fourth && pass_producers(input)? {
+    if form >= StreamVersion::Fourth && skip_producers(input)? {
         to.skip_producers()?;
     }
     Ok(())
@@ -124,7 +124,7 @@ pub(super) fn read<R: BufRead, E: Elements>(
 fn entries(first: &[u8], node: &[u8]) -> Option<Vec<(StreamId, Vec<Bytes>)>> {
     let (ms, number) = first.split_at_checked(8)?;
     let first = (u64::from_be_bytes(ms.try_into().ok()?), u64::from_be_bytes(number.try_into().ok()?));
-    let mut packed = Packed::new(Form::Listpack, node)?;
+    let mut packed = Packed::new(Encoding::Listpack, node)?;
     let mut next = || packed.next().ok().flatten();
     let count = |bytes: Bytes| std::str::from_utf8(&bytes).ok()?.parse::<i64>().ok();
     let all = count(next()?)?.checked_add(count(next()?)?)?;
@@ -153,10 +153,10 @@ fn entries(first: &[u8], node: &[u8]) -> Option<Vec<(StreamId, Vec<Bytes>)>> {
     Some(entries)
 }
 
-fn group<R: BufRead>(input: &mut Input<R>, form: StreamForm) -> Result<Group, Damaged> {
+fn group<R: BufRead>(input: &mut Input<R>, form: StreamVersion) -> Result<Group, Damaged> {
     let group_name = name(input)?;
     let last = id(input)?;
-    let read = if form >= StreamForm::Second { Some(input.number()?) } else { None };
+    let read = if form >= StreamVersion::Second { Some(input.number()?) } else { None };
     let mut unowned = BTreeMap::new();
     for _ in 0..input.number()? {
         let (id, delivered_ms) = (raw_id(input)?, time(input)?.unwrap_or(0));
@@ -166,10 +166,10 @@ fn group<R: BufRead>(input: &mut Input<R>, form: StreamForm) -> Result<Group, Da
     for _ in 0..input.number()? {
         let (name, seen_ms) = (name(input)?, time(input)?.unwrap_or(0));
         // Redis makes the same assumption for the earlier forms.
-        let active_ms = if form >= StreamForm::Third { time(input)? } else { Some(seen_ms) };
+        let active_ms = if form >= StreamVersion::Third { time(input)? } else { Some(seen_ms) };
         consumers.push(Consumer { name, seen_ms, active_ms, pending: owned(input, &mut unowned)? });
     }
-    if form >= StreamForm::Fifth {
+    if form >= StreamVersion::Fifth {
         let released = owned(input, &mut unowned)?;
         match consumers.iter_mut().find(|consumer| consumer.name.is_empty()) {
             Some(unnamed) => unnamed.pending.extend(released),
@@ -199,13 +199,13 @@ fn owned<R: BufRead>(
 }
 
 /// Skips the state of `XADD IDMP`. Returns whether it has any records.
-fn pass_producers<R: BufRead>(input: &mut Input<R>) -> Result<bool, Damaged> {
+fn skip_producers<R: BufRead>(input: &mut Input<R>) -> Result<bool, Damaged> {
     let (_duration, _most_records) = (input.number()?, input.number()?);
     let mut has_records = false;
     for _ in 0..input.number()? {
-        input.pass_string()?;
+        input.skip_string()?;
         for _ in 0..input.number()? {
-            input.pass_string()?;
+            input.skip_string()?;
             id(input)?;
             has_records = true;
         }

@@ -7,7 +7,7 @@
 //! So many arguments also fill the function's stack, so the reply is built on a [`SpareStack`].
 
 use crate::budget::Meter;
-use crate::calls::{MOST_VALUES, as_number};
+use crate::calls::{MAX_VALUES, as_number};
 use crate::heap::Heap;
 use crate::values::ToLua;
 use bytes::Bytes;
@@ -56,7 +56,7 @@ fn split<Rest>(words: Fifteen<Rest>) -> ([Word; 15], Rest) {
 /// Whether the arguments leave too little stack for creating Lua values.
 pub(crate) fn fill_stack(arguments: &Arguments) -> bool {
     let (.., (.., rest)) = arguments;
-    rest.len() + 100 > MOST_VALUES
+    rest.len() + 100 > MAX_VALUES
 }
 
 /// A coroutine that converts replies. Each coroutine has a stack of its own.
@@ -129,10 +129,10 @@ pub(crate) fn of(arguments: Arguments, meter: &Meter) -> mlua::Result<Result<Vec
         total_bytes += word.len();
         words.push(word);
     }
-    Ok(if words.is_empty() { Err(Reply::error(NO_WORDS)) } else { Ok(words) })
+    Ok(if words.is_empty() { Err(Reply::error(NO_ARGUMENTS)) } else { Ok(words) })
 }
 
-pub(crate) const NO_WORDS: &str = "ERR Please specify at least one argument for this redis lib call";
+pub(crate) const NO_ARGUMENTS: &str = "ERR Please specify at least one argument for this redis lib call";
 
 /// A number as Redis passes it to a command: the fewest digits that keep its value, with an
 /// exponent only if it would need many zeros.

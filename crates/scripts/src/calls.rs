@@ -7,7 +7,7 @@ use mlua::{BorrowedBytes, Error, IntoLuaMulti, Lua, MultiValue, Table, Value};
 use std::sync::Arc;
 
 /// Values that fit on the stack of a C function in Lua 5.1.
-pub(crate) const MOST_VALUES: usize = 8_000;
+pub(crate) const MAX_VALUES: usize = 8_000;
 
 /// A Lua table that is being filled with Rust functions.
 pub(crate) struct Exports<'a> {

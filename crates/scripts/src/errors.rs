@@ -17,7 +17,7 @@ const THROWN: &str = "thrown";
 /// Raising an error: mlua builds a traceback for each.
 const RAISE_UNITS: usize = 300;
 /// The search for the script's frame ends after this many.
-const MOST_FRAMES: usize = 32;
+const MAX_FRAMES: usize = 32;
 
 /// An error that a Rust function raises.
 #[derive(Debug)]
@@ -74,7 +74,7 @@ pub(crate) fn raised(lua: &Lua, meter: &Meter, error: Error) -> Error {
 /// The chunk and line of the innermost frame of the script. Unless `through_c` is set, there is
 /// none if a C function such as `pcall` made the call.
 fn caller(lua: &Lua, through_c: bool) -> Option<(String, usize)> {
-    for level in 1..MOST_FRAMES {
+    for level in 1..MAX_FRAMES {
         let (is_c, position) = lua.inspect_stack(level, |frame| {
             let source = frame.source();
             let chunk = source.short_src.filter(|chunk| *chunk != SANDBOX[1..]);

@@ -11,7 +11,7 @@ use proto::database::Database;
 use proto::limits::LIBRARY_LOAD_BUDGET;
 use proto::reply::Reply;
 use proto::script::{Budget, Data, Exceeded, Interpreter, Script};
-use proto::script_header::{CALLED, Header, NO_WRITES};
+use proto::script_header::{CALL_OPTION, Header, NO_WRITES};
 
 /// A successfully loaded library.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,14 +19,14 @@ pub struct Library {
     /// Its name.
     pub name: String,
     /// Its functions, in the order in which it declares them.
-    pub functions: Vec<Declared>,
+    pub functions: Vec<FunctionInfo>,
     /// Its text without the header.
     body: Bytes,
 }
 
 /// A declared function.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Declared {
+pub struct FunctionInfo {
     /// Its name.
     pub name: String,
     /// Its description.
@@ -35,7 +35,7 @@ pub struct Declared {
     pub flags: Vec<String>,
 }
 
-impl Declared {
+impl FunctionInfo {
     /// Whether it declares `no-writes`.
     pub fn is_read_only(&self) -> bool {
         self.flags.iter().any(|flag| flag == NO_WRITES)
@@ -44,8 +44,8 @@ impl Declared {
 
 impl Library {
     /// The script that runs one of the functions.
-    pub fn script_of(&self, function: &Declared) -> Bytes {
-        let header = format!("#!lua {CALLED}={} flags={}", function.name, function.flags.join(","));
+    pub fn script_of(&self, function: &FunctionInfo) -> Bytes {
+        let header = format!("#!lua {CALL_OPTION}={} flags={}", function.name, function.flags.join(","));
         Bytes::from([header.as_bytes(), &self.body].concat())
     }
 }
@@ -78,27 +78,27 @@ fn is_name(name: &str) -> bool {
 ///
 /// # Errors
 /// The error reply of FUNCTION LOAD.
-pub fn declared(source: &Bytes) -> Result<Library, Reply> {
-    let refuse = |why: &str| Err(Reply::error(format!("ERR {why}")));
-    let Some(header) = Header::of(source) else { return refuse("Missing library metadata") };
+pub fn load_library(source: &Bytes) -> Result<Library, Reply> {
+    let reject = |why: &str| Err(Reply::error(format!("ERR {why}")));
+    let Some(header) = Header::of(source) else { return reject("Missing library metadata") };
     if !header.engine.eq_ignore_ascii_case("lua") {
-        return refuse(&format!("Engine '{}' not found", header.engine));
+        return reject(&format!("Engine '{}' not found", header.engine));
     }
     if let Some((name, value)) = header.options.iter().find(|(name, _)| name != "name") {
-        return refuse(&format!("Invalid metadata value given: {name}={value}"));
+        return reject(&format!("Invalid metadata value given: {name}={value}"));
     }
     if header.options.len() > 1 {
-        return refuse("Invalid metadata value, name argument was given multiple times");
+        return reject("Invalid metadata value, name argument was given multiple times");
     }
     let Some(name) = header.option("name").map(str::to_owned) else {
-        return refuse("Library name was not given");
+        return reject("Library name was not given");
     };
     if !is_name(&name) {
-        return refuse(&format!("Library {NAMES}"));
+        return reject(&format!("Library {NAMES}"));
     }
     let body = source.slice(header.len_bytes..);
     let script = Script {
-        source: Bytes::from([format!("#!lua {CALLED}=").as_bytes(), &body].concat()),
+        source: Bytes::from([format!("#!lua {CALL_OPTION}=").as_bytes(), &body].concat()),
         keys: Vec::new(),
         arguments: Vec::new(),
         database: Database::SCRIPTS,
@@ -108,9 +108,9 @@ pub fn declared(source: &Bytes) -> Result<Library, Reply> {
     let mut data = NoData(Budget::new(LIBRARY_LOAD_BUDGET));
     let functions = match LuaScripts::default().run(&script, &mut data) {
         Ok(Reply::Array(functions)) => functions.into_iter().filter_map(of_reply).collect::<Vec<_>>(),
-        Ok(Reply::Error(text)) => return refuse(&why_not(&text)),
+        Ok(Reply::Error(text)) => return reject(&load_error(&text)),
         Err(_) if matches!(data.0.exceeded, Some(Exceeded::Work | Exceeded::CpuTime)) => {
-            return refuse(&format!(
+            return reject(&format!(
                 "FUNCTION LOAD timeout: the library exceeded its budget of {LIBRARY_LOAD_BUDGET} work units; move the work into its functions"
             ));
         }
@@ -118,15 +118,15 @@ pub fn declared(source: &Bytes) -> Result<Library, Reply> {
         Ok(_) => Vec::new(),
     };
     if functions.is_empty() {
-        return refuse("No functions registered");
+        return reject("No functions registered");
     }
     if functions.iter().any(|function| !is_name(&function.name)) {
-        return refuse(&format!("Function {NAMES}"));
+        return reject(&format!("Function {NAMES}"));
     }
     Ok(Library { name, functions, body })
 }
 
-fn why_not(text: &str) -> String {
+fn load_error(text: &str) -> String {
     match text.strip_prefix(COMPILE_ERROR) {
         Some(why) => format!("Error compiling function: {why}"),
         None => {
@@ -138,7 +138,7 @@ fn why_not(text: &str) -> String {
 }
 
 /// `environment.lua` returns a name, a description, whether there is one, and flags.
-fn of_reply(reply: Reply) -> Option<Declared> {
+fn of_reply(reply: Reply) -> Option<FunctionInfo> {
     let Reply::Array(words) = reply else { return None };
     let text = |word: &Reply| match word {
         Reply::Bulk(text) => String::from_utf8_lossy(text).into_owned(),
@@ -146,7 +146,7 @@ fn of_reply(reply: Reply) -> Option<Declared> {
     };
     let has_description = matches!(words.get(2), Some(Reply::Int(1)));
     let flags = words.iter().skip(3).map(text).collect();
-    Some(Declared {
+    Some(FunctionInfo {
         name: text(words.first()?),
         description: has_description.then(|| text(&words[1])),
         flags,
@@ -158,7 +158,7 @@ mod tests {
     use super::*;
 
     fn load(source: &str) -> Result<Library, Reply> {
-        declared(&Bytes::copy_from_slice(source.as_bytes()))
+        load_library(&Bytes::copy_from_slice(source.as_bytes()))
     }
 
     const LIBRARY: &str = "#!lua name=orders
@@ -190,7 +190,7 @@ redis.register_function{function_name='name', callback=function(keys) return key
     }
 
     #[test]
-    fn what_is_no_library_is_refused_with_the_reason() {
+    fn invalid_libraries_are_rejected_with_a_reason() {
         for (source, why) in [
             ("return 1", "Missing library metadata"),
             ("#!perl name=x\n", "Engine 'perl' not found"),
@@ -211,8 +211,8 @@ redis.register_function{function_name='name', callback=function(keys) return key
             ),
             ("#!lua name=x\nwhile true do end", "timeout"),
         ] {
-            let refusal = load(source).expect_err(source);
-            assert!(matches!(&refusal, Reply::Error(text) if text.contains(why)), "{source}: {refusal:?}");
+            let error = load(source).expect_err(source);
+            assert!(matches!(&error, Reply::Error(text) if text.contains(why)), "{source}: {error:?}");
         }
     }
 }

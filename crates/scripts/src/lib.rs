@@ -39,10 +39,10 @@ use sha1::{Digest, Sha1};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-pub use functions::{Declared, Library, declared};
+pub use functions::{FunctionInfo, Library, load_library};
 
 /// The SHA-1 that identifies a script, in lower-case hexadecimal.
-pub fn name_of(source: &[u8]) -> String {
+pub fn sha1_hex(source: &[u8]) -> String {
     format!("{:x}", Sha1::digest(source))
 }
 

@@ -11,7 +11,7 @@ use mlua::{Function, Lua, LuaOptions, RegistryKey, StdLib, Table, Value};
 use proto::limits::{MAX_KNOWN_SCRIPT_BYTES, MAX_SCRIPT_MEMORY_BYTES};
 use proto::reply::Reply;
 use proto::script::{Data, Exceeded, Script};
-use proto::script_header::{CALLED, FLAGS, Header};
+use proto::script_header::{CALL_OPTION, FLAGS, Header};
 use std::cell::RefCell;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -105,7 +105,7 @@ impl Machine {
     fn evaluate(&mut self, script: &Script, data: &mut dyn Data) -> mlua::Result<Reply> {
         let header = Header::of(&script.source);
         // A library is stored for each of its functions.
-        let called = header.as_ref().and_then(|header| header.option(CALLED));
+        let called = header.as_ref().and_then(|header| header.option(CALL_OPTION));
         let chunk = if called.is_some() { "@user_function" } else { "@user_script" };
         self.meter.spend(RUN_UNITS)?;
         let body = match self.compiled(&script.source, header.as_ref(), chunk)? {
@@ -133,7 +133,7 @@ impl Machine {
             return FromLua { meter, version: session.version(), weight_bytes: 0 }.reply(&result, 0);
         }
         let name =
-            called.map_or_else(|| crate::name_of(&script.source), |name| name.chars().take(256).collect());
+            called.map_or_else(|| crate::sha1_hex(&script.source), |name| name.chars().take(256).collect());
         errors::uncaught(lua, result, &format!("{name}, on {chunk}:{}", line.unwrap_or(1)))
     }
 

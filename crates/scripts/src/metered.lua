@@ -9,7 +9,7 @@ local collectgarbage, error, load, newproxy, next, pcall, rawget, select, tonumb
 -- Work below this many units is covered by the instructions of the wrapper.
 local SMALL = 32
 local LARGEST_INDEX = 2 ^ 31 - 1
-local MOST_VALUES = 8000
+local MAX_VALUES = 8000
 
 -- Raises the error of a bad argument at the caller of a wrapper.
 local function expected(number, name, kind, value)
@@ -236,14 +236,14 @@ function _G.unpack(list, first, last)
     expected(1, "unpack", "table", list)
   elseif first == nil and last == nil then
     if #list > SMALL then
-      spend(#list < MOST_VALUES and #list or 0)
+      spend(#list < MAX_VALUES and #list or 0)
     end
     return unpack(list)
   end
   first, last = _G.tonumber(first or 1) or index(2, "unpack", first), _G.tonumber(last or #list) or index(3, "unpack", last)
   if last < first then
     return
-  elseif last - first >= MOST_VALUES then
+  elseif last - first >= MAX_VALUES then
     error("too many results to unpack", 2)
   elseif last - first > SMALL then
     spend(last - first)

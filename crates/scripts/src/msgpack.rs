@@ -2,7 +2,7 @@
 //! against the memory limit, and nothing is allocated for a length that was only announced.
 
 use crate::budget::{Buffer, Meter, VALUE_UNITS};
-use crate::calls::{Call, Exports, MOST_VALUES, as_number};
+use crate::calls::{Call, Exports, MAX_VALUES, as_number};
 use mlua::{Error, Lua, MultiValue, Table, Value};
 use proto::limits::MAX_SCRIPT_VALUE_NESTING;
 use rmp::{Marker, encode};
@@ -93,7 +93,7 @@ fn unpack(call: &Call<'_>, most: i64, offset: i64) -> mlua::Result<(i64, MultiVa
     };
     let (mut reader, mut values) = (Reader { call, rest }, MultiValue::new());
     while !reader.rest.is_empty() && (values.len() as i64) < most {
-        if values.len() == MOST_VALUES {
+        if values.len() == MAX_VALUES {
             return Err(Error::runtime(
                 "too many return values at once; use unpack_one or unpack_limit instead.",
             ));

@@ -11,7 +11,7 @@ use mlua::Error;
 use proto::limits::MAX_SCRIPT_PATTERN_ITEMS;
 use std::ops::Range;
 
-const MOST_CAPTURES: usize = 32;
+const MAX_CAPTURES: usize = 32;
 
 /// A set of bytes.
 #[derive(Clone, Copy, Default)]
@@ -77,14 +77,14 @@ enum Item {
     Open(usize),
     Close(usize),
     /// `%1` to `%9`.
-    Again(usize),
+    BackReference(usize),
     /// `%b`.
     Balanced(u8, u8),
     /// `%f`.
     Frontier(Set),
     End,
     /// Lua reports a malformed pattern only when matching reaches the error.
-    Mistake(&'static str),
+    Malformed(&'static str),
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -132,7 +132,7 @@ impl<'a> Pattern<'a> {
                 return Err(Error::runtime("pattern too complex"));
             }
             pattern.memory.grow(size_of::<Item>() + size_of::<Choice>())?;
-            let (item, after) = pattern.item(rest).unwrap_or_else(|mistake| (Item::Mistake(mistake), &[]));
+            let (item, after) = pattern.item(rest).unwrap_or_else(|error| (Item::Malformed(error), &[]));
             pattern.items.push(item);
             rest = after;
         }
@@ -142,7 +142,7 @@ impl<'a> Pattern<'a> {
     /// The first item of `text`, and what follows it.
     fn item<'t>(&mut self, text: &'t [u8]) -> Result<(Item, &'t [u8]), &'static str> {
         let (set, rest) = match text {
-            [b'(', ..] if self.captures.len() == MOST_CAPTURES => return Err("too many captures"),
+            [b'(', ..] if self.captures.len() == MAX_CAPTURES => return Err("too many captures"),
             [b'(', rest @ ..] => {
                 let closed = rest.strip_prefix(b")");
                 self.captures.push((if closed.is_some() { Kind::Position } else { Kind::Unfinished }, 0..0));
@@ -166,7 +166,7 @@ impl<'a> Pattern<'a> {
                 let index = usize::from(digit.wrapping_sub(b'1'));
                 return match self.captures.get(index) {
                     None | Some((Kind::Unfinished, _)) => Err("invalid capture index"),
-                    Some(_) => Ok((Item::Again(index), rest)),
+                    Some(_) => Ok((Item::BackReference(index), rest)),
                 };
             }
             [b'%', byte, rest @ ..] => (Set::escaped(*byte), rest),
@@ -245,7 +245,7 @@ impl<'a> Pattern<'a> {
                 self.captures[*index].1.end = at;
                 Some(at)
             }
-            Item::Again(index) => match &self.captures[*index] {
+            Item::BackReference(index) => match &self.captures[*index] {
                 (Kind::Text, range) if range.len() <= rest.len() => {
                     self.meter.spend(range.len() / 64)?;
                     rest.starts_with(&subject[range.clone()]).then_some(at + range.len())
@@ -267,7 +267,7 @@ impl<'a> Pattern<'a> {
                 (!set.has(before) && set.has(rest.first().copied().unwrap_or(0))).then_some(at)
             }
             Item::End => rest.is_empty().then_some(at),
-            Item::Mistake(mistake) => return Err(Error::runtime(mistake)),
+            Item::Malformed(error) => return Err(Error::runtime(error)),
         })
     }
 
@@ -297,9 +297,9 @@ impl<'a> Pattern<'a> {
         let (mut steps, mut exponent) = (steps / (self.items.len() + 1) as f64, 1);
         for item in &self.items {
             match item {
-                Item::Mistake(_) => return None,
+                Item::Malformed(_) => return None,
                 Item::Longest { repeats: false, .. } => steps /= 2.0,
-                Item::Longest { .. } | Item::Shortest(_) | Item::Again(_) | Item::Balanced(..) => {
+                Item::Longest { .. } | Item::Shortest(_) | Item::BackReference(_) | Item::Balanced(..) => {
                     exponent += 1
                 }
                 Item::One(_) | Item::Open(_) | Item::Close(_) | Item::Frontier(_) | Item::End => {}

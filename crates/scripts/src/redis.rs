@@ -84,9 +84,9 @@ pub(crate) fn library(lua: &Lua, meter: &Arc<Meter>, session: &Arc<Session>) -> 
         if call.arguments.len() != 1 {
             return Err(errors::reply("ERR wrong number of arguments"));
         }
-        let Some(text) = call.lua.coerce_string(call.get(1).clone())? else { return Ok(crate::name_of(b"")) };
+        let Some(text) = call.lua.coerce_string(call.get(1).clone())? else { return Ok(crate::sha1_hex(b"")) };
         call.meter.spend(60 + text.as_bytes().len() / 4)?;
-        Ok(crate::name_of(&text.as_bytes()))
+        Ok(crate::sha1_hex(&text.as_bytes()))
     })?;
     library.add("status_reply", |call| line_reply(call, "ok", <[u8]>::to_vec))?;
     library.add("error_reply", |call| line_reply(call, "err", with_code))?;
@@ -163,7 +163,7 @@ fn with_code(text: &[u8]) -> Vec<u8> {
 /// There is one user, who may run every command.
 fn acl_check_cmd(call: &Call<'_>) -> mlua::Result<bool> {
     if call.arguments.is_empty() {
-        return Err(errors::reply(arguments::NO_WORDS));
+        return Err(errors::reply(arguments::NO_ARGUMENTS));
     }
     let Some(row) = lookup(&call.bytes(1)?) else {
         return Err(errors::reply("ERR Invalid command passed to redis.acl_check_cmd()"));

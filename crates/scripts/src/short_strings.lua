@@ -11,7 +11,7 @@ local fast, switch = {}, { is_on = false }
 local SHORT = 64
 local SHORT_RESULT = 4096
 local FEW = 8
-local MOST_PATTERNS = 256
+local MAX_PATTERNS = 256
 
 -- For each pattern, the longest subject that Lua's own matcher may get.
 local known, known_count = {}, 0
@@ -20,7 +20,7 @@ local longest_subject = metered.longest_subject
 local function learn(pattern)
   if type(pattern) ~= "string" or #pattern > SHORT then
     return -1
-  elseif known_count == MOST_PATTERNS then
+  elseif known_count == MAX_PATTERNS then
     known, known_count = {}, 0
   end
   known[pattern], known_count = longest_subject(pattern), known_count + 1

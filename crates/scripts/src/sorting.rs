@@ -9,7 +9,7 @@ use crate::calls::{Call, as_number};
 use mlua::{Table, Value};
 
 /// Lists of strings with more bytes than this are not copied.
-const MOST_COPIED_BYTES: usize = 16 * 1024 * 1024;
+const MAX_COPIED_BYTES: usize = 16 * 1024 * 1024;
 
 /// Sorts the list and returns true, or leaves it to Lua.
 pub(crate) fn sort(call: &Call<'_>) -> mlua::Result<bool> {
@@ -29,10 +29,10 @@ pub(crate) fn sort(call: &Call<'_>) -> mlua::Result<bool> {
     let string = |value: Value| {
         let text = value.as_string()?.as_bytes();
         bytes += text.len() + size_of::<Vec<u8>>();
-        (bytes <= MOST_COPIED_BYTES).then(|| text.to_vec())
+        (bytes <= MAX_COPIED_BYTES).then(|| text.to_vec())
     };
     let Some(mut strings) = collect(list, meter, string)? else {
-        return meter.value(bytes.min(MOST_COPIED_BYTES)).map(|()| false);
+        return meter.value(bytes.min(MAX_COPIED_BYTES)).map(|()| false);
     };
     meter.spend((2 * length + bytes / 64) * passes)?;
     strings.sort_unstable();

@@ -6,7 +6,7 @@
 //! byte of padding.
 
 use crate::budget::Meter;
-use crate::calls::{Call, Exports, MOST_VALUES};
+use crate::calls::{Call, Exports, MAX_VALUES};
 use mlua::{Error, Lua, LuaString, MultiValue, Table, Value};
 use std::sync::Arc;
 
@@ -179,7 +179,7 @@ fn unpack(call: &Call<'_>) -> mlua::Result<MultiValue> {
     let (mut format, mut values) = (Format::new(call, &text)?, MultiValue::new());
     let too_short = || call.bad_argument(2, "data string too short");
     while let Some(field) = format.field()? {
-        if values.len() == MOST_VALUES {
+        if values.len() == MAX_VALUES {
             return Err(Error::runtime("stack overflow (too many results)"));
         }
         at += field.padding(at);

@@ -127,16 +127,16 @@ pub(crate) fn run(
         let mut deeds = Vec::new();
         while let Some(output) = founding.drain() {
             deeds.push(match output {
-                Output::Send { to, message } => Deed::Send(to, message),
+                Output::Send { to, message } => EntryAction::Send(to, message),
                 Output::Store(set) => {
                     replace(disk, FOUNDING_FILE, &set.encode())
                         .map_err(|error| unreadable(FOUNDING_FILE, error))?;
                     founding.step(now, Input::Stored);
                     continue;
                 }
-                Output::Founded(set) => Deed::End(Ok(set)),
-                Output::Join(addresses) => Deed::End(Err(addresses)),
-                Output::Waiting(sentence) => Deed::Wait(sentence),
+                Output::Founded(set) => EntryAction::End(Ok(set)),
+                Output::Join(addresses) => EntryAction::End(Err(addresses)),
+                Output::Waiting(sentence) => EntryAction::Wait(sentence),
                 Output::Refused(sentence) => return Err(Refusal::new(sentence)),
             });
         }
@@ -151,7 +151,7 @@ pub(crate) fn run(
 fn wait_for_others(body: &mut Body) -> Result<(), Refusal> {
     let end = body.clock.mono() + ALONE_AFTER;
     before_serving(body, "this node is about to begin a cluster", true, |_, now, _| {
-        Ok(if now >= end { vec![Deed::End(())] } else { Vec::new() })
+        Ok(if now >= end { vec![EntryAction::End(())] } else { Vec::new() })
     })
 }
 
@@ -164,18 +164,18 @@ pub(crate) fn join(
 ) -> Result<Welcome, Refusal> {
     let mut joining = Joining::new(founder(config, founder_id(disk)?), at);
     before_serving(body, "this node has not joined its cluster yet", false, |_, now, message| {
-        let deed = |output| match output {
-            Joined::Send { to, message } => Deed::Send(to, message),
-            Joined::Welcome(welcome) => Deed::End(welcome),
-            Joined::Waiting(sentence) => Deed::Wait(sentence),
+        let action = |output| match output {
+            Joined::Send { to, message } => EntryAction::Send(to, message),
+            Joined::Welcome(welcome) => EntryAction::End(welcome),
+            Joined::Waiting(sentence) => EntryAction::Wait(sentence),
         };
-        Ok(joining.step(now, message).into_iter().map(deed).collect())
+        Ok(joining.step(now, message).into_iter().map(action).collect())
     })
 }
 
 /// What a node does before it serves.
 #[allow(clippy::large_enum_variant)] // a few a second pass by
-pub(crate) enum Deed<T> {
+pub(crate) enum EntryAction<T> {
     /// It sends a message.
     Send(Address, FoundingMessage),
     /// It tells people why it waits.
@@ -185,13 +185,13 @@ pub(crate) enum Deed<T> {
 }
 
 /// The loop of a node that does not serve yet. `step` takes the messages as they come, and time.
-/// The loop ends with the first [`Deed::End`]. A node that would found a cluster alone (`is_alone`)
+/// The loop ends with the first [`EntryAction::End`]. A node that would found a cluster alone (`is_alone`)
 /// gives up if it is expected elsewhere.
 pub(crate) fn before_serving<T>(
     body: &mut Body,
     waiting: &str,
     is_alone: bool,
-    mut step: impl FnMut(&mut Links, Mono, Option<FoundingMessage>) -> Result<Vec<Deed<T>>, Refusal>,
+    mut step: impl FnMut(&mut Links, Mono, Option<FoundingMessage>) -> Result<Vec<EntryAction<T>>, Refusal>,
 ) -> Result<T, Refusal> {
     if let Some(listener) = &mut body.resp_listener {
         let registered = body.poll.registry().register(listener, Token(RESP), Interest::READABLE);
@@ -225,14 +225,14 @@ pub(crate) fn before_serving<T>(
             next_tick = now + TICK;
             deeds.extend(step(&mut body.links, now, None)?);
         }
-        for deed in deeds {
-            match deed {
-                Deed::Send(to, message) => body.links.send_founding(&to, &message, now),
-                Deed::Wait(sentence) => {
+        for action in deeds {
+            match action {
+                EntryAction::Send(to, message) => body.links.send_founding(&to, &message, now),
+                EntryAction::Wait(sentence) => {
                     tracing::info!("{sentence}");
                     waiting = sentence;
                 }
-                Deed::End(result) => {
+                EntryAction::End(result) => {
                     if let Some(listener) = &mut body.resp_listener {
                         let _ = body.poll.registry().deregister(listener); // the Redis front registers it again
                     }

@@ -6,7 +6,7 @@
 use crate::body::Body;
 use crate::config::Config;
 use crate::disk::FolderDisk;
-use crate::founding::{self, Deed, before_serving};
+use crate::founding::{self, EntryAction, before_serving};
 use crate::refusal::Refusal;
 use proto::ids::NodeId;
 use storage::disk::Disk;
@@ -51,5 +51,5 @@ pub(crate) fn check(
         return Err(Refusal::new(why));
     }
     tracing::warn!("{why}. Waiting without serving (--wait-if-left)");
-    before_serving(body, &why, false, |_, _, _| Ok(Vec::<Deed<()>>::new()))
+    before_serving(body, &why, false, |_, _, _| Ok(Vec::<EntryAction<()>>::new()))
 }

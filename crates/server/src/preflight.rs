@@ -8,7 +8,7 @@
 use crate::body::Body;
 use crate::config::Config;
 use crate::disk::FolderDisk;
-use crate::founding::{self, Deed, before_serving};
+use crate::founding::{self, EntryAction, before_serving};
 use crate::links::Me;
 use crate::refusal::Refusal;
 use directory::DirectoryState;
@@ -40,16 +40,16 @@ pub(crate) fn restored(
         false,
         |links, now, message| {
             let outputs = check.step(now, message.as_ref(), |address| links.probe(address, now));
-            let deed = |output| match output {
-                Checked::Send { to, message } => Ok(Deed::Send(to, message)),
-                Checked::Waiting(reason) => Ok(Deed::Wait(reason)),
-                Checked::Passed => Ok(Deed::End(())),
+            let action = |output| match output {
+                Checked::Send { to, message } => Ok(EntryAction::Send(to, message)),
+                Checked::Waiting(reason) => Ok(EntryAction::Wait(reason)),
+                Checked::Passed => Ok(EntryAction::End(())),
                 Checked::Conflict(error) => {
                     founding::replace(disk, CONFLICT_FILE, b"").map_err(failed)?;
                     Err(Refusal::new(error))
                 }
             };
-            outputs.into_iter().map(deed).collect()
+            outputs.into_iter().map(action).collect()
         },
     )?;
     disk.remove(CONFLICT_FILE).map_err(failed)
@@ -77,7 +77,7 @@ pub(crate) fn moved(
                     "node {node} is already running at {old}, so this data directory is a copy; a copy must not run beside its original. To clone a cluster, use `quartet backup` and `quartet restore`"
                 )))
             }
-            _ => Ok(vec![Deed::End(())]),
+            _ => Ok(vec![EntryAction::End(())]),
         }
     })
 }

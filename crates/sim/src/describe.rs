@@ -59,13 +59,13 @@ fn message(message: &Message) -> String {
             if said.reject { " REJECT" } else { "" }
         ),
         Message::ForwardWrite { group, forward } => format!("g{group} {name} {}", forward.position.number),
-        Message::WriteAnswer { group, number, .. } => format!("g{group} {name} {number}"),
+        Message::WriteReply { group, number, .. } => format!("g{group} {name} {number}"),
         Message::NotTaken { group, what, .. } => format!("g{group} {name} {what:?}"),
         Message::ForwardRead { group, id, .. } => format!("g{group} {name} {id}"),
-        Message::ReadAnswer { id, .. } => format!("{name} {id}"),
+        Message::ReadReply { id, .. } => format!("{name} {id}"),
         Message::TimeWanted { group, at } => format!("g{group} {name} {at:?}"),
         Message::ForwardTentative { group, id, .. } => format!("g{group} {name} {id}"),
-        Message::TentativeAnswer { id, dot, .. } => {
+        Message::TentativeReply { id, dot, .. } => {
             format!("{name} {id} {}", dot.map_or("nothing".to_owned(), |dot| dot.to_string()))
         }
         Message::ReplicateTentative { group, origin, after, operations, covered } => {

@@ -114,7 +114,7 @@ mod tests {
         let shapes: BTreeSet<Vec<Level>> = (0..2_000)
             .map(|_| {
                 let rungs: Vec<Level> =
-                    weak.ladder(&mut random).rungs().iter().map(|rung| rung.level).collect();
+                    weak.ladder(&mut random).steps().iter().map(|rung| rung.level).collect();
                 assert!(rungs.last().is_some_and(|level| level.is_weak()));
                 rungs
             })

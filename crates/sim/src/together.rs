@@ -16,7 +16,7 @@ use proto::database::Database;
 use proto::ids::{ConnectionId, RequestId, Slot};
 use proto::level::Level;
 use proto::limits::SLOT_COUNT;
-use proto::ops::{End, KeyRead, ListRead, ListWrite, NewId, Place, Read, Step, StreamWrite, Write};
+use proto::ops::{End, KeyRead, ListRead, ListWrite, NewId, StreamCursor, Read, Step, StreamWrite, Write};
 use proto::outcome::Outcome;
 use proto::reply::Reply;
 use proto::script::Script;
@@ -51,7 +51,7 @@ fn more(key: &[u8], values: &[Bytes]) -> Vec<Command> {
     let group = Bytes::from_static(b"group");
     let consumer = Bytes::from_static(b"consumer");
     let fields = values.iter().map(|value| (Bytes::from_static(b"value"), value.clone())).collect();
-    let start = Place::After(StreamId::ZERO);
+    let start = StreamCursor::After(StreamId::ZERO);
     let writes = [
         Write::Stream(StreamWrite::CreateGroup {
             key: stream.clone(),
@@ -118,7 +118,7 @@ impl Together {
         body: Request,
         shards: u32,
     ) -> Request {
-        let is_strong = body.ladder.rungs().iter().all(|rung| rung.level == Level::Linearizable);
+        let is_strong = body.ladder.steps().iter().all(|rung| rung.level == Level::Linearizable);
         let number = body.client.as_ref().map_or(request.0, |client| client.number);
         let is_one = matches!(body.command, Command::Read { .. } | Command::Write { .. });
         if !is_strong || !is_one {

@@ -23,7 +23,7 @@ use proto::command::{Command, InSession, Request};
 use proto::error::ErrorKind;
 use proto::ids::{ConnectionId, RequestId};
 use proto::level::{Ladder, Level};
-use proto::log_entry::ClientNumber;
+use proto::log_entry::ClientRequestId;
 use proto::outcome::{Achieved, Outcome};
 use proto::tentative::Dot;
 use std::collections::{BTreeMap, VecDeque};
@@ -33,7 +33,7 @@ const MOST_ATTEMPTS: u32 = 12;
 
 /// The last rung: the level that the answer has at least.
 fn weakest(ladder: &Ladder) -> Level {
-    ladder.rungs().last().map_or(Level::Linearizable, |rung| rung.level)
+    ladder.steps().last().map_or(Level::Linearizable, |rung| rung.level)
 }
 
 /// A client's open connection.
@@ -52,7 +52,7 @@ struct Operation {
     asked: Asked,
     /// Places in the history, one for each judged key.
     records: Vec<usize>,
-    number: Option<ClientNumber>,
+    number: Option<ClientRequestId>,
     ladder: Ladder,
     max_staleness_ms: Option<u64>,
     acks: Option<u8>,
@@ -250,7 +250,7 @@ impl Workload {
             let number = client.next_number;
             client.next_number += 1;
             let name = if self.params.comes_later { "later-client" } else { "client" };
-            ClientNumber { client: Bytes::from(format!("{name}-{index}")), number }
+            ClientRequestId { client: Bytes::from(format!("{name}-{index}")), number }
         });
         let name = format!("{index}.{}", client.lives);
         let session = match client.connection {
@@ -368,7 +368,7 @@ impl Workload {
         }
         match outcome {
             Outcome::Done { reply, certificate } => {
-                if !operation.ladder.rungs().iter().any(|rung| rung.level == achieved.level) {
+                if !operation.ladder.steps().iter().any(|rung| rung.level == achieved.level) {
                     return Err(format!("asked at {}, answered at {}", operation.ladder, achieved.level));
                 }
                 let is_first = operation.attempts == 1;
@@ -694,7 +694,7 @@ mod tests {
     fn a_tentative_write_is_written_down_with_its_dot_and_the_level_that_was_met() {
         let mut workload = weak(100);
         let (request, body, place) = ask_weakly(&mut workload, 0);
-        assert!(body.ladder.rungs().len() > 1, "{}", body.ladder);
+        assert!(body.ladder.steps().len() > 1, "{}", body.ladder);
         // Before the answer, the history has the weakest of the levels.
         assert_eq!(workload.history[place].level.as_deref(), Some("causal"));
         let outcome = done(&workload, place);
@@ -806,7 +806,7 @@ mod tests {
         }
         let (request, body) = workload.ask(1, Instant(50)).unwrap();
         assert!(workload.clients[1].under_way[&request].asked.settled);
-        assert_eq!(body.ladder.rungs().len(), 1);
+        assert_eq!(body.ladder.steps().len(), 1);
         assert!(workload.history.last().is_some_and(|record| record.settled));
     }
 

@@ -157,7 +157,7 @@ impl Elements for Gather<'_, '_> {
         self.kind.has_pairs()
     }
 
-    fn leave_packed(&mut self, bytes: u64) -> Result<(), Failure> {
+    fn skip_packed(&mut self, bytes: u64) -> Result<(), Failure> {
         let Some(owner) = &self.owner else { return Ok(()) };
         let why = format!(
             "elements left out that are packed into {bytes} bytes, and {MAX_IMPORT_PACKED_BYTES} is the most; import it from the running server, with --from-redis"

@@ -119,7 +119,7 @@ impl Command {
                 let access = if is_write { Access::Bare } else { Access::Read };
                 return Command::without_key(words, access);
             }
-            Family::Data(_) if row.is_of_its_connection() => {
+            Family::Data(_) if row.is_connection_scoped() => {
                 return Err(Error::invalid(match row.name {
                     "wait" => {
                         "WAIT is about one connection, and this client has many: ask for acks with each write"

@@ -15,7 +15,7 @@ use super::set::{Founder, FoundingSet};
 use crate::address::Address;
 use bytes::Bytes;
 use proto::ids::{ClusterId, LogIndex, NodeId};
-use proto::limits::{MAX_FOUNDING_ADDRESSES, MAX_FOUNDING_MESSAGE_BYTES, MAX_NODES};
+use proto::limits::{MAX_BOOTSTRAP_ADDRESSES, MAX_BOOTSTRAP_MESSAGE_BYTES, MAX_NODES};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -110,7 +110,7 @@ pub enum MessageError {
     Magic,
     /// A version that this build does not have.
     Version(u8),
-    /// Longer than `MAX_FOUNDING_MESSAGE_BYTES`, or not as long as its header announces.
+    /// Longer than `MAX_BOOTSTRAP_MESSAGE_BYTES`, or not as long as its header announces.
     Length,
     /// Damaged on the way.
     Checksum,
@@ -183,7 +183,7 @@ impl FoundingMessage {
             return Err(MessageError::Version(buffer[4]));
         }
         let length = u32::from_le_bytes(buffer[8..12].try_into().expect("four bytes")) as usize;
-        if length > MAX_FOUNDING_MESSAGE_BYTES - HEADER_BYTES {
+        if length > MAX_BOOTSTRAP_MESSAGE_BYTES - HEADER_BYTES {
             return Err(MessageError::Length);
         }
         Ok(Some(HEADER_BYTES + length))
@@ -233,9 +233,9 @@ impl FoundingMessage {
         };
         stage_is_sound
             && self.founder.check().is_ok()
-            && self.heard.len() <= MAX_FOUNDING_ADDRESSES
-            && self.knows.len() <= MAX_FOUNDING_ADDRESSES
-            && self.answers.len() <= MAX_FOUNDING_ADDRESSES
+            && self.heard.len() <= MAX_BOOTSTRAP_ADDRESSES
+            && self.knows.len() <= MAX_BOOTSTRAP_ADDRESSES
+            && self.answers.len() <= MAX_BOOTSTRAP_ADDRESSES
             && addresses.all(|address| address.check().is_ok())
     }
 }

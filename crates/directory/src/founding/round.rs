@@ -13,7 +13,7 @@ use super::sentences;
 use super::set::{Founder, FoundingSet, StoredFounding};
 use crate::address::Address;
 use proto::ids::ClusterId;
-use proto::limits::{MAX_FOUNDING_ADDRESSES, MAX_NODES, MAX_REPLICAS, MAX_SHARDS};
+use proto::limits::{MAX_BOOTSTRAP_ADDRESSES, MAX_NODES, MAX_REPLICAS, MAX_SHARDS};
 use proto::time::Mono;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -305,12 +305,12 @@ impl Founding {
             return;
         }
         for asked in view.answers.iter().filter(|asked| *asked != peer) {
-            if self.aliases.len() < MAX_FOUNDING_ADDRESSES || self.aliases.contains_key(asked) {
+            if self.aliases.len() < MAX_BOOTSTRAP_ADDRESSES || self.aliases.contains_key(asked) {
                 self.aliases.insert(asked.clone(), self.round);
             }
         }
         for address in &view.knows {
-            if self.rumours.len() < MAX_FOUNDING_ADDRESSES || self.rumours.contains_key(address) {
+            if self.rumours.len() < MAX_BOOTSTRAP_ADDRESSES || self.rumours.contains_key(address) {
                 self.rumours.insert(address.clone(), self.round);
             }
         }
@@ -318,7 +318,7 @@ impl Founding {
             heard.view.founder.id == view.founder.id
                 && (1..=OVERTAKEN_ROUNDS).contains(&heard.view.round.saturating_sub(view.round))
         });
-        if overtaken || (!self.heard.contains_key(peer) && self.heard.len() >= MAX_FOUNDING_ADDRESSES) {
+        if overtaken || (!self.heard.contains_key(peer) && self.heard.len() >= MAX_BOOTSTRAP_ADDRESSES) {
             return;
         }
         let echo = view.heard.iter().find(|(id, _)| *id == self.me.id).map(|&(_, round)| round);
@@ -383,7 +383,7 @@ impl Founding {
         }
         let all: BTreeSet<Address> = self.targets().into_iter().chain(self.wanted.join.clone()).collect();
         self.is_over = true;
-        self.outputs.push_back(Output::Join(all.into_iter().take(MAX_FOUNDING_ADDRESSES).collect()));
+        self.outputs.push_back(Output::Join(all.into_iter().take(MAX_BOOTSTRAP_ADDRESSES).collect()));
     }
 
     // ---- deciding ----
@@ -584,7 +584,7 @@ impl Founding {
             .collect();
         all.into_iter()
             .filter(|address| **address != self.me.peer && !self.aliases.contains_key(address))
-            .take(MAX_FOUNDING_ADDRESSES)
+            .take(MAX_BOOTSTRAP_ADDRESSES)
             .cloned()
             .collect()
     }

@@ -7,7 +7,7 @@ use crate::address::Address;
 use crate::state::DecodeError;
 use bytes::Bytes;
 use proto::ids::{ClusterId, NodeId};
-use proto::limits::{MAX_FOUNDING_MESSAGE_BYTES, MAX_NODES, MAX_REPLICAS, MAX_SHARDS};
+use proto::limits::{MAX_BOOTSTRAP_MESSAGE_BYTES, MAX_NODES, MAX_REPLICAS, MAX_SHARDS};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -121,7 +121,7 @@ impl StoredFounding {
 
     /// Decodes the bytes of [`StoredFounding::encode`]. Never panics, whatever the bytes.
     pub fn decode(bytes: &[u8]) -> Result<StoredFounding, DecodeError> {
-        if bytes.len() > MAX_FOUNDING_MESSAGE_BYTES {
+        if bytes.len() > MAX_BOOTSTRAP_MESSAGE_BYTES {
             return Err(DecodeError::TooLong);
         }
         match bytes.first() {

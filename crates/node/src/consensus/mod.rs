@@ -173,7 +173,7 @@ impl Replica {
             // Rule 6: if no append carries a new commit index, the core decides when the followers
             // get it (`tell_decided`).
             skip_bcast_commit: true,
-            max_uncommitted_size: proto::limits::MAX_UNDECIDED_BYTES_PER_GROUP as u64,
+            max_uncommitted_size: proto::limits::MAX_UNCOMMITTED_BYTES_PER_GROUP as u64,
             max_committed_size_per_ready: 4 * 1024 * 1024,
             ..Config::default()
         };

@@ -24,7 +24,7 @@ use proto::command::{Command, Request};
 use proto::hlc::Timestamp;
 use proto::ids::{ConnectionId, GroupId, Incarnation, NodeId, RequestId, Term};
 use proto::limits::DEFAULT_DEADLINE_MS;
-use proto::ops::{Place, Read, Step, StreamRead, Write};
+use proto::ops::{StreamCursor, Read, Step, StreamRead, Write};
 use proto::outcome::Outcome;
 use proto::peer::Message;
 use proto::reply::Reply;
@@ -476,7 +476,7 @@ fn command_of(step: Step) -> Command {
 /// The read of the streams' last IDs that an XREAD with `$` needs first.
 fn ends_wanted(step: &Step) -> Option<Step> {
     match step {
-        Step::Read(Read::Stream(StreamRead::Read { keys, after, .. })) if after.contains(&Place::End) => {
+        Step::Read(Read::Stream(StreamRead::Read { keys, after, .. })) if after.contains(&StreamCursor::End) => {
             Some(Step::Read(Read::Stream(StreamRead::LastIds { keys: keys.clone() })))
         }
         _ => None,
@@ -485,8 +485,8 @@ fn ends_wanted(step: &Step) -> Option<Step> {
 
 fn begin_at(step: &mut Step, ends: &[Reply]) {
     let Step::Read(Read::Stream(StreamRead::Read { after, .. })) = step else { return };
-    for (place, end) in after.iter_mut().zip(ends).filter(|(place, _)| **place == Place::End) {
+    for (place, end) in after.iter_mut().zip(ends).filter(|(place, _)| **place == StreamCursor::End) {
         let id = if let Reply::Bulk(text) = end { StreamId::parse(text, 0) } else { None };
-        *place = Place::After(id.unwrap_or_default());
+        *place = StreamCursor::After(id.unwrap_or_default());
     }
 }

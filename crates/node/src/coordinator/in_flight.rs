@@ -14,8 +14,8 @@ use crate::coordinator::transactions::optimistic::ScriptHash;
 use proto::command::Command;
 use proto::error::{ErrorKind, Failure};
 use proto::ids::{ConnectionId, GroupId, RequestId};
-use proto::level::{Ladder, Level, MAX_RUNGS, Rung};
-use proto::log_entry::ClientNumber;
+use proto::level::{Ladder, Level, MAX_LADDER_STEPS, LadderStep};
+use proto::log_entry::ClientRequestId;
 use proto::ops::Read;
 use proto::outcome::{Lookups, Outcome, State};
 use proto::session::Session;
@@ -85,12 +85,12 @@ pub(crate) struct RequestInFlight {
     pub(crate) max_staleness_ms: Option<u64>,
     pub(crate) acks: u8,
     /// The client's request ID. A retry at a lower ladder step uses the same ID.
-    pub(crate) client: Option<ClientNumber>,
+    pub(crate) client: Option<ClientRequestId>,
     /// Its scripts, if they can access shards that they do not declare.
     pub(crate) scripts: Option<ScriptHash>,
     pub(crate) wants_token: bool,
     /// Whether it is a write that returns an old value. That counts as a lookup.
-    pub(crate) answers_old_value: bool,
+    pub(crate) returns_old_value: bool,
     /// What its parts have observed.
     pub(crate) observed: Observed,
 }
@@ -132,7 +132,7 @@ impl Part {
 /// The position of a request on its ladder.
 #[derive(Clone, Debug)]
 pub(crate) struct LadderPosition {
-    steps: [Rung; MAX_RUNGS],
+    steps: [LadderStep; MAX_LADDER_STEPS],
     /// The number of steps that have started.
     begun: usize,
     count: usize,
@@ -169,13 +169,13 @@ impl LadderPosition {
         deadline: Mono,
     ) -> Option<LadderPosition> {
         let mut ladder_position = LadderPosition {
-            steps: [Rung::default(); MAX_RUNGS],
+            steps: [LadderStep::default(); MAX_LADDER_STEPS],
             begun: 0,
             count: 0,
             was_longer: false,
             deadline,
         };
-        for step in ladder.rungs().iter().filter(|step| command.has(step.level)) {
+        for step in ladder.steps().iter().filter(|step| command.has(step.level)) {
             match ladder_position.steps[..ladder_position.count].last_mut() {
                 Some(last) if !is_read && !step.level.is_weak() => {
                     let both = last.patience_ms.zip(step.patience_ms);
@@ -187,12 +187,12 @@ impl LadderPosition {
                 }
             }
         }
-        ladder_position.was_longer = ladder_position.count < ladder.rungs().len();
+        ladder_position.was_longer = ladder_position.count < ladder.steps().len();
         (ladder_position.count > 0).then_some(ladder_position)
     }
 
     /// The steps of the ladder.
-    pub(crate) fn steps(&self) -> &[Rung] {
+    pub(crate) fn steps(&self) -> &[LadderStep] {
         &self.steps[..self.count]
     }
 

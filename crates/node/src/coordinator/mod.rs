@@ -61,9 +61,9 @@ use proto::error::{ErrorKind, Failure};
 use proto::ids::{ConnectionId, CoordinatorId, GroupId, Incarnation, NodeId, RequestId};
 use proto::level::Level;
 use proto::limits::{DEFAULT_DEADLINE_MS, MAX_DEADLINE_MS};
-use proto::log_entry::Deed;
+use proto::log_entry::EntryAction;
 use proto::outcome::{Achieved, Certificate, Lookups, Outcome};
-use proto::peer::Demand;
+use proto::peer::ReadRequirement;
 use proto::reply::Reply;
 use proto::session::{Session, TokenKey};
 use proto::subscribers::ToSubscribers;
@@ -313,11 +313,11 @@ impl Coordinator {
         for (group, operation) in operations {
             let what = match operation {
                 Operation::Write(write) => {
-                    writes.push(Deed::Apply(write));
+                    writes.push(EntryAction::Apply(write));
                     PartOperation::Write(0)
                 }
-                Operation::Together(deed) => {
-                    writes.push(deed);
+                Operation::Together(action) => {
+                    writes.push(action);
                     PartOperation::Write(0)
                 }
                 Operation::Read(read) => {
@@ -355,9 +355,9 @@ impl Coordinator {
                 client: body.client.take(),
                 scripts,
                 wants_token: body.wants_token,
-                answers_old_value: writes
+                returns_old_value: writes
                     .iter()
-                    .any(|deed| matches!(deed, Deed::Apply(write) if write.answers_old_value())),
+                    .any(|action| matches!(action, EntryAction::Apply(write) if write.returns_old_value())),
                 observed: Observed::default(),
             }),
         );
@@ -371,15 +371,15 @@ impl Coordinator {
     }
 
     /// Sends every part of a write, at the request's current ladder step.
-    fn begin_writes(&mut self, flight_id: u64, writes: Vec<Deed>) {
+    fn begin_writes(&mut self, flight_id: u64, writes: Vec<EntryAction>) {
         let Some(flight) = self.in_flight.get_mut(&flight_id) else { return };
         let level = flight.ladder_position.level();
         let mut connection = self.connections.get_mut(&flight.connection);
         let mut failed = Vec::new();
-        for (number, (part, deed)) in flight.parts.iter_mut().zip(writes).enumerate() {
+        for (number, (part, action)) in flight.parts.iter_mut().zip(writes).enumerate() {
             let (waiter, group) = (PartId { flight: flight_id, part: number }, part.group);
             if level.is_weak()
-                && let Deed::Apply(write) = deed
+                && let EntryAction::Apply(write) = action
             {
                 let id = self.tentative.ask(WeakWrite {
                     part: waiter,
@@ -404,7 +404,7 @@ impl Coordinator {
             self.unsent.insert(group);
             let channel = self.channels.get_or_insert_with(group, || WriteChannel::new(group));
             let client = flight.client.clone();
-            match channel.add(waiter, deed, client, flight.session.hlc, flight.deadline) {
+            match channel.add(waiter, action, client, flight.session.hlc, flight.deadline) {
                 Ok(place) => {
                     part.what = PartOperation::Write(place);
                     if let Some(connection) = connection.as_deref_mut() {
@@ -430,10 +430,10 @@ impl Coordinator {
             part.outcome = None;
             let max_staleness_ms = flight.max_staleness_ms;
             let demand = match level {
-                Level::Linearizable => Demand::Everything { after_write: *after_write, dots: dots.clone() },
-                Level::Sequential => Demand::UpTo { at: *at, dots: dots.clone(), max_staleness_ms },
-                Level::Causal => Demand::Session { session: flight.session.clone(), max_staleness_ms },
-                Level::Eventual => Demand::Nothing { max_staleness_ms },
+                Level::Linearizable => ReadRequirement::Everything { after_write: *after_write, dots: dots.clone() },
+                Level::Sequential => ReadRequirement::UpTo { at: *at, dots: dots.clone(), max_staleness_ms },
+                Level::Causal => ReadRequirement::Session { session: flight.session.clone(), max_staleness_ms },
+                Level::Eventual => ReadRequirement::Nothing { max_staleness_ms },
             };
             let waiter = PartId { flight: flight_id, part: number };
             *id = self.reads.ask(waiter, part.group, read.clone(), demand, flight.until);
@@ -446,7 +446,7 @@ impl Coordinator {
         self.watermarks.fold_session(&mut flight.session);
         let part = &mut flight.parts[waiter.part];
         let PartOperation::Read { read, after_write, id } = &mut part.what else { return };
-        let demand = Demand::Everything { after_write: *after_write, dots: flight.session.dots.clone() };
+        let demand = ReadRequirement::Everything { after_write: *after_write, dots: flight.session.dots.clone() };
         *id = self.reads.ask(waiter, part.group, read.clone(), demand, flight.until);
     }
 
@@ -571,9 +571,9 @@ impl Coordinator {
                 PartOperation::Read { id, .. } => drop(self.reads.forget(id)),
                 PartOperation::Write(number) => {
                     let write = channels.get_mut(&part.group).and_then(|channel| channel.withdraw(number));
-                    writes.extend(write.map(Deed::Apply));
+                    writes.extend(write.map(EntryAction::Apply));
                 }
-                PartOperation::Tentative(id) => writes.extend(self.tentative.withdraw(id).map(Deed::Apply)),
+                PartOperation::Tentative(id) => writes.extend(self.tentative.withdraw(id).map(EntryAction::Apply)),
                 PartOperation::Placed(_) => {}
             }
         }
@@ -615,7 +615,7 @@ pub(crate) fn planned(
                 // A write whose reply depends on the state may have to wait for its session. The
                 // replica would then accept later writes first.
                 && operations.iter().all(|(group, operation)| {
-                    let may_wait = matches!(operation, Operation::Write(write) if write.answers_from_state());
+                    let may_wait = matches!(operation, Operation::Write(write) if write.reply_depends_on_state());
                     is_here(group) && (strongest == Level::Eventual || !may_wait)
                 });
             OrderingClass::Weak(keeps_order.then_some(strongest))

@@ -21,7 +21,7 @@ use crate::marks::{Mark, reached};
 use proto::error::{ErrorKind, Failure};
 use proto::hlc::Timestamp;
 use proto::ids::{ConnectionId, GroupId};
-use proto::log_entry::Deed;
+use proto::log_entry::EntryAction;
 use proto::outcome::Outcome;
 
 impl Coordinator {
@@ -58,7 +58,7 @@ impl Coordinator {
         self.reads.forget(*asked);
         self.unsent.insert(group);
         let channel = self.channels.get_or_insert_with(group, || WriteChannel::new(group));
-        let added = channel.add(waiter, Deed::reading(read), None, Timestamp::ZERO, flight.until);
+        let added = channel.add(waiter, EntryAction::from_read(read), None, Timestamp::ZERO, flight.until);
         match added {
             Ok(number) => {
                 reached(Mark::ReadPlacedBetweenWrites);

@@ -11,7 +11,7 @@ use proto::database::Database;
 use proto::error::{ErrorKind, Failure};
 use proto::ids::{GroupId, Slot};
 use proto::limits::MAX_SCAN_SHARDS;
-use proto::log_entry::{ClientNumber, Deed};
+use proto::log_entry::{ClientRequestId, EntryAction};
 use proto::ops::{KeyRead, KeyWrite, Read, Step, StringRead, StringWrite, Transaction, Write};
 use proto::outcome::{Certificate, Outcome};
 use proto::reply::Reply;
@@ -31,7 +31,7 @@ pub enum Operation {
     /// May change the state.
     Write(Write),
     /// Several operations that are applied atomically, or a script.
-    Together(Deed),
+    Together(EntryAction),
 }
 
 /// How the replies of the parts are combined.
@@ -77,7 +77,7 @@ pub struct AnswerFrom {
 /// Splits a command. Only a command with a single part may have a request ID.
 pub fn plan(
     command: &Command,
-    client: Option<&ClientNumber>,
+    client: Option<&ClientRequestId>,
     routing: &Routing,
     seed: u64,
 ) -> Result<(Gather, Vec<(GroupId, Operation)>), Failure> {
@@ -202,7 +202,7 @@ pub fn plan(
             let operation = match across.step.clone().seeded(seed) {
                 Step::Read(read) => Operation::Read(read),
                 Step::Write(write) => Operation::Write(write),
-                Step::Publish(_) => Operation::Together(Deed::Nothing),
+                Step::Publish(_) => Operation::Together(EntryAction::Nothing),
             };
             (Gather::Single, groups.into_iter().map(|group| (group, operation.clone())).collect())
         }
@@ -212,7 +212,7 @@ pub fn plan(
                 let operation = match step {
                     Step::Write(write) => Operation::Write(write.clone()),
                     Step::Read(read) => Operation::Read(read.clone()),
-                    Step::Publish(_) => Operation::Together(Deed::Nothing),
+                    Step::Publish(_) => Operation::Together(EntryAction::Nothing),
                 };
                 (group_of(*slot), operation)
             };
@@ -238,7 +238,7 @@ fn keep_scripts(parts: &mut [(GroupId, Operation)], group_of: impl Fn(Slot) -> G
     let steps: Vec<Step> = databases.map(flush).collect();
     if let Some((_, operation)) = parts.iter_mut().find(|(group, _)| Some(*group) == home) {
         let transaction = Transaction { watches: Vec::new(), steps, script: None };
-        *operation = Operation::Together(Deed::Together(Box::new(transaction)));
+        *operation = Operation::Together(EntryAction::Together(Box::new(transaction)));
     }
 }
 

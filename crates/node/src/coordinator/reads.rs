@@ -12,7 +12,7 @@ use directory::routing::Routing;
 use proto::ids::{GroupId, Incarnation, NodeId};
 use proto::ops::Read;
 use proto::outcome::{Lookups, Outcome, State};
-use proto::peer::{Demand, Message};
+use proto::peer::{ReadRequirement, Message};
 use proto::session::Session;
 use proto::tentative::Watermark;
 use proto::time::Mono;
@@ -47,7 +47,7 @@ struct PendingRead {
     part: PartId,
     group: GroupId,
     read: Read,
-    demand: Demand,
+    demand: ReadRequirement,
     deadline: Mono,
     /// The only replica that may serve the read, if there is one.
     only: Option<NodeId>,
@@ -65,7 +65,7 @@ pub struct PendingReads {
 
 impl PendingReads {
     /// Queues a read for the next `send` and returns its number.
-    pub fn ask(&mut self, part: PartId, group: GroupId, read: Read, demand: Demand, deadline: Mono) -> u64 {
+    pub fn ask(&mut self, part: PartId, group: GroupId, read: Read, demand: ReadRequirement, deadline: Mono) -> u64 {
         let (only, target, send_at) = (None, None, Mono(0));
         self.insert(PendingRead { part, group, read, demand, deadline, only, target, send_at })
     }
@@ -77,7 +77,7 @@ impl PendingReads {
         part: PartId,
         group: GroupId,
         read: Read,
-        demand: Demand,
+        demand: ReadRequirement,
         deadline: Mono,
     ) -> u64 {
         let (only, target, send_at) = (Some(node), None, Mono(0));
@@ -99,13 +99,13 @@ impl PendingReads {
     /// Removes the dots that a new watermark covers from pending reads, and resends those reads.
     pub fn folded(&mut self, watermark: &Watermark) {
         for (id, read) in &mut self.reads {
-            let (Demand::Everything { dots, .. } | Demand::UpTo { dots, .. }) = &mut read.demand else {
+            let (ReadRequirement::Everything { dots, .. } | ReadRequirement::UpTo { dots, .. }) = &mut read.demand else {
                 continue;
             };
             let before = dots.len();
             dots.retain(|dot| dot.origin != watermark.origin || dot.number > watermark.number);
             if dots.len() < before {
-                if let Demand::UpTo { at, .. } = &mut read.demand {
+                if let ReadRequirement::UpTo { at, .. } = &mut read.demand {
                     *at = watermark.at.max(*at);
                 }
                 (read.target, read.send_at) = (None, Mono(0));
@@ -124,7 +124,7 @@ impl PendingReads {
             let Some(read) = self.reads.get_mut(&id) else { continue };
             let target = match (read.only, &read.demand) {
                 (Some(only), _) => Some(only),
-                (None, Demand::Everything { .. }) => {
+                (None, ReadRequirement::Everything { .. }) => {
                     routing.group_leader(read.group).map(|(_, leader)| leader)
                 }
                 (None, _) => next_replica(routing.replicas(read.group), read.target, outbox),
@@ -134,7 +134,7 @@ impl PendingReads {
                 continue;
             };
             read.target = Some(target);
-            let has_nothing_to_wait_for = matches!(read.demand, Demand::Nothing { max_staleness_ms: None });
+            let has_nothing_to_wait_for = matches!(read.demand, ReadRequirement::Nothing { max_staleness_ms: None });
             read.send_at = now + if has_nothing_to_wait_for { NEXT_REPLICA_TIMEOUT } else { RESEND_TIMEOUT };
             // The replica can drop the read after this time, because the coordinator resends it.
             let until = if read.only.is_some() { read.deadline.min(read.send_at) } else { read.deadline };
@@ -155,7 +155,7 @@ impl PendingReads {
     pub fn mark_for_resend(&mut self, now: Mono, routing: &Routing) {
         for (id, read) in &self.reads {
             let leader = routing.group_leader(read.group).map(|(_, leader)| leader);
-            let follows_leader = matches!(read.demand, Demand::Everything { .. });
+            let follows_leader = matches!(read.demand, ReadRequirement::Everything { .. });
             let leader_changed = follows_leader && leader.is_some() && leader != read.target;
             if read.target.is_some() && (now >= read.send_at || leader_changed) {
                 self.unsent.insert(*id);
@@ -180,7 +180,7 @@ impl PendingReads {
     /// Handles a node's rejection of a read.
     pub fn rejected(&mut self, from: NodeId, id: u64, now: Mono) {
         if let Some(read) = self.reads.get_mut(&id).filter(|read| read.target == Some(from)) {
-            if matches!(read.demand, Demand::Everything { .. }) {
+            if matches!(read.demand, ReadRequirement::Everything { .. }) {
                 read.target = None;
             }
             read.send_at = now + RETRY_DELAY;

@@ -27,7 +27,7 @@ use proto::hlc::Timestamp;
 use proto::ids::{ConnectionId, GroupId, Incarnation, NodeId};
 use proto::level::Level;
 use proto::outcome::{Achieved, Lookups, Outcome, State};
-use proto::peer::{Untaken, WhyNotTaken};
+use proto::peer::{RejectedRequest, RejectReason};
 use proto::reply::Reply;
 use proto::session::Session;
 use proto::tentative::{Dot, Dots};
@@ -225,21 +225,21 @@ impl Coordinator {
         own: bool,
         group: GroupId,
         incarnation: Incarnation,
-        what: Untaken,
-        why: WhyNotTaken,
+        what: RejectedRequest,
+        why: RejectReason,
         now: Mono,
     ) {
         if incarnation != self.incarnation {
             return;
         }
         match what {
-            Untaken::Read(id) => self.reads.rejected(from, id, now),
-            Untaken::Tentative(id) => {
+            RejectedRequest::Read(id) => self.reads.rejected(from, id, now),
+            RejectedRequest::Tentative(id) => {
                 if let Some((part, group, again)) = self.tentative.rejected(from, id, now) {
                     self.record_retry(part, group, id, again);
                 }
             }
-            Untaken::Write(number) => {
+            RejectedRequest::Write(number) => {
                 if let Some(channel) = self.channels.get_mut(&group) {
                     channel.rejected(from, own, number, why, now);
                     self.unsent.insert(group);
@@ -329,7 +329,7 @@ impl Coordinator {
             certificate.as_of = place;
         }
         let Observed { session: mut observed, state, dot, age_ms, mut lookups } = flight.observed;
-        if let (true, Outcome::Done { reply, .. }) = (flight.answers_old_value, &outcome)
+        if let (true, Outcome::Done { reply, .. }) = (flight.returns_old_value, &outcome)
             && !reply.is_error()
         {
             lookups.add(*reply != Reply::Nil);

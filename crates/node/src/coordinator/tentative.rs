@@ -26,7 +26,7 @@ use crate::resources::outbox::Outbox;
 use directory::routing::Routing;
 use proto::error::{ErrorKind, Failure};
 use proto::ids::{ConnectionId, GroupId, Incarnation, NodeId};
-use proto::log_entry::ClientNumber;
+use proto::log_entry::ClientRequestId;
 use proto::ops::Write;
 use proto::peer::Message;
 use proto::session::Session;
@@ -56,7 +56,7 @@ pub(crate) struct WeakWrite {
     /// The session on which it depends. `None` for an eventual write.
     pub(crate) session: Option<Session>,
     /// The client's request ID.
-    pub(crate) client: Option<ClientNumber>,
+    pub(crate) client: Option<ClientRequestId>,
     /// The number of nodes on which it must be durable before the reply.
     pub(crate) acks: u8,
     /// The end of its ladder step.

@@ -27,7 +27,7 @@ use proto::ids::{ConnectionId, GroupId, NodeId, RequestId};
 use proto::limits::MAX_WRITTEN_SHARDS;
 use proto::ops::{KeyRead, Read};
 use proto::outcome::Outcome;
-use proto::peer::Demand;
+use proto::peer::ReadRequirement;
 use proto::reply::Reply;
 use proto::session::Session;
 use proto::tentative::{Dot, Dots};
@@ -186,7 +186,7 @@ impl Coordinator {
             let is_enough = asked.guaranteed(&self.watermarks) > wanted;
             for asking in &mut asked.replicas {
                 if !is_enough {
-                    let demand = Demand::Session { session: asked.session.clone(), max_staleness_ms: None };
+                    let demand = ReadRequirement::Session { session: asked.session.clone(), max_staleness_ms: None };
                     let nothing = Read::Key(KeyRead::Exists { keys: Vec::new() });
                     let waiter = PartId { flight: number, part };
                     asking.read = self.reads.ask_of(asking.node, waiter, asked.group, nothing, demand, until);

@@ -22,10 +22,10 @@ use crate::resources::outbox::Outbox;
 use proto::error::{ErrorKind, Failure};
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, Incarnation, NodeId};
-use proto::limits::{MAX_BUSY_MS, MAX_LEADERS_LOST_PER_SCRIPT, MAX_STREAM_BYTES, MAX_STREAM_WINDOW};
-use proto::log_entry::{ClientNumber, Deed, StreamPosition};
+use proto::limits::{MAX_BUSY_MS, MAX_LEADERS_LOST_PER_SCRIPT, MAX_WRITE_CHANNEL_BYTES, MAX_WRITE_CHANNEL_WINDOW};
+use proto::log_entry::{ClientRequestId, EntryAction, ChannelPosition};
 use proto::ops::Write;
-use proto::peer::{ForwardedWrite, Message, WhyNotTaken};
+use proto::peer::{ForwardedWrite, Message, RejectReason};
 use proto::time::Mono;
 use smallvec::SmallVec;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -53,8 +53,8 @@ struct Pending {
     /// The part that waits for the reply. `None` once it has one.
     waiter: Option<PartId>,
     /// `Nothing` once the entry is completed or abandoned.
-    deed: Deed,
-    client: Option<ClientNumber>,
+    action: EntryAction,
+    client: Option<ClientRequestId>,
     /// The time of the writer's session when the request began.
     session: Timestamp,
     deadline: Mono,
@@ -64,7 +64,7 @@ struct Pending {
 
 impl Pending {
     fn is_script_at(&self, node: NodeId) -> bool {
-        matches!(self.deed, Deed::Run(_)) && self.sent_to.contains(&node)
+        matches!(self.action, EntryAction::Run(_)) && self.sent_to.contains(&node)
     }
 }
 
@@ -131,13 +131,13 @@ impl WriteChannel {
     pub fn add(
         &mut self,
         waiter: PartId,
-        deed: Deed,
-        client: Option<ClientNumber>,
+        action: EntryAction,
+        client: Option<ClientRequestId>,
         session: Timestamp,
         deadline: Mono,
     ) -> Result<u64, Failure> {
-        let bytes = deed.weight_bytes();
-        if self.pending.len() >= MAX_STREAM_WINDOW || self.pending_bytes + bytes > MAX_STREAM_BYTES {
+        let bytes = action.weight_bytes();
+        if self.pending.len() >= MAX_WRITE_CHANNEL_WINDOW || self.pending_bytes + bytes > MAX_WRITE_CHANNEL_BYTES {
             return Err(Failure::new(
                 ErrorKind::Retry,
                 "this node has too many writes in flight to the shard; nothing was applied: reduce the write rate or the pipeline depth, and retry",
@@ -149,7 +149,7 @@ impl WriteChannel {
         self.pending.push_back(Pending {
             number,
             waiter: Some(waiter),
-            deed,
+            action,
             client,
             session,
             deadline,
@@ -184,7 +184,7 @@ impl WriteChannel {
         let mut previous =
             if self.sent == 0 { self.before_pending } else { self.pending[self.sent - 1].number };
         for pending in self.pending.iter_mut().skip(self.sent) {
-            let position = StreamPosition {
+            let position = ChannelPosition {
                 coordinator: outbox.coordinator(),
                 incarnation,
                 number: pending.number,
@@ -199,7 +199,7 @@ impl WriteChannel {
                 deadline_ms,
                 session: pending.session,
                 client: pending.client.clone(),
-                deed: pending.deed.clone(),
+                action: pending.action.clone(),
             };
             outbox.send(target, Message::ForwardWrite { group: self.group, forward });
         }
@@ -213,7 +213,7 @@ impl WriteChannel {
         for pending in self.pending.iter_mut().filter(|pending| pending.is_script_at(target)) {
             let lost = self.lost_leaders.get(&pending.number).map_or(0, BTreeSet::len);
             if is_stuck || lost >= MAX_LEADERS_LOST_PER_SCRIPT {
-                self.pending_bytes -= std::mem::replace(&mut pending.deed, Deed::Nothing).weight_bytes();
+                self.pending_bytes -= std::mem::replace(&mut pending.action, EntryAction::Nothing).weight_bytes();
                 pending.client = None;
                 self.withdrawn.insert(pending.number);
             }
@@ -224,7 +224,7 @@ impl WriteChannel {
     /// could take an element that was pushed in between.
     pub(crate) fn abandon(&mut self, number: u64) {
         let pending = self.at(number).map(|at| &self.pending[at]);
-        if let Some(pending) = pending.filter(|pending| matches!(pending.deed, Deed::Apply(_))) {
+        if let Some(pending) = pending.filter(|pending| matches!(pending.action, EntryAction::Apply(_))) {
             self.abandoned.insert(number, pending.sent_to.last().copied());
         }
     }
@@ -234,7 +234,7 @@ impl WriteChannel {
         let is_moved = |_: &u64, only: &mut Option<NodeId>| *only.get_or_insert(leader) != leader;
         for (number, _) in self.abandoned.extract_if(.., is_moved).collect::<Vec<_>>() {
             if let Some(pending) = self.at(number).map(|at| &mut self.pending[at]) {
-                self.pending_bytes -= std::mem::replace(&mut pending.deed, Deed::Nothing).weight_bytes();
+                self.pending_bytes -= std::mem::replace(&mut pending.action, EntryAction::Nothing).weight_bytes();
                 pending.client = None;
             }
         }
@@ -283,7 +283,7 @@ impl WriteChannel {
         pending.sent_to.push(NodeId(0));
         while let Some(first) = self.pending.front() {
             let done =
-                first.waiter.is_none() && first.deed == Deed::Nothing && first.sent_to[..] == [NodeId(0)];
+                first.waiter.is_none() && first.action == EntryAction::Nothing && first.sent_to[..] == [NodeId(0)];
             if !done {
                 break;
             }
@@ -295,7 +295,7 @@ impl WriteChannel {
     }
 
     /// Handles a rejection by `from`. The entry is resent later, possibly to another node.
-    pub fn rejected(&mut self, from: NodeId, own: bool, number: u64, why: WhyNotTaken, now: Mono) {
+    pub fn rejected(&mut self, from: NodeId, own: bool, number: u64, why: RejectReason, now: Mono) {
         self.last_reply = now;
         let Some(at) = self.at(number) else { return };
         let pending = &mut self.pending[at];
@@ -310,9 +310,9 @@ impl WriteChannel {
         }
         self.quiet_until = now + RETRY_DELAY;
         self.sent = match why {
-            WhyNotTaken::NotLeader { .. } => 0,
-            WhyNotTaken::Busy => self.sent.min(at),
-            WhyNotTaken::Gap { after } => {
+            RejectReason::NotLeader { .. } => 0,
+            RejectReason::Busy => self.sent.min(at),
+            RejectReason::Gap { after } => {
                 self.before_pending = after.min(self.acknowledged);
                 let from_here = self.pending.iter().position(|pending| pending.number > after).unwrap_or(0);
                 self.sent.min(from_here)
@@ -335,14 +335,14 @@ impl WriteChannel {
 
     /// Whether this number is a pending read.
     pub fn is_read(&self, number: u64) -> bool {
-        self.at(number).is_some_and(|at| matches!(self.pending[at].deed, Deed::Read(_)))
+        self.at(number).is_some_and(|at| matches!(self.pending[at].action, EntryAction::Read(_)))
     }
 
     /// Whether this number is a write that no node has.
     pub fn can_withdraw(&self, number: u64) -> bool {
         self.at(number).is_some_and(|at| {
             let pending = &self.pending[at];
-            pending.waiter.is_some() && matches!(pending.deed, Deed::Apply(_)) && pending.sent_to.is_empty()
+            pending.waiter.is_some() && matches!(pending.action, EntryAction::Apply(_)) && pending.sent_to.is_empty()
         })
     }
 
@@ -351,9 +351,9 @@ impl WriteChannel {
     pub fn withdraw(&mut self, number: u64) -> Option<Write> {
         let at = self.at(number).filter(|_| self.can_withdraw(number))?;
         reached(Mark::WriteTakenBack);
-        let deed = self.pending[at].deed.clone();
+        let action = self.pending[at].action.clone();
         self.abandon_entry(at);
-        if let Deed::Apply(write) = deed { Some(write) } else { None }
+        if let EntryAction::Apply(write) = action { Some(write) } else { None }
     }
 
     /// Abandons an entry. Removes it if it was never sent; otherwise keeps its number without the
@@ -377,14 +377,14 @@ impl WriteChannel {
     /// Removes the write from an entry. Returns the part that waited for it.
     fn empty(&mut self, at: usize) -> Option<PartId> {
         let pending = &mut self.pending[at];
-        let deed = std::mem::replace(&mut pending.deed, Deed::Nothing);
-        if deed != Deed::Nothing {
-            self.pending_bytes -= deed.weight_bytes();
+        let action = std::mem::replace(&mut pending.action, EntryAction::Nothing);
+        if action != EntryAction::Nothing {
+            self.pending_bytes -= action.weight_bytes();
         }
         if !self.abandoned.is_empty() {
             self.abandoned.remove(&pending.number);
         }
-        if matches!(deed, Deed::Run(_) | Deed::Nothing) {
+        if matches!(action, EntryAction::Run(_) | EntryAction::Nothing) {
             self.lost_leaders.remove(&pending.number);
             self.withdrawn.remove(&pending.number);
         }
@@ -431,7 +431,7 @@ mod tests {
         let mut add = |part| {
             let waiter = PartId { flight: 1, part };
             channel
-                .add(waiter, Deed::Apply(write.clone()), None, Timestamp::ZERO, Mono(5))
+                .add(waiter, EntryAction::Apply(write.clone()), None, Timestamp::ZERO, Mono(5))
                 .expect("there is room")
         };
         let (first, second) = (add(0), add(1));
@@ -451,10 +451,10 @@ mod tests {
         let mut channel = WriteChannel::new(GroupId(1));
         let write = Write::String(StringWrite::IncrBy { key: Bytes::from_static(b"k"), delta: 1 });
         let number = channel
-            .add(PartId { flight: 1, part: 0 }, Deed::Apply(write), None, Timestamp::ZERO, Mono(1_000))
+            .add(PartId { flight: 1, part: 0 }, EntryAction::Apply(write), None, Timestamp::ZERO, Mono(1_000))
             .expect("there is room");
         channel.send(Some(leader), Incarnation(1), Mono(1), &mut outbox);
-        let why = WhyNotTaken::NotLeader { leader: NodeId(0) };
+        let why = RejectReason::NotLeader { leader: NodeId(0) };
         channel.rejected(leader, leader == NodeId(1), number, why, Mono(2));
         channel.expire(number).expect("the write is pending").kind
     }
@@ -468,7 +468,7 @@ mod tests {
         let write = Write::String(StringWrite::IncrBy { key: Bytes::from_static(b"k"), delta: 1 });
         let waiter = PartId { flight: 1, part: 0 };
         let number =
-            channel.add(waiter, Deed::Apply(write), None, Timestamp(99), Mono(5)).expect("there is room");
+            channel.add(waiter, EntryAction::Apply(write), None, Timestamp(99), Mono(5)).expect("there is room");
         channel.send(Some(NodeId(1)), Incarnation(1), Mono(1), &mut outbox);
         channel.expire(number);
         assert_eq!(channel.pending[0].session, Timestamp::ZERO);

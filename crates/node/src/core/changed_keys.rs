@@ -184,7 +184,7 @@ impl Core {
                 let step = self.changed.told(id, after, shard.state.last(), self.now.mono);
                 self.outbox.send(from, Message::ChangedKeys { group: id, step });
             }
-            ChangedKeysStep::Told { after, up_to, changes } => {
+            ChangedKeysStep::Reply { after, up_to, changes } => {
                 let is_followed = self.changed.is_followed();
                 let known = self.changed.elsewhere.get_mut(&id).filter(|_| is_followed);
                 if let Some(known) = known.filter(|known| known.up_to == after) {

@@ -67,7 +67,7 @@ impl Core {
         body: &'a Request,
     ) -> Option<(DirectRead, &'a Read)> {
         let Command::Read { slot, read } = &body.command else { return None };
-        let (group, level) = (self.routing.shard_of(*slot).group(), body.ladder.rungs().first()?.level);
+        let (group, level) = (self.routing.shard_of(*slot).group(), body.ladder.steps().first()?.level);
         let is_here = match (level, self.layout.has(group)) {
             (Level::Linearizable, true) => self.groups.get(&group)?.view().serves,
             (Level::Linearizable, false) => self.routing.group_leader(group)?.1 == self.me,
@@ -77,8 +77,8 @@ impl Core {
             && body.session == InSession::Connection
             && body.max_staleness_ms.is_none()
             && body.deadline_ms != Some(0)
-            && !read.is_of_the_key_space()
-            && !read.draws()
+            && !read.is_keyspace_read()
+            && !read.needs_seed()
             && body.command.protocol() <= self.routing.protocol();
         if !is_plain || self.sibling_reads.hold_back(connection) {
             return None;

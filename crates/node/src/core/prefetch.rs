@@ -19,7 +19,7 @@ impl Core {
         let keys = self.arrived.iter().filter_map(|(_, _, body)| {
             let Command::Read { slot, read } = &body.command else { return None };
             let group = self.groups.get(&self.routing.shard_of(*slot).group())?;
-            if body.ladder.rungs().first()?.level == Level::Linearizable && !group.view().serves {
+            if body.ladder.steps().first()?.level == Level::Linearizable && !group.view().serves {
                 return None;
             }
             Some((&group.machine.as_shard()?.state, key_of(read)?))

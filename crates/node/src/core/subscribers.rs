@@ -61,7 +61,7 @@ impl Core {
         step: SubscribersStep,
     ) {
         match step {
-            SubscribersStep::Order(order) => {
+            SubscribersStep::Request(order) => {
                 let reply = self.subscriptions.ordered(
                     from,
                     incarnation,
@@ -71,16 +71,16 @@ impl Core {
                     &mut self.out,
                 );
                 if let Some(reply) = reply {
-                    let step = SubscribersStep::Told(reply);
+                    let step = SubscribersStep::Reply(reply);
                     self.outbox.send(from, Message::Subscribers { incarnation, number, step });
                 }
             }
-            SubscribersStep::Told(reply) if incarnation == self.config.identity.incarnation => {
+            SubscribersStep::Reply(reply) if incarnation == self.config.identity.incarnation => {
                 if let Some((asker, reply)) = self.subscriptions.told(from, number, reply) {
                     self.tell_asker(asker, reply);
                 }
             }
-            SubscribersStep::Told(_) => {}
+            SubscribersStep::Reply(_) => {}
         }
     }
 

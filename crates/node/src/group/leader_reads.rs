@@ -421,7 +421,7 @@ mod tests {
         let outcome = Outcome::Failed(Failure::unknown());
         let (seen, dots, state) = (Timestamp::ZERO, Dots::NONE, State::Committed);
         let (incarnation, id, age_ms, lookups) = (Incarnation(1), 1, 0, Lookups::default());
-        Message::ReadAnswer { incarnation, id, outcome, seen, dots, state, age_ms, lookups }
+        Message::ReadReply { incarnation, id, outcome, seen, dots, state, age_ms, lookups }
     }
 
     #[test]

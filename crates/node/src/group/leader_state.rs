@@ -2,9 +2,9 @@
 //! log, how far each coordinator's stream is accepted, and reads.
 //!
 //! The leader accepts the writes of a coordinator strictly in their order
-//! (`StreamPosition::previous`). So writes that are sent again after a failover cannot change the
+//! (`ChannelPosition::previous`). So writes that are sent again after a failover cannot change the
 //! order of a connection's commands. If the deadline of a write has passed, the leader proposes it
-//! as `Deed::Nothing`. That uses its number up, so the writes behind it need not wait.
+//! as `EntryAction::Nothing`. That uses its number up, so the writes behind it need not wait.
 //!
 //! Invariant: accepted writes are proposed in the order in which they were accepted, or sent back.
 
@@ -20,9 +20,9 @@ use proto::encoding::appended;
 use proto::error::Failure;
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, Incarnation, ReplicaId, Term};
-use proto::limits::{MAX_BUSY_MS, MAX_STREAM_WINDOW, MAX_UNDECIDED_BYTES_PER_GROUP};
-use proto::log_entry::{Deed, LogEntry, StreamPosition};
-use proto::peer::{ForwardedWrite, Untaken};
+use proto::limits::{MAX_BUSY_MS, MAX_WRITE_CHANNEL_WINDOW, MAX_UNCOMMITTED_BYTES_PER_GROUP};
+use proto::log_entry::{EntryAction, LogEntry, ChannelPosition};
+use proto::peer::{ForwardedWrite, RejectedRequest};
 use proto::tentative::{Dots, Operation, Origin, Watermark};
 use proto::time::Mono;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -58,7 +58,7 @@ pub enum Proposal {
     Write {
         /// The write as it was forwarded.
         forward: ForwardedWrite,
-        /// After this moment the write is proposed as `Deed::Nothing`.
+        /// After this moment the write is proposed as `EntryAction::Nothing`.
         deadline: Mono,
         /// Why there is no room for the write, if there is none. It is then proposed as a refusal.
         refused: Option<Refusal>,
@@ -94,7 +94,7 @@ pub enum Proposal {
 impl Proposal {
     /// Whether nothing may follow it before it is applied.
     pub fn prepares(&self) -> bool {
-        matches!(self, Proposal::Write { forward, .. } if matches!(forward.deed, Deed::Prepare(_)))
+        matches!(self, Proposal::Write { forward, .. } if matches!(forward.action, EntryAction::Prepare(_)))
     }
 }
 
@@ -162,7 +162,7 @@ pub struct LeaderState {
 
 fn weight(proposal: &Proposal) -> usize {
     match proposal {
-        Proposal::Write { forward, .. } => forward.deed.weight_bytes(),
+        Proposal::Write { forward, .. } => forward.action.weight_bytes(),
         Proposal::Empty { .. } | Proposal::Stepped(_) | Proposal::Expire(_) => 16,
         Proposal::Tentative(operation) => operation.weight_bytes(),
         Proposal::GcFloor { watermarks, .. } => 32 + 32 * watermarks.len(),
@@ -206,7 +206,7 @@ impl LeaderState {
         mark: u64,
         now: Mono,
     ) -> Acceptance {
-        let StreamPosition { coordinator, incarnation, number, previous, .. } = forward.position;
+        let ChannelPosition { coordinator, incarnation, number, previous, .. } = forward.position;
         let newest = match self.accepted.get(&coordinator) {
             Some((of, _)) if *of > incarnation => return Acceptance::Stale,
             Some((of, newest)) if *of == incarnation => (*newest).max(mark),
@@ -218,8 +218,8 @@ impl LeaderState {
         if previous != newest {
             return Acceptance::Gap { after: newest };
         }
-        if self.proposals.len() >= 4 * MAX_STREAM_WINDOW
-            || self.proposal_bytes >= MAX_UNDECIDED_BYTES_PER_GROUP
+        if self.proposals.len() >= 4 * MAX_WRITE_CHANNEL_WINDOW
+            || self.proposal_bytes >= MAX_UNCOMMITTED_BYTES_PER_GROUP
         {
             return Acceptance::Busy;
         }
@@ -251,7 +251,7 @@ impl LeaderState {
         let newest = |origin: Origin| self.newest_tentative(origin, marks);
         let is_next = operation.predecessor == newest(dot.origin) && dot.number > operation.predecessor;
         let follows = operation.held.iter().all(|held| newest(held.origin) >= held.number);
-        is_next && follows && self.proposal_bytes < MAX_UNDECIDED_BYTES_PER_GROUP
+        is_next && follows && self.proposal_bytes < MAX_UNCOMMITTED_BYTES_PER_GROUP
     }
 
     /// Queues a tentative write if it may be next. Otherwise a holder proposes it again.
@@ -385,7 +385,7 @@ impl LeaderState {
         &mut self,
         now: Mono,
         mut stamp: impl FnMut() -> Timestamp,
-        mut judge: impl FnMut(usize, &ForwardedWrite) -> (Room, Option<Deed>),
+        mut judge: impl FnMut(usize, &ForwardedWrite) -> (Room, Option<EntryAction>),
     ) -> (Vec<Bytes>, Vec<Proposal>) {
         let (mut entries, mut taken, mut bytes) = (Vec::new(), Vec::new(), 0);
         while let Some(next) = self.proposals.front_mut() {
@@ -398,7 +398,7 @@ impl LeaderState {
                 && now < *deadline
             {
                 let (room, done) = judge(entries.len(), forward);
-                program = done.map(|done| std::mem::replace(&mut forward.deed, done));
+                program = done.map(|done| std::mem::replace(&mut forward.action, done));
                 match room {
                     Room::There => {}
                     Room::Unsure => break,
@@ -419,7 +419,7 @@ impl LeaderState {
             let (entry, mut back) = into_entry(proposal, now, proposed);
             // A program that has to be put back runs again: the state may be another one by then.
             if let (Some(program), Proposal::Write { forward, .. }) = (program, &mut back) {
-                forward.deed = program;
+                forward.action = program;
             }
             entries.push(entry);
             let is_last = back.prepares();
@@ -448,12 +448,12 @@ impl LeaderState {
 
     /// Ends a leadership. Returns every write that was not proposed and every read, to be sent back
     /// to their coordinators.
-    pub fn give_up(&mut self) -> Vec<(CoordinatorId, Incarnation, Untaken)> {
+    pub fn give_up(&mut self) -> Vec<(CoordinatorId, Incarnation, RejectedRequest)> {
         let mut back = Vec::new();
         for proposal in self.proposals.drain(..) {
             if let Proposal::Write { forward, .. } = proposal {
                 let position = forward.position;
-                back.push((position.coordinator, position.incarnation, Untaken::Write(position.number)));
+                back.push((position.coordinator, position.incarnation, RejectedRequest::Write(position.number)));
             }
         }
         self.proposal_bytes = 0;
@@ -464,7 +464,7 @@ impl LeaderState {
             self.reads
                 .give_up()
                 .into_iter()
-                .map(|read| (read.coordinator, read.incarnation, Untaken::Read(read.id))),
+                .map(|read| (read.coordinator, read.incarnation, RejectedRequest::Read(read.id))),
         );
         back
     }
@@ -483,7 +483,7 @@ fn into_entry(proposal: Proposal, now: Mono, proposed: Timestamp) -> (Bytes, Pro
         }
         Proposal::Admitted(replica, rebuild, base) => {
             let Rebuild { nonce, folder } = rebuild;
-            let entry = LogEntry::Admitted { proposed, replica, nonce, folder, base };
+            let entry = LogEntry::Admitted { proposed, replica, nonce, data_dir: folder, base };
             (encode(&entry), Proposal::Admitted(replica, rebuild, base))
         }
         Proposal::Closed(origin) => {
@@ -506,23 +506,23 @@ fn into_entry(proposal: Proposal, now: Mono, proposed: Timestamp) -> (Bytes, Pro
             (encode(&entry), Proposal::GcFloor { gc_floor, watermarks })
         }
         Proposal::Write { forward, deadline, refused } => {
-            let ForwardedWrite { position, deadline_ms, session, client, deed } = forward;
-            let deed = match (refused, deed) {
-                (Some(Refusal::ForMemory), _) => Deed::RefuseForMemory,
-                (Some(Refusal::ForDisk), _) => Deed::RefuseForDisk,
-                (None, deed @ (Deed::Apply(_) | Deed::Read(_) | Deed::Together(_))) if now < deadline => deed,
-                (None, deed @ (Deed::Prepare(_) | Deed::Commit(_))) if now < deadline => deed,
+            let ForwardedWrite { position, deadline_ms, session, client, action } = forward;
+            let action = match (refused, action) {
+                (Some(Refusal::ForMemory), _) => EntryAction::RejectOutOfMemory,
+                (Some(Refusal::ForDisk), _) => EntryAction::RejectDiskFull,
+                (None, action @ (EntryAction::Apply(_) | EntryAction::Read(_) | EntryAction::Together(_))) if now < deadline => action,
+                (None, action @ (EntryAction::Prepare(_) | EntryAction::Commit(_))) if now < deadline => action,
                 (None, _) => {
                     reached(Mark::WritePastDeadline);
-                    Deed::Nothing
+                    EntryAction::Nothing
                 }
             };
-            let entry = LogEntry::Write { proposed, position, client, deed };
+            let entry = LogEntry::Write { proposed, position, client, action };
             let bytes = encode(&entry);
-            let LogEntry::Write { client, deed, .. } = entry else { unreachable!("made above") };
+            let LogEntry::Write { client, action, .. } = entry else { unreachable!("made above") };
             // A refusal stays a refusal, and a past deadline stays past. So the write that they
             // replaced is not needed again.
-            let forward = ForwardedWrite { position, deadline_ms, session, client, deed };
+            let forward = ForwardedWrite { position, deadline_ms, session, client, action };
             (bytes, Proposal::Write { forward, deadline, refused })
         }
     }
@@ -534,7 +534,7 @@ mod tests {
     use proto::ops::{StringWrite, Write};
 
     fn forward(number: u64, previous: u64) -> ForwardedWrite {
-        let position = StreamPosition {
+        let position = ChannelPosition {
             coordinator: CoordinatorId(1),
             incarnation: Incarnation(1),
             number,
@@ -547,7 +547,7 @@ mod tests {
             deadline_ms: 10,
             session: Timestamp::ZERO,
             client: None,
-            deed: Deed::Apply(write),
+            action: EntryAction::Apply(write),
         }
     }
 
@@ -639,7 +639,7 @@ mod tests {
         let (entries, _) =
             leader_state.next_batch(Mono(11_000_000), || Timestamp(1), |_, _| (Room::There, None));
         let entry: LogEntry = postcard::from_bytes(&entries[0]).unwrap();
-        assert!(matches!(entry, LogEntry::Write { deed: Deed::Nothing, .. }));
+        assert!(matches!(entry, LogEntry::Write { action: EntryAction::Nothing, .. }));
     }
 
     #[test]
@@ -650,7 +650,7 @@ mod tests {
             let (entries, taken) =
                 leader_state.next_batch(Mono(0), || Timestamp(1), |_, _| (Room::There, None));
             let entry: LogEntry = postcard::from_bytes(&entries[0]).unwrap();
-            assert!(matches!(entry, LogEntry::Write { deed: Deed::RefuseForMemory, .. }));
+            assert!(matches!(entry, LogEntry::Write { action: EntryAction::RejectOutOfMemory, .. }));
             leader_state.put_back(taken);
         }
     }
@@ -661,6 +661,6 @@ mod tests {
         leader_state.accept(forward(1, 0), None, 0, Mono(0));
         let (_, taken) = leader_state.next_batch(Mono(0), || Timestamp(1), |_, _| (Room::There, None));
         leader_state.put_back(taken);
-        assert_eq!(leader_state.give_up(), vec![(CoordinatorId(1), Incarnation(1), Untaken::Write(1))]);
+        assert_eq!(leader_state.give_up(), vec![(CoordinatorId(1), Incarnation(1), RejectedRequest::Write(1))]);
     }
 }

@@ -56,7 +56,7 @@ use crate::state_machine::StateMachine;
 use crate::tentative::Tentative;
 use proto::ids::{GroupId, Incarnation, LogIndex, NodeId, ReplicaId, Term};
 use proto::key_events::KeyEvents;
-use proto::peer::{ConsensusKind, ConsensusMessage, Message, SnapshotPoint, WhyNotTaken};
+use proto::peer::{ConsensusKind, ConsensusMessage, Message, SnapshotPoint, RejectReason};
 use proto::script::Interpreter;
 use proto::subscribers::Publication;
 use proto::time::{Mono, Now};
@@ -324,7 +324,7 @@ impl Group {
 
     /// Sends everything that waits here back to its coordinators, which will find the new leader.
     fn send_back(&mut self, leader: NodeId, ctx: &mut GroupContext<'_>) {
-        let why = WhyNotTaken::NotLeader { leader };
+        let why = RejectReason::NotLeader { leader };
         for (coordinator, incarnation, what) in self.leader_state.give_up() {
             ctx.outbox.answer(coordinator, Message::NotTaken { group: self.id, incarnation, what, why });
         }

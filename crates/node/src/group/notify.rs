@@ -5,7 +5,7 @@ use crate::state_machine::arbitration::Verdict;
 use crate::state_machine::{Applied, StateMachine};
 use proto::ids::NodeId;
 use proto::outcome::{Certificate, Lookups, Outcome};
-use proto::peer::{Message, Untaken, WhyNotTaken};
+use proto::peer::{Message, RejectedRequest, RejectReason};
 use proto::two_phase::TwoPhaseStep;
 
 impl Group {
@@ -16,7 +16,7 @@ impl Group {
             Applied::Write { position, outcome, dots, .. }
                 if self.led.is_some() || position.coordinator.node() == me =>
             {
-                let answer = Message::WriteAnswer {
+                let answer = Message::WriteReply {
                     group: self.id,
                     incarnation: position.incarnation,
                     number: position.number,
@@ -47,8 +47,8 @@ impl Group {
                 let message = Message::NotTaken {
                     group: self.id,
                     incarnation: position.incarnation,
-                    what: Untaken::Write(position.number),
-                    why: WhyNotTaken::Gap { after: mark },
+                    what: RejectedRequest::Write(position.number),
+                    why: RejectReason::Gap { after: mark },
                 };
                 ctx.outbox.answer(position.coordinator, message);
             }

@@ -82,16 +82,16 @@ impl Group {
     fn urgency(&self, work: &Work) -> Logged {
         let known = &self.durable_hard_state;
         let is_known = |state: &HardState| (state.term, state.vote) == (known.term, known.vote);
-        let is_unhurried = !work.entries.is_empty()
+        let is_background = !work.entries.is_empty()
             && work
                 .entries
                 .iter()
-                .all(|entry| entry.kind == EntryKind::Normal && LogEntry::is_unhurried(&entry.data))
+                .all(|entry| entry.kind == EntryKind::Normal && LogEntry::is_background(&entry.data))
             && work.hard_state.as_ref().is_none_or(is_known)
             && work.restore.is_none();
         match work.needs_log() {
             false => Logged::Nothing,
-            true if is_unhurried => Logged::Unhurried,
+            true if is_background => Logged::Unhurried,
             true => Logged::Awaited,
         }
     }

@@ -9,7 +9,7 @@ use crate::planted::Planted;
 use crate::resources::memory::Room;
 use crate::state_machine::{ShardMachine, StateMachine};
 use proto::key_events::KeyEvents;
-use proto::log_entry::Deed;
+use proto::log_entry::EntryAction;
 
 impl Group {
     /// If the next entry would remove very many expired items at once, queues an `Expire` before
@@ -21,7 +21,7 @@ impl Group {
         let comes = || state.next_expiry_ms().is_some_and(|next| next <= at_ms);
         let most = ctx.expired_at_once;
         let is_much = || state.due_by(at_ms, most as usize + 1) > most as usize;
-        let is_told = ctx.told.are_told() && ctx.told.have(KeyEvents::EXPIRED);
+        let is_told = ctx.told.is_enabled() && ctx.told.contains(KeyEvents::EXPIRED);
         // What waits removes them itself.
         let is_due = || if self.leader_state.proposals_wait() { is_much() } else { is_told };
         let has_due_fields = state.next_field_expiry_ms().is_some_and(|next| next <= at_ms);
@@ -51,15 +51,15 @@ impl Group {
                 || clock.next(now.wall_ms),
                 |entries, forward| {
                     let StateMachine::Shard(shard) = machine else { return (Room::There, None) };
-                    let mut room = |deed: &Deed| match deed {
-                        Deed::Apply(write) => growing.room_for(self.id, &shard.state, [write], memory),
-                        Deed::Together(transaction) => {
+                    let mut room = |action: &EntryAction| match action {
+                        EntryAction::Apply(write) => growing.room_for(self.id, &shard.state, [write], memory),
+                        EntryAction::Together(transaction) => {
                             growing.room_for(self.id, &shard.state, transaction.writes(), memory)
                         }
-                        Deed::Prepare(part) => {
+                        EntryAction::Prepare(part) => {
                             growing.room_for(self.id, &shard.state, part.transaction.writes(), memory)
                         }
-                        Deed::Commit(part) => {
+                        EntryAction::Commit(part) => {
                             growing.room_for(self.id, &shard.state, part.transaction.writes(), memory)
                         }
                         _ => Room::There,
@@ -67,28 +67,28 @@ impl Group {
                     let copy = sandbox.take().filter(|sandbox| sandbox.is_after(entries));
                     let is_first = entries == 0 && is_quiet;
                     let fresh = || Sandbox::new(&shard.state, at, ctx.protocol);
-                    let (done, mut copy) = match &forward.deed {
-                        Deed::Run(program) => {
+                    let (done, mut copy) = match &forward.action {
+                        EntryAction::Run(program) => {
                             let Some(mut copy) = copy.or_else(|| is_first.then(fresh)) else {
                                 return (Room::Unsure, None);
                             };
                             let done = copy.run(program, scripts, None);
-                            (Some(Deed::Together(Box::new(done))), Some(copy))
+                            (Some(EntryAction::Together(Box::new(done))), Some(copy))
                         }
-                        deed => match work_limit::check(&shard.state, deed, is_first, fresh) {
+                        action => match work_limit::check(&shard.state, action, is_first, fresh) {
                             Verdict::Propose => (None, copy),
                             Verdict::Wait => return (Room::Unsure, None),
-                            Verdict::Replace(rejection) => (Some(Deed::Together(rejection)), None),
+                            Verdict::Replace(rejection) => (Some(EntryAction::Together(rejection)), None),
                         },
                     };
-                    let room = room(done.as_ref().unwrap_or(&forward.deed));
+                    let room = room(done.as_ref().unwrap_or(&forward.action));
                     if let (None, Some(copy)) = (&done, &mut copy) {
-                        copy.follow(&forward.deed);
+                        copy.follow(&forward.action);
                     }
                     // Whether a numbered write is a repeat, which changes nothing, shows when it is
                     // applied, and so does whether something watched has changed. No script runs
                     // after it before that.
-                    let is_certain = forward.client.is_none() && !forward.deed.may_do_nothing();
+                    let is_certain = forward.client.is_none() && !forward.action.may_do_nothing();
                     sandbox = copy.filter(|_| room == Room::There && is_certain);
                     (room, done.filter(|_| room == Room::There))
                 },

@@ -16,7 +16,7 @@ use crate::state_machine::types::effort::effort;
 use crate::state_machine::{ShardMachine, StateMachine};
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex, NodeId};
-use proto::log_entry::{Deed, StreamPosition};
+use proto::log_entry::{EntryAction, ChannelPosition};
 use proto::ops::Read;
 use proto::outcome::{Certificate, Outcome, State};
 use proto::peer::Message;
@@ -33,14 +33,14 @@ const SLOW_EFFORT: usize = 65_536;
 pub(super) fn at_its_place(
     group: GroupId,
     shard: &ShardMachine,
-    position: StreamPosition,
+    position: ChannelPosition,
     read: &[u8],
     me: NodeId,
 ) -> Option<Message> {
     let at = shard.state.last();
-    let answered = crate::state_machine::query::serve_within_limit(shard, at.wall_ms(), &Deed::asked(read)?);
+    let answered = crate::state_machine::query::serve_within_limit(shard, at.wall_ms(), &EntryAction::decode_read(read)?);
     let certificate = Certificate { version: answered.version, as_of: at, served_by: me };
-    Some(Message::WriteAnswer {
+    Some(Message::WriteReply {
         group,
         incarnation: position.incarnation,
         number: position.number,
@@ -124,7 +124,7 @@ impl Group {
             let certificate =
                 Certificate { version: answered.version, as_of: safe, served_by: ctx.outbox.me() };
             let outcome = Outcome::Done { reply: answered.reply, certificate };
-            let message = Message::ReadAnswer {
+            let message = Message::ReadReply {
                 incarnation: proven.read.incarnation,
                 id: proven.read.id,
                 outcome,
@@ -184,7 +184,7 @@ impl Group {
             );
             let certificate =
                 Certificate { version: answered.version, as_of: safe, served_by: ctx.outbox.me() };
-            let message = Message::ReadAnswer {
+            let message = Message::ReadReply {
                 incarnation: waiting.read.incarnation,
                 id: waiting.read.id,
                 outcome: Outcome::Done { reply: answered.reply, certificate },

@@ -131,13 +131,13 @@ fn of_read(state: &ShardState, read: &Read) -> Cost {
             // With a limit the command may stop early.
             combining(state, keys, SetOperation::Intersection) / if *limit == 0 { 1 } else { 32 }
         }
-        Read::Bitmap(BitmapRead::CountDifferent { keys }) => keys.len() as u64 * SKETCH_UNITS,
+        Read::Bitmap(BitmapRead::HyperLogLogCount { keys }) => keys.len() as u64 * SKETCH_UNITS,
         // Counting bits is slower than copying them.
         Read::Bitmap(BitmapRead::Count { key, range }) => span(state, key, *range) / 8,
         Read::Bitmap(BitmapRead::Position { key, range, .. }) => {
             span(state, key, Some(*range)) / BYTES_PER_UNIT
         }
-        Read::Selection(SelectionRead::Places { key, .. }) => locating(state, key),
+        Read::Selection(SelectionRead::GeoSearch { key, .. }) => locating(state, key),
         Read::Selection(SelectionRead::Sorted { key, query }) => sorting(state, key, query),
         _ => 0,
     })
@@ -158,11 +158,11 @@ fn of_write(state: &ShardState, write: &Write) -> Cost {
             Cost::storing(combining(state, &combination.keys, combination.operation))
         }
         Write::SortedSet(SortedSetWrite::StoreRange { .. }) => Cost::storing(0),
-        Write::Selection(SelectionWrite::Places { from, .. }) => Cost::storing(locating(state, from)),
+        Write::Selection(SelectionWrite::GeoSearch { from, .. }) => Cost::storing(locating(state, from)),
         Write::Selection(SelectionWrite::Sorted { from, query, .. }) => {
             Cost::storing(sorting(state, from, query))
         }
-        Write::Bitmap(BitmapWrite::MergeSketches { keys, .. }) => {
+        Write::Bitmap(BitmapWrite::HyperLogLogMerge { keys, .. }) => {
             Cost::of((1 + keys.len() as u64) * SKETCH_UNITS)
         }
         Write::String(StringWrite::IncrByFloat { .. }) | Write::Hash(HashWrite::IncrByFloat { .. }) => {

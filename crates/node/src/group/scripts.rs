@@ -26,7 +26,7 @@ use proto::limits::{
     MAX_SCRIPT_EFFECT_BYTES, MAX_SCRIPT_GROWTH_BYTES, MAX_SCRIPT_KEY_BYTES, MAX_SCRIPT_MEMORY_BYTES,
     MAX_SCRIPT_REPLY_BYTES, SLOT_COUNT,
 };
-use proto::log_entry::Deed;
+use proto::log_entry::EntryAction;
 use proto::ops::{KeyWrite, NewId, ScriptResult, SelectionWrite, Step, StreamWrite, Transaction, Write};
 use proto::reply::Reply;
 use proto::script::{Budget, Data, Exceeded, Interpreter, Part, Program, Script};
@@ -100,11 +100,11 @@ impl Sandbox {
     }
 
     /// An entry without a script stands between those with one.
-    pub(super) fn follow(&mut self, deed: &Deed) {
+    pub(super) fn follow(&mut self, action: &EntryAction) {
         self.entries += 1;
-        match deed {
-            Deed::Apply(write) => drop(self.write(write)),
-            Deed::Together(transaction) => transaction.writes().for_each(|write| drop(self.write(write))),
+        match action {
+            EntryAction::Apply(write) => drop(self.write(write)),
+            EntryAction::Together(transaction) => transaction.writes().for_each(|write| drop(self.write(write))),
             _ => {}
         }
     }
@@ -323,7 +323,7 @@ impl Run<'_> {
 fn names_its_keys(step: &Step) -> bool {
     match step {
         Step::Read(read) => query::keys_of(read).is_some(),
-        Step::Write(Write::Selection(SelectionWrite::Sorted { query, .. })) => !query.looks_elsewhere(),
+        Step::Write(Write::Selection(SelectionWrite::Sorted { query, .. })) => !query.reads_other_keys(),
         Step::Write(write) => !arbitration::keys_of(write).is_empty(),
         Step::Publish(_) => true,
     }

@@ -164,7 +164,7 @@ impl Complete {
     /// it, that leader is on its way out, and its number tells nobody anything.
     pub fn leader(&self) -> ReplicaId {
         let named = self.point.configuration.replica_on(self.from);
-        named.unwrap_or_else(|| ReplicaId::of(ReplicaNumber::FOUNDER, self.from))
+        named.unwrap_or_else(|| ReplicaId::of(ReplicaNumber::INITIAL, self.from))
     }
 }
 

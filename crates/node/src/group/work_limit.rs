@@ -7,7 +7,7 @@
 use super::scripts::Sandbox;
 use crate::state_machine::types::work;
 use proto::limits::MAX_COMMAND_WORK;
-use proto::log_entry::Deed;
+use proto::log_entry::EntryAction;
 use proto::ops::{ScriptResult, Step, Transaction};
 use storage::state::ShardState;
 
@@ -27,18 +27,18 @@ pub(super) enum Verdict {
 /// Checks a write. `is_first`: all entries before it are applied. `copy` makes a copy of `state`.
 pub(super) fn check(
     state: &ShardState,
-    deed: &Deed,
+    action: &EntryAction,
     is_first: bool,
     copy: impl FnOnce() -> Sandbox,
 ) -> Verdict {
-    let steps: &[Step] = match deed {
-        Deed::Together(transaction) => &transaction.steps,
-        Deed::Prepare(part) => &part.transaction.steps,
-        Deed::Commit(part) => &part.transaction.steps,
+    let steps: &[Step] = match action {
+        EntryAction::Together(transaction) => &transaction.steps,
+        EntryAction::Prepare(part) => &part.transaction.steps,
+        EntryAction::Commit(part) => &part.transaction.steps,
         _ => &[],
     };
-    let (mut work, potential) = match deed {
-        Deed::Apply(write) => (work::of_write(state, write), work::potential_of_write(write)),
+    let (mut work, potential) = match action {
+        EntryAction::Apply(write) => (work::of_write(state, write), work::potential_of_write(write)),
         _ => (
             work::of_steps(state, steps),
             steps.iter().map(work::potential_of_step).fold(0, u64::saturating_add),

@@ -246,8 +246,8 @@ impl Outbox {
 
 /// The peer would close the link at a frame with such a reply, so the client gets an error instead.
 fn replace_oversized_reply(message: &mut Message) {
-    if let Message::WriteAnswer { outcome, .. }
-    | Message::ReadAnswer { outcome, .. }
+    if let Message::WriteReply { outcome, .. }
+    | Message::ReadReply { outcome, .. }
     | Message::TwoPhase { step: TwoPhaseStep::Answered { outcome: Some(outcome), .. }, .. } = message
         && let Outcome::Done { reply, .. } = outcome
         && reply.weight_bytes() > MAX_FORWARDED_REPLY_BYTES
@@ -268,8 +268,8 @@ pub(crate) fn weight_bytes(message: &Message) -> usize {
             Message::Consensus { message, .. } => {
                 message.entries.iter().map(|entry| SMALL + entry.data.len()).sum()
             }
-            Message::ForwardWrite { forward, .. } => forward.deed.weight_bytes(),
-            Message::WriteAnswer { outcome, .. } | Message::ReadAnswer { outcome, .. } => {
+            Message::ForwardWrite { forward, .. } => forward.action.weight_bytes(),
+            Message::WriteReply { outcome, .. } | Message::ReadReply { outcome, .. } => {
                 outcome_bytes(outcome)
             }
             Message::Snapshot {
@@ -282,7 +282,7 @@ pub(crate) fn weight_bytes(message: &Message) -> usize {
             Message::Admin(message) => message.weight_bytes(),
             Message::DirectoryCopy { state, .. } => state.len(),
             Message::ForwardTentative { write, .. } => write.weight_bytes(),
-            Message::TentativeAnswer { outcome, .. } => outcome_bytes(outcome),
+            Message::TentativeReply { outcome, .. } => outcome_bytes(outcome),
             Message::ReplicateTentative { operations, .. }
             | Message::ProposeTentative { operations, .. }
             | Message::HandOffHints { operations, .. } => {
@@ -313,10 +313,10 @@ pub(crate) fn weight_bytes(message: &Message) -> usize {
             | Message::DirectoryWanted { .. }
             | Message::Waiting { .. } => 0,
             Message::Subscribers {
-                step: SubscribersStep::Order(ToSubscribers::Publish(publication)),
+                step: SubscribersStep::Request(ToSubscribers::Publish(publication)),
                 ..
             } => publication.message.len(),
-            Message::ChangedKeys { step: ChangedKeysStep::Told { changes, .. }, .. } => {
+            Message::ChangedKeys { step: ChangedKeysStep::Reply { changes, .. }, .. } => {
                 changes.iter().map(|change| SMALL + change.key.as_ref().map_or(0, |key| key.len())).sum()
             }
             Message::Subscribers { .. }

@@ -74,10 +74,10 @@ impl Layout {
     /// The core for a message. `None` for an answer, which goes to the core that has asked.
     pub(crate) fn recipient(self, message: &Message) -> Option<CoreId> {
         match message {
-            Message::WriteAnswer { .. }
+            Message::WriteReply { .. }
             | Message::NotTaken { .. }
-            | Message::ReadAnswer { .. }
-            | Message::TentativeAnswer { .. }
+            | Message::ReadReply { .. }
+            | Message::TentativeReply { .. }
             | Message::Resolved { .. }
             | Message::TwoPhase { step: TwoPhaseStep::Answered { .. }, .. }
             | Message::Waiting { step: WaitingStep::Noted { .. } | WaitingStep::Ready { .. }, .. } => None,

@@ -9,7 +9,7 @@
 //!
 //! Invariant: a number is applied at most once. A duplicate whose reply has been dropped is
 //! rejected, never applied again. For a client this holds until it has been idle for
-//! `NUMBERED_CLIENT_KEPT_MS`.
+//! `IDEMPOTENT_REPLY_RETENTION_MS`.
 //!
 //! State digests cover the stored replies, including their error texts. Changing such a text would
 //! make replicas of different releases diverge.
@@ -19,10 +19,10 @@ use proto::error::{ErrorKind, Failure};
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, Incarnation};
 use proto::limits::{
-    MAX_DEDUP_REPLY_BYTES, MAX_NUMBERED_CLIENTS, MAX_NUMBERED_REPLY_BYTES, MAX_REPLIES_PER_CLIENT,
-    MAX_REPLY_BYTES_PER_CLIENT, NUMBERED_CLIENT_KEPT_MS,
+    MAX_DEDUP_REPLY_BYTES, MAX_IDEMPOTENT_CLIENTS, MAX_IDEMPOTENT_REPLY_BYTES, MAX_REPLIES_PER_CLIENT,
+    MAX_REPLY_BYTES_PER_CLIENT, IDEMPOTENT_REPLY_RETENTION_MS,
 };
-use proto::log_entry::{ClientNumber, StreamPosition};
+use proto::log_entry::{ClientRequestId, ChannelPosition};
 use proto::outcome::Outcome;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -77,7 +77,7 @@ fn weight(outcome: &Outcome) -> usize {
 
 impl DedupTable {
     /// Classifies a forwarded write by its position.
-    pub fn place(&self, position: &StreamPosition) -> ChannelOrder {
+    pub fn place(&self, position: &ChannelPosition) -> ChannelOrder {
         let coordinator = match self.coordinators.get(&position.coordinator) {
             Some(_) if self.is_stale(position.coordinator, position.incarnation) => {
                 return ChannelOrder::Stale;
@@ -102,7 +102,7 @@ impl DedupTable {
         for (client, known) in &other.clients {
             let kept_from = self.clients.get(client).map_or(0, |row| row.kept_from).max(known.kept_from);
             for (number, outcome) in &known.replies {
-                let number = ClientNumber { client: client.clone(), number: *number };
+                let number = ClientRequestId { client: client.clone(), number: *number };
                 let last = self.clients.get(client).map_or(known.last, |row| row.last.max(known.last));
                 self.remember(number, outcome.clone(), last);
             }
@@ -132,7 +132,7 @@ impl DedupTable {
     }
 
     /// Records that the write at `position` was applied, with its outcome.
-    pub fn applied(&mut self, position: &StreamPosition, outcome: Outcome) {
+    pub fn applied(&mut self, position: &ChannelPosition, outcome: Outcome) {
         let coordinator = self.passed(position);
         coordinator.reply_bytes += weight(&outcome);
         coordinator.replies.push_back((position.number, outcome));
@@ -149,11 +149,11 @@ impl DedupTable {
 
     /// Records a read at `position`. The reply is not stored: it can be large, and the client can
     /// retry.
-    pub fn read(&mut self, position: &StreamPosition) {
+    pub fn read(&mut self, position: &ChannelPosition) {
         self.passed(position);
     }
 
-    fn passed(&mut self, position: &StreamPosition) -> &mut Coordinator {
+    fn passed(&mut self, position: &ChannelPosition) -> &mut Coordinator {
         let coordinator = self.coordinators.entry(position.coordinator).or_default();
         if coordinator.incarnation < position.incarnation {
             *coordinator = Coordinator { incarnation: position.incarnation, ..Coordinator::default() };
@@ -170,7 +170,7 @@ impl DedupTable {
 
     /// The stored outcome of an idempotent write, or the reason to reject it. `None` if it must be
     /// applied now.
-    pub fn repeated(&self, client: &ClientNumber) -> Option<Outcome> {
+    pub fn repeated(&self, client: &ClientRequestId) -> Option<Outcome> {
         let row = self.clients.get(&client.client);
         if let Some(outcome) = row.and_then(|row| row.replies.get(&client.number)) {
             return Some(outcome.clone());
@@ -181,8 +181,8 @@ impl DedupTable {
                 "this number is older than the 64 newest of its client, so it is not known any more whether it was applied; it is not applied now",
             )));
         }
-        let full = self.client_reply_bytes >= MAX_NUMBERED_REPLY_BYTES
-            || (row.is_none() && self.clients.len() >= MAX_NUMBERED_CLIENTS);
+        let full = self.client_reply_bytes >= MAX_IDEMPOTENT_REPLY_BYTES
+            || (row.is_none() && self.clients.len() >= MAX_IDEMPOTENT_CLIENTS);
         full.then(|| {
             Outcome::Failed(Failure::new(
                 ErrorKind::Retry,
@@ -192,7 +192,7 @@ impl DedupTable {
     }
 
     /// Records the outcome of an idempotent write at commit timestamp `at`.
-    pub fn remember(&mut self, client: ClientNumber, outcome: Outcome, at: Timestamp) {
+    pub fn remember(&mut self, client: ClientRequestId, outcome: Outcome, at: Timestamp) {
         let row = self.clients.entry(client.client.clone()).or_default();
         self.by_age.remove(&(row.last, client.client.clone()));
         self.by_age.insert((at, client.client));
@@ -221,7 +221,7 @@ impl DedupTable {
     /// Drops the clients that have been idle for too long at commit timestamp `now`.
     pub fn age(&mut self, now: Timestamp) {
         while let Some((last, client)) = self.by_age.first() {
-            if last.wall_ms() + NUMBERED_CLIENT_KEPT_MS > now.wall_ms() {
+            if last.wall_ms() + IDEMPOTENT_REPLY_RETENTION_MS > now.wall_ms() {
                 break;
             }
             if let Some(row) = self.clients.remove(client) {
@@ -243,8 +243,8 @@ mod tests {
     use proto::outcome::Certificate;
     use proto::reply::Reply;
 
-    fn position(number: u64, previous: u64, acknowledged: u64) -> StreamPosition {
-        StreamPosition {
+    fn position(number: u64, previous: u64, acknowledged: u64) -> ChannelPosition {
+        ChannelPosition {
             coordinator: CoordinatorId(1),
             incarnation: Incarnation(1),
             number,
@@ -295,7 +295,7 @@ mod tests {
     #[test]
     fn an_earlier_incarnation_is_stale_and_a_later_one_restarts_the_sequence() {
         let mut dedup = DedupTable::default();
-        let later = StreamPosition { incarnation: Incarnation(2), ..position(1, 0, 0) };
+        let later = ChannelPosition { incarnation: Incarnation(2), ..position(1, 0, 0) };
         dedup.applied(&later, done(1));
         assert_eq!(dedup.place(&position(1, 0, 0)), ChannelOrder::Stale);
         assert_eq!(dedup.mark(CoordinatorId(1), Incarnation(2)), 1);
@@ -304,7 +304,7 @@ mod tests {
     #[test]
     fn the_newest_64_replies_of_a_client_are_kept_and_older_numbers_expire() {
         let mut dedup = DedupTable::default();
-        let client = |number| ClientNumber { client: Bytes::from_static(b"c"), number };
+        let client = |number| ClientRequestId { client: Bytes::from_static(b"c"), number };
         for number in 1..=65 {
             assert_eq!(dedup.repeated(&client(number)), None);
             dedup.remember(client(number), done(number as i64), Timestamp::from_wall_ms(number));
@@ -313,14 +313,14 @@ mod tests {
         assert!(
             matches!(dedup.repeated(&client(1)), Some(Outcome::Failed(failure)) if failure.kind == ErrorKind::Expired)
         );
-        dedup.age(Timestamp::from_wall_ms(65 + NUMBERED_CLIENT_KEPT_MS));
+        dedup.age(Timestamp::from_wall_ms(65 + IDEMPOTENT_REPLY_RETENTION_MS));
         assert_eq!(dedup.clients(), 0);
     }
 
     #[test]
     fn the_client_tables_of_two_shards_are_merged() {
         let client =
-            |name: &'static str, number| ClientNumber { client: Bytes::from_static(name.as_bytes()), number };
+            |name: &'static str, number| ClientRequestId { client: Bytes::from_static(name.as_bytes()), number };
         let (mut one, mut two) = (DedupTable::default(), DedupTable::default());
         one.remember(client("a", 1), done(1), Timestamp::from_wall_ms(5));
         two.remember(client("a", 2), done(2), Timestamp::from_wall_ms(9));
@@ -329,20 +329,20 @@ mod tests {
         assert_eq!(one.repeated(&client("a", 1)), Some(done(1)));
         assert_eq!(one.repeated(&client("a", 2)), Some(done(2)));
         assert_eq!((one.repeated(&client("b", 7)), one.repeated(&client("b", 8))), (Some(done(7)), None));
-        one.age(Timestamp::from_wall_ms(2 + NUMBERED_CLIENT_KEPT_MS));
+        one.age(Timestamp::from_wall_ms(2 + IDEMPOTENT_REPLY_RETENTION_MS));
         assert_eq!(one.clients(), 1, "each is as old as its newest write");
     }
 
     #[test]
     fn a_client_is_forgotten_when_the_time_has_passed_and_not_when_clocks_were_set_forward() {
         let mut dedup = DedupTable::default();
-        let number = ClientNumber { client: Bytes::from_static(b"c"), number: 1 };
+        let number = ClientRequestId { client: Bytes::from_static(b"c"), number: 1 };
         dedup.remember(number.clone(), done(1), Timestamp::from_wall_ms(1_000));
         let hour_ms = 3_600_000;
         dedup.keep_longer(hour_ms);
         dedup.age(Timestamp::from_wall_ms(2_000 + hour_ms));
         assert_eq!(dedup.repeated(&number), Some(done(1)));
-        dedup.age(Timestamp::from_wall_ms(1_000 + hour_ms + NUMBERED_CLIENT_KEPT_MS));
+        dedup.age(Timestamp::from_wall_ms(1_000 + hour_ms + IDEMPOTENT_REPLY_RETENTION_MS));
         assert_eq!(dedup.repeated(&number), None);
     }
 }

@@ -90,18 +90,18 @@ pub(crate) fn weigh<'a>(state: &ShardState, write: &'a Write) -> Growth<'a> {
                 BitmapWrite::Set { offset, .. } => offset / 8 + 1,
                 BitmapWrite::Fields { steps, .. } => steps.iter().map(end_of).max().unwrap_or(0),
                 BitmapWrite::Combine { .. } => keys.iter().map(held).max().unwrap_or(0),
-                BitmapWrite::AddToSketch { .. } | BitmapWrite::MergeSketches { .. } => HYPERLOGLOG_BYTES,
+                BitmapWrite::HyperLogLogAdd { .. } | BitmapWrite::HyperLogLogMerge { .. } => HYPERLOGLOG_BYTES,
             };
             made(bytes.max(held(to)), keys, to)
         }
         Write::Selection(write) => {
             let (to, from) = write.keys();
             let gets = match write {
-                SelectionWrite::Sorted { query, .. } if query.looks_elsewhere() => {
+                SelectionWrite::Sorted { query, .. } if query.reads_other_keys() => {
                     query.get.len() as u64 * held(from) + sort::fetched_bytes(state, from, query)
                 }
                 SelectionWrite::Sorted { query, .. } => query.get.len() as u64 * held(from),
-                SelectionWrite::Places { .. } => 0,
+                SelectionWrite::GeoSearch { .. } => 0,
             };
             made(held(from) + gets, one(from), to)
         }

@@ -40,7 +40,7 @@ struct KeyState {
 impl ShardMachine {
     /// Captures the keys of a write before it is applied. Empty if notifications are disabled.
     pub(super) fn before(&self, write: &Write, at: Timestamp) -> Vec<Before> {
-        if !self.notifications.are_told() {
+        if !self.notifications.is_enabled() {
             return Vec::new();
         }
         let look = |key: &Bytes| Before { key: key.clone(), item: self.look(key, write, at) };
@@ -84,7 +84,7 @@ impl ShardMachine {
 
     /// Emits the notification for an expired key.
     pub(super) fn notify_expired(&mut self, key: &[u8]) {
-        if self.notifications.are_told() {
+        if self.notifications.is_enabled() {
             self.notify(KeyEvents::EXPIRED, "expired", key);
         }
     }
@@ -99,7 +99,7 @@ impl ShardMachine {
 
     fn notify(&mut self, class: KeyEvents, event: &'static str, key: &[u8]) {
         let database = Database::of(key);
-        if !self.notifications.have(class) || database == Database::SCRIPTS {
+        if !self.notifications.contains(class) || database == Database::SCRIPTS {
             return;
         }
         let (number, key, event) =
@@ -108,10 +108,10 @@ impl ShardMachine {
             let channel = [format!("__{kind}@{number}__:").as_bytes(), about].concat().into();
             self.published.push(Publication { channel, message: message.clone(), is_sharded: false });
         };
-        if self.notifications.have(KeyEvents::BY_KEY) {
+        if self.notifications.contains(KeyEvents::BY_KEY) {
             publish("keyspace", &key, &event);
         }
-        if self.notifications.have(KeyEvents::BY_EVENT) {
+        if self.notifications.contains(KeyEvents::BY_EVENT) {
             publish("keyevent", &event, &key);
         }
     }
@@ -135,8 +135,8 @@ fn changed_by(write: &Write) -> Vec<&Bytes> {
         Write::Key(KeyWrite::Copy { to, .. })
         | Write::Set(SetWrite::Store { to, .. })
         | Write::SortedSet(SortedSetWrite::Store { to, .. } | SortedSetWrite::StoreRange { to, .. })
-        | Write::Bitmap(BitmapWrite::Combine { to, .. } | BitmapWrite::MergeSketches { to, .. })
-        | Write::Selection(SelectionWrite::Places { to, .. } | SelectionWrite::Sorted { to, .. }) => vec![to],
+        | Write::Bitmap(BitmapWrite::Combine { to, .. } | BitmapWrite::HyperLogLogMerge { to, .. })
+        | Write::Selection(SelectionWrite::GeoSearch { to, .. } | SelectionWrite::Sorted { to, .. }) => vec![to],
         Write::List(ListWrite::Move { from, to, .. }) if from != to => vec![to, from],
         _ => {
             let mut seen = BTreeSet::new();
@@ -252,11 +252,11 @@ fn name(
             let event = match write {
                 BitmapWrite::Set { .. } | BitmapWrite::Fields { .. } => "setbit",
                 BitmapWrite::Combine { .. } => "set",
-                BitmapWrite::AddToSketch { .. } | BitmapWrite::MergeSketches { .. } => "pfadd",
+                BitmapWrite::HyperLogLogAdd { .. } | BitmapWrite::HyperLogLogMerge { .. } => "pfadd",
             };
             (KeyEvents::STRING, event)
         }
-        Write::Selection(SelectionWrite::Places { .. }) => (KeyEvents::SORTED_SET, "geosearchstore"),
+        Write::Selection(SelectionWrite::GeoSearch { .. }) => (KeyEvents::SORTED_SET, "geosearchstore"),
         Write::Selection(SelectionWrite::Sorted { .. }) => (KeyEvents::LIST, "sortstore"),
     })
 }

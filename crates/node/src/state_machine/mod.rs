@@ -42,7 +42,7 @@ use proto::error::Failure;
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, NodeId, ReplicaId, Slot};
 use proto::key_events::KeyEvents;
-use proto::log_entry::{ClientNumber, Deed, LogEntry, StreamPosition};
+use proto::log_entry::{ClientRequestId, EntryAction, LogEntry, ChannelPosition};
 use proto::ops::{KeyWrite, Write};
 use proto::outcome::{Certificate, Outcome};
 use proto::subscribers::Publication;
@@ -58,7 +58,7 @@ pub enum Applied {
     /// The outcome of a write from a coordinator's write channel.
     Write {
         /// The write's position in its channel.
-        position: StreamPosition,
+        position: ChannelPosition,
         /// The write's outcome.
         outcome: Outcome,
         /// The dots that the writer now depends on, if the write read existing data.
@@ -69,14 +69,14 @@ pub enum Applied {
     /// A read from a coordinator's write channel, to be served from the current state.
     Read {
         /// The read's position in its channel.
-        position: StreamPosition,
+        position: ChannelPosition,
         /// The encoded read.
         read: Bytes,
     },
     /// A write arrived before its predecessor in the write channel. The entry changed nothing.
     Gap {
         /// The write's position in its channel.
-        position: StreamPosition,
+        position: ChannelPosition,
         /// The number up to which the channel is applied.
         mark: u64,
     },
@@ -241,10 +241,10 @@ impl StateMachine {
         let entry = decoded(data);
         let at = self.stamp(entry.as_ref());
         match entry {
-            Some(LogEntry::Rebuilt { replica, nonce, folder, .. }) => {
+            Some(LogEntry::Rebuilt { replica, nonce, data_dir: folder, .. }) => {
                 self.take_in(replica, Rebuild { nonce, folder }, None);
             }
-            Some(LogEntry::Admitted { replica, nonce, folder, base, .. }) => {
+            Some(LogEntry::Admitted { replica, nonce, data_dir: folder, base, .. }) => {
                 self.take_in(replica, Rebuild { nonce, folder }, Some((at, base)));
             }
             _ => {}
@@ -254,7 +254,7 @@ impl StateMachine {
                 shard.expire(at, entry.as_ref());
                 if let (Some(touched), Some(entry)) = (&mut shard.touched, &entry)
                     && (!shard.arbitration.planted.is(Planted::WokenByPushesOnly)
-                        || matches!(entry, LogEntry::Write { deed: Deed::Apply(_), .. }))
+                        || matches!(entry, LogEntry::Write { action: EntryAction::Apply(_), .. }))
                 {
                     touched.keys.extend(written_by(entry, &shard.two_phase).into_iter().cloned());
                     touched.is_everything |= empties(entry, &shard.two_phase);
@@ -265,8 +265,8 @@ impl StateMachine {
                 shard.dedup.age(at);
                 shard.two_phase.age(at);
                 let applied = match entry {
-                    Some(LogEntry::Write { position, client, deed, .. }) => {
-                        shard.write(at, position, client, deed)
+                    Some(LogEntry::Write { position, client, action, .. }) => {
+                        shard.write(at, position, client, action)
                     }
                     Some(LogEntry::Tentative { operation, .. }) => {
                         let before = shard.before(&operation.write, at);
@@ -331,7 +331,7 @@ impl StateMachine {
         match listing {
             _ if !is_news => {}
             Some((at, base)) => {
-                shard.origins.list(Origin::of_folder(replica.node(), rebuild.folder), at, base);
+                shard.origins.list(Origin::of_data_dir(replica.node(), rebuild.folder), at, base);
             }
             None => shard.origins.list_data_dirs(replica.node(), rebuild.folder, &shard.arbitration),
         }
@@ -445,9 +445,9 @@ impl ShardMachine {
     fn write(
         &mut self,
         at: Timestamp,
-        position: StreamPosition,
-        client: Option<ClientNumber>,
-        deed: Deed,
+        position: ChannelPosition,
+        client: Option<ClientRequestId>,
+        action: EntryAction,
     ) -> Applied {
         let place = self.dedup.place(&position);
         match place {
@@ -469,45 +469,45 @@ impl ShardMachine {
                 return Applied::Quietly;
             }
         }
-        if let Deed::Read(read) = deed {
+        if let EntryAction::Read(read) = action {
             self.dedup.read(&position);
             return Applied::Read { position, read };
         }
         let repeated = client.as_ref().and_then(|client| self.dedup.repeated(client));
         // A duplicate forward rarely reaches the log, because leaders reject it.
         let repeated = repeated.filter(|_| !self.arbitration.planted.is(Planted::RepeatAppliedAgain));
-        let changes = matches!(deed, Deed::Apply(_) | Deed::Together(_) | Deed::Prepare(_) | Deed::Commit(_));
+        let changes = matches!(action, EntryAction::Apply(_) | EntryAction::Together(_) | EntryAction::Prepare(_) | EntryAction::Commit(_));
         let fresh = repeated.is_none() && changes;
         let mut dots = Dots::NONE;
-        let outcome = match (repeated, deed) {
+        let outcome = match (repeated, action) {
             (Some(outcome), _) => {
                 reached(Mark::ClientNumberKnown);
                 dots = self.arbitration.all_dots();
                 outcome
             }
             // No leader puts a script into the log.
-            (None, Deed::Nothing | Deed::Read(_) | Deed::Run(_)) => Outcome::Failed(Failure::unknown()),
-            (None, Deed::RefuseForMemory) => Outcome::Failed(Failure::out_of_memory()),
-            (None, Deed::RefuseForDisk) => Outcome::Failed(Failure::disk_full()),
-            (None, Deed::Apply(write)) => {
+            (None, EntryAction::Nothing | EntryAction::Read(_) | EntryAction::Run(_)) => Outcome::Failed(Failure::unknown()),
+            (None, EntryAction::RejectOutOfMemory) => Outcome::Failed(Failure::out_of_memory()),
+            (None, EntryAction::RejectDiskFull) => Outcome::Failed(Failure::disk_full()),
+            (None, EntryAction::Apply(write)) => {
                 let applied = self.apply_write(at, &write, &mut dots);
                 let certificate =
                     Certificate { version: applied.version, as_of: at, served_by: NodeId::default() };
                 Outcome::Done { reply: applied.reply, certificate }
             }
-            (None, Deed::Together(transaction)) => {
+            (None, EntryAction::Together(transaction)) => {
                 let (applied, seen) = self.apply_together(at, &transaction);
                 dots = seen;
                 let certificate =
                     Certificate { version: applied.version, as_of: at, served_by: NodeId::default() };
                 Outcome::Done { reply: applied.reply, certificate }
             }
-            (None, Deed::Prepare(part)) => {
+            (None, EntryAction::Prepare(part)) => {
                 let (outcome, seen) = self.prepare(at, *part);
                 dots = seen;
                 outcome
             }
-            (None, Deed::Commit(part)) => {
+            (None, EntryAction::Commit(part)) => {
                 let (outcome, seen) = self.commit(at, &part);
                 dots = seen;
                 outcome
@@ -535,13 +535,13 @@ impl DirectoryMachine {
 /// The writes of an entry.
 fn writes_of<'a>(entry: &'a LogEntry, two_phase: &'a TwoPhase) -> Vec<&'a Write> {
     match entry {
-        LogEntry::Write { deed: Deed::Commit(part), .. } => part.transaction.writes().collect(),
+        LogEntry::Write { action: EntryAction::Commit(part), .. } => part.transaction.writes().collect(),
         LogEntry::Decided { committed: Some(_), id, .. } => two_phase
             .prepared()
             .filter(|part| part.id == *id)
             .map_or_else(Vec::new, |part| part.transaction.writes().collect()),
-        LogEntry::Write { deed: Deed::Apply(write), .. } => vec![write],
-        LogEntry::Write { deed: Deed::Together(transaction), .. } => transaction.writes().collect(),
+        LogEntry::Write { action: EntryAction::Apply(write), .. } => vec![write],
+        LogEntry::Write { action: EntryAction::Together(transaction), .. } => transaction.writes().collect(),
         LogEntry::Tentative { operation, .. } => vec![&operation.write],
         _ => Vec::new(),
     }

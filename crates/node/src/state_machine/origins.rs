@@ -59,7 +59,7 @@ impl Origins {
     /// Handles an earlier version's entry that readmits a replica with the data directory of this
     /// number. Every data directory up to that one may have accepted writes.
     pub(super) fn list_data_dirs(&mut self, node: NodeId, data_dir_number: u32, arbitration: &Arbitration) {
-        let all = (1..=data_dir_number).map(|data_dir_number| Origin::of_folder(node, data_dir_number));
+        let all = (1..=data_dir_number).map(|data_dir_number| Origin::of_data_dir(node, data_dir_number));
         for origin in all.filter(|origin| !arbitration.is_closed(*origin)) {
             self.0.entry(origin).or_insert(Listing { since: None, base: 0 });
         }

@@ -231,7 +231,7 @@ fn scope_of(read: &Read) -> ReadScope<'_> {
         Read::Stream(read) => ReadScope::Keys(read.keys()),
         Read::Bitmap(read) => ReadScope::Keys(read.keys()),
         // The elements may name any key.
-        Read::Selection(SelectionRead::Sorted { query, .. }) if query.looks_elsewhere() => {
+        Read::Selection(SelectionRead::Sorted { query, .. }) if query.reads_other_keys() => {
             ReadScope::KeySpace
         }
         Read::Selection(read) => one(read.key()),

@@ -24,9 +24,9 @@ use proto::error::{ErrorKind, Failure};
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, NodeId};
 use proto::limits::MAX_HELD_OF_KEY;
-use proto::ops::{Meaning, Write};
+use proto::ops::{WeakSemantics, Write};
 use proto::outcome::{Certificate, Outcome};
-use proto::peer::WhyNotTaken;
+use proto::peer::RejectReason;
 use proto::reply::Reply;
 use proto::session::Session;
 use proto::slots::slot_of;
@@ -100,7 +100,7 @@ impl Tentative {
         let is_listed = machine.listed_by(self.origin).is_some();
         if !is_listed && !ctx.config.planted.is(Planted::TakesUnlisted) {
             reached(Mark::WeakOriginNotListed);
-            not_taken(ctx, id, request, WhyNotTaken::NotLeader { leader: NodeId(0) });
+            not_taken(ctx, id, request, RejectReason::NotLeader { leader: NodeId(0) });
             return Err(NotAccepted::Over);
         }
         let bound = machine.arbitration.floor().max(shard.holdings.promised);
@@ -129,7 +129,7 @@ impl Tentative {
         }
         let seen = request.session.as_ref().map(|session| session.hlc).unwrap_or_default();
         if !ctx.clock.merge_session(seen, ctx.now.wall_ms) {
-            not_taken(ctx, id, request, WhyNotTaken::Busy);
+            not_taken(ctx, id, request, RejectReason::Busy);
             return Err(NotAccepted::Over);
         }
         Ok(writes)
@@ -154,7 +154,7 @@ impl Tentative {
                 return Err(key_is_full().into());
             }
             let mut estimate = overlay::estimate(machine, &held, write);
-            if let Some(session) = session.as_mut().filter(|_| write.answers_from_state()) {
+            if let Some(session) = session.as_mut().filter(|_| write.reply_depends_on_state()) {
                 // This origin's earlier writes count even if they are not durable yet, because the
                 // reply is sent only after they are.
                 let own = Dot { origin: self.origin, number: self.newest };
@@ -259,8 +259,8 @@ fn certificate(ctx: &TentativeContext<'_>, machine: &ShardMachine, version: Time
 
 /// The newest strong write that this write hides and could lose to. The writer's session joins it.
 fn hidden_strong_time(machine: &ShardMachine, write: &Write) -> Timestamp {
-    match (single_key(write), write.meaning()) {
-        (Some(key), Some(Meaning::Assigns | Meaning::AssignsElements(_))) => strong_time(machine, key),
+    match (single_key(write), write.weak_semantics()) {
+        (Some(key), Some(WeakSemantics::Assigns | WeakSemantics::AssignsElements(_))) => strong_time(machine, key),
         _ => Timestamp::ZERO,
     }
 }

@@ -42,7 +42,7 @@ impl Tentative {
         let Some((machine, leader_state)) = ctx.groups.led(id) else { return };
         let marks = machine.arbitration.marks();
         let earlier = machine.rebuilds.iter().flat_map(|(replica, rebuild)| {
-            (1..rebuild.folder).map(move |data_dir_number| Origin::of_folder(replica.node(), data_dir_number))
+            (1..rebuild.folder).map(move |data_dir_number| Origin::of_data_dir(replica.node(), data_dir_number))
         });
         let removed = machine.origins.iter().filter(|origin| ctx.routing.is_former(origin.node));
         let gone: BTreeSet<Origin> =
@@ -107,7 +107,7 @@ impl Tentative {
         let is_closed =
             |origin: &Origin| ctx.groups.shards().all(|shard| shard.arbitration.mark(*origin) >= LAST_NUMBER);
         (1..data_dir_number)
-            .map(|data_dir_number| Origin::of_folder(self.origin.node, data_dir_number))
+            .map(|data_dir_number| Origin::of_data_dir(self.origin.node, data_dir_number))
             .filter(is_closed)
             .map(|origin| Watermark { origin, number: LAST_NUMBER, at })
             .collect()

@@ -1,7 +1,7 @@
 //! Hints: eventual writes that this node stores for a shard that it does not replicate, while no
 //! replica is reachable.
 //!
-//! A hint is an ordinary tentative write with a separate origin (`Origin::hints_of_folder`). It has
+//! A hint is an ordinary tentative write with a separate origin (`Origin::hints_of_data_dir`). It has
 //! no dependencies and has seen nothing, so its holder needs none of the shard's state. Nothing
 //! depends on it either: it is in no overlay, no session or key has its dot, and no gc floor or
 //! watermark waits for it.
@@ -37,7 +37,7 @@ use proto::error::{ErrorKind, Failure};
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex, NodeId};
 use proto::limits::{MAX_HELD_OF_KEY, MAX_HINT_BYTES, MAX_HINTS};
-use proto::log_entry::ClientNumber;
+use proto::log_entry::ClientRequestId;
 use proto::ops::Write;
 use proto::outcome::{Certificate, Outcome};
 use proto::peer::Message;
@@ -154,7 +154,7 @@ impl Tentative {
         &self,
         ctx: &TentativeContext<'_>,
         write: &Write,
-        client: Option<&ClientNumber>,
+        client: Option<&ClientRequestId>,
     ) -> Result<Vec<Write>, Failure> {
         if let Some(refusal) = ctx.rejection_of(write) {
             return Err(refusal.failure());

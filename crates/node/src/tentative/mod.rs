@@ -159,7 +159,7 @@ impl Tentative {
         groups: &[GroupId],
         resolved: impl Fn(GroupId) -> Option<(Dots, Timestamp)>,
     ) -> Result<(Tentative, Timestamp), String> {
-        let origin = Origin::of_folder(node, data_dir_number);
+        let origin = Origin::of_data_dir(node, data_dir_number);
         let (journal, kept) = Journal::recover(found)?;
         let mut shards: GroupMap<Shard> = GroupMap::default();
         let (mut newest, mut own, mut clock) = (0, OwnWatermark::default(), Timestamp::ZERO);
@@ -180,7 +180,7 @@ impl Tentative {
             journal,
             shards,
             own,
-            hints: Hints::new(Origin::hints_of_folder(node, data_dir_number)),
+            hints: Hints::new(Origin::hints_of_data_dir(node, data_dir_number)),
             watermarks: Watermarks::default(),
             to_complete: PendingWatermarks::default(),
             once: Once::default(),
@@ -331,5 +331,5 @@ fn answer(
     session: Session,
     dot: Option<Dot>,
 ) -> Message {
-    Message::TentativeAnswer { incarnation, id, outcome, session, dot }
+    Message::TentativeReply { incarnation, id, outcome, session, dot }
 }

@@ -24,7 +24,7 @@ use crate::state_machine::ShardMachine;
 use directory::routing::Routing;
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, GroupId, NodeId};
-use proto::limits::{MAX_FOLDS_OF_ORIGIN, MAX_UNRESOLVED_SHARDS};
+use proto::limits::{MAX_WATERMARKS_PER_ORIGIN, MAX_UNRESOLVED_SHARDS};
 use proto::peer::Message;
 use proto::tentative::{Origin, PendingWatermark, Watermark};
 use proto::time::Mono;
@@ -51,7 +51,7 @@ impl PendingWatermarks {
         let all = self.pending.entry(pending.watermark.origin).or_default();
         if all.last().is_none_or(|newest| newest.watermark.number < pending.watermark.number) {
             all.push(pending);
-            thin_out(all, MAX_FOLDS_OF_ORIGIN);
+            thin_out(all, MAX_WATERMARKS_PER_ORIGIN);
         }
     }
 

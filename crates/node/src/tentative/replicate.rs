@@ -320,7 +320,7 @@ pub(super) fn is_valid(operation: &Operation, id: GroupId, routing: &Routing) ->
         && is_free
         && operation.predecessor < operation.dot.number
         && dots.iter().all(|dots| dots.iter().all(|dot| dot.number <= LAST_NUMBER))
-        && operation.write.meaning().is_some()
+        && operation.write.weak_semantics().is_some()
         && crate::state_machine::apply::single_key(&operation.write).is_some_and(is_ours)
 }
 

@@ -15,7 +15,7 @@
 //! `tentative::own_watermark` computes this node's watermark.
 
 use proto::hlc::Timestamp;
-use proto::limits::MAX_FOLDS_OF_ORIGIN;
+use proto::limits::MAX_WATERMARKS_PER_ORIGIN;
 use proto::session::Session;
 use proto::tentative::{Dot, Dots, Origin, Watermark};
 use std::collections::BTreeMap;
@@ -32,7 +32,7 @@ impl Watermarks {
             return false;
         }
         watermarks.push(watermark);
-        thin_out(watermarks, MAX_FOLDS_OF_ORIGIN);
+        thin_out(watermarks, MAX_WATERMARKS_PER_ORIGIN);
         true
     }
 
@@ -129,11 +129,11 @@ mod tests {
     #[test]
     fn the_earliest_covering_watermark_gives_the_time_and_the_newest_is_always_kept() {
         let mut watermarks = Watermarks::default();
-        let last = 10 * MAX_FOLDS_OF_ORIGIN as u64;
+        let last = 10 * MAX_WATERMARKS_PER_ORIGIN as u64;
         for number in 1..=last {
             assert!(watermarks.learn(fold(number, 10 * number)));
             assert_eq!(watermarks.newest().collect::<Vec<_>>(), [fold(number, 10 * number)]);
-            assert!(watermarks.0[&origin(1)].len() <= MAX_FOLDS_OF_ORIGIN);
+            assert!(watermarks.0[&origin(1)].len() <= MAX_WATERMARKS_PER_ORIGIN);
         }
         for number in 1..=last {
             let at = watermarks.fold(&mut [dot(1, number)].into_iter().collect());

@@ -24,10 +24,10 @@ use crate::state_machine::arbitration::overlay;
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, GroupId, Incarnation, NodeId};
 use proto::limits::MAX_WAITING_TENTATIVE;
-use proto::log_entry::ClientNumber;
-use proto::ops::{KeyRead, Meaning, Read, Write};
+use proto::log_entry::ClientRequestId;
+use proto::ops::{KeyRead, WeakSemantics, Read, Write};
 use proto::outcome::{Certificate, Outcome};
-use proto::peer::{Message, Untaken, WhyNotTaken};
+use proto::peer::{Message, RejectedRequest, RejectReason};
 use proto::session::Session;
 use proto::tentative::{Dot, Dots, Operation};
 use proto::time::Mono;
@@ -67,7 +67,7 @@ pub enum Weak {
         /// The write.
         write: Write,
         /// The client's request ID.
-        client: Option<ClientNumber>,
+        client: Option<ClientRequestId>,
         /// The number of nodes on which the write must be durable before the reply.
         required_replicas: usize,
     },
@@ -138,8 +138,8 @@ impl Tentative {
             {
                 return self.keep_hint(ctx, id, &request);
             }
-            None => WhyNotTaken::NotLeader { leader: NodeId(0) },
-            Some(shard) if shard.waiting.requests.len() >= MAX_WAITING_TENTATIVE => WhyNotTaken::Busy,
+            None => RejectReason::NotLeader { leader: NodeId(0) },
+            Some(shard) if shard.waiting.requests.len() >= MAX_WAITING_TENTATIVE => RejectReason::Busy,
             Some(shard) => {
                 shard.waiting.requests.push(WaitingRequest { request, expiry_until: None });
                 ctx.dirty.insert(id);
@@ -218,7 +218,7 @@ impl Tentative {
         expiry_over: bool,
     ) -> Result<(), MissingDependency> {
         let Some(machine) = ctx.groups.shard(id) else {
-            not_taken(ctx, id, request, WhyNotTaken::NotLeader { leader: NodeId(0) });
+            not_taken(ctx, id, request, RejectReason::NotLeader { leader: NodeId(0) });
             return Ok(());
         };
         let safe = machine.safe_time();
@@ -269,12 +269,12 @@ impl Tentative {
         let mut shown = overlay::read(machine, &operations, wall_ms.max(safe.wall_ms()), read);
         if request.session.is_some() {
             let is_plain =
-                operations.iter().all(|operation| operation.write.meaning() == Some(Meaning::Assigns));
+                operations.iter().all(|operation| operation.write.weak_semantics() == Some(WeakSemantics::Assigns));
             let own = self.own();
             self.check_dependencies(id, machine, own, is_plain, &mut shown.seen, &mut shown.dots)?;
         }
         let certificate = Certificate { version: shown.version, as_of: safe, served_by: ctx.outbox.me() };
-        let message = Message::ReadAnswer {
+        let message = Message::ReadReply {
             incarnation: request.incarnation,
             id: request.id,
             outcome: Outcome::Done { reply: shown.reply, certificate },
@@ -294,11 +294,11 @@ pub(super) fn not_taken(
     ctx: &mut TentativeContext<'_>,
     id: GroupId,
     request: &WeakRequest,
-    why: WhyNotTaken,
+    why: RejectReason,
 ) {
     let what = match request.what {
-        Weak::Read(_) => Untaken::Read(request.id),
-        Weak::Write { .. } => Untaken::Tentative(request.id),
+        Weak::Read(_) => RejectedRequest::Read(request.id),
+        Weak::Write { .. } => RejectedRequest::Tentative(request.id),
     };
     let incarnation = request.incarnation;
     ctx.outbox.answer(request.coordinator, Message::NotTaken { group: id, incarnation, what, why });

@@ -10,7 +10,7 @@ use crate::ops::{BitField, BitOperation, BitRange, BitStep, BitmapRead, BitmapWr
 use crate::reply::Reply;
 use bytes::Bytes;
 
-type Parsed = Result<Command, Reply>;
+type ParseResult = Result<Command, Reply>;
 
 pub(super) const ROWS: &[Row] = &[
     Row::new("bitcount", -2, &["readonly"], Family::Data(bitcount))
@@ -75,7 +75,7 @@ fn offset(argument: &[u8]) -> Result<u64, Reply> {
         .ok_or_else(|| Reply::error("ERR bit offset is not an integer or out of range"))
 }
 
-fn setbit(_: &Row, argv: &[Bytes]) -> Parsed {
+fn setbit(_: &Row, argv: &[Bytes]) -> ParseResult {
     let (key, offset) = (argv[1].clone(), offset(&argv[2])?);
     let bit = match &argv[3][..] {
         b"0" => false,
@@ -85,7 +85,7 @@ fn setbit(_: &Row, argv: &[Bytes]) -> Parsed {
     write(&argv[1], Write::Bitmap(BitmapWrite::Set { key, offset, bit }))
 }
 
-fn getbit(_: &Row, argv: &[Bytes]) -> Parsed {
+fn getbit(_: &Row, argv: &[Bytes]) -> ParseResult {
     let (key, offset) = (argv[1].clone(), offset(&argv[2])?);
     read(&argv[1], Read::Bitmap(BitmapRead::Get { key, offset }))
 }
@@ -108,7 +108,7 @@ fn range(arguments: &[Bytes]) -> Result<Option<BitRange>, Reply> {
     })
 }
 
-fn bitcount(_: &Row, argv: &[Bytes]) -> Parsed {
+fn bitcount(_: &Row, argv: &[Bytes]) -> ParseResult {
     if argv.len() == 3 {
         return Err(syntax());
     }
@@ -116,7 +116,7 @@ fn bitcount(_: &Row, argv: &[Bytes]) -> Parsed {
     read(&argv[1], Read::Bitmap(BitmapRead::Count { key, range }))
 }
 
-fn bitpos(_: &Row, argv: &[Bytes]) -> Parsed {
+fn bitpos(_: &Row, argv: &[Bytes]) -> ParseResult {
     let bit = match super::arguments::integer(&argv[2])? {
         0 => false,
         1 => true,
@@ -126,7 +126,7 @@ fn bitpos(_: &Row, argv: &[Bytes]) -> Parsed {
     read(&argv[1], Read::Bitmap(BitmapRead::Position { key: argv[1].clone(), bit, range }))
 }
 
-fn bitop(_: &Row, argv: &[Bytes]) -> Parsed {
+fn bitop(_: &Row, argv: &[Bytes]) -> ParseResult {
     let operation = match () {
         () if is(&argv[1], "AND") => BitOperation::And,
         () if is(&argv[1], "OR") => BitOperation::Or,
@@ -166,7 +166,7 @@ fn field(kind: &[u8], at: &[u8]) -> Result<BitField, Reply> {
     Ok(BitField { is_signed, width_bits: width as u8, offset_bits })
 }
 
-fn fields(argv: &[Bytes], only_reads: bool) -> Parsed {
+fn fields(argv: &[Bytes], only_reads: bool) -> ParseResult {
     let (mut steps, mut overflow, mut rest) = (Vec::new(), Overflow::Wrap, &argv[2..]);
     let integer = super::arguments::integer;
     while let [word, after @ ..] = rest {
@@ -205,25 +205,25 @@ fn fields(argv: &[Bytes], only_reads: bool) -> Parsed {
     write(&argv[1], Write::Bitmap(BitmapWrite::Fields { key, steps }))
 }
 
-fn bitfield(_: &Row, argv: &[Bytes]) -> Parsed {
+fn bitfield(_: &Row, argv: &[Bytes]) -> ParseResult {
     fields(argv, false)
 }
 
-fn bitfield_ro(_: &Row, argv: &[Bytes]) -> Parsed {
+fn bitfield_ro(_: &Row, argv: &[Bytes]) -> ParseResult {
     fields(argv, true)
 }
 
-fn pfadd(_: &Row, argv: &[Bytes]) -> Parsed {
+fn pfadd(_: &Row, argv: &[Bytes]) -> ParseResult {
     let (key, elements) = (argv[1].clone(), argv[2..].to_vec());
-    write(&argv[1], Write::Bitmap(BitmapWrite::AddToSketch { key, elements }))
+    write(&argv[1], Write::Bitmap(BitmapWrite::HyperLogLogAdd { key, elements }))
 }
 
-fn pfmerge(_: &Row, argv: &[Bytes]) -> Parsed {
-    let merge = BitmapWrite::MergeSketches { to: argv[1].clone(), keys: argv[2..].to_vec() };
+fn pfmerge(_: &Row, argv: &[Bytes]) -> ParseResult {
+    let merge = BitmapWrite::HyperLogLogMerge { to: argv[1].clone(), keys: argv[2..].to_vec() };
     write_to_keys(argv[1..].iter(), Write::Bitmap(merge))
 }
 
-fn pfcount(_: &Row, argv: &[Bytes]) -> Parsed {
-    let count = BitmapRead::CountDifferent { keys: argv[1..].to_vec() };
+fn pfcount(_: &Row, argv: &[Bytes]) -> ParseResult {
+    let count = BitmapRead::HyperLogLogCount { keys: argv[1..].to_vec() };
     read_of_keys(argv[1..].iter(), Read::Bitmap(count))
 }

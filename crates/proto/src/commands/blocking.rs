@@ -15,7 +15,7 @@ use crate::reply::Reply;
 use crate::slots::slot_of;
 use bytes::Bytes;
 
-type Parsed = Result<Command, Reply>;
+type ParseResult = Result<Command, Reply>;
 
 pub(super) const ROWS: &[Row] = &[
     Row::new("blmove", 6, &["write", "denyoom", "noscript", "blocking"], Family::Data(blmove))
@@ -78,7 +78,7 @@ fn timeout(argument: &[u8]) -> Result<Option<u64>, Reply> {
     Ok((ms > 0.0).then_some(ms as u64))
 }
 
-fn blocking(pops: Vec<(Slot, Write)>, timeout_ms: Option<u64>) -> Parsed {
+fn blocking(pops: Vec<(Slot, Write)>, timeout_ms: Option<u64>) -> ParseResult {
     let tries = pops.into_iter().map(|(slot, pop)| (slot, Step::Write(pop))).collect();
     Ok(Command::Blocking(Box::new(Blocking { tries, timeout_ms })))
 }
@@ -90,49 +90,49 @@ fn by_slot(keys: &[Bytes], pop: impl Fn(Vec<Bytes>) -> Write) -> Vec<(Slot, Writ
 }
 
 /// A non-blocking pop from the first of these keys that has an element.
-pub(super) fn first_of(keys: Vec<Bytes>, pop: impl Fn(Vec<Bytes>) -> Write) -> Parsed {
+pub(super) fn first_of(keys: Vec<Bytes>, pop: impl Fn(Vec<Bytes>) -> Write) -> ParseResult {
     match one_slot(keys.iter()) {
         Some(slot) => Ok(Command::Write { slot, write: pop(keys) }),
         None => blocking(by_slot(&keys, pop), Some(0)),
     }
 }
 
-fn first(argv: &[Bytes], pop: impl Fn(Vec<Bytes>) -> Write) -> Parsed {
+fn first(argv: &[Bytes], pop: impl Fn(Vec<Bytes>) -> Write) -> ParseResult {
     let (last, keys) = argv[1..].split_last().ok_or_else(syntax)?;
     blocking(by_slot(keys, pop), timeout(last)?)
 }
 
-fn blpop(_: &Row, argv: &[Bytes]) -> Parsed {
+fn blpop(_: &Row, argv: &[Bytes]) -> ParseResult {
     first(argv, |keys| Write::List(ListWrite::PopFirst { keys, end: End::Left }))
 }
 
-fn brpop(_: &Row, argv: &[Bytes]) -> Parsed {
+fn brpop(_: &Row, argv: &[Bytes]) -> ParseResult {
     first(argv, |keys| Write::List(ListWrite::PopFirst { keys, end: End::Right }))
 }
 
-fn bzpopmin(_: &Row, argv: &[Bytes]) -> Parsed {
+fn bzpopmin(_: &Row, argv: &[Bytes]) -> ParseResult {
     first(argv, |keys| Write::SortedSet(SortedSetWrite::PopFirst { keys, end: ScoreEnd::Min }))
 }
 
-fn bzpopmax(_: &Row, argv: &[Bytes]) -> Parsed {
+fn bzpopmax(_: &Row, argv: &[Bytes]) -> ParseResult {
     first(argv, |keys| Write::SortedSet(SortedSetWrite::PopFirst { keys, end: ScoreEnd::Max }))
 }
 
-fn move_element(argv: &[Bytes], from_end: End, to_end: End) -> Parsed {
+fn move_element(argv: &[Bytes], from_end: End, to_end: End) -> ParseResult {
     let timeout_ms = timeout(argv.last().expect("it has arguments"))?;
     let (from, to) = (argv[1].clone(), argv[2].clone());
     blocking(vec![(slot_of(&from), Write::List(ListWrite::Move { from, to, from_end, to_end }))], timeout_ms)
 }
 
-fn blmove(_: &Row, argv: &[Bytes]) -> Parsed {
+fn blmove(_: &Row, argv: &[Bytes]) -> ParseResult {
     move_element(argv, end(&argv[3])?, end(&argv[4])?)
 }
 
-fn brpoplpush(_: &Row, argv: &[Bytes]) -> Parsed {
+fn brpoplpush(_: &Row, argv: &[Bytes]) -> ParseResult {
     move_element(argv, End::Right, End::Left)
 }
 
-fn blmpop(_: &Row, argv: &[Bytes]) -> Parsed {
+fn blmpop(_: &Row, argv: &[Bytes]) -> ParseResult {
     let timeout_ms = timeout(&argv[1])?;
     let (keys, rest) = counted_keys(argv, 2, numkeys_too_few, syntax)?;
     let end = end(argv.get(rest).ok_or_else(syntax)?)?;
@@ -140,7 +140,7 @@ fn blmpop(_: &Row, argv: &[Bytes]) -> Parsed {
     blocking(by_slot(&keys, |keys| Write::List(ListWrite::MultiPop { keys, end, count })), timeout_ms)
 }
 
-fn bzmpop(_: &Row, argv: &[Bytes]) -> Parsed {
+fn bzmpop(_: &Row, argv: &[Bytes]) -> ParseResult {
     let timeout_ms = timeout(&argv[1])?;
     let (keys, rest) = counted_keys(argv, 2, numkeys_too_few, syntax)?;
     let end = score_end(argv.get(rest).ok_or_else(syntax)?)?;
@@ -155,7 +155,7 @@ fn bzmpop(_: &Row, argv: &[Bytes]) -> Parsed {
 mod tests {
     use super::*;
 
-    fn parse(line: &str) -> Parsed {
+    fn parse(line: &str) -> ParseResult {
         let argv: Vec<Bytes> = line.split(' ').map(|word| Bytes::copy_from_slice(word.as_bytes())).collect();
         super::super::parse(&argv)
     }
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_said_as_redis_says_it() {
+    fn errors_match_redis() {
         assert_eq!(parse("BLPOP a x"), Err(Reply::error("ERR timeout is not a float or out of range")));
         assert_eq!(parse("BLPOP a -1"), Err(Reply::error("ERR timeout is negative")));
         assert_eq!(parse("BLMPOP 1 0 a LEFT"), parse("LMPOP 0 a LEFT"));

@@ -12,7 +12,7 @@ use crate::command::{Command, Request};
 use crate::level::Ladder;
 use crate::limits::{MAX_DEADLINE_MS, MAX_REPLICAS};
 use crate::reply::Reply;
-use crate::span::Spans;
+use crate::span::DurationFormat;
 use bytes::Bytes;
 
 pub(super) const ROWS: &[Row] = &[
@@ -133,7 +133,7 @@ pub fn acks(argument: &[u8]) -> Result<u8, Reply> {
 }
 
 fn span(option: &str, argument: &[u8]) -> Result<u64, Reply> {
-    let milliseconds = Spans { bare_ms: Some(1), units: &[], blanks: false, most_ms: MAX_DEADLINE_MS };
+    let milliseconds = DurationFormat { bare_ms: Some(1), units: &[], blanks: false, max_ms: MAX_DEADLINE_MS };
     milliseconds
         .read(argument)
         // The Redis protocol does not allow leading zeros.
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_set_is_shown_as_it_can_be_set_again() {
+    fn options_round_trip_through_display() {
         let set = parse("linearizable;50ms, causal MAXSTALE 5 acks 2 deadline 100").unwrap();
         assert_eq!(set.to_string(), "linearizable;50ms, causal MAXSTALE 5 DEADLINE 100 ACKS 2");
         assert_eq!(parse(&set.to_string()).unwrap(), set);
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_said() {
+    fn invalid_options_are_rejected() {
         assert!(parse("sequential MAXSTALE").unwrap_err().starts_with("ERR syntax"));
         assert!(parse("sequential MAXSTALE 0").unwrap_err().starts_with("ERR MAXSTALE must be"));
         assert!(parse("sequential MAXSTALE 5ms").unwrap_err().starts_with("ERR MAXSTALE must be"));
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_keeps_what_it_says_itself() {
+    fn request_options_override_connection_options() {
         let set = parse("sequential MAXSTALE 5 DEADLINE 7").unwrap();
         let mut own = Request { level_chosen: true, deadline_ms: Some(1), ..Request::new(Command::DbSize) };
         set.fill(&mut own);

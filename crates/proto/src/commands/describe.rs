@@ -103,7 +103,7 @@ fn keys_of(argv: &[Bytes]) -> Result<(&'static Row, Vec<Bytes>), Reply> {
     }
     let row =
         resolve(argv).map_err(|_| Reply::error("ERR Invalid number of arguments specified for command"))?;
-    if row.keys == KeyRange::NONE && !row.counts_its_keys() {
+    if row.keys == KeyRange::NONE && !row.has_movable_keys() {
         return Err(Reply::error("ERR The command has no key arguments"));
     }
     let positions = row.key_positions(argv);

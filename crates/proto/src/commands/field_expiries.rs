@@ -9,7 +9,7 @@ use crate::ops::{ExpireCondition, HashRead, HashWrite, Read, TtlUnit, Write};
 use crate::reply::Reply;
 use bytes::Bytes;
 
-type Parsed = Result<Command, Reply>;
+type ParseResult = Result<Command, Reply>;
 
 pub(super) const ROWS: &[Row] = &[
     Row::new("hexpire", -6, &["write", "denyoom", "fast"], Family::Data(expire))
@@ -76,7 +76,7 @@ fn fields(words: &[Bytes], no_count: &'static str) -> Result<Vec<Bytes>, Reply> 
 }
 
 /// HEXPIRE, HPEXPIRE, HEXPIREAT and HPEXPIREAT.
-fn expire(row: &Row, argv: &[Bytes]) -> Parsed {
+fn expire(row: &Row, argv: &[Bytes]) -> ParseResult {
     let unit_ms = if row.name.starts_with("hp") { 1 } else { 1_000 };
     let time = u64::try_from(integer(&argv[2])?)
         .map_err(|_| Reply::error("ERR invalid expire time, must be >= 0"))?;
@@ -94,13 +94,13 @@ fn expire(row: &Row, argv: &[Bytes]) -> Parsed {
     )
 }
 
-fn persist(_: &Row, argv: &[Bytes]) -> Parsed {
+fn persist(_: &Row, argv: &[Bytes]) -> ParseResult {
     let (key, fields) = (argv[1].clone(), fields(&argv[2..], NO_COUNT)?);
     write(&argv[1], Write::Hash(HashWrite::Persist { key, fields }))
 }
 
 /// HTTL, HPTTL, HEXPIRETIME and HPEXPIRETIME.
-fn time_to_live(row: &Row, argv: &[Bytes]) -> Parsed {
+fn time_to_live(row: &Row, argv: &[Bytes]) -> ParseResult {
     let unit = match row.name {
         "httl" => TtlUnit::Seconds,
         "hpttl" => TtlUnit::Milliseconds,

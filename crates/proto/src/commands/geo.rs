@@ -14,7 +14,7 @@ use crate::reply::Reply;
 use crate::score::Score;
 use bytes::Bytes;
 
-type Parsed = Result<Command, Reply>;
+type ParseResult = Result<Command, Reply>;
 
 pub(super) const ROWS: &[Row] = &[
     Row::new("geoadd", -5, &["write", "denyoom"], Family::Data(geoadd))
@@ -89,9 +89,9 @@ pub(super) const ROWS: &[Row] = &[
         .levels(Levels::Strong),
 ];
 
-fn number(argument: &[u8], refusal: &str) -> Result<f64, Reply> {
+fn number(argument: &[u8], error: &str) -> Result<f64, Reply> {
     let text = std::str::from_utf8(argument).ok().filter(|_| is_float(argument));
-    text.and_then(|text| text.parse().ok()).ok_or_else(|| Reply::error(format!("ERR {refusal}")))
+    text.and_then(|text| text.parse().ok()).ok_or_else(|| Reply::error(format!("ERR {error}")))
 }
 
 const NOT_A_FLOAT: &str = "value is not a valid float";
@@ -115,7 +115,7 @@ fn unit(argument: &[u8]) -> Result<f64, Reply> {
     })
 }
 
-fn geoadd(_: &Row, argv: &[Bytes]) -> Parsed {
+fn geoadd(_: &Row, argv: &[Bytes]) -> ParseResult {
     let (mut options, mut rest) = (AddOptions::default(), &argv[2..]);
     while let [word, after @ ..] = rest {
         let flag = match () {
@@ -139,17 +139,17 @@ fn geoadd(_: &Row, argv: &[Bytes]) -> Parsed {
     write(&argv[1], Write::SortedSet(SortedSetWrite::Add { key: argv[1].clone(), options, members }))
 }
 
-fn geopos(_: &Row, argv: &[Bytes]) -> Parsed {
+fn geopos(_: &Row, argv: &[Bytes]) -> ParseResult {
     let (key, members) = (argv[1].clone(), argv[2..].to_vec());
     read(&argv[1], Read::Selection(SelectionRead::Positions { key, members }))
 }
 
-fn geohash(_: &Row, argv: &[Bytes]) -> Parsed {
+fn geohash(_: &Row, argv: &[Bytes]) -> ParseResult {
     let (key, members) = (argv[1].clone(), argv[2..].to_vec());
     read(&argv[1], Read::Selection(SelectionRead::Hashes { key, members }))
 }
 
-fn geodist(_: &Row, argv: &[Bytes]) -> Parsed {
+fn geodist(_: &Row, argv: &[Bytes]) -> ParseResult {
     let unit_m = match &argv[4..] {
         [] => 1.0,
         [name] => unit(name)?,
@@ -281,22 +281,22 @@ impl Search {
     }
 }
 
-fn geosearch(_: &Row, argv: &[Bytes]) -> Parsed {
+fn geosearch(_: &Row, argv: &[Bytes]) -> ParseResult {
     let mut search = Search::default();
     search.options(&argv[2..], true)?;
     if search.by_distance {
         return Err(syntax());
     }
     let query = search.query("geosearch")?;
-    read(&argv[1], Read::Selection(SelectionRead::Places { key: argv[1].clone(), query }))
+    read(&argv[1], Read::Selection(SelectionRead::GeoSearch { key: argv[1].clone(), query }))
 }
 
-fn store(to: &Bytes, from: &Bytes, query: Box<GeoQuery>, by_distance: bool) -> Parsed {
-    let places = SelectionWrite::Places { to: to.clone(), from: from.clone(), query, by_distance };
+fn store(to: &Bytes, from: &Bytes, query: Box<GeoQuery>, by_distance: bool) -> ParseResult {
+    let places = SelectionWrite::GeoSearch { to: to.clone(), from: from.clone(), query, by_distance };
     write_to_keys([to, from].into_iter(), Write::Selection(places))
 }
 
-fn geosearchstore(_: &Row, argv: &[Bytes]) -> Parsed {
+fn geosearchstore(_: &Row, argv: &[Bytes]) -> ParseResult {
     let mut search = Search::default();
     search.options(&argv[3..], true)?;
     if search.shows_more() {
@@ -308,7 +308,7 @@ fn geosearchstore(_: &Row, argv: &[Bytes]) -> Parsed {
     store(&argv[1], &argv[2], search.query("geosearchstore")?, by_distance)
 }
 
-fn georadius_of(argv: &[Bytes], center: Center, rest: &[Bytes], may_store: bool) -> Parsed {
+fn georadius_of(argv: &[Bytes], center: Center, rest: &[Bytes], may_store: bool) -> ParseResult {
     let radius = length(&rest[0], "radius")?;
     let mut search = Search { center: Some(center), unit_m: unit(&rest[1])?, ..Search::default() };
     search.shape = Some(Shape::Radius(radius * search.unit_m));
@@ -322,16 +322,16 @@ fn georadius_of(argv: &[Bytes], center: Center, rest: &[Bytes], may_store: bool)
         Some((to, by_distance)) => store(&to, &argv[1], search.query("georadius")?, by_distance),
         None => {
             let (key, query) = (argv[1].clone(), search.query("georadius")?);
-            read(&argv[1], Read::Selection(SelectionRead::Places { key, query }))
+            read(&argv[1], Read::Selection(SelectionRead::GeoSearch { key, query }))
         }
     }
 }
 
-fn georadius(row: &Row, argv: &[Bytes]) -> Parsed {
+fn georadius(row: &Row, argv: &[Bytes]) -> ParseResult {
     let (longitude, latitude, _) = coordinates(&argv[2], &argv[3])?;
     georadius_of(argv, Center::At { longitude, latitude }, &argv[4..], row.is_write())
 }
 
-fn georadiusbymember(row: &Row, argv: &[Bytes]) -> Parsed {
+fn georadiusbymember(row: &Row, argv: &[Bytes]) -> ParseResult {
     georadius_of(argv, Center::Member(argv[2].clone()), &argv[3..], row.is_write())
 }

@@ -9,7 +9,7 @@ use crate::ops::{HashRead, HashWrite, Read, Write};
 use crate::reply::Reply;
 use bytes::Bytes;
 
-type Parsed = Result<Command, Reply>;
+type ParseResult = Result<Command, Reply>;
 
 pub(super) const ROWS: &[Row] = &[
     Row::new("hdel", -3, &["write", "fast"], Family::Data(hdel))
@@ -94,7 +94,7 @@ pub(super) const ROWS: &[Row] = &[
         .levels(Levels::All),
 ];
 
-fn set(row: &Row, argv: &[Bytes], ok_reply: bool) -> Parsed {
+fn set(row: &Row, argv: &[Bytes], ok_reply: bool) -> ParseResult {
     let (pairs, rest) = argv[2..].as_chunks::<2>();
     if !rest.is_empty() {
         return Err(wrong_number(row.name));
@@ -103,30 +103,30 @@ fn set(row: &Row, argv: &[Bytes], ok_reply: bool) -> Parsed {
     write(&argv[1], Write::Hash(HashWrite::Set { key: argv[1].clone(), fields, ok_reply }))
 }
 
-fn hset(row: &Row, argv: &[Bytes]) -> Parsed {
+fn hset(row: &Row, argv: &[Bytes]) -> ParseResult {
     set(row, argv, false)
 }
 
-fn hmset(row: &Row, argv: &[Bytes]) -> Parsed {
+fn hmset(row: &Row, argv: &[Bytes]) -> ParseResult {
     set(row, argv, true)
 }
 
-fn hsetnx(_: &Row, argv: &[Bytes]) -> Parsed {
+fn hsetnx(_: &Row, argv: &[Bytes]) -> ParseResult {
     let (key, field, value) = (argv[1].clone(), argv[2].clone(), argv[3].clone());
     write(&argv[1], Write::Hash(HashWrite::SetNx { key, field, value }))
 }
 
-fn hdel(_: &Row, argv: &[Bytes]) -> Parsed {
+fn hdel(_: &Row, argv: &[Bytes]) -> ParseResult {
     let (key, fields) = (argv[1].clone(), argv[2..].to_vec());
     write(&argv[1], Write::Hash(HashWrite::Delete { key, fields }))
 }
 
-fn hincrby(_: &Row, argv: &[Bytes]) -> Parsed {
+fn hincrby(_: &Row, argv: &[Bytes]) -> ParseResult {
     let (key, field, delta) = (argv[1].clone(), argv[2].clone(), integer(&argv[3])?);
     write(&argv[1], Write::Hash(HashWrite::IncrBy { key, field, delta }))
 }
 
-fn hincrbyfloat(_: &Row, argv: &[Bytes]) -> Parsed {
+fn hincrbyfloat(_: &Row, argv: &[Bytes]) -> ParseResult {
     if !is_float(&argv[3]) {
         return Err(Reply::error("ERR value is not a valid float"));
     }
@@ -137,43 +137,43 @@ fn hincrbyfloat(_: &Row, argv: &[Bytes]) -> Parsed {
     write(&argv[1], Write::Hash(HashWrite::IncrByFloat { key, field, delta }))
 }
 
-fn hget(_: &Row, argv: &[Bytes]) -> Parsed {
+fn hget(_: &Row, argv: &[Bytes]) -> ParseResult {
     let (key, field) = (argv[1].clone(), argv[2].clone());
     read(&argv[1], Read::Hash(HashRead::Get { key, field }))
 }
 
-fn hmget(_: &Row, argv: &[Bytes]) -> Parsed {
+fn hmget(_: &Row, argv: &[Bytes]) -> ParseResult {
     let (key, fields) = (argv[1].clone(), argv[2..].to_vec());
     read(&argv[1], Read::Hash(HashRead::MGet { key, fields }))
 }
 
-fn hgetall(_: &Row, argv: &[Bytes]) -> Parsed {
+fn hgetall(_: &Row, argv: &[Bytes]) -> ParseResult {
     read(&argv[1], Read::Hash(HashRead::GetAll { key: argv[1].clone() }))
 }
 
-fn hkeys(_: &Row, argv: &[Bytes]) -> Parsed {
+fn hkeys(_: &Row, argv: &[Bytes]) -> ParseResult {
     read(&argv[1], Read::Hash(HashRead::Keys { key: argv[1].clone() }))
 }
 
-fn hvals(_: &Row, argv: &[Bytes]) -> Parsed {
+fn hvals(_: &Row, argv: &[Bytes]) -> ParseResult {
     read(&argv[1], Read::Hash(HashRead::Values { key: argv[1].clone() }))
 }
 
-fn hlen(_: &Row, argv: &[Bytes]) -> Parsed {
+fn hlen(_: &Row, argv: &[Bytes]) -> ParseResult {
     read(&argv[1], Read::Hash(HashRead::Len { key: argv[1].clone() }))
 }
 
-fn hexists(_: &Row, argv: &[Bytes]) -> Parsed {
+fn hexists(_: &Row, argv: &[Bytes]) -> ParseResult {
     let (key, field) = (argv[1].clone(), argv[2].clone());
     read(&argv[1], Read::Hash(HashRead::Exists { key, field }))
 }
 
-fn hstrlen(_: &Row, argv: &[Bytes]) -> Parsed {
+fn hstrlen(_: &Row, argv: &[Bytes]) -> ParseResult {
     let (key, field) = (argv[1].clone(), argv[2].clone());
     read(&argv[1], Read::Hash(HashRead::StrLen { key, field }))
 }
 
-fn hscan(_: &Row, argv: &[Bytes]) -> Parsed {
+fn hscan(_: &Row, argv: &[Bytes]) -> ParseResult {
     let (mut others, mut has_values, mut rest) = (argv[..3].to_vec(), true, argv[3..].iter());
     while let Some(word) = rest.next() {
         if is(word, "NOVALUES") {
@@ -189,7 +189,7 @@ fn hscan(_: &Row, argv: &[Bytes]) -> Parsed {
     )
 }
 
-fn hrandfield(_: &Row, argv: &[Bytes]) -> Parsed {
+fn hrandfield(_: &Row, argv: &[Bytes]) -> ParseResult {
     let (count, with_values) = match &argv[2..] {
         [] => (None, false),
         [count] => (Some(random_count(count, false)?), false),

@@ -12,12 +12,12 @@ use bytes::Bytes;
 
 impl Row {
     /// Whether the key positions depend on the arguments.
-    pub fn counts_its_keys(&self) -> bool {
+    pub fn has_movable_keys(&self) -> bool {
         self.flags.contains(&"movablekeys")
     }
 
     /// The position at which the search for the STREAMS keyword starts, if the command has one.
-    pub(super) fn streams_begin_at(&self) -> Option<usize> {
+    pub(super) fn streams_keyword_from(&self) -> Option<usize> {
         match self.name {
             "xread" => Some(1),
             "xreadgroup" => Some(4),
@@ -26,7 +26,7 @@ impl Row {
     }
 
     /// The position of the `numkeys` argument.
-    pub(super) fn number_of_keys_at(&self) -> usize {
+    pub(super) fn numkeys_position(&self) -> usize {
         // A script or a timeout precedes it.
         if self.group == "scripting" || matches!(self.name, "blmpop" | "bzmpop") {
             2
@@ -38,7 +38,7 @@ impl Row {
     /// The positions of all keys among these arguments, fixed and movable.
     pub fn key_positions(&self, argv: &[Bytes]) -> Vec<usize> {
         let mut positions: Vec<usize> = self.keys.positions(argv.len()).collect();
-        if let Some(from) = self.streams_begin_at() {
+        if let Some(from) = self.streams_keyword_from() {
             let words = argv.iter().enumerate().skip(from);
             if let Some((at, _)) = words.into_iter().find(|(_, word)| is(word, "STREAMS")) {
                 positions.extend(at + 1..at + 1 + (argv.len() - at - 1) / 2);
@@ -48,8 +48,8 @@ impl Row {
             let is_store = |word: &Bytes| is(word, "STORE") || is(word, "STOREDIST");
             let stores = argv.iter().enumerate().skip(2).filter(|(_, word)| is_store(word));
             positions.extend(stores.map(|(at, _)| at + 1).filter(|at| *at < argv.len()).last());
-        } else if self.counts_its_keys() {
-            let number_at = self.number_of_keys_at();
+        } else if self.has_movable_keys() {
+            let number_at = self.numkeys_position();
             let count = argv.get(number_at).and_then(|number| parse_u64(number)).unwrap_or(0);
             let left = argv.len().saturating_sub(number_at + 1);
             if let Some(count) = usize::try_from(count).ok().filter(|&count| count <= left) {

@@ -31,11 +31,11 @@ pub(super) fn shown(row: &Row) -> Vec<Reply> {
     let KeyRange { first, last, step } = row.keys;
     let specification = |(at, uses): (usize, &&'static str)| {
         let is_last = at + 1 == row.key_usage.len();
-        let index = if first == 0 { row.number_of_keys_at() as i32 } else { first + at as i32 };
-        let find = if row.streams_begin_at().is_some() {
+        let index = if first == 0 { row.numkeys_position() as i32 } else { first + at as i32 };
+        let find = if row.streams_keyword_from().is_some() {
             // The keys are the first half of the remaining arguments; the rest are IDs.
             found_by("range", &[("lastkey", -1), ("keystep", 1), ("limit", 2)])
-        } else if is_last && row.counts_its_keys() {
+        } else if is_last && row.has_movable_keys() {
             // The key count is at the start position, and the keys follow it.
             found_by("keynum", &[("keynumidx", 0), ("firstkey", 1), ("keystep", 1)])
         } else {
@@ -47,7 +47,7 @@ pub(super) fn shown(row: &Row) -> Vec<Reply> {
             let step = if is_last { step } else { 1 };
             found_by("range", &[("lastkey", last_from_index), ("keystep", step), ("limit", 0)])
         };
-        let begin = match row.streams_begin_at() {
+        let begin = match row.streams_keyword_from() {
             Some(from) => {
                 let keyword =
                     vec![(word("keyword"), word("STREAMS")), (word("startfrom"), Reply::Int(from as i64))];

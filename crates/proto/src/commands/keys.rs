@@ -12,7 +12,7 @@ use crate::ops::{ExpireCondition, KeyRead, KeyWrite, Read, Step, TtlUnit, TypeFi
 use crate::reply::Reply;
 use bytes::Bytes;
 
-type Parsed = Result<Command, Reply>;
+type ParseResult = Result<Command, Reply>;
 
 pub(super) const ROWS: &[Row] = &[
     Row::new("cluster|countkeysinslot", 3, &["stale"], Family::Data(count_in_slot))
@@ -178,7 +178,7 @@ pub(super) const ROWS: &[Row] = &[
         .keys(1, -1, 1, &["RO"]),
 ];
 
-fn del(_: &Row, argv: &[Bytes]) -> Parsed {
+fn del(_: &Row, argv: &[Bytes]) -> ParseResult {
     let keys = argv[1..].to_vec();
     Ok(match one_slot(keys.iter()) {
         Some(slot) => Command::Write { slot, write: Write::Key(KeyWrite::Del { keys }) },
@@ -186,7 +186,7 @@ fn del(_: &Row, argv: &[Bytes]) -> Parsed {
     })
 }
 
-fn exists(_: &Row, argv: &[Bytes]) -> Parsed {
+fn exists(_: &Row, argv: &[Bytes]) -> ParseResult {
     let keys = argv[1..].to_vec();
     Ok(match one_slot(keys.iter()) {
         Some(slot) => Command::Read { slot, read: Read::Key(KeyRead::Exists { keys }) },
@@ -195,11 +195,11 @@ fn exists(_: &Row, argv: &[Bytes]) -> Parsed {
 }
 
 /// `CONFLICTS key`
-fn conflicts(_: &Row, argv: &[Bytes]) -> Parsed {
+fn conflicts(_: &Row, argv: &[Bytes]) -> ParseResult {
     read(&argv[1], Read::Key(KeyRead::Conflicts { key: argv[1].clone() }))
 }
 
-fn key_type(_: &Row, argv: &[Bytes]) -> Parsed {
+fn key_type(_: &Row, argv: &[Bytes]) -> ParseResult {
     read(&argv[1], Read::Key(KeyRead::Type { key: argv[1].clone() }))
 }
 
@@ -227,7 +227,7 @@ fn expire_condition(options: &[Bytes]) -> Result<ExpireCondition, Reply> {
     Ok(condition)
 }
 
-fn expire_after(row: &Row, argv: &[Bytes], unit_ms: i64) -> Parsed {
+fn expire_after(row: &Row, argv: &[Bytes], unit_ms: i64) -> ParseResult {
     let condition = expire_condition(&argv[3..])?;
     match integer(&argv[2])?.checked_mul(unit_ms) {
         Some(after_ms) if after_ms <= i64::MAX - LAST_WALL_MS => {
@@ -237,66 +237,66 @@ fn expire_after(row: &Row, argv: &[Bytes], unit_ms: i64) -> Parsed {
     }
 }
 
-fn expire_at(row: &Row, argv: &[Bytes], unit_ms: i64) -> Parsed {
+fn expire_at(row: &Row, argv: &[Bytes], unit_ms: i64) -> ParseResult {
     let condition = expire_condition(&argv[3..])?;
     let at_ms = integer(&argv[2])?.checked_mul(unit_ms).ok_or_else(|| invalid_expire(row.name))?;
     write(&argv[1], Write::Key(KeyWrite::ExpireAt { key: argv[1].clone(), at_ms, condition }))
 }
 
-fn expire(row: &Row, argv: &[Bytes]) -> Parsed {
+fn expire(row: &Row, argv: &[Bytes]) -> ParseResult {
     expire_after(row, argv, 1000)
 }
 
-fn pexpire(row: &Row, argv: &[Bytes]) -> Parsed {
+fn pexpire(row: &Row, argv: &[Bytes]) -> ParseResult {
     expire_after(row, argv, 1)
 }
 
-fn expireat(row: &Row, argv: &[Bytes]) -> Parsed {
+fn expireat(row: &Row, argv: &[Bytes]) -> ParseResult {
     expire_at(row, argv, 1000)
 }
 
-fn pexpireat(row: &Row, argv: &[Bytes]) -> Parsed {
+fn pexpireat(row: &Row, argv: &[Bytes]) -> ParseResult {
     expire_at(row, argv, 1)
 }
 
-fn time_to_live(argv: &[Bytes], unit: TtlUnit) -> Parsed {
+fn time_to_live(argv: &[Bytes], unit: TtlUnit) -> ParseResult {
     read(&argv[1], Read::Key(KeyRead::Ttl { key: argv[1].clone(), unit }))
 }
 
-fn ttl(_: &Row, argv: &[Bytes]) -> Parsed {
+fn ttl(_: &Row, argv: &[Bytes]) -> ParseResult {
     time_to_live(argv, TtlUnit::Seconds)
 }
 
-fn pttl(_: &Row, argv: &[Bytes]) -> Parsed {
+fn pttl(_: &Row, argv: &[Bytes]) -> ParseResult {
     time_to_live(argv, TtlUnit::Milliseconds)
 }
 
-fn expiretime(_: &Row, argv: &[Bytes]) -> Parsed {
+fn expiretime(_: &Row, argv: &[Bytes]) -> ParseResult {
     time_to_live(argv, TtlUnit::UnixSeconds)
 }
 
-fn pexpiretime(_: &Row, argv: &[Bytes]) -> Parsed {
+fn pexpiretime(_: &Row, argv: &[Bytes]) -> ParseResult {
     time_to_live(argv, TtlUnit::UnixMilliseconds)
 }
 
-fn persist(_: &Row, argv: &[Bytes]) -> Parsed {
+fn persist(_: &Row, argv: &[Bytes]) -> ParseResult {
     write(&argv[1], Write::Key(KeyWrite::Persist { key: argv[1].clone() }))
 }
 
-fn rename_to(argv: &[Bytes], only_if_absent: bool) -> Parsed {
+fn rename_to(argv: &[Bytes], only_if_absent: bool) -> ParseResult {
     let (from, to) = (argv[1].clone(), argv[2].clone());
     Ok(of_keys(argv[1..3].iter(), Step::Write(Write::Key(KeyWrite::Rename { from, to, only_if_absent }))))
 }
 
-fn rename(_: &Row, argv: &[Bytes]) -> Parsed {
+fn rename(_: &Row, argv: &[Bytes]) -> ParseResult {
     rename_to(argv, false)
 }
 
-fn renamenx(_: &Row, argv: &[Bytes]) -> Parsed {
+fn renamenx(_: &Row, argv: &[Bytes]) -> ParseResult {
     rename_to(argv, true)
 }
 
-fn copy(_: &Row, argv: &[Bytes]) -> Parsed {
+fn copy(_: &Row, argv: &[Bytes]) -> ParseResult {
     let mut replace = false;
     let mut rest = argv[3..].iter();
     while let Some(word) = rest.next() {
@@ -330,11 +330,11 @@ fn bounded_pattern(argument: &Bytes) -> Result<Bytes, Reply> {
     Ok(argument.clone())
 }
 
-fn keys(_: &Row, argv: &[Bytes]) -> Parsed {
+fn keys(_: &Row, argv: &[Bytes]) -> ParseResult {
     Ok(Command::Keys { pattern: bounded_pattern(&argv[1])? })
 }
 
-fn scan(_: &Row, argv: &[Bytes]) -> Parsed {
+fn scan(_: &Row, argv: &[Bytes]) -> ParseResult {
     let cursor = parse_u64(&argv[1]).ok_or_else(|| Reply::error("ERR invalid cursor"))?;
     let (mut count, mut pattern, mut type_filter) = (10, None, None);
     let mut rest = argv[2..].iter();
@@ -356,15 +356,15 @@ fn scan(_: &Row, argv: &[Bytes]) -> Parsed {
     Ok(Command::Scan { cursor, count, pattern, type_filter })
 }
 
-fn randomkey(_: &Row, _: &[Bytes]) -> Parsed {
+fn randomkey(_: &Row, _: &[Bytes]) -> ParseResult {
     Ok(Command::RandomKey)
 }
 
-fn dbsize(_: &Row, _: &[Bytes]) -> Parsed {
+fn dbsize(_: &Row, _: &[Bytes]) -> ParseResult {
     Ok(Command::DbSize)
 }
 
-fn flush(row: &Row, argv: &[Bytes]) -> Parsed {
+fn flush(row: &Row, argv: &[Bytes]) -> ParseResult {
     match &argv[1..] {
         [] => {}
         [word] if is(word, "SYNC") || is(word, "ASYNC") => {}
@@ -373,17 +373,17 @@ fn flush(row: &Row, argv: &[Bytes]) -> Parsed {
     Ok(if row.name == "flushall" { Command::FlushAll } else { Command::FlushMain })
 }
 
-fn watch(_: &Row, argv: &[Bytes]) -> Parsed {
+fn watch(_: &Row, argv: &[Bytes]) -> ParseResult {
     Ok(Command::Watch { keys: argv[1..].to_vec() })
 }
 
-fn object(row: &Row, argv: &[Bytes]) -> Parsed {
+fn object(row: &Row, argv: &[Bytes]) -> ParseResult {
     let subcommand = row.name.rsplit('|').next().expect("rsplit yields at least one part");
     let subcommand = Bytes::from_static(subcommand.as_bytes());
     read(&argv[2], Read::Key(KeyRead::Object { key: argv[2].clone(), subcommand }))
 }
 
-fn memory_usage(_: &Row, argv: &[Bytes]) -> Parsed {
+fn memory_usage(_: &Row, argv: &[Bytes]) -> ParseResult {
     let mut rest = argv[3..].iter();
     while let Some(word) = rest.next() {
         if !is(word, "SAMPLES") || integer(rest.next().ok_or_else(syntax)?)? < 0 {
@@ -400,12 +400,12 @@ fn slot(argument: &[u8]) -> Result<Slot, Reply> {
     }
 }
 
-fn count_in_slot(_: &Row, argv: &[Bytes]) -> Parsed {
+fn count_in_slot(_: &Row, argv: &[Bytes]) -> ParseResult {
     let slot = slot(&argv[2])?;
     Ok(Command::Read { slot, read: Read::Key(KeyRead::CountInSlot { slot }) })
 }
 
-fn keys_in_slot(_: &Row, argv: &[Bytes]) -> Parsed {
+fn keys_in_slot(_: &Row, argv: &[Bytes]) -> ParseResult {
     let slot = slot(&argv[2])?;
     let count = integer(&argv[3])?;
     if count < 0 {

@@ -41,8 +41,8 @@ mod tests {
     use crate::commands::{Family, lookup, parse_request, table};
     use bytes::Bytes;
 
-    /// Each write with its simplest arguments. Some come again with options that make their answer
-    /// a decision (after `!`).
+    /// Each write with its simplest arguments. Lines that start with `!` repeat a write with
+    /// options that require a strong level.
     const WRITES: &str = "append k v,blmove {l} {l}2 left left 1,blmpop 1 1 l left,blpop l 1,brpop l 1,brpoplpush {l} {l}2 1,bzmpop 1 1 z min,bzpopmax z 1,bzpopmin z 1,copy {k} {k}2,decr k,decrby k 1,del a b,delifeq k v,expire k 1,!expire k 1 NX,expireat k 9,!expireat k 9 GT,flushall,flushdb,getdel k,getex k,!getex k EX 5,getset k v,hdel h f,\
         hexpire h 1 fields 1 f,hexpireat h 9 fields 1 f,hpexpire h 1 fields 1 f,hpexpireat h 9 fields 1 f,hpersist h fields 1 f,\
         hincrby h f 1,hincrbyfloat h f 1,hmset h f v,hset h f v,hsetnx h f v,incr k,incrby k 1,incrbyfloat k 1,linsert l before a b,lmove {l} {l}2 left right,lmpop 1 l left,lpop l,lpush l a,\
@@ -56,7 +56,7 @@ mod tests {
     const READS: &str = "dbsize,keys *,randomkey,scan 0,cluster countkeysinslot 1,cluster getkeysinslot 1 1,get k,mget a b,exists a b,hgetall h,smembers s,zrange z 0 1,lrange l 0 1,ttl k,eval x 0,eval_ro x 0,getbit k 1,pfcount k,geopos z a,sort_ro k,xrange s - +,xread streams s 0";
 
     #[test]
-    fn the_names_say_what_the_commands_are() {
+    fn row_levels_match_parsed_commands() {
         let mut seen = Vec::new();
         for line in WRITES.split(',').chain(READS.split(',')).map(str::trim) {
             let is_plain = !line.starts_with('!');
@@ -97,7 +97,7 @@ mod tests {
     #[test]
     fn data_commands_and_stored_scripts_declare_levels() {
         for row in table() {
-            let is_data = matches!(row.family, Family::Data(_)) && !row.is_of_its_connection();
+            let is_data = matches!(row.family, Family::Data(_)) && !row.is_connection_scoped();
             let needs_levels = is_data || row.calls_stored_script();
             assert_eq!(row.levels != Levels::None, needs_levels, "{}: check `.levels(…)`", row.name);
         }
@@ -105,7 +105,7 @@ mod tests {
 
     /// Takes the options from each row's syntax, so none can be forgotten here.
     #[test]
-    fn an_option_is_named_if_and_only_if_it_has_no_meaning_below_sequential() {
+    fn rows_list_exactly_the_options_that_need_a_strong_level() {
         for row in table().iter().filter(|row| row.is_write()) {
             let listed = match row.levels {
                 Levels::All => &[][..],

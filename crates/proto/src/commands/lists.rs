@@ -10,7 +10,7 @@ use crate::ops::{End, ListRead, ListWrite, Read, Write};
 use crate::reply::Reply;
 use bytes::Bytes;
 
-type Parsed = Result<Command, Reply>;
+type ParseResult = Result<Command, Reply>;
 
 pub(super) const ROWS: &[Row] = &[
     Row::new("lindex", 3, &["readonly"], Family::Data(lindex))
@@ -110,28 +110,28 @@ pub(super) fn end(word: &[u8]) -> Result<End, Reply> {
     }
 }
 
-fn push(argv: &[Bytes], end: End, only_if_present: bool) -> Parsed {
+fn push(argv: &[Bytes], end: End, only_if_present: bool) -> ParseResult {
     let (key, values) = (argv[1].clone(), argv[2..].to_vec());
     write(&argv[1], Write::List(ListWrite::Push { key, values, end, only_if_present }))
 }
 
-fn lpush(_: &Row, argv: &[Bytes]) -> Parsed {
+fn lpush(_: &Row, argv: &[Bytes]) -> ParseResult {
     push(argv, End::Left, false)
 }
 
-fn rpush(_: &Row, argv: &[Bytes]) -> Parsed {
+fn rpush(_: &Row, argv: &[Bytes]) -> ParseResult {
     push(argv, End::Right, false)
 }
 
-fn lpushx(_: &Row, argv: &[Bytes]) -> Parsed {
+fn lpushx(_: &Row, argv: &[Bytes]) -> ParseResult {
     push(argv, End::Left, true)
 }
 
-fn rpushx(_: &Row, argv: &[Bytes]) -> Parsed {
+fn rpushx(_: &Row, argv: &[Bytes]) -> ParseResult {
     push(argv, End::Right, true)
 }
 
-fn pop(row: &Row, argv: &[Bytes], end: End) -> Parsed {
+fn pop(row: &Row, argv: &[Bytes], end: End) -> ParseResult {
     let count = match &argv[2..] {
         [] => None,
         [count] => Some(count_not_negative(count)?),
@@ -140,11 +140,11 @@ fn pop(row: &Row, argv: &[Bytes], end: End) -> Parsed {
     write(&argv[1], Write::List(ListWrite::Pop { key: argv[1].clone(), end, count }))
 }
 
-fn lpop(row: &Row, argv: &[Bytes]) -> Parsed {
+fn lpop(row: &Row, argv: &[Bytes]) -> ParseResult {
     pop(row, argv, End::Left)
 }
 
-fn rpop(row: &Row, argv: &[Bytes]) -> Parsed {
+fn rpop(row: &Row, argv: &[Bytes]) -> ParseResult {
     pop(row, argv, End::Right)
 }
 
@@ -160,29 +160,29 @@ pub(super) fn pop_count(rest: &[Bytes]) -> Result<u64, Reply> {
     }
 }
 
-fn lmpop(_: &Row, argv: &[Bytes]) -> Parsed {
+fn lmpop(_: &Row, argv: &[Bytes]) -> ParseResult {
     let (keys, rest) = counted_keys(argv, 1, numkeys_too_few, syntax)?;
     let end = end(argv.get(rest).ok_or_else(syntax)?)?;
     let count = pop_count(&argv[rest + 1..])?;
     first_of(keys, |keys| Write::List(ListWrite::MultiPop { keys, end, count }))
 }
 
-fn lset(_: &Row, argv: &[Bytes]) -> Parsed {
+fn lset(_: &Row, argv: &[Bytes]) -> ParseResult {
     let (key, index, value) = (argv[1].clone(), integer(&argv[2])?, argv[3].clone());
     write(&argv[1], Write::List(ListWrite::Set { key, index, value }))
 }
 
-fn lrem(_: &Row, argv: &[Bytes]) -> Parsed {
+fn lrem(_: &Row, argv: &[Bytes]) -> ParseResult {
     let (key, count, value) = (argv[1].clone(), integer(&argv[2])?, argv[3].clone());
     write(&argv[1], Write::List(ListWrite::Remove { key, count, value }))
 }
 
-fn ltrim(_: &Row, argv: &[Bytes]) -> Parsed {
+fn ltrim(_: &Row, argv: &[Bytes]) -> ParseResult {
     let (key, start, stop) = (argv[1].clone(), integer(&argv[2])?, integer(&argv[3])?);
     write(&argv[1], Write::List(ListWrite::Trim { key, start, stop }))
 }
 
-fn linsert(_: &Row, argv: &[Bytes]) -> Parsed {
+fn linsert(_: &Row, argv: &[Bytes]) -> ParseResult {
     let before = is(&argv[2], "BEFORE");
     if !before && !is(&argv[2], "AFTER") {
         return Err(syntax());
@@ -191,34 +191,34 @@ fn linsert(_: &Row, argv: &[Bytes]) -> Parsed {
     write(&argv[1], Write::List(ListWrite::Insert { key, before, pivot, value }))
 }
 
-fn move_element(argv: &[Bytes], from_end: End, to_end: End) -> Parsed {
+fn move_element(argv: &[Bytes], from_end: End, to_end: End) -> ParseResult {
     let (from, to) = (argv[1].clone(), argv[2].clone());
     write_to_keys(argv[1..3].iter(), Write::List(ListWrite::Move { from, to, from_end, to_end }))
 }
 
-fn lmove(_: &Row, argv: &[Bytes]) -> Parsed {
+fn lmove(_: &Row, argv: &[Bytes]) -> ParseResult {
     move_element(argv, end(&argv[3])?, end(&argv[4])?)
 }
 
-fn rpoplpush(_: &Row, argv: &[Bytes]) -> Parsed {
+fn rpoplpush(_: &Row, argv: &[Bytes]) -> ParseResult {
     move_element(argv, End::Right, End::Left)
 }
 
-fn lrange(_: &Row, argv: &[Bytes]) -> Parsed {
+fn lrange(_: &Row, argv: &[Bytes]) -> ParseResult {
     let (key, start, stop) = (argv[1].clone(), integer(&argv[2])?, integer(&argv[3])?);
     read(&argv[1], Read::List(ListRead::Range { key, start, stop }))
 }
 
-fn llen(_: &Row, argv: &[Bytes]) -> Parsed {
+fn llen(_: &Row, argv: &[Bytes]) -> ParseResult {
     read(&argv[1], Read::List(ListRead::Len { key: argv[1].clone() }))
 }
 
-fn lindex(_: &Row, argv: &[Bytes]) -> Parsed {
+fn lindex(_: &Row, argv: &[Bytes]) -> ParseResult {
     let (key, index) = (argv[1].clone(), integer(&argv[2])?);
     read(&argv[1], Read::List(ListRead::Index { key, index }))
 }
 
-fn lpos(_: &Row, argv: &[Bytes]) -> Parsed {
+fn lpos(_: &Row, argv: &[Bytes]) -> ParseResult {
     let (key, value) = (argv[1].clone(), argv[2].clone());
     let (mut rank, mut count, mut max_len) = (1, None, 0);
     let not_negative = |argument: &Bytes, name: &str| {

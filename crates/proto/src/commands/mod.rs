@@ -56,9 +56,9 @@ pub use describe::{
 };
 pub use help::help;
 pub use levels::Levels;
-pub use unsupported::LATER;
+pub use unsupported::UNSUPPORTED;
 pub use scripts::StoredCall;
-pub use with::client_number;
+pub use with::parse_request_id;
 
 use crate::command::{Command, Request};
 use crate::database::{Database, TAG_BYTES};
@@ -198,7 +198,7 @@ impl Row {
         if matches!(self.family, Family::Data(_)) {
             return &[];
         }
-        let Some(at) = index::place_of(self.name.as_bytes()) else { return &[] };
+        let Some(at) = index::index_of(self.name.as_bytes()) else { return &[] };
         let rest = &table()[at + 1..];
         let count = rest.iter().take_while(|row| row.container() == Some(self.name)).count();
         &rest[..count]
@@ -216,7 +216,7 @@ impl Row {
     }
 
     /// Whether the core executes it on the connection's state, and so without a level.
-    pub fn is_of_its_connection(&self) -> bool {
+    pub fn is_connection_scoped(&self) -> bool {
         self.name.starts_with("session")
             || matches!(self.name, "wait" | "watch" | "publish" | "spublish")
             || self.name.starts_with("pubsub")
@@ -237,7 +237,7 @@ pub fn table() -> &'static [Row] {
 /// command can have a level suffix: `get@sequential`.
 pub fn lookup(name: &[u8]) -> Option<&'static Row> {
     let (name, level) = consistency::split(name);
-    let row = &table()[index::place_of(name)?];
+    let row = &table()[index::index_of(name)?];
     (level.is_none() || row.takes_level()).then_some(row)
 }
 
@@ -298,7 +298,7 @@ fn parse_row(row: &Row, argv: &[Bytes], database: Database) -> Result<Command, R
 
 /// A request for the core, and the reply format that the client asked for.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Parsed {
+pub struct ParsedRequest {
     /// The request.
     pub request: Request,
     /// Whether the reply is `[reply, {level, node, version, as_of, …}]` instead of the plain reply.
@@ -311,19 +311,19 @@ pub fn parse_in(database: Database, argv: &[Bytes]) -> Result<Command, Reply> {
 }
 
 /// Parses a data command, plain or inside `WITH`, or returns the error for the client.
-pub fn parse_request(argv: &[Bytes]) -> Result<Parsed, Reply> {
+pub fn parse_request(argv: &[Bytes]) -> Result<ParsedRequest, Reply> {
     parse_request_in(Database::MAIN, argv)
 }
 
 /// Like [`parse_request`], for a client that has selected a database.
-pub fn parse_request_in(database: Database, argv: &[Bytes]) -> Result<Parsed, Reply> {
+pub fn parse_request_in(database: Database, argv: &[Bytes]) -> Result<ParsedRequest, Reply> {
     let row = resolve(argv)?;
     if matches!(row.family, Family::Wrapper) {
         return with::parse(database, argv);
     }
     let mut request = Request::new(parse_row(row, argv, database)?);
     consistency::suffix(&argv[0], &mut request)?;
-    Ok(Parsed { request, meta: false })
+    Ok(ParsedRequest { request, meta: false })
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use crate::reply::Reply;
 use crate::subscribers::{Publication, ToSubscribers};
 use bytes::Bytes;
 
-type Parsed = Result<Command, Reply>;
+type ParseResult = Result<Command, Reply>;
 
 pub(super) const ROWS: &[Row] = &[
     Row::new("psubscribe", -2, &["pubsub", "noscript", "loading", "stale"], Family::Subscription)
@@ -57,12 +57,12 @@ pub(super) const ROWS: &[Row] = &[
         .syntax("[channel...]"),
 ];
 
-fn publish(row: &Row, argv: &[Bytes]) -> Parsed {
+fn publish(row: &Row, argv: &[Bytes]) -> ParseResult {
     let (channel, message, is_sharded) = (argv[1].clone(), argv[2].clone(), row.name == "spublish");
     Ok(Command::ToSubscribers(ToSubscribers::Publish(Publication { channel, message, is_sharded })))
 }
 
-fn pubsub(row: &Row, argv: &[Bytes]) -> Parsed {
+fn pubsub(row: &Row, argv: &[Bytes]) -> ParseResult {
     let is_sharded = row.name.contains("|shard");
     Ok(Command::ToSubscribers(match row.name {
         "pubsub|numpat" => ToSubscribers::Patterns,

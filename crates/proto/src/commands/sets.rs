@@ -10,7 +10,7 @@ use crate::ops::{ElementScan, Read, SetOperation, SetRead, SetWrite, Step, Write
 use crate::reply::Reply;
 use bytes::Bytes;
 
-type Parsed = Result<Command, Reply>;
+type ParseResult = Result<Command, Reply>;
 
 pub(super) const ROWS: &[Row] = &[
     Row::new("sadd", -3, &["write", "denyoom", "fast"], Family::Data(sadd))
@@ -101,12 +101,12 @@ pub(super) const ROWS: &[Row] = &[
 ];
 
 /// A write that needs all these keys at once.
-pub(super) fn write_to_keys<'a>(keys: impl Iterator<Item = &'a Bytes>, write: Write) -> Parsed {
+pub(super) fn write_to_keys<'a>(keys: impl Iterator<Item = &'a Bytes>, write: Write) -> ParseResult {
     Ok(of_keys(keys, Step::Write(write)))
 }
 
 /// A read that needs all these keys at once.
-pub(super) fn read_of_keys<'a>(keys: impl Iterator<Item = &'a Bytes>, read: Read) -> Parsed {
+pub(super) fn read_of_keys<'a>(keys: impl Iterator<Item = &'a Bytes>, read: Read) -> ParseResult {
     Ok(of_keys(keys, Step::Read(read)))
 }
 
@@ -187,17 +187,17 @@ pub(super) fn limit(rest: &[Bytes]) -> Result<u64, Reply> {
     }
 }
 
-fn sadd(_: &Row, argv: &[Bytes]) -> Parsed {
+fn sadd(_: &Row, argv: &[Bytes]) -> ParseResult {
     let (key, members) = (argv[1].clone(), argv[2..].to_vec());
     write(&argv[1], Write::Set(SetWrite::Add { key, members }))
 }
 
-fn srem(_: &Row, argv: &[Bytes]) -> Parsed {
+fn srem(_: &Row, argv: &[Bytes]) -> ParseResult {
     let (key, members) = (argv[1].clone(), argv[2..].to_vec());
     write(&argv[1], Write::Set(SetWrite::Remove { key, members }))
 }
 
-fn spop(_: &Row, argv: &[Bytes]) -> Parsed {
+fn spop(_: &Row, argv: &[Bytes]) -> ParseResult {
     let count = match &argv[2..] {
         [] => None,
         [count] => Some(count_not_negative(count)?),
@@ -206,30 +206,30 @@ fn spop(_: &Row, argv: &[Bytes]) -> Parsed {
     write(&argv[1], Write::Set(SetWrite::Pop { key: argv[1].clone(), count, seed: 0 }))
 }
 
-fn smove(_: &Row, argv: &[Bytes]) -> Parsed {
+fn smove(_: &Row, argv: &[Bytes]) -> ParseResult {
     let (from, to, member) = (argv[1].clone(), argv[2].clone(), argv[3].clone());
     write_to_keys(argv[1..3].iter(), Write::Set(SetWrite::Move { from, to, member }))
 }
 
-fn smembers(_: &Row, argv: &[Bytes]) -> Parsed {
+fn smembers(_: &Row, argv: &[Bytes]) -> ParseResult {
     read(&argv[1], Read::Set(SetRead::Members { key: argv[1].clone() }))
 }
 
-fn sismember(_: &Row, argv: &[Bytes]) -> Parsed {
+fn sismember(_: &Row, argv: &[Bytes]) -> ParseResult {
     let (key, member) = (argv[1].clone(), argv[2].clone());
     read(&argv[1], Read::Set(SetRead::IsMember { key, member }))
 }
 
-fn smismember(_: &Row, argv: &[Bytes]) -> Parsed {
+fn smismember(_: &Row, argv: &[Bytes]) -> ParseResult {
     let (key, members) = (argv[1].clone(), argv[2..].to_vec());
     read(&argv[1], Read::Set(SetRead::AreMembers { key, members }))
 }
 
-fn scard(_: &Row, argv: &[Bytes]) -> Parsed {
+fn scard(_: &Row, argv: &[Bytes]) -> ParseResult {
     read(&argv[1], Read::Set(SetRead::Card { key: argv[1].clone() }))
 }
 
-fn srandmember(_: &Row, argv: &[Bytes]) -> Parsed {
+fn srandmember(_: &Row, argv: &[Bytes]) -> ParseResult {
     let count = match &argv[2..] {
         [] => None,
         [count] => Some(random_count(count, false)?),
@@ -238,48 +238,48 @@ fn srandmember(_: &Row, argv: &[Bytes]) -> Parsed {
     read(&argv[1], Read::Set(SetRead::RandomMember { key: argv[1].clone(), count, seed: 0 }))
 }
 
-fn sscan(_: &Row, argv: &[Bytes]) -> Parsed {
+fn sscan(_: &Row, argv: &[Bytes]) -> ParseResult {
     let scan = element_scan(argv)?;
     read(&argv[1], Read::Set(SetRead::Scan { key: argv[1].clone(), scan }))
 }
 
-fn combine(argv: &[Bytes], operation: SetOperation) -> Parsed {
+fn combine(argv: &[Bytes], operation: SetOperation) -> ParseResult {
     let keys = argv[1..].to_vec();
     read_of_keys(argv[1..].iter(), Read::Set(SetRead::Combine { keys, operation }))
 }
 
-fn sinter(_: &Row, argv: &[Bytes]) -> Parsed {
+fn sinter(_: &Row, argv: &[Bytes]) -> ParseResult {
     combine(argv, SetOperation::Intersection)
 }
 
-fn sunion(_: &Row, argv: &[Bytes]) -> Parsed {
+fn sunion(_: &Row, argv: &[Bytes]) -> ParseResult {
     combine(argv, SetOperation::Union)
 }
 
-fn sdiff(_: &Row, argv: &[Bytes]) -> Parsed {
+fn sdiff(_: &Row, argv: &[Bytes]) -> ParseResult {
     combine(argv, SetOperation::Difference)
 }
 
-fn sintercard(_: &Row, argv: &[Bytes]) -> Parsed {
+fn sintercard(_: &Row, argv: &[Bytes]) -> ParseResult {
     let many = || Reply::error("ERR Number of keys can't be greater than number of args");
     let (keys, end) = counted_keys(argv, 1, numkeys_too_few, many)?;
     let limit = limit(&argv[end..])?;
     read_of_keys(argv[2..end].iter(), Read::Set(SetRead::InterCard { keys, limit }))
 }
 
-fn store(argv: &[Bytes], operation: SetOperation) -> Parsed {
+fn store(argv: &[Bytes], operation: SetOperation) -> ParseResult {
     let (to, keys) = (argv[1].clone(), argv[2..].to_vec());
     write_to_keys(argv[1..].iter(), Write::Set(SetWrite::Store { to, keys, operation }))
 }
 
-fn sinterstore(_: &Row, argv: &[Bytes]) -> Parsed {
+fn sinterstore(_: &Row, argv: &[Bytes]) -> ParseResult {
     store(argv, SetOperation::Intersection)
 }
 
-fn sunionstore(_: &Row, argv: &[Bytes]) -> Parsed {
+fn sunionstore(_: &Row, argv: &[Bytes]) -> ParseResult {
     store(argv, SetOperation::Union)
 }
 
-fn sdiffstore(_: &Row, argv: &[Bytes]) -> Parsed {
+fn sdiffstore(_: &Row, argv: &[Bytes]) -> ParseResult {
     store(argv, SetOperation::Difference)
 }

@@ -10,7 +10,7 @@ use crate::reply::Reply;
 use crate::slots::slot_of;
 use bytes::Bytes;
 
-type Parsed = Result<Command, Reply>;
+type ParseResult = Result<Command, Reply>;
 
 pub(super) const ROWS: &[Row] = &[
     Row::new("sort", -2, &["write", "denyoom"], Family::Data(sort))
@@ -30,7 +30,7 @@ pub(super) const ROWS: &[Row] = &[
 
 /// Checks a BY or GET pattern. It can name other keys, which in database 0 must be in the slot of
 /// `key`.
-fn may_look(key: &Bytes, pattern: &Bytes, option: &str) -> Result<(), Reply> {
+fn check_pattern(key: &Bytes, pattern: &Bytes, option: &str) -> Result<(), Reply> {
     let is_plain = !pattern.contains(&b'*');
     let has_tag = || {
         let tag = pattern.iter().position(|byte| *byte == b'{');
@@ -45,7 +45,7 @@ fn may_look(key: &Bytes, pattern: &Bytes, option: &str) -> Result<(), Reply> {
     )))
 }
 
-fn sort_of(argv: &[Bytes], may_store: bool) -> Parsed {
+fn sort_of(argv: &[Bytes], may_store: bool) -> ParseResult {
     let mut query =
         SortQuery { by: None, offset: 0, count: -1, get: Vec::new(), descending: false, as_text: false };
     let (key, mut to, mut rest) = (&argv[1], None, &argv[2..]);
@@ -68,12 +68,12 @@ fn sort_of(argv: &[Bytes], may_store: bool) -> Parsed {
                 after
             }
             [pattern, after @ ..] if is(word, "BY") => {
-                may_look(key, pattern, "BY")?;
+                check_pattern(key, pattern, "BY")?;
                 query.by = Some(pattern.clone());
                 after
             }
             [pattern, after @ ..] if is(word, "GET") => {
-                may_look(key, pattern, "GET")?;
+                check_pattern(key, pattern, "GET")?;
                 query.get.push(pattern.clone());
                 after
             }
@@ -84,17 +84,17 @@ fn sort_of(argv: &[Bytes], may_store: bool) -> Parsed {
     let Some(to) = to else {
         return read(key, Read::Selection(SelectionRead::Sorted { key: key.clone(), query }));
     };
-    if query.looks_elsewhere() && one_slot([key, &to].into_iter()).is_none() {
+    if query.reads_other_keys() && one_slot([key, &to].into_iter()).is_none() {
         return Err(cross_slot());
     }
     let sorted = SelectionWrite::Sorted { to: to.clone(), from: key.clone(), query };
     write_to_keys([key, &to].into_iter(), Write::Selection(sorted))
 }
 
-fn sort(_: &Row, argv: &[Bytes]) -> Parsed {
+fn sort(_: &Row, argv: &[Bytes]) -> ParseResult {
     sort_of(argv, true)
 }
 
-fn sort_ro(_: &Row, argv: &[Bytes]) -> Parsed {
+fn sort_ro(_: &Row, argv: &[Bytes]) -> ParseResult {
     sort_of(argv, false)
 }

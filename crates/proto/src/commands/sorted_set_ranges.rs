@@ -10,7 +10,7 @@ use crate::reply::Reply;
 use crate::score::Score;
 use bytes::Bytes;
 
-type Parsed = Result<Command, Reply>;
+type ParseResult = Result<Command, Reply>;
 
 pub(super) const ROWS: &[Row] = &[
     Row::new("zcount", 4, &["readonly", "fast"], Family::Data(zcount))
@@ -111,20 +111,20 @@ fn range(by: By, min: &Bytes, max: &Bytes) -> Result<Range, Reply> {
 }
 
 /// The options that a command's name implies.
-struct Said {
+struct RangeOptions {
     by: Option<By>,
     reverse: Option<bool>,
     scores_allowed: bool,
 }
 
 /// Parses the two bounds at position `at`, and the options. Also returns whether WITHSCORES is set.
-fn query(argv: &[Bytes], at: usize, said: &Said) -> Result<(RangeQuery, bool), Reply> {
-    let (mut by, mut reverse, mut with_scores, mut limit) = (said.by, said.reverse, false, None);
+fn query(argv: &[Bytes], at: usize, implied: &RangeOptions) -> Result<(RangeQuery, bool), Reply> {
+    let (mut by, mut reverse, mut with_scores, mut limit) = (implied.by, implied.reverse, false, None);
     let mut rest = &argv[at + 2..];
     loop {
         rest = match rest {
             [] => break,
-            [word, more @ ..] if said.scores_allowed && is(word, "WITHSCORES") => {
+            [word, more @ ..] if implied.scores_allowed && is(word, "WITHSCORES") => {
                 with_scores = true;
                 more
             }
@@ -164,69 +164,69 @@ fn query(argv: &[Bytes], at: usize, said: &Said) -> Result<(RangeQuery, bool), R
     Ok((RangeQuery { range, reverse, offset, count }, with_scores))
 }
 
-fn ranged(argv: &[Bytes], said: &Said) -> Parsed {
-    let (query, with_scores) = query(argv, 2, said)?;
+fn ranged(argv: &[Bytes], implied: &RangeOptions) -> ParseResult {
+    let (query, with_scores) = query(argv, 2, implied)?;
     let key = argv[1].clone();
     read(&argv[1], Read::SortedSet(SortedSetRead::Range { key, query, with_scores }))
 }
 
-fn zrange(_: &Row, argv: &[Bytes]) -> Parsed {
-    ranged(argv, &Said { by: None, reverse: None, scores_allowed: true })
+fn zrange(_: &Row, argv: &[Bytes]) -> ParseResult {
+    ranged(argv, &RangeOptions { by: None, reverse: None, scores_allowed: true })
 }
 
-fn zrevrange(_: &Row, argv: &[Bytes]) -> Parsed {
-    ranged(argv, &Said { by: Some(By::Rank), reverse: Some(true), scores_allowed: true })
+fn zrevrange(_: &Row, argv: &[Bytes]) -> ParseResult {
+    ranged(argv, &RangeOptions { by: Some(By::Rank), reverse: Some(true), scores_allowed: true })
 }
 
-fn zrangebyscore(_: &Row, argv: &[Bytes]) -> Parsed {
-    ranged(argv, &Said { by: Some(By::Score), reverse: Some(false), scores_allowed: true })
+fn zrangebyscore(_: &Row, argv: &[Bytes]) -> ParseResult {
+    ranged(argv, &RangeOptions { by: Some(By::Score), reverse: Some(false), scores_allowed: true })
 }
 
-fn zrevrangebyscore(_: &Row, argv: &[Bytes]) -> Parsed {
-    ranged(argv, &Said { by: Some(By::Score), reverse: Some(true), scores_allowed: true })
+fn zrevrangebyscore(_: &Row, argv: &[Bytes]) -> ParseResult {
+    ranged(argv, &RangeOptions { by: Some(By::Score), reverse: Some(true), scores_allowed: true })
 }
 
-fn zrangebylex(_: &Row, argv: &[Bytes]) -> Parsed {
-    ranged(argv, &Said { by: Some(By::Name), reverse: Some(false), scores_allowed: true })
+fn zrangebylex(_: &Row, argv: &[Bytes]) -> ParseResult {
+    ranged(argv, &RangeOptions { by: Some(By::Name), reverse: Some(false), scores_allowed: true })
 }
 
-fn zrevrangebylex(_: &Row, argv: &[Bytes]) -> Parsed {
-    ranged(argv, &Said { by: Some(By::Name), reverse: Some(true), scores_allowed: true })
+fn zrevrangebylex(_: &Row, argv: &[Bytes]) -> ParseResult {
+    ranged(argv, &RangeOptions { by: Some(By::Name), reverse: Some(true), scores_allowed: true })
 }
 
-fn zrangestore(_: &Row, argv: &[Bytes]) -> Parsed {
-    let (query, _) = query(argv, 3, &Said { by: None, reverse: None, scores_allowed: false })?;
+fn zrangestore(_: &Row, argv: &[Bytes]) -> ParseResult {
+    let (query, _) = query(argv, 3, &RangeOptions { by: None, reverse: None, scores_allowed: false })?;
     let (to, from) = (argv[1].clone(), argv[2].clone());
     let store = Write::SortedSet(SortedSetWrite::StoreRange { to, from, query: Box::new(query) });
     write_to_keys(argv[1..3].iter(), store)
 }
 
-fn counted(argv: &[Bytes], by: By) -> Parsed {
+fn counted(argv: &[Bytes], by: By) -> ParseResult {
     let range = range(by, &argv[2], &argv[3])?;
     read(&argv[1], Read::SortedSet(SortedSetRead::Count { key: argv[1].clone(), range }))
 }
 
-fn zcount(_: &Row, argv: &[Bytes]) -> Parsed {
+fn zcount(_: &Row, argv: &[Bytes]) -> ParseResult {
     counted(argv, By::Score)
 }
 
-fn zlexcount(_: &Row, argv: &[Bytes]) -> Parsed {
+fn zlexcount(_: &Row, argv: &[Bytes]) -> ParseResult {
     counted(argv, By::Name)
 }
 
-fn removed(argv: &[Bytes], by: By) -> Parsed {
+fn removed(argv: &[Bytes], by: By) -> ParseResult {
     let range = range(by, &argv[2], &argv[3])?;
     write(&argv[1], Write::SortedSet(SortedSetWrite::RemoveRange { key: argv[1].clone(), range }))
 }
 
-fn zremrangebyrank(_: &Row, argv: &[Bytes]) -> Parsed {
+fn zremrangebyrank(_: &Row, argv: &[Bytes]) -> ParseResult {
     removed(argv, By::Rank)
 }
 
-fn zremrangebyscore(_: &Row, argv: &[Bytes]) -> Parsed {
+fn zremrangebyscore(_: &Row, argv: &[Bytes]) -> ParseResult {
     removed(argv, By::Score)
 }
 
-fn zremrangebylex(_: &Row, argv: &[Bytes]) -> Parsed {
+fn zremrangebylex(_: &Row, argv: &[Bytes]) -> ParseResult {
     removed(argv, By::Name)
 }

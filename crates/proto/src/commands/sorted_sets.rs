@@ -16,7 +16,7 @@ use crate::reply::Reply;
 use crate::score::Score;
 use bytes::Bytes;
 
-type Parsed = Result<Command, Reply>;
+type ParseResult = Result<Command, Reply>;
 
 pub(super) const ROWS: &[Row] = &[
     Row::new("zadd", -4, &["write", "denyoom", "fast"], Family::Data(zadd))
@@ -125,7 +125,7 @@ fn score(argument: &[u8]) -> Result<Score, Reply> {
     Score::parse(argument).ok_or_else(|| Reply::error("ERR value is not a valid float"))
 }
 
-fn zadd(_: &Row, argv: &[Bytes]) -> Parsed {
+fn zadd(_: &Row, argv: &[Bytes]) -> ParseResult {
     let mut options = AddOptions::default();
     let mut rest = &argv[2..];
     while let [word, more @ ..] = rest {
@@ -159,32 +159,32 @@ fn zadd(_: &Row, argv: &[Bytes]) -> Parsed {
     write(&argv[1], Write::SortedSet(SortedSetWrite::Add { key: argv[1].clone(), options, members }))
 }
 
-fn zincrby(_: &Row, argv: &[Bytes]) -> Parsed {
+fn zincrby(_: &Row, argv: &[Bytes]) -> ParseResult {
     let members = vec![(score(&argv[2])?, argv[3].clone())];
     let options = AddOptions { incr: true, ..AddOptions::default() };
     write(&argv[1], Write::SortedSet(SortedSetWrite::Add { key: argv[1].clone(), options, members }))
 }
 
-fn zrem(_: &Row, argv: &[Bytes]) -> Parsed {
+fn zrem(_: &Row, argv: &[Bytes]) -> ParseResult {
     let (key, members) = (argv[1].clone(), argv[2..].to_vec());
     write(&argv[1], Write::SortedSet(SortedSetWrite::Remove { key, members }))
 }
 
-fn zscore(_: &Row, argv: &[Bytes]) -> Parsed {
+fn zscore(_: &Row, argv: &[Bytes]) -> ParseResult {
     let (key, member) = (argv[1].clone(), argv[2].clone());
     read(&argv[1], Read::SortedSet(SortedSetRead::Score { key, member }))
 }
 
-fn zmscore(_: &Row, argv: &[Bytes]) -> Parsed {
+fn zmscore(_: &Row, argv: &[Bytes]) -> ParseResult {
     let (key, members) = (argv[1].clone(), argv[2..].to_vec());
     read(&argv[1], Read::SortedSet(SortedSetRead::Scores { key, members }))
 }
 
-fn zcard(_: &Row, argv: &[Bytes]) -> Parsed {
+fn zcard(_: &Row, argv: &[Bytes]) -> ParseResult {
     read(&argv[1], Read::SortedSet(SortedSetRead::Card { key: argv[1].clone() }))
 }
 
-fn rank(row: &Row, argv: &[Bytes], reverse: bool) -> Parsed {
+fn rank(row: &Row, argv: &[Bytes], reverse: bool) -> ParseResult {
     let with_score = match &argv[3..] {
         [] => false,
         [word] if is(word, "WITHSCORE") => true,
@@ -195,20 +195,20 @@ fn rank(row: &Row, argv: &[Bytes], reverse: bool) -> Parsed {
     read(&argv[1], Read::SortedSet(SortedSetRead::Rank { key, member, reverse, with_score }))
 }
 
-fn zrank(row: &Row, argv: &[Bytes]) -> Parsed {
+fn zrank(row: &Row, argv: &[Bytes]) -> ParseResult {
     rank(row, argv, false)
 }
 
-fn zrevrank(row: &Row, argv: &[Bytes]) -> Parsed {
+fn zrevrank(row: &Row, argv: &[Bytes]) -> ParseResult {
     rank(row, argv, true)
 }
 
-fn zscan(_: &Row, argv: &[Bytes]) -> Parsed {
+fn zscan(_: &Row, argv: &[Bytes]) -> ParseResult {
     let scan = element_scan(argv)?;
     read(&argv[1], Read::SortedSet(SortedSetRead::Scan { key: argv[1].clone(), scan }))
 }
 
-fn zrandmember(_: &Row, argv: &[Bytes]) -> Parsed {
+fn zrandmember(_: &Row, argv: &[Bytes]) -> ParseResult {
     let (count, with_scores) = match &argv[2..] {
         [] => (None, false),
         [count] => (Some(random_count(count, false)?), false),
@@ -219,7 +219,7 @@ fn zrandmember(_: &Row, argv: &[Bytes]) -> Parsed {
     read(&argv[1], Read::SortedSet(SortedSetRead::RandomMember { key, count, with_scores, seed: 0 }))
 }
 
-fn pop(argv: &[Bytes], end: ScoreEnd) -> Parsed {
+fn pop(argv: &[Bytes], end: ScoreEnd) -> ParseResult {
     let count = match &argv[2..] {
         [] => None,
         [count] => Some(count_not_negative(count)?),
@@ -228,11 +228,11 @@ fn pop(argv: &[Bytes], end: ScoreEnd) -> Parsed {
     write(&argv[1], Write::SortedSet(SortedSetWrite::Pop { key: argv[1].clone(), end, count }))
 }
 
-fn zpopmin(_: &Row, argv: &[Bytes]) -> Parsed {
+fn zpopmin(_: &Row, argv: &[Bytes]) -> ParseResult {
     pop(argv, ScoreEnd::Min)
 }
 
-fn zpopmax(_: &Row, argv: &[Bytes]) -> Parsed {
+fn zpopmax(_: &Row, argv: &[Bytes]) -> ParseResult {
     pop(argv, ScoreEnd::Max)
 }
 
@@ -244,7 +244,7 @@ pub(super) fn score_end(word: &[u8]) -> Result<ScoreEnd, Reply> {
     }
 }
 
-fn zmpop(_: &Row, argv: &[Bytes]) -> Parsed {
+fn zmpop(_: &Row, argv: &[Bytes]) -> ParseResult {
     let (keys, rest) = counted_keys(argv, 1, numkeys_too_few, syntax)?;
     let end = score_end(argv.get(rest).ok_or_else(syntax)?)?;
     let count = pop_count(&argv[rest + 1..])?;
@@ -300,31 +300,31 @@ fn combination(
     Ok((Combination { operation, keys, weights, aggregate }, with_scores))
 }
 
-fn combine(row: &Row, argv: &[Bytes], operation: SetOperation) -> Parsed {
+fn combine(row: &Row, argv: &[Bytes], operation: SetOperation) -> ParseResult {
     let (combination, with_scores) = combination(row, argv, 1, operation, true)?;
     let keys = combination.keys.clone();
     read_of_keys(keys.iter(), Read::SortedSet(SortedSetRead::Combine { combination, with_scores }))
 }
 
-fn zunion(row: &Row, argv: &[Bytes]) -> Parsed {
+fn zunion(row: &Row, argv: &[Bytes]) -> ParseResult {
     combine(row, argv, SetOperation::Union)
 }
 
-fn zinter(row: &Row, argv: &[Bytes]) -> Parsed {
+fn zinter(row: &Row, argv: &[Bytes]) -> ParseResult {
     combine(row, argv, SetOperation::Intersection)
 }
 
-fn zdiff(row: &Row, argv: &[Bytes]) -> Parsed {
+fn zdiff(row: &Row, argv: &[Bytes]) -> ParseResult {
     combine(row, argv, SetOperation::Difference)
 }
 
-fn zintercard(row: &Row, argv: &[Bytes]) -> Parsed {
+fn zintercard(row: &Row, argv: &[Bytes]) -> ParseResult {
     let (keys, rest) = inputs(row, argv, 1)?;
     let limit = limit(&argv[rest..])?;
     read_of_keys(argv[2..rest].iter(), Read::SortedSet(SortedSetRead::InterCard { keys, limit }))
 }
 
-fn store(row: &Row, argv: &[Bytes], operation: SetOperation) -> Parsed {
+fn store(row: &Row, argv: &[Bytes], operation: SetOperation) -> ParseResult {
     let (combination, _) = combination(row, argv, 2, operation, false)?;
     let (to, keys) = (argv[1].clone(), combination.keys.clone());
     let all = std::iter::once(&argv[1]).chain(&keys);
@@ -332,14 +332,14 @@ fn store(row: &Row, argv: &[Bytes], operation: SetOperation) -> Parsed {
     write_to_keys(all, Write::SortedSet(SortedSetWrite::Store { to, combination }))
 }
 
-fn zunionstore(row: &Row, argv: &[Bytes]) -> Parsed {
+fn zunionstore(row: &Row, argv: &[Bytes]) -> ParseResult {
     store(row, argv, SetOperation::Union)
 }
 
-fn zinterstore(row: &Row, argv: &[Bytes]) -> Parsed {
+fn zinterstore(row: &Row, argv: &[Bytes]) -> ParseResult {
     store(row, argv, SetOperation::Intersection)
 }
 
-fn zdiffstore(row: &Row, argv: &[Bytes]) -> Parsed {
+fn zdiffstore(row: &Row, argv: &[Bytes]) -> ParseResult {
     store(row, argv, SetOperation::Difference)
 }

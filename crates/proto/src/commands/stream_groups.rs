@@ -1,7 +1,7 @@
 //! Rows and parsers of the consumer group commands.
 
 use super::arguments::{integer, is, read, subcommand_syntax, syntax, write};
-use super::streams::{Reading, count, first, id, last, place};
+use super::streams::{ReadOptions, count, first, id, last, place};
 use super::{Family, Levels, Row, number};
 use crate::command::Command;
 use crate::limits::MAX_KEY_BYTES;
@@ -10,7 +10,7 @@ use crate::reply::Reply;
 use crate::stream_id::StreamId;
 use bytes::Bytes;
 
-type Parsed = Result<Command, Reply>;
+type ParseResult = Result<Command, Reply>;
 
 pub(super) const ROWS: &[Row] = &[
     Row::new("xack", -4, &["write", "fast"], Family::Data(xack))
@@ -103,7 +103,7 @@ fn entries_read(argument: &[u8]) -> Result<Option<u64>, Reply> {
     }
 }
 
-fn create(_: &Row, argv: &[Bytes]) -> Parsed {
+fn create(_: &Row, argv: &[Bytes]) -> ParseResult {
     let (mut make_stream, mut read, mut rest) = (false, None, &argv[5..]);
     while let [word, after @ ..] = rest {
         rest = match after {
@@ -123,7 +123,7 @@ fn create(_: &Row, argv: &[Bytes]) -> Parsed {
     write(&argv[2], Write::Stream(create))
 }
 
-fn setid(_: &Row, argv: &[Bytes]) -> Parsed {
+fn setid(_: &Row, argv: &[Bytes]) -> ParseResult {
     let entries_read = match &argv[5..] {
         [] => None,
         [word, number] if is(word, "ENTRIESREAD") => entries_read(number)?,
@@ -133,27 +133,27 @@ fn setid(_: &Row, argv: &[Bytes]) -> Parsed {
     write(&argv[2], Write::Stream(StreamWrite::SetGroup { key, group, from, entries_read }))
 }
 
-fn destroy(_: &Row, argv: &[Bytes]) -> Parsed {
+fn destroy(_: &Row, argv: &[Bytes]) -> ParseResult {
     let (key, group) = (argv[2].clone(), name(&argv[3])?);
     write(&argv[2], Write::Stream(StreamWrite::DestroyGroup { key, group }))
 }
 
-fn create_consumer(_: &Row, argv: &[Bytes]) -> Parsed {
+fn create_consumer(_: &Row, argv: &[Bytes]) -> ParseResult {
     let (key, group, consumer) = (argv[2].clone(), name(&argv[3])?, name(&argv[4])?);
     write(&argv[2], Write::Stream(StreamWrite::CreateConsumer { key, group, consumer }))
 }
 
-fn delete_consumer(_: &Row, argv: &[Bytes]) -> Parsed {
+fn delete_consumer(_: &Row, argv: &[Bytes]) -> ParseResult {
     let (key, group, consumer) = (argv[2].clone(), name(&argv[3])?, name(&argv[4])?);
     write(&argv[2], Write::Stream(StreamWrite::DeleteConsumer { key, group, consumer }))
 }
 
-fn xreadgroup(_: &Row, argv: &[Bytes]) -> Parsed {
-    let reading = Reading::parse(argv, true)?;
+fn xreadgroup(_: &Row, argv: &[Bytes]) -> ParseResult {
+    let reading = ReadOptions::parse(argv, true)?;
     let (group, consumer) = reading.group.as_ref().ok_or_else(syntax)?;
     let (group, consumer) = (name(group)?, name(consumer)?);
     let has_history = reading.ids.iter().any(|id| &id[..] != b">");
-    let reading = if has_history { Reading { block: None, ..reading } } else { reading };
+    let reading = if has_history { ReadOptions { block: None, ..reading } } else { reading };
     reading.command(|keys, ids| {
         let after = |argument: &Bytes| match &argument[..] {
             b">" => Ok(None),
@@ -173,7 +173,7 @@ fn xreadgroup(_: &Row, argv: &[Bytes]) -> Parsed {
     })
 }
 
-fn xack(_: &Row, argv: &[Bytes]) -> Parsed {
+fn xack(_: &Row, argv: &[Bytes]) -> ParseResult {
     let ids = argv[3..].iter().map(|argument| id(argument)).collect::<Result<_, _>>()?;
     let (key, group) = (argv[1].clone(), name(&argv[2])?);
     write(&argv[1], Write::Stream(StreamWrite::Acknowledge { key, group, ids }))
@@ -185,7 +185,7 @@ fn idle(argument: &[u8], command: &str) -> Result<u64, Reply> {
         .ok_or_else(|| Reply::error(format!("ERR Invalid min-idle-time argument for {command}")))
 }
 
-fn xclaim(_: &Row, argv: &[Bytes]) -> Parsed {
+fn xclaim(_: &Row, argv: &[Bytes]) -> ParseResult {
     let min_idle_ms = idle(&argv[4], "XCLAIM")?;
     let ids: Vec<StreamId> = argv[5..].iter().map_while(|argument| id(argument).ok()).collect();
     let mut options = ClaimOptions {
@@ -237,16 +237,16 @@ fn xclaim(_: &Row, argv: &[Bytes]) -> Parsed {
     write(&argv[1], Write::Stream(claim))
 }
 
-fn xautoclaim(_: &Row, argv: &[Bytes]) -> Parsed {
+fn xautoclaim(_: &Row, argv: &[Bytes]) -> ParseResult {
     /// Redis accepts larger counts, and then runs out of memory.
-    const MOST: i64 = i64::MAX / 16;
+    const MAX_COUNT: i64 = i64::MAX / 16;
     let (min_idle_ms, from) = (idle(&argv[4], "XAUTOCLAIM")?, first(&argv[5])?);
     let (mut count, mut only_ids, mut rest) = (100, false, &argv[6..]);
     while let [word, after @ ..] = rest {
         rest = match after {
             [number, after @ ..] if is(word, "COUNT") => {
                 count = number::parse_i64(number)
-                    .filter(|count| (1..=MOST).contains(count))
+                    .filter(|count| (1..=MAX_COUNT).contains(count))
                     .ok_or_else(|| Reply::error("ERR COUNT must be > 0"))? as u64;
                 after
             }
@@ -262,7 +262,7 @@ fn xautoclaim(_: &Row, argv: &[Bytes]) -> Parsed {
     write(&argv[1], Write::Stream(claim))
 }
 
-fn xpending(_: &Row, argv: &[Bytes]) -> Parsed {
+fn xpending(_: &Row, argv: &[Bytes]) -> ParseResult {
     let (key, group) = (argv[1].clone(), name(&argv[2])?);
     let (min_idle_ms, rest) = match &argv[3..] {
         [] => return read(&argv[1], Read::Stream(StreamRead::PendingSummary { key, group })),
@@ -279,11 +279,11 @@ fn xpending(_: &Row, argv: &[Bytes]) -> Parsed {
     read(&argv[1], Read::Stream(pending))
 }
 
-fn xinfo_groups(_: &Row, argv: &[Bytes]) -> Parsed {
+fn xinfo_groups(_: &Row, argv: &[Bytes]) -> ParseResult {
     read(&argv[2], Read::Stream(StreamRead::Groups { key: argv[2].clone() }))
 }
 
-fn xinfo_consumers(_: &Row, argv: &[Bytes]) -> Parsed {
+fn xinfo_consumers(_: &Row, argv: &[Bytes]) -> ParseResult {
     let (key, group) = (argv[2].clone(), name(&argv[3])?);
     read(&argv[2], Read::Stream(StreamRead::Consumers { key, group }))
 }

@@ -5,13 +5,13 @@ use super::{Family, Levels, Row};
 use crate::blocking::Blocking;
 use crate::command::Command;
 use crate::limits::MAX_VALUE_BYTES;
-use crate::ops::{Kept, NewId, Place, Read, Step, StreamRead, StreamWrite, Trim, Write};
+use crate::ops::{TrimStrategy, NewId, StreamCursor, Read, Step, StreamRead, StreamWrite, Trim, Write};
 use crate::reply::Reply;
 use crate::slots::slot_of;
 use crate::stream_id::StreamId;
 use bytes::Bytes;
 
-type Parsed = Result<Command, Reply>;
+type ParseResult = Result<Command, Reply>;
 
 pub(super) const ROWS: &[Row] = &[
     Row::new("xadd", -5, &["write", "denyoom", "fast"], Family::Data(xadd))
@@ -62,7 +62,7 @@ pub(super) const ROWS: &[Row] = &[
 ];
 
 /// The default LIMIT of approximate trimming. Redis trims up to 100 nodes of 100 entries each.
-const ROUGHLY_TRIMMED: u64 = 100 * 100;
+const DEFAULT_TRIM_LIMIT: u64 = 100 * 100;
 
 fn invalid_id() -> Reply {
     Reply::error("ERR Invalid stream ID specified as stream command argument")
@@ -74,12 +74,12 @@ pub(super) fn id(argument: &[u8]) -> Result<StreamId, Reply> {
 }
 
 /// `$`, `-`, `+` or an ID.
-pub(super) fn place(argument: &[u8]) -> Result<Place, Reply> {
+pub(super) fn place(argument: &[u8]) -> Result<StreamCursor, Reply> {
     Ok(match argument {
-        b"$" => Place::End,
-        b"-" => Place::After(StreamId::ZERO),
-        b"+" => Place::After(StreamId::MAX),
-        other => Place::After(id(other)?),
+        b"$" => StreamCursor::End,
+        b"-" => StreamCursor::After(StreamId::ZERO),
+        b"+" => StreamCursor::After(StreamId::MAX),
+        other => StreamCursor::After(id(other)?),
     })
 }
 
@@ -121,7 +121,7 @@ fn not_negative(argument: &[u8], name: &str) -> Result<u64, Reply> {
 /// The options of XADD and XTRIM.
 #[derive(Default)]
 struct Options {
-    kept: Option<Kept>,
+    kept: Option<TrimStrategy>,
     roughly: bool,
     limit: Option<u64>,
     only_if_present: bool,
@@ -146,8 +146,8 @@ impl Options {
             };
             self.roughly = roughly;
             self.kept = Some(match maxlen {
-                true => Kept::Newest(not_negative(&after[0], "MAXLEN")?),
-                false => Kept::From(id(&after[0])?),
+                true => TrimStrategy::Newest(not_negative(&after[0], "MAXLEN")?),
+                false => TrimStrategy::From(id(&after[0])?),
             });
             *rest = &after[1..];
         } else if is(word, "LIMIT") && !after.is_empty() {
@@ -172,18 +172,18 @@ impl Options {
         if self.limit.is_some() && !self.roughly {
             return Err(Reply::error("ERR syntax error, LIMIT cannot be used without the special ~ option"));
         }
-        let limit = if self.roughly { self.limit.unwrap_or(ROUGHLY_TRIMMED) } else { 0 };
+        let limit = if self.roughly { self.limit.unwrap_or(DEFAULT_TRIM_LIMIT) } else { 0 };
         // Approximate trimming removes whole hundreds, but programs rely on `MAXLEN ~ 0` emptying
         // the stream.
         Ok(Some(Trim {
-            roughly: self.roughly && (kept != Kept::Newest(0) || self.limit.is_some()),
+            roughly: self.roughly && (kept != TrimStrategy::Newest(0) || self.limit.is_some()),
             kept,
             limit,
         }))
     }
 }
 
-fn xadd(row: &Row, argv: &[Bytes]) -> Parsed {
+fn xadd(row: &Row, argv: &[Bytes]) -> ParseResult {
     let (mut options, mut rest) = (Options::default(), &argv[2..]);
     while options.take(&mut rest)? || rest.first().is_some_and(|word| is(word, "NOMKSTREAM")) {
         if rest.first().is_some_and(|word| is(word, "NOMKSTREAM")) {
@@ -214,7 +214,7 @@ fn xadd(row: &Row, argv: &[Bytes]) -> Parsed {
     write(&argv[1], Write::Stream(StreamWrite::Add { key, id: new, fields, trim, only_if_present }))
 }
 
-fn xtrim(_: &Row, argv: &[Bytes]) -> Parsed {
+fn xtrim(_: &Row, argv: &[Bytes]) -> ParseResult {
     let (mut options, mut rest) = (Options::default(), &argv[2..]);
     while options.take(&mut rest)? {}
     if !rest.is_empty() {
@@ -226,12 +226,12 @@ fn xtrim(_: &Row, argv: &[Bytes]) -> Parsed {
     write(&argv[1], Write::Stream(StreamWrite::Trim { key: argv[1].clone(), trim }))
 }
 
-fn xdel(_: &Row, argv: &[Bytes]) -> Parsed {
+fn xdel(_: &Row, argv: &[Bytes]) -> ParseResult {
     let ids = argv[2..].iter().map(|argument| id(argument)).collect::<Result<_, _>>()?;
     write(&argv[1], Write::Stream(StreamWrite::Delete { key: argv[1].clone(), ids }))
 }
 
-fn xsetid(_: &Row, argv: &[Bytes]) -> Parsed {
+fn xsetid(_: &Row, argv: &[Bytes]) -> ParseResult {
     let (key, last) = (argv[1].clone(), id(&argv[2])?);
     let (mut added, mut newest_deleted) = (None, None);
     for pair in argv[3..].chunks(2) {
@@ -255,11 +255,11 @@ fn xsetid(_: &Row, argv: &[Bytes]) -> Parsed {
     write(&argv[1], Write::Stream(StreamWrite::SetId { key, last, added, newest_deleted }))
 }
 
-fn xlen(_: &Row, argv: &[Bytes]) -> Parsed {
+fn xlen(_: &Row, argv: &[Bytes]) -> ParseResult {
     read(&argv[1], Read::Stream(StreamRead::Len { key: argv[1].clone() }))
 }
 
-fn range(argv: &[Bytes], (from, to): (&Bytes, &Bytes), is_reverse: bool) -> Parsed {
+fn range(argv: &[Bytes], (from, to): (&Bytes, &Bytes), is_reverse: bool) -> ParseResult {
     let (key, first, last) = (argv[1].clone(), first(from)?, last(to)?);
     let count = match &argv[4..] {
         [] => None,
@@ -269,17 +269,17 @@ fn range(argv: &[Bytes], (from, to): (&Bytes, &Bytes), is_reverse: bool) -> Pars
     read(&argv[1], Read::Stream(StreamRead::Range { key, first, last, count, is_reverse }))
 }
 
-fn xrange(_: &Row, argv: &[Bytes]) -> Parsed {
+fn xrange(_: &Row, argv: &[Bytes]) -> ParseResult {
     range(argv, (&argv[2], &argv[3]), false)
 }
 
-fn xrevrange(_: &Row, argv: &[Bytes]) -> Parsed {
+fn xrevrange(_: &Row, argv: &[Bytes]) -> ParseResult {
     range(argv, (&argv[3], &argv[2]), true)
 }
 
 /// The arguments of XREAD and XREADGROUP.
 #[derive(Default)]
-pub(super) struct Reading {
+pub(super) struct ReadOptions {
     pub(super) count: u64,
     /// The group and the consumer.
     pub(super) group: Option<(Bytes, Bytes)>,
@@ -290,9 +290,9 @@ pub(super) struct Reading {
     pub(super) ids: Vec<Bytes>,
 }
 
-impl Reading {
-    pub(super) fn parse(argv: &[Bytes], has_group: bool) -> Result<Reading, Reply> {
-        let (mut reading, mut rest) = (Reading::default(), &argv[1..]);
+impl ReadOptions {
+    pub(super) fn parse(argv: &[Bytes], has_group: bool) -> Result<ReadOptions, Reply> {
+        let (mut reading, mut rest) = (ReadOptions::default(), &argv[1..]);
         let only_with_group = |option: &str| {
             Err(Reply::error(format!(
                 "ERR The {option} option is only supported by XREADGROUP. You called XREAD instead."
@@ -340,7 +340,7 @@ impl Reading {
     /// Builds the command. XREAD without BLOCK is an ordinary read of all its streams. XREADGROUP
     /// over several slots takes more than one round, so it runs as a blocking command, with a zero
     /// timeout unless BLOCK is given.
-    pub(super) fn command(&self, step: impl Fn(&[Bytes], &[Bytes]) -> Result<Step, Reply>) -> Parsed {
+    pub(super) fn command(&self, step: impl Fn(&[Bytes], &[Bytes]) -> Result<Step, Reply>) -> ParseResult {
         if self.block.is_none() && (self.group.is_none() || one_slot(self.keys.iter()).is_some()) {
             return Ok(of_keys(self.keys.iter(), step(&self.keys, &self.ids)?));
         }
@@ -360,22 +360,22 @@ fn timeout(argument: &[u8]) -> Result<Option<u64>, Reply> {
     Ok((ms > 0).then_some(ms))
 }
 
-fn xread(_: &Row, argv: &[Bytes]) -> Parsed {
-    let reading = Reading::parse(argv, false)?;
+fn xread(_: &Row, argv: &[Bytes]) -> ParseResult {
+    let reading = ReadOptions::parse(argv, false)?;
     reading.command(|keys, ids| {
         let after = |id: &Bytes| match &id[..] {
-            b"$" => Ok(Place::End),
+            b"$" => Ok(StreamCursor::End),
             b">" => Err(Reply::error(
                 "ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.",
             )),
-            given => self::id(given).map(Place::After),
+            given => self::id(given).map(StreamCursor::After),
         };
         let after = ids.iter().map(after).collect::<Result<_, _>>()?;
         Ok(Step::Read(Read::Stream(StreamRead::Read { keys: keys.to_vec(), after, count: reading.count })))
     })
 }
 
-fn xinfo_stream(_: &Row, argv: &[Bytes]) -> Parsed {
+fn xinfo_stream(_: &Row, argv: &[Bytes]) -> ParseResult {
     let key = argv[2].clone();
     let info = match &argv[3..] {
         [] => StreamRead::Info { key },
@@ -392,12 +392,12 @@ fn xinfo_stream(_: &Row, argv: &[Bytes]) -> Parsed {
 mod tests {
     use super::*;
 
-    fn parse(line: &str) -> Parsed {
+    fn parse(line: &str) -> ParseResult {
         let argv: Vec<Bytes> = line.split(' ').map(|word| Bytes::copy_from_slice(word.as_bytes())).collect();
         super::super::parse(&argv)
     }
 
-    fn refusal(line: &str) -> String {
+    fn error_of(line: &str) -> String {
         match parse(line) {
             Err(Reply::Error(text)) => text,
             other => panic!("{line}: {other:?}"),
@@ -412,7 +412,7 @@ mod tests {
             panic!("not an XADD")
         };
         assert_eq!((id, fields.len()), (NewId::NextIn(9), 2));
-        assert_eq!(trim, Some(Trim { kept: Kept::Newest(5), roughly: true, limit: 7 }));
+        assert_eq!(trim, Some(Trim { kept: TrimStrategy::Newest(5), roughly: true, limit: 7 }));
         for (line, expected) in [
             ("XADD s * a", "wrong number of arguments for 'xadd'"),
             ("XADD s 0-0 a b", "greater than 0-0"),
@@ -423,12 +423,12 @@ mod tests {
             ("XTRIM s LIMIT 0", "must be called with a trimming strategy"),
             ("XTRIM s MAXLEN -1", "must be >= 0"),
         ] {
-            assert!(refusal(line).contains(expected), "{line}: {}", refusal(line));
+            assert!(error_of(line).contains(expected), "{line}: {}", error_of(line));
         }
     }
 
     #[test]
-    fn streams_are_read_at_once_or_waited_for() {
+    fn stream_reads_are_immediate_or_blocking() {
         assert!(matches!(parse("XREAD COUNT 2 STREAMS {a}1 {a}2 0 $"), Ok(Command::Read { .. })));
         let Ok(Command::Blocking(blocking)) = parse("XREAD BLOCK 0 STREAMS {a}1 {a}2 b 0 0 5") else {
             panic!("not blocking")
@@ -441,13 +441,13 @@ mod tests {
             panic!("two shards")
         };
         assert_eq!(blocking.timeout_ms, Some(0));
-        assert!(refusal("XREAD STREAMS a b 0").contains("Unbalanced"));
-        assert!(refusal("XREAD STREAMS a >").contains("only when calling XREADGROUP"));
-        assert!(refusal("XREAD GROUP g c STREAMS a 0").contains("You called XREAD instead"));
+        assert!(error_of("XREAD STREAMS a b 0").contains("Unbalanced"));
+        assert!(error_of("XREAD STREAMS a >").contains("only when calling XREADGROUP"));
+        assert!(error_of("XREAD GROUP g c STREAMS a 0").contains("You called XREAD instead"));
         assert!(
-            refusal("XREADGROUP STREAMS a >").contains("wrong number")
-                || refusal("XREADGROUP COUNT 1 NOACK STREAMS a >").contains("Missing GROUP")
+            error_of("XREADGROUP STREAMS a >").contains("wrong number")
+                || error_of("XREADGROUP COUNT 1 NOACK STREAMS a >").contains("Missing GROUP")
         );
-        assert!(refusal("XREAD BLOCK -1 STREAMS a 0").contains("negative"));
+        assert!(error_of("XREAD BLOCK -1 STREAMS a 0").contains("negative"));
     }
 }

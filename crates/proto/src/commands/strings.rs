@@ -8,7 +8,7 @@ use crate::ops::{Condition, Read, SetExpiry, Step, StringRead, StringWrite, Writ
 use crate::reply::Reply;
 use bytes::Bytes;
 
-type Parsed = Result<Command, Reply>;
+type ParseResult = Result<Command, Reply>;
 
 pub(super) const ROWS: &[Row] = &[
     Row::new("append", 3, &["write", "denyoom", "fast"], Family::Data(append))
@@ -138,7 +138,7 @@ pub(super) const ROWS: &[Row] = &[
 /// `i64`, if the expiry is at most `i64::MAX - LAST_WALL_MS`.
 pub(super) const LAST_WALL_MS: i64 = (1 << 48) - 1;
 
-fn get(_: &Row, argv: &[Bytes]) -> Parsed {
+fn get(_: &Row, argv: &[Bytes]) -> ParseResult {
     read(&argv[1], Read::String(StringRead::Get { key: argv[1].clone() }))
 }
 
@@ -225,7 +225,7 @@ fn set_options(row: &Row, options: &[Bytes]) -> Result<Options, Reply> {
     Ok(Options { expiry, condition, get })
 }
 
-fn set(row: &Row, argv: &[Bytes]) -> Parsed {
+fn set(row: &Row, argv: &[Bytes]) -> ParseResult {
     let Options { expiry, condition, get } = if argv.len() == 3 {
         Options { expiry: SetExpiry::Never, condition: Condition::Always, get: false }
     } else {
@@ -238,7 +238,7 @@ fn set(row: &Row, argv: &[Bytes]) -> Parsed {
     )
 }
 
-fn setnx(_: &Row, argv: &[Bytes]) -> Parsed {
+fn setnx(_: &Row, argv: &[Bytes]) -> ParseResult {
     let (key, value) = (argv[1].clone(), argv[2].clone());
     let set = StringWrite::Set {
         key,
@@ -251,15 +251,15 @@ fn setnx(_: &Row, argv: &[Bytes]) -> Parsed {
     write(&argv[1], Write::String(set))
 }
 
-fn setex(row: &Row, argv: &[Bytes]) -> Parsed {
+fn setex(row: &Row, argv: &[Bytes]) -> ParseResult {
     set_for(row, argv, Unit::Ex)
 }
 
-fn psetex(row: &Row, argv: &[Bytes]) -> Parsed {
+fn psetex(row: &Row, argv: &[Bytes]) -> ParseResult {
     set_for(row, argv, Unit::Px)
 }
 
-fn set_for(row: &Row, argv: &[Bytes], unit: Unit) -> Parsed {
+fn set_for(row: &Row, argv: &[Bytes], unit: Unit) -> ParseResult {
     let set = StringWrite::Set {
         key: argv[1].clone(),
         value: argv[3].clone(),
@@ -271,7 +271,7 @@ fn set_for(row: &Row, argv: &[Bytes], unit: Unit) -> Parsed {
     write(&argv[1], Write::String(set))
 }
 
-fn getset(_: &Row, argv: &[Bytes]) -> Parsed {
+fn getset(_: &Row, argv: &[Bytes]) -> ParseResult {
     let set = StringWrite::Set {
         key: argv[1].clone(),
         value: argv[2].clone(),
@@ -283,15 +283,15 @@ fn getset(_: &Row, argv: &[Bytes]) -> Parsed {
     write(&argv[1], Write::String(set))
 }
 
-fn getdel(_: &Row, argv: &[Bytes]) -> Parsed {
+fn getdel(_: &Row, argv: &[Bytes]) -> ParseResult {
     write(&argv[1], Write::String(StringWrite::GetDel { key: argv[1].clone() }))
 }
 
-fn delifeq(_: &Row, argv: &[Bytes]) -> Parsed {
+fn delifeq(_: &Row, argv: &[Bytes]) -> ParseResult {
     write(&argv[1], Write::String(StringWrite::DelIfEq { key: argv[1].clone(), value: argv[2].clone() }))
 }
 
-fn getex(row: &Row, argv: &[Bytes]) -> Parsed {
+fn getex(row: &Row, argv: &[Bytes]) -> ParseResult {
     let mut persist = false;
     let mut given: Option<(Unit, &Bytes)> = None;
     let mut rest = argv[2..].iter();
@@ -320,45 +320,45 @@ fn getex(row: &Row, argv: &[Bytes]) -> Parsed {
     }
 }
 
-fn append(_: &Row, argv: &[Bytes]) -> Parsed {
+fn append(_: &Row, argv: &[Bytes]) -> ParseResult {
     write(&argv[1], Write::String(StringWrite::Append { key: argv[1].clone(), value: argv[2].clone() }))
 }
 
-fn strlen(_: &Row, argv: &[Bytes]) -> Parsed {
+fn strlen(_: &Row, argv: &[Bytes]) -> ParseResult {
     read(&argv[1], Read::String(StringRead::StrLen { key: argv[1].clone() }))
 }
 
-fn increase(key: &Bytes, delta: i64) -> Parsed {
+fn increase(key: &Bytes, delta: i64) -> ParseResult {
     write(key, Write::String(StringWrite::IncrBy { key: key.clone(), delta }))
 }
 
-fn incr(_: &Row, argv: &[Bytes]) -> Parsed {
+fn incr(_: &Row, argv: &[Bytes]) -> ParseResult {
     increase(&argv[1], 1)
 }
 
-fn decr(_: &Row, argv: &[Bytes]) -> Parsed {
+fn decr(_: &Row, argv: &[Bytes]) -> ParseResult {
     increase(&argv[1], -1)
 }
 
-fn incrby(_: &Row, argv: &[Bytes]) -> Parsed {
+fn incrby(_: &Row, argv: &[Bytes]) -> ParseResult {
     increase(&argv[1], integer(&argv[2])?)
 }
 
-fn decrby(_: &Row, argv: &[Bytes]) -> Parsed {
+fn decrby(_: &Row, argv: &[Bytes]) -> ParseResult {
     match integer(&argv[2])?.checked_neg() {
         Some(delta) => increase(&argv[1], delta),
         None => Err(Reply::error("ERR decrement would overflow")),
     }
 }
 
-fn incrbyfloat(_: &Row, argv: &[Bytes]) -> Parsed {
+fn incrbyfloat(_: &Row, argv: &[Bytes]) -> ParseResult {
     if !is_float(&argv[2]) {
         return Err(Reply::error("ERR value is not a valid float"));
     }
     write(&argv[1], Write::String(StringWrite::IncrByFloat { key: argv[1].clone(), delta: argv[2].clone() }))
 }
 
-fn mget(_: &Row, argv: &[Bytes]) -> Parsed {
+fn mget(_: &Row, argv: &[Bytes]) -> ParseResult {
     let keys = argv[1..].to_vec();
     Ok(match one_slot(keys.iter()) {
         Some(slot) => Command::Read { slot, read: Read::String(StringRead::MGet { keys }) },
@@ -374,7 +374,7 @@ fn pairs(row: &Row, argv: &[Bytes]) -> Result<Vec<(Bytes, Bytes)>, Reply> {
     Ok(pairs.iter().map(|[key, value]| (key.clone(), value.clone())).collect())
 }
 
-fn mset(row: &Row, argv: &[Bytes]) -> Parsed {
+fn mset(row: &Row, argv: &[Bytes]) -> ParseResult {
     let pairs = pairs(row, argv)?;
     Ok(match one_slot(pairs.iter().map(|(key, _)| key)) {
         Some(slot) => Command::Write { slot, write: Write::String(StringWrite::MSet { pairs }) },
@@ -382,18 +382,18 @@ fn mset(row: &Row, argv: &[Bytes]) -> Parsed {
     })
 }
 
-fn msetnx(row: &Row, argv: &[Bytes]) -> Parsed {
+fn msetnx(row: &Row, argv: &[Bytes]) -> ParseResult {
     let pairs = pairs(row, argv)?;
     let keys: Vec<Bytes> = pairs.iter().map(|(key, _)| key.clone()).collect();
     Ok(of_keys(keys.iter(), Step::Write(Write::String(StringWrite::MSetNx { pairs }))))
 }
 
-fn getrange(_: &Row, argv: &[Bytes]) -> Parsed {
+fn getrange(_: &Row, argv: &[Bytes]) -> ParseResult {
     let (start, end) = (integer(&argv[2])?, integer(&argv[3])?);
     read(&argv[1], Read::String(StringRead::GetRange { key: argv[1].clone(), start, end }))
 }
 
-fn setrange(_: &Row, argv: &[Bytes]) -> Parsed {
+fn setrange(_: &Row, argv: &[Bytes]) -> ParseResult {
     let offset = u64::try_from(integer(&argv[2])?).map_err(|_| Reply::error("ERR offset is out of range"))?;
     write(
         &argv[1],
@@ -401,7 +401,7 @@ fn setrange(_: &Row, argv: &[Bytes]) -> Parsed {
     )
 }
 
-fn lcs(_: &Row, argv: &[Bytes]) -> Parsed {
+fn lcs(_: &Row, argv: &[Bytes]) -> ParseResult {
     let (first, second) = (argv[1].clone(), argv[2].clone());
     let (mut len_only, mut idx, mut min_match_len, mut with_match_len) = (false, false, 0, false);
     let mut rest = argv[3..].iter();

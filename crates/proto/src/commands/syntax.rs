@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn every_line_fits_the_number_of_arguments_of_its_command() {
+    fn every_syntax_matches_its_arity() {
         // Redis lets QUIT have arguments, and ignores them.
         for row in table().iter().filter(|row| row.subcommands().is_empty() && row.name != "quit") {
             let (least, open) = counted(&Argument::new(Kind::Block(arguments_of(row))));

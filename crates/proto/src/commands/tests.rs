@@ -8,7 +8,7 @@ fn argv(line: &str) -> Vec<Bytes> {
     line.split(' ').map(|word| Bytes::copy_from_slice(word.as_bytes())).collect()
 }
 
-fn refusal(line: &str) -> String {
+fn error_of(line: &str) -> String {
     match parse_request(&argv(line)) {
         Err(Reply::Error(text)) => text,
         other => panic!("{line}: {other:?}"),
@@ -20,11 +20,11 @@ fn command(line: &str) -> Command {
 }
 
 #[test]
-fn rows_are_sorted_and_none_is_also_later() {
+fn rows_are_sorted_and_not_listed_as_unsupported() {
     assert!(table().windows(2).all(|pair| pair[0].name < pair[1].name));
-    assert!(LATER.windows(2).all(|pair| pair[0] < pair[1]));
+    assert!(UNSUPPORTED.windows(2).all(|pair| pair[0] < pair[1]));
     for row in table() {
-        assert!(!LATER.contains(&row.name), "{}", row.name);
+        assert!(!UNSUPPORTED.contains(&row.name), "{}", row.name);
         assert!(row.name.len() < 48 && row.name == row.name.to_ascii_lowercase());
         if let Some(container) = row.container() {
             let subcommands = lookup(container.as_bytes()).expect(container).subcommands();
@@ -36,7 +36,7 @@ fn rows_are_sorted_and_none_is_also_later() {
 #[test]
 fn rows_declare_the_keys_that_their_commands_have() {
     for row in table() {
-        let has_keys = row.keys != KeyRange::NONE || row.counts_its_keys();
+        let has_keys = row.keys != KeyRange::NONE || row.has_movable_keys();
         let fix = "add `.keys(…)` or `.movable_keys(…)`";
         assert_eq!(!row.key_usage.is_empty(), has_keys, "{}: {fix}", row.name);
         for usage in row.key_usage {
@@ -60,29 +60,26 @@ fn every_row_is_found_in_any_case_by_its_own_name() {
 }
 
 #[test]
-fn unknown_commands_are_refused_in_the_words_of_redis() {
-    assert_eq!(refusal("foo a b"), "ERR unknown command 'foo', with args beginning with: 'a' 'b' ");
-    assert_eq!(refusal("foo"), "ERR unknown command 'foo', with args beginning with: ");
-    assert_eq!(refusal("object|help"), "ERR unknown command 'object|help', with args beginning with: ");
-    assert_eq!(refusal("object nosuch k"), "ERR unknown subcommand 'nosuch'. Try OBJECT HELP.");
-    assert_eq!(refusal("VADD s 1 v"), "ERR not supported yet: VADD (see docs/reference/redis-protocol.md)");
-    assert_eq!(
-        refusal("client pause 1"),
-        "ERR not supported yet: CLIENT PAUSE (see docs/reference/redis-protocol.md)"
-    );
-    assert!(refusal("cluster meet a 1").starts_with("ERR not supported yet: CLUSTER MEET;"));
-    assert!(refusal("get@strong k").starts_with("LEVEL unknown consistency level 'strong'"));
-    assert!(refusal("ping@sequential").starts_with("ERR 'ping' does not accept a consistency level"));
-    assert!(refusal("session@sequential token").starts_with("ERR 'session' does not accept a consistency level"));
+fn unknown_commands_get_the_errors_of_redis() {
+    assert_eq!(error_of("foo a b"), "ERR unknown command 'foo', with args beginning with: 'a' 'b' ");
+    assert_eq!(error_of("foo"), "ERR unknown command 'foo', with args beginning with: ");
+    assert_eq!(error_of("object|help"), "ERR unknown command 'object|help', with args beginning with: ");
+    assert_eq!(error_of("object nosuch k"), "ERR unknown subcommand 'nosuch'. Try OBJECT HELP.");
+    assert_eq!(error_of("VADD s 1 v"), "ERR not supported yet: VADD (see docs/reference/redis-protocol.md)");
+    assert_eq!(error_of("client pause 1"), "ERR not supported yet: CLIENT PAUSE (see docs/reference/redis-protocol.md)");
+    assert!(error_of("cluster meet a 1").starts_with("ERR not supported yet: CLUSTER MEET;"));
+    assert!(error_of("get@strong k").starts_with("LEVEL unknown consistency level 'strong'"));
+    assert!(error_of("ping@sequential").starts_with("ERR 'ping' does not accept a consistency level"));
+    assert!(error_of("session@sequential token").starts_with("ERR 'session' does not accept a consistency level"));
 }
 
 #[test]
-fn wrong_numbers_of_arguments_are_refused_by_name() {
-    assert_eq!(refusal("GET"), "ERR wrong number of arguments for 'get' command");
-    assert_eq!(refusal("get a b"), "ERR wrong number of arguments for 'get' command");
-    assert_eq!(refusal("client setname"), "ERR wrong number of arguments for 'client|setname' command");
-    assert_eq!(refusal("object"), "ERR wrong number of arguments for 'object' command");
-    assert_eq!(refusal("mset a 1 b"), "ERR wrong number of arguments for 'mset' command");
+fn arity_errors_name_the_command() {
+    assert_eq!(error_of("GET"), "ERR wrong number of arguments for 'get' command");
+    assert_eq!(error_of("get a b"), "ERR wrong number of arguments for 'get' command");
+    assert_eq!(error_of("client setname"), "ERR wrong number of arguments for 'client|setname' command");
+    assert_eq!(error_of("object"), "ERR wrong number of arguments for 'object' command");
+    assert_eq!(error_of("mset a 1 b"), "ERR wrong number of arguments for 'mset' command");
 }
 
 #[test]
@@ -106,7 +103,7 @@ fn malformed_options_get_the_same_error_as_from_redis() {
         ("geosearch g frommember m byradius 1 m count x", not_an_integer),
         ("geosearch g frommember m byradius 1 m count 0", "ERR COUNT must be > 0"),
     ] {
-        assert_eq!(refusal(line), error, "{line}");
+        assert_eq!(error_of(line), error, "{line}");
     }
 }
 
@@ -134,25 +131,25 @@ fn set_takes_all_its_options_and_no_contradictions() {
         "set k v ifeq a nx",
         "set k v ifeq a ifne b",
     ] {
-        assert_eq!(refusal(bad), "ERR syntax error", "{bad}");
+        assert_eq!(error_of(bad), "ERR syntax error", "{bad}");
     }
     for bad in
         ["set k v ex 0", "set k v px -1", "set k v ex 10000000000000000", "set k v px 9223372036854775807"]
     {
-        assert_eq!(refusal(bad), "ERR invalid expire time in 'set' command", "{bad}");
+        assert_eq!(error_of(bad), "ERR invalid expire time in 'set' command", "{bad}");
     }
-    assert_eq!(refusal("setex k 0 v"), "ERR invalid expire time in 'setex' command");
-    assert_eq!(refusal("set k v ex abc"), "ERR value is not an integer or out of range");
+    assert_eq!(error_of("setex k 0 v"), "ERR invalid expire time in 'setex' command");
+    assert_eq!(error_of("set k v ex abc"), "ERR value is not an integer or out of range");
 }
 
 #[test]
 fn expire_checks_ranges_and_options() {
-    assert_eq!(refusal("expire k 9223370399119966"), "ERR invalid expire time in 'expire' command");
-    assert_eq!(refusal("expire k -9223372036854775808"), "ERR invalid expire time in 'expire' command");
-    assert_eq!(refusal("pexpire k 9223372036854770000"), "ERR invalid expire time in 'pexpire' command");
-    assert_eq!(refusal("expire k 1 AB"), "ERR Unsupported option AB");
-    assert!(refusal("expire k 1 nx gt").starts_with("ERR NX and XX, GT or LT options"));
-    assert!(refusal("expire k 1 lt gt").starts_with("ERR GT and LT options"));
+    assert_eq!(error_of("expire k 9223370399119966"), "ERR invalid expire time in 'expire' command");
+    assert_eq!(error_of("expire k -9223372036854775808"), "ERR invalid expire time in 'expire' command");
+    assert_eq!(error_of("pexpire k 9223372036854770000"), "ERR invalid expire time in 'pexpire' command");
+    assert_eq!(error_of("expire k 1 AB"), "ERR Unsupported option AB");
+    assert!(error_of("expire k 1 nx gt").starts_with("ERR NX and XX, GT or LT options"));
+    assert!(error_of("expire k 1 lt gt").starts_with("ERR GT and LT options"));
     command("pexpireat k 9223372036854775807");
     command("expire k -9999 xx lt");
 }
@@ -181,30 +178,30 @@ fn keys_are_bounded() {
 }
 
 #[test]
-fn with_carries_number_and_deadline_and_checks_the_key() {
-    let Parsed { request, meta } =
+fn with_sets_request_id_and_deadline_and_checks_the_key() {
+    let ParsedRequest { request, meta } =
         parse_request(&argv("WITH k linearizable ID a:b:7 DEADLINE 100 META DO INCR k")).expect("good");
     let client = request.client.expect("a request ID");
     assert_eq!((&client.client[..], client.number), (&b"a:b"[..], 7));
     assert_eq!((request.deadline_ms, request.level_chosen, meta), (Some(100), true, true));
     assert!(!parse_request(&argv("get k")).expect("good").request.level_chosen);
 
-    assert!(refusal("WITH k strong DO get k").starts_with("LEVEL unknown"));
+    assert!(error_of("WITH k strong DO get k").starts_with("LEVEL unknown"));
     assert_eq!(
-        refusal("WITH x linearizable DO get k"),
+        error_of("WITH x linearizable DO get k"),
         "ERR the key after WITH must be a key of the command after DO"
     );
-    assert_eq!(refusal("WITH k linearizable META get k"), "ERR syntax error");
-    assert!(refusal("WITH k linearizable ID a:0 DO incr k").starts_with("ERR ID must be"));
-    assert!(refusal("WITH k linearizable ID a:1 DO get k").starts_with("ERR ID requires a write"));
-    assert!(refusal("WITH a linearizable ID a:1 DO mset a 1 b 2").starts_with("ERR ID requires a write"));
-    assert!(refusal("WITH k linearizable DEADLINE 0 DO get k").starts_with("ERR DEADLINE must be"));
-    assert!(refusal("WITH k linearizable DO ping").starts_with("ERR WITH does not support"));
-    assert!(refusal("WITH k linearizable DO WITH k linearizable DO get k").starts_with("ERR WITH does not support"));
-    assert!(refusal("WITH k linearizable AFTER").starts_with("ERR"));
-    assert!(refusal("WITH k linearizable ACKS 8 DO get k").starts_with("ERR ACKS must be"));
-    assert!(refusal("WITH k linearizable DO get@sequential k").starts_with("ERR the command after DO cannot"));
-    assert!(refusal("WITH k linearizable DO session token").starts_with("ERR WITH does not support"));
+    assert_eq!(error_of("WITH k linearizable META get k"), "ERR syntax error");
+    assert!(error_of("WITH k linearizable ID a:0 DO incr k").starts_with("ERR ID must be"));
+    assert!(error_of("WITH k linearizable ID a:1 DO get k").starts_with("ERR ID requires a write"));
+    assert!(error_of("WITH a linearizable ID a:1 DO mset a 1 b 2").starts_with("ERR ID requires a write"));
+    assert!(error_of("WITH k linearizable DEADLINE 0 DO get k").starts_with("ERR DEADLINE must be"));
+    assert!(error_of("WITH k linearizable DO ping").starts_with("ERR WITH does not support"));
+    assert!(error_of("WITH k linearizable DO WITH k linearizable DO get k").starts_with("ERR WITH does not support"));
+    assert!(error_of("WITH k linearizable AFTER").starts_with("ERR"));
+    assert!(error_of("WITH k linearizable ACKS 8 DO get k").starts_with("ERR ACKS must be"));
+    assert!(error_of("WITH k linearizable DO get@sequential k").starts_with("ERR the command after DO cannot"));
+    assert!(error_of("WITH k linearizable DO session token").starts_with("ERR WITH does not support"));
 }
 
 #[test]
@@ -232,7 +229,7 @@ fn info_lists_every_command_once_with_its_subcommands() {
 }
 
 #[test]
-fn a_level_is_said_by_suffix_or_wrapper() {
+fn a_suffix_or_with_sets_the_level() {
     let level = |line: &str| {
         let request = parse_request(&argv(line)).expect(line).request;
         (request.ladder.to_string(), request.level_chosen)
@@ -269,7 +266,7 @@ fn commands_are_listed_with_their_levels() {
 }
 
 #[test]
-fn commands_that_count_their_keys_find_them() {
+fn movable_keys_are_found() {
     let keys = |line: &str| command_getkeys(&argv(line));
     let bulks = |keys: &[&'static str]| Reply::Array(keys.iter().map(|key| Reply::bulk(*key)).collect());
     assert_eq!(keys("zunion 2 a b weights 1 2"), bulks(&["a", "b"]));
@@ -282,14 +279,14 @@ fn commands_that_count_their_keys_find_them() {
         Reply::error("ERR Invalid arguments specified for command")
     );
     assert!(parse_request(&argv("WITH {t}b linearizable DO zunion 2 {t}a {t}b")).is_ok());
-    assert!(refusal("WITH c linearizable DO zunion 2 {t}a {t}b").starts_with("ERR the key after WITH"));
+    assert!(error_of("WITH c linearizable DO zunion 2 {t}a {t}b").starts_with("ERR the key after WITH"));
     let long = Bytes::from(vec![b'k'; MAX_KEY_BYTES + 1]);
     let zunion = [argv("zunion 1"), vec![long]].concat();
     assert!(matches!(parse(&zunion), Err(Reply::Error(text)) if text.starts_with("ERR key is longer")));
 }
 
 #[test]
-fn each_key_is_told_with_what_is_done_to_it() {
+fn each_key_is_reported_with_its_access_flags() {
     let used = |line: &str| {
         let Reply::Array(keys) = command_getkeysandflags(&argv(line)) else { panic!("{line}") };
         let flags = |key: &Reply| match key {
@@ -319,7 +316,7 @@ fn each_key_is_told_with_what_is_done_to_it() {
 }
 
 #[test]
-fn several_collections_may_be_anywhere_unless_others_are_looked_up() {
+fn multi_key_commands_can_span_slots_except_sort_patterns() {
     for line in [
         "sinter a b",
         "sunionstore a b c",
@@ -338,7 +335,7 @@ fn several_collections_may_be_anywhere_unless_others_are_looked_up() {
         assert!(matches!(command(&line), Command::Read { .. } | Command::Write { .. }), "{line}");
     }
     let looks_up = "sort {a}l by {a}w* store b";
-    assert_eq!(refusal(looks_up), "CROSSSLOT Keys in request don't hash to the same slot");
+    assert_eq!(error_of(looks_up), "CROSSSLOT Keys in request don't hash to the same slot");
 }
 
 #[test]
@@ -347,7 +344,7 @@ fn a_range_by_rank_takes_a_limit_that_limits_nothing() {
 }
 
 #[test]
-fn collections_are_refused_in_the_words_of_redis() {
+fn collection_commands_return_the_errors_of_redis() {
     for (line, expected) in [
         ("hset h f", "ERR wrong number of arguments for 'hset' command"),
         ("hset h f v g", "ERR wrong number of arguments for 'hset' command"),
@@ -387,12 +384,12 @@ fn collections_are_refused_in_the_words_of_redis() {
             "ERR BY option of SORT needs a pattern that begins with the {hash tag} of the key, or a numbered database (SELECT 1)",
         ),
     ] {
-        assert_eq!(refusal(line), expected, "{line}");
+        assert_eq!(error_of(line), expected, "{line}");
     }
 }
 
 #[test]
-fn what_earlier_nodes_cannot_read_asks_for_the_later_protocol() {
+fn newer_commands_require_a_newer_protocol_version() {
     for line in [
         "xadd s * a 1",
         "xlen s",

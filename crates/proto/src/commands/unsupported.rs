@@ -11,7 +11,7 @@ use super::Row;
 
 /// The unsupported commands and subcommands, sorted, in lower case.
 #[rustfmt::skip] // several names per line
-pub const LATER: &[&str] = &[
+pub const UNSUPPORTED: &[&str] = &[
     "acl", "bgrewriteaof", "bgsave", "client|pause", "client|unpause", "cluster|addslots",
     "cluster|addslotsrange", "cluster|bumpepoch", "cluster|count-failure-reports", "cluster|delslots",
     "cluster|delslotsrange", "cluster|failover", "cluster|flushslots", "cluster|forget", "cluster|links",
@@ -26,9 +26,9 @@ pub const LATER: &[&str] = &[
     "waitaof", "xackdel", "xdelex",
 ];
 
-fn is_later(name: &[u8]) -> bool {
+fn is_unsupported(name: &[u8]) -> bool {
     let lower = name.to_ascii_lowercase();
-    LATER.binary_search_by(|later| later.as_bytes().cmp(&lower)).is_ok()
+    UNSUPPORTED.binary_search_by(|later| later.as_bytes().cmp(&lower)).is_ok()
 }
 
 fn not_yet(name: &str) -> Reply {
@@ -42,7 +42,7 @@ fn not_yet(name: &str) -> Reply {
 pub(super) fn unknown(argv: &[Bytes]) -> Reply {
     const SHOWN_BYTES: usize = 128;
     let name = shown(&argv[0], SHOWN_BYTES);
-    if is_later(&argv[0]) {
+    if is_unsupported(&argv[0]) {
         return not_yet(&name);
     }
     if let Some((base, suffix)) = name.split_once('@')
@@ -66,7 +66,7 @@ pub(super) fn unknown(argv: &[Bytes]) -> Reply {
 pub(super) fn unknown_subcommand(container: &Row, subcommand: &Bytes) -> Reply {
     let subcommand = shown(subcommand, 128);
     let container = container.name;
-    if is_later(format!("{container}|{subcommand}").as_bytes()) {
+    if is_unsupported(format!("{container}|{subcommand}").as_bytes()) {
         if container == "cluster" {
             let upper = subcommand.to_ascii_uppercase();
             return Reply::error(format!(

@@ -35,7 +35,7 @@ mod tests {
     }
 
     #[test]
-    fn a_timeout_of_nothing_is_the_longest_that_there_is() {
+    fn a_zero_timeout_means_the_maximum_deadline() {
         assert_eq!(parse("WAIT 2 500"), Ok(Command::Wait { nodes: 2, timeout_ms: 500 }));
         assert_eq!(parse("wait -1 0"), Ok(Command::Wait { nodes: 0, timeout_ms: MAX_DEADLINE_MS }));
         let long = Command::Wait { nodes: 1, timeout_ms: MAX_DEADLINE_MS };
@@ -43,7 +43,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_said_as_redis_says_it() {
+    fn errors_match_redis() {
         assert_eq!(parse("WAIT x 1"), Err(Reply::error("ERR value is not an integer or out of range")));
         assert_eq!(parse("WAIT 1 x"), Err(Reply::error("ERR timeout is not an integer or out of range")));
         assert_eq!(parse("WAIT 1 -1"), Err(Reply::error("ERR timeout is negative")));

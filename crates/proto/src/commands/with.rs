@@ -8,11 +8,11 @@
 use super::arguments::{is, syntax};
 use super::consistency::{Consistency, ladder, split};
 use super::number::parse_u64;
-use super::{Family, Parsed, Row, parse_row, resolve};
+use super::{Family, ParsedRequest, Row, parse_row, resolve};
 use crate::command::{Command, InSession, Request};
 use crate::database::Database;
 use crate::limits::MAX_CLIENT_NAME_BYTES;
-use crate::log_entry::ClientNumber;
+use crate::log_entry::ClientRequestId;
 use crate::reply::Reply;
 use bytes::Bytes;
 
@@ -26,7 +26,7 @@ pub(super) const ROWS: &[Row] = &[
         .keys(1, 1, 1, &["RW update"]),
 ];
 
-pub(super) fn parse(database: Database, argv: &[Bytes]) -> Result<Parsed, Reply> {
+pub(super) fn parse(database: Database, argv: &[Bytes]) -> Result<ParsedRequest, Reply> {
     let mut consistency = Consistency { ladder: Some(ladder(&argv[2])?), ..Consistency::default() };
     let (mut client, mut session, mut meta) = (None, InSession::Connection, false);
     let mut at = 3;
@@ -38,7 +38,7 @@ pub(super) fn parse(database: Database, argv: &[Bytes]) -> Result<Parsed, Reply>
             meta = true;
             at += 1;
         } else if is(word, "ID") {
-            client = Some(client_number(argv.get(at + 1).ok_or_else(syntax)?)?);
+            client = Some(parse_request_id(argv.get(at + 1).ok_or_else(syntax)?)?);
             at += 2;
         } else if is(word, "AFTER") {
             session = InSession::Token(argv.get(at + 1).ok_or_else(syntax)?.clone());
@@ -66,7 +66,7 @@ pub(super) fn parse(database: Database, argv: &[Bytes]) -> Result<Parsed, Reply>
     }
     let mut request = Request { session, wants_token: meta, client, ..Request::new(command) };
     consistency.fill(&mut request);
-    Ok(Parsed { request, meta })
+    Ok(ParsedRequest { request, meta })
 }
 
 /// The position of the command after DO. The options are skipped, not checked.
@@ -79,12 +79,12 @@ pub(super) fn inner_position(argv: &[Bytes]) -> Option<usize> {
 }
 
 /// Parses a request ID, `client:n`. The name can contain colons; the number follows the last one.
-pub fn client_number(argument: &Bytes) -> Result<ClientNumber, Reply> {
+pub fn parse_request_id(argument: &Bytes) -> Result<ClientRequestId, Reply> {
     let colon = argument.iter().rposition(|&byte| byte == b':');
     let number = colon.and_then(|colon| parse_u64(&argument[colon + 1..])).filter(|&number| number > 0);
     match (colon, number) {
         (Some(colon @ 1..=MAX_CLIENT_NAME_BYTES), Some(number)) => {
-            Ok(ClientNumber { client: argument.slice(..colon), number })
+            Ok(ClientRequestId { client: argument.slice(..colon), number })
         }
         _ => Err(Reply::error(format!(
             "ERR ID must be client:number, with a name of 1 to {MAX_CLIENT_NAME_BYTES} bytes and a positive number"

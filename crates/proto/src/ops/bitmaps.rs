@@ -62,9 +62,9 @@ pub enum BitmapWrite {
     /// BITOP; all keys in one shard.
     Combine { to: Bytes, keys: Vec<Bytes>, operation: BitOperation },
     /// PFADD.
-    AddToSketch { key: Bytes, elements: Vec<Bytes> },
+    HyperLogLogAdd { key: Bytes, elements: Vec<Bytes> },
     /// PFMERGE; all keys in one shard.
-    MergeSketches { to: Bytes, keys: Vec<Bytes> },
+    HyperLogLogMerge { to: Bytes, keys: Vec<Bytes> },
 }
 
 /// A read of a bitmap or HyperLogLog.
@@ -79,7 +79,7 @@ pub enum BitmapRead {
     /// BITFIELD_RO, and BITFIELD that only reads.
     Fields { key: Bytes, steps: Vec<BitStep> },
     /// PFCOUNT; all keys in one shard.
-    CountDifferent { keys: Vec<Bytes> },
+    HyperLogLogCount { keys: Vec<Bytes> },
 }
 
 impl BitmapWrite {
@@ -88,8 +88,8 @@ impl BitmapWrite {
         match self {
             BitmapWrite::Set { key, .. }
             | BitmapWrite::Fields { key, .. }
-            | BitmapWrite::AddToSketch { key, .. } => (key, &[]),
-            BitmapWrite::Combine { to, keys, .. } | BitmapWrite::MergeSketches { to, keys } => (to, keys),
+            | BitmapWrite::HyperLogLogAdd { key, .. } => (key, &[]),
+            BitmapWrite::Combine { to, keys, .. } | BitmapWrite::HyperLogLogMerge { to, keys } => (to, keys),
         }
     }
 
@@ -97,7 +97,7 @@ impl BitmapWrite {
     pub(super) fn payload_bytes(&self) -> usize {
         match self {
             BitmapWrite::Fields { steps, .. } => steps.len() * size_of::<BitStep>(),
-            BitmapWrite::AddToSketch { elements, .. } => {
+            BitmapWrite::HyperLogLogAdd { elements, .. } => {
                 elements.iter().map(|element| element.len() + 16).sum()
             }
             _ => 0,
@@ -109,7 +109,7 @@ impl BitmapRead {
     /// The keys that it reads.
     pub fn keys(&self) -> &[Bytes] {
         match self {
-            BitmapRead::CountDifferent { keys } => keys,
+            BitmapRead::HyperLogLogCount { keys } => keys,
             BitmapRead::Get { key, .. }
             | BitmapRead::Count { key, .. }
             | BitmapRead::Position { key, .. }

@@ -16,7 +16,7 @@ use bytes::Bytes;
 
 /// The semantics of a write at the weak levels.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Meaning<'a> {
+pub enum WeakSemantics<'a> {
     /// It sets the whole key: SET, DEL, EXPIRE, PERSIST.
     Assigns,
     /// It adds to the value, whatever that is: INCR, APPEND, RPUSH.
@@ -62,65 +62,65 @@ impl Write {
                 let at_ms = i64::try_from(wall_ms).unwrap_or(i64::MAX).saturating_add(after_ms);
                 Write::Key(KeyWrite::ExpireAt { key, at_ms, condition }).into_tentative(wall_ms)?
             }
-            other => other.meaning().is_some().then(|| vec![other])?,
+            other => other.weak_semantics().is_some().then(|| vec![other])?,
         };
         Some(several)
     }
 
     /// Whether [`Write::into_tentative`] would succeed. Only then can a client request a weak
     /// level.
-    pub fn has_meaning_below_sequential(&self) -> bool {
+    pub fn supports_weak_levels(&self) -> bool {
         match self {
             Write::String(StringWrite::MSet { .. }) | Write::Key(KeyWrite::Del { .. }) => true,
             Write::Key(KeyWrite::ExpireAfter { condition, .. }) => *condition == ExpireCondition::default(),
-            other => other.meaning().is_some(),
+            other => other.weak_semantics().is_some(),
         }
     }
 
     /// The semantics of this write at the weak levels; `None` if it does not support them or has
     /// several keys.
-    pub fn meaning(&self) -> Option<Meaning<'_>> {
+    pub fn weak_semantics(&self) -> Option<WeakSemantics<'_>> {
         Some(match self {
             Write::String(write) => match write {
                 StringWrite::Set { condition: Condition::Always, get: false, expiry, .. }
                 | StringWrite::Put { condition: Condition::Always, expiry, .. }
                     if *expiry != SetExpiry::Keep =>
                 {
-                    Meaning::Assigns
+                    WeakSemantics::Assigns
                 }
                 StringWrite::Append { .. } | StringWrite::IncrBy { .. } | StringWrite::IncrByFloat { .. } => {
-                    Meaning::Adds
+                    WeakSemantics::Adds
                 }
                 _ => return None,
             },
             Write::Key(write) => match write {
-                KeyWrite::Del { keys } if keys.len() == 1 => Meaning::Assigns,
+                KeyWrite::Del { keys } if keys.len() == 1 => WeakSemantics::Assigns,
                 KeyWrite::Delete { condition: Condition::Always, .. } | KeyWrite::Persist { .. } => {
-                    Meaning::Assigns
+                    WeakSemantics::Assigns
                 }
                 KeyWrite::ExpireAt { condition, .. } if *condition == ExpireCondition::default() => {
-                    Meaning::Assigns
+                    WeakSemantics::Assigns
                 }
                 _ => return None,
             },
             Write::Set(write) => match write {
-                SetWrite::Add { members, .. } => Meaning::AddsElements(members.iter().collect()),
-                SetWrite::Remove { members, .. } => Meaning::RemovesElements(members.iter().collect()),
+                SetWrite::Add { members, .. } => WeakSemantics::AddsElements(members.iter().collect()),
+                SetWrite::Remove { members, .. } => WeakSemantics::RemovesElements(members.iter().collect()),
                 _ => return None,
             },
             Write::Hash(write) => match write {
                 HashWrite::Set { fields, .. } => {
-                    Meaning::AssignsElements(fields.iter().map(|(field, _)| field).collect())
+                    WeakSemantics::AssignsElements(fields.iter().map(|(field, _)| field).collect())
                 }
-                HashWrite::Delete { fields, .. } => Meaning::AssignsElements(fields.iter().collect()),
+                HashWrite::Delete { fields, .. } => WeakSemantics::AssignsElements(fields.iter().collect()),
                 HashWrite::IncrBy { field, .. } | HashWrite::IncrByFloat { field, .. } => {
-                    Meaning::AddsToElement(field)
+                    WeakSemantics::AddsToElement(field)
                 }
                 HashWrite::SetNx { .. } | HashWrite::Expire { .. } | HashWrite::Persist { .. } => {
                     return None;
                 }
             },
-            Write::List(ListWrite::Push { only_if_present: false, .. }) => Meaning::Adds,
+            Write::List(ListWrite::Push { only_if_present: false, .. }) => WeakSemantics::Adds,
             // XADD replies with an ID, which cannot be revoked.
             Write::List(_) | Write::Stream(_) | Write::Bitmap(_) | Write::Selection(_) => return None,
             Write::SortedSet(write) => match write {
@@ -128,22 +128,22 @@ impl Write {
                     let elements: Vec<&Bytes> = members.iter().map(|(_, member)| member).collect();
                     match *options {
                         AddOptions { nx: false, xx: false, gt: false, lt: false, incr: false, .. } => {
-                            Meaning::AssignsElements(elements)
+                            WeakSemantics::AssignsElements(elements)
                         }
                         AddOptions { nx: false, xx: false, gt: false, lt: false, incr: true, .. } => {
-                            Meaning::AddsToElement(elements.first()?)
+                            WeakSemantics::AddsToElement(elements.first()?)
                         }
                         _ => return None,
                     }
                 }
-                SortedSetWrite::Remove { members, .. } => Meaning::RemovesElements(members.iter().collect()),
+                SortedSetWrite::Remove { members, .. } => WeakSemantics::RemovesElements(members.iter().collect()),
                 _ => return None,
             },
         })
     }
 
     /// Whether the reply is the previous value, or nil.
-    pub fn answers_old_value(&self) -> bool {
+    pub fn returns_old_value(&self) -> bool {
         matches!(
             self,
             Write::String(
@@ -154,7 +154,7 @@ impl Write {
 
     /// Whether the reply depends on the previous state. If so, the write also counts as a read of
     /// its session.
-    pub fn answers_from_state(&self) -> bool {
+    pub fn reply_depends_on_state(&self) -> bool {
         !matches!(
             self,
             Write::String(
@@ -183,27 +183,27 @@ mod tests {
     }
 
     #[test]
-    fn a_write_whose_answer_is_a_decision_means_nothing_below_sequential() {
-        for refused in [
+    fn conditional_writes_and_pops_need_a_strong_level() {
+        for rejected in [
             set(Condition::Absent, false, SetExpiry::Never),
             set(Condition::Always, true, SetExpiry::Never),
             set(Condition::Always, false, SetExpiry::Keep),
             Write::Key(KeyWrite::Flush),
             Write::Set(SetWrite::Pop { key: Bytes::new(), count: None, seed: 1 }),
         ] {
-            assert_eq!(refused.clone().into_tentative(5), None, "{refused:?}");
-            assert!(!refused.has_meaning_below_sequential(), "{refused:?}");
-            assert_eq!(refused.meaning(), None);
+            assert_eq!(rejected.clone().into_tentative(5), None, "{rejected:?}");
+            assert!(!rejected.supports_weak_levels(), "{rejected:?}");
+            assert_eq!(rejected.weak_semantics(), None);
         }
     }
 
     #[test]
-    fn what_is_taken_is_of_one_key_and_its_expiry_absolute() {
+    fn a_tentative_write_has_one_key_and_an_absolute_expiry() {
         let taken = set(Condition::Always, false, SetExpiry::AfterMs(7)).into_tentative(1_000);
         assert_eq!(taken, Some(vec![set(Condition::Always, false, SetExpiry::AtMs(1_007))]));
         let keys = vec![Bytes::from_static(b"a"), Bytes::from_static(b"b")];
         let taken = Write::Key(KeyWrite::Del { keys }).into_tentative(0).expect("DEL is an assignment");
         assert_eq!(taken.len(), 2);
-        assert!(taken.iter().all(|write| write.meaning() == Some(Meaning::Assigns)));
+        assert!(taken.iter().all(|write| write.weak_semantics() == Some(WeakSemantics::Assigns)));
     }
 }

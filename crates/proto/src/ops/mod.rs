@@ -23,7 +23,7 @@ mod transaction;
 mod weight;
 
 pub use bitmaps::{BitField, BitOperation, BitRange, BitStep, BitmapRead, BitmapWrite, Overflow};
-pub use effects::Meaning;
+pub use effects::WeakSemantics;
 pub use hashes::{HashRead, HashWrite};
 pub use keys::{ExpireCondition, ItemPart, KeyRead, KeySpaceRead, KeyWrite, TtlUnit, TypeFilter};
 pub use lists::{End, ListRead, ListWrite};
@@ -33,7 +33,7 @@ pub use sorted_sets::{
     AddOptions, Aggregate, Combination, NameBound, Range, RangeQuery, ScoreBound, ScoreEnd, SortedSetRead,
     SortedSetWrite,
 };
-pub use streams::{ClaimOptions, Delivered, Kept, NewId, Place, StreamRead, StreamWrite, Trim};
+pub use streams::{ClaimOptions, Delivered, TrimStrategy, NewId, StreamCursor, StreamRead, StreamWrite, Trim};
 pub use strings::{Condition, SetExpiry, StringRead, StringWrite};
 pub use transaction::{ScriptResult, Step, Transaction, Watch};
 
@@ -88,7 +88,7 @@ pub enum Read {
 impl Read {
     /// Whether the read lists or counts keys instead of naming them. Such reads see committed state
     /// only.
-    pub fn is_of_the_key_space(&self) -> bool {
+    pub fn is_keyspace_read(&self) -> bool {
         matches!(
             self,
             Read::Key(

@@ -15,7 +15,7 @@ impl Write {
 
 impl Read {
     /// Whether it selects at random, and so needs a seed.
-    pub fn draws(&self) -> bool {
+    pub fn needs_seed(&self) -> bool {
         matches!(
             self,
             Read::Set(SetRead::RandomMember { .. })

@@ -62,7 +62,7 @@ pub struct SortQuery {
 pub enum SelectionWrite {
     /// GEOSEARCHSTORE, and GEORADIUS with STORE; both keys in one shard. The scores are geohashes,
     /// or distances (`by_distance`).
-    Places { to: Bytes, from: Bytes, query: Box<GeoQuery>, by_distance: bool },
+    GeoSearch { to: Bytes, from: Bytes, query: Box<GeoQuery>, by_distance: bool },
     /// SORT with STORE; both keys in one shard.
     Sorted { to: Bytes, from: Bytes, query: Box<SortQuery> },
 }
@@ -77,7 +77,7 @@ pub enum SelectionRead {
     /// GEODIST, in units of `unit_m` metres.
     Distance { key: Bytes, first: Bytes, second: Bytes, unit_m: f64 },
     /// GEOSEARCH, GEORADIUS.
-    Places { key: Bytes, query: Box<GeoQuery> },
+    GeoSearch { key: Bytes, query: Box<GeoQuery> },
     /// SORT.
     Sorted { key: Bytes, query: Box<SortQuery> },
 }
@@ -94,7 +94,7 @@ impl GeoQuery {
 
 impl SortQuery {
     /// Whether a BY or GET pattern reads other keys.
-    pub fn looks_elsewhere(&self) -> bool {
+    pub fn reads_other_keys(&self) -> bool {
         let is_elsewhere = |pattern: &Bytes| pattern.contains(&b'*');
         self.by.iter().chain(&self.get).any(is_elsewhere)
     }
@@ -108,13 +108,13 @@ impl SelectionWrite {
     /// The key that it writes, and the one that it reads.
     pub fn keys(&self) -> (&Bytes, &Bytes) {
         match self {
-            SelectionWrite::Places { to, from, .. } | SelectionWrite::Sorted { to, from, .. } => (to, from),
+            SelectionWrite::GeoSearch { to, from, .. } | SelectionWrite::Sorted { to, from, .. } => (to, from),
         }
     }
 
     pub(super) fn payload_bytes(&self) -> usize {
         match self {
-            SelectionWrite::Places { query, .. } => query.payload_bytes(),
+            SelectionWrite::GeoSearch { query, .. } => query.payload_bytes(),
             SelectionWrite::Sorted { query, .. } => query.payload_bytes(),
         }
     }
@@ -127,7 +127,7 @@ impl SelectionRead {
             SelectionRead::Positions { key, .. }
             | SelectionRead::Hashes { key, .. }
             | SelectionRead::Distance { key, .. }
-            | SelectionRead::Places { key, .. }
+            | SelectionRead::GeoSearch { key, .. }
             | SelectionRead::Sorted { key, .. } => key,
         }
     }
@@ -136,7 +136,7 @@ impl SelectionRead {
         match self {
             SelectionRead::Positions { members, .. } | SelectionRead::Hashes { members, .. } => all(members),
             SelectionRead::Distance { first, second, .. } => first.len() + second.len(),
-            SelectionRead::Places { query, .. } => query.payload_bytes(),
+            SelectionRead::GeoSearch { query, .. } => query.payload_bytes(),
             SelectionRead::Sorted { query, .. } => query.payload_bytes(),
         }
     }

@@ -20,7 +20,7 @@ pub enum NewId {
 
 /// The entries that trimming keeps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Kept {
+pub enum TrimStrategy {
     /// MAXLEN: this many of the newest entries.
     Newest(u64),
     /// MINID: the entries from this ID on.
@@ -30,7 +30,7 @@ pub enum Kept {
 /// MAXLEN and MINID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Trim {
-    pub kept: Kept,
+    pub kept: TrimStrategy,
     /// `~`: approximate trimming, which can keep more.
     pub roughly: bool,
     /// LIMIT: the maximum number of entries to remove. 0 means no limit.
@@ -39,7 +39,7 @@ pub struct Trim {
 
 /// A read position in a stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Place {
+pub enum StreamCursor {
     /// After this ID.
     After(StreamId),
     /// `$`: after the last entry.
@@ -82,9 +82,9 @@ pub enum StreamWrite {
     /// XSETID, with ENTRIESADDED and MAXDELETEDID.
     SetId { key: Bytes, last: StreamId, added: Option<u64>, newest_deleted: Option<StreamId> },
     /// XGROUP CREATE, with MKSTREAM (`make_stream`).
-    CreateGroup { key: Bytes, group: Bytes, from: Place, entries_read: Option<u64>, make_stream: bool },
+    CreateGroup { key: Bytes, group: Bytes, from: StreamCursor, entries_read: Option<u64>, make_stream: bool },
     /// XGROUP SETID.
-    SetGroup { key: Bytes, group: Bytes, from: Place, entries_read: Option<u64> },
+    SetGroup { key: Bytes, group: Bytes, from: StreamCursor, entries_read: Option<u64> },
     /// XGROUP DESTROY.
     DestroyGroup { key: Bytes, group: Bytes },
     /// XGROUP CREATECONSUMER.
@@ -132,7 +132,7 @@ pub enum StreamRead {
     /// XLEN.
     Len { key: Bytes },
     /// XREAD. All keys are in one shard. `count` 0: all.
-    Read { keys: Vec<Bytes>, after: Vec<Place>, count: u64 },
+    Read { keys: Vec<Bytes>, after: Vec<StreamCursor>, count: u64 },
     /// The last ID of each stream, which a blocking XREAD needs to resolve `$`.
     LastIds { keys: Vec<Bytes> },
     /// XPENDING of a whole group.

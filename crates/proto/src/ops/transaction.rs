@@ -33,12 +33,12 @@ pub enum Step {
     Publish(Publication),
 }
 
-/// What a script came to.
+/// The result of a script.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ScriptResult {
     /// Its reply.
     pub reply: Reply,
-    /// The keys that it has read. All that it wrote may come from them.
+    /// The keys that it read. Its writes can depend on any of them.
     pub looked_at: Vec<Bytes>,
 }
 
@@ -89,7 +89,7 @@ impl Transaction {
         })
     }
 
-    /// The messages that leave when it has taken effect.
+    /// The Pub/Sub messages to send after it has taken effect.
     pub fn publications(&self) -> impl Iterator<Item = &Publication> {
         self.steps.iter().filter_map(|step| match step {
             Step::Publish(publication) => Some(publication),

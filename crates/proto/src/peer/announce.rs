@@ -63,7 +63,7 @@ pub struct Announce {
     /// How far the sender's own tentative writes are resolved.
     pub watermark: Option<Watermark>,
     /// The newest protocol version that the sender supports.
-    pub speaks: u8,
+    pub newest_protocol: u8,
 }
 
 /// The clocks of a node when it sent the message. The receiver compares them with its own.

@@ -2,14 +2,14 @@
 
 use crate::hlc::Timestamp;
 use crate::ids::NodeId;
-use crate::log_entry::{ClientNumber, Deed};
+use crate::log_entry::{ClientRequestId, EntryAction};
 use crate::session::Session;
 use crate::tentative::Dots;
 use serde::{Deserialize, Serialize};
 
 /// Requirements for the state that serves a read.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Demand {
+pub enum ReadRequirement {
     /// Linearizable: every write that was acknowledged before the read arrived. Only the leader can
     /// prove that.
     Everything {
@@ -47,20 +47,20 @@ pub enum Demand {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ForwardedWrite {
     /// Its position in the coordinator's write channel.
-    pub position: crate::log_entry::StreamPosition,
+    pub position: crate::log_entry::ChannelPosition,
     /// The remaining deadline, in milliseconds. The leader does not propose it after that.
     pub deadline_ms: u64,
     /// The time of the writer's session. The write is committed later than this.
     pub session: Timestamp,
     /// The request ID, if the client gave one.
-    pub client: Option<ClientNumber>,
+    pub client: Option<ClientRequestId>,
     /// The write, or the read.
-    pub deed: Deed,
+    pub action: EntryAction,
 }
 
 /// Identifies a rejected request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Untaken {
+pub enum RejectedRequest {
     /// A strong write, by its number in the write channel.
     Write(u64),
     /// A read, by its ID.
@@ -71,7 +71,7 @@ pub enum Untaken {
 
 /// Why a node rejected a forwarded request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum WhyNotTaken {
+pub enum RejectReason {
     /// The node is not the leader, or has no replica of the group.
     NotLeader {
         /// The leader, if the node has one; otherwise 0.

@@ -15,7 +15,7 @@ mod snapshot;
 
 pub use announce::{Announce, ClockReading, Echo, LinkState, StateDigest, Usage};
 pub use consensus::{Configuration, ConsensusEntry, ConsensusKind, ConsensusMessage, EntryKind};
-pub use forward::{Demand, ForwardedWrite, Untaken, WhyNotTaken};
+pub use forward::{ReadRequirement, ForwardedWrite, RejectedRequest, RejectReason};
 pub use snapshot::{SnapshotPoint, SnapshotStep};
 
 use crate::admin::AdminMessage;
@@ -23,7 +23,7 @@ use crate::blocking::WaitingStep;
 use crate::changed_keys::ChangedKeysStep;
 use crate::hlc::Timestamp;
 use crate::ids::{GroupId, Incarnation, LogIndex, ReplicaId};
-use crate::log_entry::ClientNumber;
+use crate::log_entry::ClientRequestId;
 use crate::ops::{Read, Write};
 use crate::outcome::{Lookups, Outcome, State};
 use crate::session::Session;
@@ -68,7 +68,7 @@ pub enum Message {
         forward: ForwardedWrite,
     },
     /// The reply to a forwarded write.
-    WriteAnswer {
+    WriteReply {
         /// The group.
         group: GroupId,
         /// The incarnation of the coordinator that sent the write. A coordinator drops replies to
@@ -91,9 +91,9 @@ pub enum Message {
         /// The incarnation of the coordinator that sent it.
         incarnation: Incarnation,
         /// The rejected request.
-        what: Untaken,
+        what: RejectedRequest,
         /// The reason, which determines what the coordinator does next.
-        why: WhyNotTaken,
+        why: RejectReason,
     },
     /// A read for the group's leader, or for any replica that is new enough.
     ForwardRead {
@@ -104,14 +104,14 @@ pub enum Message {
         /// The coordinator's incarnation.
         incarnation: Incarnation,
         /// Requirements for the state that serves the read.
-        demand: Demand,
+        demand: ReadRequirement,
         /// The remaining deadline, in milliseconds.
         deadline_ms: u64,
         /// The read itself.
         read: Read,
     },
     /// The reply to a forwarded read.
-    ReadAnswer {
+    ReadReply {
         /// The incarnation of the coordinator that sent the read.
         incarnation: Incarnation,
         /// The read's ID.
@@ -125,7 +125,7 @@ pub enum Message {
         dots: Dots,
         /// Whether everything that it shows is committed.
         state: State,
-        /// How old the state that answered was at most, in milliseconds.
+        /// The maximum age of the state that served the read, in milliseconds.
         age_ms: u64,
         /// The keys that were looked up.
         lookups: Lookups,
@@ -152,14 +152,14 @@ pub enum Message {
         /// nothing.
         session: Option<Session>,
         /// The request ID, if the client gave one.
-        client: Option<ClientNumber>,
+        client: Option<ClientRequestId>,
         /// The number of nodes on which the write must be durable before the reply.
         acks: u8,
         /// The write itself.
         write: Write,
     },
     /// The reply to a causal or eventual write.
-    TentativeAnswer {
+    TentativeReply {
         /// The incarnation of the coordinator that sent the write.
         incarnation: Incarnation,
         /// The write's ID.
@@ -286,7 +286,7 @@ pub enum Message {
         /// The random number that the replica chose when its rebuild began.
         nonce: u64,
         /// The number of its data directory, from 1.
-        folder: u32,
+        data_dir: u32,
         /// No write of that directory's origin up to this number is unresolved in this group.
         base: u64,
     },

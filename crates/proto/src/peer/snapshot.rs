@@ -49,7 +49,7 @@ pub enum SnapshotStep {
     Tables {
         /// The transfer.
         transfer: u64,
-        /// How many bytes of it came before.
+        /// The offset of this piece, in bytes.
         offset: u64,
         /// The bytes.
         data: Bytes,

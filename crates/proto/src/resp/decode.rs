@@ -265,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reply_survives_the_way_there_and_back() {
+    fn a_reply_round_trips() {
         let reply = sample();
         assert_eq!(decode_reply_exact(&encode_to_bytes(&reply, Version::Resp3)), Ok(reply));
         for absent in [Reply::NilArray, Reply::Array(vec![Reply::NilArray, Reply::Nil])] {
@@ -301,14 +301,14 @@ mod tests {
 
     /// Redis echoes the arguments of an unknown command, even if they are not UTF-8.
     #[test]
-    fn an_error_that_repeats_bytes_that_are_no_text_is_still_that_error() {
+    fn an_error_with_invalid_utf8_is_still_decoded() {
         let reply = decode_reply_exact(b"-ERR unknown command 'HPTTL', with args beginning with: '\xff'\r\n");
         let Ok(Reply::Error(text)) = reply else { panic!("{reply:?}") };
         assert!(text.starts_with("ERR unknown command 'HPTTL'"), "{text}");
     }
 
     #[test]
-    fn what_is_no_reply_is_refused() {
+    fn invalid_replies_are_rejected() {
         for bad in [
             &b"?\r\n"[..],
             b":x\r\n",

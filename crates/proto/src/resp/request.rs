@@ -12,7 +12,7 @@
 
 use crate::commands::number::parse_i64;
 use crate::limits::{
-    MAX_ARGUMENT_BYTES, MAX_ARGUMENTS, MAX_COMMAND_BYTES, MAX_INLINE_BYTES, MAX_REFUSED_COMMAND_BYTES,
+    MAX_ARGUMENT_BYTES, MAX_ARGUMENTS, MAX_COMMAND_BYTES, MAX_INLINE_BYTES, MAX_DISCARDED_COMMAND_BYTES,
 };
 use crate::reply::Reply;
 use bytes::{Buf, Bytes, BytesMut};
@@ -46,7 +46,7 @@ impl fmt::Display for ProtocolError {
 
 impl std::error::Error for ProtocolError {}
 
-fn refuse<T>(text: impl Into<String>) -> Result<T, ProtocolError> {
+fn reject<T>(text: impl Into<String>) -> Result<T, ProtocolError> {
     Err(ProtocolError::Broken(text.into()))
 }
 
@@ -91,7 +91,7 @@ impl RequestDecoder {
     }
 
     /// Whether the decoder is discarding the current command.
-    pub fn reads_away(&self) -> bool {
+    pub fn is_discarding(&self) -> bool {
         self.too_long.is_some()
     }
 
@@ -128,7 +128,7 @@ impl RequestDecoder {
     }
 
     /// Starts discarding a command that exceeds a limit.
-    fn begin_to_read_away(&mut self, why: String) {
+    fn start_discarding(&mut self, why: String) {
         if self.too_long.is_none() {
             self.too_long = Some(why);
             self.arguments = Vec::new();
@@ -141,18 +141,18 @@ impl RequestDecoder {
         let Some(line) = self.line(buffer, "too big mbulk count string")? else { return Ok(false) };
         let count = parse_i64(&buffer[1..line]);
         buffer.advance(line + 2);
-        let most = MAX_REFUSED_COMMAND_BYTES / SHORTEST_ARGUMENT_BYTES;
+        let most = MAX_DISCARDED_COMMAND_BYTES / SHORTEST_ARGUMENT_BYTES;
         let Some(count) = count.filter(|&count| count <= most as i64) else {
-            return refuse("invalid multibulk length");
+            return reject("invalid multibulk length");
         };
         let count = usize::try_from(count).unwrap_or(0);
         if self.unauthenticated && count > UNAUTHENTICATED_ARGUMENTS {
-            return refuse("unauthenticated multibulk length");
+            return reject("unauthenticated multibulk length");
         }
         self.missing = count;
         self.arguments = Vec::with_capacity(count.min(64));
         if count > MAX_ARGUMENTS {
-            self.begin_to_read_away(format!(
+            self.start_discarding(format!(
                 "command has more than {MAX_ARGUMENTS} arguments: split it into several commands"
             ));
         }
@@ -166,19 +166,19 @@ impl RequestDecoder {
             None => {
                 let Some(line) = self.line(buffer, "too big bulk count string")? else { return Ok(false) };
                 if buffer[0] != b'$' {
-                    return refuse(format!("expected '$', got '{}'", printable(buffer[0])));
+                    return reject(format!("expected '$', got '{}'", printable(buffer[0])));
                 }
                 let length = parse_i64(&buffer[1..line]).and_then(|length| usize::try_from(length).ok());
                 buffer.advance(line + 2);
-                let Some(length) = length.filter(|&length| length <= MAX_REFUSED_COMMAND_BYTES) else {
-                    return refuse("invalid bulk length");
+                let Some(length) = length.filter(|&length| length <= MAX_DISCARDED_COMMAND_BYTES) else {
+                    return reject("invalid bulk length");
                 };
                 if self.unauthenticated && length > UNAUTHENTICATED_ARGUMENT_BYTES {
-                    return refuse("unauthenticated bulk length");
+                    return reject("unauthenticated bulk length");
                 }
                 self.total_bytes += length;
-                if self.total_bytes > MAX_REFUSED_COMMAND_BYTES {
-                    return refuse("command too long");
+                if self.total_bytes > MAX_DISCARDED_COMMAND_BYTES {
+                    return reject("command too long");
                 }
                 if length > MAX_ARGUMENT_BYTES {
                     let advice = match self.arguments.first() {
@@ -187,12 +187,12 @@ impl RequestDecoder {
                         }
                         _ => "split it across several keys or fields",
                     };
-                    self.begin_to_read_away(format!(
+                    self.start_discarding(format!(
                         "value is longer than {} MiB: {advice}",
                         MAX_ARGUMENT_BYTES / MIB
                     ));
                 } else if self.total_bytes > MAX_COMMAND_BYTES {
-                    self.begin_to_read_away(format!(
+                    self.start_discarding(format!(
                         "command is longer than {} MiB: split it into several commands",
                         MAX_COMMAND_BYTES / MIB
                     ));
@@ -202,7 +202,7 @@ impl RequestDecoder {
             }
         };
         if self.too_long.is_some() {
-            return Ok(self.pass_over(length, buffer));
+            return Ok(self.discard(length, buffer));
         }
         if buffer.len() < length + 2 {
             return Ok(false);
@@ -216,7 +216,7 @@ impl RequestDecoder {
 
     /// Discards the received bytes of an argument with `missing` bytes left, and its line end.
     /// Returns true once all of it is gone.
-    fn pass_over(&mut self, missing: usize, buffer: &mut BytesMut) -> bool {
+    fn discard(&mut self, missing: usize, buffer: &mut BytesMut) -> bool {
         // The line end is consumed with the last byte, so `missing` never includes part of it.
         if buffer.len() >= missing + 2 {
             buffer.advance(missing + 2);
@@ -240,7 +240,7 @@ impl RequestDecoder {
                 self.scanned += at;
                 Ok(None)
             }
-            None if buffer.len() > MAX_INLINE_BYTES => refuse(too_long),
+            None if buffer.len() > MAX_INLINE_BYTES => reject(too_long),
             None => {
                 self.scanned = buffer.len();
                 Ok(None)
@@ -252,17 +252,17 @@ impl RequestDecoder {
     fn inline(&mut self, buffer: &mut BytesMut) -> Result<Option<Vec<Bytes>>, ProtocolError> {
         let Some(end) = buffer[self.scanned..].iter().position(|&byte| byte == b'\n') else {
             self.scanned = buffer.len();
-            return if buffer.len() > MAX_INLINE_BYTES { refuse("too big inline request") } else { Ok(None) };
+            return if buffer.len() > MAX_INLINE_BYTES { reject("too big inline request") } else { Ok(None) };
         };
         let end = std::mem::take(&mut self.scanned) + end;
         if end > MAX_INLINE_BYTES {
-            return refuse("too big inline request");
+            return reject("too big inline request");
         }
         let line = buffer.split_to(end + 1);
         let line = line[..end].strip_suffix(b"\r").unwrap_or(&line[..end]);
         match split_words(line) {
             Some(words) => Ok(Some(words)),
-            None => refuse("unbalanced quotes in request"),
+            None => reject("unbalanced quotes in request"),
         }
     }
 }
@@ -360,7 +360,7 @@ mod tests {
         Ok(commands)
     }
 
-    fn refusal(bytes: &[u8]) -> String {
+    fn error_of(bytes: &[u8]) -> String {
         all(bytes).expect_err("the request is invalid").to_string()
     }
 
@@ -389,41 +389,41 @@ mod tests {
     }
 
     #[test]
-    fn refusals_are_in_the_words_of_redis() {
-        assert_eq!(refusal(b"*3000000000\r\n"), "Protocol error: invalid multibulk length");
-        assert_eq!(refusal(b"*x\r\n"), "Protocol error: invalid multibulk length");
+    fn protocol_errors_match_redis() {
+        assert_eq!(error_of(b"*3000000000\r\n"), "Protocol error: invalid multibulk length");
+        assert_eq!(error_of(b"*x\r\n"), "Protocol error: invalid multibulk length");
         assert_eq!(
-            refusal(b"*3\r\n$3\r\nSET\r\n$1\r\nx\r\nfooz\r\n"),
+            error_of(b"*3\r\n$3\r\nSET\r\n$1\r\nx\r\nfooz\r\n"),
             "Protocol error: expected '$', got 'f'"
         );
         for length in ["-10", "2000000000", "blabla", "", "+1", "01"] {
             assert_eq!(
-                refusal(format!("*1\r\n${length}\r\n").as_bytes()),
+                error_of(format!("*1\r\n${length}\r\n").as_bytes()),
                 "Protocol error: invalid bulk length"
             );
         }
         assert_eq!(
-            refusal(b"set \"\"\"test-key\"\"\" v\r\n"),
+            error_of(b"set \"\"\"test-key\"\"\" v\r\n"),
             "Protocol error: unbalanced quotes in request"
         );
-        assert_eq!(refusal(b"get 'k\r\n"), "Protocol error: unbalanced quotes in request");
+        assert_eq!(error_of(b"get 'k\r\n"), "Protocol error: unbalanced quotes in request");
         let long = vec![b'A'; MAX_INLINE_BYTES + 1];
-        assert_eq!(refusal(&long), "Protocol error: too big inline request");
+        assert_eq!(error_of(&long), "Protocol error: too big inline request");
         assert_eq!(
-            refusal(&[b"*\0".as_slice(), &long].concat()),
+            error_of(&[b"*\0".as_slice(), &long].concat()),
             "Protocol error: too big mbulk count string"
         );
         assert_eq!(
-            refusal(&[b"*1\r\n".as_slice(), &long].concat()),
+            error_of(&[b"*1\r\n".as_slice(), &long].concat()),
             "Protocol error: too big bulk count string"
         );
     }
 
     /// Sends a command and then a PING, in pieces, and returns why the command was rejected. The
     /// decoder must not retain any of it.
-    fn refusal_of_a_long_one(pieces: impl Iterator<Item = Vec<u8>>) -> String {
+    fn error_of_oversized(pieces: impl Iterator<Item = Vec<u8>>) -> String {
         let (mut decoder, mut buffer) = (RequestDecoder::default(), BytesMut::new());
-        let mut refusal = None;
+        let mut error = None;
         for piece in pieces.chain([b"PING\r\n".to_vec()]) {
             buffer.extend_from_slice(&piece);
             loop {
@@ -431,13 +431,13 @@ mod tests {
                     Ok(None) => break,
                     Ok(Some(command)) => {
                         assert_eq!(command, words(&["PING"]));
-                        return refusal.expect("PING comes last");
+                        return error.expect("PING comes last");
                     }
-                    Err(ProtocolError::TooLong(why)) => refusal = Some(why),
+                    Err(ProtocolError::TooLong(why)) => error = Some(why),
                     Err(broken) => panic!("{broken}"),
                 }
             }
-            if decoder.reads_away() {
+            if decoder.is_discarding() {
                 assert!(buffer.len() < 100 && decoder.arguments.capacity() == 0, "discarded bytes are retained");
             }
         }
@@ -445,37 +445,37 @@ mod tests {
     }
 
     #[test]
-    fn a_command_beyond_a_limit_is_read_away_and_the_next_one_is_understood() {
+    fn an_oversized_command_is_discarded_and_the_next_one_is_decoded() {
         let megabyte = || vec![b'x'; 1_000_000];
         let value = [b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$9000000\r\n".to_vec()].into_iter();
-        let why = refusal_of_a_long_one(value.chain((0..9).map(|_| megabyte())).chain([b"\r\n".to_vec()]));
+        let why = error_of_oversized(value.chain((0..9).map(|_| megabyte())).chain([b"\r\n".to_vec()]));
         assert!(why.starts_with("value is longer than 8 MiB: "), "{why}");
 
         let argument = [b"$1000000\r\n", &megabyte()[..], b"\r\n"].concat();
         let why =
-            refusal_of_a_long_one([b"*40\r\n".to_vec()].into_iter().chain((0..40).map(|_| argument.clone())));
+            error_of_oversized([b"*40\r\n".to_vec()].into_iter().chain((0..40).map(|_| argument.clone())));
         assert!(why.starts_with("command is longer than 32 MiB: "), "{why}");
 
         let numbers = b"$1\r\n7\r\n".repeat(100_000);
-        let why = refusal_of_a_long_one(
+        let why = error_of_oversized(
             [b"*1200000\r\n".to_vec()].into_iter().chain((0..12).map(|_| numbers.clone())),
         );
         assert!(why.starts_with("command has more than 1048576 arguments: "), "{why}");
     }
 
     #[test]
-    fn what_is_read_away_may_be_cut_anywhere_and_must_still_be_a_command() {
+    fn a_discarded_command_can_be_fragmented_but_must_be_well_formed() {
         let long = [b"*2\r\n$8388609\r\n", &vec![b'x'; 8_388_609][..], b"\r\n$3\r\nabc\r\n"].concat();
         for cut in [long.len() - 12, long.len() - 11, long.len() - 10, long.len() - 5, long.len() - 1] {
-            refusal_of_a_long_one([long[..cut].to_vec(), long[cut..].to_vec()].into_iter());
+            error_of_oversized([long[..cut].to_vec(), long[cut..].to_vec()].into_iter());
         }
         let broken = [&long[..long.len() - 9], b"abc\r\n"].concat();
-        assert_eq!(refusal(&broken), "Protocol error: expected '$', got 'a'");
-        let much = format!("*9\r\n${MAX_REFUSED_COMMAND_BYTES}\r\n");
+        assert_eq!(error_of(&broken), "Protocol error: expected '$', got 'a'");
+        let much = format!("*9\r\n${MAX_DISCARDED_COMMAND_BYTES}\r\n");
         let mut decoder = RequestDecoder::default();
         assert_eq!(decoder.decode(&mut BytesMut::from(much.as_bytes())), Ok(None));
         assert_eq!(
-            refusal(format!("*9\r\n${}\r\n", MAX_REFUSED_COMMAND_BYTES + 1).as_bytes()),
+            error_of(format!("*9\r\n${}\r\n", MAX_DISCARDED_COMMAND_BYTES + 1).as_bytes()),
             "Protocol error: invalid bulk length"
         );
     }
@@ -489,13 +489,13 @@ mod tests {
     }
 
     #[test]
-    fn a_client_without_the_password_gets_little_room() {
+    fn unauthenticated_clients_have_tighter_limits() {
         let mut decoder = RequestDecoder::unauthenticated();
-        let refusal = decoder.decode(&mut BytesMut::from(&b"*11\r\n"[..])).expect_err("too many");
-        assert_eq!(refusal.to_string(), "Protocol error: unauthenticated multibulk length");
+        let error = decoder.decode(&mut BytesMut::from(&b"*11\r\n"[..])).expect_err("too many");
+        assert_eq!(error.to_string(), "Protocol error: unauthenticated multibulk length");
         let mut decoder = RequestDecoder::unauthenticated();
-        let refusal = decoder.decode(&mut BytesMut::from(&b"*2\r\n$16385\r\n"[..])).expect_err("too long");
-        assert_eq!(refusal.to_string(), "Protocol error: unauthenticated bulk length");
+        let error = decoder.decode(&mut BytesMut::from(&b"*2\r\n$16385\r\n"[..])).expect_err("too long");
+        assert_eq!(error.to_string(), "Protocol error: unauthenticated bulk length");
         let mut decoder = RequestDecoder::unauthenticated();
         decoder.authenticated();
         assert_eq!(decoder.decode(&mut BytesMut::from(&b"*11\r\n"[..])), Ok(None));

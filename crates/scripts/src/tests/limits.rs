@@ -142,7 +142,7 @@ fn recursion_ends_with_an_error() {
 }
 
 #[test]
-fn memory_is_refused_before_it_is_taken() {
+fn the_memory_limit_applies_before_allocation() {
     let shared = "local s, t = string.rep('x', 1e6), {} for i = 1, 500 do t[i] = s end";
     let sources = [
         "cjson.encode(t)",

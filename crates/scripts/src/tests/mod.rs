@@ -97,7 +97,7 @@ fn lua_values_become_replies_as_in_redis() {
     );
     assert_eq!(run("return redis.error_reply('MY own')"), Reply::error("MY own"));
     assert_eq!(run("return redis.sha1hex('')"), text("da39a3ee5e6b4b0d3255bfef95601890afd80709"));
-    assert_eq!(name_of(b""), "da39a3ee5e6b4b0d3255bfef95601890afd80709");
+    assert_eq!(sha1_hex(b""), "da39a3ee5e6b4b0d3255bfef95601890afd80709");
 }
 
 #[test]
@@ -157,20 +157,20 @@ fn a_script_that_does_too_much_ends_and_the_next_one_runs() {
         "local f; f = function() return pcall(f) end; while true do f() end",
     ];
     for source in endless {
-        let refusal = run_with(&mut scripts, source, &[]).expect_err(source);
+        let error = run_with(&mut scripts, source, &[]).expect_err(source);
         assert!(
-            matches!(&refusal, Reply::Error(text) if text.contains("work units")),
-            "{source}: {refusal:?}"
+            matches!(&error, Reply::Error(text) if text.contains("work units")),
+            "{source}: {error:?}"
         );
         assert_eq!(run_with(&mut scripts, "return 1", &[]), Ok(Reply::Int(1)));
     }
-    let refusal = run_on(
+    let error = run_on(
         &mut scripts,
         "local t = {} while true do t[#t + 1] = string.rep('x', 1000000) .. #t end",
         &[],
         &mut Echo(Budget::new(DEFAULT_SCRIPT_BUDGET)),
     );
-    assert!(matches!(&refusal, Err(Reply::Error(text)) if text.contains("memory")), "{refusal:?}");
+    assert!(matches!(&error, Err(Reply::Error(text)) if text.contains("memory")), "{error:?}");
     assert_eq!(run_with(&mut scripts, "return 1", &[]), Ok(Reply::Int(1)));
     assert!(run("return (").is_error() && run("error('own')").is_error());
 }
@@ -210,13 +210,13 @@ fn the_libraries_of_redis_are_there() {
 }
 
 #[test]
-fn a_command_may_have_thousands_of_words() {
+fn a_command_may_have_thousands_of_arguments() {
     let source = "local all = {} for at = 1, 7998 do all[at] = at end return redis.call('ECHO', unpack(all))";
     assert_eq!(run(source), text("1"));
 }
 
 #[test]
-fn packed_values_come_apart_one_by_one() {
+fn packed_values_are_unpacked_one_by_one() {
     let source = "local text = cmsgpack.pack('a', {1}, 'c')
         local at, first = cmsgpack.unpack_one(text)
         local after, second = cmsgpack.unpack_limit(text, 1, at)
@@ -242,13 +242,13 @@ fn libraries_count_the_values_that_they_handle() {
         let small = format!("{} return #{library}", make(50_000));
         assert_eq!(run_with(&mut scripts, &small, &[]), Ok(Reply::Int(50_000)));
         let large = format!("{} for _ = 1, 5 do local copy = {library} end", make(50_000));
-        let refusal = run_with(&mut scripts, &large, &[]).unwrap_err();
-        assert!(matches!(&refusal, Reply::Error(text) if text.contains("work units")), "{refusal:?}");
+        let error = run_with(&mut scripts, &large, &[]).unwrap_err();
+        assert!(matches!(&error, Reply::Error(text) if text.contains("work units")), "{error:?}");
     }
 }
 
 #[test]
-fn what_cjson_is_told_holds_for_one_run() {
+fn cjson_settings_last_for_one_run() {
     let mut scripts = LuaScripts::default();
     let mut json = |source: &str| run_with(&mut scripts, source, &[]).expect("within the limits");
     let encode = "local ok, found = pcall(cjson.encode, {{0/0}}) return {ok, found}";

@@ -12,7 +12,7 @@ use super::{Delay, Direction, Order};
 use bytes::Bytes;
 use proto::ids::NodeId;
 use proto::limits::{DEFAULT_FAULT_PAUSE_MS, MAX_FAULT_DELAY_MS, MAX_FAULT_PAUSE_MS};
-use proto::span::Spans;
+use proto::span::DurationFormat;
 use std::collections::BTreeSet;
 use std::fmt;
 
@@ -266,7 +266,7 @@ fn bad_delay() -> FaultError {
 /// `500ms`, `5s`, `1m`; a bare number counts seconds.
 fn span_ms(text: &str) -> Result<u64, FaultError> {
     let units = &["ms", "s", "m"];
-    let spans = Spans { bare_ms: Some(1_000), units, blanks: false, most_ms: MAX_FAULT_PAUSE_MS };
+    let spans = DurationFormat { bare_ms: Some(1_000), units, blanks: false, max_ms: MAX_FAULT_PAUSE_MS };
     spans.read(text).ok_or_else(|| {
         FaultError::invalid(format!(
             "a pause wants a time such as 500ms or 5s, more than 0 and at most {}s",

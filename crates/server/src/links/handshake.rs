@@ -221,7 +221,7 @@ impl Handshake {
         out: &mut BytesMut,
     ) -> Result<(), HandshakeError> {
         let theirs: Hello = decode(&payload)?;
-        if !Versions::OURS.meet(theirs.speaks) {
+        if !Versions::OURS.overlaps(theirs.speaks) {
             return Err(HandshakeError::Version(theirs.speaks.newest));
         }
         if self.role == Role::Accepter {

@@ -18,10 +18,10 @@
 use bytes::Bytes;
 use node::state_machine::arbitration::Verdict;
 use proto::hlc::Timestamp;
-use proto::log_entry::ClientNumber;
+use proto::log_entry::ClientRequestId;
 use proto::ops::{End, HashWrite, KeyWrite, ListWrite, SetWrite, Write};
 use proto::reply::Reply;
-use proto::tentative::{Dot, Operation, WhySuperseded};
+use proto::tentative::{Dot, Operation, SupersedeReason};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A client's repetition may come so many numbers late that the dedup table has forgotten the
@@ -234,11 +234,11 @@ impl Collection {
         at: Timestamp,
         operation: &Operation,
         change: &Change<'_>,
-        why: Option<WhySuperseded>,
+        why: Option<SupersedeReason>,
     ) -> Result<(), String> {
         let place = (operation.time, operation.dot);
         match (change, why) {
-            (Change::Removes(members), Some(WhySuperseded::Strong(_) | WhySuperseded::Floor(_))) => {
+            (Change::Removes(members), Some(SupersedeReason::Strong(_) | SupersedeReason::Floor(_))) => {
                 for name in *members {
                     let member = self.set().entry(name.clone()).or_default();
                     let is_strong =
@@ -394,7 +394,7 @@ fn may_win(operation: &Operation, strong: Timestamp, newest: Option<(Timestamp, 
 
 impl Collections {
     /// Takes in a strong write that took effect at this time.
-    pub(super) fn strong(&mut self, at: Timestamp, client: Option<&ClientNumber>, write: &Write) {
+    pub(super) fn strong(&mut self, at: Timestamp, client: Option<&ClientRequestId>, write: &Write) {
         if let Some(client) = client {
             self.is_repeated(client);
         }
@@ -459,7 +459,7 @@ impl Collections {
     }
 
     /// Remembers that a client's number has taken effect. Returns whether it had done so before.
-    fn is_repeated(&mut self, client: &ClientNumber) -> bool {
+    fn is_repeated(&mut self, client: &ClientRequestId) -> bool {
         !self.clients.entry(client.client.clone()).or_default().insert(client.number)
     }
 
@@ -556,7 +556,7 @@ mod tests {
     fn a_removal_that_lost_for_a_reason_that_is_not_known_here_leaves_its_member_unjudged() {
         let mut all = Collections::default();
         decide(&mut all, 10, operation(1, 1, 0, &[], add())).unwrap();
-        let why = WhySuperseded::Strong(Timestamp(11));
+        let why = SupersedeReason::Strong(Timestamp(11));
         let lost = operation(1, 2, 10, &[], remove());
         all.tentative(Timestamp(12), &lost, Verdict::Superseded(why)).unwrap();
         for held in [&["m"][..], &[]] {
@@ -578,7 +578,7 @@ mod tests {
             Reply::Array(values.iter().map(|text| Reply::Bulk(name(text))).collect())
         };
         let mut all = Collections::default();
-        let client = ClientNumber { client: name("c"), number: 7 };
+        let client = ClientRequestId { client: name("c"), number: 7 };
         all.strong(Timestamp(5), Some(&client), &push("a"));
         let again = Operation { client: Some(client), ..operation(1, 1, 0, &[], push("a")) };
         decide(&mut all, 6, again).unwrap();

@@ -16,7 +16,7 @@ use node::core::Core;
 use node::group::applied_entry::AppliedEntry;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex};
-use proto::log_entry::{ClientNumber, Deed, LogEntry};
+use proto::log_entry::{ClientRequestId, EntryAction, LogEntry};
 use proto::ops::{ListWrite, Read, StreamRead, StreamWrite, Transaction, Write};
 use proto::reply::Reply;
 use std::collections::{BTreeMap, BTreeSet};
@@ -41,7 +41,7 @@ struct Shard {
 
 impl Shard {
     /// Operations that have taken effect together.
-    fn together(&mut self, client: Option<&ClientNumber>, transaction: &Transaction) {
+    fn together(&mut self, client: Option<&ClientRequestId>, transaction: &Transaction) {
         for write in transaction.writes().filter(|write| !is_of_queue(write)) {
             if let Write::Stream(StreamWrite::Add { key, .. }) = write {
                 *self.entries.entry(key.clone()).or_default() += 1;
@@ -97,20 +97,20 @@ impl Contents {
         shard.last = proposed.max(shard.last.next());
         self.moved.insert(entry.group);
         match (decoded, entry.decision) {
-            (Some(LogEntry::Write { deed: Deed::Apply(write), .. }), _) if is_of_queue(&write) => Ok(()),
-            (Some(LogEntry::Write { client, deed: Deed::Apply(write), .. }), _) if entry.fresh => {
+            (Some(LogEntry::Write { action: EntryAction::Apply(write), .. }), _) if is_of_queue(&write) => Ok(()),
+            (Some(LogEntry::Write { client, action: EntryAction::Apply(write), .. }), _) if entry.fresh => {
                 shard.collections.strong(shard.last, client.as_ref(), &write);
                 Ok(())
             }
-            (Some(LogEntry::Write { client, deed: Deed::Together(transaction), .. }), _) if entry.fresh => {
+            (Some(LogEntry::Write { client, action: EntryAction::Together(transaction), .. }), _) if entry.fresh => {
                 shard.together(client.as_ref(), &transaction);
                 Ok(())
             }
-            (Some(LogEntry::Write { deed: Deed::Commit(part), .. }), _) if entry.fresh => {
+            (Some(LogEntry::Write { action: EntryAction::Commit(part), .. }), _) if entry.fresh => {
                 shard.together(None, &part.transaction);
                 Ok(())
             }
-            (Some(LogEntry::Write { deed: Deed::Prepare(part), .. }), _) if entry.fresh => {
+            (Some(LogEntry::Write { action: EntryAction::Prepare(part), .. }), _) if entry.fresh => {
                 shard.prepared = Some(part.transaction);
                 Ok(())
             }

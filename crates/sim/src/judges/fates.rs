@@ -19,7 +19,7 @@ use node::state_machine::arbitration::Verdict;
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex};
 use proto::log_entry::LogEntry;
-use proto::tentative::{Dot, Origin, WhySuperseded};
+use proto::tentative::{Dot, Origin, SupersedeReason};
 use std::collections::BTreeMap;
 
 /// Counts of verdicts, in the order of [`NAMES`].
@@ -98,7 +98,7 @@ impl Fates {
             Verdict::Repeated | Verdict::TooEarly => return Ok(()),
         };
         fate.by = match verdict {
-            Verdict::Superseded(WhySuperseded::Strong(by) | WhySuperseded::Newer { at: by, .. }) => {
+            Verdict::Superseded(SupersedeReason::Strong(by) | SupersedeReason::Newer { at: by, .. }) => {
                 Some(by.0)
             }
             _ => None,
@@ -155,10 +155,10 @@ impl Fates {
 fn number_of(verdict: Verdict) -> usize {
     match verdict {
         Verdict::Applied => 0,
-        Verdict::Superseded(WhySuperseded::Strong(_)) => 1,
-        Verdict::Superseded(WhySuperseded::Newer { .. }) => 2,
-        Verdict::Superseded(WhySuperseded::Floor(_)) => 3,
-        Verdict::Superseded(WhySuperseded::Refused) => 4,
+        Verdict::Superseded(SupersedeReason::Strong(_)) => 1,
+        Verdict::Superseded(SupersedeReason::Newer { .. }) => 2,
+        Verdict::Superseded(SupersedeReason::Floor(_)) => 3,
+        Verdict::Superseded(SupersedeReason::Rejected) => 4,
         Verdict::Repeated => 5,
         Verdict::TooEarly => 6,
     }
@@ -216,7 +216,7 @@ mod tests {
     #[test]
     fn the_first_sighting_makes_a_fate_and_others_must_agree() {
         let mut fates = Fates::default();
-        let newer = Verdict::Superseded(WhySuperseded::Newer { dot: dot(1), at: Timestamp(107) });
+        let newer = Verdict::Superseded(SupersedeReason::Newer { dot: dot(1), at: Timestamp(107) });
         for (node, at) in [(0, 5), (1, 9)] {
             fates.applied(node, &entry(7, 1, Verdict::Applied), Instant(at)).unwrap();
             fates.applied(node, &entry(8, 2, newer), Instant(at)).unwrap();

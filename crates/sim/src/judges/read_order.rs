@@ -27,7 +27,7 @@ pub(crate) enum Did {
 /// its connection's earlier commands. A write that is sent again is left out: it may have been
 /// applied for another connection.
 pub(crate) fn did(command: &Command, ladder: &Ladder, is_first: bool) -> Option<(Slot, Did)> {
-    match (command, ladder.rungs()) {
+    match (command, ladder.steps()) {
         (Command::Read { slot, .. }, [rung]) if rung.level == Level::Linearizable => Some((*slot, Did::Read)),
         (Command::Write { slot, .. }, [rung]) if !rung.level.is_weak() && is_first => {
             Some((*slot, Did::Write))

@@ -209,5 +209,5 @@ impl Cluster {
 }
 
 fn is_ladder(ladder: &Ladder) -> bool {
-    ladder.rungs().len() > 1
+    ladder.steps().len() > 1
 }

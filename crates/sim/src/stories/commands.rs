@@ -165,7 +165,7 @@ impl Cluster {
             return Ok(());
         }
         let message = timeout_now(term);
-        let replica_on = |node| ReplicaId::of(ReplicaNumber::FOUNDER, id_of(node));
+        let replica_on = |node| ReplicaId::of(ReplicaNumber::INITIAL, id_of(node));
         let (from, to) = (replica_on(leader), replica_on(node));
         let frame = Frame {
             version: proto::versions::Versions::FIRST,

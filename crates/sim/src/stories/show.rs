@@ -4,11 +4,11 @@
 
 use proto::error::ErrorKind;
 use proto::level::Level;
-use proto::log_entry::{Deed, LogEntry};
+use proto::log_entry::{EntryAction, LogEntry};
 use proto::ops::{HashWrite, KeyWrite, ListWrite, SetWrite, StringWrite, Write};
 use proto::outcome::{Achieved, Outcome, State};
 use proto::reply::Reply;
-use proto::superseded::{By, Superseded};
+use proto::superseded::{SupersededBy, Superseded};
 use proto::tentative::{Dot, Origin};
 
 /// A reply, as `redis-cli` might show it, in one line.
@@ -105,29 +105,29 @@ pub(super) fn entry(entry: &LogEntry) -> Option<String> {
         LogEntry::Stepped { by_ms, .. } => Some(format!("time is set forward by {} s", by_ms / 1_000)),
         LogEntry::Left { origin, .. } => Some(format!("{} leaves the list", self::origin(*origin))),
         LogEntry::Closed { origin, .. } => Some(format!("{} is closed", self::origin(*origin))),
-        LogEntry::Write { deed: Deed::Apply(write), .. } => Some(self::write(write)),
-        LogEntry::Write { deed: Deed::Nothing, .. } => Some("nothing, in a write's place".to_owned()),
-        LogEntry::Write { deed: Deed::Together(transaction), .. } => {
+        LogEntry::Write { action: EntryAction::Apply(write), .. } => Some(self::write(write)),
+        LogEntry::Write { action: EntryAction::Nothing, .. } => Some("nothing, in a write's place".to_owned()),
+        LogEntry::Write { action: EntryAction::Together(transaction), .. } => {
             let writes: Vec<String> = transaction.writes().map(write).collect();
             Some(format!("together: {}", writes.join(", ")))
         }
-        LogEntry::Write { deed: Deed::Prepare(part), .. } => {
+        LogEntry::Write { action: EntryAction::Prepare(part), .. } => {
             let writes: Vec<String> = part.transaction.writes().map(write).collect();
             Some(format!("prepares {}", writes.join(", ")))
         }
-        LogEntry::Write { deed: Deed::Commit(part), .. } => {
+        LogEntry::Write { action: EntryAction::Commit(part), .. } => {
             let writes: Vec<String> = part.transaction.writes().map(write).collect();
             Some(format!("commits {}", writes.join(", ")))
         }
         LogEntry::Decided { committed: Some(_), .. } => Some("carries out what was prepared".to_owned()),
         LogEntry::Decided { committed: None, .. } => Some("drops what was prepared".to_owned()),
         LogEntry::Finished { .. } => None,
-        LogEntry::Write { deed: Deed::Run(_), .. } => Some("a script that nobody has run".to_owned()),
-        LogEntry::Write { deed: Deed::Read(_), .. } => None,
-        LogEntry::Write { deed: Deed::RefuseForMemory, .. } => {
+        LogEntry::Write { action: EntryAction::Run(_), .. } => Some("a script that nobody has run".to_owned()),
+        LogEntry::Write { action: EntryAction::Read(_), .. } => None,
+        LogEntry::Write { action: EntryAction::RejectOutOfMemory, .. } => {
             Some("a refusal for want of memory".to_owned())
         }
-        LogEntry::Write { deed: Deed::RefuseForDisk, .. } => {
+        LogEntry::Write { action: EntryAction::RejectDiskFull, .. } => {
             Some("a refusal for want of room on disks".to_owned())
         }
         LogEntry::Tentative { operation, .. } => {
@@ -168,10 +168,10 @@ fn write(write: &Write) -> String {
 /// A line of the conflict log.
 fn conflict(lost: &Superseded) -> String {
     let by = match &lost.by {
-        By::StrongWrite { .. } => "a strong write that it had not seen".to_owned(),
-        By::NewerWrite { operation, .. } => format!("the newer {}", short(operation)),
-        By::Floor { .. } => "what may be forgotten: it had seen less".to_owned(),
-        By::Value => "what the key held".to_owned(),
+        SupersededBy::StrongWrite { .. } => "a strong write that it had not seen".to_owned(),
+        SupersededBy::NewerWrite { operation, .. } => format!("the newer {}", short(operation)),
+        SupersededBy::Floor { .. } => "what may be forgotten: it had seen less".to_owned(),
+        SupersededBy::Value => "what the key held".to_owned(),
     };
     format!("{} {} lost to {by}", short(&lost.operation), lost.write)
 }

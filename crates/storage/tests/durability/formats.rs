@@ -110,7 +110,7 @@ fn a_log_of_version_1_is_read_as_ever_and_goes_on_as_one_of_version_2() {
     assert_eq!(recovered.truncated_tail, None);
     let versions = LOG_1.iter().take(2).map(|(file, _)| disk.content(file)[8]);
     assert_eq!(versions.collect::<Vec<_>>(), [1, 2], "an earlier build must not read on in the newest");
-    let replica = ReplicaId::of(ReplicaNumber::FOUNDER, NodeId(2));
+    let replica = ReplicaId::of(ReplicaNumber::INITIAL, NodeId(2));
     append(&mut disk, &mut log, &[Record::Born { group: GROUP, replica }]);
     let (_, recovered) = Log::open_sized(&mut disk, &owner(3), SIZES).expect("opened");
     assert_eq!(recovered.groups[&GROUP], RecoveredGroup { replica: Some(replica), ..content() });

@@ -112,17 +112,17 @@ impl<R: BufRead> Reader<'_, '_, R> {
                 // How large the tables will be.
                 0xfb => self.numbers(2)?,
                 AUXILIARY => {
-                    self.input.pass_string()?;
-                    self.input.pass_string()?;
+                    self.input.skip_string()?;
+                    self.input.skip_string()?;
                 }
                 // How often and when the next key was used.
-                0xf9 => self.input.pass(1)?,
+                0xf9 => self.input.skip(1)?,
                 0xf8 => self.numbers(1)?,
                 // What a module keeps beside its keys.
                 0xf7 => {
                     let module = foreign::module_type(self.input.number()?);
                     self.numbers(2)?;
-                    foreign::pass_module(&mut self.input)?;
+                    foreign::skip_module(&mut self.input)?;
                     self.misfit(format!("data of the module {module} left out: Quartet has no modules"))?;
                 }
                 0xf5 => match self.input.string(MAX_VALUE_BYTES)? {
@@ -134,7 +134,7 @@ impl<R: BufRead> Reader<'_, '_, R> {
                 // A slot and the size of its tables.
                 0xf4 => self.numbers(3)?,
                 0xf3 if self.dialect == Dialect::Redis => {
-                    foreign::pass_key_metadata(&mut self.input)?;
+                    foreign::skip_key_metadata(&mut self.input)?;
                     self.has_metadata = true;
                 }
                 0xf3 => self.slot_import()?,
@@ -153,7 +153,7 @@ impl<R: BufRead> Reader<'_, '_, R> {
 
     /// A slot migration into this Valkey node: its name and ranges of slots.
     fn slot_import(&mut self) -> Result<(), Failure> {
-        self.input.pass_string()?;
+        self.input.skip_string()?;
         for _ in 0..self.input.number()? {
             let (first, last) = (self.input.number()?, self.input.number()?);
             self.misfit(format!(
@@ -190,11 +190,11 @@ impl<R: BufRead> Reader<'_, '_, R> {
             Some(rdb::Kind::Module) => {
                 let id = self.input.number()?;
                 self.foreign(owner, &format!("{} (of a module)", foreign::module_type(id)))?;
-                return Ok(foreign::pass_module(&mut self.input)?);
+                return Ok(foreign::skip_module(&mut self.input)?);
             }
             Some(rdb::Kind::Array) => {
                 self.foreign(owner, "array")?;
-                return Ok(foreign::pass_array(&mut self.input)?);
+                return Ok(foreign::skip_array(&mut self.input)?);
             }
             None => {
                 let why = format!(

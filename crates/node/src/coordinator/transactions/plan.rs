@@ -12,7 +12,7 @@ use proto::blocking::Blocking;
 use proto::command::Command;
 use proto::error::{ErrorKind, Failure};
 use proto::ids::{GroupId, Slot};
-use proto::log_entry::Deed;
+use proto::log_entry::EntryAction;
 use proto::ops::{Step, Transaction, Watch};
 use proto::script::{Part, Program, Script};
 use proto::slots::slot_of;
@@ -58,9 +58,9 @@ pub(in crate::coordinator) fn plan(
     }
     let group = group_of(slots.first().copied().unwrap_or(Slot(0)));
     match needs_copies {
-        _ if is_one_group(&slots) => Ok((Gather::Single, vec![(group, Operation::Together(deed(program)))])),
+        _ if is_one_group(&slots) => Ok((Gather::Single, vec![(group, Operation::Together(action(program)))])),
         true if is_of_key_space => Err(invalid(KEY_SPACE)),
-        true => Ok((Gather::OnCopies, vec![(group, Operation::Together(Deed::Nothing))])),
+        true => Ok((Gather::OnCopies, vec![(group, Operation::Together(EntryAction::Nothing))])),
         false => several(program.watches, commands(command), routing, seed),
     }
 }
@@ -130,7 +130,7 @@ fn several(
                         Operation::Read(read) => steps.push((group, Step::Read(read))),
                         Operation::Write(write) => steps.push((group, Step::Write(write))),
                         // FLUSHALL, where scripts are stored.
-                        Operation::Together(Deed::Together(several)) => {
+                        Operation::Together(EntryAction::Together(several)) => {
                             steps.extend(several.steps.into_iter().map(|step| (group, step)));
                         }
                         Operation::Together(_) => {
@@ -166,28 +166,28 @@ fn several(
     };
     let answers = answers.into_iter().map(answer).collect();
     let (id, participants) = (TransactionId::default(), &groups[..groups.len() - 1]);
-    let deed = |(at, (group, transaction))| {
-        let deed = match at == participants.len() {
+    let action = |(at, (group, transaction))| {
+        let action = match at == participants.len() {
             true => {
                 let participants = participants.to_vec();
-                Deed::Commit(Box::new(Commit { id, participants, transaction }))
+                EntryAction::Commit(Box::new(Commit { id, participants, transaction }))
             }
-            false => Deed::Prepare(Box::new(Prepare { id, transaction })),
+            false => EntryAction::Prepare(Box::new(Prepare { id, transaction })),
         };
-        (group, Operation::Together(deed))
+        (group, Operation::Together(action))
     };
-    Ok((Gather::Each(answers), shards.into_iter().enumerate().map(deed).collect()))
+    Ok((Gather::Each(answers), shards.into_iter().enumerate().map(action).collect()))
 }
 
 /// The leader has to run a program only if there is a script in it.
-fn deed(program: Program) -> Deed {
+fn action(program: Program) -> EntryAction {
     if program.parts.iter().any(|part| matches!(part, Part::Script(_))) {
-        return Deed::Run(Box::new(program));
+        return EntryAction::Run(Box::new(program));
     }
     let steps: Vec<Step> = program
         .parts
         .into_iter()
         .filter_map(|part| if let Part::Step(step) = part { Some(step) } else { None })
         .collect();
-    Deed::Together(Box::new(Transaction { watches: program.watches, steps, script: None }))
+    EntryAction::Together(Box::new(Transaction { watches: program.watches, steps, script: None }))
 }

@@ -26,7 +26,7 @@ use directory::routing::Routing;
 use proto::error::{ErrorKind, Failure};
 use proto::hlc::Timestamp;
 use proto::ids::{ConnectionId, GroupId};
-use proto::log_entry::Deed;
+use proto::log_entry::EntryAction;
 use proto::outcome::Outcome;
 use proto::peer::Message;
 use proto::reply::Reply;
@@ -63,7 +63,7 @@ struct Transacting {
     connection: ConnectionId,
     id: TransactionId,
     /// One for each shard, in their order. The last one commits.
-    actions: Vec<Deed>,
+    actions: Vec<EntryAction>,
     stage: Stage,
     /// Whether one shard is asked after the other.
     is_in_order: bool,
@@ -108,7 +108,7 @@ impl TwoPhaseCommits {
 
 impl Coordinator {
     /// Begins a transaction: `actions` has one for each part of the request.
-    pub(in crate::coordinator) fn begin_two_phase(&mut self, flight_id: u64, actions: Vec<Deed>, now: Mono) {
+    pub(in crate::coordinator) fn begin_two_phase(&mut self, flight_id: u64, actions: Vec<EntryAction>, now: Mono) {
         let Some(flight) = self.in_flight.get_mut(&flight_id) else { return };
         self.deadlines.remove(&(flight.until, flight_id));
         flight.until = flight.deadline.min(now + AT_ONCE);
@@ -143,10 +143,10 @@ impl Coordinator {
         transacting.id = id;
         transacting.outcomes.fill(None);
         transacting.asked = 0;
-        for deed in &mut transacting.actions {
-            match deed {
-                Deed::Prepare(part) => part.id = id,
-                Deed::Commit(part) => part.id = id,
+        for action in &mut transacting.actions {
+            match action {
+                EntryAction::Prepare(part) => part.id = id,
+                EntryAction::Commit(part) => part.id = id,
                 _ => {}
             }
         }

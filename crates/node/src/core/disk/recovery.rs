@@ -396,7 +396,7 @@ fn founders(id: GroupId, genesis: &DirectoryState) -> Vec<NodeId> {
 
 /// The replica that the founding gave to a node.
 fn founder(node: NodeId) -> ReplicaId {
-    ReplicaId::of(ReplicaNumber::FOUNDER, node)
+    ReplicaId::of(ReplicaNumber::INITIAL, node)
 }
 
 /// The state machine of a group before its first entry.
@@ -461,7 +461,7 @@ fn recover_group(
     found: RecoveredGroup,
 ) -> Result<Group, StartError> {
     // A later replica begins with a snapshot, or with the whole log of a lost group.
-    if found.mark.is_none() && found.entries.is_empty() && replica.number() != ReplicaNumber::FOUNDER {
+    if found.mark.is_none() && found.entries.is_empty() && replica.number() != ReplicaNumber::INITIAL {
         return Err(StartError::Inconsistent(format!("replica {replica} of group {id} has no snapshot")));
     }
     let last = found.entries.last().map_or(point.index, |entry| entry.index);

@@ -72,7 +72,7 @@ pub fn restore<E>(
         let machine = state_of(place).map_err(RestoreError::State)?;
         let group = place.shard.group();
         let point = write(disk, group, &machine).map_err(RestoreError::folder)?;
-        let replica = ReplicaId::of(ReplicaNumber::FOUNDER, NODE);
+        let replica = ReplicaId::of(ReplicaNumber::INITIAL, NODE);
         log.push(Record::Born { group, replica });
         log.push(Record::SnapshotMark { group, index: point.index, term: point.term, reset: true });
         let state = HardState { term: point.term, vote: ReplicaId(0), commit: point.index };
@@ -91,7 +91,7 @@ pub fn restore<E>(
 /// Begins the directory's log with committed changes. A snapshot would also fix the node's
 /// addresses, which are only known at its first start.
 fn push_changes(log: &mut Log, changes: &[Change]) {
-    let (group, replica) = (GroupId::DIRECTORY, ReplicaId::of(ReplicaNumber::FOUNDER, NODE));
+    let (group, replica) = (GroupId::DIRECTORY, ReplicaId::of(ReplicaNumber::INITIAL, NODE));
     let SnapshotPoint { index: founded, term, .. } = founding_point(vec![replica]);
     let entry = |(change, index): (&Change, u64)| {
         let entry = LogEntry::Directory { proposed: Timestamp::ZERO, change: change.encode() };
@@ -107,7 +107,7 @@ fn push_changes(log: &mut Log, changes: &[Change]) {
 
 /// Writes a shard as a snapshot of the new cluster. Returns its place in the new log.
 fn write(disk: &mut dyn Disk, group: GroupId, machine: &StateMachine) -> Result<SnapshotPoint, DiskError> {
-    let founded = founding_point(vec![ReplicaId::of(ReplicaNumber::FOUNDER, NODE)]);
+    let founded = founding_point(vec![ReplicaId::of(ReplicaNumber::INITIAL, NODE)]);
     let point = SnapshotPoint { index: LogIndex(founded.index.0 + 1), term: Term(1), ..founded };
     let content = machine.freeze();
     let mut writer = SnapshotWriter::new(group, point.clone(), content.slots, content.tables);

@@ -59,7 +59,7 @@ pub(in crate::core) fn refound(
     } else {
         // By this number the group knows later that it began anew (`Rebuilds::has_lost_majority`).
         let (nonce, folder) = (replica.0, folder.number);
-        LogEntry::Admitted { proposed, replica, nonce, folder, base: 0 }
+        LogEntry::Admitted { proposed, replica, nonce, data_dir: folder, base: 0 }
     };
     let first = Bytes::from(postcard::to_stdvec(&first).expect("writing to memory cannot fail"));
     // Other nodes go by the index of a copy. So the new directory is later than every copy.

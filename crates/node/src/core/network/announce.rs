@@ -101,7 +101,7 @@ impl Core {
             unfit: !self.may_lead(),
             directory: self.directory_index,
             watermark: self.tentative.own_watermark(),
-            speaks: self.config.speaks,
+            newest_protocol: self.config.speaks,
         };
         let peers: Vec<NodeId> = self.outbox.reachable().collect();
         let watermarks = self.closed_everywhere();

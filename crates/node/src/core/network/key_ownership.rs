@@ -12,7 +12,7 @@ use crate::state_machine::arbitration;
 use crate::state_machine::query;
 use bytes::Bytes;
 use proto::ids::GroupId;
-use proto::log_entry::Deed;
+use proto::log_entry::EntryAction;
 use proto::ops::{Step, Transaction, Write};
 use proto::peer::Message;
 use proto::slots::slot_of;
@@ -25,15 +25,15 @@ impl Core {
             Message::ForwardRead { group, read, .. } => {
                 self.holds(*group, &query::keys_of(read).unwrap_or_default())
             }
-            Message::ForwardWrite { group, forward } => match &forward.deed {
-                Deed::Apply(write) => self.takes(*group, [write]),
-                Deed::Read(read) => Deed::asked(read)
+            Message::ForwardWrite { group, forward } => match &forward.action {
+                EntryAction::Apply(write) => self.takes(*group, [write]),
+                EntryAction::Read(read) => EntryAction::decode_read(read)
                     .is_some_and(|read| self.holds(*group, &query::keys_of(&read).unwrap_or_default())),
-                Deed::Together(transaction) => self.takes_all(*group, transaction),
-                Deed::Prepare(part) => self.takes_all(*group, &part.transaction),
-                Deed::Commit(part) => self.takes_all(*group, &part.transaction),
+                EntryAction::Together(transaction) => self.takes_all(*group, transaction),
+                EntryAction::Prepare(part) => self.takes_all(*group, &part.transaction),
+                EntryAction::Commit(part) => self.takes_all(*group, &part.transaction),
                 // A script is refused its other keys when it runs.
-                Deed::Run(_) | Deed::Nothing | Deed::RefuseForMemory | Deed::RefuseForDisk => true,
+                EntryAction::Run(_) | EntryAction::Nothing | EntryAction::RejectOutOfMemory | EntryAction::RejectDiskFull => true,
             },
             Message::ForwardTentative { group, write, .. } => self.takes(*group, [write]),
             Message::ReplicateTentative { group, operations, .. }

@@ -28,9 +28,9 @@ use proto::frame::{Addresses, Frame};
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, GroupId, Incarnation, NodeId, ReplicaId};
 use proto::limits::MAX_DEADLINE_MS;
-use proto::log_entry::{Deed, StreamPosition};
+use proto::log_entry::{EntryAction, ChannelPosition};
 use proto::outcome::{Lookups, Outcome};
-use proto::peer::{Announce, ConsensusMessage, Demand, ForwardedWrite, Message, Untaken, WhyNotTaken};
+use proto::peer::{Announce, ConsensusMessage, ReadRequirement, ForwardedWrite, Message, RejectedRequest, RejectReason};
 use proto::session::Session;
 use proto::tentative::Dots;
 use proto::time::Mono;
@@ -114,7 +114,7 @@ impl Core {
                 self.consensus_message(from, group, (replica, to), message);
             }
             Message::ForwardWrite { group, forward } => self.forwarded_write(group, forward),
-            Message::WriteAnswer { group, incarnation, number, outcome, dots, lookups } => {
+            Message::WriteReply { group, incarnation, number, outcome, dots, lookups } => {
                 if !self.answers_itself(from, group, number, &outcome) {
                     let seen = (&dots, lookups);
                     self.coordinator.handle_write_reply(group, incarnation, number, outcome, seen, now);
@@ -127,14 +127,14 @@ impl Core {
                 let read = PendingRead::new(sender, incarnation, id, self.until(deadline_ms), read);
                 self.read_arrived(group, read, demand);
             }
-            Message::ReadAnswer { incarnation, id, outcome, seen, dots, state, age_ms, lookups } => {
+            Message::ReadReply { incarnation, id, outcome, seen, dots, state, age_ms, lookups } => {
                 let joins = !self.config.planted.is(Planted::ReadDoesNotJoinDots);
                 let observed = Session { hlc: seen, dots: if joins { dots } else { Dots::NONE } };
                 let answered = ReadReply { outcome, observed, state, age_ms, lookups };
                 self.coordinator.handle_read_reply(incarnation, id, answered);
             }
             message @ Message::ForwardTentative { .. } => self.forwarded_tentative(sender, message),
-            Message::TentativeAnswer { incarnation, id, outcome, session, dot } => {
+            Message::TentativeReply { incarnation, id, outcome, session, dot } => {
                 self.coordinator.handle_tentative_reply(from, incarnation, id, outcome, &session, dot);
             }
             Message::ReplicateTentative { group, origin, after, operations, covered } => {
@@ -164,7 +164,7 @@ impl Core {
                 }
                 self.with_digests(|known, ctx| known.told(ctx, from, digests));
             }
-            Message::RebuildWanted { group, replica, nonce, folder, base } => {
+            Message::RebuildWanted { group, replica, nonce, data_dir: folder, base } => {
                 if replica.node() != from {
                     return self.refuse(from, "a wish to fill another node's replica".to_owned());
                 }
@@ -331,32 +331,32 @@ impl Core {
 
     /// A coordinator forwards a write to the leader of a group.
     fn forwarded_write(&mut self, id: GroupId, forward: ForwardedWrite) {
-        let StreamPosition { coordinator, incarnation, number, .. } = forward.position;
+        let ChannelPosition { coordinator, incarnation, number, .. } = forward.position;
         if let Err(why) = self.take_write(id, forward) {
-            let what = Untaken::Write(number);
+            let what = RejectedRequest::Write(number);
             self.outbox.answer(coordinator, Message::NotTaken { group: id, incarnation, what, why });
         }
     }
 
     /// Hands a write to the group's leader state, if this node leads and serves.
-    fn take_write(&mut self, id: GroupId, forward: ForwardedWrite) -> Result<(), WhyNotTaken> {
+    fn take_write(&mut self, id: GroupId, forward: ForwardedWrite) -> Result<(), RejectReason> {
         let position = forward.position;
-        let group = self.groups.get_mut(&id).ok_or(WhyNotTaken::NotLeader { leader: NodeId(0) })?;
+        let group = self.groups.get_mut(&id).ok_or(RejectReason::NotLeader { leader: NodeId(0) })?;
         let view = group.view();
         if !view.leads {
             reached(Mark::WriteAtFollower);
-            return Err(WhyNotTaken::NotLeader { leader: view.leader.node() });
+            return Err(RejectReason::NotLeader { leader: view.leader.node() });
         }
         // A refusal needs room in the log too, so that it is certain.
         if !view.serves || self.disk_health.is_out() {
             reached(Mark::WriteAtNewLeader);
-            return Err(WhyNotTaken::Busy);
+            return Err(RejectReason::Busy);
         }
         let is_merged = !self.config.planted.is(Planted::SessionNotMerged);
         let session = if is_merged { forward.session } else { Timestamp::ZERO };
         if !self.clock.merge_session(session, self.now.wall_ms) {
             reached(Mark::SessionAheadOfClock);
-            return Err(WhyNotTaken::Busy);
+            return Err(RejectReason::Busy);
         }
         let Some(shard) = group.machine.as_shard() else { return Ok(()) };
         if shard.dedup.is_stale(position.coordinator, position.incarnation) {
@@ -374,13 +374,13 @@ impl Core {
         // its way there, and only one of the two may count. A known number of a client is still
         // answered from the dedup table. Whether memory has room is judged when the leader proposes
         // the write (`memory`).
-        let grows = match &forward.deed {
-            Deed::Apply(write) => grows(write),
-            Deed::Together(transaction) => transaction.writes().any(grows),
-            Deed::Run(program) => program.may_write(),
-            Deed::Prepare(part) => part.transaction.writes().any(grows),
-            Deed::Commit(part) => part.transaction.writes().any(grows),
-            Deed::Nothing | Deed::Read(_) | Deed::RefuseForMemory | Deed::RefuseForDisk => false,
+        let grows = match &forward.action {
+            EntryAction::Apply(write) => grows(write),
+            EntryAction::Together(transaction) => transaction.writes().any(grows),
+            EntryAction::Run(program) => program.may_write(),
+            EntryAction::Prepare(part) => part.transaction.writes().any(grows),
+            EntryAction::Commit(part) => part.transaction.writes().any(grows),
+            EntryAction::Nothing | EntryAction::Read(_) | EntryAction::RejectOutOfMemory | EntryAction::RejectDiskFull => false,
         };
         let refused = growth_refusal(false, &self.disk_health).filter(|_| grows);
         if refused.is_some() {
@@ -390,25 +390,25 @@ impl Core {
             Acceptance::Accepted => self.dirty.insert(id),
             Acceptance::Gap { after } => {
                 reached(Mark::WriteAfterGap);
-                return Err(WhyNotTaken::Gap { after });
+                return Err(RejectReason::Gap { after });
             }
             Acceptance::Stale => reached(Mark::WriteOfEarlierStart),
-            Acceptance::Busy => return Err(WhyNotTaken::Busy),
+            Acceptance::Busy => return Err(RejectReason::Busy),
         }
         Ok(())
     }
 
     /// A read has arrived. It goes to the part whose state will be as new as `demand` asks.
-    fn read_arrived(&mut self, id: GroupId, read: PendingRead, demand: Demand) {
+    fn read_arrived(&mut self, id: GroupId, read: PendingRead, demand: ReadRequirement) {
         match demand {
-            Demand::Everything { after_write, dots } => {
+            ReadRequirement::Everything { after_write, dots } => {
                 self.forwarded_read(id, PendingRead { after_write, dots, ..read });
             }
-            Demand::Session { session, max_staleness_ms } => {
+            ReadRequirement::Session { session, max_staleness_ms } => {
                 self.weak_read(id, read, Some(session), max_staleness_ms);
             }
-            Demand::Nothing { max_staleness_ms } => self.weak_read(id, read, None, max_staleness_ms),
-            Demand::UpTo { at, dots, max_staleness_ms } => {
+            ReadRequirement::Nothing { max_staleness_ms } => self.weak_read(id, read, None, max_staleness_ms),
+            ReadRequirement::UpTo { at, dots, max_staleness_ms } => {
                 self.safe_read(id, PendingRead { dots, ..read }, at, max_staleness_ms);
             }
         }
@@ -425,9 +425,9 @@ impl Core {
         }
         reached(Mark::ReadAtFollower);
         let why = match view {
-            Some(view) if view.leads => WhyNotTaken::Busy,
-            Some(view) => WhyNotTaken::NotLeader { leader: view.leader.node() },
-            None => WhyNotTaken::NotLeader { leader: NodeId(0) },
+            Some(view) if view.leads => RejectReason::Busy,
+            Some(view) => RejectReason::NotLeader { leader: view.leader.node() },
+            None => RejectReason::NotLeader { leader: NodeId(0) },
         };
         self.read_not_taken(id, (read.coordinator, read.incarnation, read.id), why);
     }
@@ -436,9 +436,9 @@ impl Core {
         &mut self,
         id: GroupId,
         (coordinator, incarnation, read): (CoordinatorId, Incarnation, u64),
-        why: WhyNotTaken,
+        why: RejectReason,
     ) {
-        let what = Untaken::Read(read);
+        let what = RejectedRequest::Read(read);
         self.outbox.answer(coordinator, Message::NotTaken { group: id, incarnation, what, why });
     }
 
@@ -494,13 +494,13 @@ impl Core {
         let ask_for = bound.map_or(at, |_| Timestamp::from_wall_ms(self.now.wall_ms));
         let at = at.max(bound.unwrap_or_default());
         let Some(group) = self.groups.get_mut(&id) else {
-            return self.read_not_taken(id, asker, WhyNotTaken::NotLeader { leader: NodeId(0) });
+            return self.read_not_taken(id, asker, RejectReason::NotLeader { leader: NodeId(0) });
         };
         let safe = group.machine.safe_time();
         if group.safe_reads.add(read, at, ask_for, safe) {
             self.dirty.insert(id);
         } else {
-            self.read_not_taken(id, asker, WhyNotTaken::Busy);
+            self.read_not_taken(id, asker, RejectReason::Busy);
         }
     }
 
@@ -516,10 +516,10 @@ impl Core {
 
 /// The answer to a write that was applied before. Any replica can give it, because the dedup table
 /// is committed state.
-fn answer_from_table(group: GroupId, shard: &ShardMachine, position: &StreamPosition) -> Option<Message> {
+fn answer_from_table(group: GroupId, shard: &ShardMachine, position: &ChannelPosition) -> Option<Message> {
     let ChannelOrder::Repeat(kept) = shard.dedup.place(position) else { return None };
     reached(Mark::WriteAnsweredFromTable);
-    Some(Message::WriteAnswer {
+    Some(Message::WriteReply {
         group,
         incarnation: position.incarnation,
         number: position.number,

@@ -10,8 +10,8 @@ use proto::ops::{
     End, HashWrite, KeyWrite, ListWrite, SetExpiry, SetWrite, SortedSetWrite, StringWrite, Write,
 };
 use proto::reply::Reply;
-use proto::superseded::{By, Superseded};
-use proto::tentative::{Dot, Operation, WhySuperseded};
+use proto::superseded::{SupersededBy, Superseded};
+use proto::tentative::{Dot, Operation, SupersedeReason};
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -33,7 +33,7 @@ pub struct Conflict {
     /// The origin's safe time of the shard at that moment.
     pub seen: Timestamp,
     /// Why the write was superseded.
-    pub why: WhySuperseded,
+    pub why: SupersedeReason,
     /// The commit timestamp of the entry that resolved it.
     pub at: Timestamp,
 }
@@ -43,7 +43,7 @@ impl Conflict {
         key: &Bytes,
         lost: &Write,
         operation: &Operation,
-        why: WhySuperseded,
+        why: SupersedeReason,
         at: Timestamp,
     ) -> Conflict {
         Conflict {
@@ -69,10 +69,10 @@ impl Conflict {
     /// The conflict as CONFLICTS returns it.
     pub(crate) fn shown(&self) -> Reply {
         let by = match self.why {
-            WhySuperseded::Strong(at) => By::StrongWrite { at },
-            WhySuperseded::Newer { dot, at } => By::NewerWrite { operation: dot.to_string(), at },
-            WhySuperseded::Floor(at) => By::Floor { at },
-            WhySuperseded::Refused => By::Value,
+            SupersedeReason::Strong(at) => SupersededBy::StrongWrite { at },
+            SupersedeReason::Newer { dot, at } => SupersededBy::NewerWrite { operation: dot.to_string(), at },
+            SupersedeReason::Floor(at) => SupersededBy::Floor { at },
+            SupersedeReason::Rejected => SupersededBy::Value,
         };
         let told = Superseded {
             key: self.key.clone(),

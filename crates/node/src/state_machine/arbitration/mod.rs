@@ -54,7 +54,7 @@ use marks::{KeyHistory, Marks};
 use proto::hlc::Timestamp;
 use proto::ids::Slot;
 use proto::slots::slot_of;
-use proto::tentative::{Dot, Dots, Origin, Watermark, WhySuperseded};
+use proto::tentative::{Dot, Dots, Origin, Watermark, SupersedeReason};
 use serde::{Deserialize, Serialize};
 use slot_marks::SlotMarks;
 use std::ops::Range;
@@ -66,7 +66,7 @@ pub enum Verdict {
     /// It took effect. Its reply may still be an error of the command itself.
     Applied,
     /// It was superseded, in whole or in part, and will never take effect.
-    Superseded(WhySuperseded),
+    Superseded(SupersedeReason),
     /// It was resolved before. The entry changed nothing.
     Repeated,
     /// A write that comes before it is not resolved. The entry changed nothing, and a holder

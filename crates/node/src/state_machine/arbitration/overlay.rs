@@ -23,7 +23,7 @@ use crate::state_machine::query;
 use crate::state_machine::types::work;
 use bytes::Bytes;
 use proto::hlc::Timestamp;
-use proto::log_entry::ClientNumber;
+use proto::log_entry::ClientRequestId;
 use proto::ops::{KeyWrite, Read, SetExpiry, StringWrite, Write};
 use proto::outcome::{Lookups, State};
 use proto::reply::Reply;
@@ -179,7 +179,7 @@ impl<'a> View<'a> {
         let expired = unresolved.iter().filter_map(|(key, _)| shard.state.overdue(key));
         super::note_expired(&mut arbitration, expired.collect());
         let mut view = View { state, arbitration, shown: BTreeMap::new() };
-        let mut clients: BTreeSet<&ClientNumber> = BTreeSet::new();
+        let mut clients: BTreeSet<&ClientRequestId> = BTreeSet::new();
         for (key, operation) in unresolved {
             let takes_effect = match was_applied(shard, operation.client.as_ref()) {
                 Client::Before => false,

@@ -25,11 +25,11 @@ use bytes::Bytes;
 use proto::error::ErrorKind;
 use proto::hlc::Timestamp;
 use proto::ids::NodeId;
-use proto::log_entry::ClientNumber;
-use proto::ops::{KeyWrite, Meaning, SortedSetWrite, Write};
+use proto::log_entry::ClientRequestId;
+use proto::ops::{KeyWrite, WeakSemantics, SortedSetWrite, Write};
 use proto::outcome::{Certificate, Outcome};
 use proto::reply::Reply;
-use proto::tentative::{Dot, Dots, Operation, WhySuperseded};
+use proto::tentative::{Dot, Dots, Operation, SupersedeReason};
 use std::collections::BTreeSet;
 use storage::state::ShardState;
 
@@ -65,7 +65,7 @@ pub(super) struct Resolution {
     pub(super) reply: Reply,
     pub(super) version: Timestamp,
     /// The part of the write that was not applied, and why.
-    pub(super) lost: Option<(Write, WhySuperseded)>,
+    pub(super) lost: Option<(Write, SupersedeReason)>,
     /// Whether nothing is left of what the key held before.
     pub(super) replaces: bool,
 }
@@ -78,11 +78,11 @@ impl Resolution {
 
     /// The result when the command returns an error for the key's current value.
     fn refused(self, write: &Write) -> Resolution {
-        let why = WhySuperseded::Refused;
+        let why = SupersedeReason::Rejected;
         Resolution { verdict: Verdict::Superseded(why), lost: Some((write.clone(), why)), ..self }
     }
 
-    fn superseded(lost: Write, why: WhySuperseded) -> Resolution {
+    fn superseded(lost: Write, why: SupersedeReason) -> Resolution {
         Resolution { verdict: Verdict::Superseded(why), lost: Some((lost, why)), ..Resolution::nothing() }
     }
 }
@@ -115,7 +115,7 @@ pub(crate) fn resolve(shard: &mut ShardMachine, at: Timestamp, operation: &Opera
         shard.arbitration.superseded += 1;
         shard.arbitration.conflicts.note(Conflict::new(key, lost, operation, *why, at));
     }
-    if let (Some(client), Verdict::Applied | Verdict::Superseded(WhySuperseded::Refused)) =
+    if let (Some(client), Verdict::Applied | Verdict::Superseded(SupersedeReason::Rejected)) =
         (client, resolution.verdict)
     {
         let certificate =
@@ -132,12 +132,12 @@ pub(super) enum Client<'a> {
     Before,
     /// The write takes effect now. The table stores its reply if it has a request ID and there is
     /// room.
-    Now(Option<&'a ClientNumber>),
+    Now(Option<&'a ClientRequestId>),
 }
 
 /// Whether an idempotent write has already taken effect. The origin has already acknowledged the
 /// write, so a full dedup table cannot reject it. It is then applied without storing its reply.
-pub(super) fn was_applied<'a>(shard: &ShardMachine, client: Option<&'a ClientNumber>) -> Client<'a> {
+pub(super) fn was_applied<'a>(shard: &ShardMachine, client: Option<&'a ClientRequestId>) -> Client<'a> {
     match client.and_then(|client| shard.dedup.repeated(client)) {
         None => Client::Now(client),
         Some(Outcome::Failed(failure)) if matches!(failure.kind, ErrorKind::Retry | ErrorKind::Expired) => {
@@ -159,7 +159,7 @@ pub(super) fn rule(
     place: Context,
     operation: &Operation,
 ) -> Resolution {
-    let (Some(meaning), Some(key)) = (operation.write.meaning(), apply::single_key(&operation.write)) else {
+    let (Some(meaning), Some(key)) = (operation.write.weak_semantics(), apply::single_key(&operation.write)) else {
         return Resolution::nothing();
     };
     let base = arbitration.strong(state, key);
@@ -167,12 +167,12 @@ pub(super) fn rule(
     let deleted = if is_unknown { state.version_of(key) } else { Timestamp::ZERO };
     let decision = Resolver { state, arbitration, place, operation, key, base, deleted };
     match meaning {
-        Meaning::Assigns => decision.assign(),
-        Meaning::Adds => decision.add(),
-        Meaning::AddsElements(members) => decision.add_elements(&members),
-        Meaning::RemovesElements(members) => decision.remove_elements(&members),
-        Meaning::AssignsElements(elements) => decision.assign_elements(&elements),
-        Meaning::AddsToElement(element) => decision.add_to_element(element),
+        WeakSemantics::Assigns => decision.assign(),
+        WeakSemantics::Adds => decision.add(),
+        WeakSemantics::AddsElements(members) => decision.add_elements(&members),
+        WeakSemantics::RemovesElements(members) => decision.remove_elements(&members),
+        WeakSemantics::AssignsElements(elements) => decision.assign_elements(&elements),
+        WeakSemantics::AddsToElement(element) => decision.add_to_element(element),
     }
 }
 
@@ -206,13 +206,13 @@ impl Resolver<'_> {
     }
 
     /// The reason to lose against a history that may have been forgotten.
-    fn forgotten(&self) -> Option<WhySuperseded> {
+    fn forgotten(&self) -> Option<SupersedeReason> {
         let gc_floor = self.arbitration.gc_floor;
-        (gc_floor > Timestamp::ZERO).then_some(WhySuperseded::Floor(gc_floor))
+        (gc_floor > Timestamp::ZERO).then_some(SupersedeReason::Floor(gc_floor))
     }
 
     /// Why an assignment is superseded if its origin's `seen` is below the gc floor.
-    fn below_floor(&self) -> Option<WhySuperseded> {
+    fn below_floor(&self) -> Option<SupersedeReason> {
         let gc_floor = self.arbitration.gc_floor;
         if self.is_hint() {
             // No gc floor waits for hints, and their holders have seen nothing. A present key
@@ -220,16 +220,16 @@ impl Resolver<'_> {
             // compared below. So only a forgotten deletion could be undone.
             return (self.deleted > Timestamp::ZERO).then(|| {
                 self.marked(Mark::HintBelowForgottenDeletion);
-                WhySuperseded::Floor(gc_floor.max(self.deleted))
+                SupersedeReason::Floor(gc_floor.max(self.deleted))
             });
         }
         let below = self.operation.seen < gc_floor;
         let below = below && !self.arbitration.planted.is(Planted::FloorNotEnforced);
-        below.then_some(WhySuperseded::Floor(gc_floor))
+        below.then_some(SupersedeReason::Floor(gc_floor))
     }
 
     /// Why a write is superseded if its origin had not seen the strong write at this time.
-    fn unseen(&self, strong: Timestamp) -> Option<WhySuperseded> {
+    fn unseen(&self, strong: Timestamp) -> Option<SupersedeReason> {
         let unseen = strong > self.operation.seen;
         let is_overlay = matches!(self.place, Context::Overlay(_));
         let unseen = unseen && !(is_overlay && self.arbitration.planted.is(Planted::OverlayByOtherRules));
@@ -237,9 +237,9 @@ impl Resolver<'_> {
         // was dropped.
         let is_unsure = self.is_hint() && strong <= self.arbitration.gc_floor;
         let why = if is_unsure {
-            WhySuperseded::Floor(self.arbitration.gc_floor)
+            SupersedeReason::Floor(self.arbitration.gc_floor)
         } else {
-            WhySuperseded::Strong(strong)
+            SupersedeReason::Strong(strong)
         };
         if unseen && is_unsure {
             self.marked(Mark::StrongTimeUnsure);
@@ -247,9 +247,9 @@ impl Resolver<'_> {
         unseen.then_some(why)
     }
 
-    fn newer(&self, winner: Option<Winner>) -> Option<WhySuperseded> {
+    fn newer(&self, winner: Option<Winner>) -> Option<SupersedeReason> {
         let winner = winner.filter(|winner| winner.beats(self.operation))?;
-        Some(WhySuperseded::Newer { dot: winner.dot, at: winner.at })
+        Some(SupersedeReason::Newer { dot: winner.dot, at: winner.at })
     }
 
     fn apply(&mut self, write: &Write) -> Resolution {
@@ -382,7 +382,7 @@ impl Resolver<'_> {
     }
 
     /// Why an assignment to an element is superseded.
-    fn element_loses(&self, name: &[u8]) -> Option<WhySuperseded> {
+    fn element_loses(&self, name: &[u8]) -> Option<SupersedeReason> {
         let Some(mark) = self.mark() else { return self.unseen(self.base) };
         if self.is_hint() {
             // Marks of elements are forgotten one by one. The gc floor that makes up for that does
@@ -433,7 +433,7 @@ impl Resolver<'_> {
     }
 
     /// Why a removal keeps a member: the origin had not observed a write that added it.
-    fn add_wins(&self, name: &[u8]) -> Option<WhySuperseded> {
+    fn add_wins(&self, name: &[u8]) -> Option<SupersedeReason> {
         if !is_there(self.state, self.key, name) {
             return None;
         }
@@ -447,7 +447,7 @@ impl Resolver<'_> {
                 .or_else(|| if self.is_hint() { self.forgotten() } else { self.below_floor() });
         };
         let unobserved = element.adds.iter().find(|(dot, at)| !self.observed(*dot, *at));
-        let newer = unobserved.map(|&(dot, at)| WhySuperseded::Newer { dot, at });
+        let newer = unobserved.map(|&(dot, at)| SupersedeReason::Newer { dot, at });
         self.unseen(element.strong).or(newer)
     }
 
@@ -485,7 +485,7 @@ impl Resolver<'_> {
                 self.marked(Mark::AddWins);
                 stays.insert(&name[..]);
             }
-            if let Some(reason @ (WhySuperseded::Strong(_) | WhySuperseded::Floor(_))) = reason {
+            if let Some(reason @ (SupersedeReason::Strong(_) | SupersedeReason::Floor(_))) = reason {
                 loses.insert(&name[..]);
                 why.get_or_insert(reason);
             }

@@ -14,8 +14,8 @@ pub(crate) fn apply(state: &mut ShardState, ts: Timestamp, write: &BitmapWrite) 
         BitmapWrite::Set { key, offset, bit } => set(state, ts, key, *offset, *bit),
         BitmapWrite::Fields { key, steps } => fields(state, ts, key, steps),
         BitmapWrite::Combine { to, keys, operation } => combine(state, ts, to, keys, *operation),
-        BitmapWrite::AddToSketch { key, elements } => hyperloglog::add(state, ts, key, elements),
-        BitmapWrite::MergeSketches { to, keys } => hyperloglog::merge(state, ts, to, keys),
+        BitmapWrite::HyperLogLogAdd { key, elements } => hyperloglog::add(state, ts, key, elements),
+        BitmapWrite::HyperLogLogMerge { to, keys } => hyperloglog::merge(state, ts, to, keys),
     })
 }
 
@@ -45,7 +45,7 @@ pub(crate) fn read(state: &ShardState, read: &BitmapRead) -> Reply {
             };
             Reply::Array(steps.iter().map(got).collect())
         }),
-        BitmapRead::CountDifferent { keys } => hyperloglog::count(state, keys),
+        BitmapRead::HyperLogLogCount { keys } => hyperloglog::count(state, keys),
     })
 }
 

@@ -77,7 +77,7 @@ pub(crate) fn effort(state: &ShardState, read: &Read) -> usize {
             }
         }
         Read::Selection(read) => match read {
-            SelectionRead::Places { key, .. } => members(state, key),
+            SelectionRead::GeoSearch { key, .. } => members(state, key),
             SelectionRead::Sorted { key, query } => {
                 members(state, key).max(list(key)).saturating_mul(1 + query.get.len())
             }

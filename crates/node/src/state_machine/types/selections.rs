@@ -9,7 +9,7 @@ use storage::state::ShardState;
 
 pub(crate) fn apply(state: &mut ShardState, ts: Timestamp, write: &SelectionWrite) -> Reply {
     either(match write {
-        SelectionWrite::Places { to, from, query, by_distance } => {
+        SelectionWrite::GeoSearch { to, from, query, by_distance } => {
             geo::store_places(state, ts, (to, from), query, *by_distance)
         }
         SelectionWrite::Sorted { to, from, query } => sort::store_sorted(state, ts, (to, from), query),
@@ -23,7 +23,7 @@ pub(crate) fn read(state: &ShardState, read: &SelectionRead) -> Reply {
         SelectionRead::Distance { key, first, second, unit_m } => {
             geo::distance_of(state, key, (first, second), *unit_m)
         }
-        SelectionRead::Places { key, query } => geo::places(state, key, query),
+        SelectionRead::GeoSearch { key, query } => geo::places(state, key, query),
         SelectionRead::Sorted { key, query } => sort::answer(state, key, query),
     })
 }

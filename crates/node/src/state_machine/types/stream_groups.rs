@@ -6,7 +6,7 @@ use bytes::Bytes;
 use proto::database::plain;
 use proto::hlc::Timestamp;
 use proto::limits::MAX_POPPED_BYTES;
-use proto::ops::{ClaimOptions, Delivered, Place, StreamWrite};
+use proto::ops::{ClaimOptions, Delivered, StreamCursor, StreamWrite};
 use proto::reply::Reply;
 use proto::stream_id::StreamId;
 use storage::state::{Blob, Entry, Given, Group, ShardState, Stream};
@@ -122,10 +122,10 @@ fn edit_group<R>(
     })
 }
 
-fn start(stream: &Stream, from: Place) -> StreamId {
+fn start(stream: &Stream, from: StreamCursor) -> StreamId {
     match from {
-        Place::After(id) => id,
-        Place::End => stream.counters().last,
+        StreamCursor::After(id) => id,
+        StreamCursor::End => stream.counters().last,
     }
 }
 
@@ -133,7 +133,7 @@ fn create(
     state: &mut ShardState,
     ts: Timestamp,
     (key, group): (&[u8], &[u8]),
-    from: Place,
+    from: StreamCursor,
     entries_read: Option<u64>,
     make_stream: bool,
 ) -> Result<Reply, Reply> {

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use proto::database::plain;
 use proto::hlc::Timestamp;
 use proto::limits::MAX_COLLECTION_REPLY_BYTES;
-use proto::ops::{Kept, NewId, Place, StreamRead, StreamWrite, Trim};
+use proto::ops::{TrimStrategy, NewId, StreamCursor, StreamRead, StreamWrite, Trim};
 use proto::reply::Reply;
 use proto::stream_id::StreamId;
 use storage::state::{Entry, ShardState, Stream};
@@ -129,8 +129,8 @@ fn add(
 /// How many entries a trim cuts off.
 fn excess(stream: &Stream, trim: Trim) -> usize {
     let all = match trim.kept {
-        Kept::Newest(kept) => stream.len().saturating_sub(usize::try_from(kept).unwrap_or(usize::MAX)),
-        Kept::From(id) => stream.place(id),
+        TrimStrategy::Newest(kept) => stream.len().saturating_sub(usize::try_from(kept).unwrap_or(usize::MAX)),
+        TrimStrategy::From(id) => stream.place(id),
     };
     if !trim.roughly {
         return all;
@@ -212,10 +212,10 @@ fn range(
     }
 }
 
-fn read_new(state: &ShardState, keys: &[Bytes], after: &[Place], count: u64) -> Result<Reply, Reply> {
+fn read_new(state: &ShardState, keys: &[Bytes], after: &[StreamCursor], count: u64) -> Result<Reply, Reply> {
     let (mut found, mut left_bytes) = (Vec::new(), MAX_COLLECTION_REPLY_BYTES);
     for (key, after) in keys.iter().zip(after) {
-        let (Some(stream), Place::After(id)) = (look::<Stream>(state, key)?, after) else { continue };
+        let (Some(stream), StreamCursor::After(id)) = (look::<Stream>(state, key)?, after) else { continue };
         let Some(first) = id.next().map(|next| stream.place(next)) else { continue };
         let entries = stream.entries().range(first..usize::MAX).take(at_most(count));
         let entries = as_many_as_fit(entries, left_bytes);
@@ -254,10 +254,10 @@ mod tests {
     fn an_approximate_trim_removes_whole_nodes() {
         let mut stream = Stream::default();
         (1..=555).for_each(|ms| stream.add(Entry::new(id(ms, 0), [].into_iter())));
-        let trim = |kept, limit| Trim { kept: Kept::Newest(kept), roughly: true, limit };
+        let trim = |kept, limit| Trim { kept: TrimStrategy::Newest(kept), roughly: true, limit };
         assert_eq!((excess(&stream, trim(500, 0)), excess(&stream, trim(454, 0))), (0, 100));
         assert_eq!((excess(&stream, trim(0, 250)), excess(&stream, trim(0, 0))), (200, 500));
-        let from = |ms| Trim { kept: Kept::From(id(ms, 0)), roughly: false, limit: 0 };
+        let from = |ms| Trim { kept: TrimStrategy::From(id(ms, 0)), roughly: false, limit: 0 };
         assert_eq!(excess(&stream, from(10)), 9);
         stream.cut(55);
         assert_eq!((excess(&stream, trim(456, 0)), excess(&stream, trim(455, 0))), (0, 45));

@@ -89,8 +89,8 @@ pub(crate) fn of_read(state: &ShardState, read: &Read) -> u64 {
             combined(state, keys, SetOperation::Intersection)
         }
         Read::Bitmap(BitmapRead::Count { key, range: None }) => bytes(state, key) / BYTES_AT_ONCE,
-        Read::Bitmap(BitmapRead::CountDifferent { keys }) => keys.len() as u64 * SKETCH,
-        Read::Selection(SelectionRead::Places { key, query }) => located(state, key, query, false),
+        Read::Bitmap(BitmapRead::HyperLogLogCount { keys }) => keys.len() as u64 * SKETCH,
+        Read::Selection(SelectionRead::GeoSearch { key, query }) => located(state, key, query, false),
         Read::Selection(SelectionRead::Sorted { key, query }) => sorted(state, key, query, false),
         _ => 0,
     }
@@ -106,7 +106,7 @@ pub(crate) fn of_write(state: &ShardState, write: &Write) -> u64 {
         Write::Bitmap(BitmapWrite::Combine { keys, .. }) => {
             keys.iter().map(|key| bytes(state, key)).max().unwrap_or(0).saturating_mul(keys.len() as u64)
         }
-        Write::Bitmap(BitmapWrite::MergeSketches { keys, .. }) => keys.len() as u64 * SKETCH,
+        Write::Bitmap(BitmapWrite::HyperLogLogMerge { keys, .. }) => keys.len() as u64 * SKETCH,
         Write::List(ListWrite::Remove { key, .. } | ListWrite::Insert { key, .. }) => searched(state, key),
         Write::Set(SetWrite::Store { keys, operation, .. }) => combined(state, keys, *operation),
         Write::SortedSet(SortedSetWrite::Store { combination, .. }) => {
@@ -115,7 +115,7 @@ pub(crate) fn of_write(state: &ShardState, write: &Write) -> u64 {
         Write::SortedSet(SortedSetWrite::StoreRange { from, query, .. }) => {
             selected_len(state, from, query) as u64 * BUILT
         }
-        Write::Selection(SelectionWrite::Places { from, query, .. }) => located(state, from, query, true),
+        Write::Selection(SelectionWrite::GeoSearch { from, query, .. }) => located(state, from, query, true),
         Write::Selection(SelectionWrite::Sorted { from, query, .. }) => sorted(state, from, query, true),
         _ => 0,
     }
@@ -133,7 +133,7 @@ pub(crate) fn potential_of_step(step: &Step) -> u64 {
 
 fn potential_of_read(read: &Read) -> u64 {
     match read {
-        Read::String(StringRead::Lcs { .. }) | Read::Selection(SelectionRead::Places { .. }) => {
+        Read::String(StringRead::Lcs { .. }) | Read::Selection(SelectionRead::GeoSearch { .. }) => {
             MAX_COMMAND_WORK / 2
         }
         Read::List(ListRead::Position { .. }) => LARGE_COLLECTION,
@@ -160,7 +160,7 @@ pub(crate) fn potential_of_write(write: &Write) -> u64 {
             potential_of_combining(&combination.keys)
         }
         Write::SortedSet(SortedSetWrite::StoreRange { .. })
-        | Write::Selection(SelectionWrite::Places { .. }) => MAX_COMMAND_WORK / 2,
+        | Write::Selection(SelectionWrite::GeoSearch { .. }) => MAX_COMMAND_WORK / 2,
         Write::Selection(SelectionWrite::Sorted { query, .. }) => potential_of_sorting(query),
         _ => 0,
     }

@@ -11,13 +11,13 @@ use axum::http::{HeaderMap, Uri};
 use bytes::Bytes;
 use percent_encoding::percent_decode_str;
 use proto::command::{Command, InSession, Request};
-use proto::commands::client_number;
+use proto::commands::parse_request_id;
 use proto::commands::consistency::acks;
 use proto::level::Ladder;
 use proto::limits::{MAX_CLIENT_NAME_BYTES, MAX_DEADLINE_MS, MAX_REPLICAS};
-use proto::log_entry::ClientNumber;
+use proto::log_entry::ClientRequestId;
 use proto::ops::SetExpiry;
-use proto::span::Spans;
+use proto::span::DurationFormat;
 use std::borrow::Cow;
 use std::time::Duration;
 
@@ -42,7 +42,7 @@ pub(super) struct Options {
     /// From Acks.
     pub acks: Option<u8>,
     /// From Idempotency-Key.
-    pub client: Option<ClientNumber>,
+    pub client: Option<ClientRequestId>,
 }
 
 /// The query parameter for the key, if the path has none.
@@ -142,7 +142,7 @@ impl Options {
     pub(super) fn request(&self, command: Command, node_default: Ladder) -> Request {
         // Steps that the command does not support are skipped. If none is left, a client that chose
         // no level gets the default ladder instead of an error.
-        let has_a_step = node_default.rungs().iter().any(|step| command.has(step.level));
+        let has_a_step = node_default.steps().iter().any(|step| command.has(step.level));
         Request {
             command,
             ladder: self.ladder.unwrap_or(if has_a_step { node_default } else { Ladder::default() }),
@@ -192,12 +192,12 @@ fn nodes(text: &str) -> Result<u8, Problem> {
 
 /// Parses `client:number` or a quoted string. A string identifies a single write, and is treated as
 /// request 1 of a client with that name.
-fn idempotency_key(text: String) -> Result<ClientNumber, Problem> {
+fn idempotency_key(text: String) -> Result<ClientRequestId, Problem> {
     let text = Bytes::from(text);
     if is_quoted(&text) && text.len() <= MAX_CLIENT_NAME_BYTES {
-        return Ok(ClientNumber { client: text, number: 1 });
+        return Ok(ClientRequestId { client: text, number: 1 });
     }
-    client_number(&text).map_err(|_| {
+    parse_request_id(&text).map_err(|_| {
         Problem::bad_request(
             "bad_idempotency_key",
             format!(
@@ -227,7 +227,7 @@ fn is_quoted(text: &[u8]) -> bool {
 /// Parses a duration such as `500ms`, `10s`, `5m` or `2h` to milliseconds. `bare_ms`, if given, is
 /// the unit of a bare number.
 fn span(what: &str, text: &str, bare_ms: Option<u64>, longest_ms: u64) -> Result<u64, Problem> {
-    let spans = Spans { bare_ms, units: &["ms", "s", "m", "h"], blanks: false, most_ms: longest_ms };
+    let spans = DurationFormat { bare_ms, units: &["ms", "s", "m", "h"], blanks: false, max_ms: longest_ms };
     spans.read(text).ok_or_else(|| {
         let longest = Duration::from_millis(longest_ms).as_secs();
         Problem::bad_request(
@@ -341,9 +341,9 @@ mod tests {
             read(&[("idempotency-key", text)], "/k").map(|options| options.client.expect("it was given"))
         };
         let uuid = "\"8e03978e-40d5-43e8-bc93-6894a57f9324\"";
-        assert_eq!(of(uuid), Ok(ClientNumber { client: uuid.into(), number: 1 }));
+        assert_eq!(of(uuid), Ok(ClientRequestId { client: uuid.into(), number: 1 }));
         assert_eq!(of("\"a:7\"").map(|number| number.number), Ok(1));
-        assert_eq!(of("a+b:7"), Ok(ClientNumber { client: "a+b".into(), number: 7 }));
+        assert_eq!(of("a+b:7"), Ok(ClientRequestId { client: "a+b".into(), number: 7 }));
         assert!(of(r#""\"\\""#).is_ok());
         let long: &'static str = format!("\"{}\"", "x".repeat(MAX_CLIENT_NAME_BYTES - 1)).leak();
         for bad in

@@ -18,7 +18,7 @@ use node::core::Core;
 use node::io::Input;
 use observe::metrics::OutcomeClass;
 use proto::command::{Command, Request};
-use proto::commands::{Family, Parsed, Row, StoredCall, parse_request_in, resolve, table};
+use proto::commands::{Family, ParsedRequest, Row, StoredCall, parse_request_in, resolve, table};
 use proto::ids::RequestId;
 use proto::reply::Reply;
 use proto::time::Now;
@@ -301,7 +301,7 @@ impl RespFrontend {
         core: &mut Core,
         now: Now,
     ) -> Result<RequestId, Reply> {
-        let parsed = Parsed { request: Request::new(command), meta: false };
+        let parsed = ParsedRequest { request: Request::new(command), meta: false };
         self.submit(connection, parsed, meta, ReplyTransform::Unchanged, core, now)
     }
 
@@ -315,7 +315,7 @@ impl RespFrontend {
         now: Now,
     ) -> Dispatch {
         let submitted = planned.and_then(|(command, transform)| {
-            let parsed = Parsed { request: Request::new(command), meta: false };
+            let parsed = ParsedRequest { request: Request::new(command), meta: false };
             self.submit(connection, parsed, meta, transform, core, now)
         });
         submitted.map_or_else(Dispatch::Reply, |_| Dispatch::NoReply)
@@ -325,7 +325,7 @@ impl RespFrontend {
     pub(super) fn submit(
         &mut self,
         connection: &mut Connection,
-        mut parsed: Parsed,
+        mut parsed: ParsedRequest,
         meta: CommandMeta,
         transform: ReplyTransform,
         core: &mut Core,
@@ -365,10 +365,10 @@ impl Connection {
         let transaction = &mut self.session.transaction;
         let queued = match row.family {
             Family::Data(_) => match parse_request_in(transaction.database(), argv) {
-                Ok(Parsed { request, .. }) if request.level_chosen => Queued::Known(Reply::error(
+                Ok(ParsedRequest { request, .. }) if request.level_chosen => Queued::Known(Reply::error(
                     "ERR a command inside MULTI cannot choose its own consistency level; use CONSISTENCY before MULTI",
                 )),
-                Ok(Parsed { request, .. }) => Queued::Data(request.command),
+                Ok(ParsedRequest { request, .. }) => Queued::Data(request.command),
                 Err(rejection) => Queued::Known(rejection),
             },
             _ => Queued::Own(row, argv.to_vec()),

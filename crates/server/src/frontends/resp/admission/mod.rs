@@ -43,7 +43,7 @@ pub(super) mod scheduling;
 use proto::error::{ErrorKind, Failure};
 use proto::level::Level;
 use proto::limits::{
-    DEFAULT_DEADLINE_MS, MAX_COMMANDS_UNDER_WAY, MAX_CONNECTION_READ_AHEAD_BYTES, MAX_DEADLINE_MS,
+    DEFAULT_DEADLINE_MS, MAX_COMMANDS_IN_FLIGHT, MAX_CONNECTION_READ_AHEAD_BYTES, MAX_DEADLINE_MS,
     MAX_READ_AHEAD_BYTES,
 };
 use proto::time::Mono;
@@ -146,7 +146,7 @@ impl Admission {
             kind.unloaded = std::mem::replace(&mut kind.shortest, Duration::MAX).min(higher);
         }
         let volume = std::mem::take(&mut self.volume);
-        let busy = usize::try_from(volume.as_nanos() / elapsed.as_nanos()).unwrap_or(MAX_COMMANDS_UNDER_WAY);
+        let busy = usize::try_from(volume.as_nanos() / elapsed.as_nanos()).unwrap_or(MAX_COMMANDS_IN_FLIGHT);
         // The estimate rises at once and falls slowly.
         self.busy = busy.max(self.busy - self.busy.div_ceil(8));
         if !has_queue {
@@ -156,7 +156,7 @@ impl Admission {
             self.last_probe = now;
             PROBE_LIMIT
         } else {
-            self.busy.saturating_mul(GAIN).clamp(MIN_LIMIT, MAX_COMMANDS_UNDER_WAY)
+            self.busy.saturating_mul(GAIN).clamp(MIN_LIMIT, MAX_COMMANDS_IN_FLIGHT)
         };
     }
 }

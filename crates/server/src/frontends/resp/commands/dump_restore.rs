@@ -253,7 +253,7 @@ impl Elements for ValueBuilder<'_> {
         ))
     }
 
-    fn leave_packed(&mut self, _: u64) -> Result<(), Damaged> {
+    fn skip_packed(&mut self, _: u64) -> Result<(), Damaged> {
         Err(Damaged("a packed collection is too large".to_owned()))
     }
 

@@ -20,7 +20,7 @@ use proto::outcome::Outcome;
 use proto::reply::Reply;
 use proto::script::Script;
 use proto::time::Now;
-use scripts::{Library, declared};
+use scripts::{Library, load_library};
 
 const UNKNOWN: &str = "ERR Function not found";
 /// The hash with the text of each library.
@@ -86,7 +86,7 @@ impl Listing {
         match self {
             Listing::Statistics => {
                 let functions =
-                    libraries.map(|(_, code)| declared(&code).map_or(0, |found| found.functions.len()));
+                    libraries.map(|(_, code)| load_library(&code).map_or(0, |found| found.functions.len()));
                 let functions: Vec<usize> = functions.collect();
                 let count = |count: usize| Reply::Int(count as i64);
                 let engine = Reply::Map(vec![
@@ -102,7 +102,7 @@ impl Listing {
                 let is_wanted =
                     |name: &Bytes| pattern.as_ref().is_none_or(|pattern| glob::matches(pattern, name));
                 let wanted = libraries.filter(|(name, _)| is_wanted(name));
-                let found = wanted.filter_map(|(_, code)| Some((declared(&code).ok()?, code)));
+                let found = wanted.filter_map(|(_, code)| Some((load_library(&code).ok()?, code)));
                 Reply::Array(
                     found.map(|(library, code)| described(&library, with_code.then_some(code))).collect(),
                 )
@@ -164,7 +164,7 @@ fn load(argv: &[Bytes]) -> Result<Command, Reply> {
         }
         _ => return Err(Reply::error("ERR wrong number of arguments for 'function|load' command")),
     };
-    let library = declared(text)?;
+    let library = load_library(text)?;
     let mut arguments =
         vec![Bytes::from(action), Bytes::from(library.name.clone()), Bytes::copy_from_slice(text)];
     for function in &library.functions {

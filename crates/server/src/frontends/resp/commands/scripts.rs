@@ -15,7 +15,7 @@ use crate::frontends::resp::{RespFrontend, SiblingMessage, row_number};
 use bytes::Bytes;
 use node::core::Core;
 use proto::command::{Command, Request};
-use proto::commands::{Parsed, Row, StoredCall, help, lookup, parse_request, resolve};
+use proto::commands::{ParsedRequest, Row, StoredCall, help, lookup, parse_request, resolve};
 use proto::database::Database;
 use proto::limits::MAX_KNOWN_SCRIPT_BYTES;
 use proto::ops::{Condition, Read, SetExpiry, StringRead, StringWrite, Write};
@@ -85,7 +85,7 @@ impl RespFrontend {
     pub(crate) fn keep_script(&mut self, source: &Bytes) {
         if !self.shared.scripts.sources.contains(source) {
             // Copied, because the source is a slice of the connection's read buffer.
-            let (name, source) = (Bytes::from(scripts::name_of(source)), Bytes::copy_from_slice(source));
+            let (name, source) = (Bytes::from(scripts::sha1_hex(source)), Bytes::copy_from_slice(source));
             self.send_to_siblings(|| SiblingMessage::Script(name.clone(), source.clone()));
             self.shared.scripts.keep_as(name, source);
         }
@@ -153,7 +153,7 @@ impl RespFrontend {
         let silent = CommandMeta { row, is_silent: true, bytes: 0, ..meta };
         match self.submit(
             connection,
-            Parsed { request, meta: false },
+            ParsedRequest { request, meta: false },
             silent,
             ReplyTransform::Unchanged,
             core,
@@ -183,7 +183,7 @@ impl RespFrontend {
     ) -> Dispatch {
         let (command, transform) = match row.name {
             "script|load" => {
-                let name = scripts::name_of(&argv[2]);
+                let name = scripts::sha1_hex(&argv[2]);
                 self.keep_script(&argv[2]);
                 let set = StringWrite::Set {
                     key: stored(name.as_bytes()),
@@ -225,7 +225,7 @@ impl Connection {
         let call = resolve(argv).ok().and_then(|row| StoredCall::of(row, argv));
         let consistency = &self.session.consistency;
         match call.and_then(|call| parse_request(&call.as_eval(argv, Bytes::new())).ok()) {
-            Some(Parsed { mut request, .. }) => {
+            Some(ParsedRequest { mut request, .. }) => {
                 consistency.fill(&mut request);
                 (request.deadline_ms, request.level_chosen)
             }

@@ -11,7 +11,7 @@ use crate::frontends::resp::{RespFrontend, Sibling};
 use bytes::Bytes;
 use node::core::Core;
 use proto::command::{Command, Request};
-use proto::commands::{Family, Parsed, Row};
+use proto::commands::{Family, ParsedRequest, Row};
 use proto::database::Database;
 use proto::hlc::Timestamp;
 use proto::limits::{MAX_COMMAND_BYTES, MAX_TRANSACTION_COMMANDS};
@@ -236,7 +236,7 @@ impl RespFrontend {
         }
         let mut request = Request::new(Command::Transaction { watches, commands });
         connection.session.consistency.fill(&mut request);
-        let parsed = Parsed { request, meta: false };
+        let parsed = ParsedRequest { request, meta: false };
         match self.submit(connection, parsed, meta, ReplyTransform::Insert(known), core, now) {
             Ok(_) => Dispatch::NoReply,
             Err(rejection) => Dispatch::Reply(rejection),

@@ -340,7 +340,7 @@ impl Connection {
         self.taken += used as u64;
         self.is_starved |= self.input.is_empty();
         // An oversized command is discarded, not buffered.
-        self.partial_bytes = if self.decoder.reads_away() { 0 } else { self.partial_bytes + used };
+        self.partial_bytes = if self.decoder.is_discarding() { 0 } else { self.partial_bytes + used };
         let arrived = self.arrival_of(used, now);
         match decoded {
             Ok(Some(argv)) => {

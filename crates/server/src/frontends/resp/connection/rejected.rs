@@ -125,7 +125,7 @@ impl Rejections {
 
 fn is_on_keys(row: &Row) -> bool {
     match row.family {
-        Family::Data(_) => !row.is_of_its_connection() || row.name == "watch",
+        Family::Data(_) => !row.is_connection_scoped() || row.name == "watch",
         Family::Wrapper | Family::Scripts | Family::Payload => true,
         Family::Connection
         | Family::Server
