@@ -80,7 +80,8 @@ fn open(files: &[(String, Vec<u8>)]) {
     let mut dir = dir_with(files);
     match Log::open_sized(&mut dir, &owner(2), SIZES) {
         Ok((_, recovered)) => {
-            let (_, again) = Log::open_sized(&mut dir, &owner(3), SIZES).expect("a WAL that opened once opens again");
+            let (_, again) =
+                Log::open_sized(&mut dir, &owner(3), SIZES).expect("a WAL that opened once opens again");
             assert_eq!(format!("{:?}", recovered.groups), format!("{:?}", again.groups));
         }
         Err(error) => assert!(!error.to_string().is_empty()),

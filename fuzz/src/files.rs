@@ -13,7 +13,8 @@ pub fn histories(bytes: &[u8]) {
     };
     let records = history.records.iter().map(|(_, record)| record.to_line() + "\n");
     let fates = history.fates.iter().map(|(_, fate)| fate.to_line() + "\n");
-    let again = parse_history(&records.chain(fates).collect::<String>()).expect("written records can be parsed");
+    let again =
+        parse_history(&records.chain(fates).collect::<String>()).expect("written records can be parsed");
     let records =
         |history: &checker::History| history.records.iter().map(|(_, it)| it.clone()).collect::<Vec<_>>();
     assert_eq!(records(&again), records(&history));

@@ -18,13 +18,13 @@
 //!
 //! Whole nodes are tested in `crates/sim` and `crates/cli/tests`.
 
+pub mod clients;
 pub mod disk;
 pub mod files;
 pub mod lua;
 pub mod mutate;
 pub mod peers;
 pub mod seeds;
-pub mod clients;
 
 #[path = "../../crates/node/tests/cluster/mod.rs"]
 #[allow(clippy::disallowed_types, clippy::disallowed_methods, missing_docs)]
@@ -52,7 +52,12 @@ pub const TARGETS: &[Target] = &[
     Target { name: "peer_frames", run: peers::peer_frames, rounds: 720_000, longest_bytes: 4096 },
     Target { name: "log_entries", run: peers::log_entries, rounds: 720_000, longest_bytes: 4096 },
     Target { name: "core_frames", run: peers::core_frames, rounds: 6_000, longest_bytes: 8192 },
-    Target { name: "bootstrap_messages", run: peers::bootstrap_messages, rounds: 480_000, longest_bytes: 4096 },
+    Target {
+        name: "bootstrap_messages",
+        run: peers::bootstrap_messages,
+        rounds: 480_000,
+        longest_bytes: 4096,
+    },
     Target { name: "handshakes", run: peers::handshakes, rounds: 320_000, longest_bytes: 2048 },
     Target { name: "fault_orders", run: peers::fault_orders, rounds: 480_000, longest_bytes: 1024 },
     Target { name: "log_files", run: disk::log_files, rounds: 160_000, longest_bytes: 20_000 },

@@ -4,7 +4,7 @@
 //! libFuzzer found are stored next to them.
 
 use crate::cluster::{Cluster, text};
-use crate::{disk, peers, clients};
+use crate::{clients, disk, peers};
 use directory::address::Address;
 use directory::founding::{Founder, FoundingMessage, Stage};
 use proto::hlc::Timestamp;

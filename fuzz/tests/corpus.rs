@@ -29,7 +29,8 @@ fn bound_memory() {
     let now: u64 = pages.split(' ').next().and_then(|pages| pages.parse().ok()).expect("a number of pages");
     let limit = Some(now * 4096 + ROOM_BYTES);
     let limit = rustix::process::Rlimit { current: limit, maximum: limit };
-    rustix::process::setrlimit(rustix::process::Resource::As, limit).expect("a process can lower its own limit");
+    rustix::process::setrlimit(rustix::process::Resource::As, limit)
+        .expect("a process can lower its own limit");
 }
 
 /// Runs one input. If it fails, keeps it in a file and names it.

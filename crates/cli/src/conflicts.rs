@@ -11,7 +11,7 @@ use crate::operator::Operator;
 use crate::output;
 use client::operations;
 use proto::printable::escape;
-use proto::superseded::{SupersededBy, Superseded};
+use proto::superseded::{Superseded, SupersededBy};
 use std::os::unix::ffi::OsStrExt;
 
 pub(crate) fn run(arguments: &Conflicts) -> Result<Exit, Failure> {

@@ -5,7 +5,7 @@
 //! until it has a name. From then on the coverage of `sim` fails a batch of runs that never reaches
 //! it.
 
-use proto::peer::{ConsensusKind, ConsensusMessage, ReadRequirement, Message, SnapshotStep, RejectReason};
+use proto::peer::{ConsensusKind, ConsensusMessage, Message, ReadRequirement, RejectReason, SnapshotStep};
 
 /// Makes an enum of kinds from the patterns for which they stand.
 #[macro_export]

@@ -15,11 +15,11 @@ use proto::commands;
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, Incarnation, NodeId, Slot};
 use proto::limits::{MAX_CONFLICTS, SLOT_COUNT};
-use proto::log_entry::{ClientRequestId, EntryAction, LogEntry, ChannelPosition};
+use proto::log_entry::{ChannelPosition, ClientRequestId, EntryAction, LogEntry};
 use proto::ops::{HashRead, KeyRead, KeyWrite, Read, SetRead, StringRead, StringWrite, Write};
 use proto::outcome::{Outcome, State};
 use proto::reply::Reply;
-use proto::tentative::{Dot, Dots, Operation, Origin, Watermark, SupersedeReason};
+use proto::tentative::{Dot, Dots, Operation, Origin, SupersedeReason, Watermark};
 use std::collections::BTreeMap;
 
 fn write(text: &str) -> Write {

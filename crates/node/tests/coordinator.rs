@@ -19,7 +19,7 @@ use proto::ids::{
 };
 use proto::level::Level;
 use proto::outcome::{Certificate, Lookups, Outcome, State};
-use proto::peer::{ReadRequirement, Message, RejectedRequest, RejectReason};
+use proto::peer::{Message, ReadRequirement, RejectReason, RejectedRequest};
 use proto::reply::Reply;
 use proto::session::{Session, TokenKey};
 use proto::tentative::{Dot, Dots, Origin, Watermark};

@@ -16,7 +16,7 @@ use proto::frame::Frame;
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, Incarnation, NodeId, Slot};
 use proto::limits::SLOT_COUNT;
-use proto::log_entry::{EntryAction, LogEntry, ChannelPosition};
+use proto::log_entry::{ChannelPosition, EntryAction, LogEntry};
 use proto::ops::{StringRead, Write};
 use proto::outcome::State;
 use proto::peer::Message;

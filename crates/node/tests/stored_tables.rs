@@ -14,11 +14,11 @@ use proto::commands;
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, Incarnation, NodeId, ReplicaId, Slot};
 use proto::limits::SLOT_COUNT;
-use proto::log_entry::{ClientRequestId, EntryAction, LogEntry, ChannelPosition};
+use proto::log_entry::{ChannelPosition, ClientRequestId, EntryAction, LogEntry};
 use proto::ops::Write;
 use proto::outcome::Outcome;
 use proto::reply::Reply;
-use proto::tentative::{Dot, Dots, Operation, Origin, Watermark, SupersedeReason};
+use proto::tentative::{Dot, Dots, Operation, Origin, SupersedeReason, Watermark};
 use std::fmt::Write as _;
 
 const RECORDED_1: &str = include_str!("fixtures/shard-tables-1.txt");
@@ -115,7 +115,10 @@ fn earlier_life() -> Life {
     // on a value of another type, adds and removals of members, and a field.
     assert_eq!(life.weak(dot(1, 1), 100, "SET a 2"), Verdict::Applied);
     assert!(matches!(life.weak(dot(1, 2), 4, "SET b 2"), Verdict::Superseded(SupersedeReason::Strong(_))));
-    assert!(matches!(life.weak(dot(2, 1), 90, "SET a 3"), Verdict::Superseded(SupersedeReason::Newer { .. })));
+    assert!(matches!(
+        life.weak(dot(2, 1), 90, "SET a 3"),
+        Verdict::Superseded(SupersedeReason::Newer { .. })
+    ));
     assert_eq!(life.weak(dot(2, 2), 91, "INCR h"), Verdict::Superseded(SupersedeReason::Rejected));
     assert_eq!(life.weak(dot(2, 3), 92, "SADD u p q"), Verdict::Applied);
     assert_eq!(life.weak(dot(2, 4), 93, "SREM u p"), Verdict::Applied);
@@ -128,7 +131,12 @@ fn earlier_life() -> Life {
         watermarks: vec![watermark],
     });
     assert!(matches!(life.weak(dot(1, 5), 40, "SET d 1"), Verdict::Superseded(SupersedeReason::Floor(_))));
-    life.enter(&LogEntry::Rebuilt { proposed: Timestamp::ZERO, replica: ReplicaId(2), nonce: 77, data_dir: 2 });
+    life.enter(&LogEntry::Rebuilt {
+        proposed: Timestamp::ZERO,
+        replica: ReplicaId(2),
+        nonce: 77,
+        data_dir: 2,
+    });
     life.enter(&LogEntry::Closed { proposed: Timestamp::ZERO, origin: Origin::first_of(NodeId(3)) });
     life
 }

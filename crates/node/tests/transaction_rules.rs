@@ -13,7 +13,7 @@ use proto::commands::parse;
 use proto::error::ErrorKind;
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, GroupId, Incarnation, ShardId, Slot};
-use proto::log_entry::{EntryAction, LogEntry, ChannelPosition};
+use proto::log_entry::{ChannelPosition, EntryAction, LogEntry};
 use proto::ops::{Transaction, Watch};
 use proto::outcome::Outcome;
 use proto::peer::Message;
@@ -342,7 +342,8 @@ fn after(planted: Planted, entries: &[LogEntry]) -> StateMachine {
 
 #[test]
 fn a_commit_is_too_late_once_its_abort_record_is_dropped() {
-    let commit = EntryAction::Commit(Box::new(Commit { id: id(), participants: Vec::new(), transaction: part() }));
+    let commit =
+        EntryAction::Commit(Box::new(Commit { id: id(), participants: Vec::new(), transaction: part() }));
     let entries = [decided(None), entry(200, commit)];
     only_without(Planted::PreparesTooLate, |planted| after(planted, &entries).freeze().keys() == 0);
 }

@@ -1,7 +1,7 @@
 //! Blocking commands, and the messages about them between the coordinator and the shard leader.
 
 use crate::ids::{Incarnation, Slot};
-use crate::ops::{ListWrite, StreamCursor, Read, SortedSetWrite, Step, StreamRead, StreamWrite, Write};
+use crate::ops::{ListWrite, Read, SortedSetWrite, Step, StreamCursor, StreamRead, StreamWrite, Write};
 use crate::reply::Reply;
 use crate::slots::slot_of;
 use crate::stream_id::StreamId;

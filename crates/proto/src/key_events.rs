@@ -86,8 +86,9 @@ impl fmt::Display for KeyEvents {
         if has_all {
             write!(formatter, "A")?;
         }
-        let named =
-            LETTERS.iter().filter(|(_, one)| self.contains(*one) && !(has_all && KeyEvents::ALL.contains(*one)));
+        let named = LETTERS
+            .iter()
+            .filter(|(_, one)| self.contains(*one) && !(has_all && KeyEvents::ALL.contains(*one)));
         named.into_iter().try_for_each(|(letter, _)| write!(formatter, "{letter}"))
     }
 }

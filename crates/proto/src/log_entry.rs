@@ -292,7 +292,8 @@ mod tests {
     #[test]
     fn the_encoding_of_actions_is_stable() {
         let write = Write::String(StringWrite::GetDel { key: Bytes::from_static(b"k") });
-        let bytes = |action: &EntryAction| postcard::to_stdvec(action).expect("encoding to memory cannot fail");
+        let bytes =
+            |action: &EntryAction| postcard::to_stdvec(action).expect("encoding to memory cannot fail");
         assert_eq!(bytes(&EntryAction::Nothing), bytes_of(&None));
         assert_eq!(bytes(&EntryAction::Apply(write.clone())), bytes_of(&Some(write)));
         assert_eq!(bytes(&EntryAction::RejectOutOfMemory), [2]);
@@ -326,8 +327,9 @@ mod tests {
             previous: 0,
             acknowledged: 0,
         };
-        let is_background =
-            |entry: &LogEntry| LogEntry::is_background(&postcard::to_stdvec(entry).expect("encoding to memory cannot fail"));
+        let is_background = |entry: &LogEntry| {
+            LogEntry::is_background(&postcard::to_stdvec(entry).expect("encoding to memory cannot fail"))
+        };
         assert!(is_background(&LogEntry::Tentative { proposed, operation }));
         assert!(is_background(&LogEntry::GcFloor { proposed, gc_floor: proposed, watermarks: vec![] }));
         assert!(is_background(&LogEntry::Expire { proposed, most: 9 }));
@@ -335,7 +337,12 @@ mod tests {
         let id = TransactionId::default();
         assert!(!is_background(&LogEntry::Decided { proposed, id, committed: None }));
         assert!(!is_background(&LogEntry::Empty { proposed }));
-        assert!(!is_background(&LogEntry::Write { proposed, position, client: None, action: EntryAction::Nothing }));
+        assert!(!is_background(&LogEntry::Write {
+            proposed,
+            position,
+            client: None,
+            action: EntryAction::Nothing
+        }));
         assert!(!is_background(&LogEntry::Directory { proposed, change: Bytes::new() }));
         assert!(!LogEntry::is_background(&[]), "an entry of the Raft library");
     }

@@ -83,7 +83,9 @@ impl SupersededBy {
     /// The winner's commit timestamp, or the GC floor.
     pub fn at(&self) -> Option<Timestamp> {
         match self {
-            SupersededBy::StrongWrite { at } | SupersededBy::NewerWrite { at, .. } | SupersededBy::Floor { at } => Some(*at),
+            SupersededBy::StrongWrite { at }
+            | SupersededBy::NewerWrite { at, .. }
+            | SupersededBy::Floor { at } => Some(*at),
             SupersededBy::Value => None,
         }
     }
@@ -93,7 +95,9 @@ impl fmt::Display for SupersededBy {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             SupersededBy::StrongWrite { at } => write!(f, "a strong write at {at} that it had not seen"),
-            SupersededBy::NewerWrite { operation, at } => write!(f, "the newer operation {operation}, decided at {at}"),
+            SupersededBy::NewerWrite { operation, at } => {
+                write!(f, "the newer operation {operation}, decided at {at}")
+            }
             SupersededBy::Floor { at } => {
                 write!(f, "writes and deletions up to {at} may be forgotten, and it had seen less")
             }
@@ -144,7 +148,9 @@ impl Superseded {
         let time = |name| text(name)?.parse().ok().map(Timestamp);
         let by = match &*text("by")? {
             "strong write" => SupersededBy::StrongWrite { at: time("by time")? },
-            "newer write" => SupersededBy::NewerWrite { operation: text("by operation")?, at: time("by time")? },
+            "newer write" => {
+                SupersededBy::NewerWrite { operation: text("by operation")?, at: time("by time")? }
+            }
             "floor" => SupersededBy::Floor { at: time("by time")? },
             "value" => SupersededBy::Value,
             _ => return None,

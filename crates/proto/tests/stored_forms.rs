@@ -10,7 +10,7 @@ use proto::commands;
 use proto::database::Database;
 use proto::hlc::Timestamp;
 use proto::ids::{ClusterId, CoordinatorId, GroupId, Incarnation, NodeId, ReplicaId};
-use proto::log_entry::{ClientRequestId, EntryAction, LogEntry, ChannelPosition};
+use proto::log_entry::{ChannelPosition, ClientRequestId, EntryAction, LogEntry};
 use proto::ops::{
     AddOptions, Aggregate, Combination, Condition, End, ExpireCondition, HashWrite, KeyRead, KeyWrite,
     ListWrite, NameBound, Range, RangeQuery, Read, ScoreBound, ScoreEnd, ScriptResult, SetExpiry,
@@ -276,7 +276,11 @@ fn samples() -> Vec<(String, LogEntry)> {
         ("left", LogEntry::Left { proposed, origin: Origin::of_data_dir(NodeId(2), 2), since: at(5) }),
     ];
     all.extend(others.into_iter().map(|(name, entry)| (name.to_owned(), entry)));
-    all.extend(ADDED_LATER.lines().map(|line| (line.to_owned(), write(None, EntryAction::Apply(parsed(line.trim()))))));
+    all.extend(
+        ADDED_LATER
+            .lines()
+            .map(|line| (line.to_owned(), write(None, EntryAction::Apply(parsed(line.trim()))))),
+    );
     let one = Database::selected(1).expect("there is one");
     let flush = Write::Key(KeyWrite::FlushDatabase { database: one });
     all.push(("flushdb of 1".to_owned(), write(None, EntryAction::Apply(flush))));
@@ -362,7 +366,9 @@ fn the_session_token_encoding_of_version_1_is_stable() {
                 assert_eq!(key.open(token.as_bytes()).as_ref(), Ok(&session), "{name}");
                 assert_eq!(key.seal(&session), token, "{name}");
             }
-            None => writeln!(missing, "{name}: {}", key.seal(&session)).expect("writing to a string cannot fail"),
+            None => {
+                writeln!(missing, "{name}: {}", key.seal(&session)).expect("writing to a string cannot fail")
+            }
         }
     }
     assert!(missing.is_empty(), "not recorded yet:\n{missing}");

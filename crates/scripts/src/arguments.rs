@@ -113,7 +113,9 @@ pub(crate) fn of(arguments: Arguments, meter: &Meter) -> mlua::Result<Result<Vec
             Word::Missing => break,
             Word::Copied(bytes) => bytes,
             Word::Other(Value::String(text)) if total_bytes + text.as_bytes().len() > MAX_COMMAND_BYTES => {
-                return Ok(Err(Reply::error(format!("ERR a command cannot be longer than {MAX_COMMAND_BYTES} bytes"))));
+                return Ok(Err(Reply::error(format!(
+                    "ERR a command cannot be longer than {MAX_COMMAND_BYTES} bytes"
+                ))));
             }
             Word::Other(Value::String(text)) => Bytes::copy_from_slice(&text.as_bytes()),
             Word::Other(value) => match as_number(&value) {

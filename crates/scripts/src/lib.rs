@@ -14,6 +14,7 @@
 //!
 //! `node::group::scripts` provides the data, charges for commands and replicates a script's writes.
 
+mod arguments;
 mod bits;
 mod budget;
 mod calls;
@@ -29,7 +30,6 @@ mod sorting;
 mod strings;
 mod structs;
 mod values;
-mod arguments;
 
 use machine::Machine;
 use proto::limits::DEFAULT_SCRIPT_BUDGET;

@@ -5,7 +5,7 @@ use crate::calls::Exports;
 use crate::heap::{ALLOCATOR_LIMIT_BYTES, Heap};
 use crate::redis::Session;
 use crate::values::{FromLua, one_line};
-use crate::{bits, errors, json, msgpack, redis, sorting, strings, structs, arguments};
+use crate::{arguments, bits, errors, json, msgpack, redis, sorting, strings, structs};
 use bytes::Bytes;
 use mlua::{Function, Lua, LuaOptions, RegistryKey, StdLib, Table, Value};
 use proto::limits::{MAX_KNOWN_SCRIPT_BYTES, MAX_SCRIPT_MEMORY_BYTES};

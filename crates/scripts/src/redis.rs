@@ -1,10 +1,10 @@
 //! The library `redis`. `register_function` is in `environment.lua`.
 
+use crate::arguments::{self, SpareStack};
 use crate::budget::Meter;
 use crate::calls::{Call, Exports};
 use crate::errors;
 use crate::values::ToLua;
-use crate::arguments::{self, SpareStack};
 use mlua::{Error, Lua, Table, Value};
 use proto::commands::lookup;
 use proto::limits::{MAX_SCRIPT_LOG_BYTES, MAX_SCRIPT_LOG_LINES};
@@ -84,7 +84,9 @@ pub(crate) fn library(lua: &Lua, meter: &Arc<Meter>, session: &Arc<Session>) -> 
         if call.arguments.len() != 1 {
             return Err(errors::reply("ERR wrong number of arguments"));
         }
-        let Some(text) = call.lua.coerce_string(call.get(1).clone())? else { return Ok(crate::sha1_hex(b"")) };
+        let Some(text) = call.lua.coerce_string(call.get(1).clone())? else {
+            return Ok(crate::sha1_hex(b""));
+        };
         call.meter.spend(60 + text.as_bytes().len() / 4)?;
         Ok(crate::sha1_hex(&text.as_bytes()))
     })?;

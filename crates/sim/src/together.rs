@@ -16,7 +16,7 @@ use proto::database::Database;
 use proto::ids::{ConnectionId, RequestId, Slot};
 use proto::level::Level;
 use proto::limits::SLOT_COUNT;
-use proto::ops::{End, KeyRead, ListRead, ListWrite, NewId, StreamCursor, Read, Step, StreamWrite, Write};
+use proto::ops::{End, KeyRead, ListRead, ListWrite, NewId, Read, Step, StreamCursor, StreamWrite, Write};
 use proto::outcome::Outcome;
 use proto::reply::Reply;
 use proto::script::Script;

@@ -126,8 +126,7 @@ fn a_forged_or_foreign_token_is_rejected_and_nothing_is_applied() {
     redis.text("SET mine v");
     let own = redis.text("SESSION TOKEN");
     let foreign_token = RespClient::to(&foreign.node(1).resp).text("SESSION TOKEN");
-    for (bad, why) in
-        [(&*changed(&own), "has an invalid signature"), (&*foreign_token, "of another cluster")]
+    for (bad, why) in [(&*changed(&own), "has an invalid signature"), (&*foreign_token, "of another cluster")]
     {
         let rejected = redis.text(&format!("SESSION RESUME {bad}"));
         assert!(rejected.starts_with("ERR ") && rejected.contains(why), "{rejected}");

@@ -24,7 +24,7 @@ use proto::command::{Command, Request};
 use proto::hlc::Timestamp;
 use proto::ids::{ConnectionId, GroupId, Incarnation, NodeId, RequestId, Term};
 use proto::limits::DEFAULT_DEADLINE_MS;
-use proto::ops::{StreamCursor, Read, Step, StreamRead, Write};
+use proto::ops::{Read, Step, StreamCursor, StreamRead, Write};
 use proto::outcome::Outcome;
 use proto::peer::Message;
 use proto::reply::Reply;
@@ -476,7 +476,9 @@ fn command_of(step: Step) -> Command {
 /// The read of the streams' last IDs that an XREAD with `$` needs first.
 fn ends_wanted(step: &Step) -> Option<Step> {
     match step {
-        Step::Read(Read::Stream(StreamRead::Read { keys, after, .. })) if after.contains(&StreamCursor::End) => {
+        Step::Read(Read::Stream(StreamRead::Read { keys, after, .. }))
+            if after.contains(&StreamCursor::End) =>
+        {
             Some(Step::Read(Read::Stream(StreamRead::LastIds { keys: keys.clone() })))
         }
         _ => None,

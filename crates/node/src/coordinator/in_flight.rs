@@ -14,7 +14,7 @@ use crate::coordinator::transactions::optimistic::ScriptHash;
 use proto::command::Command;
 use proto::error::{ErrorKind, Failure};
 use proto::ids::{ConnectionId, GroupId, RequestId};
-use proto::level::{Ladder, Level, MAX_LADDER_STEPS, LadderStep};
+use proto::level::{Ladder, LadderStep, Level, MAX_LADDER_STEPS};
 use proto::log_entry::ClientRequestId;
 use proto::ops::Read;
 use proto::outcome::{Lookups, Outcome, State};

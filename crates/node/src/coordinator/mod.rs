@@ -430,9 +430,13 @@ impl Coordinator {
             part.outcome = None;
             let max_staleness_ms = flight.max_staleness_ms;
             let demand = match level {
-                Level::Linearizable => ReadRequirement::Everything { after_write: *after_write, dots: dots.clone() },
+                Level::Linearizable => {
+                    ReadRequirement::Everything { after_write: *after_write, dots: dots.clone() }
+                }
                 Level::Sequential => ReadRequirement::UpTo { at: *at, dots: dots.clone(), max_staleness_ms },
-                Level::Causal => ReadRequirement::Session { session: flight.session.clone(), max_staleness_ms },
+                Level::Causal => {
+                    ReadRequirement::Session { session: flight.session.clone(), max_staleness_ms }
+                }
                 Level::Eventual => ReadRequirement::Nothing { max_staleness_ms },
             };
             let waiter = PartId { flight: flight_id, part: number };
@@ -446,7 +450,8 @@ impl Coordinator {
         self.watermarks.fold_session(&mut flight.session);
         let part = &mut flight.parts[waiter.part];
         let PartOperation::Read { read, after_write, id } = &mut part.what else { return };
-        let demand = ReadRequirement::Everything { after_write: *after_write, dots: flight.session.dots.clone() };
+        let demand =
+            ReadRequirement::Everything { after_write: *after_write, dots: flight.session.dots.clone() };
         *id = self.reads.ask(waiter, part.group, read.clone(), demand, flight.until);
     }
 
@@ -573,7 +578,9 @@ impl Coordinator {
                     let write = channels.get_mut(&part.group).and_then(|channel| channel.withdraw(number));
                     writes.extend(write.map(EntryAction::Apply));
                 }
-                PartOperation::Tentative(id) => writes.extend(self.tentative.withdraw(id).map(EntryAction::Apply)),
+                PartOperation::Tentative(id) => {
+                    writes.extend(self.tentative.withdraw(id).map(EntryAction::Apply))
+                }
                 PartOperation::Placed(_) => {}
             }
         }

@@ -12,7 +12,7 @@ use directory::routing::Routing;
 use proto::ids::{GroupId, Incarnation, NodeId};
 use proto::ops::Read;
 use proto::outcome::{Lookups, Outcome, State};
-use proto::peer::{ReadRequirement, Message};
+use proto::peer::{Message, ReadRequirement};
 use proto::session::Session;
 use proto::tentative::Watermark;
 use proto::time::Mono;
@@ -65,7 +65,14 @@ pub struct PendingReads {
 
 impl PendingReads {
     /// Queues a read for the next `send` and returns its number.
-    pub fn ask(&mut self, part: PartId, group: GroupId, read: Read, demand: ReadRequirement, deadline: Mono) -> u64 {
+    pub fn ask(
+        &mut self,
+        part: PartId,
+        group: GroupId,
+        read: Read,
+        demand: ReadRequirement,
+        deadline: Mono,
+    ) -> u64 {
         let (only, target, send_at) = (None, None, Mono(0));
         self.insert(PendingRead { part, group, read, demand, deadline, only, target, send_at })
     }
@@ -99,7 +106,9 @@ impl PendingReads {
     /// Removes the dots that a new watermark covers from pending reads, and resends those reads.
     pub fn folded(&mut self, watermark: &Watermark) {
         for (id, read) in &mut self.reads {
-            let (ReadRequirement::Everything { dots, .. } | ReadRequirement::UpTo { dots, .. }) = &mut read.demand else {
+            let (ReadRequirement::Everything { dots, .. } | ReadRequirement::UpTo { dots, .. }) =
+                &mut read.demand
+            else {
                 continue;
             };
             let before = dots.len();
@@ -134,7 +143,8 @@ impl PendingReads {
                 continue;
             };
             read.target = Some(target);
-            let has_nothing_to_wait_for = matches!(read.demand, ReadRequirement::Nothing { max_staleness_ms: None });
+            let has_nothing_to_wait_for =
+                matches!(read.demand, ReadRequirement::Nothing { max_staleness_ms: None });
             read.send_at = now + if has_nothing_to_wait_for { NEXT_REPLICA_TIMEOUT } else { RESEND_TIMEOUT };
             // The replica can drop the read after this time, because the coordinator resends it.
             let until = if read.only.is_some() { read.deadline.min(read.send_at) } else { read.deadline };

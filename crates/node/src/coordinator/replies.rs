@@ -27,7 +27,7 @@ use proto::hlc::Timestamp;
 use proto::ids::{ConnectionId, GroupId, Incarnation, NodeId};
 use proto::level::Level;
 use proto::outcome::{Achieved, Lookups, Outcome, State};
-use proto::peer::{RejectedRequest, RejectReason};
+use proto::peer::{RejectReason, RejectedRequest};
 use proto::reply::Reply;
 use proto::session::Session;
 use proto::tentative::{Dot, Dots};

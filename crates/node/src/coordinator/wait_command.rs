@@ -186,7 +186,8 @@ impl Coordinator {
             let is_enough = asked.guaranteed(&self.watermarks) > wanted;
             for asking in &mut asked.replicas {
                 if !is_enough {
-                    let demand = ReadRequirement::Session { session: asked.session.clone(), max_staleness_ms: None };
+                    let demand =
+                        ReadRequirement::Session { session: asked.session.clone(), max_staleness_ms: None };
                     let nothing = Read::Key(KeyRead::Exists { keys: Vec::new() });
                     let waiter = PartId { flight: number, part };
                     asking.read = self.reads.ask_of(asking.node, waiter, asked.group, nothing, demand, until);

@@ -22,8 +22,10 @@ use crate::resources::outbox::Outbox;
 use proto::error::{ErrorKind, Failure};
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, Incarnation, NodeId};
-use proto::limits::{MAX_BUSY_MS, MAX_LEADERS_LOST_PER_SCRIPT, MAX_WRITE_CHANNEL_BYTES, MAX_WRITE_CHANNEL_WINDOW};
-use proto::log_entry::{ClientRequestId, EntryAction, ChannelPosition};
+use proto::limits::{
+    MAX_BUSY_MS, MAX_LEADERS_LOST_PER_SCRIPT, MAX_WRITE_CHANNEL_BYTES, MAX_WRITE_CHANNEL_WINDOW,
+};
+use proto::log_entry::{ChannelPosition, ClientRequestId, EntryAction};
 use proto::ops::Write;
 use proto::peer::{ForwardedWrite, Message, RejectReason};
 use proto::time::Mono;
@@ -137,7 +139,9 @@ impl WriteChannel {
         deadline: Mono,
     ) -> Result<u64, Failure> {
         let bytes = action.weight_bytes();
-        if self.pending.len() >= MAX_WRITE_CHANNEL_WINDOW || self.pending_bytes + bytes > MAX_WRITE_CHANNEL_BYTES {
+        if self.pending.len() >= MAX_WRITE_CHANNEL_WINDOW
+            || self.pending_bytes + bytes > MAX_WRITE_CHANNEL_BYTES
+        {
             return Err(Failure::new(
                 ErrorKind::Retry,
                 "this node has too many writes in flight to the shard; nothing was applied: reduce the write rate or the pipeline depth, and retry",
@@ -213,7 +217,8 @@ impl WriteChannel {
         for pending in self.pending.iter_mut().filter(|pending| pending.is_script_at(target)) {
             let lost = self.lost_leaders.get(&pending.number).map_or(0, BTreeSet::len);
             if is_stuck || lost >= MAX_LEADERS_LOST_PER_SCRIPT {
-                self.pending_bytes -= std::mem::replace(&mut pending.action, EntryAction::Nothing).weight_bytes();
+                self.pending_bytes -=
+                    std::mem::replace(&mut pending.action, EntryAction::Nothing).weight_bytes();
                 pending.client = None;
                 self.withdrawn.insert(pending.number);
             }
@@ -234,7 +239,8 @@ impl WriteChannel {
         let is_moved = |_: &u64, only: &mut Option<NodeId>| *only.get_or_insert(leader) != leader;
         for (number, _) in self.abandoned.extract_if(.., is_moved).collect::<Vec<_>>() {
             if let Some(pending) = self.at(number).map(|at| &mut self.pending[at]) {
-                self.pending_bytes -= std::mem::replace(&mut pending.action, EntryAction::Nothing).weight_bytes();
+                self.pending_bytes -=
+                    std::mem::replace(&mut pending.action, EntryAction::Nothing).weight_bytes();
                 pending.client = None;
             }
         }
@@ -282,8 +288,9 @@ impl WriteChannel {
         pending.client = None;
         pending.sent_to.push(NodeId(0));
         while let Some(first) = self.pending.front() {
-            let done =
-                first.waiter.is_none() && first.action == EntryAction::Nothing && first.sent_to[..] == [NodeId(0)];
+            let done = first.waiter.is_none()
+                && first.action == EntryAction::Nothing
+                && first.sent_to[..] == [NodeId(0)];
             if !done {
                 break;
             }
@@ -342,7 +349,9 @@ impl WriteChannel {
     pub fn can_withdraw(&self, number: u64) -> bool {
         self.at(number).is_some_and(|at| {
             let pending = &self.pending[at];
-            pending.waiter.is_some() && matches!(pending.action, EntryAction::Apply(_)) && pending.sent_to.is_empty()
+            pending.waiter.is_some()
+                && matches!(pending.action, EntryAction::Apply(_))
+                && pending.sent_to.is_empty()
         })
     }
 
@@ -467,8 +476,9 @@ mod tests {
         let mut channel = WriteChannel::new(GroupId(1));
         let write = Write::String(StringWrite::IncrBy { key: Bytes::from_static(b"k"), delta: 1 });
         let waiter = PartId { flight: 1, part: 0 };
-        let number =
-            channel.add(waiter, EntryAction::Apply(write), None, Timestamp(99), Mono(5)).expect("there is room");
+        let number = channel
+            .add(waiter, EntryAction::Apply(write), None, Timestamp(99), Mono(5))
+            .expect("there is room");
         channel.send(Some(NodeId(1)), Incarnation(1), Mono(1), &mut outbox);
         channel.expire(number);
         assert_eq!(channel.pending[0].session, Timestamp::ZERO);

@@ -20,8 +20,8 @@ use proto::encoding::appended;
 use proto::error::Failure;
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, Incarnation, ReplicaId, Term};
-use proto::limits::{MAX_BUSY_MS, MAX_WRITE_CHANNEL_WINDOW, MAX_UNCOMMITTED_BYTES_PER_GROUP};
-use proto::log_entry::{EntryAction, LogEntry, ChannelPosition};
+use proto::limits::{MAX_BUSY_MS, MAX_UNCOMMITTED_BYTES_PER_GROUP, MAX_WRITE_CHANNEL_WINDOW};
+use proto::log_entry::{ChannelPosition, EntryAction, LogEntry};
 use proto::peer::{ForwardedWrite, RejectedRequest};
 use proto::tentative::{Dots, Operation, Origin, Watermark};
 use proto::time::Mono;
@@ -453,7 +453,11 @@ impl LeaderState {
         for proposal in self.proposals.drain(..) {
             if let Proposal::Write { forward, .. } = proposal {
                 let position = forward.position;
-                back.push((position.coordinator, position.incarnation, RejectedRequest::Write(position.number)));
+                back.push((
+                    position.coordinator,
+                    position.incarnation,
+                    RejectedRequest::Write(position.number),
+                ));
             }
         }
         self.proposal_bytes = 0;
@@ -510,8 +514,13 @@ fn into_entry(proposal: Proposal, now: Mono, proposed: Timestamp) -> (Bytes, Pro
             let action = match (refused, action) {
                 (Some(Refusal::ForMemory), _) => EntryAction::RejectOutOfMemory,
                 (Some(Refusal::ForDisk), _) => EntryAction::RejectDiskFull,
-                (None, action @ (EntryAction::Apply(_) | EntryAction::Read(_) | EntryAction::Together(_))) if now < deadline => action,
-                (None, action @ (EntryAction::Prepare(_) | EntryAction::Commit(_))) if now < deadline => action,
+                (
+                    None,
+                    action @ (EntryAction::Apply(_) | EntryAction::Read(_) | EntryAction::Together(_)),
+                ) if now < deadline => action,
+                (None, action @ (EntryAction::Prepare(_) | EntryAction::Commit(_))) if now < deadline => {
+                    action
+                }
                 (None, _) => {
                     reached(Mark::WritePastDeadline);
                     EntryAction::Nothing
@@ -661,6 +670,9 @@ mod tests {
         leader_state.accept(forward(1, 0), None, 0, Mono(0));
         let (_, taken) = leader_state.next_batch(Mono(0), || Timestamp(1), |_, _| (Room::There, None));
         leader_state.put_back(taken);
-        assert_eq!(leader_state.give_up(), vec![(CoordinatorId(1), Incarnation(1), RejectedRequest::Write(1))]);
+        assert_eq!(
+            leader_state.give_up(),
+            vec![(CoordinatorId(1), Incarnation(1), RejectedRequest::Write(1))]
+        );
     }
 }

@@ -56,7 +56,7 @@ use crate::state_machine::StateMachine;
 use crate::tentative::Tentative;
 use proto::ids::{GroupId, Incarnation, LogIndex, NodeId, ReplicaId, Term};
 use proto::key_events::KeyEvents;
-use proto::peer::{ConsensusKind, ConsensusMessage, Message, SnapshotPoint, RejectReason};
+use proto::peer::{ConsensusKind, ConsensusMessage, Message, RejectReason, SnapshotPoint};
 use proto::script::Interpreter;
 use proto::subscribers::Publication;
 use proto::time::{Mono, Now};

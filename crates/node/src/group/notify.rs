@@ -5,7 +5,7 @@ use crate::state_machine::arbitration::Verdict;
 use crate::state_machine::{Applied, StateMachine};
 use proto::ids::NodeId;
 use proto::outcome::{Certificate, Lookups, Outcome};
-use proto::peer::{Message, RejectedRequest, RejectReason};
+use proto::peer::{Message, RejectReason, RejectedRequest};
 use proto::two_phase::TwoPhaseStep;
 
 impl Group {

@@ -16,7 +16,7 @@ use crate::state_machine::types::effort::effort;
 use crate::state_machine::{ShardMachine, StateMachine};
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex, NodeId};
-use proto::log_entry::{EntryAction, ChannelPosition};
+use proto::log_entry::{ChannelPosition, EntryAction};
 use proto::ops::Read;
 use proto::outcome::{Certificate, Outcome, State};
 use proto::peer::Message;
@@ -38,7 +38,11 @@ pub(super) fn at_its_place(
     me: NodeId,
 ) -> Option<Message> {
     let at = shard.state.last();
-    let answered = crate::state_machine::query::serve_within_limit(shard, at.wall_ms(), &EntryAction::decode_read(read)?);
+    let answered = crate::state_machine::query::serve_within_limit(
+        shard,
+        at.wall_ms(),
+        &EntryAction::decode_read(read)?,
+    );
     let certificate = Certificate { version: answered.version, as_of: at, served_by: me };
     Some(Message::WriteReply {
         group,

@@ -166,7 +166,10 @@ impl RebuildingReplicas {
             let (nonce, folder, base) = (rebuilding.nonce, ctx.folder, ctx.tentative.base(*id, ctx.planted));
             let replica = rebuilding.replica;
             for &peer in ctx.routing.replicas(*id).iter().filter(|peer| **peer != me) {
-                ctx.outbox.send(peer, Message::RebuildWanted { group: *id, replica, nonce, data_dir: folder, base });
+                ctx.outbox.send(
+                    peer,
+                    Message::RebuildWanted { group: *id, replica, nonce, data_dir: folder, base },
+                );
             }
         }
     }

@@ -104,7 +104,9 @@ impl Sandbox {
         self.entries += 1;
         match action {
             EntryAction::Apply(write) => drop(self.write(write)),
-            EntryAction::Together(transaction) => transaction.writes().for_each(|write| drop(self.write(write))),
+            EntryAction::Together(transaction) => {
+                transaction.writes().for_each(|write| drop(self.write(write)))
+            }
             _ => {}
         }
     }

@@ -85,7 +85,10 @@ impl Peers {
 
     /// The newest version of the protocol that a node speaks. `None` before it has said so.
     pub fn speaks(&self, node: NodeId) -> Option<u8> {
-        self.peers.get(&node).map(|neighbour| neighbour.announce.newest_protocol).filter(|version| *version > 0)
+        self.peers
+            .get(&node)
+            .map(|neighbour| neighbour.announce.newest_protocol)
+            .filter(|version| *version > 0)
     }
 
     /// The newest copy of the directory that any peer has announced.

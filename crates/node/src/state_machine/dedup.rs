@@ -19,10 +19,10 @@ use proto::error::{ErrorKind, Failure};
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, Incarnation};
 use proto::limits::{
-    MAX_DEDUP_REPLY_BYTES, MAX_IDEMPOTENT_CLIENTS, MAX_IDEMPOTENT_REPLY_BYTES, MAX_REPLIES_PER_CLIENT,
-    MAX_REPLY_BYTES_PER_CLIENT, IDEMPOTENT_REPLY_RETENTION_MS,
+    IDEMPOTENT_REPLY_RETENTION_MS, MAX_DEDUP_REPLY_BYTES, MAX_IDEMPOTENT_CLIENTS, MAX_IDEMPOTENT_REPLY_BYTES,
+    MAX_REPLIES_PER_CLIENT, MAX_REPLY_BYTES_PER_CLIENT,
 };
-use proto::log_entry::{ClientRequestId, ChannelPosition};
+use proto::log_entry::{ChannelPosition, ClientRequestId};
 use proto::outcome::Outcome;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -319,8 +319,10 @@ mod tests {
 
     #[test]
     fn the_client_tables_of_two_shards_are_merged() {
-        let client =
-            |name: &'static str, number| ClientRequestId { client: Bytes::from_static(name.as_bytes()), number };
+        let client = |name: &'static str, number| ClientRequestId {
+            client: Bytes::from_static(name.as_bytes()),
+            number,
+        };
         let (mut one, mut two) = (DedupTable::default(), DedupTable::default());
         one.remember(client("a", 1), done(1), Timestamp::from_wall_ms(5));
         two.remember(client("a", 2), done(2), Timestamp::from_wall_ms(9));

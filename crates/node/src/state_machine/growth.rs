@@ -90,7 +90,9 @@ pub(crate) fn weigh<'a>(state: &ShardState, write: &'a Write) -> Growth<'a> {
                 BitmapWrite::Set { offset, .. } => offset / 8 + 1,
                 BitmapWrite::Fields { steps, .. } => steps.iter().map(end_of).max().unwrap_or(0),
                 BitmapWrite::Combine { .. } => keys.iter().map(held).max().unwrap_or(0),
-                BitmapWrite::HyperLogLogAdd { .. } | BitmapWrite::HyperLogLogMerge { .. } => HYPERLOGLOG_BYTES,
+                BitmapWrite::HyperLogLogAdd { .. } | BitmapWrite::HyperLogLogMerge { .. } => {
+                    HYPERLOGLOG_BYTES
+                }
             };
             made(bytes.max(held(to)), keys, to)
         }

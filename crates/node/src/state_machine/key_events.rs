@@ -136,7 +136,9 @@ fn changed_by(write: &Write) -> Vec<&Bytes> {
         | Write::Set(SetWrite::Store { to, .. })
         | Write::SortedSet(SortedSetWrite::Store { to, .. } | SortedSetWrite::StoreRange { to, .. })
         | Write::Bitmap(BitmapWrite::Combine { to, .. } | BitmapWrite::HyperLogLogMerge { to, .. })
-        | Write::Selection(SelectionWrite::GeoSearch { to, .. } | SelectionWrite::Sorted { to, .. }) => vec![to],
+        | Write::Selection(SelectionWrite::GeoSearch { to, .. } | SelectionWrite::Sorted { to, .. }) => {
+            vec![to]
+        }
         Write::List(ListWrite::Move { from, to, .. }) if from != to => vec![to, from],
         _ => {
             let mut seen = BTreeSet::new();

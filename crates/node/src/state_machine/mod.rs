@@ -42,7 +42,7 @@ use proto::error::Failure;
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, NodeId, ReplicaId, Slot};
 use proto::key_events::KeyEvents;
-use proto::log_entry::{ClientRequestId, EntryAction, LogEntry, ChannelPosition};
+use proto::log_entry::{ChannelPosition, ClientRequestId, EntryAction, LogEntry};
 use proto::ops::{KeyWrite, Write};
 use proto::outcome::{Certificate, Outcome};
 use proto::subscribers::Publication;
@@ -476,7 +476,13 @@ impl ShardMachine {
         let repeated = client.as_ref().and_then(|client| self.dedup.repeated(client));
         // A duplicate forward rarely reaches the log, because leaders reject it.
         let repeated = repeated.filter(|_| !self.arbitration.planted.is(Planted::RepeatAppliedAgain));
-        let changes = matches!(action, EntryAction::Apply(_) | EntryAction::Together(_) | EntryAction::Prepare(_) | EntryAction::Commit(_));
+        let changes = matches!(
+            action,
+            EntryAction::Apply(_)
+                | EntryAction::Together(_)
+                | EntryAction::Prepare(_)
+                | EntryAction::Commit(_)
+        );
         let fresh = repeated.is_none() && changes;
         let mut dots = Dots::NONE;
         let outcome = match (repeated, action) {
@@ -486,7 +492,9 @@ impl ShardMachine {
                 outcome
             }
             // No leader puts a script into the log.
-            (None, EntryAction::Nothing | EntryAction::Read(_) | EntryAction::Run(_)) => Outcome::Failed(Failure::unknown()),
+            (None, EntryAction::Nothing | EntryAction::Read(_) | EntryAction::Run(_)) => {
+                Outcome::Failed(Failure::unknown())
+            }
             (None, EntryAction::RejectOutOfMemory) => Outcome::Failed(Failure::out_of_memory()),
             (None, EntryAction::RejectDiskFull) => Outcome::Failed(Failure::disk_full()),
             (None, EntryAction::Apply(write)) => {

@@ -260,7 +260,9 @@ fn certificate(ctx: &TentativeContext<'_>, machine: &ShardMachine, version: Time
 /// The newest strong write that this write hides and could lose to. The writer's session joins it.
 fn hidden_strong_time(machine: &ShardMachine, write: &Write) -> Timestamp {
     match (single_key(write), write.weak_semantics()) {
-        (Some(key), Some(WeakSemantics::Assigns | WeakSemantics::AssignsElements(_))) => strong_time(machine, key),
+        (Some(key), Some(WeakSemantics::Assigns | WeakSemantics::AssignsElements(_))) => {
+            strong_time(machine, key)
+        }
         _ => Timestamp::ZERO,
     }
 }

@@ -24,7 +24,7 @@ use crate::state_machine::ShardMachine;
 use directory::routing::Routing;
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, GroupId, NodeId};
-use proto::limits::{MAX_WATERMARKS_PER_ORIGIN, MAX_UNRESOLVED_SHARDS};
+use proto::limits::{MAX_UNRESOLVED_SHARDS, MAX_WATERMARKS_PER_ORIGIN};
 use proto::peer::Message;
 use proto::tentative::{Origin, PendingWatermark, Watermark};
 use proto::time::Mono;

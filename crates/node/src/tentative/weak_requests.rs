@@ -25,9 +25,9 @@ use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, GroupId, Incarnation, NodeId};
 use proto::limits::MAX_WAITING_TENTATIVE;
 use proto::log_entry::ClientRequestId;
-use proto::ops::{KeyRead, WeakSemantics, Read, Write};
+use proto::ops::{KeyRead, Read, WeakSemantics, Write};
 use proto::outcome::{Certificate, Outcome};
-use proto::peer::{Message, RejectedRequest, RejectReason};
+use proto::peer::{Message, RejectReason, RejectedRequest};
 use proto::session::Session;
 use proto::tentative::{Dot, Dots, Operation};
 use proto::time::Mono;
@@ -268,8 +268,9 @@ impl Tentative {
         }
         let mut shown = overlay::read(machine, &operations, wall_ms.max(safe.wall_ms()), read);
         if request.session.is_some() {
-            let is_plain =
-                operations.iter().all(|operation| operation.write.weak_semantics() == Some(WeakSemantics::Assigns));
+            let is_plain = operations
+                .iter()
+                .all(|operation| operation.write.weak_semantics() == Some(WeakSemantics::Assigns));
             let own = self.own();
             self.check_dependencies(id, machine, own, is_plain, &mut shown.seen, &mut shown.dots)?;
         }

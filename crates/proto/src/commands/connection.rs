@@ -9,23 +9,41 @@ pub(super) const ROWS: &[Row] = &[
         &["noscript", "loading", "stale", "fast", "no_auth", "allow_busy"],
         Family::Connection,
     )
-        .docs("connection", "1.0.0", "Authenticates the connection with a password.")
-        .syntax("[username] password"),
-    Row::new("client", -2, &[], Family::Connection)
-        .docs("connection", "2.4.0", "Inspects and manages client connections."),
+    .docs("connection", "1.0.0", "Authenticates the connection with a password.")
+    .syntax("[username] password"),
+    Row::new("client", -2, &[], Family::Connection).docs(
+        "connection",
+        "2.4.0",
+        "Inspects and manages client connections.",
+    ),
     Row::new("client|caching", 3, &["noscript", "loading", "stale"], Family::Connection)
         .docs("connection", "6.0.0", "Turns key tracking on or off for the next command.")
         .syntax("(YES | NO)"),
-    Row::new("client|getname", 2, &["noscript", "loading", "stale"], Family::Connection)
-        .docs("connection", "2.6.9", "Returns this connection's name."),
-    Row::new("client|getredir", 2, &["noscript", "loading", "stale"], Family::Connection)
-        .docs("connection", "6.0.0", "Returns the client ID that receives invalidations."),
-    Row::new("client|help", 2, &["noscript", "loading", "stale"], Family::Connection)
-        .docs("connection", "5.0.0", "Lists the subcommands."),
-    Row::new("client|id", 2, &["noscript", "loading", "stale"], Family::Connection)
-        .docs("connection", "5.0.0", "Returns this connection's client ID."),
-    Row::new("client|info", 2, &["noscript", "loading", "stale"], Family::Connection)
-        .docs("connection", "6.2.0", "Describes this connection."),
+    Row::new("client|getname", 2, &["noscript", "loading", "stale"], Family::Connection).docs(
+        "connection",
+        "2.6.9",
+        "Returns this connection's name.",
+    ),
+    Row::new("client|getredir", 2, &["noscript", "loading", "stale"], Family::Connection).docs(
+        "connection",
+        "6.0.0",
+        "Returns the client ID that receives invalidations.",
+    ),
+    Row::new("client|help", 2, &["noscript", "loading", "stale"], Family::Connection).docs(
+        "connection",
+        "5.0.0",
+        "Lists the subcommands.",
+    ),
+    Row::new("client|id", 2, &["noscript", "loading", "stale"], Family::Connection).docs(
+        "connection",
+        "5.0.0",
+        "Returns this connection's client ID.",
+    ),
+    Row::new("client|info", 2, &["noscript", "loading", "stale"], Family::Connection).docs(
+        "connection",
+        "6.2.0",
+        "Describes this connection.",
+    ),
     Row::new("client|kill", -3, &["admin", "noscript", "loading", "stale"], Family::Connection)
         .docs("connection", "2.4.0", "Closes client connections on this node.")
         .syntax(
@@ -53,8 +71,11 @@ pub(super) const ROWS: &[Row] = &[
     Row::new("client|tracking", -3, &["noscript", "loading", "stale"], Family::Connection)
         .docs("connection", "6.0.0", "Turns invalidations for client-side caching on or off.")
         .syntax("(ON | OFF) [REDIRECT client-id] [PREFIX prefix...] [BCAST] [OPTIN] [OPTOUT] [NOLOOP]"),
-    Row::new("client|trackinginfo", 2, &["noscript", "loading", "stale"], Family::Connection)
-        .docs("connection", "6.2.0", "Returns this connection's tracking options."),
+    Row::new("client|trackinginfo", 2, &["noscript", "loading", "stale"], Family::Connection).docs(
+        "connection",
+        "6.2.0",
+        "Returns this connection's tracking options.",
+    ),
     Row::new("client|unblock", -3, &["admin", "noscript", "loading", "stale"], Family::Connection)
         .docs("connection", "5.0.0", "Wakes a blocked client on this node.")
         .syntax("client-id [TIMEOUT | ERROR]"),
@@ -67,8 +88,8 @@ pub(super) const ROWS: &[Row] = &[
         &["noscript", "loading", "stale", "fast", "no_auth", "allow_busy"],
         Family::Connection,
     )
-        .docs("connection", "6.0.0", "Selects RESP2 or RESP3; can authenticate and set a name.")
-        .syntax("[protover [AUTH username password] [SETNAME clientname]]"),
+    .docs("connection", "6.0.0", "Selects RESP2 or RESP3; can authenticate and set a name.")
+    .syntax("[protover [AUTH username password] [SETNAME clientname]]"),
     Row::new("ping", -1, &["fast", "stale", "loading"], Family::Connection)
         .docs("connection", "1.0.0", "Returns PONG, or its argument.")
         .syntax("[message]"),
@@ -78,14 +99,14 @@ pub(super) const ROWS: &[Row] = &[
         &["noscript", "loading", "stale", "fast", "no_auth", "allow_busy"],
         Family::Connection,
     )
-        .docs("connection", "1.0.0", "Ends the connection after the reply."),
+    .docs("connection", "1.0.0", "Ends the connection after the reply."),
     Row::new(
         "reset",
         1,
         &["noscript", "loading", "stale", "fast", "no_auth", "allow_busy"],
         Family::Connection,
     )
-        .docs("connection", "6.2.0", "Restores the connection's initial state."),
+    .docs("connection", "6.2.0", "Restores the connection's initial state."),
     Row::new("select", 2, &["loading", "stale", "fast"], Family::Connection)
         .docs("connection", "1.0.0", "Switches to a database from 0 to 15.")
         .syntax("index"),

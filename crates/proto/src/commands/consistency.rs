@@ -19,15 +19,24 @@ pub(super) const ROWS: &[Row] = &[
     Row::new("consistency", -1, &["noscript", "loading", "stale", "fast"], Family::Connection)
         .docs("quartet", "quartet", "Gets or sets this connection's default consistency level.")
         .syntax("[ladder] [MAXSTALE milliseconds] [DEADLINE milliseconds] [ACKS nodes]"),
-    Row::new("session", -2, &[], Family::Connection)
-        .docs("quartet", "quartet", "Exports and resumes sessions."),
-    Row::new("session|help", 2, &["loading", "stale"], Family::Connection)
-        .docs("quartet", "quartet", "Lists the subcommands."),
+    Row::new("session", -2, &[], Family::Connection).docs(
+        "quartet",
+        "quartet",
+        "Exports and resumes sessions.",
+    ),
+    Row::new("session|help", 2, &["loading", "stale"], Family::Connection).docs(
+        "quartet",
+        "quartet",
+        "Lists the subcommands.",
+    ),
     Row::new("session|resume", 3, &["fast"], Family::Data(session_resume))
         .docs("quartet", "quartet", "Merges a session token into this connection's session.")
         .syntax("token"),
-    Row::new("session|token", 2, &["fast"], Family::Data(session_token))
-        .docs("quartet", "quartet", "Returns this connection's session token."),
+    Row::new("session|token", 2, &["fast"], Family::Data(session_token)).docs(
+        "quartet",
+        "quartet",
+        "Returns this connection's session token.",
+    ),
 ];
 
 /// Options for requests that do not set them themselves.
@@ -133,7 +142,8 @@ pub fn acks(argument: &[u8]) -> Result<u8, Reply> {
 }
 
 fn span(option: &str, argument: &[u8]) -> Result<u64, Reply> {
-    let milliseconds = DurationFormat { bare_ms: Some(1), units: &[], blanks: false, max_ms: MAX_DEADLINE_MS };
+    let milliseconds =
+        DurationFormat { bare_ms: Some(1), units: &[], blanks: false, max_ms: MAX_DEADLINE_MS };
     milliseconds
         .read(argument)
         // The Redis protocol does not allow leading zeros.

@@ -178,9 +178,7 @@ fn docs(row: &'static Row) -> Reply {
         (word("since"), word(row.since)),
         (word("group"), word(row.group)),
     ];
-    pairs.extend(
-        syntax::arguments(row, row.key_usage.len()).map(|arguments| (word("arguments"), arguments)),
-    );
+    pairs.extend(syntax::arguments(row, row.key_usage.len()).map(|arguments| (word("arguments"), arguments)));
     let subcommands = row.subcommands();
     if !subcommands.is_empty() {
         pairs.push((

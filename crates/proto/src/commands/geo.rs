@@ -7,8 +7,7 @@ use super::{Family, Levels, Row};
 use crate::command::Command;
 use crate::geo;
 use crate::ops::{
-    AddOptions, Center, GeoQuery, Read, SelectionRead, SelectionWrite, Shape, SortedSetWrite,
-    Write,
+    AddOptions, Center, GeoQuery, Read, SelectionRead, SelectionWrite, Shape, SortedSetWrite, Write,
 };
 use crate::reply::Reply;
 use crate::score::Score;

@@ -82,8 +82,7 @@ pub(super) const ROWS: &[Row] = &[
         .syntax("key [SAMPLES count]")
         .keys(2, 2, 1, &["RO"])
         .levels(Levels::All),
-    Row::new("object", -2, &[], Family::Server)
-        .docs("generic", "2.2.3", "Inspects how a value is stored."),
+    Row::new("object", -2, &[], Family::Server).docs("generic", "2.2.3", "Inspects how a value is stored."),
     Row::new("object|encoding", 3, &["readonly"], Family::Data(object))
         .docs("generic", "2.2.3", "Returns the name of a value's encoding.")
         .syntax("key")
@@ -94,8 +93,11 @@ pub(super) const ROWS: &[Row] = &[
         .syntax("key")
         .keys(2, 2, 1, &["RO"])
         .levels(Levels::All),
-    Row::new("object|help", 2, &["loading", "stale"], Family::Server)
-        .docs("generic", "6.2.0", "Lists the subcommands."),
+    Row::new("object|help", 2, &["loading", "stale"], Family::Server).docs(
+        "generic",
+        "6.2.0",
+        "Lists the subcommands.",
+    ),
     Row::new("object|idletime", 3, &["readonly"], Family::Data(object))
         .docs("generic", "2.2.3", "Returns 0: idle time is not tracked.")
         .syntax("key")

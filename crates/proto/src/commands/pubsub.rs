@@ -16,15 +16,20 @@ pub(super) const ROWS: &[Row] = &[
     Row::new("publish", 3, &["pubsub", "loading", "stale", "fast"], Family::Data(publish))
         .docs("pubsub", "2.0.0", "Sends a message to a channel's subscribers on all nodes.")
         .syntax("channel message"),
-    Row::new("pubsub", -2, &[], Family::Server)
-        .docs("pubsub", "2.8.0", "Inspects Pub/Sub subscriptions."),
+    Row::new("pubsub", -2, &[], Family::Server).docs("pubsub", "2.8.0", "Inspects Pub/Sub subscriptions."),
     Row::new("pubsub|channels", -2, &["pubsub", "loading", "stale"], Family::Data(pubsub))
         .docs("pubsub", "2.8.0", "Lists the channels that have subscribers.")
         .syntax("[pattern]"),
-    Row::new("pubsub|help", 2, &["loading", "stale"], Family::Server)
-        .docs("pubsub", "6.2.0", "Lists the subcommands."),
-    Row::new("pubsub|numpat", 2, &["pubsub", "loading", "stale"], Family::Data(pubsub))
-        .docs("pubsub", "2.8.0", "Counts the patterns that have subscribers."),
+    Row::new("pubsub|help", 2, &["loading", "stale"], Family::Server).docs(
+        "pubsub",
+        "6.2.0",
+        "Lists the subcommands.",
+    ),
+    Row::new("pubsub|numpat", 2, &["pubsub", "loading", "stale"], Family::Data(pubsub)).docs(
+        "pubsub",
+        "2.8.0",
+        "Counts the patterns that have subscribers.",
+    ),
     Row::new("pubsub|numsub", -2, &["pubsub", "loading", "stale"], Family::Data(pubsub))
         .docs("pubsub", "2.8.0", "Counts the subscribers of each given channel.")
         .syntax("[channel...]"),

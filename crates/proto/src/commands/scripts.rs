@@ -19,92 +19,105 @@ pub(super) const ROWS: &[Row] = &[
         &["noscript", "stale", "skip_monitor", "no_mandatory_keys", "movablekeys"],
         Family::Data(eval),
     )
-        .docs("scripting", "2.6.0", "Runs a Lua script atomically.")
-        .syntax("script numkeys [key...] [arg...]")
-        .movable_keys(&["RW access update"])
-        .levels(Levels::Strong),
+    .docs("scripting", "2.6.0", "Runs a Lua script atomically.")
+    .syntax("script numkeys [key...] [arg...]")
+    .movable_keys(&["RW access update"])
+    .levels(Levels::Strong),
     Row::new(
         "eval_ro",
         -3,
         &["readonly", "noscript", "stale", "skip_monitor", "no_mandatory_keys", "movablekeys"],
         Family::Data(eval),
     )
-        .docs("scripting", "7.0.0", "Runs a read-only Lua script.")
-        .syntax("script numkeys [key...] [arg...]")
-        .movable_keys(&["RO access"])
-        .levels(Levels::Strong),
+    .docs("scripting", "7.0.0", "Runs a read-only Lua script.")
+    .syntax("script numkeys [key...] [arg...]")
+    .movable_keys(&["RO access"])
+    .levels(Levels::Strong),
     Row::new(
         "evalsha",
         -3,
         &["noscript", "stale", "skip_monitor", "no_mandatory_keys", "movablekeys"],
         Family::Scripts,
     )
-        .docs("scripting", "2.6.0", "Runs a stored Lua script by its SHA-1.")
-        .syntax("sha1 numkeys [key...] [arg...]")
-        .movable_keys(&["RW access update"])
-        .levels(Levels::Strong),
+    .docs("scripting", "2.6.0", "Runs a stored Lua script by its SHA-1.")
+    .syntax("sha1 numkeys [key...] [arg...]")
+    .movable_keys(&["RW access update"])
+    .levels(Levels::Strong),
     Row::new(
         "evalsha_ro",
         -3,
         &["readonly", "noscript", "stale", "skip_monitor", "no_mandatory_keys", "movablekeys"],
         Family::Scripts,
     )
-        .docs("scripting", "7.0.0", "Runs a stored read-only Lua script by its SHA-1.")
-        .syntax("sha1 numkeys [key...] [arg...]")
-        .movable_keys(&["RO access"])
-        .levels(Levels::Strong),
+    .docs("scripting", "7.0.0", "Runs a stored read-only Lua script by its SHA-1.")
+    .syntax("sha1 numkeys [key...] [arg...]")
+    .movable_keys(&["RO access"])
+    .levels(Levels::Strong),
     Row::new(
         "fcall",
         -3,
         &["noscript", "stale", "skip_monitor", "no_mandatory_keys", "movablekeys"],
         Family::Scripts,
     )
-        .docs("scripting", "7.0.0", "Calls a function of a loaded library.")
-        .syntax("function numkeys [key...] [arg...]")
-        .movable_keys(&["RO access"])
-        .levels(Levels::Strong),
+    .docs("scripting", "7.0.0", "Calls a function of a loaded library.")
+    .syntax("function numkeys [key...] [arg...]")
+    .movable_keys(&["RO access"])
+    .levels(Levels::Strong),
     Row::new(
         "fcall_ro",
         -3,
         &["readonly", "noscript", "stale", "skip_monitor", "no_mandatory_keys", "movablekeys"],
         Family::Scripts,
     )
-        .docs("scripting", "7.0.0", "Calls a read-only function of a loaded library.")
-        .syntax("function numkeys [key...] [arg...]")
-        .movable_keys(&["RO access"])
-        .levels(Levels::Strong),
-    Row::new("function", -2, &[], Family::Scripts)
-        .docs("scripting", "7.0.0", "Manages function libraries."),
+    .docs("scripting", "7.0.0", "Calls a read-only function of a loaded library.")
+    .syntax("function numkeys [key...] [arg...]")
+    .movable_keys(&["RO access"])
+    .levels(Levels::Strong),
+    Row::new("function", -2, &[], Family::Scripts).docs("scripting", "7.0.0", "Manages function libraries."),
     Row::new("function|delete", 3, &["write", "noscript"], Family::Scripts)
         .docs("scripting", "7.0.0", "Unloads a function library.")
         .syntax("library"),
     Row::new("function|flush", -2, &["write", "noscript"], Family::Scripts)
         .docs("scripting", "7.0.0", "Unloads all function libraries.")
         .syntax("[ASYNC | SYNC]"),
-    Row::new("function|help", 2, &["loading", "stale"], Family::Scripts)
-        .docs("scripting", "7.0.0", "Lists the subcommands."),
-    Row::new("function|kill", 2, &["noscript", "allow_busy"], Family::Scripts)
-        .docs("scripting", "7.0.0", "Has no effect: the script budget ends long functions."),
+    Row::new("function|help", 2, &["loading", "stale"], Family::Scripts).docs(
+        "scripting",
+        "7.0.0",
+        "Lists the subcommands.",
+    ),
+    Row::new("function|kill", 2, &["noscript", "allow_busy"], Family::Scripts).docs(
+        "scripting",
+        "7.0.0",
+        "Has no effect: the script budget ends long functions.",
+    ),
     Row::new("function|list", -2, &["noscript"], Family::Scripts)
         .docs("scripting", "7.0.0", "Lists the libraries and their functions.")
         .syntax("[LIBRARYNAME pattern] [WITHCODE]"),
     Row::new("function|load", -3, &["write", "denyoom", "noscript"], Family::Scripts)
         .docs("scripting", "7.0.0", "Loads a function library for the whole cluster.")
         .syntax("[REPLACE] text"),
-    Row::new("function|stats", 2, &["noscript", "allow_busy"], Family::Scripts)
-        .docs("scripting", "7.0.0", "Counts the libraries and functions."),
-    Row::new("script", -2, &[], Family::Scripts)
-        .docs("scripting", "2.6.0", "Manages stored Lua scripts."),
+    Row::new("function|stats", 2, &["noscript", "allow_busy"], Family::Scripts).docs(
+        "scripting",
+        "7.0.0",
+        "Counts the libraries and functions.",
+    ),
+    Row::new("script", -2, &[], Family::Scripts).docs("scripting", "2.6.0", "Manages stored Lua scripts."),
     Row::new("script|exists", -3, &["noscript"], Family::Scripts)
         .docs("scripting", "2.6.0", "Checks which SHA-1 digests belong to stored scripts.")
         .syntax("sha1..."),
     Row::new("script|flush", -2, &["noscript"], Family::Scripts)
         .docs("scripting", "2.6.0", "Deletes all stored scripts.")
         .syntax("[ASYNC | SYNC]"),
-    Row::new("script|help", 2, &["loading", "stale"], Family::Scripts)
-        .docs("scripting", "5.0.0", "Lists the subcommands."),
-    Row::new("script|kill", 2, &["noscript", "allow_busy"], Family::Scripts)
-        .docs("scripting", "2.6.0", "Has no effect: the script budget ends long scripts."),
+    Row::new("script|help", 2, &["loading", "stale"], Family::Scripts).docs(
+        "scripting",
+        "5.0.0",
+        "Lists the subcommands.",
+    ),
+    Row::new("script|kill", 2, &["noscript", "allow_busy"], Family::Scripts).docs(
+        "scripting",
+        "2.6.0",
+        "Has no effect: the script budget ends long scripts.",
+    ),
     Row::new("script|load", 3, &["noscript", "stale"], Family::Scripts)
         .docs("scripting", "2.6.0", "Stores a script for the whole cluster and returns its SHA-1.")
         .syntax("script"),

@@ -3,10 +3,16 @@
 use super::{Family, Row};
 
 pub(super) const ROWS: &[Row] = &[
-    Row::new("command", -1, &["loading", "stale"], Family::Server)
-        .docs("server", "2.8.13", "Describes all commands."),
-    Row::new("command|count", 2, &["loading", "stale"], Family::Server)
-        .docs("server", "2.8.13", "Counts the commands."),
+    Row::new("command", -1, &["loading", "stale"], Family::Server).docs(
+        "server",
+        "2.8.13",
+        "Describes all commands.",
+    ),
+    Row::new("command|count", 2, &["loading", "stale"], Family::Server).docs(
+        "server",
+        "2.8.13",
+        "Counts the commands.",
+    ),
     Row::new("command|docs", -2, &["loading", "stale"], Family::Server)
         .docs("server", "7.0.0", "Returns the summary and arguments of commands.")
         .syntax("[command-name...]"),
@@ -16,62 +22,101 @@ pub(super) const ROWS: &[Row] = &[
     Row::new("command|getkeysandflags", -3, &["loading", "stale"], Family::Server)
         .docs("server", "7.0.0", "Lists the keys in a command line with their access flags.")
         .syntax("command [argument...]"),
-    Row::new("command|help", 2, &["loading", "stale"], Family::Server)
-        .docs("server", "5.0.0", "Lists the subcommands."),
+    Row::new("command|help", 2, &["loading", "stale"], Family::Server).docs(
+        "server",
+        "5.0.0",
+        "Lists the subcommands.",
+    ),
     Row::new("command|info", -2, &["loading", "stale"], Family::Server)
         .docs("server", "2.8.13", "Returns the arity, flags and key positions of commands.")
         .syntax("[command-name...]"),
     Row::new("command|list", -2, &["loading", "stale"], Family::Server)
         .docs("server", "7.0.0", "Lists command names, optionally filtered.")
         .syntax("[FILTERBY (MODULE module-name | ACLCAT category | PATTERN pattern)]"),
-    Row::new("config", -2, &[], Family::Server)
-        .docs("server", "2.0.0", "Reads and changes settings."),
+    Row::new("config", -2, &[], Family::Server).docs("server", "2.0.0", "Reads and changes settings."),
     Row::new("config|get", -3, &["admin", "noscript", "loading", "stale"], Family::Server)
         .docs("server", "2.0.0", "Returns the settings that match glob patterns.")
         .syntax("parameter..."),
-    Row::new("config|help", 2, &["admin", "noscript", "loading", "stale"], Family::Server)
-        .docs("server", "5.0.0", "Lists the subcommands."),
-    Row::new("config|resetstat", 2, &["admin", "noscript", "loading", "stale"], Family::Server)
-        .docs("server", "2.0.0", "Resets this node's statistics."),
+    Row::new("config|help", 2, &["admin", "noscript", "loading", "stale"], Family::Server).docs(
+        "server",
+        "5.0.0",
+        "Lists the subcommands.",
+    ),
+    Row::new("config|resetstat", 2, &["admin", "noscript", "loading", "stale"], Family::Server).docs(
+        "server",
+        "2.0.0",
+        "Resets this node's statistics.",
+    ),
     Row::new("config|set", -4, &["admin", "noscript", "loading", "stale"], Family::Server)
         .docs("server", "2.0.0", "Changes settings; ignores Redis's tuning parameters.")
         .syntax("(parameter value)..."),
     Row::new("info", -1, &["loading", "stale"], Family::Server)
         .docs("server", "1.0.0", "Reports this node's state and statistics.")
         .syntax("[section...]"),
-    Row::new("latency", -2, &[], Family::Server)
-        .docs("server", "2.8.13", "Inspects this node's latency monitor."),
-    Row::new("latency|doctor", 2, &["admin", "noscript", "loading", "stale"], Family::Server)
-        .docs("server", "2.8.13", "Summarizes latency spikes as text."),
-    Row::new("latency|help", 2, &["loading", "stale"], Family::Server)
-        .docs("server", "2.8.13", "Lists the subcommands."),
+    Row::new("latency", -2, &[], Family::Server).docs(
+        "server",
+        "2.8.13",
+        "Inspects this node's latency monitor.",
+    ),
+    Row::new("latency|doctor", 2, &["admin", "noscript", "loading", "stale"], Family::Server).docs(
+        "server",
+        "2.8.13",
+        "Summarizes latency spikes as text.",
+    ),
+    Row::new("latency|help", 2, &["loading", "stale"], Family::Server).docs(
+        "server",
+        "2.8.13",
+        "Lists the subcommands.",
+    ),
     Row::new("latency|history", 3, &["admin", "noscript", "loading", "stale"], Family::Server)
         .docs("server", "2.8.13", "Lists the latency spikes of an event.")
         .syntax("event"),
-    Row::new("latency|latest", 2, &["admin", "noscript", "loading", "stale"], Family::Server)
-        .docs("server", "2.8.13", "Returns the most recent latency spike of each event."),
+    Row::new("latency|latest", 2, &["admin", "noscript", "loading", "stale"], Family::Server).docs(
+        "server",
+        "2.8.13",
+        "Returns the most recent latency spike of each event.",
+    ),
     Row::new("latency|reset", -2, &["admin", "noscript", "loading", "stale"], Family::Server)
         .docs("server", "2.8.13", "Clears the recorded latency spikes.")
         .syntax("[event...]"),
-    Row::new("memory", -2, &[], Family::Server)
-        .docs("server", "4.0.0", "Inspects memory usage."),
-    Row::new("memory|help", 2, &["loading", "stale"], Family::Server)
-        .docs("server", "4.0.0", "Lists the subcommands."),
-    Row::new("monitor", 1, &["admin", "noscript", "loading", "stale"], Family::Server)
-        .docs("server", "1.0.0", "Streams every command that this node receives."),
-    Row::new("role", 1, &["noscript", "loading", "stale", "fast"], Family::Server)
-        .docs("server", "2.8.12", "Returns `master`: every node accepts writes."),
-    Row::new("slowlog", -2, &[], Family::Server)
-        .docs("server", "2.2.12", "Inspects this node's slow log."),
+    Row::new("memory", -2, &[], Family::Server).docs("server", "4.0.0", "Inspects memory usage."),
+    Row::new("memory|help", 2, &["loading", "stale"], Family::Server).docs(
+        "server",
+        "4.0.0",
+        "Lists the subcommands.",
+    ),
+    Row::new("monitor", 1, &["admin", "noscript", "loading", "stale"], Family::Server).docs(
+        "server",
+        "1.0.0",
+        "Streams every command that this node receives.",
+    ),
+    Row::new("role", 1, &["noscript", "loading", "stale", "fast"], Family::Server).docs(
+        "server",
+        "2.8.12",
+        "Returns `master`: every node accepts writes.",
+    ),
+    Row::new("slowlog", -2, &[], Family::Server).docs("server", "2.2.12", "Inspects this node's slow log."),
     Row::new("slowlog|get", -2, &["admin", "loading", "stale"], Family::Server)
         .docs("server", "2.2.12", "Returns the newest entries of this node's slow log.")
         .syntax("[count]"),
-    Row::new("slowlog|help", 2, &["loading", "stale"], Family::Server)
-        .docs("server", "6.2.0", "Lists the subcommands."),
-    Row::new("slowlog|len", 2, &["admin", "loading", "stale"], Family::Server)
-        .docs("server", "2.2.12", "Counts the entries of this node's slow log."),
-    Row::new("slowlog|reset", 2, &["admin", "loading", "stale"], Family::Server)
-        .docs("server", "2.2.12", "Clears this node's slow log."),
-    Row::new("time", 1, &["loading", "stale", "fast"], Family::Server)
-        .docs("server", "2.6.0", "Returns this node's wall-clock time."),
+    Row::new("slowlog|help", 2, &["loading", "stale"], Family::Server).docs(
+        "server",
+        "6.2.0",
+        "Lists the subcommands.",
+    ),
+    Row::new("slowlog|len", 2, &["admin", "loading", "stale"], Family::Server).docs(
+        "server",
+        "2.2.12",
+        "Counts the entries of this node's slow log.",
+    ),
+    Row::new("slowlog|reset", 2, &["admin", "loading", "stale"], Family::Server).docs(
+        "server",
+        "2.2.12",
+        "Clears this node's slow log.",
+    ),
+    Row::new("time", 1, &["loading", "stale", "fast"], Family::Server).docs(
+        "server",
+        "2.6.0",
+        "Returns this node's wall-clock time.",
+    ),
 ];

@@ -3,11 +3,11 @@
 use super::arguments::{integer, is, read, syntax, write, wrong_number};
 use super::blocking::first_of;
 use super::lists::pop_count;
-use super::{Family, Levels, Row};
 use super::sets::{
     count_not_negative, counted_keys, element_scan, limit, numkeys_too_few, random_count, read_of_keys,
     write_to_keys,
 };
+use super::{Family, Levels, Row};
 use crate::command::Command;
 use crate::ops::{
     AddOptions, Aggregate, Combination, Read, ScoreEnd, SetOperation, SortedSetRead, SortedSetWrite, Write,

@@ -31,8 +31,7 @@ pub(super) const ROWS: &[Row] = &[
         )
         .keys(1, 1, 1, &["RW update"])
         .levels(Levels::Strong),
-    Row::new("xgroup", -2, &[], Family::Server)
-        .docs("stream", "5.0.0", "Manages consumer groups."),
+    Row::new("xgroup", -2, &[], Family::Server).docs("stream", "5.0.0", "Manages consumer groups."),
     Row::new("xgroup|create", -5, &["write", "denyoom"], Family::Data(create))
         .docs("stream", "5.0.0", "Adds a consumer group to a stream.")
         .syntax("key group id [MKSTREAM] [ENTRIESREAD entries-read]")
@@ -53,15 +52,21 @@ pub(super) const ROWS: &[Row] = &[
         .syntax("key group")
         .keys(2, 2, 1, &["RW delete"])
         .levels(Levels::Strong),
-    Row::new("xgroup|help", 2, &["loading", "stale"], Family::Server)
-        .docs("stream", "5.0.0", "Lists the subcommands."),
+    Row::new("xgroup|help", 2, &["loading", "stale"], Family::Server).docs(
+        "stream",
+        "5.0.0",
+        "Lists the subcommands.",
+    ),
     Row::new("xgroup|setid", -5, &["write"], Family::Data(setid))
         .docs("stream", "5.0.0", "Moves a consumer group's read position.")
         .syntax("key group id [ENTRIESREAD entries-read]")
         .keys(2, 2, 1, &["RW update"])
         .levels(Levels::Strong),
-    Row::new("xinfo", -2, &[], Family::Server)
-        .docs("stream", "5.0.0", "Inspects streams and consumer groups."),
+    Row::new("xinfo", -2, &[], Family::Server).docs(
+        "stream",
+        "5.0.0",
+        "Inspects streams and consumer groups.",
+    ),
     Row::new("xinfo|consumers", 4, &["readonly"], Family::Data(xinfo_consumers))
         .docs("stream", "5.0.0", "Describes the consumers of a consumer group.")
         .syntax("key group")
@@ -72,8 +77,11 @@ pub(super) const ROWS: &[Row] = &[
         .syntax("key")
         .keys(2, 2, 1, &["RO access"])
         .levels(Levels::All),
-    Row::new("xinfo|help", 2, &["loading", "stale"], Family::Server)
-        .docs("stream", "5.0.0", "Lists the subcommands."),
+    Row::new("xinfo|help", 2, &["loading", "stale"], Family::Server).docs(
+        "stream",
+        "5.0.0",
+        "Lists the subcommands.",
+    ),
     Row::new("xpending", -3, &["readonly"], Family::Data(xpending))
         .docs("stream", "5.0.0", "Lists a consumer group's unacknowledged entries.")
         .syntax("key group [[IDLE min-idle-time] start end count [consumer]]")

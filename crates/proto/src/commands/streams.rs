@@ -5,7 +5,7 @@ use super::{Family, Levels, Row};
 use crate::blocking::Blocking;
 use crate::command::Command;
 use crate::limits::MAX_VALUE_BYTES;
-use crate::ops::{TrimStrategy, NewId, StreamCursor, Read, Step, StreamRead, StreamWrite, Trim, Write};
+use crate::ops::{NewId, Read, Step, StreamCursor, StreamRead, StreamWrite, Trim, TrimStrategy, Write};
 use crate::reply::Reply;
 use crate::slots::slot_of;
 use crate::stream_id::StreamId;

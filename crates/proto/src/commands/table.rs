@@ -3,7 +3,11 @@
 //! Sorting puts subcommands directly after their container, and fixes the order of the replies to
 //! `COMMAND`. A duplicate name, or a row without a summary or key usage, fails the build.
 
-use super::{Row, bitmaps, blocking, cluster, connection, consistency, field_expiries, geo, hashes, keys, lists, pubsub, scripts, server, sets, sort, sorted_set_ranges, sorted_sets, stream_groups, streams, strings, transactions, wait, with};
+use super::{
+    Row, bitmaps, blocking, cluster, connection, consistency, field_expiries, geo, hashes, keys, lists,
+    pubsub, scripts, server, sets, sort, sorted_set_ranges, sorted_sets, stream_groups, streams, strings,
+    transactions, wait, with,
+};
 
 const MODULES: &[&[Row]] = &[
     bitmaps::ROWS,

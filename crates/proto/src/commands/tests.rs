@@ -66,11 +66,16 @@ fn unknown_commands_get_the_errors_of_redis() {
     assert_eq!(error_of("object|help"), "ERR unknown command 'object|help', with args beginning with: ");
     assert_eq!(error_of("object nosuch k"), "ERR unknown subcommand 'nosuch'. Try OBJECT HELP.");
     assert_eq!(error_of("VADD s 1 v"), "ERR not supported yet: VADD (see docs/reference/redis-protocol.md)");
-    assert_eq!(error_of("client pause 1"), "ERR not supported yet: CLIENT PAUSE (see docs/reference/redis-protocol.md)");
+    assert_eq!(
+        error_of("client pause 1"),
+        "ERR not supported yet: CLIENT PAUSE (see docs/reference/redis-protocol.md)"
+    );
     assert!(error_of("cluster meet a 1").starts_with("ERR not supported yet: CLUSTER MEET;"));
     assert!(error_of("get@strong k").starts_with("LEVEL unknown consistency level 'strong'"));
     assert!(error_of("ping@sequential").starts_with("ERR 'ping' does not accept a consistency level"));
-    assert!(error_of("session@sequential token").starts_with("ERR 'session' does not accept a consistency level"));
+    assert!(
+        error_of("session@sequential token").starts_with("ERR 'session' does not accept a consistency level")
+    );
 }
 
 #[test]
@@ -197,10 +202,15 @@ fn with_sets_request_id_and_deadline_and_checks_the_key() {
     assert!(error_of("WITH a linearizable ID a:1 DO mset a 1 b 2").starts_with("ERR ID requires a write"));
     assert!(error_of("WITH k linearizable DEADLINE 0 DO get k").starts_with("ERR DEADLINE must be"));
     assert!(error_of("WITH k linearizable DO ping").starts_with("ERR WITH does not support"));
-    assert!(error_of("WITH k linearizable DO WITH k linearizable DO get k").starts_with("ERR WITH does not support"));
+    assert!(
+        error_of("WITH k linearizable DO WITH k linearizable DO get k")
+            .starts_with("ERR WITH does not support")
+    );
     assert!(error_of("WITH k linearizable AFTER").starts_with("ERR"));
     assert!(error_of("WITH k linearizable ACKS 8 DO get k").starts_with("ERR ACKS must be"));
-    assert!(error_of("WITH k linearizable DO get@sequential k").starts_with("ERR the command after DO cannot"));
+    assert!(
+        error_of("WITH k linearizable DO get@sequential k").starts_with("ERR the command after DO cannot")
+    );
     assert!(error_of("WITH k linearizable DO session token").starts_with("ERR WITH does not support"));
 }
 

@@ -48,9 +48,7 @@ pub(super) fn unknown(argv: &[Bytes]) -> Reply {
     if let Some((base, suffix)) = name.split_once('@')
         && super::lookup(base.as_bytes()).is_some()
     {
-        return Reply::error(format!(
-            "ERR '{base}' does not accept a consistency level; remove '@{suffix}'"
-        ));
+        return Reply::error(format!("ERR '{base}' does not accept a consistency level; remove '@{suffix}'"));
     }
     let mut arguments = String::new();
     for argument in &argv[1..] {

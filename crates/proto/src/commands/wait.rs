@@ -9,11 +9,9 @@ use crate::limits::MAX_DEADLINE_MS;
 use crate::reply::Reply;
 use bytes::Bytes;
 
-pub(super) const ROWS: &[Row] = &[
-    Row::new("wait", 3, &["noscript"], Family::Data(wait))
-        .docs("generic", "3.0.0", "Waits until this connection's writes reach a number of other nodes.")
-        .syntax("numreplicas timeout"),
-];
+pub(super) const ROWS: &[Row] = &[Row::new("wait", 3, &["noscript"], Family::Data(wait))
+    .docs("generic", "3.0.0", "Waits until this connection's writes reach a number of other nodes.")
+    .syntax("numreplicas timeout")];
 
 fn wait(_: &Row, argv: &[Bytes]) -> Result<Command, Reply> {
     // A negative count is satisfied immediately, as in Redis.

@@ -16,15 +16,13 @@ use crate::log_entry::ClientRequestId;
 use crate::reply::Reply;
 use bytes::Bytes;
 
-pub(super) const ROWS: &[Row] = &[
-    Row::new("with", -5, &["write", "denyoom"], Family::Wrapper)
-        .docs("quartet", "quartet", "Runs one command with its own level, session, request ID or deadline.")
-        .syntax(
-            "key ladder [AFTER token] [ID client-and-number] [MAXSTALE milliseconds] [DEADLINE \
+pub(super) const ROWS: &[Row] = &[Row::new("with", -5, &["write", "denyoom"], Family::Wrapper)
+    .docs("quartet", "quartet", "Runs one command with its own level, session, request ID or deadline.")
+    .syntax(
+        "key ladder [AFTER token] [ID client-and-number] [MAXSTALE milliseconds] [DEADLINE \
              milliseconds] [ACKS nodes] [META] DO command [argument...]",
-        )
-        .keys(1, 1, 1, &["RW update"]),
-];
+    )
+    .keys(1, 1, 1, &["RW update"])];
 
 pub(super) fn parse(database: Database, argv: &[Bytes]) -> Result<ParsedRequest, Reply> {
     let mut consistency = Consistency { ladder: Some(ladder(&argv[2])?), ..Consistency::default() };
@@ -55,7 +53,9 @@ pub(super) fn parse(database: Database, argv: &[Bytes]) -> Result<ParsedRequest,
         return Err(Reply::error(format!("ERR WITH does not support '{}'; use a data command", row.name)));
     }
     if split(&inner[0]).1.is_some() {
-        return Err(Reply::error("ERR the command after DO cannot have a level suffix; put the level after the key of WITH"));
+        return Err(Reply::error(
+            "ERR the command after DO cannot have a level suffix; put the level after the key of WITH",
+        ));
     }
     if !row.key_positions(inner).into_iter().any(|at| inner[at] == argv[1]) {
         return Err(Reply::error("ERR the key after WITH must be a key of the command after DO"));

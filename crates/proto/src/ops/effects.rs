@@ -136,7 +136,9 @@ impl Write {
                         _ => return None,
                     }
                 }
-                SortedSetWrite::Remove { members, .. } => WeakSemantics::RemovesElements(members.iter().collect()),
+                SortedSetWrite::Remove { members, .. } => {
+                    WeakSemantics::RemovesElements(members.iter().collect())
+                }
                 _ => return None,
             },
         })

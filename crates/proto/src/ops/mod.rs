@@ -33,7 +33,9 @@ pub use sorted_sets::{
     AddOptions, Aggregate, Combination, NameBound, Range, RangeQuery, ScoreBound, ScoreEnd, SortedSetRead,
     SortedSetWrite,
 };
-pub use streams::{ClaimOptions, Delivered, TrimStrategy, NewId, StreamCursor, StreamRead, StreamWrite, Trim};
+pub use streams::{
+    ClaimOptions, Delivered, NewId, StreamCursor, StreamRead, StreamWrite, Trim, TrimStrategy,
+};
 pub use strings::{Condition, SetExpiry, StringRead, StringWrite};
 pub use transaction::{ScriptResult, Step, Transaction, Watch};
 

@@ -108,7 +108,9 @@ impl SelectionWrite {
     /// The key that it writes, and the one that it reads.
     pub fn keys(&self) -> (&Bytes, &Bytes) {
         match self {
-            SelectionWrite::GeoSearch { to, from, .. } | SelectionWrite::Sorted { to, from, .. } => (to, from),
+            SelectionWrite::GeoSearch { to, from, .. } | SelectionWrite::Sorted { to, from, .. } => {
+                (to, from)
+            }
         }
     }
 

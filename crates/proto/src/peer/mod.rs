@@ -15,7 +15,7 @@ mod snapshot;
 
 pub use announce::{Announce, ClockReading, Echo, LinkState, StateDigest, Usage};
 pub use consensus::{Configuration, ConsensusEntry, ConsensusKind, ConsensusMessage, EntryKind};
-pub use forward::{ReadRequirement, ForwardedWrite, RejectedRequest, RejectReason};
+pub use forward::{ForwardedWrite, ReadRequirement, RejectReason, RejectedRequest};
 pub use snapshot::{SnapshotPoint, SnapshotStep};
 
 use crate::admin::AdminMessage;

@@ -12,7 +12,7 @@
 
 use crate::commands::number::parse_i64;
 use crate::limits::{
-    MAX_ARGUMENT_BYTES, MAX_ARGUMENTS, MAX_COMMAND_BYTES, MAX_INLINE_BYTES, MAX_DISCARDED_COMMAND_BYTES,
+    MAX_ARGUMENT_BYTES, MAX_ARGUMENTS, MAX_COMMAND_BYTES, MAX_DISCARDED_COMMAND_BYTES, MAX_INLINE_BYTES,
 };
 use crate::reply::Reply;
 use bytes::{Buf, Bytes, BytesMut};
@@ -438,7 +438,10 @@ mod tests {
                 }
             }
             if decoder.is_discarding() {
-                assert!(buffer.len() < 100 && decoder.arguments.capacity() == 0, "discarded bytes are retained");
+                assert!(
+                    buffer.len() < 100 && decoder.arguments.capacity() == 0,
+                    "discarded bytes are retained"
+                );
             }
         }
         panic!("the next command was not decoded")

@@ -158,10 +158,7 @@ fn a_script_that_does_too_much_ends_and_the_next_one_runs() {
     ];
     for source in endless {
         let error = run_with(&mut scripts, source, &[]).expect_err(source);
-        assert!(
-            matches!(&error, Reply::Error(text) if text.contains("work units")),
-            "{source}: {error:?}"
-        );
+        assert!(matches!(&error, Reply::Error(text) if text.contains("work units")), "{source}: {error:?}");
         assert_eq!(run_with(&mut scripts, "return 1", &[]), Ok(Reply::Int(1)));
     }
     let error = run_on(

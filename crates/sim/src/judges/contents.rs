@@ -97,12 +97,16 @@ impl Contents {
         shard.last = proposed.max(shard.last.next());
         self.moved.insert(entry.group);
         match (decoded, entry.decision) {
-            (Some(LogEntry::Write { action: EntryAction::Apply(write), .. }), _) if is_of_queue(&write) => Ok(()),
+            (Some(LogEntry::Write { action: EntryAction::Apply(write), .. }), _) if is_of_queue(&write) => {
+                Ok(())
+            }
             (Some(LogEntry::Write { client, action: EntryAction::Apply(write), .. }), _) if entry.fresh => {
                 shard.collections.strong(shard.last, client.as_ref(), &write);
                 Ok(())
             }
-            (Some(LogEntry::Write { client, action: EntryAction::Together(transaction), .. }), _) if entry.fresh => {
+            (Some(LogEntry::Write { client, action: EntryAction::Together(transaction), .. }), _)
+                if entry.fresh =>
+            {
                 shard.together(client.as_ref(), &transaction);
                 Ok(())
             }

@@ -8,7 +8,7 @@ use proto::log_entry::{EntryAction, LogEntry};
 use proto::ops::{HashWrite, KeyWrite, ListWrite, SetWrite, StringWrite, Write};
 use proto::outcome::{Achieved, Outcome, State};
 use proto::reply::Reply;
-use proto::superseded::{SupersededBy, Superseded};
+use proto::superseded::{Superseded, SupersededBy};
 use proto::tentative::{Dot, Origin};
 
 /// A reply, as `redis-cli` might show it, in one line.
@@ -106,7 +106,9 @@ pub(super) fn entry(entry: &LogEntry) -> Option<String> {
         LogEntry::Left { origin, .. } => Some(format!("{} leaves the list", self::origin(*origin))),
         LogEntry::Closed { origin, .. } => Some(format!("{} is closed", self::origin(*origin))),
         LogEntry::Write { action: EntryAction::Apply(write), .. } => Some(self::write(write)),
-        LogEntry::Write { action: EntryAction::Nothing, .. } => Some("nothing, in a write's place".to_owned()),
+        LogEntry::Write { action: EntryAction::Nothing, .. } => {
+            Some("nothing, in a write's place".to_owned())
+        }
         LogEntry::Write { action: EntryAction::Together(transaction), .. } => {
             let writes: Vec<String> = transaction.writes().map(write).collect();
             Some(format!("together: {}", writes.join(", ")))
@@ -122,7 +124,9 @@ pub(super) fn entry(entry: &LogEntry) -> Option<String> {
         LogEntry::Decided { committed: Some(_), .. } => Some("carries out what was prepared".to_owned()),
         LogEntry::Decided { committed: None, .. } => Some("drops what was prepared".to_owned()),
         LogEntry::Finished { .. } => None,
-        LogEntry::Write { action: EntryAction::Run(_), .. } => Some("a script that nobody has run".to_owned()),
+        LogEntry::Write { action: EntryAction::Run(_), .. } => {
+            Some("a script that nobody has run".to_owned())
+        }
         LogEntry::Write { action: EntryAction::Read(_), .. } => None,
         LogEntry::Write { action: EntryAction::RejectOutOfMemory, .. } => {
             Some("a refusal for want of memory".to_owned())

@@ -58,7 +58,9 @@ pub(in crate::coordinator) fn plan(
     }
     let group = group_of(slots.first().copied().unwrap_or(Slot(0)));
     match needs_copies {
-        _ if is_one_group(&slots) => Ok((Gather::Single, vec![(group, Operation::Together(action(program)))])),
+        _ if is_one_group(&slots) => {
+            Ok((Gather::Single, vec![(group, Operation::Together(action(program)))]))
+        }
         true if is_of_key_space => Err(invalid(KEY_SPACE)),
         true => Ok((Gather::OnCopies, vec![(group, Operation::Together(EntryAction::Nothing))])),
         false => several(program.watches, commands(command), routing, seed),

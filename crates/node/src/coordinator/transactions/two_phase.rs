@@ -108,7 +108,12 @@ impl TwoPhaseCommits {
 
 impl Coordinator {
     /// Begins a transaction: `actions` has one for each part of the request.
-    pub(in crate::coordinator) fn begin_two_phase(&mut self, flight_id: u64, actions: Vec<EntryAction>, now: Mono) {
+    pub(in crate::coordinator) fn begin_two_phase(
+        &mut self,
+        flight_id: u64,
+        actions: Vec<EntryAction>,
+        now: Mono,
+    ) {
         let Some(flight) = self.in_flight.get_mut(&flight_id) else { return };
         self.deadlines.remove(&(flight.until, flight_id));
         flight.until = flight.deadline.min(now + AT_ONCE);

@@ -33,7 +33,10 @@ impl Core {
                 EntryAction::Prepare(part) => self.takes_all(*group, &part.transaction),
                 EntryAction::Commit(part) => self.takes_all(*group, &part.transaction),
                 // A script is refused its other keys when it runs.
-                EntryAction::Run(_) | EntryAction::Nothing | EntryAction::RejectOutOfMemory | EntryAction::RejectDiskFull => true,
+                EntryAction::Run(_)
+                | EntryAction::Nothing
+                | EntryAction::RejectOutOfMemory
+                | EntryAction::RejectDiskFull => true,
             },
             Message::ForwardTentative { group, write, .. } => self.takes(*group, [write]),
             Message::ReplicateTentative { group, operations, .. }

@@ -28,9 +28,11 @@ use proto::frame::{Addresses, Frame};
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, GroupId, Incarnation, NodeId, ReplicaId};
 use proto::limits::MAX_DEADLINE_MS;
-use proto::log_entry::{EntryAction, ChannelPosition};
+use proto::log_entry::{ChannelPosition, EntryAction};
 use proto::outcome::{Lookups, Outcome};
-use proto::peer::{Announce, ConsensusMessage, ReadRequirement, ForwardedWrite, Message, RejectedRequest, RejectReason};
+use proto::peer::{
+    Announce, ConsensusMessage, ForwardedWrite, Message, ReadRequirement, RejectReason, RejectedRequest,
+};
 use proto::session::Session;
 use proto::tentative::Dots;
 use proto::time::Mono;
@@ -380,7 +382,10 @@ impl Core {
             EntryAction::Run(program) => program.may_write(),
             EntryAction::Prepare(part) => part.transaction.writes().any(grows),
             EntryAction::Commit(part) => part.transaction.writes().any(grows),
-            EntryAction::Nothing | EntryAction::Read(_) | EntryAction::RejectOutOfMemory | EntryAction::RejectDiskFull => false,
+            EntryAction::Nothing
+            | EntryAction::Read(_)
+            | EntryAction::RejectOutOfMemory
+            | EntryAction::RejectDiskFull => false,
         };
         let refused = growth_refusal(false, &self.disk_health).filter(|_| grows);
         if refused.is_some() {

@@ -10,7 +10,7 @@ use proto::ops::{
     End, HashWrite, KeyWrite, ListWrite, SetExpiry, SetWrite, SortedSetWrite, StringWrite, Write,
 };
 use proto::reply::Reply;
-use proto::superseded::{SupersededBy, Superseded};
+use proto::superseded::{Superseded, SupersededBy};
 use proto::tentative::{Dot, Operation, SupersedeReason};
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;

@@ -54,7 +54,7 @@ use marks::{KeyHistory, Marks};
 use proto::hlc::Timestamp;
 use proto::ids::Slot;
 use proto::slots::slot_of;
-use proto::tentative::{Dot, Dots, Origin, Watermark, SupersedeReason};
+use proto::tentative::{Dot, Dots, Origin, SupersedeReason, Watermark};
 use serde::{Deserialize, Serialize};
 use slot_marks::SlotMarks;
 use std::ops::Range;

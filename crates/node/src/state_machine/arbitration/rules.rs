@@ -26,7 +26,7 @@ use proto::error::ErrorKind;
 use proto::hlc::Timestamp;
 use proto::ids::NodeId;
 use proto::log_entry::ClientRequestId;
-use proto::ops::{KeyWrite, WeakSemantics, SortedSetWrite, Write};
+use proto::ops::{KeyWrite, SortedSetWrite, WeakSemantics, Write};
 use proto::outcome::{Certificate, Outcome};
 use proto::reply::Reply;
 use proto::tentative::{Dot, Dots, Operation, SupersedeReason};
@@ -159,7 +159,8 @@ pub(super) fn rule(
     place: Context,
     operation: &Operation,
 ) -> Resolution {
-    let (Some(meaning), Some(key)) = (operation.write.weak_semantics(), apply::single_key(&operation.write)) else {
+    let (Some(meaning), Some(key)) = (operation.write.weak_semantics(), apply::single_key(&operation.write))
+    else {
         return Resolution::nothing();
     };
     let base = arbitration.strong(state, key);

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use proto::database::plain;
 use proto::hlc::Timestamp;
 use proto::limits::MAX_COLLECTION_REPLY_BYTES;
-use proto::ops::{TrimStrategy, NewId, StreamCursor, StreamRead, StreamWrite, Trim};
+use proto::ops::{NewId, StreamCursor, StreamRead, StreamWrite, Trim, TrimStrategy};
 use proto::reply::Reply;
 use proto::stream_id::StreamId;
 use storage::state::{Entry, ShardState, Stream};
@@ -129,7 +129,9 @@ fn add(
 /// How many entries a trim cuts off.
 fn excess(stream: &Stream, trim: Trim) -> usize {
     let all = match trim.kept {
-        TrimStrategy::Newest(kept) => stream.len().saturating_sub(usize::try_from(kept).unwrap_or(usize::MAX)),
+        TrimStrategy::Newest(kept) => {
+            stream.len().saturating_sub(usize::try_from(kept).unwrap_or(usize::MAX))
+        }
         TrimStrategy::From(id) => stream.place(id),
     };
     if !trim.roughly {
