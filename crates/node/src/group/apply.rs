@@ -11,7 +11,7 @@ use proto::peer::{ConsensusEntry, EntryKind};
 impl Group {
     pub(super) fn apply(&mut self, committed: Vec<ConsensusEntry>, ctx: &mut GroupContext<'_>) {
         let Some((index, term)) = committed.last().map(|entry| (entry.index, entry.term)) else { return };
-        self.machine.tell_key_events(ctx.told);
+        self.machine.set_key_events(ctx.told);
         for entry in committed {
             self.applied_count += 1;
             let data = if entry.kind == EntryKind::Normal { &entry.data[..] } else { &[] };

@@ -33,7 +33,7 @@ impl Group {
             assert_eq!(point.index, self.applied.0, "a snapshot stands for the applied state of this moment");
             let lacks_table = ctx.planted.is(Planted::DedupNotInSnapshot);
             let content =
-                if lacks_table { self.machine.freeze_without_sessions() } else { self.machine.freeze() };
+                if lacks_table { self.machine.freeze_without_dedup() } else { self.machine.freeze() };
             self.snapshots_wanted.push(WantedSnapshot { to, term: self.view().term, point, content });
         }
         let last_entry = work.entries.last().map(|entry| entry.index);
