@@ -116,7 +116,7 @@ impl ChangedKeys {
         let is_lost = after < remembered.since;
         let lost = is_lost.then_some(anything(remembered.since));
         let later = remembered.changes.iter().filter(|change| change.at > after).cloned();
-        ChangedKeysStep::Told { after, up_to: last, changes: lost.into_iter().chain(later).collect() }
+        ChangedKeysStep::Reply { after, up_to: last, changes: lost.into_iter().chain(later).collect() }
     }
 }
 
@@ -137,7 +137,7 @@ mod tests {
     }
 
     fn keys(step: ChangedKeysStep) -> Vec<Option<Bytes>> {
-        let ChangedKeysStep::Told { changes, .. } = step else { panic!("an answer") };
+        let ChangedKeysStep::Reply { changes, .. } = step else { panic!("an answer") };
         changes.into_iter().map(|change| change.key).collect()
     }
 
