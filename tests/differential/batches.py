@@ -79,7 +79,7 @@ def transaction(
     checker.check(command("MULTI"), context, redis_begun, begun)
     if replies and len(redis_result.items) == len(asked):
         checker.record(end, context)
-        episode.judge(client, commands, references, list(redis_result.items), replies)
+        episode.compare(client, commands, references, list(redis_result.items), replies)
         return
     # At least one server did not run the transaction.
     remaining = iter(redis_queued)
@@ -88,7 +88,7 @@ def transaction(
         rejected = len(expected) == 1 and expected[0].is_error
         checker.check(each, context, reference.expected(expected).reply if rejected else expected[-1], reply)
     if any(reply.is_error for reply in queued) != any(reply.is_error for reply in redis_queued):
-        # The difference has been judged above, and this is its consequence.
+        # The difference has been checked above, and this is its consequence.
         checker.record(end, context)
     else:
         absent = watched and int(client.quartet.require("EXISTS", *watched).data) < len(watched)
@@ -131,7 +131,7 @@ def script(episode: Episode, protocol: int = 2) -> None:
     redis_result = client.redis.call(*invocation(asked))
     if replies and len(redis_result.items) == len(asked):
         checker.record(Command(head[:1]), client.context)
-        episode.judge(client, commands, references, without_lua_nil(redis_result), replies)
+        episode.compare(client, commands, references, without_lua_nil(redis_result), replies)
         return
     checker.check(whole, client.context, redis_result, result)
     for each in commands:

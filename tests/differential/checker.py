@@ -1,7 +1,7 @@
 """Compares replies and stored data, sets known differences aside, and keeps the two servers in step.
 
 After a difference that may have changed data, the command's keys are suspect. Later replies of the
-same batch that depend on them cannot be judged. `resynchronize` then deletes, on both servers, those
+same batch that depend on them cannot be checked. `resynchronize` then deletes, on both servers, those
 suspect keys that really differ.
 """
 
@@ -36,7 +36,7 @@ class Statistics:
     modes: Counter[str] = field(default_factory=Counter)
     known: Counter[str] = field(default_factory=Counter)
     errors: int = 0
-    unjudged: int = 0
+    unchecked: int = 0
     not_applied: int = 0
 
 
@@ -83,7 +83,7 @@ class Checker:
     def compare(self, command: Command, context: Context, redis: Reply, quartet: Reply) -> None:
         case = known.Case(command, context, normalize(command, redis), normalize(command, quartet), self.history)
         if self.is_suspect(command):
-            self.statistics.unjudged += not self.agree(case)
+            self.statistics.unchecked += not self.agree(case)
             self.distrust(command)
         elif self.agree(case):
             if hidden := known.hidden_in(case):

@@ -41,7 +41,7 @@ class Episode:
         started_ms = self.checker.started_ms
         return [reference(each, replies[at] if replies else None, started_ms) for at, each in enumerate(commands)]
 
-    def judge(
+    def compare(
         self, client: Client, commands: list[Command], references: list[Reference], redis: list[Reply], quartet: list[Reply]
     ) -> None:
         """`redis` has the replies to the commands of all references, in order."""
@@ -59,7 +59,7 @@ class Episode:
         """Runs in Redis what Quartet has already replied to, and compares."""
         references = self.references(commands, quartet)
         redis = client.redis.pipeline([argv for asked in references for argv in asked.commands])
-        self.judge(client, commands, references, redis, quartet)
+        self.compare(client, commands, references, redis, quartet)
 
     def run(self, client: Client, *commands: Command) -> list[Reply]:
         """Sends the commands in one write, compares the replies, and returns Quartet's."""

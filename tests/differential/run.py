@@ -120,7 +120,7 @@ def report_totals(statistics: Statistics, commands: dict[str, bool]) -> None:
     for title, entries in paragraphs.items():
         print(textwrap.fill(f"{title}: {', '.join(entries) or 'none'}", 120, subsequent_indent="  ", break_on_hyphens=False))
     print(f"error replies: {statistics.errors}; TRYAGAIN: {statistics.not_applied}")
-    print(f"replies that differed after an earlier difference, and were not judged: {statistics.unjudged}")
+    print(f"replies that differed after an earlier difference, and were not checked: {statistics.unchecked}")
 
 
 def run(options: argparse.Namespace, running: servers.Servers) -> tuple[int, int]:

@@ -6,7 +6,7 @@ use std::process::Command;
 
 use anyhow::{Context, Result, bail};
 
-/// Text by path from the root, with `/`. The text of a file that is not UTF-8 is empty.
+/// File contents by relative path, with `/` as the separator. A file that is not UTF-8 is empty.
 pub(crate) type Files = BTreeMap<String, String>;
 
 pub(crate) fn load(root: &Path) -> Result<Files> {

@@ -1,15 +1,12 @@
-//! Whose code a build compiles, and whether we may use it: licences, sources and bans over the
-//! whole dependency tree.
+//! Checks the licence, source and name of every package in the dependency tree.
 //!
-//! This takes the place of `cargo deny check licenses bans sources` (see `docs/internals/decisions`). It
-//! answers the same three questions from `cargo metadata`, in a second instead of after minutes of
-//! building a tool. It does not look at advisories, because CI cannot reach their database;
-//! `docs/dependencies.md` lists those that stand in the tree.
+//! This replaces `cargo deny check licenses bans sources`, which takes minutes to build. Advisories
+//! are not checked here, because that needs the network; `docs/dependencies.md` lists the known
+//! ones.
 
-use crate::workspace::{Foreign, Workspace};
+use crate::workspace::{ThirdParty, Workspace};
 
-/// Licences that any of our users can live with. A new one is a decision: write it down when adding
-/// it here.
+/// Licences that do not restrict users of Quartet. State the reason when you add one.
 const ALLOWED: &[&str] = &[
     "0BSD",
     "Apache-2.0",
@@ -23,15 +20,15 @@ const ALLOWED: &[&str] = &[
     "MIT-0",
     "MPL-2.0",
     "MPL-2.0+",
-    // University of Illinois: MIT's terms and three-clause BSD's, in one. LLVM's libFuzzer, in fuzz
-    // targets only.
+    // University of Illinois: MIT and three-clause BSD combined. Used by libFuzzer, in fuzz targets
+    // only.
     "NCSA",
     "Unicode-3.0",
     "Unlicense",
     "Zlib",
 ];
 
-/// Packages that must not come in, and why.
+/// Banned packages, with the reason.
 const BANNED: &[(&str, &str)] = &[
     ("openssl", "TLS here is rustls; a system library would make the binary hard to move"),
     ("openssl-sys", "TLS here is rustls; a system library would make the binary hard to move"),
@@ -39,19 +36,19 @@ const BANNED: &[(&str, &str)] = &[
     ("prost", "the consensus library is built with its protobuf codec; two codecs would double the build"),
 ];
 
-/// The one registry.
+/// The only allowed source.
 const REGISTRY: &str = "registry+https://github.com/rust-lang/crates.io-index";
 
-/// One sentence for each package that breaks a rule.
+/// Returns one message for each violation.
 pub(crate) fn check(workspace: &Workspace) -> Vec<String> {
-    workspace.foreign.iter().flat_map(judge).collect()
+    workspace.foreign.iter().flat_map(violations).collect()
 }
 
-fn judge(package: &Foreign) -> Vec<String> {
+fn violations(package: &ThirdParty) -> Vec<String> {
     let who = format!("{} {}", package.name, package.version);
     let mut found = Vec::new();
     if package.licence.is_empty() {
-        found.push(format!("{who} names no licence: leave it out, or ask its authors"));
+        found.push(format!("{who} declares no licence; remove it, or ask its authors to add one"));
     } else if !allowed(&package.licence) {
         found.push(format!(
             "{who} is under `{}`, which is not on the list in xtask/src/licences.rs: choose another dependency",
@@ -115,8 +112,8 @@ fn one(words: &[&str], position: &mut usize) -> bool {
 mod tests {
     use super::*;
 
-    fn package(licence: &str) -> Foreign {
-        Foreign {
+    fn package(licence: &str) -> ThirdParty {
+        ThirdParty {
             name: "x".into(),
             version: "1.0.0".into(),
             licence: licence.into(),
@@ -126,8 +123,8 @@ mod tests {
 
     #[test]
     fn an_allowed_choice_is_enough() {
-        for good in ["MIT", "MIT/Apache-2.0", "GPL-3.0 OR MIT", "(MIT OR GPL-2.0) AND Unicode-3.0"] {
-            assert!(judge(&package(good)).is_empty(), "{good}");
+        for valid in ["MIT", "MIT/Apache-2.0", "GPL-3.0 OR MIT", "(MIT OR GPL-2.0) AND Unicode-3.0"] {
+            assert!(violations(&package(valid)).is_empty(), "{valid}");
         }
         assert!(allowed("Apache-2.0 WITH LLVM-exception OR Apache-2.0 OR MIT"));
     }
@@ -135,15 +132,15 @@ mod tests {
     #[test]
     fn a_licence_off_the_list_is_found() {
         for bad in ["GPL-3.0", "MIT AND GPL-3.0", "AGPL-3.0 OR SSPL-1.0", "(MIT", ""] {
-            assert_eq!(judge(&package(bad)).len(), 1, "{bad}");
+            assert_eq!(violations(&package(bad)).len(), 1, "{bad}");
         }
     }
 
     #[test]
     fn another_source_and_a_banned_name_are_found() {
-        let stranger = Foreign { source: "git+https://example.invalid/x".into(), ..package("MIT") };
-        assert!(judge(&stranger)[0].contains("only crates.io"));
-        let banned = Foreign { name: "openssl".into(), ..package("MIT") };
-        assert!(judge(&banned)[0].contains("banned"));
+        let stranger = ThirdParty { source: "git+https://example.invalid/x".into(), ..package("MIT") };
+        assert!(violations(&stranger)[0].contains("only crates.io"));
+        let banned = ThirdParty { name: "openssl".into(), ..package("MIT") };
+        assert!(violations(&banned)[0].contains("banned"));
     }
 }

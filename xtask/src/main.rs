@@ -1,12 +1,12 @@
-//! The project's own chores, as `cargo xtask`: `tidy` checks the repository's rules, `ci` runs CI
-//! or the soak, `package` makes packages, and `pgo` the fastest binary.
+//! Development tasks, run as `cargo xtask`: `tidy` checks the repository's rules, `ci` runs CI or
+//! the soak, `package` builds packages, and `pgo` builds a profile-guided binary.
 //!
-//! They are Rust and not scripts so that a rule has a unit test like any other code. This crate is
-//! outside the layers: it imports none of the product's crates and none of them imports it.
+//! They are written in Rust so that they have unit tests. This crate is outside the layers: it
+//! imports none of the product's crates, and none of them imports it.
 //!
-//! Invariant: `tidy` and `ci` only read the source tree. Another command (`fmt`) rewrites files.
+//! `tidy` and `ci` only read the source tree. Only `fmt` rewrites files.
 
-#![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command-line tool talks to its user")]
+#![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command-line tool prints its results")]
 
 mod ci;
 mod files;
@@ -34,8 +34,8 @@ cargo xtask COMMAND
     --strict      fail if a tool is missing
   package         build a Debian package and a tar file of the release binary, below target/package
   pgo             build a faster binary with profile-guided optimisation: target/pgo/quartet
-  package --pgo   pack that one
-  fmt             rewrite all Rust code in the house format
+  package --pgo   package the profile-guided binary
+  fmt             format all Rust code
 ";
 
 fn main() -> ExitCode {
@@ -70,6 +70,6 @@ fn run(arguments: &[String]) -> Result<ExitCode> {
             print!("{HELP}");
             Ok(ExitCode::SUCCESS)
         }
-        Some(other) => bail!("there is no command `{other}`; see `cargo xtask help`"),
+        Some(other) => bail!("unknown command `{other}`; see `cargo xtask help`"),
     }
 }

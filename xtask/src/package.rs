@@ -1,12 +1,11 @@
-//! `cargo xtask package`: a Debian package and a tar file of the release binary, with its unit, man
-//! page and completions, below `target/package`.
+//! `cargo xtask package`: builds a Debian package and a tar file in `target/package`, with the
+//! release binary, its systemd unit, man pages and shell completions.
 //!
-//! Both are made from one list of files. The binary itself writes the man page and the completions,
-//! so they have all its commands. `dpkg-deb` makes the Debian package; where it is missing there is
-//! only a tar file, and a message.
+//! Both are built from one list of files. The binary generates the man pages and completions, so
+//! they cover all its commands. Without `dpkg-deb`, only the tar file is built.
 //!
-//! The packed binary has names for its functions (for backtraces) and no further debug information,
-//! which is four fifths of the binary.
+//! The packaged binary keeps its symbols for backtraces. Its debug information, four fifths of its
+//! size, is stripped.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -15,8 +14,7 @@ use anyhow::{Context, Result, bail, ensure};
 
 use crate::workspace::Workspace;
 
-/// One file: where it lies in the Debian package, where in the tar file, and whether it is a
-/// program.
+/// One file, with its paths in the Debian package and in the tar file.
 struct Packed {
     debian: String,
     tar: String,
@@ -24,10 +22,10 @@ struct Packed {
     is_program: bool,
 }
 
-/// Builds the binary and packs it.
+/// Builds the binary and packages it.
 pub(crate) fn run(root: &Path, target: &Path, is_guided: bool) -> Result<()> {
-    // The gate has built it already, and names its place. That one is not for users.
-    let (built, folder) = match std::env::var_os("QUARTET_BIN") {
+    // CI passes a binary that it has built. Its packages are only for tests.
+    let (built, dir) = match std::env::var_os("QUARTET_BIN") {
         _ if is_guided => (crate::pgo::run(root, target)?, target.join("package")),
         Some(built) => (PathBuf::from(built), target.join("gate/package")),
         None => {
@@ -37,19 +35,19 @@ pub(crate) fn run(root: &Path, target: &Path, is_guided: bool) -> Result<()> {
         }
     };
 
-    if folder.exists() {
-        std::fs::remove_dir_all(&folder).with_context(|| format!("cannot empty {}", folder.display()))?;
+    if dir.exists() {
+        std::fs::remove_dir_all(&dir).with_context(|| format!("cannot empty {}", dir.display()))?;
     }
-    std::fs::create_dir_all(&folder)?;
-    let program = folder.join("quartet");
+    std::fs::create_dir_all(&dir)?;
+    let program = dir.join("quartet");
     succeed(Command::new("strip").arg("--strip-debug").arg("-o").arg(&program).arg(&built))?;
 
     let files = files(root, &program)?;
     let version = version(root)?;
     let architecture = std::env::consts::ARCH;
     let name = format!("quartet-{version}-{architecture}-linux");
-    lay(&folder.join(&name), &files, |file| &file.tar)?;
-    let tar = folder.join(format!("{name}.tar.gz"));
+    lay(&dir.join(&name), &files, |file| &file.tar)?;
+    let tar = dir.join(format!("{name}.tar.gz"));
     succeed(
         Command::new("tar")
             .args([
@@ -63,16 +61,16 @@ pub(crate) fn run(root: &Path, target: &Path, is_guided: bool) -> Result<()> {
             ])
             .arg(&tar)
             .arg("--directory")
-            .arg(&folder)
+            .arg(&dir)
             .arg(&name),
     )?;
     println!("{}", tar.display());
 
     if Command::new("dpkg-deb").arg("--version").output().is_err() {
-        eprintln!("there is no dpkg-deb here, so no Debian package was made");
+        eprintln!("dpkg-deb is not installed, so no Debian package was built");
         return Ok(());
     }
-    let tree = folder.join("debian");
+    let tree = dir.join("debian");
     lay(&tree, &files, |file| &file.debian)?;
     let control = tree.join("DEBIAN");
     std::fs::create_dir_all(&control)?;
@@ -86,7 +84,7 @@ pub(crate) fn run(root: &Path, target: &Path, is_guided: bool) -> Result<()> {
     for script in ["postinst", "prerm", "postrm"] {
         write(&control.join(script), &std::fs::read(root.join("packaging/debian").join(script))?, true)?;
     }
-    let package = folder.join(format!("quartet_{version}_{}.deb", debian_architecture(architecture)?));
+    let package = dir.join(format!("quartet_{version}_{}.deb", debian_architecture(architecture)?));
     succeed(Command::new("dpkg-deb").args(["--build", "--root-owner-group"]).arg(&tree).arg(&package))?;
     println!("{}", package.display());
     Ok(())
@@ -98,7 +96,7 @@ fn files(root: &Path, program: &Path) -> Result<Vec<Packed>> {
         let output = Command::new(program).args(words).output()?;
         ensure!(
             output.status.success() && !output.stdout.is_empty(),
-            "`quartet {}` says nothing: {}",
+            "`quartet {}` failed or printed nothing: {}",
             words.join(" "),
             String::from_utf8_lossy(&output.stderr)
         );
@@ -137,14 +135,14 @@ fn files(root: &Path, program: &Path) -> Result<Vec<Packed>> {
     Ok(files)
 }
 
-fn lay(folder: &Path, files: &[Packed], place: impl Fn(&Packed) -> &str) -> Result<()> {
-    files.iter().try_for_each(|file| write(&folder.join(place(file)), &file.contents, file.is_program))
+fn lay(dir: &Path, files: &[Packed], place: impl Fn(&Packed) -> &str) -> Result<()> {
+    files.iter().try_for_each(|file| write(&dir.join(place(file)), &file.contents, file.is_program))
 }
 
 fn write(path: &Path, contents: &[u8], is_program: bool) -> Result<()> {
     use std::os::unix::fs::PermissionsExt;
-    if let Some(folder) = path.parent() {
-        std::fs::create_dir_all(folder)?;
+    if let Some(dir) = path.parent() {
+        std::fs::create_dir_all(dir)?;
     }
     std::fs::write(path, contents).with_context(|| format!("cannot write {}", path.display()))?;
     let mode = if is_program { 0o755 } else { 0o644 };
@@ -162,11 +160,11 @@ fn debian_architecture(architecture: &str) -> Result<&'static str> {
         "x86_64" => Ok("amd64"),
         "aarch64" => Ok("arm64"),
         "riscv64" => Ok("riscv64"),
-        other => bail!("Debian's name for {other} is not known here: add it to xtask/src/package.rs"),
+        other => bail!("unknown architecture {other}; add its Debian name to xtask/src/package.rs"),
     }
 }
 
-/// The newest version of the C library whose symbols a binary asks for.
+/// The newest glibc version whose symbols a binary requires.
 fn needed_glibc(binary: &[u8]) -> Result<String> {
     const MARK: &[u8] = b"GLIBC_2.";
     let minors =
@@ -175,12 +173,12 @@ fn needed_glibc(binary: &[u8]) -> Result<String> {
                 binary[at + MARK.len()..].iter().copied().take_while(u8::is_ascii_digit).collect();
             std::str::from_utf8(&digits).ok()?.parse::<u32>().ok()
         });
-    Ok(format!("2.{}", minors.max().context("the binary asks for no version of the C library")?))
+    Ok(format!("2.{}", minors.max().context("the binary requires no glibc version")?))
 }
 
 pub(crate) fn succeed(command: &mut Command) -> Result<()> {
     let name = command.get_program().to_string_lossy().into_owned();
-    let status = command.status().with_context(|| format!("{name} does not start"))?;
+    let status = command.status().with_context(|| format!("cannot run {name}"))?;
     ensure!(status.success(), "{name} failed ({status})");
     Ok(())
 }

@@ -1,10 +1,11 @@
-//! `cargo xtask pgo`: the release binary with profile-guided optimisation, as `target/pgo/quartet`.
+//! `cargo xtask pgo`: builds the release binary with profile-guided optimisation, as
+//! `target/pgo/quartet`.
 //!
-//! It builds a binary that counts its branches, runs clusters of it under load, and builds again
-//! with the counts. No profile is kept in the tree: it would fit one source and one compiler.
+//! It builds an instrumented binary, runs clusters of it under load, and builds again with the
+//! profile. No profile is committed, because it is valid for one source tree and one compiler.
 //!
-//! The compiler takes code that never ran for cold. So the training has every level, the common
-//! types, several cores, and a start from stored data.
+//! The compiler treats code that never ran as cold. The training run therefore covers every
+//! consistency level, the common types, several workers, and a restart from stored data.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -16,7 +17,7 @@ use anyhow::{Context, Result, ensure};
 
 use crate::package::succeed;
 
-/// The first node's port for clients.
+/// The client port of the first node.
 const PORT: &str = "17701";
 /// Arguments of `quartet bench`.
 const LOADS: [&str; 10] = [
@@ -31,20 +32,20 @@ const LOADS: [&str; 10] = [
     "mixed --consistency eventual",
     "e",
 ];
-/// What `quartet bench` does not send. Each `#` becomes a number.
+/// Commands that `quartet bench` does not send. Each `#` is replaced by a number.
 const COMMANDS: &str = "SET s# v PX 200\nINCR n#\nEXPIRE n# 9\nEXISTS n#\nDEL n#\nMSET a# 1 b# 2\n\
     HSET h f# v\nHGET h f#\nSADD s m#\nSISMEMBER s m#\nZADD z # m#\nZRANGE z 0 9\n\
     LPUSH l #\nBRPOP l 1\nXADD x MAXLEN 99 * f #\nXRANGE x - + COUNT 3\nPUBLISH c #\n\
     MULTI\nINCR a#\nINCR b#\nEXEC\nEVAL \"return redis.call('INCR', KEYS[1])\" 1 a#\n";
 
-/// Builds the binary below `target`, and returns its place.
+/// Builds the binary below `target`, and returns its path.
 pub(crate) fn run(root: &Path, target: &Path) -> Result<PathBuf> {
-    let merger = Path::new(&rustc_says("target-libdir")?).with_file_name("bin/llvm-profdata");
+    let merger = Path::new(&rustc_print("target-libdir")?).with_file_name("bin/llvm-profdata");
     ensure!(merger.exists(), "llvm-profdata is missing: run `rustup component add llvm-tools`");
-    let folder = std::path::absolute(target.join("pgo"))?;
-    let training = folder.join("training");
-    let (counts, profile) = (training.join("counts"), folder.join("quartet.profdata"));
-    let counting = build(root, &folder, "generate", &counts)?;
+    let dir = std::path::absolute(target.join("pgo"))?;
+    let training = dir.join("training");
+    let (counts, profile) = (training.join("counts"), dir.join("quartet.profdata"));
+    let counting = build(root, &dir, "generate", &counts)?;
     if training.exists() {
         std::fs::remove_dir_all(&training)?;
     }
@@ -53,30 +54,30 @@ pub(crate) fn run(root: &Path, target: &Path) -> Result<PathBuf> {
     }
     succeed(Command::new(merger).args(["merge", "-o"]).arg(&profile).arg(&counts))?;
     std::fs::remove_dir_all(&training)?;
-    let program = folder.join("quartet");
-    std::fs::copy(build(root, &folder, "use", &profile)?, &program)?;
+    let program = dir.join("quartet");
+    std::fs::copy(build(root, &dir, "use", &profile)?, &program)?;
     println!("{}", program.display());
     Ok(program)
 }
 
-fn rustc_says(what: &str) -> Result<String> {
-    let said = Command::new("rustc").args(["--print", what]).output().context("rustc does not start")?;
+fn rustc_print(what: &str) -> Result<String> {
+    let said = Command::new("rustc").args(["--print", what]).output().context("cannot run rustc")?;
     Ok(String::from_utf8(said.stdout)?.trim().to_owned())
 }
 
-fn build(root: &Path, folder: &Path, mode: &str, profile: &Path) -> Result<PathBuf> {
-    // With `--target`, the flag leaves build scripts and macros alone.
-    let host = rustc_says("host-tuple")?;
+fn build(root: &Path, dir: &Path, mode: &str, profile: &Path) -> Result<PathBuf> {
+    // With `--target`, the flag does not apply to build scripts and macros.
+    let host = rustc_print("host-tuple")?;
     let (own, flag) =
         (std::env::var("RUSTFLAGS").unwrap_or_default(), format!("-Cprofile-{mode}={}", profile.display()));
     let flags: Vec<&str> = own.split_whitespace().chain([flag.as_str()]).collect();
     let mut cargo = Command::new("cargo");
     cargo.args(["build", "--release", "--locked", "-p", "quartet", "--target", &host, "--target-dir"]);
-    succeed(cargo.arg(folder).env("CARGO_ENCODED_RUSTFLAGS", flags.join("\x1f")).current_dir(root))?;
-    Ok(folder.join(host).join("release/quartet"))
+    succeed(cargo.arg(dir).env("CARGO_ENCODED_RUSTFLAGS", flags.join("\x1f")).current_dir(root))?;
+    Ok(dir.join(host).join("release/quartet"))
 }
 
-/// The nodes write their counts when they stop.
+/// The nodes write their profiles when they stop.
 fn train(program: &Path, data: &Path, cores: &str) -> Result<()> {
     eprintln!("training three nodes with --cores {cores}, from port {PORT} on");
     let quartet = |words: &str| {
@@ -96,7 +97,7 @@ fn send_commands(number: u32) -> Result<()> {
     node.set_read_timeout(Some(Duration::from_secs(30)))?;
     node.write_all((COMMANDS.replace('#', &number.to_string()) + "QUIT\n").as_bytes())?;
     let mut answers = String::new();
-    node.read_to_string(&mut answers).context("the node in training does not answer")?;
-    ensure!(!answers.contains("-ERR"), "the node in training refuses a command: {answers}");
+    node.read_to_string(&mut answers).context("the training node did not reply")?;
+    ensure!(!answers.contains("-ERR"), "the training node rejected a command: {answers}");
     Ok(())
 }

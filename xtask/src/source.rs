@@ -1,11 +1,11 @@
-//! Rust source as the rules read it: code, comments and tests apart, without a parser.
+//! Separates Rust source into code, comments and tests, without a parser.
 //!
-//! A small scanner blanks what a rule must not see (comments and the insides of literals) and keeps
-//! every line where it was, so that findings name lines. A full parser would be slower to build
-//! than all rules together.
+//! A small scanner replaces comments and the contents of literals with blanks. It preserves line
+//! numbers, so findings can name lines. A full parser would take longer to build than all rules
+//! together.
 //!
-//! Caveat: macros that define tokens of their own are read as plain tokens. The rules that need
-//! certainty (types, methods) are clippy's, in the `clippy.toml` files.
+//! Macros are read as plain tokens. Rules that need resolved types or methods are clippy's, in the
+//! `clippy.toml` files.
 
 /// The code alone: comments, and the insides of string and character literals, are blanks.
 pub(crate) fn code(source: &str) -> String {
@@ -38,8 +38,8 @@ pub(crate) fn line_of(source: &str, offset: usize) -> usize {
     source.as_bytes()[..offset].iter().filter(|byte| **byte == b'\n').count() + 1
 }
 
-/// Offsets at which `path` (`std::fs`, `raft::`) stands as a path of its own: not inside a longer
-/// name, nor behind `::`.
+/// Offsets at which `path` (`std::fs`, `raft::`) begins a path: it is not part of a longer name and
+/// does not follow `::`.
 pub(crate) fn path_uses(code: &str, path: &str) -> Vec<usize> {
     code.match_indices(path)
         .map(|(at, _)| at)
@@ -93,8 +93,7 @@ fn expand(prefix: &str, tree: &str, emit: &mut impl FnMut(String)) {
     }
 }
 
-/// Where the item that begins with the attribute at `start` ends: behind its `;` or its closing
-/// brace.
+/// The end of the item whose attribute is at `start`: after its `;` or its closing brace.
 fn item_end(bytes: &[u8], start: usize) -> usize {
     let mut depth = 0_usize;
     let mut brackets = 0_usize;

@@ -1,9 +1,7 @@
-//! The workspace as cargo describes it, read once from `cargo metadata` and cut down to the parts
-//! that the rules need.
+//! The parts of `cargo metadata` that the rules need.
 //!
-//! Cargo is asked and manifests are not parsed, because only cargo resolves inheritance, renames
-//! and target tables. Third-party packages are kept too: the licence rule judges everything that a
-//! build would compile.
+//! Only cargo resolves inheritance, renames and target tables, so manifests are not parsed here.
+//! Third-party packages are included for the licence check.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -18,16 +16,16 @@ pub(crate) struct Workspace {
     /// Our own packages, in the order of their names.
     pub(crate) members: Vec<Package>,
     /// Everything else that `Cargo.lock` brings in.
-    pub(crate) foreign: Vec<Foreign>,
+    pub(crate) foreign: Vec<ThirdParty>,
 }
 
-/// One package of ours.
+/// A package of this workspace.
 #[derive(Debug, Default)]
 pub(crate) struct Package {
     pub(crate) name: String,
     pub(crate) version: String,
-    /// Folder of its `Cargo.toml`, relative to the root (`crates/node`).
-    pub(crate) folder: String,
+    /// The directory of its `Cargo.toml`, relative to the root (`crates/node`).
+    pub(crate) dir: String,
     pub(crate) dependencies: Vec<Dependency>,
     /// The feature table: feature name to what it switches on.
     pub(crate) features: BTreeMap<String, Vec<String>>,
@@ -43,7 +41,7 @@ pub(crate) struct EntryFile {
     pub(crate) kind: String,
 }
 
-/// One line of a dependency table of ours.
+/// A dependency of a workspace package.
 #[derive(Debug, Default)]
 pub(crate) struct Dependency {
     /// The package's own name, also if a manifest renames it.
@@ -55,21 +53,21 @@ pub(crate) struct Dependency {
     pub(crate) ours: bool,
 }
 
-/// A package that others wrote.
+/// A third-party package.
 #[derive(Debug, Default, Clone)]
-pub(crate) struct Foreign {
+pub(crate) struct ThirdParty {
     pub(crate) name: String,
     pub(crate) version: String,
     /// The SPDX expression of its manifest; empty when it gives none.
     pub(crate) licence: String,
-    /// Where it comes from, in cargo's words (`registry+https://…`); empty for a path.
+    /// Its source as cargo reports it (`registry+https://…`); empty for a path.
     pub(crate) source: String,
 }
 
-/// The folder of the workspace's `Cargo.toml`: the parent of this crate's folder.
+/// The workspace root: the parent of this crate's directory.
 ///
-/// `cargo run` sets a variable with the folder of now. The one of compile time may be another
-/// clone's, with a shared target folder.
+/// The path that `cargo run` sets at run time is preferred. With a shared target directory, the
+/// compile-time path can belong to another clone.
 pub(crate) fn root() -> PathBuf {
     let here = std::env::var_os("CARGO_MANIFEST_DIR")
         .map_or_else(|| PathBuf::from(env!("CARGO_MANIFEST_DIR")), PathBuf::from);
@@ -77,13 +75,13 @@ pub(crate) fn root() -> PathBuf {
 }
 
 impl Workspace {
-    /// Asks cargo. Fails when `Cargo.lock` is out of date, so that the gate never rewrites it.
+    /// Runs cargo. Fails if `Cargo.lock` is out of date, so that CI never rewrites it.
     pub(crate) fn load(root: &Path) -> Result<Workspace> {
         let output = Command::new("cargo")
             .args(["metadata", "--format-version", "1", "--locked", "--all-features"])
             .current_dir(root)
             .output()
-            .context("cargo does not start")?;
+            .context("cannot run cargo")?;
         if !output.status.success() {
             bail!("`cargo metadata --locked` failed:\n{}", String::from_utf8_lossy(&output.stderr));
         }
@@ -98,7 +96,7 @@ impl Workspace {
             if ours.contains(&text(&package["id"])) {
                 workspace.members.push(member(package, root));
             } else {
-                workspace.foreign.push(Foreign {
+                workspace.foreign.push(ThirdParty {
                     name: text(&package["name"]).to_owned(),
                     version: text(&package["version"]).to_owned(),
                     licence: text(&package["license"]).to_owned(),
@@ -113,7 +111,7 @@ impl Workspace {
 
 fn member(package: &Value, root: &Path) -> Package {
     let manifest = Path::new(text(&package["manifest_path"]));
-    let folder = relative(manifest.parent().unwrap_or(manifest), root);
+    let dir = relative(manifest.parent().unwrap_or(manifest), root);
     let dependencies = array(&package["dependencies"])
         .iter()
         .map(|dependency| Dependency {
@@ -142,7 +140,7 @@ fn member(package: &Value, root: &Path) -> Package {
     Package {
         name: text(&package["name"]).to_owned(),
         version: text(&package["version"]).to_owned(),
-        folder,
+        dir,
         dependencies,
         features,
         entry_files,
@@ -188,7 +186,7 @@ mod tests {
         assert_eq!(workspace.members.len(), 1);
         let node = &workspace.members[0];
         assert_eq!(
-            (node.folder.as_str(), node.entry_files[0].path.as_str()),
+            (node.dir.as_str(), node.entry_files[0].path.as_str()),
             ("crates/node", "crates/node/src/lib.rs")
         );
         assert_eq!(node.dependencies[0].kind, "normal");

@@ -96,7 +96,7 @@ impl Context {
     }
 }
 
-/// The usual extension of a script's language. A file without an extension is judged by its first
+/// The usual extension of a script's language. A file without an extension is classified by its first
 /// line.
 fn language(path: &str, text: &str) -> Option<&'static str> {
     let interpreter = || text.lines().next()?.strip_prefix("#!")?.rsplit(['/', ' ']).next();

@@ -22,12 +22,12 @@ const LEFTOVER: Duration = Duration::from_secs(5);
 /// Lines in flight between a command and our output.
 const LINES: usize = 1024;
 
-/// Runs `words` in `folder` and calls `read` with every line. An error describes how the command
+/// Runs `words` in `dir` and calls `read` with every line. An error describes how the command
 /// failed.
 pub(super) fn run(
     words: &[String],
     environment: &[(String, String)],
-    folder: &Path,
+    dir: &Path,
     limit: Duration,
     mut read: impl FnMut(&str),
 ) -> Result<()> {
@@ -39,7 +39,7 @@ pub(super) fn run(
     let mut child = command
         .args(arguments)
         .envs(environment.iter().map(|(name, value)| (name, value)))
-        .current_dir(folder)
+        .current_dir(dir)
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
@@ -50,7 +50,7 @@ pub(super) fn run(
     forward(child.stderr.take(), sender);
     let status = wait(&mut child, &lines, limit, |line| {
         read(line);
-        // If nobody reads our own output any more, the step still goes on.
+        // The step continues even if our own output is closed.
         let _ = writeln!(std::io::stdout(), "{line}");
     })?;
     match status {

@@ -113,7 +113,7 @@ fn three_cores() -> Vec<Step> {
     ]
 }
 
-/// Any change of timing gives a seed a different run, so these steps cannot judge a single change.
+/// Any change of timing gives a seed a different run, so these steps cannot assess a single change.
 fn simulation() -> Vec<Step> {
     vec![
         // From 150 seeds on, the simulator also checks its coverage expectations.

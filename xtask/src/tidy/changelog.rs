@@ -14,8 +14,7 @@ pub(super) fn check(tree: &Tree) -> Vec<Finding> {
     versions.sort_unstable();
     versions.dedup();
     let [version] = versions[..] else {
-        let message =
-            format!("our crates have the versions {versions:?}: each says `version.workspace = true`");
+        let message = format!("our crates have the versions {versions:?}: set `version.workspace = true`");
         return vec![Finding::new("Cargo.toml", 0, message)];
     };
     let page = tree.text(PAGE).unwrap_or_default();
@@ -34,7 +33,7 @@ pub(super) fn check(tree: &Tree) -> Vec<Finding> {
     }
     let mut report = |message: String| found.push(Finding::new(PAGE, 0, message));
     match newest {
-        None if unreleased_lines == 0 => report("say under `## [Unreleased]` what a user gets".to_owned()),
+        None if unreleased_lines == 0 => report("list the changes under `## [Unreleased]`".to_owned()),
         Some(released) if numbers(released) > numbers(version) => {
             report(format!("{released} is released, but the workspace's version is {version}: raise it"));
         }

@@ -1,7 +1,7 @@
-//! A page that a comment cites exists, and so does the heading that it names.
+//! Pages and headings that comments cite must exist.
 //!
-//! A citation is written so: the path in backticks, and then the heading between asterisks, as in
-//! *`docs/internals/protocol.md`, \*Sessions\*, rule 2*. It may go on in the next line.
+//! A citation is a path in backticks, optionally followed by a heading between asterisks, as in
+//! *`docs/internals/protocol.md`, \*Sessions\*, rule 2*. It can continue on the next line.
 
 use super::{Finding, Tree, links};
 use crate::source;
@@ -26,9 +26,9 @@ pub(super) fn check(tree: &Tree) -> Vec<Finding> {
                 found.push(Finding::new(path, line, format!("`{page}` is cited and does not exist")));
                 continue;
             };
-            let Some(heading) = heading_behind(&comments[end + 1..]) else { continue };
+            let Some(heading) = heading_after(&comments[end + 1..]) else { continue };
             if !links::prose(content).any(|(_, line)| title(line) == Some(heading.as_str())) {
-                let message = format!("`{page}` has no heading *{heading}*: mend the citation");
+                let message = format!("`{page}` has no heading *{heading}*: fix the citation");
                 found.push(Finding::new(path, line, message));
             }
         }
@@ -36,8 +36,8 @@ pub(super) fn check(tree: &Tree) -> Vec<Finding> {
     found
 }
 
-/// The words between asterisks right behind a path, if there are any.
-fn heading_behind(text: &str) -> Option<String> {
+/// The heading between asterisks that follows a path, if any.
+fn heading_after(text: &str) -> Option<String> {
     let text = text.strip_prefix(',')?.trim_start_matches([' ', '\n', '/', '!']);
     let (heading, _) = text.strip_prefix('*')?.split_once('*')?;
     let words = heading.lines().map(|line| line.trim_start_matches([' ', '/', '!']));

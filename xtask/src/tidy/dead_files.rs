@@ -1,4 +1,4 @@
-//! A Rust file that no target reaches is dead: it looks like code, and nothing compiles it.
+//! Every Rust file must belong to a target. Otherwise it is never compiled.
 
 use super::{Finding, Tree, modules};
 
@@ -9,14 +9,10 @@ pub(super) fn check(tree: &Tree) -> Vec<Finding> {
     let strangers: Vec<&str> = tree
         .ending("/Cargo.toml")
         .map(|(path, _)| path.trim_end_matches("Cargo.toml"))
-        .filter(|folder| {
-            tree.workspace.members.iter().all(|package| format!("{}/", package.folder) != **folder)
-        })
+        .filter(|dir| tree.workspace.members.iter().all(|package| format!("{}/", package.dir) != **dir))
         .collect();
     tree.rust()
-        .filter(|(path, _)| {
-            !reached.contains(*path) && !strangers.iter().any(|folder| path.starts_with(folder))
-        })
+        .filter(|(path, _)| !reached.contains(*path) && !strangers.iter().any(|dir| path.starts_with(dir)))
         .map(|(path, _)| {
             Finding::new(path, 0, "no target reaches this file: name it in a `mod`, or delete it")
         })

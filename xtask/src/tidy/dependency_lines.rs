@@ -1,4 +1,4 @@
-//! Every dependency is a decision: declared once, in the root manifest, and explained by a line in
+//! Every dependency is declared once, in the root manifest, and has a line in
 //! `docs/dependencies.md`.
 //!
 //! A line there begins with the package's name in backticks, in a list or a table: ``- `bytes` …``
@@ -19,13 +19,13 @@ pub(super) fn check(tree: &Tree) -> Vec<Finding> {
         for dependency in package.dependencies.iter().filter(|dependency| !dependency.ours) {
             if used.insert(dependency.name.as_str()) && !explained.contains(dependency.name.as_str()) {
                 let message = format!(
-                    "`{}` (used by {}) has no line: what for, licence, who keeps it",
+                    "`{}` (used by {}) has no line; add its purpose, licence and maintainer",
                     dependency.name, package.name
                 );
                 found.push(Finding::new(PAGE, 0, message));
             }
         }
-        let manifest = format!("{}/Cargo.toml", package.folder);
+        let manifest = format!("{}/Cargo.toml", package.dir);
         for (line, text) in own_versions(tree.text(&manifest).unwrap_or_default()) {
             let message =
                 format!("`{text}`: give the version in the root Cargo.toml, and here `.workspace = true`");

@@ -1,14 +1,15 @@
-//! The deterministic zone has no clock, thread, socket, file, environment or random source.
+//! The deterministic crates use no clock, thread, socket, file, environment or random source.
 //!
-//! This rule checks names in the code, outside of tests, and packages in the manifest. The same
-//! bans, with types resolved, stand in `deterministic.clippy.toml`. The rule also checks that each
-//! crate of the zone is under that file, because clippy reads only the nearest `clippy.toml`.
+//! This rule checks names in the code outside tests, and packages in the manifest.
+//! `deterministic.clippy.toml` has the same bans with resolved types. The rule also checks that
+//! each deterministic crate links to that file, because clippy reads only the nearest
+//! `clippy.toml`.
 
 use super::{Finding, Tree, modules};
 use crate::source;
 
-/// The crates of the zone (`ARCHITECTURE.md`).
-pub(super) const ZONE: &[&str] = &["proto", "storage", "directory", "checker", "node"];
+/// The deterministic crates (`ARCHITECTURE.md`).
+pub(super) const CRATES: &[&str] = &["proto", "storage", "directory", "checker", "node"];
 
 const BANS: &str = "deterministic.clippy.toml";
 
@@ -21,17 +22,17 @@ const PATHS: &[(&str, &str)] = &[
     ("std::thread", "the driver owns threads; waiting is an output now and an input later"),
     ("std::net", "addresses are text here; the driver owns sockets"),
     ("std::fs", "read and write through `storage::disk::Disk`"),
-    ("std::env", "settings are handed in at the start"),
+    ("std::env", "settings are passed in at startup"),
     ("std::process", "the driver owns the process"),
     ("std::hash::RandomState", "its order differs from run to run; use a BTreeMap"),
     ("std::collections::hash_map::RandomState", "its order differs from run to run; use a BTreeMap"),
-    ("rand::", "draw from the seeded generator that is handed in at the start"),
-    ("getrandom::", "draw from the seeded generator that is handed in at the start"),
-    ("tokio::", "the zone is synchronous"),
+    ("rand::", "use the seeded generator that is passed in at startup"),
+    ("getrandom::", "use the seeded generator that is passed in at startup"),
+    ("tokio::", "these crates are synchronous"),
     ("mio::", "the driver owns sockets"),
 ];
 
-/// Packages that the zone's manifests must not list outside of dev-dependencies.
+/// Packages that these crates may use only as dev-dependencies.
 const PACKAGES: &[&str] = &[
     "rand",
     "getrandom",
@@ -50,33 +51,33 @@ const PACKAGES: &[&str] = &[
 pub(super) fn check(tree: &Tree) -> Vec<Finding> {
     let mut found = Vec::new();
     let tests = modules::walk(tree).test_only;
-    for package in tree.workspace.members.iter().filter(|package| ZONE.contains(&package.name.as_str())) {
-        let sources = format!("{}/src/", package.folder);
+    for package in tree.workspace.members.iter().filter(|package| CRATES.contains(&package.name.as_str())) {
+        let sources = format!("{}/src/", package.dir);
         for (path, text) in tree.rust().filter(|(path, _)| path.starts_with(&sources)) {
             if !tests.contains(path) {
                 named_paths(path, text, &mut found);
             }
         }
-        let manifest = format!("{}/Cargo.toml", package.folder);
+        let manifest = format!("{}/Cargo.toml", package.dir);
         for dependency in package.dependencies.iter().filter(|dependency| dependency.kind != "dev") {
             if PACKAGES.contains(&dependency.name.as_str()) {
                 found.push(Finding::new(
                     &manifest,
                     0,
                     format!(
-                        "`{}` has no place in the deterministic zone: let the driver do it",
+                        "`{}` is not allowed in a deterministic crate; use it in the driver",
                         dependency.name
                     ),
                 ));
             }
         }
-        let clippy = format!("{}/clippy.toml", package.folder);
+        let clippy = format!("{}/clippy.toml", package.dir);
         if tree.text(&clippy).is_none_or(|text| Some(text) != tree.text(BANS)) {
             let link = format!("ln -s ../../{BANS} {clippy}");
             found.push(Finding::new(
                 &clippy,
                 0,
-                format!("the zone's lints are not switched on here: `{link}`"),
+                format!("the determinism lints are not enabled; run `{link}`"),
             ));
         }
     }
@@ -90,7 +91,7 @@ fn named_paths(path: &str, text: &str, found: &mut Vec<Finding>) {
         found.push(Finding::new(
             path,
             line,
-            format!("`{banned}` is named in the deterministic zone: {instead}"),
+            format!("`{banned}` is not allowed in a deterministic crate: {instead}"),
         ));
     };
     let imports = source::imports(&code);

@@ -1,10 +1,8 @@
-//! No file grows beyond what one idea needs: 550 lines of code outside of its tests. A file of
-//! tests alone may have 900.
+//! A file has at most 550 lines of code outside its tests. A file of tests alone may have 900.
 //!
-//! Comments and blank lines do not count: nobody should save on an explanation.
+//! Comments and blank lines do not count, so the limit does not discourage explanations.
 //!
-//! A ratchet: a file that is over the limit when the rule first reads it may be listed with its
-//! size. From then on it only shrinks.
+//! A file that was already over the limit can be listed with its size. It may then only shrink.
 
 use super::{Finding, Tree, modules};
 use crate::source;
@@ -26,9 +24,8 @@ pub(super) fn check(tree: &Tree) -> Vec<Finding> {
         let usual = if tests.contains(path) { TEST_LIMIT_LINES } else { LIMIT_LINES };
         let limit = OVERSIZE.iter().find(|(known, _)| *known == path).map_or(usual, |(_, size)| *size);
         if lines > limit {
-            let message = format!(
-                "{lines} lines of code, and {limit} is the limit: find the idea in it that wants a file of its own"
-            );
+            let message =
+                format!("{lines} lines of code, but the limit is {limit}; split the file by responsibility");
             found.push(Finding::new(path, 0, message));
         }
     }

@@ -1,5 +1,4 @@
-//! Every Rust file opens with a `//!` header of at least a sentence: what it is, why this way, what
-//! it does not do.
+//! Every Rust file begins with a `//!` header of at least one sentence that states its purpose.
 
 use super::{Finding, Tree};
 
@@ -17,10 +16,10 @@ pub(super) fn check(tree: &Tree) -> Vec<Finding> {
             found.push(Finding::new(
                 path,
                 1,
-                "open the file with a `//!` header: what it is, why this way, its invariants",
+                "begin the file with a `//!` header that states its purpose and invariants",
             ));
         } else if header.contains("Placeholder") {
-            found.push(Finding::new(path, 1, "the header is still a placeholder: say what the file is"));
+            found.push(Finding::new(path, 1, "the header is a placeholder; describe the file"));
         }
     }
     found

@@ -1,7 +1,7 @@
-//! A crate imports only from lower layers, and a few pairs never meet at all.
+//! A crate imports only from lower layers, and a few pairs must not depend on each other.
 //!
-//! The table is the one in `ARCHITECTURE.md`. Dev-dependencies obey it too: a test that needs a
-//! higher layer belongs to that layer.
+//! The table matches `ARCHITECTURE.md`. It applies to dev-dependencies too: a test that needs a
+//! higher layer belongs in that layer.
 
 use super::{Finding, Tree};
 
@@ -30,9 +30,9 @@ const NEVER: &[(&str, &str, &str)] =
 pub(super) fn check(tree: &Tree) -> Vec<Finding> {
     let mut found = Vec::new();
     for package in &tree.workspace.members {
-        let manifest = format!("{}/Cargo.toml", package.folder);
+        let manifest = format!("{}/Cargo.toml", package.dir);
         let layer = layer_of(&package.name);
-        if package.folder.starts_with("crates/") && layer.is_none() {
+        if package.dir.starts_with("crates/") && layer.is_none() {
             found.push(Finding::new(
                 &manifest,
                 0,

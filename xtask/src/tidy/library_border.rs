@@ -1,7 +1,7 @@
-//! Only the files in `crates/node/src/consensus/` name the consensus library and its satellites.
+//! Only files in `crates/node/src/consensus/` use the Raft library and its dependencies.
 //!
-//! So a replacement of the library changes one folder. And no code elsewhere, where the rules for
-//! it are not at hand, can parse a generated type from bytes that came from outside.
+//! Replacing the library then changes one directory, and no other code can parse its generated
+//! types from untrusted bytes.
 
 use super::{Finding, Tree};
 use crate::source;
@@ -28,14 +28,14 @@ pub(super) fn check(tree: &Tree) -> Vec<Finding> {
         for (at, name) in places {
             let line = source::line_of(&code, at);
             let message =
-                format!("`{name}` is named: only files in crates/node/src/consensus/ may; use our own types");
+                format!("`{name}` may be used only in crates/node/src/consensus/; use its wrappers");
             found.push(Finding::new(path, line, message));
         }
     }
     for package in tree.workspace.members.iter().filter(|package| package.name != "node") {
         for dependency in &package.dependencies {
             if PACKAGES.contains(&dependency.name.as_str()) {
-                let manifest = format!("{}/Cargo.toml", package.folder);
+                let manifest = format!("{}/Cargo.toml", package.dir);
                 found.push(Finding::new(
                     &manifest,
                     0,

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::{Finding, Tree};
 
 pub(super) fn check(tree: &Tree) -> Vec<Finding> {
-    let folders: BTreeSet<&str> =
+    let dirs: BTreeSet<&str> =
         tree.files.keys().flat_map(|path| path.match_indices('/').map(move |(at, _)| &path[..at])).collect();
     let mut found = Vec::new();
     for (path, text) in tree.ending(".md") {
@@ -19,11 +19,11 @@ pub(super) fn check(tree: &Tree) -> Vec<Finding> {
                 continue;
             };
             let page = tree.text(&target);
-            if page.is_none() && !folders.contains(target.as_str()) {
+            if page.is_none() && !dirs.contains(target.as_str()) {
                 found.push(Finding::new(
                     path,
                     line,
-                    format!("`{link}` leads nowhere: mend it, or write the page"),
+                    format!("`{link}` does not exist; fix the link or add the page"),
                 ));
             }
             if let Some(page) = page

@@ -1,11 +1,13 @@
-//! `cargo xtask tidy`: the rules of the house as a test.
+//! `cargo xtask tidy`: checks the repository's rules.
 //!
-//! A rule is a function from the [`Tree`] to findings, in a file of its own, with a unit test that
-//! shows it can fail. A finding names the place, the mistake, and the remedy. Rules read only the
+//! A rule is a function from the [`Tree`] to findings. Each has its own file and a unit test that
+//! shows it can fail. A finding names the location, the problem and the fix. Rules read only the
 //! tree in memory and write nothing.
 
 mod changelog;
 mod citations;
+mod code_references;
+mod core_imports;
 mod dead_files;
 mod dependency_lines;
 mod determinism;
@@ -18,6 +20,7 @@ mod links;
 mod modules;
 mod outside;
 mod planted;
+mod retired_terms;
 mod widths;
 mod words;
 
@@ -38,7 +41,7 @@ pub(crate) struct Tree {
     workspace: Workspace,
 }
 
-/// One broken rule at one place.
+/// A violation of a rule.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Finding {
     path: String,
@@ -59,15 +62,18 @@ const RULES: &[(&str, Rule)] = &[
     ("layers", layers::check),
     ("determinism", determinism::check),
     ("library border", library_border::check),
+    ("core imports", core_imports::check),
     ("planted bugs", planted::check),
     ("ignored tests", ignored_tests::check),
     ("headers", headers::check),
     ("file size", file_size::check),
     ("dead files", dead_files::check),
     ("words", words::check),
+    ("retired terms", retired_terms::check),
     ("dependency lines", dependency_lines::check),
     ("links", links::check),
     ("citations", citations::check),
+    ("code references", code_references::check),
     ("widths", widths::check),
     ("outside", outside::check),
     ("changelog", changelog::check),
@@ -149,7 +155,7 @@ impl Tree {
         self.workspace.members.push(Package {
             name: name.into(),
             version: "0.1.0".into(),
-            folder: format!("crates/{name}"),
+            dir: format!("crates/{name}"),
             dependencies,
             entry_files: vec![EntryFile { path: format!("crates/{name}/src/lib.rs"), kind: "lib".into() }],
             ..Package::default()

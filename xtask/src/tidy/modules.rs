@@ -1,8 +1,8 @@
-//! Follows `mod` items from every target's entry file, to find which files a build reaches and
-//! which only a test does.
+//! Follows `mod` items from every target's entry file, to find which files are compiled and which
+//! are compiled only for tests.
 //!
-//! Other rules use this; it finds nothing itself. It follows `mod a;`, `#[path = "…"]`, inline
-//! modules and `include!`.
+//! Other rules use this module; it reports nothing itself. It follows `mod a;`, `#[path = "…"]`,
+//! inline modules and `include!`.
 
 use std::collections::BTreeSet;
 
@@ -38,21 +38,21 @@ fn visit(tree: &Tree, path: &str, is_entry: bool, with_tests: bool, reached: &mu
     }
     let code = source::code(text);
     let code = if with_tests { code } else { source::without_tests(&code) };
-    let (folder, file) = path.rsplit_once('/').unwrap_or(("", path));
-    let own_folder = if is_entry || file == "mod.rs" {
-        folder.to_owned()
+    let (dir, file) = path.rsplit_once('/').unwrap_or(("", path));
+    let own_dir = if is_entry || file == "mod.rs" {
+        dir.to_owned()
     } else {
-        format!("{folder}/{}", file.trim_end_matches(".rs"))
+        format!("{dir}/{}", file.trim_end_matches(".rs"))
     };
-    for child in children(&code, text, folder, &own_folder) {
+    for child in children(&code, text, dir, &own_dir) {
         for candidate in child {
             visit(tree, &candidate, false, with_tests, reached);
         }
     }
 }
 
-/// For each `mod` item without a body and each `include!`, the paths at which it may lie.
-fn children(code: &str, text: &str, folder: &str, own_folder: &str) -> Vec<Vec<String>> {
+/// The candidate paths of each `include!` and each `mod` item without a body.
+fn children(code: &str, text: &str, dir: &str, own_dir: &str) -> Vec<Vec<String>> {
     let mut found = Vec::new();
     for at in source::path_uses(code, "mod") {
         let rest = code[at + "mod".len()..].trim_start();
@@ -62,16 +62,16 @@ fn children(code: &str, text: &str, folder: &str, own_folder: &str) -> Vec<Vec<S
             continue;
         }
         if let Some(path) = path_attribute(code, text, at) {
-            found.push(vec![join(folder, &path)]);
+            found.push(vec![join(dir, &path)]);
             continue;
         }
-        let inner = format!("{own_folder}{}", inline_parents(code, at));
+        let inner = format!("{own_dir}{}", inline_parents(code, at));
         found.push(vec![format!("{inner}/{name}.rs"), format!("{inner}/{name}/mod.rs")]);
     }
     for (at, _) in code.match_indices("include!(\"") {
         let start = at + "include!(\"".len();
         if let Some(length) = text[start..].find('"') {
-            found.push(vec![join(folder, &text[start..start + length])]);
+            found.push(vec![join(dir, &text[start..start + length])]);
         }
     }
     found
@@ -87,7 +87,7 @@ fn path_attribute(code: &str, text: &str, at: usize) -> Option<String> {
     Some(text[open..open + length].to_owned())
 }
 
-/// `/outer/inner` for a `mod` that stands inside inline modules.
+/// `/outer/inner` for a `mod` inside inline modules.
 fn inline_parents(code: &str, at: usize) -> String {
     let mut open: Vec<Option<String>> = Vec::new();
     for (index, letter) in code[..at].char_indices() {
@@ -106,8 +106,8 @@ fn inline_parents(code: &str, at: usize) -> String {
     open.into_iter().flatten().map(|name| format!("/{name}")).collect()
 }
 
-fn join(folder: &str, path: &str) -> String {
-    let mut parts: Vec<&str> = folder.split('/').filter(|part| !part.is_empty()).collect();
+fn join(dir: &str, path: &str) -> String {
+    let mut parts: Vec<&str> = dir.split('/').filter(|part| !part.is_empty()).collect();
     for part in path.split('/') {
         match part {
             ".." => drop(parts.pop()),

@@ -1,5 +1,4 @@
-//! The repository stands alone: none of its files points at a folder that a stranger who clones it
-//! does not have.
+//! The repository is self-contained: no file refers to a directory outside it.
 
 use super::{Finding, Tree};
 
@@ -12,9 +11,7 @@ pub(super) fn check(tree: &Tree) -> Vec<Finding> {
     for (path, text) in tree.files.iter().filter(|(path, _)| *path != THIS) {
         for (index, line) in text.lines().enumerate() {
             for place in PLACES.iter().filter(|place| line.contains(**place)) {
-                let message = format!(
-                    "`{place}` is outside of the repository: bring what is needed in, or say it here"
-                );
+                let message = format!("`{place}` is outside of the repository: remove the reference");
                 found.push(Finding::new(path, index + 1, message));
             }
         }

@@ -1,9 +1,9 @@
 //! The release binary cannot contain a planted bug.
 //!
-//! The bugs that prove the checkers are behind the feature `planted`. It is switched on by name
-//! only, in builds that go to a target folder of their own. Cargo joins the features of everything
-//! that it builds together. So no default feature and no dependency line (a dev-dependency neither)
-//! may ask for it, and the product's outer crates must not even have it.
+//! Planted bugs are behind the feature `planted`, which is enabled only on the command line. Cargo
+//! unifies the features of everything that it builds together. So no default feature and no
+//! dependency, not even a dev-dependency, may enable it, and the product's outer crates must not
+//! declare it.
 
 use std::collections::BTreeSet;
 
@@ -17,18 +17,15 @@ const HOMES: &[&str] = &["proto", "storage", "directory", "node", "sim"];
 pub(super) fn check(tree: &Tree) -> Vec<Finding> {
     let mut found = Vec::new();
     for package in &tree.workspace.members {
-        let manifest = format!("{}/Cargo.toml", package.folder);
+        let manifest = format!("{}/Cargo.toml", package.dir);
         let mut report = |message: String| found.push(Finding::new(&manifest, 0, message));
         if default_closure(package).iter().any(|feature| is_planted(feature)) {
-            report(format!(
-                "the default features of `{}` switch planted bugs on: take them out",
-                package.name
-            ));
+            report(format!("the default features of `{}` enable planted bugs; remove them", package.name));
         }
         for dependency in &package.dependencies {
             if dependency.features.iter().any(|feature| is_planted(feature)) {
                 report(format!(
-                    "the dependency on `{}` asks for `{FEATURE}`, and so does whatever is built with it: forward it in [features] instead",
+                    "the dependency on `{}` enables `{FEATURE}` for the whole build; forward it in [features] instead",
                     dependency.name
                 ));
             }
@@ -40,13 +37,13 @@ pub(super) fn check(tree: &Tree) -> Vec<Finding> {
                 .iter()
                 .any(|(name, on)| is_planted(name) || on.iter().any(|to| is_planted(to)))
         {
-            report(format!("`{}` must not know `{FEATURE}`: only {HOMES:?} may", package.name));
+            report(format!("`{}` must not declare `{FEATURE}`: only {HOMES:?} may", package.name));
         }
     }
     for (path, text) in tree.rust() {
-        let product = ["crates/cli/src/", "crates/server/src/"].iter().any(|folder| path.starts_with(folder));
+        let product = ["crates/cli/src/", "crates/server/src/"].iter().any(|dir| path.starts_with(dir));
         if product && text.contains("feature = \"planted\"") {
-            found.push(Finding::new(path, 0, "the product's outer crates must not know planted bugs"));
+            found.push(Finding::new(path, 0, "the product's outer crates must not refer to planted bugs"));
         }
     }
     found

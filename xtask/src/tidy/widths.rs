@@ -1,7 +1,7 @@
-//! Prose is 100 columns wide, in comments and in Markdown: a paragraph that is one long line can be
-//! read in few editors, and a change in it shows in no diff.
+//! Prose in comments and Markdown is at most 100 columns wide, so that it is readable in editors
+//! and diffs.
 //!
-//! Not meant: tables, code blocks, headings, lines of links, and a word that is longer by itself.
+//! Tables, code blocks, headings, lines of links and single long words are exempt.
 
 use super::{Finding, Tree, links};
 use crate::source;

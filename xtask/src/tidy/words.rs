@@ -1,19 +1,18 @@
-//! Words that do not belong here: names that say nothing, notes to self, and words that belittle
-//! the reader's trouble.
+//! Rejects meaningless module names, notes to self, and words that belittle the reader.
 
 use super::{Finding, Tree};
 use crate::source;
 
-/// A crate or module of this name becomes everybody's drawer.
+/// A crate or module with such a name collects unrelated code.
 const NAMES: &[&str] = &["util", "utils", "common", "helper", "helpers", "misc", "core-api"];
 
 /// Written in comments, prose and scripts, as whole words.
 const WORDS: &[(&str, &str)] = &[
     ("TODO", "do it, or file an issue"),
     ("FIXME", "fix it, or file an issue"),
-    ("XXX", "say what is wrong, or file an issue"),
-    ("simply", "it is never simple for the reader who looks it up"),
-    ("obviously", "then it need not be said"),
+    ("XXX", "describe the problem, or file an issue"),
+    ("simply", "omit it"),
+    ("obviously", "omit it"),
 ];
 
 /// This file must name what it forbids.
@@ -23,11 +22,11 @@ pub(super) fn check(tree: &Tree) -> Vec<Finding> {
     let mut found = Vec::new();
     for package in &tree.workspace.members {
         if NAMES.contains(&package.name.as_str()) {
-            let manifest = format!("{}/Cargo.toml", package.folder);
+            let manifest = format!("{}/Cargo.toml", package.dir);
             found.push(Finding::new(
                 &manifest,
                 0,
-                format!("`{}` is no name: say what it is for", package.name),
+                format!("`{}` is too vague; name the crate after its purpose", package.name),
             ));
         }
     }
@@ -43,7 +42,7 @@ pub(super) fn check(tree: &Tree) -> Vec<Finding> {
                     found.push(Finding::new(
                         path,
                         0,
-                        "this module's name says nothing: name the idea that it holds",
+                        "this module's name is too vague; name it after its purpose",
                     ));
                 }
                 source::comments(text)
