@@ -37,13 +37,11 @@ use crate::by_group::{GroupMap, GroupSet};
 use crate::by_id::IdMap;
 use crate::coordinator::blocking::BlockedClients;
 use crate::coordinator::connections::{Connection, OrderingClass, QueuedRequest, RequestPlan};
-use crate::coordinator::in_flight::{
-    LadderPosition, Observed, Part, PartOperation, RequestInFlight, behind, unsupported_level,
-};
+use crate::coordinator::in_flight::{Observed, Part, PartOperation, RequestInFlight, behind};
 use crate::coordinator::plan::{Gather, Operation};
 use crate::coordinator::reads::PendingReads;
 use crate::coordinator::tentative::{PendingWeakWrites, WeakWrite};
-use crate::coordinator::transactions::optimistic::{Crossings, ScriptHash, needs_copies};
+use crate::coordinator::transactions::optimistic::{Crossings, needs_copies};
 use crate::coordinator::transactions::two_phase::TwoPhaseCommits;
 use crate::coordinator::wait_command::Waits;
 use crate::coordinator::waiting::RequestPart;
@@ -58,7 +56,7 @@ use directory::routing::Routing;
 use proto::blocking::Blocking;
 use proto::command::{Command, InSession, Request};
 use proto::error::{ErrorKind, Failure};
-use proto::ids::{ConnectionId, CoordinatorId, GroupId, Incarnation, NodeId, RequestId};
+use proto::ids::{ConnectionId, CoordinatorId, Incarnation, RequestId};
 use proto::level::Level;
 use proto::limits::{DEFAULT_DEADLINE_MS, MAX_DEADLINE_MS};
 use proto::log_entry::EntryAction;
@@ -586,60 +584,6 @@ impl Coordinator {
         }
         if writes.is_empty() { self.begin_reads(id, 0) } else { self.begin_writes(id, writes) }
     }
-}
-
-/// Plans a request before it starts.
-pub(crate) fn planned(
-    me: NodeId,
-    seed: u64,
-    body: &Request,
-    routing: &Routing,
-) -> Result<RequestPlan, Failure> {
-    let (gather, operations) = plan::plan(&body.command, body.client.as_ref(), routing, seed)?;
-    let is_read = operations.iter().all(|(_, operation)| matches!(operation, Operation::Read(_)));
-    let ladder_position = LadderPosition::new(&body.ladder, &body.command, is_read, Mono::default())
-        .ok_or_else(|| unsupported_level(&body.command, &body.ladder))?;
-    let strongest = ladder_position.steps()[0].level;
-    let weakest = ladder_position.steps().last().map_or(strongest, |step| step.level);
-    if !is_read && weakest.is_weak() {
-        let replicas = |group: &GroupId| routing.replicas(*group).len();
-        let fewest = operations.iter().map(|(group, _)| replicas(group)).min().unwrap_or(1);
-        if usize::from(body.acks.unwrap_or(1)) > fewest {
-            return Err(invalid(format!(
-                "ACKS exceeds the shard's replica count ({fewest}); nothing was applied: use ACKS {fewest} or less"
-            )));
-        }
-    }
-    let ordering = match (is_read, strongest, weakest) {
-        (true, _, Level::Linearizable) => OrderingClass::Read,
-        (true, ..) => OrderingClass::OrderedRead,
-        (false, _, weakest) if !weakest.is_weak() => OrderingClass::Strong,
-        (false, strongest, _) if !strongest.is_weak() => OrderingClass::Either,
-        (false, ..) => {
-            let is_here = |group: &GroupId| routing.replicas(*group).contains(&me);
-            let keeps_order = ladder_position.steps().len() == 1
-                && body.session == InSession::Connection
-                // A write whose reply depends on the state may have to wait for its session. The
-                // replica would then accept later writes first.
-                && operations.iter().all(|(group, operation)| {
-                    let may_wait = matches!(operation, Operation::Write(write) if write.reply_depends_on_state());
-                    is_here(group) && (strongest == Level::Eventual || !may_wait)
-                });
-            OrderingClass::Weak(keeps_order.then_some(strongest))
-        }
-    };
-    let scripts = ScriptHash::of(body, routing);
-    Ok(RequestPlan {
-        scripts,
-        may_leave: false,
-        gather,
-        operations,
-        ordering,
-        ladder_position,
-        until: None,
-        blocker: None,
-        unfolded: None,
-    })
 }
 
 /// The certificate of a reply that is not about a single key.

@@ -12,11 +12,11 @@
 //! Invariant: the coordinator examines only the first queued request of a connection.
 
 use crate::coordinator::connections::{Connection, OrderingClass, QueuedRequest, RequestPlan};
-use crate::coordinator::in_flight::behind;
-use crate::coordinator::plan::Gather;
-use crate::coordinator::transactions::optimistic::needs_copies;
+use crate::coordinator::in_flight::{LadderPosition, behind, unsupported_level};
+use crate::coordinator::plan::{self, Gather, Operation};
+use crate::coordinator::transactions::optimistic::{ScriptHash, needs_copies};
 use crate::coordinator::write_channel::no_quorum;
-use crate::coordinator::{ClientReply, Coordinator, invalid, planned};
+use crate::coordinator::{ClientReply, Coordinator, invalid};
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
 use crate::tentative::watermarks::Watermarks;
@@ -24,7 +24,7 @@ use directory::routing::Routing;
 use proto::command::{Command, InSession, Request};
 use proto::error::{ErrorKind, Failure};
 use proto::hlc::Timestamp;
-use proto::ids::{ConnectionId, GroupId, RequestId};
+use proto::ids::{ConnectionId, GroupId, NodeId, RequestId};
 use proto::level::Level;
 use proto::limits::MAX_SESSION_DOTS;
 use proto::outcome::Outcome;
@@ -56,7 +56,7 @@ pub(crate) struct RequestPart {
 impl Coordinator {
     /// Starts a sub-request, or holds it until its session has no dots.
     pub(super) fn start_part(&mut self, mut part: RequestPart, now: Mono, routing: &Routing) {
-        let planned = planned(self.me.node(), self.seed, &part.body, routing);
+        let planned = plan_request(self.me.node(), self.seed, &part.body, routing);
         let mut planned = match planned {
             Ok(planned) => planned,
             Err(failure) => return self.reject_part(&part, failure),
@@ -149,7 +149,7 @@ impl Coordinator {
             let is_late = now >= due;
             let planned = match connection.planned.take() {
                 Some(planned) => Ok(planned),
-                None => planned(self.me.node(), self.seed, body, routing),
+                None => plan_request(self.me.node(), self.seed, body, routing),
             };
             let mut planned = match planned {
                 Ok(planned) if is_late => {
@@ -331,4 +331,53 @@ fn unresolved_dependencies() -> Failure {
         ErrorKind::NoQuorum,
         "this session depends on tentative writes that were not resolved before the deadline; nothing was applied: retry when the nodes are reachable again, or write in a new session",
     )
+}
+
+/// Plans a request before it starts.
+fn plan_request(me: NodeId, seed: u64, body: &Request, routing: &Routing) -> Result<RequestPlan, Failure> {
+    let (gather, operations) = plan::plan(&body.command, body.client.as_ref(), routing, seed)?;
+    let is_read = operations.iter().all(|(_, operation)| matches!(operation, Operation::Read(_)));
+    let ladder_position = LadderPosition::new(&body.ladder, &body.command, is_read, Mono::default())
+        .ok_or_else(|| unsupported_level(&body.command, &body.ladder))?;
+    let strongest = ladder_position.steps()[0].level;
+    let weakest = ladder_position.steps().last().map_or(strongest, |step| step.level);
+    if !is_read && weakest.is_weak() {
+        let replicas = |group: &GroupId| routing.replicas(*group).len();
+        let fewest = operations.iter().map(|(group, _)| replicas(group)).min().unwrap_or(1);
+        if usize::from(body.acks.unwrap_or(1)) > fewest {
+            return Err(invalid(format!(
+                "ACKS exceeds the shard's replica count ({fewest}); nothing was applied: use ACKS {fewest} or less"
+            )));
+        }
+    }
+    let ordering = match (is_read, strongest, weakest) {
+        (true, _, Level::Linearizable) => OrderingClass::Read,
+        (true, ..) => OrderingClass::OrderedRead,
+        (false, _, weakest) if !weakest.is_weak() => OrderingClass::Strong,
+        (false, strongest, _) if !strongest.is_weak() => OrderingClass::Either,
+        (false, ..) => {
+            let is_here = |group: &GroupId| routing.replicas(*group).contains(&me);
+            let keeps_order = ladder_position.steps().len() == 1
+                && body.session == InSession::Connection
+                // A write whose reply depends on the state may have to wait for its session. The
+                // replica would then accept later writes first.
+                && operations.iter().all(|(group, operation)| {
+                    let may_wait = matches!(operation, Operation::Write(write) if write.reply_depends_on_state());
+                    is_here(group) && (strongest == Level::Eventual || !may_wait)
+                });
+            OrderingClass::Weak(keeps_order.then_some(strongest))
+        }
+    };
+    let scripts = ScriptHash::of(body, routing);
+    Ok(RequestPlan {
+        scripts,
+        may_leave: false,
+        gather,
+        operations,
+        ordering,
+        ladder_position,
+        until: None,
+        blocker: None,
+        unfolded: None,
+    })
 }

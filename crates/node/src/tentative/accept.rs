@@ -110,8 +110,8 @@ impl Tentative {
         if let Some(known) = client.as_ref().and_then(|client| machine.dedup.repeated(client)) {
             return Err(NotAccepted::Rejected(known));
         }
-        if let Some(refusal) = ctx.rejection_of(write) {
-            return Err(refusal.failure().into());
+        if let Some(rejection) = ctx.rejection_of(write) {
+            return Err(rejection.failure().into());
         }
         if !shard.holdings.has_room() {
             return Err(shard_is_full().into());

@@ -156,8 +156,8 @@ impl Tentative {
         write: &Write,
         client: Option<&ClientRequestId>,
     ) -> Result<Vec<Write>, Failure> {
-        if let Some(refusal) = ctx.rejection_of(write) {
-            return Err(refusal.failure());
+        if let Some(rejection) = ctx.rejection_of(write) {
+            return Err(rejection.failure());
         }
         if !self.hints.has_room() {
             return Err(no_room());
