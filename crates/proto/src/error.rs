@@ -6,11 +6,8 @@
 //! the kind. An unknown outcome is never reported as another kind.
 //!
 //! Errors of the command itself (wrong type, not an integer) are replies (`Reply::Error`).
-//!
-//! Replicas store the three standard failures of [`Failure`] in the dedup table, which state
-//! digests cover. Their messages must therefore be identical in all releases that can share a
-//! cluster.
 
+use crate::stored_errors;
 use serde::{Deserialize, Serialize};
 
 /// The kind of a failure, which determines the remedy.
@@ -60,11 +57,16 @@ impl Failure {
         Failure { kind, message: message.into() }
     }
 
+    /// The message as a frontend returns it to a client.
+    pub fn client_message(&self) -> &str {
+        stored_errors::for_client(&self.message)
+    }
+
     /// The write would grow the data, and the memory limit is reached.
     pub fn out_of_memory() -> Failure {
         Failure::new(
             ErrorKind::OutOfMemory,
-            "the memory limit is reached and this write would grow the data; delete keys, or raise --memory-limit",
+            stored_errors::OUT_OF_MEMORY,
         )
     }
 
@@ -72,7 +74,7 @@ impl Failure {
     pub fn disk_full() -> Failure {
         Failure::new(
             ErrorKind::DiskFull,
-            "the disk of the shard's leader is nearly full and this write would grow the data; nothing was applied: make space on the file system of its data folder, or delete keys",
+            stored_errors::DISK_FULL,
         )
     }
 
@@ -80,7 +82,7 @@ impl Failure {
     pub fn unknown() -> Failure {
         Failure::new(
             ErrorKind::Unknown,
-            "the deadline passed after the write was handed over; it may have been applied, or may yet be: read before you repeat it, or number your writes (WITH … ID)",
+            stored_errors::UNKNOWN,
         )
     }
 }

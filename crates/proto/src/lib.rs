@@ -33,6 +33,7 @@ pub mod script_header;
 pub mod session;
 pub mod slots;
 pub mod span;
+pub mod stored_errors;
 pub mod stream_id;
 pub mod subscribers;
 pub mod superseded;

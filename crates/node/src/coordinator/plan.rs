@@ -334,7 +334,7 @@ fn worst(failures: Vec<Failure>, some_applied: bool) -> Option<Failure> {
             ErrorKind::Unknown,
             format!(
                 "the command was applied on only some of its shards; read the keys before retrying; a failed shard reported: {}",
-                first.message
+                first.client_message()
             ),
         ));
     }

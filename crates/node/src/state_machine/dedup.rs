@@ -23,6 +23,7 @@ use proto::limits::{
     MAX_REPLIES_PER_CLIENT, MAX_REPLY_BYTES_PER_CLIENT,
 };
 use proto::log_entry::{ChannelPosition, ClientRequestId};
+use proto::stored_errors;
 use proto::outcome::Outcome;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -178,7 +179,7 @@ impl DedupTable {
         if row.is_some_and(|row| client.number < row.kept_from) {
             return Some(Outcome::Failed(Failure::new(
                 ErrorKind::Expired,
-                "this number is older than the 64 newest of its client, so it is not known any more whether it was applied; it is not applied now",
+                stored_errors::REQUEST_ID_EXPIRED,
             )));
         }
         let full = self.client_reply_bytes >= MAX_IDEMPOTENT_REPLY_BYTES
@@ -186,7 +187,7 @@ impl DedupTable {
         full.then(|| {
             Outcome::Failed(Failure::new(
                 ErrorKind::Retry,
-                "this shard remembers as many numbered clients as it can; use fewer client names, or wait until old ones are forgotten (10 minutes)",
+                stored_errors::TOO_MANY_CLIENTS,
             ))
         })
     }

@@ -19,6 +19,7 @@ use proto::ids::{GroupId, NodeId};
 use proto::limits::MAX_UNFINISHED_TRANSACTIONS;
 use proto::ops::Transaction;
 use proto::outcome::{Certificate, Outcome};
+use proto::stored_errors;
 use proto::reply::Reply;
 use proto::tentative::Dots;
 use proto::two_phase::{Commit, Prepare, TransactionId};
@@ -104,11 +105,6 @@ impl TwoPhase {
     }
 }
 
-/// The error for a part of a transaction that was aborted before the part arrived. Coordinators of
-/// all releases match this text.
-pub(crate) const TOO_LATE: &str =
-    "this transaction over several shards came too late; nothing of it was applied";
-
 fn refused(why: &str) -> (Outcome, Dots) {
     reached(Mark::TransactionRefused);
     (Outcome::Failed(Failure::new(ErrorKind::Retry, why)), Dots::NONE)
@@ -133,10 +129,10 @@ impl ShardMachine {
         let is_late = at > id.latest && !self.arbitration.planted.is(Planted::PreparesTooLate)
             || self.two_phase.refused.contains(&(id.latest, *id));
         if is_late {
-            return Some(TOO_LATE);
+            return Some(stored_errors::TRANSACTION_TOO_LATE);
         }
         // No leader proposes one meanwhile.
-        self.two_phase.prepared.is_some().then_some("another transaction is under way")
+        self.two_phase.prepared.is_some().then_some(stored_errors::TRANSACTION_IN_PROGRESS)
     }
 
     /// Prepares a part. The answer is 1, nil if something that was watched has changed, or a

@@ -68,7 +68,7 @@ impl Problem {
             ErrorKind::Unknown => (StatusCode::GATEWAY_TIMEOUT, "unknown"),
         };
         let maybe_applied = failure.kind == ErrorKind::Unknown;
-        Problem { maybe_applied, ..Problem::new(status, code, failure.message.clone()) }
+        Problem { maybe_applied, ..Problem::new(status, code, failure.client_message().to_owned()) }
     }
 }
 

@@ -44,7 +44,7 @@ pub(crate) fn class_of(kind: ErrorKind) -> OutcomeClass {
 
 /// The error reply for a failure. It starts with the code that clients match on.
 pub(crate) fn error_reply(failure: &Failure, level_chosen: bool) -> Reply {
-    let message = &failure.message;
+    let message = failure.client_message();
     Reply::error(match failure.kind {
         ErrorKind::Invalid => format!("ERR {message}"),
         ErrorKind::NoQuorum if level_chosen => format!("NOQUORUM {message}"),
