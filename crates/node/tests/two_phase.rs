@@ -242,6 +242,20 @@ fn a_transaction_outlasts_a_slow_network_within_its_deadline() {
 }
 
 /// Clients move amounts between accounts, each in another order, and others look at all of them.
+/// Preparing 32 shards one after the other takes longer than the first participant waits.
+#[test]
+fn a_transaction_over_many_shards_commits_on_a_slow_network() {
+    let mut cluster = started(3, 32);
+    cluster.delay_ms = 30;
+    let lines: Vec<String> = (0..100).map(|key| format!("INCR key{key}")).collect();
+    let lines: Vec<&str> = lines.iter().map(String::as_str).collect();
+    for count in 1..=2 {
+        let body = Request { deadline_ms: Some(10_000), ..transaction(vec![], &lines) };
+        let request = cluster.send_request(0, body);
+        assert_eq!(replies(cluster.outcome_of(0, request, "a transaction")), vec![Reply::Int(count); 100]);
+    }
+}
+
 #[test]
 fn transfers_that_cross_each_other_lose_nothing_and_nobody_sees_half_of_one() {
     let mut cluster = started(3, 4);

@@ -8,7 +8,8 @@
 //! prepared after a moment, the coordinator gives that attempt up, and asks one shard after the
 //! other, in the order of their numbers. Nobody waits in a circle then. Its next transactions ask
 //! in that order from their beginning, for a while. An attempt that a participant has aborted
-//! because it took too long is repeated, within the deadline.
+//! because it took too long is repeated, within the deadline. If that attempt was in order, the
+//! next one asks all shards at once, which takes one round instead of one per shard.
 //!
 //! Nothing behind a transaction begins on its connection until it is answered. If this node dies,
 //! the participants ask the shard that decides (`group::two_phase`).
@@ -169,6 +170,18 @@ impl Coordinator {
         self.attempt(flight_id, now);
     }
 
+    /// Abandons the current attempt, and asks all shards at once. If this attempt deadlocks, the
+    /// participants abort it, and the next one is in order again.
+    fn attempt_at_once(&mut self, flight_id: u64, now: Mono) {
+        self.forget_parts(flight_id);
+        self.tell_participants(flight_id, None);
+        if let Some(transacting) = self.two_phase.under_way.get_mut(&flight_id) {
+            (transacting.stage, transacting.is_in_order) = (Stage::Prepares, false);
+            transacting.attempt += 1;
+        }
+        self.attempt(flight_id, now);
+    }
+
     /// Hands the next shard its part.
     fn ask_next(&mut self, flight_id: u64) {
         let Some(transacting) = self.two_phase.under_way.get_mut(&flight_id) else { return };
@@ -229,7 +242,11 @@ impl Coordinator {
             (Stage::Prepares | Stage::Commits, Outcome::Failed(failure))
                 if transacting.may_repeat_after(failure) =>
             {
-                self.attempt_in_order(part.flight, now);
+                if transacting.is_in_order && failure.message == TOO_LATE {
+                    self.attempt_at_once(part.flight, now);
+                } else {
+                    self.attempt_in_order(part.flight, now);
+                }
             }
             (Stage::Prepares | Stage::Commits, _) => self.give_up_two_phase(part.flight, outcome.clone()),
             (Stage::Finishes, _) => {}
