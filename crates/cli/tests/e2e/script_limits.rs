@@ -1,9 +1,10 @@
 //! The limits of scripts on a real node: a script that exceeds one returns an error, writes
 //! nothing, and leaves the node serving.
 
+use crate::support::PATIENCE;
 use crate::support::harness::TestCluster;
-use client::Reply;
 use client::blocking::Client;
+use client::{Options, Reply};
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
 
@@ -11,7 +12,9 @@ use std::net::TcpStream;
 fn node() -> (TestCluster, Client) {
     let flags = ["--script-budget", "5000000", "--shards", "1", "--cores", "1"];
     let cluster = TestCluster::start_with(1, |plan| plan.flags.extend(flags.map(Into::into)));
-    let client = cluster.client();
+    // On a busy machine a script can outlast the default attempt, and each retry would run it again.
+    let options = Options { deadline: PATIENCE, attempt: PATIENCE / 2, ..Options::default() };
+    let client = Client::connect(&cluster.addresses(), options).expect("a client");
     (cluster, client)
 }
 
