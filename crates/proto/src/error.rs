@@ -64,25 +64,16 @@ impl Failure {
 
     /// The write would grow the data, and the memory limit is reached.
     pub fn out_of_memory() -> Failure {
-        Failure::new(
-            ErrorKind::OutOfMemory,
-            stored_errors::OUT_OF_MEMORY,
-        )
+        Failure::new(ErrorKind::OutOfMemory, stored_errors::OUT_OF_MEMORY)
     }
 
     /// The write would grow the data, and the disk is nearly full.
     pub fn disk_full() -> Failure {
-        Failure::new(
-            ErrorKind::DiskFull,
-            stored_errors::DISK_FULL,
-        )
+        Failure::new(ErrorKind::DiskFull, stored_errors::DISK_FULL)
     }
 
     /// The write may or may not have been applied.
     pub fn unknown() -> Failure {
-        Failure::new(
-            ErrorKind::Unknown,
-            stored_errors::UNKNOWN,
-        )
+        Failure::new(ErrorKind::Unknown, stored_errors::UNKNOWN)
     }
 }

@@ -23,8 +23,8 @@ use proto::limits::{
     MAX_REPLIES_PER_CLIENT, MAX_REPLY_BYTES_PER_CLIENT,
 };
 use proto::log_entry::{ChannelPosition, ClientRequestId};
-use proto::stored_errors;
 use proto::outcome::Outcome;
+use proto::stored_errors;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -184,12 +184,7 @@ impl DedupTable {
         }
         let full = self.client_reply_bytes >= MAX_IDEMPOTENT_REPLY_BYTES
             || (row.is_none() && self.clients.len() >= MAX_IDEMPOTENT_CLIENTS);
-        full.then(|| {
-            Outcome::Failed(Failure::new(
-                ErrorKind::Retry,
-                stored_errors::TOO_MANY_CLIENTS,
-            ))
-        })
+        full.then(|| Outcome::Failed(Failure::new(ErrorKind::Retry, stored_errors::TOO_MANY_CLIENTS)))
     }
 
     /// Records the outcome of an idempotent write at commit timestamp `at`.

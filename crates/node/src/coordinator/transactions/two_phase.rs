@@ -9,7 +9,8 @@
 //! participants have prepared after a short time, the coordinator aborts the attempt and prepares
 //! the shards one at a time, in shard order, which cannot deadlock. For a while, its later
 //! transactions use that order from the start. An attempt that a participant aborted for taking too
-//! long is retried within the deadline.
+//! long is retried within the deadline. If that attempt was in order, the
+//! next one asks all shards at once, which takes one round instead of one per shard.
 //!
 //! Later requests of the connection wait until the transaction completes. If this node fails, the
 //! participants query the deciding shard (`group::two_phase`).
@@ -21,7 +22,6 @@ use crate::marks::{Mark, reached};
 use crate::planted::Planted;
 use crate::resources::disk_health::no_room;
 use crate::resources::outbox::Outbox;
-use crate::state_machine::two_phase::TOO_LATE;
 use directory::routing::Routing;
 use proto::error::{ErrorKind, Failure};
 use proto::hlc::Timestamp;
@@ -30,6 +30,7 @@ use proto::log_entry::EntryAction;
 use proto::outcome::Outcome;
 use proto::peer::Message;
 use proto::reply::Reply;
+use proto::stored_errors::TRANSACTION_TOO_LATE;
 use proto::tentative::Dots;
 use proto::time::Mono;
 use proto::two_phase::{TransactionId, TwoPhaseStep};
@@ -77,7 +78,7 @@ struct Transacting {
 impl Transacting {
     /// Any retryable failure is worth a second attempt. Only an abort for slowness is worth more.
     fn may_repeat_after(&self, failure: &Failure) -> bool {
-        let most = if failure.message == TOO_LATE { ATTEMPTS } else { 2 };
+        let most = if failure.message == TRANSACTION_TOO_LATE { ATTEMPTS } else { 2 };
         failure.kind == ErrorKind::Retry && self.attempt + 1 < most
     }
 }
@@ -175,6 +176,18 @@ impl Coordinator {
         self.attempt(flight_id, now);
     }
 
+    /// Abandons the current attempt, and asks all shards at once. If this attempt deadlocks, the
+    /// participants abort it, and the next one is in order again.
+    fn attempt_at_once(&mut self, flight_id: u64, now: Mono) {
+        self.forget_parts(flight_id);
+        self.tell_participants(flight_id, None);
+        if let Some(transacting) = self.two_phase.in_progress.get_mut(&flight_id) {
+            (transacting.stage, transacting.is_in_order) = (Stage::Prepares, false);
+            transacting.attempt += 1;
+        }
+        self.attempt(flight_id, now);
+    }
+
     /// Hands the next shard its part.
     fn ask_next(&mut self, flight_id: u64) {
         let Some(transacting) = self.two_phase.in_progress.get_mut(&flight_id) else { return };
@@ -240,7 +253,11 @@ impl Coordinator {
             (Stage::Prepares | Stage::Commits, Outcome::Failed(failure))
                 if transacting.may_repeat_after(failure) =>
             {
-                self.attempt_in_order(part.flight, now);
+                if transacting.is_in_order && failure.message == TRANSACTION_TOO_LATE {
+                    self.attempt_at_once(part.flight, now);
+                } else {
+                    self.attempt_in_order(part.flight, now);
+                }
             }
             (Stage::Prepares | Stage::Commits, _) => self.give_up_two_phase(part.flight, outcome.clone()),
             (Stage::Finishes, _) => {}
