@@ -27,44 +27,13 @@
 //! Invariant: a run is a function of its seed. Nothing here reads a clock, a file, an address or
 //! the order of a hash map.
 
-pub mod aims;
-pub mod batch;
-mod body;
-mod catch_up;
-mod client_transport;
-pub mod clocks;
-pub mod cores;
+pub mod checkers;
 pub mod coverage;
-mod describe;
 pub mod disasters;
-mod disk_faults;
 pub mod faults;
-pub mod founders;
-mod inject;
-pub mod judges;
-mod links;
-pub mod machine;
-pub mod members;
-mod moves;
-pub mod network;
-pub mod operations;
-pub mod overrides;
 pub mod params;
-#[cfg(feature = "planted")]
-pub mod planted_table;
-pub mod random;
-pub mod run;
-pub mod schedule;
-pub mod shrink;
-pub mod silent_link_faults;
-pub mod sim_disk;
+pub mod runner;
 pub mod stories;
-pub mod tentative_mix;
-mod together;
 pub mod trace;
-mod transacting;
-pub mod verdict;
-pub mod work_story;
 pub mod workload;
 pub mod world;
-pub mod write_gaps;

@@ -9,15 +9,13 @@
 //! This is the only file here that reads the real time, for measuring speed and for ending. The
 //! time never reaches a run. The arguments are in `arguments`.
 
-mod arguments;
-
-use arguments::{Wanted, usage};
-use sim::batch::{Sum, run_seeds};
-use sim::overrides::Overrides;
-use sim::run::{Ended, Options, run_changed};
-use sim::schedule::SECOND;
-use sim::shrink::shrink;
-use sim::verdict::Class;
+use sim::runner::arguments::{Wanted, usage};
+use sim::runner::batch::{Sum, run_seeds};
+use sim::params::overrides::Overrides;
+use sim::runner::{Ended, Options, run_changed};
+use sim::world::schedule::SECOND;
+use sim::runner::shrink::shrink;
+use sim::runner::verdict::Class;
 use std::io::{Write, stderr, stdout};
 use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
@@ -40,7 +38,7 @@ fn main() -> ExitCode {
     #[cfg(feature = "planted")]
     if let Some(bugs) = &wanted.planted_table {
         let is_over = |since: Instant| since.elapsed().as_secs() >= wanted.seconds;
-        sim::planted_table::print(
+        sim::runner::planted_table::print(
             bugs,
             &wanted.starts,
             wanted.seeds.unwrap_or(2_000),

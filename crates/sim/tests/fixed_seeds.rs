@@ -1,7 +1,7 @@
 //! A few whole simulations, so that `cargo test` exercises the cluster under random faults. CI and
 //! the soak run more seeds with the `sim` command.
 
-use sim::run::{Options, run};
+use sim::runner::{Options, run};
 
 fn passes(seed: u64) {
     let ended = run(seed, Options::default());

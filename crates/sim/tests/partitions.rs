@@ -1,9 +1,9 @@
 //! Writes go on soon whatever links are cut, as long as a majority is connected at all
-//! (`sim::write_gaps`).
+//! (`sim::runner::write_gaps`).
 
 #![allow(clippy::print_stdout)] // the figures are of use
 
-use sim::write_gaps::{Breakage, measure};
+use sim::runner::write_gaps::{Breakage, measure};
 
 const LIMIT_NS: u64 = 1_500_000_000;
 

@@ -4,8 +4,8 @@
 //! bugs. They run only in the soak. Each comment names the deterministic test that guards the bug;
 //! stories are in `crates/sim/tests/stories`.
 
-use sim::aims::Aim;
-use sim::run::{Options, run};
+use sim::params::aims::Aim;
+use sim::runner::{Options, run};
 
 fn passes(seed: u64) {
     passes_in(seed, Options::default());

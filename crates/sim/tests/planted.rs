@@ -13,11 +13,11 @@
 #![cfg(feature = "planted")]
 
 use node::planted::Planted;
-use sim::aims::Aim;
-use sim::overrides::Overrides;
-use sim::run::{Options, run, run_changed};
-use sim::shrink::shrink;
-use sim::verdict::Failure;
+use sim::params::aims::Aim;
+use sim::params::overrides::Overrides;
+use sim::runner::{Options, run, run_changed};
+use sim::runner::shrink::shrink;
+use sim::runner::verdict::Failure;
 
 /// How many seeds a bug may need, from its noted one on.
 const SEEDS: u64 = 25;

@@ -2,7 +2,7 @@
 //! agree in every line of their traces. Otherwise something in the core, or here, reads a clock, an
 //! address or the order of a hash map, and no failure could be shown a second time.
 
-use sim::run::{Options, run};
+use sim::runner::{Options, run};
 
 fn lines(seed: u64, is_short: bool) -> (u64, String) {
     let ended = run(seed, Options { with_lines: true, is_short, ..Options::default() });

@@ -1,8 +1,8 @@
 //! The log for ShiViz is right about what could have caused what. The clock of one host rises by
 //! one with each event, and a receipt's clock has everything that its sending's had.
 
-use sim::overrides::Overrides;
-use sim::run::{Options, run_changed};
+use sim::params::overrides::Overrides;
+use sim::runner::{Options, run_changed};
 use std::collections::BTreeMap;
 
 type Clock = BTreeMap<String, u64>;

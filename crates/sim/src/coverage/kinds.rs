@@ -2,7 +2,7 @@
 //! variant of any of these types does not compile here until it has a name.
 
 use crate::faults;
-use crate::network::Shape;
+use crate::world::network::Shape;
 use node::event::Event as Observation;
 use node::kinds;
 use node::kinds::MessageKind;

@@ -13,8 +13,8 @@ mod expected;
 mod kinds;
 
 use crate::faults;
-use crate::judges::{VERDICTS, Verdicts};
-use crate::network::Shape;
+use crate::checkers::{VERDICTS, Verdicts};
+use crate::world::network::Shape;
 use kinds::{AnswerKind, CommandKind, EventKind, FaultKind, ShapeKind};
 use node::event::Event as Observation;
 use node::kinds::MessageKind;

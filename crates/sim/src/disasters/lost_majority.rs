@@ -5,11 +5,11 @@
 //! others has.
 
 use super::{until, work};
-use crate::cores::Node;
+use crate::world::cores::Node;
 use crate::coverage::Mishap;
-use crate::random::Random;
-use crate::schedule::{Instant, SECOND};
-use crate::verdict::Failure;
+use crate::world::random::Random;
+use crate::world::schedule::{Instant, SECOND};
+use crate::runner::verdict::Failure;
 use crate::world::{World, id_of};
 use directory::state::Change;
 use node::io::Input;

@@ -11,10 +11,10 @@ mod backups;
 mod lost_majority;
 mod restored;
 
-use crate::judges::judge_history;
-use crate::random::Random;
-use crate::schedule::{MILLISECOND, SECOND};
-use crate::verdict::Failure;
+use crate::checkers::judge_history;
+use crate::world::random::Random;
+use crate::world::schedule::{MILLISECOND, SECOND};
+use crate::runner::verdict::Failure;
 use crate::workload::Workload;
 use crate::world::World;
 use std::fmt;

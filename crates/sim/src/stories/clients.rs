@@ -10,7 +10,7 @@
 
 use super::cluster::Cluster;
 use super::{show, words};
-use crate::schedule::{MILLISECOND, SECOND};
+use crate::world::schedule::{MILLISECOND, SECOND};
 use bytes::Bytes;
 use node::io::Input;
 use proto::command::{InSession, Request};

@@ -13,12 +13,12 @@
 use super::clients::Clients;
 use super::links::Links;
 use super::words;
-use crate::clocks::Clocks;
-use crate::cores::{Cores, Node};
-use crate::founders;
-use crate::machine::{Machine, Process, Program, lane_index};
-use crate::random::Random;
-use crate::schedule::{Instant, MILLISECOND, SECOND, Schedule};
+use crate::world::clocks::Clocks;
+use crate::world::cores::{Cores, Node};
+use crate::world::bootstrap;
+use crate::world::machine::{Machine, Process, Program, lane_index};
+use crate::world::random::Random;
+use crate::world::schedule::{Instant, MILLISECOND, SECOND, Schedule};
 use crate::world::{id_of, number_of};
 use bytes::Bytes;
 use directory::founding::FoundingSet;

@@ -194,7 +194,7 @@ impl Cluster {
         let at = self.machines.iter().position(|machine| machine.core().is_some()).ok_or("no node runs")?;
         let directory = self.machines[at].core().ok_or("no node runs")?.first().directory();
         let placement = directory.membership.groups.get(&group).ok_or("no such shard")?;
-        let change = crate::moves::exchange(group, placement, from, to).ok_or("that cannot move")?;
+        let change = crate::faults::replica_moves::exchange(group, placement, from, to).ok_or("that cannot move")?;
         self.enqueue(at, Input::Change { change });
         self.run(LATENCY_NS)
     }

@@ -9,9 +9,9 @@
 
 use super::cluster::{Cluster, DISK_JOB_NS};
 use super::words;
-use crate::disk_faults;
-use crate::schedule::MILLISECOND;
-use crate::sim_disk::SimDisk;
+use crate::faults::disk;
+use crate::world::schedule::MILLISECOND;
+use crate::world::disk::SimDisk;
 use node::io::Input;
 use storage::disk::{Disk, DiskOp};
 

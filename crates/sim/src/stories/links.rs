@@ -13,8 +13,8 @@
 
 use super::cluster::{Cluster, Event};
 use super::words::Meant;
-use crate::machine::Program;
-use crate::schedule::MILLISECOND;
+use crate::world::machine::Program;
+use crate::world::schedule::MILLISECOND;
 use crate::world::{id_of, number_of};
 use bytes::Bytes;
 use node::io::Input;

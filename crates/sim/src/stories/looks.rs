@@ -5,7 +5,7 @@
 
 use super::cluster::{Cluster, SEGMENT_BYTES};
 use super::show;
-use crate::cores::Node;
+use crate::world::cores::Node;
 use bytes::Bytes;
 use proto::ids::{GroupId, Incarnation, LogIndex};
 use proto::log_entry::LogEntry;

@@ -4,9 +4,9 @@
 
 use super::cluster::Cluster;
 use super::words;
-use crate::founders;
-use crate::members::store_welcome;
-use crate::schedule::{MILLISECOND, SECOND};
+use crate::world::bootstrap;
+use crate::faults::membership::store_welcome;
+use crate::world::schedule::{MILLISECOND, SECOND};
 use crate::world::id_of;
 use directory::founding::Founder;
 use directory::moves::obstacles;

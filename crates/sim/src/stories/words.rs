@@ -1,6 +1,6 @@
 //! The words of the language: nodes, spans of time, directions, settings.
 
-use crate::schedule::{MILLISECOND, SECOND};
+use crate::world::schedule::{MILLISECOND, SECOND};
 
 /// The word for messages of all kinds.
 const ALL: &str = "all";

@@ -1,0 +1,194 @@
+//! Sets, lists and hashes hold what follows from the log (`collections`). So do streams: every
+//! entry that was appended is there, and a consumer was given it.
+//!
+//! The first replica that applies an entry is compared at once: each collection that the entries
+//! since the last look have touched must have the right contents. All other replicas are judged by
+//! being equal (`replicas`).
+//!
+//! Not here: answers to clients; registers, counters and strings, which are judged by their answers
+//! (`weak`).
+
+use super::collections::Collections;
+use crate::runner::verdict::Failure;
+use crate::world::id_of;
+use bytes::Bytes;
+use node::core::Core;
+use node::group::applied_entry::AppliedEntry;
+use proto::hlc::Timestamp;
+use proto::ids::{GroupId, LogIndex};
+use proto::log_entry::{ClientRequestId, EntryAction, LogEntry};
+use proto::ops::{ListWrite, Read, StreamRead, StreamWrite, Transaction, Write};
+use proto::reply::Reply;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// One shard, up to the newest entry that any replica has applied.
+#[derive(Default)]
+struct Shard {
+    applied: LogIndex,
+    last: Timestamp,
+    collections: Collections,
+    /// How many entries each stream got.
+    entries: BTreeMap<Bytes, usize>,
+    /// The streams since the last look.
+    appended: BTreeSet<Bytes>,
+    /// What waits for the outcome of a transaction over several shards.
+    prepared: Option<Transaction>,
+    /// The entries that have carried such a part out.
+    outcomes: BTreeSet<LogIndex>,
+    /// The judge has missed an entry, so nothing behind it is certain.
+    is_lost: bool,
+}
+
+impl Shard {
+    /// Operations that have taken effect together.
+    fn together(&mut self, client: Option<&ClientRequestId>, transaction: &Transaction) {
+        for write in transaction.writes().filter(|write| !is_of_queue(write)) {
+            if let Write::Stream(StreamWrite::Add { key, .. }) = write {
+                *self.entries.entry(key.clone()).or_default() += 1;
+                self.appended.insert(key.clone());
+            }
+            self.collections.strong(self.last, client, write);
+        }
+    }
+}
+
+/// The judge.
+#[derive(Default)]
+pub(super) struct Contents {
+    shards: BTreeMap<GroupId, Shard>,
+    moved: BTreeSet<GroupId>,
+    compared: u64,
+    /// Others have seen the first entries, so nothing can be said of the contents.
+    pub(super) began_before: bool,
+}
+
+fn wrong(explanation: String) -> Failure {
+    Failure::safety("collections hold what was put in and not taken out", explanation)
+}
+
+/// What clients take out of a queue is judged by their answers (`together`).
+fn is_of_queue(write: &Write) -> bool {
+    match write {
+        Write::List(ListWrite::Push { key, .. } | ListWrite::Pop { key, .. }) => key.ends_with(b"queue"),
+        Write::List(ListWrite::PopFirst { .. }) => true,
+        _ => false,
+    }
+}
+
+impl Contents {
+    /// Takes in an entry that a replica has applied.
+    pub(super) fn applied(&mut self, entry: &AppliedEntry) -> Result<(), Failure> {
+        let Some(data) = entry.data.as_ref().filter(|_| !self.began_before) else { return Ok(()) };
+        let shard = match self.shards.get_mut(&entry.group) {
+            Some(shard) => shard,
+            None if entry.group.shard().is_some() => {
+                let applied = LogIndex(entry.index.0 - 1);
+                self.shards.entry(entry.group).or_insert(Shard { applied, ..Shard::default() })
+            }
+            None => return Ok(()),
+        };
+        if entry.index <= shard.applied || shard.is_lost {
+            return Ok(());
+        }
+        shard.is_lost = entry.index.0 != shard.applied.0 + 1;
+        shard.applied = entry.index;
+        let decoded = if data.is_empty() { None } else { postcard::from_bytes::<LogEntry>(data).ok() };
+        let proposed = decoded.as_ref().map_or(Timestamp::ZERO, LogEntry::proposed);
+        shard.last = proposed.max(shard.last.next());
+        self.moved.insert(entry.group);
+        match (decoded, entry.decision) {
+            (Some(LogEntry::Write { action: EntryAction::Apply(write), .. }), _) if is_of_queue(&write) => {
+                Ok(())
+            }
+            (Some(LogEntry::Write { client, action: EntryAction::Apply(write), .. }), _) if entry.fresh => {
+                shard.collections.strong(shard.last, client.as_ref(), &write);
+                Ok(())
+            }
+            (Some(LogEntry::Write { client, action: EntryAction::Together(transaction), .. }), _)
+                if entry.fresh =>
+            {
+                shard.together(client.as_ref(), &transaction);
+                Ok(())
+            }
+            (Some(LogEntry::Write { action: EntryAction::Commit(part), .. }), _) if entry.fresh => {
+                shard.together(None, &part.transaction);
+                Ok(())
+            }
+            (Some(LogEntry::Write { action: EntryAction::Prepare(part), .. }), _) if entry.fresh => {
+                shard.prepared = Some(part.transaction);
+                Ok(())
+            }
+            (Some(LogEntry::Decided { .. }), _) if entry.fresh => {
+                shard.outcomes.insert(entry.index);
+                let transaction = shard.prepared.take().unwrap_or_default();
+                shard.together(None, &transaction);
+                Ok(())
+            }
+            (Some(LogEntry::Tentative { operation, .. }), Some(decision)) => shard
+                .collections
+                .tentative(shard.last, &operation, decision.verdict)
+                .map_err(|why| wrong(format!("group {} index {}: {why}", entry.group, entry.index))),
+            _ => Ok(()),
+        }
+    }
+
+    /// Compares a node that has just applied entries before all others.
+    pub(super) fn look(&mut self, node: usize, core: &Core) -> Result<(), Failure> {
+        for group in std::mem::take(&mut self.moved) {
+            let Some(shard) = self.shards.get_mut(&group).filter(|shard| !shard.is_lost) else { continue };
+            for key in std::mem::take(&mut shard.appended) {
+                let group = Bytes::from_static(b"group");
+                let read = Read::Stream(StreamRead::PendingSummary { key: key.clone(), group });
+                let given = core.look(&read);
+                let length = core.look(&Read::Stream(StreamRead::Len { key: key.clone() }));
+                let expected = Reply::Int(shard.entries[&key] as i64);
+                let is_given =
+                    matches!(&given, Some(Reply::Array(parts)) if parts.first() == Some(&expected));
+                if given.is_some() && (!is_given || length.as_ref() != Some(&expected)) {
+                    return Err(wrong(format!(
+                        "stream {} got {expected:?} entries, has {length:?}, and gave {given:?}",
+                        key.escape_ascii()
+                    )));
+                }
+                self.compared += 1;
+            }
+            for (key, read) in shard.collections.take_touched() {
+                let Some(reply) = core.look(&read) else { continue };
+                self.compared += 1;
+                if let Some(why) = shard.collections.differs(&key, &reply) {
+                    let (node, key, index) = (id_of(node), key.escape_ascii(), shard.applied);
+                    return Err(wrong(format!(
+                        "node {node}, group {group}, index {index}, key {key}: {why}"
+                    )));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// After everything has come to rest: each push that was acknowledged took effect once.
+    pub(super) fn acknowledged(&self, pushes: &[(Bytes, Bytes)]) -> Result<(), Failure> {
+        if self.shards.values().any(|shard| shard.is_lost) {
+            return Ok(());
+        }
+        for (key, value) in pushes {
+            let count: u64 = self.shards.values().map(|shard| shard.collections.pushes(key, value)).sum();
+            if count != 1 {
+                let (key, value) = (key.escape_ascii(), value.escape_ascii());
+                let explanation = format!("{value} was pushed to {key}, and that took effect {count} times");
+                return Err(wrong(explanation));
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether this entry may have carried out a part of a transaction over several shards.
+    pub(super) fn may_be_outcome(&self, group: GroupId, index: LogIndex) -> bool {
+        self.shards.get(&group).is_none_or(|shard| shard.is_lost || shard.outcomes.contains(&index))
+    }
+
+    /// How often a collection was compared.
+    pub(super) fn compared(&self) -> u64 {
+        self.compared
+    }
+}

@@ -1,0 +1,46 @@
+//! Every key is linearizable, by both of the checker's judges.
+
+use crate::runner::verdict::Failure;
+use checker::{Class, History, Level, SearchLimits, check_history};
+
+/// How much search one key may cost. The limits are low, because the other judge needs no search
+/// and a batch judges thousands of keys.
+const LIMITS: SearchLimits = SearchLimits { operations: 600, steps: 100_000, cache_bytes: 16 << 20 };
+
+/// Counts of what was judged.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Judged {
+    /// Keys of the history.
+    pub keys: u64,
+    /// Keys on which only one judge reached a verdict.
+    pub by_one: u64,
+    /// Keys on which no judge reached a verdict.
+    pub by_none: u64,
+    /// Sequential reads that have their place in the one order of the cluster.
+    pub sequential_reads: u64,
+    /// Answers at weak levels that agree with their pasts and with the fates of tentative writes.
+    pub weak_answers: u64,
+}
+
+pub(super) fn check(history: &History) -> Result<Judged, Failure> {
+    let Ok(report) = check_history(history, Level::Linearizable, LIMITS) else {
+        // No operation was answered, so there is nothing to judge here. The liveness phase finds
+        // such a run.
+        return Ok(Judged::default());
+    };
+    let mut judged = Judged { keys: report.keys.len() as u64, ..Judged::default() };
+    for key in &report.keys {
+        let undecided = [&key.by_version, &key.by_search]
+            .into_iter()
+            .filter(|judgement| !judgement.is_legal() && judgement.violation().is_none())
+            .count();
+        judged.by_one += u64::from(undecided == 1);
+        judged.by_none += u64::from(undecided == 2);
+    }
+    match report.class() {
+        Class::Legal | Class::Undecided => Ok(judged),
+        Class::Violation | Class::JudgesDisagree => {
+            Err(Failure::safety("every key is linearizable", report.to_string()))
+        }
+    }
+}

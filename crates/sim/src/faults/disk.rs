@@ -1,0 +1,207 @@
+//! Disks that lose or change what was synced, and the operator who then does what the node's error
+//! message asks for.
+//!
+//! A machine is *hurt* from the damage until all its replicas are whole again. At most a minority
+//! of every group's replicas may be hurt at a time: more would lose data, whatever the program
+//! does. For the same reason no node loses data while it holds unresolved tentative writes. Those
+//! that only it held would rightly be gone.
+//!
+//! Bits flip anywhere but in the small files that name the node, and in the newest batch of the
+//! log. With nothing behind it, a batch that was damaged and one that a crash tore look alike
+//! (`docs/operations/disks.md`).
+
+use crate::coverage::Mishap;
+use crate::faults::Kind;
+use crate::world::random::Random;
+use crate::world::schedule::{MILLISECOND, SECOND};
+use crate::world::disk::SimDisk;
+use crate::runner::verdict::Failure;
+use crate::world::{Ending, Event, World};
+use storage::disk::Disk;
+use storage::folder::{self, Folder, Phase};
+
+impl World {
+    /// Cuts a machine's power, and takes all data or some bits from its disk. Does nothing if too
+    /// many machines are hurt already, or if this node is being rebuilt or holds unresolved
+    /// tentative writes.
+    pub(crate) fn hurt_disk(&mut self, node: usize, kind: Kind, length_ns: u64) {
+        if !self.may_hurt(node) {
+            return;
+        }
+        self.crash_for(node, true, length_ns);
+        let machine = &mut self.machines[node];
+        let what = if kind == Kind::LostDisk {
+            machine.is_hurt = true;
+            self.coverage.mishap(Mishap::DiskLost);
+            lose(&mut machine.disk).map(|()| "everything".to_owned())
+        } else {
+            let flipped = flip(&mut machine.disk, &mut machine.random);
+            machine.is_hurt = !flipped.is_empty();
+            self.coverage.mishap(Mishap::BitsFlipped);
+            Ok(flipped.join(", "))
+        };
+        match what {
+            Ok(what) => self.note(node, "loses", || what),
+            Err(error) => self.fail(Failure::crash(error.to_string())),
+        }
+    }
+
+    /// Sends the next batch of a machine's log to a wrong place on its disk. That shows only after
+    /// the next start, so the machine loses power, half a second later at the earliest. Only worlds
+    /// without weak levels have this: tentative writes that the node takes until then would be lost
+    /// with its memory.
+    pub(crate) fn misdirect(&mut self, node: usize, length_ns: u64) {
+        self.look_for_the_healed();
+        let (hurt, has_all_copies) = (self.hurt(), self.has_all_copies());
+        let machine = &mut self.machines[node];
+        let may = has_all_copies
+            && hurt < (self.params.replicas - 1) / 2
+            && !machine.is_hurt
+            && !self.params.workload.weak.is_on()
+            && machine.core().is_some_and(|core| core.rebuilding().next().is_none());
+        if may {
+            (machine.is_hurt, machine.is_misdirected) = (true, true);
+            machine.disk.misdirects_next = true;
+            self.coverage.mishap(Mishap::WriteMisdirected);
+            self.schedule.after(length_ns + SECOND / 2, Event::FaultEnds(Ending::PowerFails(node)));
+        }
+    }
+
+    /// Whether this machine may lose its data.
+    pub(crate) fn may_hurt(&mut self, node: usize) -> bool {
+        self.look_for_the_healed();
+        let machine = &self.machines[node];
+        self.hurt() < (self.params.replicas - 1) / 2
+            && !machine.is_hurt
+            && machine.core().is_some_and(|core| core.rebuilding().next().is_none() && core.undecided() == 0)
+            && self.has_all_copies()
+    }
+
+    fn hurt(&self) -> usize {
+        self.machines.iter().filter(|machine| machine.is_hurt).count()
+    }
+
+    /// Ends the state *hurt* of each machine whose replicas are all whole again.
+    pub(crate) fn look_for_the_healed(&mut self) {
+        for machine in self.machines.iter_mut().filter(|machine| !machine.is_lost) {
+            machine.is_hurt &= machine.is_misdirected
+                || machine.core().is_none_or(|core| core.rebuilding().next().is_some());
+        }
+    }
+
+    /// The node has refused to start on its damaged folder. Its operator runs `quartet rebuild` and
+    /// starts it again. One time in four the machine loses power meanwhile.
+    pub(crate) fn rebuild(&mut self, node: usize) {
+        let machine = &mut self.machines[node];
+        machine.is_misdirected = false;
+        let is_cut_short = machine.random.chance(1, 4);
+        let drawn = machine.random.bits();
+        let emptied = empty(&mut machine.disk, drawn, is_cut_short);
+        if is_cut_short {
+            machine.disk.crash(&mut machine.random);
+        }
+        self.coverage.mishap(Mishap::FolderEmptied);
+        self.note(node, "emptied", || if is_cut_short { "in part" } else { "" }.to_owned());
+        if let Err(why) = emptied {
+            self.fail(Failure::safety("a folder can be emptied", why));
+        }
+        self.start_after(node, 50 * MILLISECOND);
+    }
+}
+
+/// Does to a folder what `quartet rebuild` does.
+pub(crate) fn empty(disk: &mut SimDisk, drawn: u64, is_cut_short: bool) -> Result<(), String> {
+    let known = folder::load(disk).map_err(|error| error.to_string())?.unwrap_or(Folder::FIRST);
+    let emptied = known.emptied(drawn);
+    let mut steps = || {
+        folder::store(disk, &emptied)?;
+        let mut files = folder::to_set_aside(disk)?;
+        if is_cut_short {
+            files.truncate(files.len() / 2);
+        }
+        files.iter().try_for_each(|file| disk.remove(file))?;
+        if is_cut_short {
+            return Ok(());
+        }
+        disk.sync_folder()?;
+        folder::store(disk, &Folder { phase: Phase::Empty, ..emptied })
+    };
+    steps().map_err(|error: storage::disk::DiskError| error.to_string())
+}
+
+/// Removes everything but the small files that name the node.
+pub(crate) fn lose(disk: &mut SimDisk) -> Result<(), storage::disk::DiskError> {
+    for file in folder::to_set_aside(disk)? {
+        disk.remove(&file)?;
+    }
+    disk.sync_folder()
+}
+
+/// Flips up to three bits. Returns their places.
+fn flip(disk: &mut SimDisk, random: &mut Random) -> Vec<String> {
+    let mut files = folder::to_set_aside(disk).unwrap_or_default();
+    files.retain(|file| !disk.pages(file).is_empty());
+    let mut segments: Vec<String> =
+        files.iter().filter(|file| file.starts_with("log-") && file.len() == 30).cloned().collect();
+    // The newest two segments: a crash may have torn the beginning of the last one.
+    segments.reverse();
+    segments.truncate(2);
+    let mut flipped = Vec::new();
+    for _ in 0..random.between(1, 3) {
+        if files.is_empty() {
+            break;
+        }
+        let file = random.pick(&files).clone();
+        let pages = disk.pages(&file);
+        let offset = random.pick(&pages) + random.below(4_096);
+        let newest = segments.contains(&file).then(|| newest_frame(disk, &file, &pages));
+        if newest.is_none_or(|newest| offset < newest) {
+            disk.damage(&file, offset, 1 << random.below(8));
+            flipped.push(format!("{file} at {offset}"));
+        }
+    }
+    flipped
+}
+
+/// The offset at which the newest frame of a segment begins. A frame begins with the letters
+/// `QLFR`, and bytes 8 to 15 are its number (`docs/internals/formats/log.md`).
+fn newest_frame(disk: &mut SimDisk, file: &str, pages: &[u64]) -> u64 {
+    let numbered = pages.iter().filter_map(|page| {
+        let bytes = disk.read(file, *page, 16).ok()?;
+        let number: [u8; 8] = bytes.get(8..16)?.try_into().ok()?;
+        (bytes[..4] == *b"QLFR").then_some((u64::from_le_bytes(number), *page))
+    });
+    numbered.max().map_or(0, |(_, page)| page)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_newest_frame_is_found_among_those_of_an_earlier_life() {
+        let mut disk = SimDisk::default();
+        disk.create("log", 20_000).unwrap();
+        for (page, number) in [(4_096_u64, 7_u64), (8_192, 8), (12_288, 3)] {
+            let frame = [&b"QLFR\x01\0\x02\0"[..], &number.to_le_bytes()].concat();
+            disk.write("log", page, &frame).unwrap();
+        }
+        let pages = disk.pages("log");
+        assert_eq!(newest_frame(&mut disk, "log", &pages), 8_192);
+    }
+
+    #[test]
+    fn a_flipped_bit_survives_a_crash_and_is_one_bit() {
+        let mut disk = SimDisk::default();
+        disk.create("snapshot-1-9.qs", 0).unwrap();
+        disk.write("snapshot-1-9.qs", 0, &[7; 4_096]).unwrap();
+        disk.sync("snapshot-1-9.qs").unwrap();
+        disk.sync_folder().unwrap();
+        let mut random = Random::new(4);
+        let flipped = flip(&mut disk, &mut random).len() as u32;
+        disk.crash(&mut random);
+        let bytes = disk.read("snapshot-1-9.qs", 0, 9_999).unwrap();
+        let changed: u32 = bytes.iter().map(|byte| (byte ^ 7).count_ones()).sum();
+        assert!(changed == flipped && changed > 0);
+    }
+}

@@ -1,0 +1,239 @@
+//! Nodes that join, leave and are lost for good, and the operator who sees to it.
+//!
+//! In some worlds only a part of the nodes found the cluster. The others join while clients write.
+//! So a cluster grows from one node to three and more. Then nodes may leave: the operator drains
+//! one, removes it, and stops it. Or its machine is gone, and the operator removes it by force.
+//!
+//! The operator looks at the cluster about twice a second and does the next thing. What was begun
+//! before the healing must come to its end after it.
+//!
+//! Invariant: nodes join one after the other, so node number `n` (from 0) gets the id `n + 1`.
+
+use crate::world::cores::Node;
+use crate::coverage::Mishap;
+use crate::disasters::Disaster;
+use crate::world::bootstrap;
+use crate::params::Params;
+use crate::world::random::Random;
+use crate::world::schedule::{Instant, MILLISECOND};
+use crate::world::disk::SimDisk;
+use crate::runner::verdict::Failure;
+use crate::world::{Event, World, id_of};
+use directory::founding::{FoundingSet, StoredFounding};
+use directory::state::{Change, DirectoryState};
+use node::io::Input;
+use proto::ids::{Incarnation, LogIndex, NodeId};
+use std::fmt;
+use storage::identity::Identity;
+
+/// How nodes come and go in a world.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct MemberParams {
+    /// So many of the nodes join later. The others found the cluster.
+    pub newcomers: usize,
+    /// So many leave, or are lost.
+    pub leavers: usize,
+}
+
+impl MemberParams {
+    /// Draws them for a world that is drawn otherwise.
+    pub fn draw(random: &mut Random, params: &Params) -> MemberParams {
+        let may = params.moves.is_on && params.nodes >= 3 && params.disasters.at_end == Disaster::None;
+        if !may || !random.chance(1, 3) {
+            return MemberParams::default();
+        }
+        let founders = if random.chance(1, 2) { 1 } else { random.between(1, params.nodes as u64) as usize };
+        let spare = params.nodes.saturating_sub(params.replicas);
+        MemberParams { newcomers: params.nodes - founders, leavers: random.between(0, spare as u64) as usize }
+    }
+}
+
+impl fmt::Display for MemberParams {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if *self == MemberParams::default() {
+            return Ok(());
+        }
+        write!(f, ", {} nodes join later, {} go", self.newcomers, self.leavers)
+    }
+}
+
+/// What the operator has planned.
+#[derive(Debug)]
+pub(crate) struct Operator {
+    random: Random,
+    /// When the next node joins, or goes.
+    next: Instant,
+    /// The operator lets about a quarter of this pass between two nodes, in nanoseconds.
+    length_ns: u64,
+    /// How many nodes are still to go.
+    leavers: usize,
+    /// The node that is going.
+    going: Option<usize>,
+}
+
+impl Operator {
+    /// Plans to begin within the first seconds of a run.
+    pub(crate) fn new(mut random: Random, params: &Params, now: Instant) -> Operator {
+        let length_ns = params.safety_ns;
+        let next = now.after(random.between(length_ns / 60, length_ns / 6));
+        Operator { random, next, length_ns, leavers: params.members.leavers, going: None }
+    }
+
+    /// What is not done yet.
+    pub(crate) fn is_busy_with(&self) -> Option<usize> {
+        self.going
+    }
+}
+
+/// Gives the empty disk of a newcomer its identity and a copy of the directory.
+pub(crate) fn store_welcome(
+    disk: &mut SimDisk,
+    set: FoundingSet,
+    node: NodeId,
+    index: LogIndex,
+    directory: &DirectoryState,
+) {
+    let cluster = set.cluster;
+    let founding = StoredFounding { set, founded: true }.encode();
+    let identity = Identity { cluster, node, incarnation: Incarnation(0), cores: 1, founding };
+    let copy = storage::directory_copy::store_ops(index, &directory.encode());
+    storage::identity::store(disk, &identity).expect("a new disk takes files");
+    storage::disk::run(disk, &copy).expect("a new disk takes files");
+}
+
+impl World {
+    /// Begins the operator's work, if the world has some.
+    pub(crate) fn begin_members(&mut self) {
+        let first = self.params.founders();
+        for machine in &mut self.machines[first..] {
+            machine.is_outside = true;
+        }
+        if self.params.members != MemberParams::default() {
+            self.schedule.after(500 * MILLISECOND, Event::OperatorLooks);
+        }
+    }
+
+    /// The operator looks at the cluster.
+    pub(crate) fn operator_looks(&mut self) {
+        let span_ns = self.operator.random.between(300, 700) * MILLISECOND;
+        self.schedule.after(span_ns, Event::OperatorLooks);
+        let is_healed = self.plan.is_none();
+        let now = self.now();
+        let members: Vec<usize> = (0..self.nodes())
+            .filter(|node| self.machines[*node].core().is_some_and(|core| core.is_ready()))
+            .filter(|node| Some(*node) != self.operator.going)
+            .collect();
+        let Some(asked) = (!members.is_empty()).then(|| *self.operator.random.pick(&members)) else { return };
+        let (index, directory) = self.machines[asked].core().expect("it serves").first().directory_copy();
+        let directory = directory.clone();
+        if let Some(node) = self.operator.going {
+            return self.goes(node, asked, &directory);
+        }
+        if now < self.operator.next && !is_healed {
+            return;
+        }
+        if let Some(node) = self.machines.iter().position(|machine| machine.is_outside) {
+            self.joins(node, asked, index, &directory);
+        } else if self.operator.leavers > 0 && !is_healed {
+            self.chooses_leaver(&directory);
+        }
+    }
+
+    /// Lets a node join: the directory admits it, and it gets its identity and a copy.
+    fn joins(&mut self, node: usize, asked: usize, index: LogIndex, directory: &DirectoryState) {
+        let newcomer = founders::founder(node);
+        let Some(id) = directory.admitted(newcomer.id) else {
+            return self.enqueue(asked, Input::Change { change: Change::Admit { newcomer } });
+        };
+        if id != id_of(node) {
+            let what = format!("the newcomer {node} got the id {id}");
+            return self.fail(Failure::safety("ids are given out once and in order", what));
+        }
+        let set = self.machines[asked].core().expect("it serves").first().founding().clone();
+        let machine = &mut self.machines[node];
+        store_welcome(&mut machine.disk, set, id, index, directory);
+        machine.is_outside = false;
+        self.coverage.mishap(Mishap::NodeJoined);
+        self.note(node, "joins", String::new);
+        self.start_after(node, MILLISECOND);
+        self.waits();
+    }
+
+    fn waits(&mut self) {
+        let most_ns = self.operator.length_ns / 4;
+        let span_ns = self.operator.random.between(100 * MILLISECOND, most_ns);
+        self.operator.next = self.now().after(span_ns);
+    }
+
+    /// Chooses the next node that goes. Half of them are lost with their disks at once, if the
+    /// cluster can bear that.
+    fn chooses_leaver(&mut self, directory: &DirectoryState) {
+        self.waits();
+        if directory.members.len() <= self.params.replicas.max(1) {
+            return;
+        }
+        let candidates: Vec<usize> =
+            (0..self.nodes()).filter(|node| directory.members.contains_key(&id_of(*node))).collect();
+        let node = *self.operator.random.pick(&candidates);
+        let is_lost = self.operator.random.chance(1, 2);
+        if is_lost && !self.may_hurt(node) {
+            return;
+        }
+        self.operator.leavers -= 1;
+        self.operator.going = Some(node);
+        if is_lost {
+            self.coverage.mishap(Mishap::NodeLost);
+            self.note(node, "is lost", String::new);
+            self.machines[node].is_lost = true;
+            self.machines[node].is_hurt = true;
+            self.end_process(node, true);
+        }
+    }
+
+    /// Does the next thing for a node that goes.
+    fn goes(&mut self, node: usize, asked: usize, directory: &DirectoryState) {
+        let id = id_of(node);
+        let is_lost = self.machines[node].is_lost;
+        let is_member = directory.members.contains_key(&id);
+        // It may still hold what only it has, such as hints, and with a replica it takes more.
+        let is_empty = |core: &Node| core.undecided() == 0 && core.views().next().is_none();
+        let holds_nothing = self.machines[node].core().is_some_and(is_empty);
+        if !is_member && (is_lost || holds_nothing) {
+            if !is_lost {
+                self.coverage.mishap(Mishap::NodeLeft);
+                self.note(node, "leaves", String::new);
+                self.machines[node].is_lost = true;
+                self.end_process(node, false);
+            }
+            self.machines[node].is_hurt = false;
+            self.operator.going = None;
+            return self.waits();
+        }
+        let change = if is_lost {
+            Change::Remove { node: id, force: true }
+        } else if !directory.membership.draining.contains(&id) {
+            Change::Drain { node: id, drains: true }
+        } else if holds_nothing && !directory.membership.has_replicas(id) {
+            Change::Remove { node: id, force: false }
+        } else {
+            return;
+        };
+        self.enqueue(asked, Input::Change { change });
+    }
+
+    /// Whether every group has all its copies, as far as a node knows. In a cluster that grows, the
+    /// only copy must not be lost.
+    pub(crate) fn has_all_copies(&self) -> bool {
+        let copies = self
+            .machines
+            .iter()
+            .filter_map(|machine| machine.core())
+            .map(|core| core.first().directory_copy());
+        let newest = copies.max_by_key(|(index, _)| *index).map(|(_, directory)| directory);
+        let is_whole = |directory: &DirectoryState| {
+            let mut groups = directory.membership.groups.values();
+            groups.all(|placement| placement.now.voters.len() >= self.params.replicas.min(3))
+        };
+        self.params.members == MemberParams::default() || newest.is_some_and(is_whole)
+    }
+}

@@ -1,0 +1,280 @@
+//! The plan of one run's faults: their kinds, times, lengths and victims.
+//!
+//! Faults are drawn one after the other: a calm span, a kind out of those that this run has, a
+//! length, a victim. Only the drawing is here; `inject` does the damage. Faults may overlap.
+//!
+//! Invariant: every fault is drawn with its length, so no run can have a fault without an end.
+
+pub(crate) mod disk;
+pub(crate) mod inject;
+pub mod membership;
+pub(crate) mod replica_moves;
+pub mod silent_links;
+
+use crate::world::network::Shape;
+use crate::world::random::Random;
+use crate::world::schedule::{MILLISECOND, SECOND};
+
+/// A kind of fault.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Kind {
+    /// The machine loses power. Unsynced writes are kept or lost, and it starts again later.
+    PowerLoss,
+    /// The process dies and its machine lives on, with the page cache.
+    Kill,
+    /// The machine loses power while its driver carries out the outputs of a drain.
+    PowerLossAmongOutputs,
+    /// All machines lose power at once.
+    PowerLossOfAll,
+    /// A partition of some shape.
+    Partition,
+    /// Links break and come back, though the network is whole.
+    LinkFlap,
+    /// Many frames are lost.
+    LossStorm,
+    /// All latencies are many times as long.
+    SlowNetwork,
+    /// A node takes no step for a while, then takes in everything at once.
+    Pause,
+    /// A node is stopped in good order and started again.
+    GracefulStop,
+    /// A node's disk is many times as slow.
+    SlowDisk,
+    /// A node's wall clock is set forward or back.
+    ClockJump,
+    /// A node reaches no other node for long, while its clients go on.
+    CutOff,
+    /// A node loses power right after it has answered a write that perhaps no other node has.
+    OriginDies,
+    /// A node's disk is so slow that its replicas apply far behind the others.
+    LateReplica,
+    /// A machine comes back without the data on its disk, but for the small files that name the
+    /// node.
+    LostDisk,
+    /// Bits on a disk flip while its machine is down.
+    FlippedBits,
+    /// A sync fails, and only a part of its data is durable.
+    FailedSync,
+    /// A disk writes a batch of the log to a wrong place and reports success.
+    MisdirectedWrite,
+    /// A disk has hardly any space left for a while.
+    FullDisk,
+    /// A disk takes seconds for every job.
+    Stall,
+    /// Frames from one node to some others, or from them to it, are held up and come in a burst.
+    Clog,
+    /// Frames from one node to some others, or from them to it, vanish though the links are up.
+    HalfDead,
+    /// A partition that cuts only some of the links, for long.
+    PartialPartition,
+    /// A node takes no step for far longer than an election takes.
+    LongPause,
+    /// A node's wall clock is set further ahead than its peers accept, until the operator corrects
+    /// it.
+    WallFarAhead,
+    /// One node's wall clock is hours or years off, ahead or behind, for a while. Only worlds that
+    /// are aimed at wrong clocks have this.
+    WallHoursOff,
+    /// The process dies while its driver carries out the outputs of a drain. Its machine lives on.
+    KillAmongOutputs,
+    /// A leader takes no step for longer than an election takes, and is cut off from the others
+    /// when it goes on.
+    WakesCutOff,
+    /// Nodes lose power right after they have granted a vote, and are back at once. The candidate's
+    /// frames vanish for a while.
+    VoterDies,
+    /// Requests for votes come late.
+    LateVotes,
+    /// The directory is told to move a replica to another node, whatever the planner wants.
+    ReplicaMoves,
+}
+
+impl Kind {
+    /// Faults of disks other than slowness. Some cost a node its memory (`forgets`).
+    pub const DISK: [Kind; 6] = [
+        Kind::LostDisk,
+        Kind::FlippedBits,
+        Kind::FailedSync,
+        Kind::MisdirectedWrite,
+        Kind::FullDisk,
+        Kind::Stall,
+    ];
+
+    /// Whether the fault costs a node its memory. Then groups need three replicas at least.
+    pub fn forgets(self) -> bool {
+        matches!(self, Kind::LostDisk | Kind::FlippedBits | Kind::MisdirectedWrite)
+    }
+
+    /// The kinds that only runs with weak levels have.
+    pub const WEAK: [Kind; 3] = [Kind::CutOff, Kind::OriginDies, Kind::LateReplica];
+
+    /// The kinds of which every run draws three to nine.
+    pub const ALL: [Kind; 12] = [
+        Kind::PowerLoss,
+        Kind::Kill,
+        Kind::PowerLossAmongOutputs,
+        Kind::PowerLossOfAll,
+        Kind::Partition,
+        Kind::LinkFlap,
+        Kind::LossStorm,
+        Kind::SlowNetwork,
+        Kind::Pause,
+        Kind::GracefulStop,
+        Kind::SlowDisk,
+        Kind::ClockJump,
+    ];
+
+    /// The kinds that were added later. They are drawn from a stream of their own, so that the
+    /// worlds of older seeds keep the kinds that they had.
+    pub const LATER: [Kind; 9] = [
+        Kind::Clog,
+        Kind::HalfDead,
+        Kind::PartialPartition,
+        Kind::LongPause,
+        Kind::WallFarAhead,
+        Kind::KillAmongOutputs,
+        Kind::WakesCutOff,
+        Kind::VoterDies,
+        Kind::LateVotes,
+    ];
+
+    /// The word for it in traces and coverage.
+    pub fn name(self) -> &'static str {
+        crate::coverage::fault_name(self)
+    }
+}
+
+/// How a run's faults are drawn.
+#[derive(Clone, Debug)]
+pub struct FaultParams {
+    /// The kinds that this run has: at least three, unless the world is aimed.
+    pub kinds: Vec<Kind>,
+    /// A usual calm span between the beginnings of two faults, in nanoseconds.
+    pub calm_ns: u64,
+    /// A usual length of a fault, in nanoseconds.
+    pub length_ns: u64,
+}
+
+impl FaultParams {
+    /// Draws the kinds and the pace.
+    pub fn draw(random: &mut Random) -> FaultParams {
+        let mut kinds = Kind::ALL.to_vec();
+        random.shuffle(&mut kinds);
+        kinds.truncate(random.between(3, 9) as usize);
+        kinds.sort_unstable();
+        kinds.extend(FaultParams::draw_later(&mut random.fork("later", 0)));
+        FaultParams {
+            kinds,
+            calm_ns: random.between(2_000, 5_000) * MILLISECOND,
+            length_ns: random.between(300, 3_000) * MILLISECOND,
+        }
+    }
+}
+
+/// Draws the disk faults of a run. Half of the runs have none. The stream is one of its own, so
+/// these runs are what they were before there were disk faults.
+pub fn draw_of_disks(random: &mut Random, replicas: usize) -> Vec<Kind> {
+    let mut kinds: Vec<Kind> = Kind::DISK.to_vec();
+    kinds.retain(|kind| replicas >= 3 || !kind.forgets());
+    random.shuffle(&mut kinds);
+    kinds.truncate(if random.chance(1, 2) { random.between(1, kinds.len() as u64) as usize } else { 0 });
+    kinds.sort_unstable();
+    kinds
+}
+
+impl FaultParams {
+    fn draw_later(random: &mut Random) -> Vec<Kind> {
+        let mut kinds = Kind::LATER.to_vec();
+        random.shuffle(&mut kinds);
+        kinds.truncate(*random.pick(&[0, 1, 2, 2, 3, 4]));
+        kinds.sort_unstable();
+        kinds
+    }
+}
+
+/// The node that a fault is to hit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Victim {
+    /// The node of this number, from 0.
+    Node(usize),
+    /// The leader of some group.
+    Leader,
+}
+
+/// One fault that is drawn and has not begun.
+#[derive(Clone, Copy, Debug)]
+pub struct Fault {
+    /// Its place in the plan, from 1.
+    pub number: u64,
+    /// Its kind.
+    pub kind: Kind,
+    /// Its victim.
+    pub victim: Victim,
+    /// The shape, if it is a partition.
+    pub shape: Shape,
+    /// How long it lasts, in nanoseconds.
+    pub length_ns: u64,
+    /// A number for whatever else the kind needs.
+    pub detail: u64,
+}
+
+/// Draws the faults of a run, one by one.
+pub struct Plan {
+    params: FaultParams,
+    nodes: usize,
+    random: Random,
+    first: Vec<Kind>,
+    drawn: u64,
+}
+
+impl Plan {
+    /// The plan of a run. Its first faults go once through all of the run's kinds, so that a seed
+    /// has what its parameters name.
+    pub fn new(params: FaultParams, nodes: usize, mut random: Random) -> Plan {
+        let mut first = params.kinds.clone();
+        random.shuffle(&mut first);
+        Plan { params, nodes, random, first, drawn: 0 }
+    }
+
+    /// The next calm span in nanoseconds, and the fault that ends it.
+    pub fn draw(&mut self) -> (u64, Fault) {
+        let random = &mut self.random;
+        let kind = self.first.pop().unwrap_or_else(|| *random.pick(&self.params.kinds));
+        let victim =
+            if random.chance(1, 2) { Victim::Leader } else { Victim::Node(random.index(self.nodes)) };
+        // This process is back before another leader is elected. If it has forgotten a promise,
+        // that shows at once.
+        let is_back_at_once =
+            matches!(kind, Kind::PowerLoss | Kind::Kill | Kind::PowerLossOfAll) && random.chance(1, 3);
+        let length_ns = if is_back_at_once {
+            random.between(1, 100) * MILLISECOND
+        } else {
+            random.span(self.params.length_ns).clamp(50 * MILLISECOND, 8 * SECOND)
+        };
+        self.drawn += 1;
+        let (number, shape, detail) = (self.drawn, *random.pick(&Shape::ALL), random.bits());
+        let fault = Fault { number, kind, victim, shape, length_ns, detail };
+        (random.span(self.params.calm_ns), fault)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_minute_has_all_kinds_of_its_run_and_mostly_calm() {
+        for seed in 0..50 {
+            let mut random = Random::new(seed);
+            let params = FaultParams::draw(&mut random);
+            let kinds = params.kinds.clone();
+            let mut plan = Plan::new(params, 3, random.fork("plan", 0));
+            let mut seen: Vec<Kind> = (0..kinds.len()).map(|_| plan.draw().1.kind).collect();
+            seen.sort_unstable();
+            let mut kinds = kinds;
+            kinds.sort_unstable();
+            assert!(kinds.len() >= 3);
+            assert_eq!(seen, kinds);
+        }
+    }
+}

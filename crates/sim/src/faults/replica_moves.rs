@@ -1,0 +1,76 @@
+//! Replicas that come and go in a simulated world.
+//!
+//! In half of the worlds the cluster plans such changes by itself, and at random moments it is told
+//! to move some replica to some node, also back to one that had it. Not here: what the cores make
+//! of it (`node::group::membership`).
+
+use crate::world::random::Random;
+use crate::world::schedule::SECOND;
+use crate::world::World;
+use directory::placement::{Placement, Seat};
+use directory::state::Change;
+use node::io::Input;
+use proto::ids::{GroupId, NodeId, ReplicaId};
+use std::fmt;
+
+/// How replicas come and go in a world.
+#[derive(Clone, Copy, Debug)]
+pub struct MoveParams {
+    /// Whether they do at all.
+    pub is_on: bool,
+    /// After so long the replicas of a silent node are replaced, in nanoseconds.
+    pub replace_after_ns: u64,
+}
+
+impl MoveParams {
+    /// Draws them.
+    pub fn draw(random: &mut Random) -> MoveParams {
+        MoveParams { is_on: random.chance(1, 2), replace_after_ns: *random.pick(&[4, 10, 300]) * SECOND }
+    }
+}
+
+impl fmt::Display for MoveParams {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.is_on {
+            true => write!(f, ", replicas move and are replaced after {} s", self.replace_after_ns / SECOND),
+            false => Ok(()),
+        }
+    }
+}
+
+/// The change that moves a group's replica from one node to another. `None` if there is none on the
+/// first, or one on the second, or a change is under way.
+pub(crate) fn exchange(group: GroupId, placement: &Placement, from: NodeId, to: NodeId) -> Option<Change> {
+    let leaving = placement.now.on(from)?;
+    if placement.next.is_some() || placement.now.on(to).is_some() {
+        return None;
+    }
+    let seat = |replica: &ReplicaId| if *replica == leaving { Seat::New(to) } else { Seat::Kept(*replica) };
+    Some(Change::Move {
+        group,
+        from: placement.now.clone(),
+        voters: placement.now.voters.iter().map(seat).collect(),
+        learners: placement.now.learners.iter().map(seat).collect(),
+    })
+}
+
+/// Tells a node that some replica is to move. `detail` decides which.
+pub(crate) fn move_replica(world: &mut World, detail: u64) {
+    let pick = |count: usize, bits: u32| (detail.rotate_right(bits) % count.max(1) as u64) as usize;
+    let serving: Vec<usize> =
+        (0..world.nodes()).filter(|node| world.machines[*node].core().is_some()).collect();
+    let Some(node) = serving.get(pick(serving.len(), 0)).copied() else { return };
+    let Some(core) = world.machines[node].core() else { return };
+    let directory = core.first().directory().clone();
+    let groups = &directory.membership.groups;
+    let Some((group, placement)) = groups.iter().nth(pick(groups.len(), 11)) else { return };
+    let free: Vec<NodeId> =
+        directory.members.keys().copied().filter(|node| placement.now.on(*node).is_none()).collect();
+    let seats: Vec<ReplicaId> = placement.now.iter().collect();
+    let Some(to) = free.get(pick(free.len(), 23)) else { return };
+    let from = seats[pick(seats.len(), 37)].node();
+    if let Some(change) = exchange(*group, placement, from, *to) {
+        world.note(node, "moves", || format!("group {group} from node {from} to {to}"));
+        world.enqueue(node, Input::Change { change });
+    }
+}

@@ -1,0 +1,208 @@
+//! Aimed worlds. Some mistakes show only where several rare things come together, and a seed that
+//! draws each of them by itself hardly ever draws them all.
+//!
+//! Five seeds in ten are aimed, each in one direction. An aim changes a few parameters of a drawn
+//! world and leaves the rest to chance. It is not made for any particular bug. The planted bugs
+//! (`docs/internals/simulator.md`) have shown what is needed:
+//!
+//! * A vote that is counted twice does no harm unless two candidates stand in the same term.
+//! * A deposed leader does no harm unless a client asks it.
+//! * A clock that is behind does no harm unless a session comes from a node whose clock is ahead.
+//!
+//! Invariant: an aim is drawn from a stream of its own.
+
+use crate::disasters::{Disaster, DisasterParams};
+use crate::faults::Kind;
+use crate::faults::replica_moves::MoveParams;
+use crate::params::Params;
+use crate::world::random::Random;
+use crate::world::schedule::MILLISECOND;
+use std::fmt;
+
+/// The direction in which a world is aimed.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Aim {
+    /// No aim: everything is left to chance.
+    #[default]
+    Nowhere,
+    /// Elections with several candidates: three to seven replicas start together, votes come late,
+    /// and voters die right after they have voted.
+    Elections,
+    /// Leaders that are deposed and have not noticed it, and clients that ask them.
+    StaleLeaders,
+    /// Many replicas, and links that are broken in part for long.
+    PartialCuts,
+    /// Leases of leaders that sleep, are deposed, hand over leadership and start again. Clocks
+    /// drift, and frames are relayed around broken links.
+    Leases,
+    /// Sessions that go from a node whose clock is ahead to one whose clock is behind.
+    SkewedSessions,
+    /// One wall clock at a time that is hours or years off, mostly a leader's, and keys that have a
+    /// time to live.
+    WrongClocks,
+    /// Clusters that lose a majority of their nodes for good at the end, or all of them, while many
+    /// tentative writes are on their way.
+    Disasters,
+    /// Replicas and nodes that come and go all the time, while others die.
+    Members,
+}
+
+impl Aim {
+    /// All aims.
+    pub const ALL: [Aim; 9] = [
+        Aim::Nowhere,
+        Aim::Elections,
+        Aim::StaleLeaders,
+        Aim::PartialCuts,
+        Aim::Leases,
+        Aim::SkewedSessions,
+        Aim::WrongClocks,
+        Aim::Disasters,
+        Aim::Members,
+    ];
+
+    /// The word for it behind `--aim`.
+    pub fn word(self) -> &'static str {
+        match self {
+            Aim::Nowhere => "nowhere",
+            Aim::Elections => "elections",
+            Aim::StaleLeaders => "stale-leaders",
+            Aim::PartialCuts => "partial-cuts",
+            Aim::Leases => "leases",
+            Aim::SkewedSessions => "skewed-sessions",
+            Aim::WrongClocks => "wrong-clocks",
+            Aim::Disasters => "disasters",
+            Aim::Members => "members",
+        }
+    }
+
+    /// Draws an aim. Half of the seeds have none.
+    pub fn draw(random: &mut Random) -> Aim {
+        match random.below(10) {
+            0 => Aim::Elections,
+            1 => Aim::StaleLeaders,
+            2 => Aim::PartialCuts,
+            3 => Aim::SkewedSessions,
+            4 => Aim::WrongClocks,
+            _ => Aim::Nowhere,
+        }
+    }
+
+    /// Changes a world's parameters towards this aim.
+    pub fn bend(self, params: &mut Params, random: &mut Random) {
+        let kinds: &[Kind] = match self {
+            Aim::Nowhere => return,
+            Aim::Elections => {
+                params.nodes = *random.pick(&[3, 5, 5, 7]);
+                params.replicas = params.nodes;
+                params.shards = 8;
+                params.network.latency_ns = *random.pick(&[5, 20]) * MILLISECOND;
+                params.faults.length_ns = random.between(300, 1_500) * MILLISECOND;
+                &[Kind::PowerLossOfAll, Kind::VoterDies, Kind::LateVotes]
+            }
+            Aim::StaleLeaders => {
+                params.nodes = *random.pick(&[3, 3, 5]);
+                params.replicas = params.nodes;
+                params.shards = random.between(1, 3) as u32;
+                params.workload.think_ns = 40 * MILLISECOND;
+                params.workload.hot_keys = random.between(1, 2);
+                params.workload.reads_percent = 50;
+                params.workload.sequential_percent = 0;
+                &[Kind::WakesCutOff, Kind::PartialPartition]
+            }
+            Aim::PartialCuts => {
+                params.nodes = *random.pick(&[3, 5, 5, 7]);
+                params.replicas = if random.chance(1, 2) { params.nodes } else { 3 };
+                params.faults.length_ns = random.between(1_000, 4_000) * MILLISECOND;
+                &[Kind::PartialPartition, Kind::HalfDead, Kind::Clog]
+            }
+            Aim::Leases => {
+                params.lease = true;
+                params.nodes = *random.pick(&[3, 3, 5]);
+                params.replicas = params.nodes;
+                params.shards = random.between(1, 4) as u32;
+                // Two clocks may then be 40 parts per thousand apart. The lease allows for 50.
+                params.drift_ppm = *random.pick(&[200, 5_000, 20_000]);
+                // Clients move often and wait long. So some of their requests come to a leader that
+                // sleeps, stand there behind others' writes, and still wait when it wakes.
+                params.workload.moves_one_in = *random.pick(&[2, 3, 10]);
+                params.workload.deadline_ms = *random.pick(&[1_000, 2_000, 4_000]);
+                params.workload.think_ns = 40 * MILLISECOND;
+                params.workload.hot_keys = random.between(1, 2);
+                params.workload.reads_percent = 60;
+                params.workload.sequential_percent = 0;
+                &[
+                    Kind::WakesCutOff,
+                    Kind::Pause,
+                    Kind::GracefulStop,
+                    Kind::Kill,
+                    Kind::PartialPartition,
+                    Kind::Clog,
+                    Kind::VoterDies,
+                ]
+            }
+            Aim::SkewedSessions => {
+                params.nodes = *random.pick(&[4, 5, 7]);
+                params.replicas = 3;
+                params.shards = 8;
+                params.wall_offset_ms = 240;
+                params.network.latency_ns = *random.pick(&[50, 500]) * 1_000;
+                params.workload.sequential_percent = *random.pick(&[50, 80]);
+                &[Kind::PartialPartition, Kind::Partition]
+            }
+            Aim::WrongClocks => {
+                params.nodes = *random.pick(&[3, 3, 5]);
+                params.replicas = if random.chance(1, 2) { params.nodes } else { 3 };
+                params.wall_offset_ms = params.wall_offset_ms.min(50);
+                params.wall_drift_ppm = 0;
+                params.workload.brief = true;
+                params.faults.kinds.retain(|kind| !matches!(kind, Kind::ClockJump | Kind::WallFarAhead));
+                &[Kind::WallHoursOff, Kind::GracefulStop, Kind::Kill, Kind::Partition]
+            }
+            Aim::Disasters => {
+                params.nodes = *random.pick(&[3, 4, 5, 5]);
+                params.replicas = 3;
+                params.safety_ns = params.safety_ns.min(20_000 * MILLISECOND);
+                let at_end =
+                    *random.pick(&[Disaster::MajorityLost, Disaster::MajorityLost, Disaster::AllLost]);
+                params.disasters = DisasterParams { has_backups: true, at_end };
+                &[Kind::OriginDies, Kind::Kill, Kind::Partition]
+            }
+            Aim::Members => {
+                params.nodes = *random.pick(&[4, 4, 4, 5, 6]);
+                params.replicas = 3;
+                params.shards = random.between(1, 2) as u32;
+                params.moves = MoveParams { is_on: true, replace_after_ns: 4_000 * MILLISECOND };
+                params.disasters = DisasterParams::NONE;
+                params.safety_ns = random.between(6_000, 12_000) * MILLISECOND;
+                params.faults.calm_ns = 400 * MILLISECOND;
+                params.faults.length_ns = random.between(200, 1_200) * MILLISECOND;
+                params.workload.clients = 6;
+                &[Kind::Kill, Kind::PartialPartition, Kind::Clog]
+            }
+        };
+        // At most two other kinds stay, so that each kind comes often.
+        params.faults.kinds.retain(|kind| *kind != Kind::ReplicaMoves);
+        random.shuffle(&mut params.faults.kinds);
+        params.faults.kinds.truncate(2);
+        for kind in kinds {
+            if !params.faults.kinds.contains(kind) {
+                params.faults.kinds.push(*kind);
+            }
+        }
+        if params.moves.is_on {
+            params.faults.kinds.push(Kind::ReplicaMoves);
+        }
+        if self == Aim::Members {
+            // Every other fault is one.
+            params.faults.kinds.extend([Kind::ReplicaMoves; 4]);
+        }
+        params.faults.kinds.sort_unstable();
+    }
+}
+
+impl fmt::Display for Aim {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.word())
+    }
+}

@@ -1,0 +1,165 @@
+//! Many seeds on a few threads. Each run has one thread, and runs share nothing.
+//!
+//! Seeds are handed out in order. Results come back in the order in which runs end, and the sum
+//! does not depend on that order.
+//!
+//! Not here: time. The caller decides when no more seeds are handed out.
+
+use crate::coverage::Coverage;
+use crate::runner::{Ended, Options, run};
+use crate::world::schedule::SECOND;
+use std::fmt;
+use std::sync::Mutex;
+use std::sync::mpsc;
+use std::thread;
+
+/// Runs the seeds from `first` on. Before each seed it calls `stop` with the number of seeds handed
+/// out so far, and ends the batch if that returns true. On the calling thread it calls `each` with
+/// every result; that returns whether to go on.
+pub fn run_seeds(
+    first: u64,
+    threads: usize,
+    options: Options,
+    stop: impl Fn(u64) -> bool + Send,
+    mut each: impl FnMut(Ended) -> bool,
+) {
+    let next = Mutex::new((0_u64, stop, false));
+    let (results, inbox) = mpsc::sync_channel(threads);
+    thread::scope(|scope| {
+        for _ in 0..threads {
+            let (next, results) = (&next, results.clone());
+            scope.spawn(move || {
+                loop {
+                    let seed = {
+                        let mut next = next.lock().expect("no thread panics with the lock held");
+                        if next.2 || (next.1)(next.0) {
+                            return;
+                        }
+                        next.0 += 1;
+                        first.wrapping_add(next.0 - 1)
+                    };
+                    if results.send(run(seed, options)).is_err() {
+                        return;
+                    }
+                }
+            });
+        }
+        drop(results);
+        for ended in inbox {
+            if !each(ended) {
+                next.lock().expect("no thread panics with the lock held").2 = true;
+            }
+        }
+    });
+}
+
+/// The sum of a batch.
+#[derive(Clone, Debug, Default)]
+pub struct Sum {
+    /// How many runs there were.
+    pub runs: u64,
+    /// Operations that clients began.
+    pub operations: u64,
+    /// Runs that were worth their names: a virtual minute, 2,000 operations, half of them
+    /// acknowledged, three kinds of faults.
+    pub worthy: u64,
+    /// Virtual time, in nanoseconds.
+    pub virtual_ns: u64,
+    acknowledged: u64,
+    failed: u64,
+    unknown: u64,
+    repeats: u64,
+    events: u64,
+    comparisons: u64,
+    places: u64,
+    numbered: u64,
+    contents: u64,
+    keys: u64,
+    keys_by_one: u64,
+    keys_by_none: u64,
+    sequential_reads: u64,
+    weak: u64,
+    weak_answers: u64,
+    healing_ns: Vec<u64>,
+    elections: Vec<u64>,
+    /// The kinds of things that the runs have reached.
+    pub coverage: Coverage,
+}
+
+impl Sum {
+    /// Adds a run.
+    pub fn add(&mut self, ended: &Ended) {
+        let story = &ended.story;
+        self.runs += 1;
+        self.virtual_ns += ended.virtual_ns;
+        self.operations += story.operations;
+        self.acknowledged += story.acknowledged;
+        self.failed += story.failed;
+        self.unknown += story.unknown;
+        self.repeats += story.repeats;
+        self.events += ended.events;
+        self.comparisons += ended.evidence.comparisons;
+        self.places += ended.evidence.places;
+        self.numbered += ended.evidence.numbered;
+        self.contents += ended.evidence.contents;
+        self.keys += ended.judged.keys;
+        self.keys_by_one += ended.judged.by_one;
+        self.keys_by_none += ended.judged.by_none;
+        self.sequential_reads += ended.judged.sequential_reads;
+        self.weak += story.weak;
+        self.weak_answers += ended.judged.weak_answers;
+        self.healing_ns.push(ended.healing_ns);
+        self.elections.push(ended.coverage.elections);
+        self.coverage.merge(&ended.coverage);
+        let worthy = ended.virtual_ns >= 60 * SECOND
+            && story.operations >= 2_000
+            && story.acknowledged * 2 >= story.operations
+            && ended.params.faults.kinds.len() >= 3;
+        self.worthy += u64::from(worthy);
+    }
+}
+
+fn median(values: &[u64]) -> u64 {
+    let mut sorted = values.to_vec();
+    sorted.sort_unstable();
+    sorted.get(sorted.len() / 2).copied().unwrap_or_default()
+}
+
+impl fmt::Display for Sum {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(
+            f,
+            "  {} runs ({} worth their names), {} virtual seconds, {} events",
+            self.runs,
+            self.worthy,
+            self.virtual_ns / SECOND,
+            self.events
+        )?;
+        writeln!(
+            f,
+            "  operations: {} begun, {} acknowledged ({} below sequential), {} failed, {} unknown, {} repeats",
+            self.operations, self.acknowledged, self.weak, self.failed, self.unknown, self.repeats
+        )?;
+        writeln!(
+            f,
+            "  judged: {} keys ({} by one judge only, {} by none), {} sequential reads, {} answers below, {} places in logs, {} numbered writes, {} comparisons of replicas, {} of collections",
+            self.keys,
+            self.keys_by_one,
+            self.keys_by_none,
+            self.sequential_reads,
+            self.weak_answers,
+            self.places,
+            self.numbered,
+            self.comparisons,
+            self.contents
+        )?;
+        writeln!(
+            f,
+            "  medians: {} elections, {}.{:03} s from healing to rest",
+            median(&self.elections),
+            median(&self.healing_ns) / SECOND,
+            median(&self.healing_ns) % SECOND / 1_000_000
+        )?;
+        self.coverage.fmt(f)
+    }
+}

@@ -1,0 +1,301 @@
+//! One run: a seed's world through both of its phases, and the result.
+//!
+//! First comes the safety phase, with faults on. Then everything is mended and the liveness phase
+//! begins. Within `LIVENESS_NS` of virtual time every client must have its answers, every replica
+//! must have converged and leadership must be spread. In worlds with weak levels every node is then
+//! asked for its contents, at every level. At the end the contents of the nodes and the clients'
+//! history are judged. Then a disaster may come (`disasters`).
+//!
+//! Where the contract lets sessions wait for clocks, `LIVENESS_NS` starts later (`catch_up`).
+//!
+//! Invariant: a run always ends, because virtual time is bounded, and so is the number of events in
+//! a virtual second. A panic anywhere in the core is a failure, even one that the core caught.
+
+pub mod arguments;
+pub mod batch;
+pub(crate) mod catch_up;
+#[cfg(feature = "planted")]
+pub mod planted_table;
+pub mod shrink;
+pub mod verdict;
+pub mod write_gaps;
+
+use crate::params::aims::Aim;
+use crate::runner::catch_up::{Deadline, unshared_lead_ms};
+use crate::coverage::Coverage;
+use crate::checkers::{Evidence, Judged, as_far_as_known, judge_history};
+use crate::params::overrides::Overrides;
+use crate::params::Params;
+use crate::world::schedule::{Instant, MILLISECOND, SECOND};
+use crate::trace::{Filter, TraceParams};
+use crate::runner::verdict::Failure;
+use crate::workload::stats::WorkStory;
+use crate::world::World;
+use std::cell::RefCell;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Once;
+
+/// How long the cluster has to finish and converge after the healing.
+const LIVENESS_NS: u64 = 60 * SECOND;
+/// How long after the healing tentative writes that were acknowledged before it may stay
+/// unresolved.
+const DECISION_NS: u64 = 30 * SECOND;
+/// How long the cluster must stay converged.
+const REST_NS: u64 = SECOND;
+
+/// The result of a run.
+#[derive(Clone, Debug)]
+pub struct Ended {
+    /// The parameters that it had.
+    pub params: Params,
+    /// Why it failed, if it did.
+    pub failure: Option<Failure>,
+    /// The fingerprint of the trace: the same for every run of this seed.
+    pub fingerprint: u64,
+    /// How many events the trace has.
+    pub events: u64,
+    /// Faults of the plan that were due, whether or not they were left out.
+    pub faults: u64,
+    /// How much virtual time passed, in nanoseconds.
+    pub virtual_ns: u64,
+    /// Counts of the clients' operations.
+    pub story: WorkStory,
+    /// Counts of what the run has reached.
+    pub coverage: Coverage,
+    /// How much the judges had to judge.
+    pub evidence: Evidence,
+    /// Counts of what was judged of the history.
+    pub judged: Judged,
+    /// How long it took to come to rest after the healing, in nanoseconds.
+    pub healing_ns: u64,
+    /// The trace, if lines were wanted.
+    pub lines: String,
+    /// The diagram, if one was wanted.
+    pub shiviz: String,
+}
+
+thread_local! {
+    static PANICS: RefCell<Vec<String>> = const { RefCell::new(Vec::new()) };
+    static LISTENS: RefCell<bool> = const { RefCell::new(false) };
+}
+
+/// Keeps panics of this thread's runs instead of printing them.
+fn listen_to_panics() {
+    static ONCE: Once = Once::new();
+    ONCE.call_once(|| {
+        let usual = std::panic::take_hook();
+        std::panic::set_hook(Box::new(move |info| {
+            if LISTENS.with(|listens| *listens.borrow()) {
+                PANICS.with(|panics| panics.borrow_mut().push(info.to_string().replace('\n', " ")));
+            } else {
+                usual(info);
+            }
+        }));
+    });
+}
+
+/// The options of a run.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Options {
+    /// Whether trace lines are wanted.
+    pub with_lines: bool,
+    /// Whether a diagram is wanted.
+    pub with_shiviz: bool,
+    /// The part of the run that lines and diagram show.
+    pub filter: Filter,
+    /// Of a hundred operations so many are weak, whatever the seed has drawn; 0 is a world without
+    /// any.
+    pub weak_percent: Option<u64>,
+    /// Nodes have up to so many cores, whatever the seed says.
+    pub most_cores: Option<u8>,
+    /// Whether the worlds last for a few seconds only, with hardly any calm between their faults.
+    pub is_short: bool,
+    /// Where worlds are aimed, whatever the seed has drawn.
+    pub aim: Option<Aim>,
+    /// The bug that is planted.
+    #[cfg(feature = "planted")]
+    pub planted: node::planted::Planted,
+}
+
+impl Options {
+    /// Whether no option changes the worlds or the cores.
+    pub fn is_general(&self) -> bool {
+        #[cfg(feature = "planted")]
+        let is_planted = self.planted != node::planted::Planted::Nothing;
+        #[cfg(not(feature = "planted"))]
+        let is_planted = false;
+        self.weak_percent.is_none()
+            && self.aim.is_none()
+            && self.most_cores.is_none()
+            && !self.is_short
+            && !is_planted
+    }
+}
+
+/// Runs a seed.
+pub fn run(seed: u64, options: Options) -> Ended {
+    run_changed(seed, &Overrides::default(), options)
+}
+
+/// Runs a seed with changes to its world.
+pub fn run_changed(seed: u64, overrides: &Overrides, options: Options) -> Ended {
+    let mut params = Params::draw_aimed(seed, options.weak_percent, options.aim);
+    params.most_cores = options.most_cores.unwrap_or(params.most_cores);
+    if options.is_short {
+        params.shorten();
+    }
+    overrides.apply(&mut params);
+    run_with(params, options)
+}
+
+/// Runs a world of these parameters.
+pub fn run_with(params: Params, options: Options) -> Ended {
+    listen_to_panics();
+    PANICS.with(|panics| panics.borrow_mut().clear());
+    LISTENS.with(|listens| *listens.borrow_mut() = true);
+    node::marks::take();
+    let Options { with_lines: lines, with_shiviz: shiviz, filter, .. } = options;
+    let mut world = World::new(params.clone(), TraceParams { lines, shiviz, filter });
+    #[cfg(feature = "planted")]
+    {
+        world.planted = options.planted;
+    }
+    let mut judged = Judged::default();
+    let mut healing_ns = 0;
+    // After a panic only the trace and the counts of a world are read.
+    let unwound = catch_unwind(AssertUnwindSafe(|| healing_ns = phases(&mut world, &mut judged))).is_err();
+    LISTENS.with(|listens| *listens.borrow_mut() = false);
+    let panics = PANICS.with(|panics| std::mem::take(&mut *panics.borrow_mut()));
+    let mut failure = world.failure.take();
+    if let Some(first) = panics.first()
+        && failure.as_ref().is_none_or(|failure| unwound || failure.class == crate::runner::verdict::Class::Liveness)
+    {
+        failure = Some(Failure::crash(first.clone()));
+    }
+    world.coverage.verdicts(world.judges.evidence().verdicts);
+    world.coverage.merge(&world.workload.coverage);
+    world.coverage.take_marks();
+    let (fingerprint, events) = (world.trace.fingerprint(), world.trace.events());
+    let (virtual_ns, evidence) = (world.now().0, world.judges.evidence());
+    let (lines, shiviz) = world.trace.into_text();
+    Ended {
+        params,
+        failure,
+        fingerprint,
+        events,
+        faults: world.faults_due,
+        virtual_ns,
+        story: world.workload.story,
+        coverage: world.coverage,
+        evidence,
+        judged,
+        healing_ns,
+        lines,
+        shiviz,
+    }
+}
+
+fn phases(world: &mut World, judged: &mut Judged) -> u64 {
+    if world.params.left.only_clients.is_none() {
+        world.begin_transacting();
+    }
+    world.run_until(Instant(world.params.safety_ns));
+    let healed_at = world.now();
+    if world.failure.is_none() {
+        world.heal();
+    }
+    come_to_rest(world, healed_at);
+    let healing_ns = world.now().0.saturating_sub(healed_at.0);
+    if world.failure.is_none() && world.params.workload.weak.is_on() {
+        world.settle();
+        let settles_at = world.now();
+        come_to_rest(world, settles_at);
+    }
+    if world.failure.is_none()
+        && let Err(failure) = world.judge_holdings()
+    {
+        world.fail(failure);
+    }
+    // A violation in the history explains more than a failure of liveness, so it takes its place.
+    let history = match &world.failure {
+        None => world.history(),
+        Some(_) => as_far_as_known(world.history()),
+    };
+    match judge_history(&history) {
+        Ok(found) => *judged = found,
+        Err(failure) => {
+            if world.failure.as_ref().is_none_or(|known| known.class == crate::runner::verdict::Class::Liveness) {
+                world.failure = Some(failure);
+            }
+        }
+    }
+    if world.failure.is_none() {
+        world.transacting = None;
+        crate::disasters::strike(world);
+    }
+    healing_ns
+}
+
+/// Runs the world until everything has come to rest and stays so, or until something fails.
+fn come_to_rest(world: &mut World, since: Instant) {
+    let mut rests_since = None;
+    let mut deadline = Deadline::new(since, LIVENESS_NS, world.params.drift_ppm);
+    while world.failure.is_none() {
+        world.run_until(world.next_look().after(100 * MILLISECOND));
+        match world.is_converged() {
+            Ok(()) if rests_since.is_some_and(|since: u64| world.now().0 >= since + REST_NS) => break,
+            Ok(()) => {
+                rests_since.get_or_insert(world.now().0);
+            }
+            Err(failure) => {
+                rests_since = None;
+                deadline.observe(world.now(), unshared_lead_ms(world));
+                if world.now() >= deadline.at() {
+                    world.fail(failure);
+                } else if world.now() >= since.after(DECISION_NS)
+                    && let Err(failure) = world.is_decided()
+                {
+                    world.fail(failure);
+                }
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::disasters::DisasterParams;
+    use crate::faults::membership::MemberParams;
+
+    #[test]
+    fn liveness_waits_for_the_clocks_to_catch_up_with_an_unreplicated_shard() {
+        let mut params = Params::draw_aimed(1, Some(50), Some(Aim::Nowhere));
+        (params.nodes, params.replicas, params.shards, params.most_cores) = (2, 1, 2, 1);
+        (params.members, params.disasters) = (MemberParams::default(), DisasterParams::NONE);
+        (params.network.loss_ppm, params.founding_by_messages) = (0, false);
+        (params.workload.clients, params.workload.brief) = (4, false);
+        params.workload.weak.acks_percent = 0;
+        let mut world = World::new(params, TraceParams::default());
+        world.plan = None;
+        world.run_until(Instant(3 * SECOND));
+        world.heal();
+        come_to_rest(&mut world, Instant(3 * SECOND));
+
+        // The second node restarts alone, so nothing contradicts its clock. The lead is longer than
+        // the timeout: a session that sees that time once cannot finish within it.
+        world.crash_for(0, false, 3_600 * SECOND);
+        world.crash_for(1, false, SECOND);
+        world.machines[1].clocks.jump_wall(75_000);
+        world.run_until(world.now().after(6 * SECOND));
+        world.heal();
+        world.settle();
+        let healed_at = world.now();
+        come_to_rest(&mut world, healed_at);
+
+        assert!(world.failure.is_none(), "{:?}", world.failure);
+        assert!(world.now() > healed_at.after(LIVENESS_NS + 2 * REST_NS), "the run did not need to wait");
+        world.judge_holdings().unwrap();
+        judge_history(&world.history()).unwrap();
+    }
+}

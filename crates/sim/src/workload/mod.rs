@@ -1,0 +1,829 @@
+//! The clients: their connections, their requests, and what they remember of the answers.
+//!
+//! Each client has one connection to one node and one request under way, or a few if it pipelines.
+//! The outcomes become a history (`checker`): an answer, a certain failure, or *unknown* when no
+//! answer came or the answer was UNKNOWN. Some clients number their writes and repeat them, through
+//! another node if need be, until they have a certain outcome. Such a write is one operation of the
+//! history however often it was sent.
+//!
+//! Invariants: an operation is written down when it is first sent; an outcome that was unknown once
+//! can only become *ok* (by the same number), never *failed*. Not here: keys and kinds of
+//! operations (`operations`), and the moving of requests and answers (`client_transport`).
+
+pub mod operations;
+pub mod stats;
+pub mod tentative_mix;
+pub(crate) mod together;
+pub(crate) mod transacting;
+
+use crate::coverage::Coverage;
+use crate::checkers::read_order::{self, ReadOrder};
+use crate::workload::operations::{Asked, Chooser, Meaning, Said};
+use crate::params::WorkloadParams;
+use crate::world::random::Random;
+use crate::world::schedule::{Instant, MILLISECOND};
+use crate::workload::stats::WorkStory;
+use bytes::Bytes;
+use checker::{Record, Status};
+use proto::command::{Command, InSession, Request};
+use proto::error::ErrorKind;
+use proto::ids::{ConnectionId, RequestId};
+use proto::level::{Ladder, Level};
+use proto::log_entry::ClientRequestId;
+use proto::outcome::{Achieved, Outcome};
+use proto::tentative::Dot;
+use std::collections::{BTreeMap, VecDeque};
+
+/// How often a numbered write is sent before its client gives up on it, while faults are on.
+const MOST_ATTEMPTS: u32 = 12;
+
+/// The last rung: the level that the answer has at least.
+fn weakest(ladder: &Ladder) -> Level {
+    ladder.steps().last().map_or(Level::Linearizable, |rung| rung.level)
+}
+
+/// A client's open connection.
+#[derive(Clone, Copy, Debug)]
+pub struct Connection {
+    /// The node's number, from 0.
+    pub node: usize,
+    /// Its id at that node.
+    pub id: ConnectionId,
+    next_request: u64,
+}
+
+/// An operation that is under way, or waits to be sent again.
+#[derive(Debug)]
+struct Operation {
+    asked: Asked,
+    /// Places in the history, one for each judged key.
+    records: Vec<usize>,
+    number: Option<ClientRequestId>,
+    ladder: Ladder,
+    max_staleness_ms: Option<u64>,
+    acks: Option<u8>,
+    attempts: u32,
+    may_have_been_applied: bool,
+}
+
+#[derive(Debug)]
+struct Client {
+    lives: u64,
+    connection: Option<Connection>,
+    under_way: BTreeMap<RequestId, Operation>,
+    read_order: ReadOrder,
+    again: VecDeque<Operation>,
+    pipeline: usize,
+    numbers_writes: bool,
+    next_number: u64,
+    last_words: VecDeque<Asked>,
+    /// Requests that it sends next, without a pause in between.
+    ahead: VecDeque<Asked>,
+    /// It carries its session from connection to connection. The others begin a new one with each.
+    carries_session: bool,
+    /// Its newest token, and when it came, in nanoseconds.
+    token: Option<(Bytes, u64)>,
+    /// Sessions that its connection has taken over, with the times of their tokens.
+    joins: Vec<(String, u64)>,
+    /// The only node to which it connects, after everything has come to rest.
+    home: Option<usize>,
+}
+
+/// A client's next move.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Next {
+    /// Send again after this many nanoseconds.
+    After(u64),
+    /// Open a connection to this node first.
+    Connect(usize),
+    /// Nothing: the client waits for answers, or is done.
+    Waits,
+}
+
+/// All clients and their history.
+pub struct Workload {
+    params: WorkloadParams,
+    nodes: usize,
+    random: Random,
+    levels: Random,
+    aheads: Random,
+    chooser: Chooser,
+    clients: Vec<Client>,
+    history: Vec<Record>,
+    acknowledged: Vec<Dot>,
+    /// The pushes to lists that were acknowledged: key and value.
+    pushes: Vec<(Bytes, Bytes)>,
+    closing: bool,
+    settling: bool,
+    /// At most so many operations begin before the healing.
+    most_operations: u64,
+    /// Counts of the operations that were answered from the state.
+    pub coverage: Coverage,
+    /// Counts of the clients' operations.
+    pub story: WorkStory,
+}
+
+impl Workload {
+    /// Clients without connections.
+    pub fn new(params: WorkloadParams, nodes: usize, random: Random) -> Workload {
+        let clients = (0..params.clients)
+            .map(|number| Client {
+                lives: 0,
+                connection: None,
+                under_way: BTreeMap::new(),
+                read_order: ReadOrder::default(),
+                again: VecDeque::new(),
+                // A client that carries a token uses the newest. It never pipelines, because
+                // several requests under way would bring several tokens.
+                pipeline: if number % 4 == 3 { params.pipeline } else { 1 },
+                numbers_writes: number % 2 == 1,
+                next_number: 1,
+                last_words: VecDeque::new(),
+                ahead: VecDeque::new(),
+                carries_session: number % 4 == 2,
+                token: None,
+                joins: Vec::new(),
+                home: None,
+            })
+            .collect();
+        let chooser = Chooser::new(params, random.fork("chooser", 0));
+        Workload {
+            params,
+            nodes,
+            levels: random.fork("levels", 0),
+            aheads: random.fork("aheads", 0),
+            random,
+            chooser,
+            clients,
+            history: Vec::new(),
+            acknowledged: Vec::new(),
+            pushes: Vec::new(),
+            closing: false,
+            settling: false,
+            most_operations: u64::MAX,
+            coverage: Coverage::default(),
+            story: WorkStory::default(),
+        }
+    }
+
+    /// The clients begin no more operations than these before they close.
+    pub fn limit(&mut self, most_operations: Option<u64>) {
+        self.most_operations = most_operations.unwrap_or(u64::MAX);
+    }
+
+    /// How many clients there are.
+    pub fn clients(&self) -> usize {
+        self.clients.len()
+    }
+
+    /// The connection of a client.
+    pub fn connection(&self, client: usize) -> Option<Connection> {
+        self.clients[client].connection
+    }
+
+    /// Notes that a client has a connection now.
+    pub fn connected(&mut self, client: usize, node: usize, id: ConnectionId) {
+        let client = &mut self.clients[client];
+        assert!(client.under_way.is_empty(), "the operations of the old connection are unknown by now");
+        client.connection = Some(Connection { node, id, next_request: 1 });
+        client.joins.clear();
+    }
+
+    /// Notes that a client's connection is gone. Requests under way are unknown, and numbered
+    /// writes will be sent again.
+    pub fn disconnected(&mut self, client: usize) {
+        self.clients[client].connection = None;
+        self.clients[client].read_order = ReadOrder::default();
+        let under_way = std::mem::take(&mut self.clients[client].under_way);
+        for operation in under_way.into_values() {
+            self.unanswered(client, operation);
+        }
+    }
+
+    /// The next request of a client with its id, if the client has one to send.
+    pub fn ask(&mut self, client_index: usize, now: Instant) -> Option<(RequestId, Request)> {
+        let client = &self.clients[client_index];
+        if client.connection.is_none() || client.under_way.len() >= client.pipeline {
+            return None;
+        }
+        let mut operation = match self.clients[client_index].again.pop_front() {
+            Some(operation) => operation,
+            None => self.begin(client_index, now)?,
+        };
+        operation.attempts += 1;
+        self.story.repeats += u64::from(operation.attempts > 1);
+        if operation.attempts > 1 && !self.clients[client_index].carries_session {
+            // Sent again it may be on another connection, and then its first session's order does
+            // not bind it.
+            for record in &operation.records {
+                (self.history[*record].session, self.history[*record].joins) = (None, Vec::new());
+            }
+        }
+        let client = &mut self.clients[client_index];
+        let connection = client.connection.as_mut().expect("checked above");
+        let request = RequestId(connection.next_request);
+        connection.next_request += 1;
+        let token = client.token.clone().filter(|_| client.carries_session);
+        let session = token.map(|(token, _)| InSession::Token(token));
+        let body = Request {
+            ladder: operation.ladder,
+            max_staleness_ms: operation.max_staleness_ms,
+            session: session.unwrap_or_default(),
+            wants_token: client.carries_session,
+            deadline_ms: Some(self.params.deadline_ms),
+            client: operation.number.clone(),
+            acks: operation.acks,
+            ..Request::new(operation.asked.command.clone())
+        };
+        client.under_way.insert(request, operation);
+        Some((request, body))
+    }
+
+    fn begin(&mut self, index: usize, now: Instant) -> Option<Operation> {
+        if !self.closing && self.story.operations >= self.most_operations {
+            return None;
+        }
+        let asked = match self.closing {
+            true => self.clients[index].last_words.pop_front()?,
+            false => {
+                let ahead = self.sends_ahead(index, now).or_else(|| self.takes_over(index, now));
+                ahead.unwrap_or_else(|| self.chooser.choose(now))
+            }
+        };
+        self.story.operations += 1;
+        let client = &mut self.clients[index];
+        let number = (client.numbers_writes && asked.can_be_numbered()).then(|| {
+            let number = client.next_number;
+            client.next_number += 1;
+            let name = if self.params.comes_later { "later-client" } else { "client" };
+            ClientRequestId { client: Bytes::from(format!("{name}-{index}")), number }
+        });
+        let name = format!("{index}.{}", client.lives);
+        let session = match client.connection {
+            Some(connection) if !client.carries_session => format!("{index} on {}", connection.id),
+            _ => format!("{index}"),
+        };
+        let joins = client.joins.clone();
+        let (ladder, max_staleness_ms, acks) = self.level_of(&asked);
+        if weakest(&ladder).is_weak() {
+            self.chooser.asked_weakly(&asked);
+        }
+        let first = self.history.len();
+        self.history.extend(asked.records(&name, now.0).map(|record| Record {
+            session: Some(session.clone()),
+            joins: joins.clone(),
+            // If the client never learns more, the write may have been taken at the weakest of its
+            // levels.
+            level: Some(weakest(&ladder).name().to_owned()),
+            ..record
+        }));
+        Some(Operation {
+            asked,
+            records: (first..self.history.len()).collect(),
+            number,
+            ladder,
+            max_staleness_ms,
+            acks,
+            attempts: 0,
+            may_have_been_applied: false,
+        })
+    }
+
+    /// Now and then a client that pipelines writes and reads one number by turns, and waits for no
+    /// answer.
+    fn sends_ahead(&mut self, index: usize, now: Instant) -> Option<Asked> {
+        let client = &mut self.clients[index];
+        if client.pipeline > 1 && client.ahead.is_empty() && self.aheads.chance(1, 6) {
+            let (hot, count) = (self.aheads.below(self.params.hot_keys), self.aheads.between(3, 12));
+            client.ahead = self.chooser.by_turns(now, hot, count);
+        }
+        client.ahead.pop_front()
+    }
+
+    /// Now and then a connection's session takes over what another client's has seen.
+    fn takes_over(&mut self, index: usize, now: Instant) -> Option<Asked> {
+        let weak = self.params.weak;
+        let client = &self.clients[index];
+        if !weak.is_on() || client.carries_session || client.pipeline > 1 {
+            return None;
+        }
+        if !self.levels.chance(1, weak.joins_one_in) {
+            return None;
+        }
+        let other = self.levels.index(self.clients.len());
+        let (token, at_ns) = self.clients[other].token.clone().filter(|_| other != index)?;
+        // The join counts for requests that are sent after the answer. Without an answer the client
+        // leaves the connection.
+        self.clients[index].joins.push((other.to_string(), at_ns.min(now.0)));
+        Some(Asked::resume(token))
+    }
+
+    /// The levels at which an operation is tried, how old its answer may be, and on how many nodes
+    /// it must be durable. The last requests are linearizable unless they have a level of their
+    /// own: they show how the run ended.
+    fn level_of(&mut self, asked: &Asked) -> (Ladder, Option<u64>, Option<u8>) {
+        if let Some(level) = asked.level {
+            return (Ladder::of(level), None, None);
+        }
+        let weak = self.params.weak;
+        if weak.is_on() && !self.closing && asked.can_be_weak() && self.levels.below(100) < weak.percent {
+            let ladder = weak.ladder(&mut self.levels);
+            let is_acked = asked.is_write() && self.levels.below(100) < weak.acks_percent;
+            let is_bounded = !asked.is_write() && self.levels.chance(1, 16);
+            let max_staleness_ms = is_bounded.then(|| self.levels.between(20, 2_000));
+            return (ladder, max_staleness_ms, is_acked.then_some(2));
+        }
+        let (ladder, max_staleness_ms) = self.strong_level_of(asked);
+        (ladder, max_staleness_ms, None)
+    }
+
+    fn strong_level_of(&mut self, asked: &Asked) -> (Ladder, Option<u64>) {
+        let percent = if asked.is_write() {
+            self.params.sequential_percent / 2
+        } else {
+            self.params.sequential_percent
+        };
+        if self.closing || self.levels.below(100) >= percent {
+            return (Ladder::default(), None);
+        }
+        let climbs = self.levels.chance(1, 4) && !asked.is_write();
+        let ladder = if climbs {
+            let patience_ms = self.levels.between(5, 300);
+            Ladder::parse(format!("linearizable;{patience_ms}ms, sequential").as_bytes()).expect("a ladder")
+        } else {
+            Ladder::of(Level::Sequential)
+        };
+        let is_bounded = self.levels.chance(1, 8);
+        (ladder, is_bounded.then(|| self.levels.between(20, 2_000)))
+    }
+
+    /// Takes in an answer. An error describes an answer that no store could give.
+    pub fn answered(
+        &mut self,
+        client_index: usize,
+        request: RequestId,
+        outcome: Outcome,
+        achieved: Achieved,
+        now: Instant,
+    ) -> Result<(), String> {
+        let Some(mut operation) = self.clients[client_index].under_way.remove(&request) else {
+            return Err(format!("client {client_index} got a second answer, or one to nothing: {request}"));
+        };
+        if let Some(token) = &achieved.token {
+            self.clients[client_index].token = Some((Bytes::from(token.clone()), now.0));
+        }
+        match outcome {
+            Outcome::Done { reply, certificate } => {
+                if !operation.ladder.steps().iter().any(|rung| rung.level == achieved.level) {
+                    return Err(format!("asked at {}, answered at {}", operation.ladder, achieved.level));
+                }
+                let is_first = operation.attempts == 1;
+                if let Some((slot, did)) =
+                    read_order::did(&operation.asked.command, &operation.ladder, is_first)
+                {
+                    self.clients[client_index].read_order.stands(request, slot, certificate.as_of, did)?;
+                }
+                let records: Vec<&mut Record> = {
+                    let (first, count) =
+                        (operation.records.first().copied().unwrap_or(0), operation.records.len());
+                    self.history[first..first + count].iter_mut().collect()
+                };
+                let (achieved, is_repeated) = (&achieved, operation.may_have_been_applied);
+                let said = Said { reply, certificate, achieved, is_repeated };
+                match self.chooser.understand(&operation.asked, said, now.0, records)? {
+                    Meaning::Answered => {
+                        self.coverage.answered(&operation.asked.command, achieved.level);
+                        self.story.acknowledged += 1;
+                        self.story.weak += u64::from(achieved.level.is_weak());
+                        self.acknowledged.extend(achieved.dot);
+                        self.pushes.extend(operation.asked.pushes());
+                        if operation.may_have_been_applied && weakest(&operation.ladder).is_weak() {
+                            self.cannot_tell(&operation);
+                        }
+                    }
+                    Meaning::Refused if operation.may_have_been_applied => self.story.unknown += 1,
+                    Meaning::Refused => self.failed(&operation),
+                }
+            }
+            Outcome::Failed(failure) => {
+                if matches!(operation.asked.command, Command::SessionResume { .. }) {
+                    self.clients[client_index].joins.pop();
+                }
+                self.story.invalid += u64::from(failure.kind == ErrorKind::Invalid);
+                self.story.out_of_memory +=
+                    u64::from(matches!(failure.kind, ErrorKind::OutOfMemory | ErrorKind::DiskFull));
+                match failure.kind {
+                    ErrorKind::Unknown | ErrorKind::Closed => self.unanswered(client_index, operation),
+                    ErrorKind::Expired => {
+                        self.story.unknown += 1;
+                        self.clients[client_index].lives += 1;
+                    }
+                    ErrorKind::Invalid | ErrorKind::Level => {
+                        return Err(format!("a valid request was called invalid: {}", failure.message));
+                    }
+                    ErrorKind::Behind
+                    | ErrorKind::NoQuorum
+                    | ErrorKind::Retry
+                    | ErrorKind::OutOfMemory
+                    | ErrorKind::DiskFull => {
+                        // A full memory may stay full. Every other refusal passes, and in the
+                        // liveness phase it must.
+                        let passes = failure.kind != ErrorKind::OutOfMemory;
+                        let goes_on = if self.closing { passes } else { operation.attempts < MOST_ATTEMPTS };
+                        if goes_on && (operation.number.is_some() || self.closing) {
+                            self.clients[client_index].again.push_back(operation);
+                        } else if operation.may_have_been_applied {
+                            self.story.unknown += 1;
+                        } else {
+                            operation.attempts = 0;
+                            self.failed(&operation);
+                        }
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// A numbered weak write was sent more than once, and more than one node may have taken it. It
+    /// takes effect once, but nothing shows under which of its dots.
+    fn cannot_tell(&mut self, operation: &Operation) {
+        for place in &operation.records {
+            let record = &self.history[*place];
+            let mut unknown = Record::invoked(&*record.client, record.op, &*record.key, record.invoke_ns);
+            unknown.value.clone_from(&record.value);
+            unknown.session.clone_from(&record.session);
+            unknown.level = Some(weakest(&operation.ladder).name().to_owned());
+            self.history[*place] = unknown;
+        }
+    }
+
+    fn failed(&mut self, operation: &Operation) {
+        self.story.failed += 1;
+        for record in &operation.records {
+            self.history[*record].status = Status::Fail;
+        }
+    }
+
+    /// Ends an attempt whose outcome the client will never learn.
+    fn unanswered(&mut self, client_index: usize, mut operation: Operation) {
+        let client = &mut self.clients[client_index];
+        client.lives += 1;
+        operation.may_have_been_applied |= operation.asked.is_write();
+        if operation.number.is_some() && (operation.attempts < MOST_ATTEMPTS || self.closing) {
+            client.again.push_back(operation);
+            return;
+        }
+        self.story.unknown += 1;
+        if self.closing && !operation.asked.is_write() {
+            // The client sends the read anew: the liveness phase wants an answer to every last
+            // request.
+            client.last_words.push_back(operation.asked);
+        }
+    }
+
+    /// A client's next move, now that something has happened to it.
+    pub fn next(&mut self, client_index: usize) -> Next {
+        let done = self.closing
+            && self.clients[client_index].again.is_empty()
+            && self.clients[client_index].last_words.is_empty();
+        let client = &self.clients[client_index];
+        if client.connection.is_none() {
+            return match (done, client.home) {
+                (true, _) => Next::Waits,
+                (false, Some(home)) => Next::Connect(home),
+                (false, None) => Next::Connect(self.random.index(self.nodes)),
+            };
+        }
+        if done || client.under_way.len() >= client.pipeline {
+            return Next::Waits;
+        }
+        if !self.closing && !client.ahead.is_empty() {
+            return Next::After(0);
+        }
+        let think_ns = match (self.settling, self.closing) {
+            (true, _) => MILLISECOND,
+            (false, true) => 10 * MILLISECOND,
+            (false, false) => self.params.think_ns,
+        };
+        Next::After(self.random.span(think_ns))
+    }
+
+    /// Whether a client leaves its connection now, though it works.
+    pub fn hops(&mut self, client: usize) -> bool {
+        let weak = self.params.weak;
+        let one_in = if weak.is_on() && self.clients[client].carries_session {
+            weak.hops_one_in
+        } else {
+            self.params.moves_one_in
+        };
+        !self.closing && self.random.chance(1, one_in)
+    }
+
+    /// Whether this request still waits for its answer on this connection.
+    pub fn awaits(&self, client: usize, connection: ConnectionId, request: RequestId) -> bool {
+        let client = &self.clients[client];
+        client.connection.is_some_and(|open| open.id == connection) && client.under_way.contains_key(&request)
+    }
+
+    /// Ends the phase of new operations. Numbered writes are repeated until their outcome is
+    /// certain, and every key is read once. The clients share these reads.
+    pub fn close(&mut self) {
+        self.closing = true;
+        let clients = self.clients.len();
+        for (number, asked) in self.chooser.last_words(clients).into_iter().enumerate() {
+            self.clients[number % clients].last_words.push_back(asked);
+        }
+    }
+
+    /// After everything has come to rest: asks every node for its contents, at every level, each by
+    /// a client of its own.
+    pub fn settle(&mut self, nodes: &[usize]) {
+        self.settling = true;
+        let asked = self.chooser.settled();
+        for (client, node) in self.clients.iter_mut().zip(nodes) {
+            client.home = Some(*node);
+            client.last_words = asked.iter().cloned().collect();
+        }
+    }
+
+    /// The only node to which a client connects now, if there is one.
+    pub fn home(&self, client: usize) -> Option<usize> {
+        self.clients[client].home
+    }
+
+    /// The tentative writes that were acknowledged so far.
+    pub fn acknowledged(&self) -> impl Iterator<Item = Dot> + '_ {
+        self.acknowledged.iter().copied()
+    }
+
+    /// The pushes to lists that were acknowledged: key and value.
+    pub fn pushes(&self) -> &[(Bytes, Bytes)] {
+        &self.pushes
+    }
+
+    /// Whether every client has all its answers.
+    pub fn is_done(&self) -> bool {
+        self.closing
+            && self.clients.iter().all(|client| {
+                client.under_way.is_empty() && client.again.is_empty() && client.last_words.is_empty()
+            })
+    }
+
+    /// The number of requests that are still missing, for a person.
+    pub fn missing(&self) -> String {
+        let count = |of: fn(&Client) -> usize| self.clients.iter().map(of).sum::<usize>();
+        format!(
+            "{} requests under way, {} numbered writes to repeat, {} last words unsaid",
+            count(|client| client.under_way.len()),
+            count(|client| client.again.len()),
+            count(|client| client.last_words.len())
+        )
+    }
+
+    /// The history so far.
+    pub fn history(&self) -> &[Record] {
+        &self.history
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::params::Params;
+    use crate::workload::tentative_mix::WeakParams;
+    use proto::error::Failure;
+    use proto::hlc::Timestamp;
+    use proto::outcome::{Certificate, State};
+    use proto::reply::Reply;
+
+    /// Two clients that only write. The second one numbers its writes and has a connection.
+    fn writers() -> Workload {
+        let mut params = Params::draw(1).workload;
+        (params.clients, params.reads_percent, params.sequential_percent) = (2, 0, 0);
+        let mut workload = Workload::new(params, 3, Random::new(1));
+        workload.connected(1, 0, ConnectionId(1));
+        workload
+    }
+
+    fn ask_numbered(workload: &mut Workload) -> (RequestId, Request) {
+        loop {
+            let (request, body) = workload.ask(1, Instant(5)).unwrap();
+            if body.client.is_some() && workload.clients[1].under_way[&request].records.len() == 1 {
+                return (request, body);
+            }
+            let nothing = Outcome::Failed(Failure::new(ErrorKind::NoQuorum, ""));
+            workload.answered(1, request, nothing, Achieved::default(), Instant(6)).unwrap();
+            workload.clients[1].again.clear();
+        }
+    }
+
+    #[test]
+    fn a_numbered_write_is_repeated_under_its_number_until_it_is_known() {
+        let mut workload = writers();
+        let (request, body) = ask_numbered(&mut workload);
+        workload
+            .answered(1, request, Outcome::Failed(Failure::unknown()), Achieved::default(), Instant(9))
+            .unwrap();
+        workload.disconnected(1);
+        workload.connected(1, 2, ConnectionId(2));
+        let (again, same) = workload.ask(1, Instant(20)).unwrap();
+        assert_eq!((again, &same), (RequestId(1), &body));
+        // An unknown outcome is not a failure because a repetition failed.
+        let no_quorum = Outcome::Failed(Failure::new(ErrorKind::NoQuorum, ""));
+        workload.answered(1, again, no_quorum, Achieved::default(), Instant(30)).unwrap();
+        let (last, _) = workload.ask(1, Instant(40)).unwrap();
+        let certificate = Certificate { version: Timestamp(77), ..Certificate::default() };
+        let record = workload.clients[1].under_way[&last].records[0];
+        let reply = match workload.history[record].op {
+            checker::OpName::Incr | checker::OpName::Append | checker::OpName::Del => Reply::Int(1),
+            _ => Reply::OK,
+        };
+        workload
+            .answered(1, last, Outcome::Done { reply, certificate }, Achieved::default(), Instant(50))
+            .unwrap();
+        let record = &workload.history[record];
+        assert_eq!((record.status, record.invoke_ns, record.return_ns), (Status::Ok, 5, Some(50)));
+        assert_eq!(record.version, Some(77));
+    }
+
+    /// Three clients of three nodes. Every operation that can be weak is causal, or ends there. The
+    /// third client carries its session.
+    fn weak(ladder_percent: u64) -> Workload {
+        let mut params = Params::draw_with(1, Some(100)).workload;
+        (params.clients, params.reads_percent, params.pipeline) = (3, 0, 1);
+        let (eventual_percent, deletes_percent, joins_one_in) = (0, 30, 1_000_000);
+        params.weak =
+            WeakParams { ladder_percent, eventual_percent, deletes_percent, joins_one_in, ..params.weak };
+        let mut workload = Workload::new(params, 3, Random::new(1));
+        for client in 0..3 {
+            workload.connected(client, client, ConnectionId(client as u64 + 1));
+        }
+        workload
+    }
+
+    /// The next judged write of a client that may be taken at a weak level.
+    fn ask_weakly(workload: &mut Workload, client: usize) -> (RequestId, Request, usize) {
+        loop {
+            let (request, body) = workload.ask(client, Instant(5)).unwrap();
+            let operation = &workload.clients[client].under_way[&request];
+            if let ([record], true) = (&operation.records[..], weakest(&body.ladder).is_weak()) {
+                return (request, body, *record);
+            }
+            let nothing = Outcome::Failed(Failure::new(ErrorKind::NoQuorum, ""));
+            workload.answered(client, request, nothing, Achieved::default(), Instant(5)).unwrap();
+            workload.clients[client].again.clear();
+        }
+    }
+
+    fn dot(number: u64) -> Dot {
+        Dot { origin: proto::tentative::Origin::first_of(proto::ids::NodeId(1)), number }
+    }
+
+    fn taken(number: u64) -> Achieved {
+        let (level, state) = (Level::Causal, State::Tentative);
+        Achieved { level, state, dot: Some(dot(number)), ..Achieved::default() }
+    }
+
+    /// The answer to a write of this kind.
+    fn done(workload: &Workload, record: usize) -> Outcome {
+        let reply = match workload.history[record].op {
+            checker::OpName::Incr | checker::OpName::Append | checker::OpName::Del => Reply::Int(1),
+            _ => Reply::OK,
+        };
+        let (version, as_of) = (Timestamp(7), Timestamp(9));
+        let served_by = proto::ids::NodeId(2);
+        Outcome::Done { reply, certificate: Certificate { version, as_of, served_by } }
+    }
+
+    #[test]
+    fn a_tentative_write_is_written_down_with_its_dot_and_the_level_that_was_met() {
+        let mut workload = weak(100);
+        let (request, body, place) = ask_weakly(&mut workload, 0);
+        assert!(body.ladder.steps().len() > 1, "{}", body.ladder);
+        // Before the answer, the history has the weakest of the levels.
+        assert_eq!(workload.history[place].level.as_deref(), Some("causal"));
+        let outcome = done(&workload, place);
+        workload.answered(0, request, outcome, taken(4), Instant(8)).unwrap();
+        let line = workload.history[place].to_line();
+        for part in [
+            r#""dots":[["n1.0.1",4]]"#,
+            r#""state":"tentative""#,
+            r#""level":"causal""#,
+            r#""version":7"#,
+            r#""as_of":9"#,
+            r#""node":"n2""#,
+            r#""status":"ok""#,
+        ] {
+            assert!(line.contains(part), "{part} is not in {line}");
+        }
+        assert_eq!(workload.history[place].validate(), Ok(()));
+        assert_eq!(workload.acknowledged().collect::<Vec<_>>(), [dot(4)]);
+        assert_eq!(workload.story.weak, 1);
+    }
+
+    #[test]
+    fn answers_that_no_level_may_give_are_errors() {
+        for (achieved, why) in [
+            (Achieved { dot: None, ..taken(1) }, "without its dot"),
+            (Achieved { state: State::Committed, ..taken(1) }, "called decided"),
+            (Achieved { level: Level::Eventual, ..taken(1) }, "asked at causal"),
+            (Achieved { level: Level::Sequential, ..taken(1) }, "asked at causal"),
+        ] {
+            let mut workload = weak(0);
+            let (request, _, place) = ask_weakly(&mut workload, 0);
+            let outcome = done(&workload, place);
+            let error = workload.answered(0, request, outcome, achieved, Instant(8)).unwrap_err();
+            assert!(error.contains(why), "{error}");
+        }
+    }
+
+    #[test]
+    fn nobody_can_tell_under_which_dot_a_repeated_weak_write_takes_effect() {
+        let mut workload = weak(0);
+        let (request, body, place) = loop {
+            let (request, body, place) = ask_weakly(&mut workload, 1);
+            if body.client.is_some() {
+                break (request, body, place);
+            }
+            let outcome = done(&workload, place);
+            workload.answered(1, request, outcome, taken(1), Instant(6)).unwrap();
+        };
+        workload
+            .answered(1, request, Outcome::Failed(Failure::unknown()), Achieved::default(), Instant(9))
+            .unwrap();
+        let (again, same) = workload.ask(1, Instant(20)).unwrap();
+        assert_eq!(body.client, same.client);
+        let outcome = done(&workload, place);
+        workload.answered(1, again, outcome, taken(5), Instant(30)).unwrap();
+        let record = &workload.history[place];
+        assert_eq!((record.status, record.return_ns, record.version), (Status::Unknown, None, None));
+        assert!(record.dots.is_empty() && record.validate().is_ok());
+        // The cluster must resolve it all the same.
+        assert!(workload.acknowledged().any(|owed| owed == dot(5)));
+    }
+
+    #[test]
+    fn a_token_that_is_taken_over_counts_for_what_is_asked_on_that_connection() {
+        let mut workload = weak(0);
+        workload.params.weak.joins_one_in = 1;
+        workload.clients[2].token = Some((Bytes::from_static(b"token"), 4));
+        let (request, body) = loop {
+            let (request, body) = workload.ask(0, Instant(5)).unwrap();
+            if matches!(body.command, Command::SessionResume { .. }) {
+                break (request, body);
+            }
+            let nothing = Outcome::Failed(Failure::new(ErrorKind::NoQuorum, ""));
+            workload.answered(0, request, nothing, Achieved::default(), Instant(5)).unwrap();
+        };
+        assert_eq!(body.command, Command::SessionResume { token: Bytes::from_static(b"token") });
+        let (reply, certificate) = (Reply::OK, Certificate::default());
+        workload
+            .answered(0, request, Outcome::Done { reply, certificate }, Achieved::default(), Instant(6))
+            .unwrap();
+        workload.params.weak.joins_one_in = 1_000_000;
+        let (_, _, place) = ask_weakly(&mut workload, 0);
+        assert_eq!(workload.history[place].joins, [("2".to_owned(), 4)]);
+        workload.disconnected(0);
+        workload.connected(0, 1, ConnectionId(9));
+        assert!(workload.clients[0].joins.is_empty());
+    }
+
+    #[test]
+    fn after_all_has_come_to_rest_every_node_is_asked_everything_at_every_level() {
+        let mut workload = weak(0);
+        let (request, _, place) = ask_weakly(&mut workload, 0);
+        let outcome = done(&workload, place);
+        workload.answered(0, request, outcome, taken(1), Instant(6)).unwrap();
+        workload.close();
+        workload.clients.iter_mut().for_each(|client| client.last_words.clear());
+        workload.settle(&[0, 1, 2]);
+        let key = workload.history[place].key.clone();
+        for client in 0..3 {
+            assert_eq!(workload.home(client), Some(client));
+            let asked: Vec<(Level, String)> = workload.clients[client]
+                .last_words
+                .iter()
+                .map(|asked| (asked.level.unwrap(), asked.keys().collect()))
+                .collect();
+            for level in Level::ALL {
+                assert!(asked.contains(&(level, key.clone())), "{asked:?}");
+            }
+        }
+        let (request, body) = workload.ask(1, Instant(50)).unwrap();
+        assert!(workload.clients[1].under_way[&request].asked.settled);
+        assert_eq!(body.ladder.steps().len(), 1);
+        assert!(workload.history.last().is_some_and(|record| record.settled));
+    }
+
+    #[test]
+    fn a_lost_connection_leaves_operations_unknown() {
+        let mut workload = writers();
+        workload.connected(0, 0, ConnectionId(1));
+        let (request, _) = workload.ask(0, Instant(5)).unwrap();
+        let records = workload.clients[0].under_way[&request].records.clone();
+        workload.disconnected(0);
+        assert!(records.iter().all(|record| workload.history[*record].status == Status::Unknown));
+        assert!(!workload.awaits(0, ConnectionId(1), request));
+    }
+}

@@ -1,0 +1,173 @@
+//! Keys that live for a while. Each is written once, with a time to live, and read before and after
+//! its end.
+//!
+//! They are judged by virtual time, which no node can read. If a key is gone before its time, or
+//! there after it, the cluster has gone by a wrong clock. Writes and reads are linearizable, so
+//! that an answer is about the present.
+//!
+//! Not here: what an expiry means to the other levels.
+
+use super::{Asked, Chooser, string_set, unjudged};
+use crate::world::random::Random;
+use crate::world::schedule::{Instant, MILLISECOND, SECOND};
+use bytes::Bytes;
+use proto::command::Command;
+use proto::level::Level;
+use proto::ops::{
+    Condition, ExpireCondition, KeyRead, KeyWrite, Read, SetExpiry, StringRead, TtlUnit, Write,
+};
+use proto::reply::Reply;
+use proto::slots::slot_of;
+
+/// How many of the newest keys are read.
+const READ_KEYS: usize = 12;
+/// How far clocks that count as right may be from virtual time together, in nanoseconds.
+const TOLERANCE_NS: u64 = 1_500 * MILLISECOND;
+
+/// The part of a request of this file by which its answer is judged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Brief {
+    /// The key's number.
+    key: usize,
+    /// When it was first sent, in nanoseconds.
+    asked_ns: u64,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Life {
+    span_ns: u64,
+    /// When its write was first sent, and when it was answered, if it was.
+    written_ns: (u64, Option<u64>),
+}
+
+/// All such keys of a run.
+pub(super) struct Lives {
+    random: Random,
+    keys: Vec<Life>,
+}
+
+impl Lives {
+    /// None yet.
+    pub(super) fn new(random: Random) -> Lives {
+        Lives { random, keys: Vec::new() }
+    }
+
+    /// Whether the next operation is on such a key.
+    pub(super) fn has_a_turn(&mut self) -> bool {
+        self.random.chance(1, 4)
+    }
+
+    /// Writes a new key, or reads one.
+    pub(super) fn choose(&mut self, now: Instant) -> Asked {
+        let asked_ns = now.0;
+        if self.keys.is_empty() || self.random.chance(1, 4) {
+            let span_ns = self.random.between(2_000, 20_000) * MILLISECOND;
+            self.keys.push(Life { span_ns, written_ns: (asked_ns, None) });
+            let number = self.keys.len() - 1;
+            let expiry = SetExpiry::AfterMs(span_ns / MILLISECOND);
+            let write = string_set(&name(number), "lives", expiry, Condition::Always);
+            let command = Command::Write { slot: slot_of(name(number).as_bytes()), write };
+            return asked(command, Brief { key: number, asked_ns });
+        }
+        let oldest = self.keys.len().saturating_sub(READ_KEYS);
+        let number = self.random.between(oldest as u64, self.keys.len() as u64 - 1) as usize;
+        let read = Read::String(StringRead::Get { key: Bytes::from(name(number)) });
+        let command = Command::Read { slot: slot_of(name(number).as_bytes()), read };
+        asked(command, Brief { key: number, asked_ns })
+    }
+
+    /// Takes in an answer. An error explains that the key lived for too short, or too long.
+    pub(super) fn answered(
+        &mut self,
+        brief: Brief,
+        is_write: bool,
+        reply: &Reply,
+        now_ns: u64,
+    ) -> Result<(), String> {
+        let life = &mut self.keys[brief.key];
+        if is_write {
+            life.written_ns.1 = Some(now_ns);
+            return Ok(());
+        }
+        let (asked_ns, Some(written_ns)) = life.written_ns else { return Ok(()) };
+        if brief.asked_ns < written_ns {
+            return Ok(());
+        }
+        let told = |what: &str, lived_ns: u64| {
+            let (lived, span) = (lived_ns as f64 / SECOND as f64, life.span_ns as f64 / SECOND as f64);
+            Err(format!("brief-{} was to live for {span:.1} s and {what} after {lived:.1} s", brief.key))
+        };
+        match reply {
+            Reply::Nil if now_ns - asked_ns + TOLERANCE_NS < life.span_ns => {
+                told("is gone", now_ns - asked_ns)
+            }
+            Reply::Bulk(_) if brief.asked_ns - written_ns > life.span_ns + TOLERANCE_NS => {
+                told("is there", brief.asked_ns - written_ns)
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+fn name(number: usize) -> String {
+    format!("brief-{number}")
+}
+
+fn asked(command: Command, brief: Brief) -> Asked {
+    Asked { brief: Some(brief), ..unjudged(command).at(Level::Linearizable) }
+}
+
+impl Chooser {
+    /// Operations on keys whose end is not judged. Their times to live change, and replicas must
+    /// agree on them all the same.
+    pub(super) fn on_expiring(&mut self, key: String, reads: bool) -> Asked {
+        let (slot, name) = (slot_of(key.as_bytes()), Bytes::from(key.clone()));
+        let span_ms = self.random.between(1, 3_000);
+        let command = if reads {
+            let read = match self.random.below(2) {
+                0 => Read::String(StringRead::Get { key: name }),
+                _ => Read::Key(KeyRead::Ttl { key: name, unit: TtlUnit::Milliseconds }),
+            };
+            Command::Read { slot, read }
+        } else {
+            let write = match self.random.below(3) {
+                0 => {
+                    let value = self.value(0);
+                    string_set(&key, &value, SetExpiry::AfterMs(span_ms), Condition::Always)
+                }
+                1 => Write::Key(KeyWrite::ExpireAfter {
+                    key: name,
+                    after_ms: span_ms as i64,
+                    condition: ExpireCondition::default(),
+                }),
+                _ => Write::Key(KeyWrite::Persist { key: name }),
+            };
+            Command::Write { slot, write }
+        };
+        unjudged(command)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_key_that_is_gone_early_or_there_late_is_noticed_and_others_are_not() {
+        let mut lives = Lives::new(Random::new(1));
+        lives.keys.push(Life { span_ns: 10 * SECOND, written_ns: (0, None) });
+        let mut answer = |at_s: u64, is_write, reply: Reply| {
+            let brief = Brief { key: 0, asked_ns: at_s * SECOND };
+            lives.answered(brief, is_write, &reply, at_s * SECOND + MILLISECOND)
+        };
+        assert_eq!(answer(1, false, Reply::Nil), Ok(()), "nobody knows yet that it was written");
+        assert_eq!(answer(1, true, Reply::OK), Ok(()));
+        let early = answer(5, false, Reply::Nil).unwrap_err();
+        assert!(early.contains("is gone after 5.0 s"), "{early}");
+        assert_eq!(answer(9, false, Reply::Nil), Ok(()), "as good as right");
+        assert_eq!(answer(12, false, Reply::bulk("lives")), Ok(()));
+        let late = answer(14, false, Reply::bulk("lives")).unwrap_err();
+        assert!(late.contains("is there after 13.0 s"), "{late}");
+        assert_eq!(answer(14, false, Reply::Nil), Ok(()));
+    }
+}

@@ -1,0 +1,123 @@
+//! The cores of a simulated process, and the mail between them. To the world they look like one.
+//!
+//! Each core has a thread in reality. So here each gets its turn at a drawn moment after its first
+//! input or mail: mostly soon, and now and then much later. Mail is never lost or overtaken.
+//!
+//! Invariant: with one core nothing is drawn, and nothing is late.
+
+use crate::world::random::Random;
+use node::core::Core;
+use node::core::inspect::whole_node::WholeNode;
+use node::io::{Input, Output};
+use node::siblings::mail::Mail;
+use proto::ids::ConnectionId;
+use proto::time::{Mono, Now};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// All cores of a node, as the judges see them.
+pub type Node = WholeNode<Core>;
+
+/// See the module's description.
+pub struct Cores {
+    /// The cores themselves.
+    pub node: Node,
+    threads: Vec<Thread>,
+    /// The core of each client.
+    homes: BTreeMap<ConnectionId, usize>,
+    random: Random,
+}
+
+#[derive(Default)]
+struct Thread {
+    mail: Vec<Mail>,
+    /// When it has its turn, if something waits for that.
+    due: Option<Mono>,
+}
+
+impl Cores {
+    /// Cores that have just started.
+    pub fn new(cores: Vec<Core>, random: Random) -> Cores {
+        let threads = cores.iter().map(|_| Thread::default()).collect();
+        Cores { node: WholeNode(cores), threads, homes: BTreeMap::new(), random }
+    }
+
+    /// [`Core::step`] of the core that the input is for.
+    pub fn step(&mut self, now: Now, input: Input) {
+        let core = match &input {
+            _ if self.threads.len() == 1 => return self.node.0[0].step(now, input),
+            Input::Tick => return,
+            Input::Request { connection, .. }
+            | Input::Unblock { connection, .. }
+            | Input::StopWaiting { connection }
+            | Input::Subscribe { connection, .. } => self.home(*connection),
+            Input::ConnectionClosed { connection } => self.homes.remove(connection).unwrap_or(0),
+            Input::Change { .. } | Input::RecoverDirectory { .. } => self.random.index(self.threads.len()),
+            _ => 0,
+        };
+        self.node.0[core].step(now, input);
+        self.wake(core, now.mono);
+    }
+
+    fn home(&mut self, connection: ConnectionId) -> usize {
+        let choices = if self.node.cores().all(Core::may_spread_clients) { self.threads.len() } else { 1 };
+        *self.homes.entry(connection).or_insert_with(|| self.random.index(choices))
+    }
+
+    fn wake(&mut self, core: usize, now: Mono) {
+        self.threads[core].due.get_or_insert_with(|| {
+            let longest_us = match self.random.below(1_000) {
+                0 => 60_000,
+                1..=20 => 3_000,
+                21..=200 => 100,
+                _ => return now,
+            };
+            now + Duration::from_micros(self.random.below(longest_us))
+        });
+    }
+
+    fn deadline(&self, core: usize) -> Mono {
+        self.threads[core].due.unwrap_or_else(|| self.node.0[core].next_deadline())
+    }
+
+    /// [`Core::drain`] of all cores whose turn has come, and of those that their mail wakes at
+    /// once.
+    pub fn drain(&mut self, now: Now) -> Vec<Output> {
+        if let [only] = &mut self.node.0[..] {
+            return only.drain(now);
+        }
+        for core in 0..self.threads.len() {
+            self.threads[core].due =
+                self.threads[core].due.or((self.deadline(core) <= now.mono).then_some(now.mono));
+        }
+        let mut outputs = Vec::new();
+        let is_due = |thread: &Thread| thread.due.is_some_and(|due| due <= now.mono);
+        while let Some(core) = self.threads.iter().rposition(is_due) {
+            self.threads[core].due = None;
+            self.threads[core].mail.drain(..).for_each(|mail| self.node.0[core].step(now, Input::Mail(mail)));
+            for output in self.node.0[core].drain(now) {
+                match output {
+                    Output::Mail { to, mail } => {
+                        self.threads[to.index()].mail.push(mail);
+                        self.wake(to.index(), now.mono);
+                    }
+                    output => outputs.push(output),
+                }
+            }
+        }
+        outputs
+    }
+
+    /// When the next core has its turn.
+    pub fn next_deadline(&self) -> Mono {
+        (0..self.threads.len()).map(|core| self.deadline(core)).min().expect("a node has a core")
+    }
+
+    /// [`Core::needs_lease_recheck`] of any core that is not late.
+    pub fn needs_lease_recheck(&self) -> bool {
+        self.node
+            .cores()
+            .zip(&self.threads)
+            .any(|(core, thread)| thread.due.is_none() && core.needs_lease_recheck())
+    }
+}

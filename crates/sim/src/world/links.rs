@@ -1,0 +1,92 @@
+//! The links of simulated processes, and when each end notices a change.
+//!
+//! A link is to one process of a peer. When that process ends, the link breaks, and a link to the
+//! peer's next process is another one. Both ends notice changes by themselves and at different
+//! times. Over a network that is whole they notice the end of a process at once, also when its
+//! machine has lost power. They notice a cut only after the time in the parameters, and a cut that
+//! heals sooner never.
+//!
+//! Invariant: a process receives `LinkDown` before it receives `LinkUp` again.
+
+use crate::faults::Victim;
+use crate::world::machine::Program;
+use crate::world::{Event, World, id_of};
+use node::io::Input;
+
+impl World {
+    /// The number of the peer's process to which `at` should have a link.
+    fn wanted_link(&self, at: usize, peer: usize) -> Option<u64> {
+        let serves = |node: usize| {
+            let process = self.machines[node].process.as_ref()?;
+            matches!(process.program, Program::Core(_)).then_some(process.number)
+        };
+        serves(at)?;
+        serves(peer).filter(|_| at != peer && self.network.is_whole(at, peer))
+    }
+
+    /// Something changed that links depend on: each end whose link is wrong will notice it.
+    pub(crate) fn update_links(&mut self) {
+        for at in 0..self.nodes() {
+            for peer in 0..self.nodes() {
+                let Some(process) = &self.machines[at].process else { continue };
+                let told = process.links[peer];
+                let wanted = self.wanted_link(at, peer);
+                if told == wanted || at == peer {
+                    continue;
+                }
+                let delay = match (told, wanted) {
+                    (None, _) => self.network.reconnect_ns(),
+                    (Some(_), Some(_)) => self.network.notice_process_ns(),
+                    (Some(_), None) if self.network.is_whole(at, peer) => self.network.notice_process_ns(),
+                    (Some(_), None) => self.network.notice_cut_ns(),
+                };
+                self.schedule.after(delay, Event::LinkNotice { at, peer });
+            }
+        }
+    }
+
+    pub(crate) fn link_notice(&mut self, at: usize, peer: usize) {
+        let wanted = self.wanted_link(at, peer);
+        let Some(process) = &mut self.machines[at].process else { return };
+        if !matches!(process.program, Program::Core(_)) || process.links[peer] == wanted {
+            return;
+        }
+        let told = std::mem::replace(&mut process.links[peer], wanted);
+        if told.is_some() {
+            self.note(at, "link-down", || id_of(peer).to_string());
+            self.enqueue(at, Input::LinkDown { node: id_of(peer) });
+        }
+        if wanted.is_some() {
+            self.note(at, "link-up", || id_of(peer).to_string());
+            self.enqueue(at, Input::LinkUp { node: id_of(peer) });
+        }
+    }
+
+    /// Breaks every link of a node. Both ends connect again soon.
+    pub(crate) fn flap_links(&mut self, node: usize) {
+        for peer in 0..self.nodes() {
+            for (at, other) in [(node, peer), (peer, node)] {
+                let Some(process) = &mut self.machines[at].process else { continue };
+                if process.links[other].take().is_some() {
+                    self.enqueue(at, Input::LinkDown { node: id_of(other) });
+                }
+            }
+        }
+        self.update_links();
+    }
+
+    /// The node that a fault hits. For `Victim::Leader` it is a leader of some group, or any node
+    /// if there is none.
+    pub(crate) fn victim(&mut self, victim: Victim) -> usize {
+        let leaders: Vec<usize> = match victim {
+            Victim::Node(node) => return node,
+            Victim::Leader => (0..self.nodes()).filter(|node| self.leads_something(*node)).collect(),
+        };
+        if leaders.is_empty() { self.random.index(self.nodes()) } else { *self.random.pick(&leaders) }
+    }
+
+    fn leads_something(&self, node: usize) -> bool {
+        let core = self.machines[node].core();
+        core.is_some_and(|core| core.views().any(|(_, view, _)| view.leads))
+    }
+}

@@ -1,0 +1,196 @@
+//! One simulated machine: its disk, its clocks, and the process that may run on it.
+//!
+//! A machine outlives its processes. A crash destroys the [`Process`], may damage the disk, and
+//! leaves the clocks alone. A machine does nothing by itself: the `world` hands it inputs and
+//! carries out the outputs of its core.
+//!
+//! Invariant: disk jobs of one lane run one after the other, at the virtual time at which they
+//! complete. A crash catches at most one job of each lane in the middle, and those behind it have
+//! not begun.
+
+use crate::world::clocks::Clocks;
+use crate::world::cores::{Cores, Node};
+use crate::world::random::Random;
+use crate::world::schedule::Instant;
+use crate::world::disk::SimDisk;
+use directory::founding::Founding;
+use node::io::Input;
+use proto::ids::ConnectionId;
+use proto::time::Now;
+use std::collections::{BTreeMap, VecDeque};
+use storage::disk::{DiskJob, Lane};
+
+/// The program in a process: founding, or a core.
+pub enum Program {
+    /// It looks for the other founders of its cluster.
+    Founding(Box<Founding>),
+    /// It serves.
+    Core(Box<Cores>),
+}
+
+/// One process of a node, from its start to its end.
+pub struct Process {
+    /// Its number, counted over the whole world. By this the world drops events for an earlier
+    /// process.
+    pub number: u64,
+    /// The program that runs.
+    pub program: Program,
+    /// Inputs that wait for the next step.
+    pub inbox: Vec<Input>,
+    /// When the next step is due.
+    pub step_at: Option<Instant>,
+    /// Disk jobs by lane; the first of each is under way.
+    pub lanes: [VecDeque<DiskJob>; 2],
+    /// For each peer, the number of the process to which there is a link, as far as this process
+    /// has noticed.
+    pub links: Vec<Option<u64>>,
+    /// Client connections, with the clients that hold them.
+    pub connections: BTreeMap<ConnectionId, usize>,
+    /// It has the order to stop.
+    pub stopping: bool,
+}
+
+/// A machine and what runs on it.
+pub struct Machine {
+    /// Its disk.
+    pub disk: SimDisk,
+    /// Its clocks.
+    pub clocks: Clocks,
+    /// The process, if one runs.
+    pub process: Option<Process>,
+    /// It takes no step before this.
+    pub paused_until: Instant,
+    /// It will stop for so long, in nanoseconds, when it has read under a lease and not yet read
+    /// the clock again.
+    pub pauses_before_look_ns: Option<u64>,
+    /// It stopped right after it had read the clock. It will take inputs that came meanwhile for
+    /// something of that moment.
+    pub looked_before_pause: Option<Now>,
+    /// Its disk takes this many times as long; 1 usually.
+    pub disk_slowness: u64,
+    /// No disk job is complete before this.
+    pub stalled_until: Instant,
+    /// Its disk had hardly any space once, so the driver reports the free space.
+    pub reports_space: bool,
+    /// It dies while its driver carries out the outputs of the next drain. With `true` it loses
+    /// power too.
+    pub dies_among_outputs: Option<bool>,
+    /// It loses power right after it has granted a vote.
+    pub dies_of_votes: bool,
+    /// It loses power, for so many nanoseconds, right after a client has the answer to a tentative
+    /// write.
+    pub dies_after_answer_ns: Option<u64>,
+    /// How long it stays down after a graceful stop, in nanoseconds.
+    pub restart_after_stop_ns: u64,
+    /// Its disk was damaged or has lost its data. Until all its replicas are whole again, it counts
+    /// among the few machines that may be hurt.
+    pub is_hurt: bool,
+    /// Its node has not joined the cluster yet.
+    pub is_outside: bool,
+    /// It is gone for good.
+    pub is_lost: bool,
+    /// A batch of its log lies in a wrong place, and the process has not noticed.
+    pub is_misdirected: bool,
+    /// The running process has met a failed sync or a full disk, and will end itself.
+    pub ends_itself: bool,
+    /// It is down, and an event that starts it is in the schedule.
+    pub start_planned: bool,
+    /// The stream for its disk jobs and its losses.
+    pub random: Random,
+}
+
+/// The place of a lane in [`Process::lanes`].
+pub fn lane_index(lane: Lane) -> usize {
+    match lane {
+        Lane::Log => 0,
+        Lane::Bulk => 1,
+    }
+}
+
+impl Process {
+    /// A process that has just begun.
+    pub fn new(number: u64, program: Program, nodes: usize) -> Process {
+        Process {
+            number,
+            program,
+            inbox: Vec::new(),
+            step_at: None,
+            lanes: [VecDeque::new(), VecDeque::new()],
+            links: vec![None; nodes],
+            connections: BTreeMap::new(),
+            stopping: false,
+        }
+    }
+
+    /// Its cores, if it serves.
+    pub fn core(&self) -> Option<&Node> {
+        match &self.program {
+            Program::Core(cores) => Some(&cores.node),
+            Program::Founding(_) => None,
+        }
+    }
+}
+
+impl Machine {
+    /// A machine with an empty disk, and nothing running.
+    pub fn new(clocks: Clocks, random: Random) -> Machine {
+        Machine {
+            disk: SimDisk::default(),
+            clocks,
+            process: None,
+            paused_until: Instant(0),
+            pauses_before_look_ns: None,
+            looked_before_pause: None,
+            disk_slowness: 1,
+            stalled_until: Instant(0),
+            reports_space: false,
+            dies_among_outputs: None,
+            dies_of_votes: false,
+            dies_after_answer_ns: None,
+            restart_after_stop_ns: 0,
+            is_hurt: false,
+            is_outside: false,
+            is_lost: false,
+            is_misdirected: false,
+            ends_itself: false,
+            start_planned: false,
+            random,
+        }
+    }
+
+    /// The running process, if it has this number.
+    pub(crate) fn process(&mut self, number: u64) -> Option<&mut Process> {
+        self.process.as_mut().filter(|process| process.number == number)
+    }
+
+    /// The cores that serve here.
+    pub fn core(&self) -> Option<&Node> {
+        self.process.as_ref()?.core()
+    }
+
+    /// Ends the process. If the power is gone, unsynced data is kept or lost; otherwise the
+    /// machine's page cache saves it. Returns the clients that lose their connections.
+    pub fn end_process(&mut self, power_lost: bool) -> Vec<usize> {
+        let Some(process) = self.process.take() else { return Vec::new() };
+        for lane in &process.lanes {
+            if let Some(job) = lane.front() {
+                self.disk.run_torn(&job.ops, &mut self.random);
+            }
+        }
+        self.ends_itself = false;
+        self.pauses_before_look_ns = None;
+        self.looked_before_pause = None;
+        self.disk.fails_next_sync = false;
+        // With nothing durable behind it, a misplaced batch would look like a torn one. So it is
+        // put right.
+        if self.disk.put_right() {
+            self.is_misdirected = false;
+        }
+        if power_lost {
+            self.disk.crash(&mut self.random);
+        }
+        self.dies_among_outputs = None;
+        self.dies_of_votes = false;
+        process.connections.into_values().collect()
+    }
+}

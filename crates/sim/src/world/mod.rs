@@ -1,0 +1,443 @@
+//! The simulated world: machines, the network between them, clients, and the schedule of events.
+//!
+//! It is a loop over events. The world does for a core what the real driver does (`node::io`): it
+//! gathers inputs and steps them in a batch, drains once, and carries out the outputs in order. It
+//! also does to a node what the real world does, and worse.
+//!
+//! The parts are in other files. `body` steps cores and carries out their outputs, and `links`
+//! gives them notices of their links. `inject` and `disk_faults` do damage, `client_transport`
+//! moves requests and answers between clients and cores, `judges` checks the invariants. This file
+//! has what they share, and the loop.
+//!
+//! Invariant: every draw comes from a fork of the seed, every event from the schedule. Nodes are
+//! numbered from 0 here; a core's `NodeId` is one more.
+
+pub mod bootstrap;
+pub(crate) mod client_transport;
+pub mod clocks;
+pub mod cores;
+pub mod disk;
+pub(crate) mod driver;
+pub(crate) mod links;
+pub mod machine;
+pub mod network;
+pub mod random;
+pub mod schedule;
+
+use crate::world::clocks::Clocks;
+use crate::coverage::Coverage;
+use crate::disasters::Backups;
+use crate::faults::{Fault, Plan};
+use crate::checkers::Judges;
+use crate::world::machine::Machine;
+use crate::faults::membership::Operator;
+use crate::world::network::Network;
+use crate::params::Params;
+use crate::world::random::Random;
+use crate::world::schedule::{Instant, MILLISECOND, SECOND, Schedule};
+use crate::faults::silent_links::Trouble;
+use crate::workload::together::Together;
+use crate::trace::{Trace, TraceParams};
+use crate::workload::transacting::Transacting;
+use crate::runner::verdict::Failure;
+use crate::workload::Workload;
+use crate::runner::write_gaps::Writers;
+use bytes::Bytes;
+use checker::shiviz::Stamp;
+use directory::founding::{FoundingMessage, FoundingSet};
+use proto::ids::{ConnectionId, NodeId, RequestId};
+use proto::outcome::{Achieved, Outcome};
+use proto::tentative::Dot;
+
+/// If one virtual second has more events than these, something multiplies. A busy world has some
+/// thousands.
+const MOST_EVENTS_A_SECOND: u64 = 200_000;
+
+/// An event in the schedule.
+pub(crate) enum Event {
+    /// A frame reaches a machine.
+    Arrives { to: usize, from: usize, bytes: Bytes, stamp: Stamp },
+    /// A founding message reaches a machine.
+    FounderHears { to: usize, message: Box<FoundingMessage> },
+    /// A process steps its core with the inputs that have come. Only valid while the step is still
+    /// due at this instant.
+    Steps { node: usize, process: u64 },
+    /// The first disk job of a lane is complete.
+    DiskDone { node: usize, process: u64, lane: usize },
+    /// One end of a link notices that the link is up or down.
+    LinkNotice { at: usize, peer: usize },
+    /// A machine starts its process.
+    Starts { node: usize },
+    /// A client may send a request.
+    Asks { client: usize },
+    /// A client tries to connect.
+    Connects { client: usize, node: usize },
+    /// An answer leaves its node.
+    AnswerLeaves { node: usize, process: u64, answer: Box<Answer> },
+    /// An answer reaches its client.
+    AnswerArrives { client: usize, answer: Box<Answer> },
+    /// A client gives up, if the request is still without an answer long after its deadline.
+    GivesUp { client: usize, connection: ConnectionId, request: RequestId },
+    /// A client has the answer to a tentative write of this process, and the plan lets its machine
+    /// die of that.
+    OriginDies { node: usize, process: u64 },
+    /// The writers of `write_gaps` may send.
+    WritersAsk,
+    /// The clients of `transacting` may send.
+    TransactingAsk,
+    /// The operator sees to nodes that come and go.
+    OperatorLooks,
+    /// A backup begins or goes on.
+    BacksUp,
+    /// The next fault of the plan begins.
+    FaultBegins(Box<Fault>),
+    /// A fault that lasted is over.
+    FaultEnds(Ending),
+}
+
+/// An answer on its way.
+pub(crate) struct Answer {
+    /// The client's connection.
+    pub connection: ConnectionId,
+    /// Which request.
+    pub request: RequestId,
+    /// How it ended.
+    pub outcome: Outcome,
+    /// The level that was met, with the dots and the token of the session.
+    pub achieved: Achieved,
+    /// The event at which it left, for the diagram.
+    pub stamp: Stamp,
+}
+
+/// The end of a fault that lasts.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Ending {
+    /// Every cut is mended.
+    Heals,
+    /// Loss is as usual again.
+    LossEnds,
+    /// Latency is as usual again.
+    SlownessEnds,
+    /// This machine sleeps, and is cut off from the others for so long, in nanoseconds.
+    CutOff { node: usize, length_ns: u64 },
+    /// The operator sets this machine's wall clock right.
+    ClockMended(usize),
+    /// This machine's disk is as fast as usual.
+    DiskRecovers(usize),
+    /// This machine loses power, so that a misplaced batch of its log shows.
+    PowerFails(usize),
+    /// This machine's disk has space again.
+    SpaceReturns(usize),
+}
+
+/// The whole world of a run.
+pub struct World {
+    pub(crate) params: Params,
+    pub(crate) schedule: Schedule<Event>,
+    pub(crate) machines: Vec<Machine>,
+    pub(crate) network: Network,
+    pub(crate) trouble: Trouble,
+    pub(crate) workload: Workload,
+    /// Requests that are sent as transactions.
+    pub(crate) together: Together,
+    pub(crate) transacting: Option<Transacting>,
+    pub(crate) plan: Option<Plan>,
+    /// The writers of `write_gaps`, beside the workload.
+    pub(crate) writers: Option<Writers>,
+    pub(crate) backups: Backups,
+    pub(crate) operator: Operator,
+    /// How many of the plan's faults were due.
+    pub(crate) faults_due: u64,
+    pub(crate) judges: Judges,
+    pub(crate) coverage: Coverage,
+    pub(crate) trace: Trace,
+    pub(crate) random: Random,
+    pub(crate) ready_set: Option<FoundingSet>,
+    /// Whether a client's next move is in the schedule.
+    pub(crate) client_plans: Vec<bool>,
+    pub(crate) processes: u64,
+    pub(crate) connections: u64,
+    /// The present virtual second, and how many events it has had.
+    pace: (u64, u64),
+    /// The tentative writes that had been acknowledged before the healing.
+    pub(crate) owed: Vec<Dot>,
+    pub(crate) failure: Option<Failure>,
+    #[cfg(feature = "planted")]
+    pub(crate) planted: node::planted::Planted,
+}
+
+impl World {
+    /// The world of a seed, with all machines about to start.
+    pub fn new(params: Params, trace: TraceParams) -> World {
+        World::begin(params, trace, Instant(0))
+    }
+
+    /// The same, from this moment on.
+    pub(crate) fn begin(params: Params, trace: TraceParams, now: Instant) -> World {
+        let plan = Random::new(params.seed).fork("faults", 1);
+        let seed = match params.left.variant {
+            0 => Random::new(params.seed),
+            variant => Random::new(params.seed).fork("variant", variant),
+        };
+        let nodes = params.nodes;
+        let machines = (0..nodes)
+            .map(|node| {
+                let mut random = seed.fork("clocks", node as u64);
+                let mut clocks = Clocks::draw(&mut random, params.drift_ppm, params.wall_offset_ms);
+                clocks.drift_wall(&mut random, params.wall_drift_ppm);
+                Machine::new(clocks, seed.fork("machine", node as u64))
+            })
+            .collect();
+        let ready_set = (!params.founding_by_messages).then(|| crate::world::bootstrap::ready_set(&params));
+        let mut world = World {
+            schedule: Schedule::beginning(now),
+            machines,
+            network: Network::new(nodes, params.network, seed.fork("network", 0)),
+            trouble: Trouble::new(nodes, seed.fork("trouble", 0)),
+            workload: Workload::new(params.workload, nodes, seed.fork("workload", 0)),
+            together: Together::default(),
+            plan: Some(Plan::new(params.faults.clone(), nodes, plan)),
+            backups: Backups::new(seed.fork("backups", 0)),
+            operator: Operator::new(seed.fork("operator", 0), &params, now),
+            faults_due: 0,
+            writers: None,
+            transacting: None,
+            judges: Judges::new(),
+            coverage: Coverage::default(),
+            trace: Trace::new(nodes, trace),
+            random: seed.fork("world", 0),
+            ready_set,
+            client_plans: vec![true; params.workload.clients],
+            processes: 0,
+            connections: 0,
+            pace: (0, 0),
+            owed: Vec::new(),
+            failure: None,
+            params,
+            #[cfg(feature = "planted")]
+            planted: node::planted::Planted::default(),
+        };
+        if world.params.workload.brief || world.params.most_cores > 1 {
+            world.judges.expect_times_by_shard();
+        }
+        world.workload.limit(world.params.left.most_operations);
+        for node in 0..nodes {
+            world.machines[node].start_planned = true;
+            let delay = world.random.below(200 * MILLISECOND);
+            world.schedule.after(delay, Event::Starts { node });
+        }
+        for client in 0..world.workload.clients() {
+            let delay = world.random.below(500 * MILLISECOND);
+            if world.params.left.only_clients.as_ref().is_none_or(|only| only.contains(&client)) {
+                world.schedule.after(delay, Event::Asks { client });
+            } else {
+                world.client_plans[client] = false;
+            }
+        }
+        world.begin_members();
+        if world.params.disasters.has_backups {
+            let delay = world.random.fork("first backup", 0).below(10 * SECOND);
+            world.schedule.after(delay, Event::BacksUp);
+        }
+        world.plan_next_fault();
+        world
+    }
+
+    /// How many machines there are.
+    pub fn nodes(&self) -> usize {
+        self.machines.len()
+    }
+
+    /// The present moment.
+    pub fn now(&self) -> Instant {
+        self.schedule.now()
+    }
+
+    /// The time of the next event. There always is one, because nodes tick.
+    pub(crate) fn next_look(&self) -> Instant {
+        self.schedule.next_at().unwrap_or(self.schedule.now())
+    }
+
+    /// Lets events happen until this instant, or until something fails.
+    pub fn run_until(&mut self, until: Instant) {
+        while self.failure.is_none() && self.schedule.next_at().is_some_and(|at| at <= until) {
+            let Some(event) = self.schedule.take_next() else { break };
+            self.keep_pace();
+            self.happen(event);
+        }
+    }
+
+    /// Fails a run with too many events in one second. Nodes that answer each message with two
+    /// would keep the world in that second for ever.
+    fn keep_pace(&mut self) {
+        let second = self.now().0 / SECOND;
+        self.pace = if self.pace.0 == second { (second, self.pace.1 + 1) } else { (second, 1) };
+        if self.pace.1 > MOST_EVENTS_A_SECOND {
+            let explanation = format!("{} events within second {second}", self.pace.1);
+            self.fail(Failure::safety("messages do not multiply", explanation));
+        }
+    }
+
+    /// Notes that the run has failed. The first failure counts.
+    pub(crate) fn fail(&mut self, failure: Failure) {
+        let line = failure.to_string();
+        self.trace.add(self.schedule.now(), None, "FAILS", &[], || line);
+        self.failure.get_or_insert(failure);
+    }
+
+    fn happen(&mut self, event: Event) {
+        match event {
+            Event::Arrives { to, from, bytes, stamp } => self.frame_arrives(to, from, bytes, stamp),
+            Event::FounderHears { to, message } => self.founder_hears(to, *message),
+            Event::Steps { node, process } => self.process_steps(node, process),
+            Event::DiskDone { node, process, lane } => self.disk_done(node, process, lane),
+            Event::LinkNotice { at, peer } => self.link_notice(at, peer),
+            Event::Starts { node } => self.start(node),
+            Event::Asks { client } => self.client_asks(client),
+            Event::Connects { client, node } => self.client_connects(client, node),
+            Event::AnswerLeaves { node, process, answer } => self.answer_leaves(node, process, *answer),
+            Event::AnswerArrives { client, answer } => self.answer_arrives(client, *answer),
+            Event::GivesUp { client, connection, request } => {
+                self.client_gives_up(client, connection, request)
+            }
+            Event::OriginDies { node, process } => self.origin_dies(node, process),
+            Event::WritersAsk => self.writers_ask(),
+            Event::TransactingAsk => self.transacting_ask(),
+            Event::BacksUp => self.backs_up(),
+            Event::OperatorLooks => self.operator_looks(),
+            Event::FaultBegins(fault) => self.fault_begins(*fault),
+            Event::FaultEnds(ending) => self.fault_ends(ending),
+        }
+    }
+
+    /// Records what happens to a node.
+    pub(crate) fn note(&mut self, node: usize, what: &'static str, line: impl FnOnce() -> String) {
+        self.trace.add(self.schedule.now(), Some(node), what, &[], line);
+    }
+
+    /// Ends the safety phase: mends everything, starts all nodes, and lets clients finish.
+    pub fn heal(&mut self) {
+        self.plan = None;
+        self.network.calm();
+        self.trouble.calm();
+        let now = self.now();
+        self.trace.add(now, None, "heal", &[], String::new);
+        for node in 0..self.nodes() {
+            let machine = &mut self.machines[node];
+            machine.paused_until = now;
+            machine.pauses_before_look_ns = None;
+            machine.disk_slowness = 1;
+            machine.stalled_until = now;
+            machine.disk.capacity_bytes = None;
+            machine.disk.fails_next_sync = false;
+            machine.disk.misdirects_next = false;
+            machine.dies_among_outputs = None;
+            machine.dies_of_votes = false;
+            machine.dies_after_answer_ns = None;
+            machine.clocks.mend_wall(50);
+            // Also a machine whose start is planned: the drawn outage may last longer than the
+            // world.
+            if machine.process.is_none() {
+                machine.start_planned = true;
+                self.schedule.after(100 * MILLISECOND, Event::Starts { node });
+            }
+            self.wake(node);
+        }
+        self.update_links();
+        self.owed = self.workload.acknowledged().collect();
+        self.workload.close();
+        for client in 0..self.workload.clients() {
+            self.client_goes_on(client);
+        }
+    }
+
+    /// After everything has come to rest: asks every node once more for its contents, at every
+    /// level.
+    pub fn settle(&mut self) {
+        let nodes: Vec<usize> = (0..self.nodes()).filter(|node| !self.machines[*node].is_lost).collect();
+        self.workload.settle(&nodes);
+        for client in 0..self.workload.clients() {
+            let connection = self.workload.connection(client);
+            if let (Some(connection), Some(home)) = (connection, self.workload.home(client))
+                && connection.node != home
+            {
+                self.hang_up(client, connection.id);
+            }
+            self.client_goes_on(client);
+        }
+    }
+
+    /// Whether the tentative writes that were acknowledged before the healing are resolved by now.
+    /// An error names those that are not.
+    pub fn is_decided(&self) -> Result<(), Failure> {
+        let open: Vec<String> =
+            self.owed.iter().filter(|dot| !self.judges.knows(**dot)).map(Dot::to_string).collect();
+        if open.is_empty() {
+            return Ok(());
+        }
+        let explanation = format!("{} are open, among them {}", open.len(), open[0]);
+        Err(Failure::liveness("acknowledged tentative writes are decided in time", explanation))
+    }
+}
+
+/// The number of the node that has this id.
+pub(crate) fn number_of(id: NodeId) -> usize {
+    (id.0 - 1) as usize
+}
+
+/// The id of the node that has this number.
+pub(crate) fn id_of(node: usize) -> NodeId {
+    NodeId(node as u64 + 1)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::params::aims::Aim;
+    use crate::disasters::DisasterParams;
+    use crate::faults::membership::MemberParams;
+    use std::collections::BTreeSet;
+
+    /// Three nodes without clients or faults, which have converged.
+    fn idle_world() -> World {
+        let mut params = Params::draw_aimed(1, Some(0), Some(Aim::Nowhere));
+        (params.nodes, params.replicas, params.shards, params.most_cores) = (3, 3, 1, 1);
+        (params.members, params.disasters) = (MemberParams::default(), DisasterParams::NONE);
+        (params.network.loss_ppm, params.founding_by_messages) = (0, false);
+        params.left.only_clients = Some(BTreeSet::new());
+        let mut world = World::new(params, TraceParams::default());
+        world.heal();
+        converge(&mut world);
+        world
+    }
+
+    fn converge(world: &mut World) {
+        let limit = world.now().after(20 * SECOND);
+        while let Err(failure) = world.is_converged() {
+            assert!(world.failure.is_none(), "{:?}", world.failure);
+            assert!(world.now() < limit, "the world does not converge: {failure}");
+            world.run_until(world.next_look().after(100 * MILLISECOND));
+        }
+    }
+
+    #[test]
+    fn healing_starts_a_node_whose_restart_is_scheduled_for_later() {
+        let mut world = idle_world();
+        world.crash_for(0, false, 3_600 * SECOND);
+        assert!(world.machines[0].process.is_none());
+        world.heal();
+        world.run_until(world.now().after(SECOND));
+        assert!(world.machines[0].process.is_some(), "the node is still down");
+    }
+
+    #[test]
+    fn a_world_does_not_converge_before_delayed_frames_arrive() {
+        let mut world = idle_world();
+        let arrival = world.now().after(2 * SECOND);
+        world.trouble.clog(0, arrival);
+        // Healing ends the clog, but frames that it has delayed keep their arrival time.
+        world.heal();
+        converge(&mut world);
+        assert!(world.now() >= arrival, "a delayed frame may still carry a write");
+    }
+}
