@@ -1,41 +1,42 @@
-//! The judge of `causal`: no answer shows an effect without what it depends on, and each session
-//! sees what it has written and seen.
+//! The `causal` checker: no reply shows an effect without its dependencies, and each session sees
+//! what it has written and read.
 //!
-//! The judge computes the causal past (`past`) of each operation above eventual. It has the answers
-//! that the session had before, the writes that those answers showed, tokens that were handed over,
-//! and the pasts of all these. A key's versions are the order of its committed writes, whatever
-//! their level. So two comparisons are enough:
+//! The checker computes the causal past (`past`) of each operation above eventual: the earlier
+//! replies in its session, the writes that those replies showed, imported session tokens, and,
+//! transitively, their pasts. A key's versions order its committed writes, whatever their level, so
+//! two comparisons are enough:
 //!
-//! * An answer about a key shows the newest write of that key in its past, or one that beat it.
-//! * A write is committed behind the writes of its key that are in its past.
+//! * A read shows the newest write of its key in its past, or a write that won over it.
+//! * A write commits after the writes of its key that are in its past.
 //!
 //! Read your writes, monotonic reads, monotonic writes, writes follow reads, and causal order
-//! between sessions all follow from these two. They differ in the operation that is to blame.
+//! between sessions all follow from these two. They differ only in which earlier operation is
+//! reported.
 //!
-//! *Tentative writes.* One demands something only if it was committed. One that was superseded, or
-//! lost with every disk, is excused. So is an answer that shows a write that lost later, because
-//! registers may flip before they settle.
+//! *Tentative writes.* A tentative write must be visible only if it eventually committed. One that
+//! was superseded, or lost with every disk, is exempt. So is a reply that shows a write that was
+//! later superseded, because a register may flip before it converges.
 //!
-//! * An answer with a tentative assignment (`maker`) shows a write in its past in three ways: the
-//!   write lies beneath (`version`), or is the assignment, or is committed before it.
-//! * An answer with tentative effects shows them all by their dots, which stand for prefixes. It
-//!   may leave one out that a replica had applied when the answer came (`known` in the fate).
-//! * A key that takes tentative assignments and effects is judged by its committed writes only.
+//! * A reply with a tentative assignment (`source`) covers a write in its past if that write is in
+//!   the committed state beneath (`version`), is the assignment itself, or commits before it.
+//! * A reply with tentative effects lists them by their dots, each of which covers a prefix. It may
+//!   omit one that a replica had applied by the time of the reply (`known` in the fate).
+//! * For a key with both tentative assignments and effects, only committed writes are checked.
 //!
-//! *The past that an answer adds.* It adds the past of the write whose version it shows. If that
-//! write answers from the state (CAS, INCR, APPEND) or is an effect, the past of the state before
-//! comes with it. Of the tentative writes that it shows, it adds their pasts. A write that no
-//! record names adds nothing, so the judge never demands what it cannot prove.
+//! *What a reply adds to the past.* It adds the past of the write whose version it shows. If that
+//! write depends on the previous state (CAS, INCR, APPEND), the past of that state is added too, as
+//! are the pasts of the tentative writes shown. A write without a record adds nothing, so the
+//! checker never requires what it cannot prove.
 //!
-//! A strong deletion that found nothing is a blind write too: an answer that finds the key absent
-//! behind it rests on it, and no longer on the deletion before it. It makes no version of the key,
-//! so it adds nothing. The states behind it depend on nothing before it.
+//! A strong deletion that found nothing also counts as a blind write: a later reply that finds the
+//! key absent depends on it, and no longer on the previous deletion. It creates no version, so it
+//! adds nothing, and later states depend on nothing before it.
 //!
-//! *Eventual operations* touch no session. They are not judged here, and demand something only
-//! through an answer that shows them.
+//! *Eventual operations* use no session. They are not checked here, and add requirements only
+//! through a reply that shows them.
 //!
-//! *Values.* A committed answer of this level shows the value that its version had (`timeline`), a
-//! tentative assignment that of its write.
+//! *Values.* A committed reply at this level must show the value of its version (`timeline`), and a
+//! tentative assignment the value of its write.
 //!
 //! Not here: whether tentative writes are resolved once (`tentative`), and the sum of tentative
 //! effects.
@@ -90,15 +91,15 @@ pub(crate) fn judge(lines: Lines<'_>, limits: SearchLimits) -> Result<LevelRepor
     report.operations = judge.asked;
     let sessions = judge.sessions.len();
     report.judged = format!(
-        "{} answers and decided writes of {sessions} sessions against their causal pasts, by versions and dots; {} answers by value",
+        "{} replies and committed writes in {sessions} sessions against their causal pasts, by version and dot; {} replies by value",
         judge.asked, judge.values
     );
     if judge.without_session > 0 {
-        report.notes.push(format!("{} of them name no session, so they have no past", judge.without_session));
+        report.notes.push(format!("{} of them have no session and therefore no causal past", judge.without_session));
     }
     if judge.without_fate > 0 {
         report.notes.push(format!(
-            "{} tentative writes have no fate, so nobody was asked to show them",
+            "{} tentative writes have no fate, so reads were not required to show them",
             judge.without_fate
         ));
     }
@@ -117,10 +118,11 @@ struct Judge<'a> {
     writers: BTreeMap<&'a Dot, usize>,
     /// By key and version, the place of the committed write.
     versions: BTreeMap<&'a str, BTreeMap<u64, usize>>,
-    /// By key, the strong deletions that found nothing, in the order of the versions that they
-    /// found. Each has that version, and the last time at which it or one before it may stand.
+    /// By key, the strong deletions that found nothing, sorted by the version that they reported.
+    /// Each entry has that version and the latest timestamp at which it or an earlier entry may be
+    /// ordered.
     wiped: BTreeMap<&'a str, Vec<(u64, u64)>>,
-    /// By key and version, the past of the state that this write left, as far as it was needed.
+    /// By key and version, the causal past of the state after that write. Filled on demand.
     states: BTreeMap<(&'a str, u64), Past>,
     /// Keys with tentative effects.
     effects: BTreeSet<&'a str>,
@@ -227,7 +229,7 @@ impl<'a> Judge<'a> {
             if !reads {
                 return Ok(None);
             }
-            let message = "an answer about a key needs `version` to be judged with its session; of a tentative value it is the decided version beneath".into();
+            let message = "a read needs `version` to be checked against its session; for a tentative value, use the committed version beneath it".into();
             return Err(HistoryError { line: *line, message });
         };
         let tentative = reads && tentative;
@@ -277,8 +279,8 @@ impl<'a> Judge<'a> {
                 }
                 let answers = matches!(record.op, OpName::Cas | OpName::Incr | OpName::Append);
                 if let Some(answer) = answer.as_ref().filter(|_| answers) {
-                    // The answer of a strong write shows the state that it left, that of a
-                    // tentative one the state beneath.
+                    // The reply to a strong write shows the resulting state. The reply to a
+                    // tentative write shows the state beneath it.
                     self.join_shown(place, &mut past, answer, &mut own);
                 }
             }
@@ -289,7 +291,7 @@ impl<'a> Judge<'a> {
         Ok(())
     }
 
-    /// Checks that the answer shows all that its past demands.
+    /// Checks that the reply shows every write that its past requires.
     fn ask_answer(&mut self, place: usize, demand: &Demand<'a>, answer: &Answer<'a>) {
         if let Some((version, by)) = demand.decided
             && version > answer.version
@@ -312,7 +314,8 @@ impl<'a> Judge<'a> {
     fn is_shown(&self, answer: &Answer<'a>, origin: &str, awaited: &Awaited, now_ns: Option<u64>) -> bool {
         let beats = |dot: &Dot| match self.fates.of(dot) {
             Some(fate) if fate.ending == Ending::Decided => fate.decided_version >= Some(awaited.version),
-            // The assignment lost later, or has no fate: the register flipped before it settled.
+            // The assignment was later superseded, or has no fate: the register flipped before it
+            // converged.
             _ => true,
         };
         if let Some(maker) = answer.maker {
@@ -324,7 +327,7 @@ impl<'a> Judge<'a> {
         is_named || (answer.tentative && is_left_out) || (answer.assignment && answer.dots.iter().any(beats))
     }
 
-    /// Checks that the write is committed behind all that its past demands.
+    /// Checks that the write commits after every write that its past requires.
     fn ask_write(&mut self, place: usize, demand: &Demand<'a>, version: u64) {
         let Some((newest, by)) = demand.newest() else { return };
         // The version that a strong write's own answer showed is that of the write itself.
@@ -333,7 +336,7 @@ impl<'a> Judge<'a> {
         }
         let rule = self.rule(place, by, [Rule::MonotonicWrites, Rule::WritesFollowReads]);
         let explanation = format!(
-            "line {} was decided at version {version} of key {:?}, although version {newest} was in its past, by line {}",
+            "line {} committed at version {version} of key {:?}, but version {newest} was in its causal past through line {}",
             self.line(place),
             self.record(place).key,
             self.line(by)
@@ -392,8 +395,8 @@ impl<'a> Judge<'a> {
         if !versions.contains_key(&version) {
             return Past::default();
         }
-        // Goes back to a blind write, to a deletion that found nothing, or to a state whose past is
-        // computed already. Then goes forward.
+        // Walks back to a blind write, a deletion that found nothing, or a cached state, and then
+        // replays forward.
         let mut chain = Vec::new();
         let mut past = Past::default();
         let mut above = None;
@@ -432,7 +435,7 @@ impl<'a> Judge<'a> {
         past
     }
 
-    /// Whether a strong deletion that found nothing stands, or may stand, between these two
+    /// Whether a strong deletion that found nothing is, or may be, ordered between these two
     /// versions of a key.
     fn is_wiped_between(&self, key: &str, below: u64, above: u64) -> bool {
         let Some(wiped) = self.wiped.get(key) else { return false };
@@ -444,8 +447,8 @@ impl<'a> Judge<'a> {
         self.lines.records[place].0
     }
 
-    /// The broken rule, by the operation to blame: the session's own write, its own read, or an
-    /// operation of another session.
+    /// Selects the violated rule from the earlier operation: the session's own write, its own read,
+    /// or an operation of another session.
     fn rule(&self, place: usize, by: usize, [own_write, own_read]: [Rule; 2]) -> Rule {
         let (now, before) = (self.record(place), self.record(by));
         if now.session != before.session {
@@ -460,7 +463,7 @@ impl<'a> Judge<'a> {
     fn misses(&mut self, place: usize, by: usize, version: u64, shown: u64) {
         let rule = self.rule(place, by, [Rule::ReadYourWrites, Rule::MonotonicReads]);
         let explanation = format!(
-            "line {} shows key {:?} at version {shown}, and not version {version}, which was in its past by line {}",
+            "line {} shows key {:?} at version {shown} instead of version {version}, which was in its causal past through line {}",
             self.line(place),
             self.record(place).key,
             self.line(by)

@@ -1,15 +1,15 @@
-//! The entry point: takes the text of a history and returns a report for people.
+//! The entry point: checks a history and returns a human-readable report.
 //!
-//! Each level that the operations call for has its judges, and all of them read the same history.
-//! The judges of `linearizable` look at each key by itself, the others at the whole.
+//! Each level that occurs in the history has its own checkers. Those for `linearizable` check each
+//! key separately; the others check the whole history.
 //!
-//! For `linearizable` two judges look at each key, because a judge is a program too: judge A by
-//! version, judge B by search. Where both decide they must agree. Where one cannot, the judgement
-//! of the other counts, and the report names that. A violation is judged once more by its values
-//! alone, which separates wrong values from wrong versions.
+//! To guard against checker bugs, two independent checkers examine each key at `linearizable`: one
+//! by version and one by search. If both reach a verdict, they must agree. If only one does, its
+//! verdict counts and the report notes that. A violation is checked again without versions, to
+//! distinguish wrong values from wrong versions.
 //!
-//! Invariants: a key that neither judge decided makes the report *undecided*. One history always
-//! gets the same text.
+//! Invariants: if neither checker reaches a verdict on a key, the report is *undecided*. The same
+//! history always produces the same text.
 //!
 //! Not here: files, exit codes, and the rules of the levels.
 
@@ -26,8 +26,8 @@ use crate::sequential;
 use crate::tentative;
 use crate::verdict::{Class, Judgement, LevelReport, Violation, class_of_both};
 
-/// The judgements by version and by search. If the first has explained a violation, the second need
-/// not.
+/// Returns the verdicts by version and by search. If the first explains a violation, the search
+/// skips its own explanation.
 pub(crate) fn by_both(operations: &[Operation], limits: SearchLimits) -> (Judgement, Judgement) {
     let by_version = linearizable::judge(operations);
     let by_search = match by_version.violation() {
@@ -42,21 +42,21 @@ pub(crate) fn by_both(operations: &[Operation], limits: SearchLimits) -> (Judgem
 pub struct KeyReport {
     /// The key.
     pub key: String,
-    /// How many operations counted: all but failed ones and reads without an answer.
+    /// The number of operations checked: all except failed ones and reads without a reply.
     pub operations: usize,
     /// How many of them have an unknown outcome.
     pub unknown: usize,
-    /// The judgement of judge A, by version.
+    /// The verdict of the version checker.
     pub by_version: Judgement,
-    /// The judgement of judge B, by search.
+    /// The verdict of the search checker.
     pub by_search: Judgement,
-    /// The judgement of judge B without versions, where there is a violation.
+    /// The verdict of the search checker with versions ignored. Only set for a violation.
     pub by_values: Option<Judgement>,
 }
 
 impl KeyReport {
     fn new(key: String, operations: &[Operation], limits: SearchLimits) -> KeyReport {
-        /// The most steps that may be spent to separate wrong versions from wrong values.
+        /// The step limit for distinguishing wrong versions from wrong values.
         const STEPS_FOR_VALUES: u64 = 200_000;
         let (by_version, by_search) = by_both(operations, limits);
         let mut report = KeyReport {
@@ -104,11 +104,11 @@ pub struct Report {
     pub levels: Vec<LevelReport>,
 }
 
-/// Judges the text of a history file.
+/// Checks the text of a history file.
 ///
 /// # Errors
-/// The text is no history, or it has nothing for the judges that were asked for, so that a verdict
-/// would prove nothing. The error names the line and the remedy.
+/// The text is not a valid history, or has no operations at the requested levels, so a verdict
+/// would prove nothing. The error gives the line and the fix.
 pub fn check_file(text: &str, scope: impl Into<Scope>) -> Result<Report, HistoryError> {
     check_history(&parse_history(text)?, scope, SearchLimits::default())
 }
@@ -155,7 +155,7 @@ fn check(lines: Lines<'_>, scope: Scope, limits: SearchLimits) -> Result<Report,
     };
     if report.ok == 0 {
         let message =
-            format!("none of {} operations was answered, so there is nothing to judge", report.records);
+            format!("nothing to check: none of the {} operations has status `ok`", report.records);
         return Err(HistoryError { line: 0, message });
     }
     let asked = |level| scope == Scope::Only(level);
@@ -173,13 +173,13 @@ fn check(lines: Lines<'_>, scope: Scope, limits: SearchLimits) -> Result<Report,
     if asked(Level::Eventual) || (scope == Scope::All && tentative::is_called_for(lines)) {
         report.levels.push(tentative::judge(lines, limits)?);
     }
-    // Tentative writes without fates count as something, although they cannot be judged.
+    // Tentative writes without fates cannot be checked, but the history does not count as empty.
     let is_nothing = |level: &LevelReport| {
         level.operations == 0 && (level.level != Level::Eventual || level.notes.is_empty())
     };
     if report.keys.is_empty() && report.levels.iter().all(is_nothing) {
         let message =
-            "no operation of this history is at a level that was asked for, so there is nothing to judge";
+            "nothing to check: the history has no operations at the requested level; choose another level";
         return Err(HistoryError { line: 0, message: message.into() });
     }
     Ok(report)
@@ -210,7 +210,7 @@ impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(
             f,
-            "{} operations: {} ok, {} failed, {} of unknown outcome",
+            "{} operations: {} ok, {} failed, {} unknown",
             self.records, self.ok, self.failed, self.unknown
         )?;
         if !self.keys.is_empty() {
@@ -226,16 +226,16 @@ impl Report {
         const MOST_SHOWN_KEYS: usize = 5;
         writeln!(
             f,
-            "judged at linearizable: {} operations on {} keys, each by version and by search",
+            "checked at linearizable: {} operations on {} keys, each by version and by search",
             self.keys.iter().map(|key| key.operations).sum::<usize>(),
             self.keys.len()
         )?;
         let by_search_alone =
             self.keys.iter().filter(|key| matches!(key.by_version, Judgement::Undecided(_)));
-        self.list(f, by_search_alone, "not judged by version", |key| &key.by_version)?;
+        self.list(f, by_search_alone, "not checked by version", |key| &key.by_version)?;
         let by_version_alone =
             self.keys.iter().filter(|key| matches!(key.by_search, Judgement::Undecided(_)));
-        self.list(f, by_version_alone, "not judged by search", |key| &key.by_search)?;
+        self.list(f, by_version_alone, "not checked by search", |key| &key.by_search)?;
 
         let wrong: Vec<&KeyReport> = self.keys.iter().filter(|key| key.violation().is_some()).collect();
         for key in wrong.iter().take(MOST_SHOWN_KEYS) {
@@ -244,18 +244,18 @@ impl Report {
             if key.by_values == Some(Judgement::Legal) {
                 writeln!(
                     f,
-                    "  Their values alone have a legal order: it is the versions that break the promise."
+                    "  The values alone have a legal order; only the versions violate the guarantee."
                 )?;
             }
             if key.class() == Class::JudgesDisagree {
                 writeln!(
                     f,
-                    "  The other judge found a legal order. Please report this history: it is a bug here."
+                    "  The other checker found a legal order. This is a checker bug; please report this history."
                 )?;
             }
         }
         if wrong.len() > MOST_SHOWN_KEYS {
-            writeln!(f, "and {} more keys like these", wrong.len() - MOST_SHOWN_KEYS)?;
+            writeln!(f, "and {} more keys with violations", wrong.len() - MOST_SHOWN_KEYS)?;
         }
         writeln!(
             f,
@@ -263,14 +263,14 @@ impl Report {
             match self.class_of_keys() {
                 Class::Legal => "linearizable: yes",
                 Class::Violation => "linearizable: NO",
-                Class::Undecided => "linearizable: UNDECIDED, some keys could not be judged",
-                Class::JudgesDisagree => "linearizable: UNDECIDED, the judges contradict each other",
+                Class::Undecided => "linearizable: UNDECIDED, some keys could not be checked",
+                Class::JudgesDisagree => "linearizable: UNDECIDED, the checkers disagree",
             }
         )
     }
 
-    /// Writes one line about the keys that a judge left undecided: the first as an example, and the
-    /// number of the others.
+    /// Writes one line about the keys that a checker left undecided: the first key, and a count of
+    /// the others.
     fn list<'a>(
         &self,
         f: &mut fmt::Formatter<'_>,

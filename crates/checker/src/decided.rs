@@ -1,9 +1,9 @@
-//! The operations that count for committed state. Here levels and fates become operations to judge.
+//! Determines from levels and fates which operations affect committed state.
 //!
-//! * A strong write (linearizable or sequential) is committed when it is answered.
+//! * A strong write (linearizable or sequential) is committed when it is acknowledged.
 //! * A tentative write is committed if its fate is `decided`, at the version in the fate. If it was
 //!   superseded or lost, it never takes effect.
-//! * A tentative write without a fate may take effect once, at any version, or never. So it counts
+//! * A tentative write without a fate may take effect once, at any version, or never, so it counts
 //!   as an operation of unknown outcome.
 //!
 //! Not here: whether the fates themselves are consistent (`tentative`).
@@ -75,7 +75,7 @@ impl<'a> Fates<'a> {
             (_, Some(version)) => Ok(Became::Decided(version)),
             (_, None) => Err(HistoryError {
                 line,
-                message: "a write that was answered needs `version`, its commit timestamp, to be judged with other levels"
+                message: "an acknowledged write needs `version`, its commit timestamp, to be checked with other levels"
                     .into(),
             }),
         }

@@ -1,9 +1,9 @@
 //! Durability: no acknowledged write is lost.
 //!
-//! The versions of a key only grow. So the judge keeps the newest acknowledged version of each key,
-//! and compares it with that of the cluster once all links are whole. An older version there means
-//! that the write is gone. A newer one is fine, because other writes may have followed. An absent
-//! key counts with its slot's newest deletion.
+//! A key's versions only increase. The checker keeps the newest acknowledged version of each key
+//! and compares it with the cluster's version after the network has healed. An older version means
+//! that the write was lost. A newer one is fine, because other writes may have followed. The
+//! version of an absent key is that of its slot's newest deletion.
 //!
 //! Not here: the values themselves (`linearizable` checks reads).
 
@@ -27,13 +27,13 @@ pub struct Durability {
 }
 
 impl Durability {
-    /// A client had an answer that its write has this version.
+    /// Records that a write was acknowledged with this version.
     pub fn acknowledged(&mut self, write: KeyVersion) {
         let newest = self.newest.entry(write.key).or_insert(write.version);
         *newest = write.version.max(*newest);
     }
 
-    /// A replica that must have everything by now has the key at this version.
+    /// Checks the version of a key on a replica that must be fully caught up.
     ///
     /// # Errors
     /// A newer version was acknowledged.

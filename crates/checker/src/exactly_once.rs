@@ -1,15 +1,15 @@
-//! Exactly once: a numbered operation takes effect at one index of the log only, and no entry is
-//! applied to a state that already has it.
+//! Exactly once: an idempotent operation takes effect at only one log index, and no entry is
+//! applied to a state that already includes it.
 //!
-//! The simulator reports every application that changes a replica's state. An entry that the dedup
-//! table skips is none. It also reports every restart, with the last entry in the restored state.
-//! The judge checks two things:
+//! The simulator reports every applied entry that changes a replica's state, which excludes entries
+//! skipped by the dedup table. It also reports every restart, with the last entry in the restored
+//! state. Two things are checked:
 //!
-//! 1. Each number of a stream takes effect at one log index only, on all replicas.
-//! 2. The indexes that one replica applies grow, from its restored state on. This finds entries
-//!    that are applied again after a restart, even though each stands at one index.
+//! 1. Each sequence number of a sender takes effect at only one log index, on all replicas.
+//! 2. The indexes that a replica applies increase, starting from its restored state. This catches
+//!    an entry that is applied again after a restart.
 //!
-//! Not here: operations without a number, and lost effects (`durability`).
+//! Not here: operations without a sequence number, and lost effects (`durability`).
 
 use std::collections::BTreeMap;
 
@@ -56,7 +56,7 @@ impl ExactlyOnce {
         let reached = self.reached.insert((now.group, now.replica), now.log_index).unwrap_or(0);
         if now.log_index <= reached {
             return broken(format!(
-                "group {} replica {}: entry {} was applied to a state that held everything up to {reached}",
+                "group {} replica {}: entry {} was applied to a state that already included all entries up to {reached}",
                 now.group, now.replica, now.log_index
             ));
         }
@@ -115,6 +115,6 @@ mod tests {
         judge.applied(application(1, 2, 11)).unwrap();
         judge.restored(1, 1, 11);
         let broken = judge.applied(application(1, 2, 11)).unwrap_err();
-        assert!(broken.to_string().contains("held everything up to 11"), "{broken}");
+        assert!(broken.to_string().contains("included all entries up to 11"), "{broken}");
     }
 }

@@ -1,14 +1,14 @@
-//! The fates of tentative writes: those lines of a history that come from the log, not from a
-//! client.
+//! `fate` lines: the outcomes of tentative writes, recorded from the log instead of from a client.
 //!
-//! A write at a weak level is answered before the log has resolved it. So its client cannot see
-//! whether it took effect, and at which version. The recorder reads that from the log, or from the
-//! conflict log, and adds a line for each sighting. Two equal lines about one write are normal; two
-//! that differ are a violation. A line names its write by the *dot*: the origin and its number.
+//! A write at a weak level is acknowledged before the log resolves it, so its client cannot see
+//! whether it took effect, or at which version. The recorder reads that from the log or the
+//! conflict log, and adds one line per observation. Two equal lines for one write are normal; two
+//! that differ are a violation. A line identifies its write by its *dot*: the origin and a sequence
+//! number.
 //!
-//! Invariants: a `decided` fate has a version. A fate that is written and parsed again is equal.
+//! Invariants: a `decided` fate has a version. Writing and parsing a fate is lossless.
 //!
-//! Not here: the consequences of a fate (`decided`, `tentative`).
+//! Not here: the consequences of a fate (`committed`, `tentative`).
 
 use proto::printable::escape;
 use std::fmt;
@@ -17,7 +17,7 @@ use serde_json::{Map, Value};
 
 use crate::fields::{Fields, pairs_to_json};
 
-/// The name of a tentative write: its origin, and its number there.
+/// Identifies a tentative write by its origin and sequence number.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Dot {
     /// The origin (node, core and incarnation) as the recorder spells it.
@@ -68,7 +68,7 @@ impl Ending {
     }
 }
 
-/// One sighting of the fate of a tentative write.
+/// One observation of the outcome of a tentative write.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fate {
     /// The write.
@@ -103,7 +103,7 @@ impl Fate {
         let ending = fields.one_of("fate", &Ending::ALL, Ending::as_str)?;
         let mut dots = fields.pairs("dots")?;
         let (Some(dot), true) = (dots.pop(), dots.is_empty()) else {
-            return Err("a fate needs `dots` with one dot, that of its write, such as [[\"n1\",7]]".into());
+            return Err("a fate needs `dots` with exactly one dot that identifies the write, such as [[\"n1\",7]]".into());
         };
         let fate = Fate {
             dot: dot.into(),

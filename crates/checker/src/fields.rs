@@ -1,15 +1,15 @@
-//! Takes the fields of one line of a history file, one after the other.
+//! Extracts typed fields from one line of a history file.
 //!
-//! A derived reader could not name the field and the remedy in its errors. A field that is left
-//! over is an error too, because a misspelt `session` would make a judge blind without a word.
+//! A derived deserializer could not name the field and the fix in its errors. Unknown fields are
+//! errors, because a misspelt `session` would silently disable checks.
 //!
-//! Not here: which fields there are (`history`, `fate`).
+//! Not here: which fields exist (`history`, `fate`).
 
 use std::collections::BTreeMap;
 
 use serde_json::{Map, Value};
 
-/// The fields of a line that are still to be taken.
+/// The fields of a line that have not been extracted yet.
 pub(crate) struct Fields(pub(crate) Map<String, Value>);
 
 impl Fields {
@@ -22,7 +22,7 @@ impl Fields {
             None => Ok(None),
             Some(Value::String(text)) => Ok(Some(text)),
             Some(other) => {
-                Err(format!("field `{name}` is {other}; write a string in quotes, or null for absent"))
+                Err(format!("field `{name}` is {other}; expected a quoted string, or null for absent"))
             }
         }
     }
@@ -31,7 +31,7 @@ impl Fields {
         match self.take(name) {
             None => Ok(None),
             Some(Value::Bool(flag)) => Ok(Some(flag)),
-            Some(other) => Err(format!("field `{name}` is {other}; write true or false")),
+            Some(other) => Err(format!("field `{name}` is {other}; expected true or false")),
         }
     }
 
@@ -41,7 +41,7 @@ impl Fields {
             Some(value) => value
                 .as_u64()
                 .map(Some)
-                .ok_or_else(|| format!("field `{name}` is {value}; write a whole number from 0 to 2^64-1")),
+                .ok_or_else(|| format!("field `{name}` is {value}; expected an integer from 0 to 2^64-1")),
         }
     }
 
@@ -51,7 +51,7 @@ impl Fields {
             Some(value) => value
                 .as_i64()
                 .map(Some)
-                .ok_or_else(|| format!("field `{name}` is {value}; write a whole number of 64 bits")),
+                .ok_or_else(|| format!("field `{name}` is {value}; expected a signed 64-bit integer")),
         }
     }
 
@@ -67,7 +67,7 @@ impl Fields {
         found
             .copied()
             .map(Some)
-            .ok_or_else(|| format!("field `{name}` is {value}; write one of {}", names.join(", ")))
+            .ok_or_else(|| format!("field `{name}` is {value}; expected one of {}", names.join(", ")))
     }
 
     pub(crate) fn one_of<T: Copy>(
@@ -77,7 +77,7 @@ impl Fields {
         as_str: fn(T) -> &'static str,
     ) -> Result<T, String> {
         let names: Vec<&str> = all.iter().map(|one| as_str(*one)).collect();
-        let missing = format!("field `{name}` is missing; write one of {}", names.join(", "));
+        let missing = format!("field `{name}` is missing; expected one of {}", names.join(", "));
         self.optional_of(name, all, as_str)?.ok_or(missing)
     }
 
@@ -87,7 +87,7 @@ impl Fields {
             None => Ok(None),
             Some(Value::String(text)) => Ok(Some(text)),
             Some(Value::Number(number)) => Ok(Some(number.to_string())),
-            Some(other) => Err(format!("field `{name}` is {other}; write a string or a number")),
+            Some(other) => Err(format!("field `{name}` is {other}; expected a string or a number")),
         }
     }
 
@@ -106,18 +106,17 @@ impl Fields {
         let pairs: Option<Vec<_>> = value.as_array().and_then(|pairs| pairs.iter().map(pair).collect());
         pairs.ok_or_else(|| {
             format!(
-                "field `{name}` is {value}; write pairs of a name and a whole number, such as [[\"n1\",7]]"
+                "field `{name}` is {value}; expected pairs of a name and an integer, such as [[\"n1\",7]]"
             )
         })
     }
 
-    /// Returns the fields that are left. They are the recorder's own if they begin with `x-`; any
-    /// other is a mistake.
+    /// Returns the remaining fields, which must be custom fields with the prefix `x-`.
     pub(crate) fn own(self) -> Result<BTreeMap<String, Value>, String> {
         match self.0.keys().find(|name| !name.starts_with("x-")) {
             None => Ok(self.0.into_iter().collect()),
             Some(name) => Err(format!(
-                "there is no field `{name}` here; docs/reference/history-format.md lists the fields, and yours may begin with `x-`"
+                "unknown field `{name}`; use a field from docs/reference/history-format.md, or prefix a custom field with `x-`"
             )),
         }
     }

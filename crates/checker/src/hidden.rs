@@ -1,22 +1,22 @@
-//! Writes of unknown outcome, and how they explain a value that no answered write made.
+//! Explains a value that no acknowledged write produced by writes of unknown outcome.
 //!
-//! Between two versions of a key such writes may have taken effect, unseen. Judge A needs the
-//! *chains* of them that lead from the state before to the state that was seen. The search goes
-//! backwards from the state that was seen: a value names its write, so there is seldom more than
-//! one chain. If an answer fits several states, the search goes forwards.
+//! Such writes may have taken effect, unobserved, between two versions of a key. The version
+//! checker needs the *chains* of them that lead from the previous state to the observed one. The
+//! search runs backwards from the observed state: a value usually identifies its write, so there is
+//! rarely more than one chain. If a reply fits several states, the search runs forwards.
 //!
-//! Two ideas keep it small:
-//! * Operations that do the same are one *kind*, used in the order in which they began. The one
-//!   that began first can stand in for any other.
-//! * Only the shortest explanations matter. Operations before a blind write, and those that lead in
-//!   a circle, are used up and change nothing.
+//! Two rules keep the search small:
+//! * Operations with the same action form one *kind* and are used in invocation order. The earliest
+//!   can substitute for any other.
+//! * Only the shortest explanations matter. Operations before a blind write, and cycles, consume
+//!   operations without changing the result.
 //!
-//! The search finds short chains first. `Effort` bounds its work and records whether it left any
-//! out.
+//! Short chains are found first. `Effort` bounds the work and records whether any chains were
+//! skipped.
 //!
-//! Invariant: each operation of a chain has an effect at its place.
+//! Invariant: each operation in a chain has an effect at its position.
 //!
-//! Not here: versions and real time of answered operations (`linearizable`).
+//! Not here: versions and real-time order of completed operations (`linearizable`).
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -41,7 +41,7 @@ pub(crate) struct OutOfEffort;
 impl Effort {
     /// The effort for a key with this many operations.
     pub(crate) fn new(operations: usize) -> Effort {
-        /// The steps for explanations, beyond those that the key's size needs.
+        /// The step budget for explanations, in addition to one step per operation.
         const MOST_STEPS: u64 = 1_000_000;
         Effort { steps: MOST_STEPS + operations as u64, complete: true }
     }
@@ -52,7 +52,7 @@ impl Effort {
         if self.complete { 5_000 } else { 50 }
     }
 
-    /// Pays for one step. Returns `false` when the search has used its share.
+    /// Consumes one step. Returns `false` when this search has used its share.
     fn spend(&mut self, left_of_search: &mut u64) -> Result<bool, OutOfEffort> {
         self.steps = self.steps.checked_sub(1).ok_or(OutOfEffort)?;
         let goes_on = *left_of_search > 0;
@@ -62,7 +62,7 @@ impl Effort {
     }
 }
 
-/// Of some operations the one that began last: its time in ns, and its place.
+/// The most recently invoked of some operations: its invocation time in ns, and its index.
 pub(crate) type Newest = Option<(u64, usize)>;
 
 /// Operations of unknown outcome that take effect one after the other.
@@ -83,8 +83,8 @@ pub(crate) struct Window {
     pub(crate) shortest: u64,
     /// The most operations: the number of free versions.
     pub(crate) longest: u64,
-    /// Every operation must have begun by then, because an operation behind them was answered at
-    /// that time.
+    /// Every operation must have begun by then, because an operation ordered after the chain
+    /// completed at that time.
     pub(crate) deadline_ns: u64,
     /// The version that the last operation makes, if it is known.
     pub(crate) version: Option<u64>,
@@ -138,8 +138,8 @@ impl Hidden {
         for (place, op) in operations.iter().enumerate().filter(|(_, op)| op.is_unknown()) {
             let mut action = op.action.clone();
             match &mut action {
-                // No answer depends on this value. So one such write is as good as another, and all
-                // are one kind.
+                // No reply depends on this value, so all such writes are interchangeable and form
+                // one kind.
                 Action::Set { value } if never_computed && !mentioned.contains(&**value) => {
                     *value = unmentioned.get_or_insert_with(|| value.clone()).clone();
                 }
@@ -351,13 +351,13 @@ fn states_of_text(text: &str) -> Vec<Before> {
     exact_states_of_text(text).into_iter().map(Before::Exactly).collect()
 }
 
-/// The states that INCR takes for this number. An absent key counts as 0.
+/// The states that INCR interprets as this number. An absent key counts as 0.
 pub(crate) fn exact_states_of_number(number: i64) -> Vec<State> {
     let text = Some(number.to_string().into());
     if number == 0 { vec![text, None] } else { vec![text] }
 }
 
-/// The states that APPEND takes for this text. An absent key counts as empty.
+/// The states that APPEND interprets as this string. An absent key counts as empty.
 pub(crate) fn exact_states_of_text(text: &str) -> Vec<State> {
     let present = Some(text.into());
     if text.is_empty() { vec![present, None] } else { vec![present] }

@@ -1,11 +1,12 @@
 //! The record of one operation, and its line in a history file.
 //!
-//! `docs/reference/history-format.md` describes the format for people, with an example for each line. Only this file
-//! and `fate` read and write it. Fields that begin with `x-` are kept and written back; any other
-//! unknown field is an error.
+//! `docs/reference/history-format.md` documents the format with examples. Only this module and
+//! `fate` read and write it. Fields that begin with `x-` are preserved; any other unknown field is
+//! an error.
 //!
-//! Invariants: a parsed record has all that its operation and status need (`Record::validate`), so
-//! no judge meets half a record. A record that is written and parsed again is equal.
+//! Invariants: a parsed record has every field that its operation and status require
+//! (`Record::validate`), so checkers never see an incomplete record. Writing and parsing a record
+//! is lossless.
 //!
 //! Not here: the meaning of operations (`register`), and reading files.
 
@@ -57,8 +58,8 @@ impl OpName {
 /// How an operation ended for its client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Status {
-    /// It was answered. A refused CAS is `ok` with `swapped` false, because the refusal is an
-    /// answer about the key.
+    /// The client received a reply. A CAS whose comparison failed is `ok` with `swapped` false,
+    /// because that reply is an observation of the key.
     Ok,
     /// It certainly has no effect, at any time.
     Fail,
@@ -103,7 +104,7 @@ impl Commitment {
 /// One operation of one client. All times are nanoseconds of one clock.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Record {
-    /// The client. After an operation that ended `unknown` it goes on under a new name.
+    /// The client. After an operation ends as `unknown`, the client continues under a new name.
     pub client: String,
     /// The operation.
     pub op: OpName,
@@ -111,12 +112,12 @@ pub struct Record {
     pub key: String,
     /// The value, as [`OpName`] has it. `None`: null, which is absent.
     pub value: Option<String>,
-    /// Of a CAS the value that had to be there. `None`: the key had to be absent.
+    /// For a CAS, the expected value. `None`: the key had to be absent.
     pub expect: Option<String>,
-    /// Of a CAS or a deletion, whether it changed the key.
+    /// For a CAS or a deletion, whether it changed the key.
     pub swapped: Option<bool>,
-    /// Of an incr the new number, of an append the new length in bytes. `None` if the client did
-    /// not get it or did not keep it.
+    /// For an incr, the new number; for an append, the new length in bytes. `None` if the client
+    /// did not receive or record it.
     pub result: Option<i64>,
     /// When the client sent it.
     pub invoke_ns: u64,
@@ -127,33 +128,33 @@ pub struct Record {
     /// The commit timestamp of the value that was written or seen. An absent key has that of its
     /// slot's newest deletion, or 0.
     pub version: Option<u64>,
-    /// The time for which the answer is true. Of a sequential read it is the place in the one
-    /// order, of a refused sequential write the commit time. At weak levels it is the timestamp of
-    /// the last entry that the replica had applied. Not judged at `linearizable`.
+    /// The timestamp at which the reply is valid. For a sequential read, its position in the total
+    /// order; for a sequential write whose condition failed, the commit timestamp. At weak levels,
+    /// the timestamp of the last entry that the replica had applied. Not checked at `linearizable`.
     pub as_of: Option<u64>,
     /// The consistency level that was met, or the weakest that was asked for. `None`:
     /// `linearizable`.
     pub level: Option<String>,
     /// The session whose program order the operation belongs to. `None`: it has no order.
     pub session: Option<String>,
-    /// Tokens that the session took over before this operation. Each stands for all that the other
-    /// session had been answered by that time (ns).
+    /// Session tokens imported before this operation. Each covers all replies that the other
+    /// session had received by that time (ns).
     pub joins: Vec<(String, u64)>,
     /// Whether the answer shows committed state only. `None`: it does, except for a write at a weak
     /// level.
     pub state: Option<Commitment>,
-    /// Of a tentative write its own dot. Of a tentative answer the dots that came with it.
+    /// For a tentative write, its own dot. For a tentative read, the dots returned with it.
     pub dots: Vec<Dot>,
     /// The node that answered.
     pub node: Option<String>,
-    /// Whether it was asked after the last write, with all links whole, when everything had come to
-    /// rest.
+    /// Whether it was sent after the last write, once the network had healed and the cluster was
+    /// quiescent.
     pub settled: bool,
     /// The recorder's own fields, unchanged. Their names begin with `x-`.
     pub extra: BTreeMap<String, Value>,
 }
 
-/// Why a text is no history, with the line to correct.
+/// Why a history is invalid, with the line to correct.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HistoryError {
     /// The line number in the file, from 1. 0 if the mistake is not in one line.
@@ -207,7 +208,7 @@ pub fn parse_history(text: &str) -> Result<History, HistoryError> {
 fn object(line: &str) -> Result<Map<String, Value>, String> {
     serde_json::from_str(line).map_err(|error| {
         format!(
-            "not a JSON object ({error}); write one object a line, as docs/reference/history-format.md shows"
+            "not a JSON object ({error}); expected one object per line, see docs/reference/history-format.md"
         )
     })
 }
@@ -254,16 +255,16 @@ impl Record {
         let record = Record {
             client: fields
                 .name("client")?
-                .ok_or("field `client` is missing; write a string or a number that names who asked")?,
+                .ok_or("field `client` is missing; expected a string or a number that identifies the client")?,
             op,
-            key: fields.text("key")?.ok_or("field `key` is missing; write the key as a string")?,
+            key: fields.text("key")?.ok_or("field `key` is missing; expected a string")?,
             value: fields.text("value")?,
             expect: fields.text("expect")?,
             swapped: fields.flag("swapped")?,
             result: fields.signed("result")?,
             invoke_ns: fields
                 .unsigned("invoke")?
-                .ok_or("field `invoke` is missing; write the time of sending in ns")?,
+                .ok_or("field `invoke` is missing; expected the invocation time in ns")?,
             return_ns: fields.unsigned("return")?,
             status: fields.one_of("status", &Status::ALL, Status::as_str)?,
             version: fields.unsigned("version")?,
@@ -288,48 +289,48 @@ impl Record {
     pub fn validate(&self) -> Result<(), String> {
         let name = self.op.as_str();
         if matches!(self.op, OpName::Set | OpName::Cas | OpName::Append) && self.value.is_none() {
-            return Err(format!("`{name}` needs `value`, the text that it writes"));
+            return Err(format!("`{name}` needs `value`, the string that it writes"));
         }
         if self.op == OpName::Incr && self.delta().is_none() {
             return Err(
-                "`incr` needs `value`, the whole number that it adds, as a string such as \"1\"".into()
+                "`incr` needs `value`, the integer that it adds, as a string such as \"1\"".into()
             );
         }
         if let Some(end) = self.return_ns
             && end < self.invoke_ns
         {
             return Err(format!(
-                "`return` ({end}) is before `invoke` ({}); both are ns of one clock",
+                "`return` ({end}) is before `invoke` ({}); both must be in ns on the same clock",
                 self.invoke_ns
             ));
         }
         let level = self.level()?;
         if let Some((session, at_ns)) = self.joins.iter().find(|(_, at_ns)| *at_ns > self.invoke_ns) {
             return Err(format!(
-                "`joins` takes session {session} as it stood at {at_ns}, which is after `invoke` ({})",
+                "`joins` imports the token of session {session} at {at_ns}, which is after `invoke` ({})",
                 self.invoke_ns
             ));
         }
         if !self.joins.is_empty() && self.session.is_none() {
-            return Err("`joins` needs `session`: name the session that took the token over".into());
+            return Err("`joins` needs `session`, the session that imported the token".into());
         }
         if self.status != Status::Ok {
             return Ok(());
         }
         if level.is_weak() && self.op == OpName::Cas {
             return Err(format!(
-                "an ok `cas` at level {level}: what decides is refused below sequential; write status fail, or mend the level"
+                "`cas` cannot be ok at level {level}: conditional writes are rejected below sequential; set `status` to fail or correct `level`"
             ));
         }
         if !level.is_weak() && self.state == Some(Commitment::Tentative) {
-            return Err(format!("a tentative answer at level {level}: that level shows decided state only"));
+            return Err(format!("`state` cannot be tentative at level {level}, which returns only committed state; correct `state` or `level`"));
         }
         if level.is_weak() && self.op != OpName::Get && self.dots.len() > 1 {
-            return Err("a tentative write has one dot, its own".into());
+            return Err("a tentative write cannot have several dots; list only its own in `dots`".into());
         }
         if self.return_ns.is_none() {
             return Err(
-                "status is ok but `return` is missing; write when the answer came, or status unknown".into(),
+                "status is ok but `return` is missing; add the time of the reply or set `status` to unknown".into(),
             );
         }
         if matches!(self.op, OpName::Cas | OpName::Del) && self.swapped.is_none() {
@@ -353,8 +354,7 @@ impl Record {
         self.level().unwrap_or_default()
     }
 
-    /// Whether the operation may have changed the key. An answered one may not if its answer denies
-    /// it.
+    /// Whether the operation may have changed the key. False if its reply shows that it did not.
     pub fn may_write(&self) -> bool {
         match self.op {
             OpName::Get => false,
@@ -455,21 +455,21 @@ mod tests {
         assert_eq!(record.extra.keys().collect::<Vec<_>>(), ["x-front"]);
         assert!(record.to_line().contains(r#""x-front":"redis""#));
         let error = Record::from_line(&line.replace("x-front", "sesion")).unwrap_err();
-        assert!(error.contains("no field `sesion`"), "{error}");
+        assert!(error.contains("unknown field `sesion`"), "{error}");
     }
 
     #[test]
     fn an_error_names_the_line_and_says_what_to_write() {
         let good = r#"{"client":"a","op":"get","key":"k","invoke":1,"return":2,"status":"ok"}"#;
         let cases = [
-            ("nonsense", "write one object a line"),
+            ("nonsense", "expected one object per line"),
             (
                 r#"{"client":"a","op":"put","key":"k","invoke":1,"status":"ok"}"#,
-                "write one of get, set, del, cas",
+                "expected one of get, set, del, cas",
             ),
             (
                 r#"{"client":"a","op":"set","key":"k","value":5,"invoke":1,"status":"ok"}"#,
-                "write a string in quotes",
+                "expected a quoted string",
             ),
             (r#"{"client":"a","op":"set","key":"k","invoke":1,"return":2,"status":"ok"}"#, "needs `value`"),
             (
@@ -484,24 +484,24 @@ mod tests {
             (r#"{"client":"a","op":"del","key":"k","invoke":3,"return":4,"status":"ok"}"#, "needs `swapped`"),
             (
                 r#"{"client":"a","op":"incr","key":"k","value":"x","invoke":3,"status":"unknown"}"#,
-                "whole number",
+                "the integer",
             ),
             (r#"{"op":"get","key":"k","invoke":3,"return":4,"status":"ok"}"#, "`client` is missing"),
             (
                 r#"{"client":"a","op":"get","key":"k","invoke":3,"status":"fail","level":"strong"}"#,
-                "no level",
+                "unknown level",
             ),
             (
                 r#"{"client":"a","op":"cas","key":"k","value":"1","invoke":3,"return":4,"status":"ok","swapped":true,"level":"causal"}"#,
-                "refused below sequential",
+                "rejected below sequential",
             ),
             (
                 r#"{"client":"a","op":"get","key":"k","invoke":3,"return":4,"status":"ok","state":"tentative"}"#,
-                "shows decided state only",
+                "returns only committed state",
             ),
             (
                 r#"{"client":"a","op":"get","key":"k","invoke":3,"return":4,"status":"ok","dots":["n1",2]}"#,
-                "pairs of a name and a whole number",
+                "pairs of a name and an integer",
             ),
             (
                 r#"{"client":"a","op":"get","key":"k","invoke":3,"return":4,"status":"ok","session":1,"joins":[["s",9]]}"#,
@@ -511,10 +511,10 @@ mod tests {
                 r#"{"client":"a","op":"get","key":"k","invoke":3,"return":4,"status":"ok","joins":[["s",1]]}"#,
                 "`joins` needs `session`",
             ),
-            (r#"{"fate":"gone","dots":[["n1",2]]}"#, "write one of decided, superseded, lost"),
+            (r#"{"fate":"gone","dots":[["n1",2]]}"#, "expected one of decided, superseded, lost"),
             (r#"{"fate":"decided","dots":[["n1",2]]}"#, "needs `decided_version`"),
             (r#"{"fate":"lost"}"#, "needs `dots`"),
-            (r#"{"fate":"lost","dots":[["n1",2]],"op":"set"}"#, "there is no field `op`"),
+            (r#"{"fate":"lost","dots":[["n1",2]],"op":"set"}"#, "unknown field `op`"),
         ];
         for (bad, remedy) in cases {
             let error = parse_history(&format!("{good}\n\n{bad}\n")).unwrap_err();

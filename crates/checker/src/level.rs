@@ -1,7 +1,7 @@
-//! The four consistency levels, and the choice of those that a history is judged at.
+//! The four consistency levels, and the selection of levels to check.
 //!
-//! The names are promises (`docs/reference/history-format.md` has the rules for each). So an unknown name is an
-//! error and never stands for another level.
+//! Each name is a guarantee (`docs/reference/history-format.md` has the rules), so an unknown name
+//! is an error and never falls back to another level.
 
 use std::fmt;
 use std::str::FromStr;
@@ -17,7 +17,7 @@ pub enum Level {
     Sequential,
     /// No answer shows an effect without everything that it depends on.
     Causal,
-    /// Replicas become equal in the end.
+    /// Replicas eventually converge.
     Eventual,
 }
 
@@ -52,7 +52,7 @@ impl FromStr for Level {
 
     fn from_str(name: &str) -> Result<Level, String> {
         Level::ALL.into_iter().find(|level| level.as_str() == name).ok_or_else(|| {
-            format!("there is no level {name:?}; write linearizable, sequential, causal or eventual")
+            format!("unknown level {name:?}; use linearizable, sequential, causal or eventual")
         })
     }
 }
@@ -60,7 +60,7 @@ impl FromStr for Level {
 /// The levels that a history is judged at.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Scope {
-    /// Every level that its operations call for.
+    /// Every level that occurs in the history.
     #[default]
     All,
     /// One level.

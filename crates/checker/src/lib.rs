@@ -1,30 +1,29 @@
-//! Histories and judges: the answers that clients had, and whether a correct store could have given
-//! them.
+//! Consistency checkers: decide whether a correct store could have produced the replies that
+//! clients received.
 //!
-//! A *history* is a list of client operations with their times and outcomes. A *judge* reads one
-//! and returns a verdict. The simulator, `quartet check FILE` and the end-to-end tests use the same
-//! judges. So virtual time and real processes are held to the same rules, those of
-//! `docs/reference/history-format.md`.
+//! A *history* is a list of client operations with their times and outcomes. A checker reads a
+//! history and returns a verdict. The simulator, `quartet check FILE` and the end-to-end tests
+//! share these checkers, so simulated and real clusters follow the same rules
+//! (`docs/reference/history-format.md`).
 //!
-//! Where to look:
+//! Modules:
 //! * `check`: the entry point. [`check_file`] takes a text and returns a [`Report`].
-//! * `history`, `fate`: the lines of a file. `register`: the answers that one key can give when
-//!   nothing is concurrent. `decided`: which operations count for committed state.
-//! * `linearizable`: judge A, our own. It needs one pass, because every reply carries a version.
-//! * `search`: judge B, independent of A. It is exponential in the worst case, and therefore
+//! * `history`, `fate`: the file format. `register`: the sequential specification of one key.
+//!   `committed`: which operations affect committed state.
+//! * `linearizable`: the version checker. It needs one pass, because every reply carries a version.
+//! * `search`: the independent search checker. It is exponential in the worst case, and therefore
 //!   bounded.
-//! * `sequential`: one order for the whole cluster. `timeline` puts a key into it, `program_order`
-//!   a session.
-//! * `causal`: sessions and their dependencies. `past` keeps the pasts, `shown` compares answers
-//!   with the writes that there were, `maker` finds the write that a tentative answer shows.
-//! * `tentative`: the fates of tentative writes, which of them win, and whether nodes agree in the
-//!   end.
-//! * `counterexample`: the smallest part of a history that breaks a level, drawn as text or SVG.
-//! * `log_agreement`, `replica_equality`, `exactly_once`, `durability`: a small judge for each
-//!   inner invariant. The simulator feeds them with plain numbers.
+//! * `sequential`: one total order for the whole cluster. `timeline` checks a key against it,
+//!   `program_order` a session.
+//! * `causal`: sessions and their dependencies. `past` tracks causal pasts, `weak_reads` compares
+//!   replies with writes, and `source` finds the write that a tentative reply shows.
+//! * `tentative`: the outcomes of tentative writes, their arbitration, and convergence.
+//! * `counterexample`: the smallest part of a history that violates a level, as text or SVG.
+//! * `log_agreement`, `replica_equality`, `exactly_once`, `durability`: small checkers for internal
+//!   invariants, fed by the simulator.
 //!
-//! Invariants: there is no clock, randomness, file or thread, and the same history always gets the
-//! same report. A judge never passes what it did not judge: *undecided* is a verdict of its own.
+//! Invariants: the crate uses no clock, randomness, file or thread, and the same history always
+//! produces the same report. Anything that could not be checked is *undecided*, never a pass.
 //!
 //! Not here: nodes, messages and log files.
 

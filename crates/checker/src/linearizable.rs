@@ -1,32 +1,31 @@
-//! Judge A: is the history of one key linearizable in the order of its versions?
+//! The version checker: checks that the history of one key is linearizable in version order.
 //!
-//! Every answer carries the version that it wrote or saw, so the order is given. The judge goes
-//! through the operations once, by version, and checks three things:
+//! Every reply carries the version that it wrote or read, so the order is given. One pass over the
+//! operations, sorted by version, checks that:
 //!
 //! 1. The versions of writes are unique.
-//! 2. Each operation could have given its answer in the state that the key had there.
-//! 3. The order respects real time: no operation stands behind one that began only after its
-//!    answer.
+//! 2. Each reply is possible in the state that the key had at that point.
+//! 3. The order respects real time: no operation is ordered after one that began after it
+//!    completed.
 //!
 //! Sorting is the only step that is not linear.
 //!
-//! A read stands after the write of its version and before the next one. An answer about an absent
-//! key, and a refused CAS on one, has the version of its slot's newest deletion, which may be
-//! another key's. Such an answer stands behind every write of this key up to that version. The
-//! order of several such answers without a write between them is free.
+//! A read is ordered after the write of its version and before the next write. A reply about an
+//! absent key, including a failed CAS, has the version of its slot's newest deletion, which may be
+//! another key's. It is ordered after every write of this key up to that version. Several such
+//! replies with no write between them may be in any order.
 //!
-//! An operation of unknown outcome may stand anywhere after it began, once or nowhere. The judge
-//! places one only if a state that was seen has no other explanation (`hidden`). If there are
-//! several explanations that use up different operations, it follows all of them side by side.
-//! Beyond a limit it follows only those that use the fewest. One that reaches the end still proves
-//! the history legal. If none does, the judgement is *undecided*.
+//! An operation of unknown outcome may take effect once at any time after it began, or never. It is
+//! placed only if an observed state has no other explanation (`hidden`). If several explanations
+//! consume different operations, all are tracked in parallel. Beyond a limit, only those that
+//! consume the fewest are kept. One that reaches the end still proves the history legal; if none
+//! does, the verdict is *undecided*.
 //!
-//! Invariants: *legal* means that there is a legal order, so a search by brute force must find one
-//! too. *Violation* means that no placing of unknown operations is left. The judge is stricter than
-//! the definition of linearizability in one way: the order must be that of the versions, as the
-//! store promises.
+//! Invariants: *legal* means that a legal order exists, so a brute-force search must find one too.
+//! *Violation* means that no placement of the unknown operations works. The checker is stricter
+//! than linearizability in one way: the order must be the version order, as the store guarantees.
 //!
-//! Not here: keys whose answers lack versions (undecided; `search` judges them), and the other
+//! Not here: keys whose replies lack versions (undecided; `search` checks them), and the other
 //! levels.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -38,14 +37,14 @@ use crate::hidden::{
 use crate::register::{Action, Operation, Shown, State, number};
 use crate::verdict::{Judgement, Rule, Violation};
 
-/// How many explanations the judge follows side by side.
+/// The maximum number of explanations tracked in parallel.
 const MOST_WAYS: usize = 512;
 
 /// How many it keeps when there are more.
 const KEPT_WAYS: usize = 64;
 
-/// The most counters in all explanations together. Each explanation counts every kind of unknown
-/// operation, so with many kinds there are fewer explanations.
+/// The maximum number of counters across all explanations. Each explanation has one counter per
+/// kind of unknown operation, so many kinds allow fewer explanations.
 const MOST_COUNTED: usize = 32 * 1024;
 
 /// Judges the operations of one key that began absent.
@@ -58,7 +57,7 @@ pub fn judge(operations: &[Operation]) -> Judgement {
         Ok(()) => Judgement::Legal,
         Err(Stop::Violation(violation)) => Judgement::Violation(violation),
         Err(Stop::OutOfEffort) => Judgement::Undecided(
-            "operations of unknown outcome explain what was seen in too many ways to follow them all".into(),
+            "operations of unknown outcome can explain the replies in too many ways to check them all".into(),
         ),
     }
 }
@@ -68,7 +67,7 @@ struct Group {
     version: u64,
     writers: Vec<usize>,
     observers: Vec<usize>,
-    /// The earliest answer in this group or a later one. Operations that stand before it must have
+    /// The earliest reply in this group or a later one. Operations ordered before it must have
     /// begun by then.
     deadline_ns: u64,
 }
@@ -97,7 +96,7 @@ impl From<OutOfEffort> for Stop {
     }
 }
 
-/// An operation that was answered before `behind` began, and yet stands behind it.
+/// An operation that completed before `behind` began, but is ordered after it.
 #[derive(Clone, Copy)]
 struct TooLate {
     operation: usize,
@@ -200,8 +199,7 @@ impl Walk<'_> {
         })
     }
 
-    /// Goes on from one explanation over one version. Adds every explanation in which that is
-    /// possible to `next`.
+    /// Advances one explanation by one version, and adds every resulting explanation to `next`.
     #[allow(clippy::too_many_arguments)] // one call, one loop; a struct for it would only rename the arguments
     fn step(
         &self,
@@ -241,8 +239,8 @@ impl Walk<'_> {
                     }
                     chains
                 }
-                // The state before such a write makes no difference behind it, so the shortest
-                // chain is enough.
+                // The state before a blind write does not affect the result, so the shortest chain
+                // is enough.
                 None if matches!(action, Action::Set { .. } | Action::Del { .. } | Action::Erase) => {
                     let longest = if fits(&way.state) { 0 } else { 1.min(free - 1) };
                     hidden.chains_from(&way.state, &way.used, fits, &window(0, longest), effort)?
@@ -303,7 +301,7 @@ impl Walk<'_> {
         group.observers.iter().all(|&observer| self.operations[observer].action.answer(state).is_some())
     }
 
-    /// The explanation behind this group, if real time allows it.
+    /// Returns the explanation after this group, if real time allows it.
     fn follow(&self, group: &Group, way: &Way, chain: Chain, writer: Option<usize>) -> Result<Way, TooLate> {
         let mut after = Way {
             state: chain.after,
@@ -351,11 +349,11 @@ impl Walk<'_> {
         self.operations[place].line
     }
 
-    /// Explains why no explanation leads over this group.
+    /// Builds the violation for a group that no explanation can pass.
     fn violation(&self, group: &Group, way: &Way, too_late: Option<TooLate>) -> Stop {
         if let Some(TooLate { operation, behind }) = too_late {
             let explanation = format!(
-                "line {} was answered before line {} began, yet by their versions it stands behind it",
+                "line {} completed before line {} began, but their versions order it after that line",
                 self.line(operation),
                 self.line(behind),
             );
@@ -374,14 +372,14 @@ impl Walk<'_> {
             if let (Some(odd), Some(after)) = (odd, after) {
                 places.push(odd);
                 format!(
-                    "line {} does not fit: line {} wrote version {version} and left {}",
+                    "line {} has an impossible result: line {} wrote version {version} and left {}",
                     self.line(odd),
                     self.line(writer),
                     Shown(&after),
                 )
             } else {
                 format!(
-                    "line {} cannot have been answered so at version {version}: the key held {held}, and no write of \
+                    "line {} has an impossible result at version {version}: the key held {held}, and no write of \
                      unknown outcome that had begun in time explains the difference",
                     self.line(writer),
                 )
@@ -415,8 +413,8 @@ impl Walk<'_> {
                 None => String::new(),
             };
             format!(
-                "line {} does not fit at version {version}: the key held {held}, and no answered write made this \
-                 version, nor does one of unknown outcome that had begun in time explain it{hint}",
+                "line {} has an impossible result at version {version}: the key held {held}, no acknowledged write created this \
+                 version, and no write of unknown outcome that had begun in time explains it{hint}",
                 op.line,
             )
         };
@@ -429,8 +427,8 @@ impl Walk<'_> {
     }
 }
 
-/// Drops each explanation that another one makes superfluous. The other has the same state, has
-/// used no more operations, and has none that began later.
+/// Drops dominated explanations. One dominates another if it has the same state, has consumed no
+/// more operations, and has none that began later.
 fn without_worse(ways: Vec<Way>) -> Vec<Way> {
     /// Comparing all pairs is worth it only while there are few.
     const MOST_PAIRED: usize = 128;

@@ -1,9 +1,9 @@
-//! Log agreement: at one index of a group's log all replicas have the same committed entry, for
-//! ever.
+//! Log agreement: all replicas of a group have the same committed entry at each index, and it never
+//! changes.
 //!
-//! The simulator reports each entry that a replica learns to be committed. The first report fixes
-//! the entry at its index for all replicas, the reporting one included. So an entry that changes
-//! over a restart is found too.
+//! The simulator reports each entry that a replica learns is committed. The first report fixes the
+//! entry at that index for all replicas, including the reporting one, so an entry that changes
+//! across a restart is also detected.
 //!
 //! Not here: whether committed entries were applied (`exactly_once`) or kept (`durability`).
 
@@ -47,7 +47,7 @@ impl LogAgreement {
         Err(Broken {
             rule: Rule::LogAgreement,
             explanation: format!(
-                "group {} index {}: replica {} decided {}, replica {} decided {}",
+                "group {} index {}: replica {} committed {}, replica {} committed {}",
                 seen.group,
                 seen.index,
                 first.replica,

@@ -1,11 +1,11 @@
-//! Finds the tentative write that an answer shows.
+//! Finds the tentative write that a reply shows.
 //!
-//! The dots of an answer name all that it depends on: the writes that it shows, what these depend
-//! on, and the writes behind the committed state beneath. None of them need be the one that is
-//! shown. The node also leaves out a dot that it has seen resolved. So the value decides: the write
-//! of that value made it. For an absent key it is the deletion, if only one is possible.
+//! The dots of a reply list all its dependencies: the writes that it shows, their dependencies, and
+//! the writes behind the committed state beneath. A node also omits dots that it has seen resolved.
+//! The dots therefore do not identify the write, and the value is used instead. For an absent key,
+//! the source is the deletion, if only one is possible.
 //!
-//! Invariant: a write is named only if no other is possible. Not here: keys with effects, whose
+//! Invariant: a write is returned only if no other is possible. Not here: keys with effects, whose
 //! value is a sum.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -87,7 +87,7 @@ impl<'a> Makers<'a> {
         }
     }
 
-    /// Whether a deletion had begun, and had not been resolved where the answer came from.
+    /// Whether a deletion had begun and was still unresolved on the replica that replied.
     fn may_be_shown(&self, place: usize, answer: &Record, fates: &Fates<'_>) -> bool {
         let write = &self.lines.records[place].1;
         let decided = write.dots.first().and_then(|dot| fates.of(dot)).and_then(|fate| fate.decided_version);

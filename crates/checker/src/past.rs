@@ -1,21 +1,21 @@
-//! The causal past of operations, and the versions of a key that it demands.
+//! The causal past of operations, and the versions of a key that it requires.
 //!
-//! A past is a vector. For each session it has the number of that session's operations that belong
-//! to it, in the order of their answers. The session itself keeps, once, what these operations did
-//! to a key or saw of it, as a running maximum. So a past is small, and its demand on a key is one
-//! look-up for each session.
+//! A past is a vector clock: for each session, the number of its operations that are included, in
+//! reply order. Each session stores once, as a running maximum, what its operations wrote or read
+//! of each key. A past is therefore small, and its requirement on a key takes one lookup per
+//! session.
 //!
-//! An operation demands something of its own key only: the version that it committed or saw, and
-//! the tentative writes that it made or saw, as far as they were committed. All else is in its
-//! past.
+//! An operation adds requirements only for its own key: the version that it committed or read, and
+//! the tentative writes that it made or read, if they eventually committed. Everything else comes
+//! from its past.
 //!
-//! *Bound*: pasts are shared, and there are at most two for each operation. Each has one number for
-//! each session. So memory is operations × sessions in the worst case, and demands × origins.
+//! *Memory*: pasts are shared, with at most two per operation and one number per session in each.
+//! The worst case is operations × sessions, plus requirements × origins.
 //!
-//! Invariant: of two operations of one session that were under way together, one is in the other's
-//! past only if the other saw it.
+//! Invariant: of two concurrent operations in one session, one is in the other's past only if the
+//! other observed it.
 //!
-//! Not here: which demands are violations (`causal`).
+//! Not here: which unmet requirements are violations (`causal`).
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -64,8 +64,8 @@ impl<'a> Demand<'a> {
         }
     }
 
-    /// Adds a tentative write. The last write of an origin stands for those before it and should be
-    /// committed last. If it was not, the demand is still the newest version of them.
+    /// Adds a tentative write. An origin's last write covers its earlier ones and should commit
+    /// last. If it did not, the newest version among them is still required.
     pub(crate) fn await_also(&mut self, origin: &'a str, awaited: Awaited) {
         let known = self.tentative.entry(origin).or_insert(awaited);
         let newest = (known.version, known.by).max((awaited.version, awaited.by));
@@ -127,8 +127,8 @@ impl<'a> Sessions<'a> {
         past
     }
 
-    /// Notes an answer. The session's past now includes the operation and its past, and `demand` is
-    /// what the operation demands of its key.
+    /// Records a reply. The session's past now includes the operation and its past. `demand` is the
+    /// operation's requirement on its key.
     pub(crate) fn answered(
         &mut self,
         name: &'a str,

@@ -1,12 +1,12 @@
-//! Program order: the answers that a session had before one of its operations was sent.
+//! Program order: the replies that a session had received before it sent an operation.
 //!
-//! An operation stands after those of its session whose answers had come when it was sent.
-//! Operations that were under way together are concurrent. Times that only touch count as an order
-//! here, unlike real time between clients: one client had the answer and then sent the next
-//! operation. A token brings all that the other session had been answered by then.
+//! An operation is ordered after those in its session that had completed when it was sent.
+//! Operations that overlap are concurrent. Unlike in real-time order between clients, equal times
+//! count as ordered, because one client received the reply and then sent the next operation. An
+//! imported token adds all replies that the other session had received by then.
 //!
-//! One sweep goes through all sendings and answers by time, in *n* log *n*. It keeps a running
-//! maximum for each session, so memory is linear.
+//! One *n* log *n* sweep visits all invocations and replies in time order. It keeps a running
+//! maximum per session, so memory is linear.
 //!
 //! Not here: the meaning of the timestamps (`sequential`), and causality through reads (`causal`).
 
@@ -49,7 +49,7 @@ pub(crate) fn moments(spans: impl Iterator<Item = (u64, Option<u64>)>) -> Vec<(u
 /// A timestamp, and the place of the step that set it.
 pub(crate) type Bound = Option<(u64, usize)>;
 
-/// For each step the largest timestamp that its session had been answered before the step was sent.
+/// For each step, the largest timestamp that its session had received before the step was sent.
 pub(crate) fn newest_before(steps: &[Step<'_>]) -> Vec<Bound> {
     let mut bounds = vec![None; steps.len()];
     let mut sessions: BTreeMap<&str, Vec<(u64, Bound)>> = BTreeMap::new();

@@ -1,13 +1,11 @@
-//! The answers that one key can give when nothing is concurrent: the sequential specification. Both
-//! judges share it.
+//! The sequential specification of one key, shared by the version checker and the search checker.
 //!
-//! A key is absent or holds a text. `Action::answer` decides whether an operation could have given
-//! its answer in a state. `Action::effect` returns the effect that an operation of unknown outcome
-//! has in a state. Numbers are those of Redis: 64 bits in canonical decimal. An absent key counts
-//! as 0, or as an empty text.
+//! A key is absent or holds a string. `Action::answer` decides whether an operation's reply is
+//! possible in a state. `Action::effect` returns the effect of an operation of unknown outcome. As
+//! in Redis, numbers are 64-bit and in canonical decimal form, and an absent key counts as 0 or as
+//! an empty string.
 //!
-//! Not here: order and time (`linearizable`, `search`), and expiry. Keys of a history have no time
-//! to live.
+//! Not here: order and time (`linearizable`, `search`), and expiry. Keys in a history have no TTL.
 
 use proto::printable::escape;
 use std::collections::BTreeMap;
@@ -86,7 +84,7 @@ pub struct Operation {
     pub as_of: Option<u64>,
 }
 
-/// The number that INCR takes a state for. `None` if INCR would refuse it.
+/// The state as a number for INCR. `None` if INCR would reject it.
 pub(crate) fn number(state: &State) -> Option<i64> {
     let Some(text) = state else { return Some(0) };
     let number: i64 = text.parse().ok()?;
@@ -216,7 +214,7 @@ pub fn operations_by_key(records: &[(usize, Record)]) -> BTreeMap<String, Vec<Op
     keys
 }
 
-/// A text for people: in quotes, and cut if it is long.
+/// Displays a value in quotes, truncated if it is long.
 pub(crate) struct Shown<'a>(pub(crate) &'a State);
 
 impl fmt::Display for Shown<'_> {
@@ -237,10 +235,10 @@ impl fmt::Display for Action {
             Action::Get { seen } => write!(f, "get = {}", Shown(seen)),
             Action::Set { value } => write!(f, "set {}", shown(value)),
             Action::Del { found: true } | Action::Erase => f.write_str("del"),
-            Action::Del { found: false } => f.write_str("del = nothing there"),
+            Action::Del { found: false } => f.write_str("del = not found"),
             Action::Cas { expect, value, swapped } => {
                 write!(f, "cas {} to {}", Shown(expect), shown(value))?;
-                f.write_str(if *swapped { "" } else { " = refused" })
+                f.write_str(if *swapped { "" } else { " = not swapped" })
             }
             Action::Incr { delta, result } => {
                 write!(f, "incr {delta}")?;

@@ -1,8 +1,7 @@
 //! Replica equality: replicas of a group that have applied the same entries have the same state.
 //!
-//! The simulator reports a digest of a replica's whole replicated state (values, dedup table, key
-//! histories) at an applied index. It does so as often as it can afford. Only reports at equal
-//! indexes are compared.
+//! The simulator periodically reports a digest of a replica's whole replicated state (values, dedup
+//! table, key histories) with its applied index. Only reports at equal indexes are compared.
 //!
 //! Not here: which entries were applied (`log_agreement`, `exactly_once`).
 

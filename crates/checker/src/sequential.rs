@@ -1,37 +1,38 @@
-//! The judge of `sequential`. All committed writes and all sequential reads of the cluster must
-//! have one legal total order that every session agrees with. The judge checks whether the order by
-//! timestamps is one.
+//! The `sequential` checker. All committed writes and all sequential reads in the cluster must have
+//! one legal total order that is consistent with every session. This module checks that timestamp
+//! order is such an order.
 //!
-//! It need not search for the order, because the answers name it. A write stands at its `version`,
-//! its commit timestamp. A sequential read stands at its `as_of`, behind all writes up to there.
-//! The judge checks that
+//! No search is needed, because the replies give the order. A write is ordered at its `version`,
+//! its commit timestamp. A sequential read is ordered at its `as_of`, after all writes up to that
+//! time. The checks are:
 //!
-//! 1. the version of an answer is not newer than the time for which it is true;
-//! 2. each session's program order agrees, strictly if the later operation is a write;
-//! 3. each read shows the newest write of its key up to its time, and the answer of a write (CAS,
-//!    INCR) is true at its place (`timeline`);
-//! 4. each value that was seen had begun to be written by then.
+//! 1. A reply's version is not newer than its `as_of`.
+//! 2. The order is consistent with each session's program order, strictly if the later operation is
+//!    a write.
+//! 3. Each read shows the newest write of its key up to its timestamp, and the result of a write
+//!    (CAS, INCR) is correct at its position (`timeline`).
+//! 4. No value is read before its write began.
 //!
 //! Sorting is the only step that is not linear.
 //!
-//! *Equal timestamps.* Versions are unique only within a shard. At one time all writes stand before
-//! all reads. Writes of one time stand in the order of their lines, and reads in the order of their
-//! answers. This is legal:
-//! * Two writes of one time are of different shards, so of different keys. No read stands between
-//!   them, and a session's own writes have growing timestamps. So no client can see their order.
-//! * Reads change nothing. Their order only needs to agree with each session, and that of the
-//!   answers does.
+//! *Equal timestamps.* Versions are unique only within a shard. At one timestamp all writes precede
+//! all reads. The writes are in line order and the reads in reply order. This is legal:
+//! * Two writes with one timestamp are on different shards, and so on different keys. No read is
+//!   between them, and a session's own writes have increasing timestamps, so no client can observe
+//!   their order.
+//! * Reads change nothing. Their order only has to be consistent with each session, and reply order
+//!   is.
 //!
-//! *Operations with another place.* An unknown write stands behind what its session did before it,
-//! once or nowhere, and nothing is bound to stand behind it. A tentative write stands where it was
-//! committed, and its session's order does not bind it. Linearizable reads and refused linearizable
-//! writes stand outside: they follow real time, and across shards the two orders need not agree. A
-//! refused sequential write counts as a read.
+//! *Special cases.* An unknown write takes effect at most once, after its session's earlier
+//! operations, and nothing has to follow it. A tentative write is ordered where it committed,
+//! regardless of session order. Linearizable reads and linearizable writes whose condition failed
+//! are excluded: they follow real time, which need not match timestamp order across shards. A
+//! sequential write whose condition failed counts as a read.
 //!
-//! The version of an absent key is its slot's newest deletion. The history does not have the slots,
-//! so the judge only checks that this version is not older than what the key shows.
+//! The version of an absent key is that of its slot's newest deletion. The history has no slots, so
+//! the only check is that this version is not older than the key's own.
 //!
-//! Not here: the session's own tentative writes, which a sequential read must show too (`causal`).
+//! Not here: the session's own tentative writes, which a sequential read must also show (`causal`).
 
 use std::collections::BTreeMap;
 
@@ -76,7 +77,7 @@ pub(crate) fn judge(lines: Lines<'_>, limits: SearchLimits) -> Result<LevelRepor
         .iter()
         .zip(&placed)
         .map(|((_, record), placed)| Step {
-            // An eventual operation touches no session, so it takes no token over either.
+            // An eventual operation uses no session, so it imports no token either.
             session: record.session.as_deref().filter(|_| record.valid_level() != Level::Eventual),
             joins: &record.joins,
             invoke_ns: record.invoke_ns,
@@ -108,7 +109,7 @@ pub(crate) fn judge(lines: Lines<'_>, limits: SearchLimits) -> Result<LevelRepor
             report.violations.push(Violation {
                 rule: Rule::Certificate,
                 explanation: format!(
-                    "line {} shows version {version} and says that this is true as of {as_of}, before it was written",
+                    "line {} shows version {version} as of {as_of}, which is before that version was written",
                     placed.operation.line
                 ),
                 operations: vec![placed.operation.clone()],
@@ -138,7 +139,7 @@ fn place<'a>(line: usize, record: &'a Record, fates: &Fates<'_>) -> Result<Optio
         let missing = |field: &str| HistoryError {
             line,
             message: format!(
-                "an answered sequential `{}` that wrote nothing needs `{field}`; write down what the answer's certificate says",
+                "an ok sequential `{}` that wrote nothing needs `{field}`; copy it from the reply's certificate",
                 record.op.as_str()
             ),
         };
@@ -157,7 +158,7 @@ fn place<'a>(line: usize, record: &'a Record, fates: &Fates<'_>) -> Result<Optio
     Ok(operation.map(|operation| Placed { record, operation, place }))
 }
 
-/// Whether the order of its session binds it. That is so for strong writes and sequential reads.
+/// Whether session order constrains the operation. True for strong writes and sequential reads.
 fn is_bound(placed: &Placed<'_>) -> bool {
     !placed.record.valid_level().is_weak()
 }
@@ -181,7 +182,7 @@ fn out_of_order(now: &Placed<'_>, before: &Placed<'_>) -> Violation {
     Violation {
         rule: Rule::SessionOrder,
         explanation: format!(
-            "session {session}: line {} {} after line {} {}, so the one order contradicts the session's",
+            "session {session}: line {} {} after line {} {}, so the total order contradicts the session order",
             now.operation.line,
             stands(now),
             before.operation.line,
@@ -209,15 +210,15 @@ fn describe(placed: &[Option<Placed<'_>>], report: &mut LevelReport) {
     }
     report.operations = writes + open + reads;
     report.judged = format!(
-        "{writes} decided writes, {open} that may have taken effect, and {reads} sequential reads in one order, by timestamps \
+        "{writes} committed writes, {open} that may have taken effect, and {reads} sequential reads in one total order, by timestamp \
          and by search; {} sessions",
         sessions.len()
     );
     if free > 0 {
-        report.notes.push(format!("{free} of them name no session, so no program order was asked of them"));
+        report.notes.push(format!("{free} of them have no session, so their program order was not checked"));
     }
     if reads == 0 {
-        report.notes.push("no sequential read was answered: only the order of writes was judged".to_owned());
+        report.notes.push("no sequential read completed, so only the order of writes was checked".to_owned());
     }
 }
 
@@ -269,7 +270,7 @@ pub(crate) fn seen_before_begun(key: &[(Operation, Place)]) -> Option<Violation>
         (reader.end_ns() < writer.invoke_ns).then(|| Violation {
             rule: Rule::SeenBeforeBegun,
             explanation: format!(
-                "line {} shows what line {} began to write only later",
+                "line {} shows the write of line {} before that write began",
                 reader.line, writer.line
             ),
             operations,
@@ -303,7 +304,7 @@ impl LevelReport {
             self.violations.push(violation);
         }
         if let Some(reason) = undecided {
-            self.notes.push(format!("not judged: key {key:?} ({reason})"));
+            self.notes.push(format!("not checked: key {key:?} ({reason})"));
         }
     }
 }

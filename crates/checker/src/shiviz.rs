@@ -1,13 +1,13 @@
-//! A run as a log that ShiViz draws (<https://bestchai.bitbucket.io/shiviz/>): every event with its
-//! host and its vector clock.
+//! Writes a run as a log for ShiViz (<https://bestchai.bitbucket.io/shiviz/>): every event with its
+//! host and vector clock.
 //!
-//! The first line is the expression by which ShiViz reads the rest. The second is empty; it would
-//! part several runs. Then each event has two lines: the host with its clock, and what happened
-//! there. Hosts are nodes (`n1`) and clients (`c0`). Announcements, heartbeats and whatever a
-//! filter leaves out are no events: clocks do not tick for them, and nothing follows from them.
+//! The first line is the regular expression that ShiViz uses to parse the rest. The second, the
+//! delimiter between runs, is empty. Each event then has two lines: the host with its clock, and a
+//! description. Hosts are nodes (`n1`) and clients (`c0`). Announcements, heartbeats and filtered
+//! messages are not events: they do not advance clocks or create dependencies.
 //!
-//! Invariants: a host's own component rises by one with each of its events, from 1; a receipt's
-//! clock is at least its sending's in every component.
+//! Invariants: a host's own component starts at 1 and increases by one per event. The clock of a
+//! receive event is at least that of its send event in every component.
 
 use proto::printable::escape;
 use std::collections::BTreeMap;
@@ -34,7 +34,7 @@ impl fmt::Display for Host {
     }
 }
 
-/// Connects a receipt with its sending. The default belongs to none.
+/// Links a receive event to its send event. The default links to none.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Stamp(Option<u32>);
 
@@ -56,7 +56,7 @@ impl ShiViz {
         let parts: Vec<String> = clock.iter().map(|(host, count)| format!("\"{host}\":{count}")).collect();
         let what = what.replace('\n', " ");
         let what = escape(&what);
-        writeln!(self.log, "{host} {{{}}}\n{what}", parts.join(",")).expect("a string takes everything");
+        writeln!(self.log, "{host} {{{}}}\n{what}", parts.join(",")).expect("writing to a string cannot fail");
     }
 
     /// Records that a host sends something.
@@ -92,7 +92,7 @@ mod tests {
         let mut log = ShiViz::default();
         log.happened(Host::Node(1), "starts");
         let stamp = log.sent(Host::Node(0), "to 2");
-        log.received(Host::Node(1), Stamp::default(), "nobody saw it leave");
+        log.received(Host::Node(1), Stamp::default(), "no send event");
         log.received(Host::Node(1), stamp, "from 1");
         let text = log.into_log();
         let lines: Vec<&str> = text.lines().collect();

@@ -1,20 +1,20 @@
-//! Checks the values in answers at weak levels, whatever their session.
+//! Checks the values returned by reads at weak levels, regardless of session.
 //!
-//! A committed answer shows the value that its version had. So it fits at that version in the order
-//! of the key's committed writes (`timeline`), and that write had begun.
+//! A committed reply must show the value of its version in the order of the key's committed writes
+//! (`timeline`), and that write must have begun.
 //!
-//! A tentative answer may show an assignment (`maker`). Then
+//! If a tentative reply shows an assignment (`source`), then:
 //! * the assignment had begun;
-//! * the answer names it by a dot, unless a replica had applied it by then;
-//! * the replica that answered had not yet applied the entry that resolved it (`as_of`);
-//! * no strong write that the assignment had not seen hides it: the overlay obeys the rules of the
-//!   log.
+//! * the reply lists its dot, unless a replica had applied it by then;
+//! * the replying replica had not yet applied the entry that resolved it (`as_of`);
+//! * it is not hidden by a strong write that it had not seen, because the overlay follows the same
+//!   rules as the log.
 //!
-//! A node may learn that a write is resolved before its own replica has applied it. It then shows
-//! the write as tentative and does not name it. Only a fate has that time, so without a fate the
-//! judge asks for no name.
+//! A node may learn that a write is resolved before its own replica applies it. It then shows the
+//! write as tentative without listing its dot. Only a fate records that time, so without a fate the
+//! dot is not required.
 //!
-//! Not here: what an answer should have shown (`causal`), and sums of tentative effects.
+//! Not here: what a reply should have shown (`causal`), and sums of tentative effects.
 
 use std::collections::BTreeMap;
 
@@ -64,7 +64,7 @@ fn committed(
         let version = record.version.ok_or_else(|| HistoryError {
             line: *line,
             message:
-                "a committed answer needs `version`; write down what its certificate says, or state tentative"
+                "a committed read needs `version`; copy it from the reply's certificate or set `state` to tentative"
                     .into(),
         })?;
         let operation = Operation::from_record(*line, record);
@@ -134,12 +134,12 @@ fn tentative(lines: Lines<'_>, level: Level, report: &mut LevelReport) {
         let found = match (too_new, maker, shown) {
             (Some(write), ..) => Some((
                 Rule::SeenBeforeBegun,
-                format!("line {} depends on what line {} began only later", answer.0, write.0),
+                format!("line {} depends on the write of line {} before that write began", answer.0, write.0),
                 Some(write),
             )),
             (None, Maker::Nobody, _) => Some((
                 Rule::Legality,
-                format!("line {} shows as tentative what no tentative write of its key made", answer.0),
+                format!("line {} shows a tentative value that no tentative write of its key produced", answer.0),
                 None,
             )),
             (None, _, Some(write)) => wrongly_shown(answer, write, &fates, newer)
@@ -172,13 +172,13 @@ fn wrongly_shown(
         && let Some(at) = fate.decided_version.filter(|at| *at <= as_of)
     {
         let text = format!(
-            "line {line} shows {dot} as tentative at a replica that had applied its log up to {as_of}, behind {at}, where that was {}",
+            "line {line} shows {dot} as tentative at a replica that had applied its log up to {as_of}, which includes entry {at}, where the write was {}",
             fate.ending.as_str()
         );
         return Some((Rule::DecidedIsShown, text));
     }
     if fate.is_some() && !is_named && !is_known {
-        let text = format!("line {line} shows what line {written_at} wrote, {dot}, and does not name it");
+        let text = format!("line {line} shows the write of line {written_at} but does not list its dot {dot}");
         return Some((Rule::Legality, text));
     }
     let seen = fate.and_then(|fate| fate.seen).or(write.as_of)?;

@@ -1,27 +1,27 @@
-//! The judge of `eventual`: the fates of tentative writes, and whether all nodes agree in the end.
+//! The `eventual` checker: the outcomes of tentative writes, and convergence.
 //!
-//! * *Exactly once*: an acknowledged tentative write is committed or superseded once. Sightings of
-//!   its fate agree, and no two writes share a dot. If there are fates, none is missing. A write
-//!   that was lost with every disk is excused.
-//! * *The writes of an origin enter the log in their order*. On one key, so in one shard, versions
-//!   grow with numbers.
-//! * *Strong wins*: no tentative assignment takes effect over a strong write that it had not seen,
-//!   and none loses to a strong write that it had seen.
-//! * *Newest wins*: of tentative assignments without a strong write between them, a later place in
-//!   the log needs a later time. With the rule before, no assignment that loses to a deletion
-//!   undoes it, whether the shard still remembers the deletion or not.
-//! * *Convergence*: answers from after everything came to rest are committed, equal, and at the
-//!   newest version.
-//! * Answers at this level show values that were written (`shown`).
+//! * *Exactly once*: an acknowledged tentative write is committed or superseded once. All
+//!   observations of its fate agree, and no two writes share a dot. If the history has fates, none
+//!   is missing. A write that was lost with every disk is exempt.
+//! * *An origin's writes enter the log in order*. On one key, and so in one shard, versions
+//!   increase with sequence numbers.
+//! * *Strong wins*: no tentative assignment overwrites a strong write that it had not seen, and
+//!   none loses to a strong write that it had seen.
+//! * *Newest wins*: among tentative assignments with no strong write between them, a later log
+//!   position requires a later time. With the previous rule, this means that an assignment that
+//!   loses to a deletion never undoes it, even after the shard has dropped the tombstone.
+//! * *Convergence*: replies after quiescence are committed, equal, and at the newest version.
+//! * Replies at this level show values that were written (`weak_reads`).
 //!
-//! The fate has how far an assignment had seen (`seen`). Without it the `as_of` of its answer
-//! counts, which can only be later. So a missing `seen` may hide a violation and never invents one.
+//! The fate records how much an assignment had seen (`seen`). The fallback is the `as_of` of its
+//! reply, which can only be later, so a missing `seen` may hide a violation but never causes a
+//! false one.
 //!
-//! No client can see a fate. If there are none, only the answers are judged, and the report names
-//! that.
+//! Clients cannot observe fates. If a history has none, only the replies are checked, and the
+//! report notes that.
 //!
-//! Not here: sessions (`causal`), and whether a lost write was on a disk that still lives. Only the
-//! simulator can check that.
+//! Not here: sessions (`causal`), and whether a lost write was on a surviving disk, which only the
+//! simulator can check.
 
 use std::collections::BTreeMap;
 
@@ -59,13 +59,13 @@ pub(crate) fn judge(lines: Lines<'_>, limits: SearchLimits) -> Result<LevelRepor
     let has_fates = !lines.fates.is_empty();
     report.operations = answers + settled + if has_fates { acknowledged } else { 0 };
     report.judged = format!(
-        "{acknowledged} acknowledged tentative writes, {decided} of them decided, by {} fates; {answers} eventual answers by value; {settled} answers \
-         after everything came to rest",
+        "{acknowledged} acknowledged tentative writes, {decided} of them committed, against {} fates; {answers} eventual reads by value; {settled} reads \
+         after quiescence",
         lines.fates.len()
     );
     if !has_fates && acknowledged > 0 {
         report.notes.push(
-            "there are no fates, so nobody knows what became of the tentative writes: answers alone were judged"
+            "the history has no fates, so the outcomes of tentative writes are unknown; only reads were checked"
                 .to_owned(),
         );
     }
@@ -122,12 +122,12 @@ impl<'a> Judge<'a> {
             };
             acknowledged += usize::from(record.status == Status::Ok);
             if let Some(first) = writers.insert(dot, *line) {
-                let text = format!("lines {first} and {line} are two writes with one dot, {dot}");
+                let text = format!("lines {first} and {line} are two writes with the same dot, {dot}");
                 self.blame(Rule::ExactlyOnce, text, &[first, *line]);
             }
             if record.status == Status::Ok && self.fates.of(dot).is_none() && !self.lines.fates.is_empty() {
                 let text = format!(
-                    "line {line} was acknowledged, and {dot} is neither decided nor superseded nor lost"
+                    "line {line} was acknowledged, but {dot} has no fate (decided, superseded or lost)"
                 );
                 self.blame(Rule::ExactlyOnce, text, &[*line]);
             }
@@ -139,7 +139,7 @@ impl<'a> Judge<'a> {
                 known.decided_version.zip(fate.decided_version).is_none_or(|(one, other)| one == other);
             if known.ending != fate.ending || !place {
                 let text = format!(
-                    "{} has two fates: {} by line {told} and {} by line {line}",
+                    "{} has two fates: {} in line {told} and {} in line {line}",
                     fate.dot,
                     in_words(known),
                     in_words(fate)
@@ -213,7 +213,7 @@ impl<'a> Judge<'a> {
                 && time < newer
             {
                 let text = format!(
-                    "line {} of time {time} took effect at version {} over line {}, which is newer: time {newer}, version {}",
+                    "line {} (time {time}) took effect at version {} over the newer line {} (time {newer}, version {})",
                     write.line, write.version, before.line, before.version
                 );
                 self.blame(Rule::NewestWins, text, &[before.line, write.line]);
@@ -230,7 +230,7 @@ impl<'a> Judge<'a> {
                 && dot.number < number
             {
                 let text = format!(
-                    "origin {} decided its number {} (line {}) behind its number {number} (line {}) of the same key",
+                    "origin {}: write {} (line {}) committed after write {number} (line {}) on the same key",
                     dot.origin, dot.number, write.line, before.line
                 );
                 self.blame(Rule::ExactlyOnce, text, &[before.line, write.line]);
@@ -249,7 +249,7 @@ impl<'a> Judge<'a> {
             let (Ending::Superseded, Some(by)) = (fate.ending, fate.by) else { continue };
             if fate.decided_version.is_some_and(|at| at <= by) {
                 let text = format!(
-                    "line {line} was superseded by version {by}, which stands behind its own place in the log"
+                    "line {line} was superseded by version {by}, which does not precede it in the log"
                 );
                 self.blame(Rule::LosesToUnseen, text, &[*line]);
                 continue;
@@ -275,7 +275,7 @@ impl<'a> Judge<'a> {
                 && newer < time
             {
                 let text = format!(
-                    "line {line} of time {time} lost to line {} of time {newer}, which is older",
+                    "line {line} (time {time}) lost to the older line {} (time {newer})",
                     winner.line
                 );
                 self.blame(Rule::NewestWins, text, &[winner.line, *line]);
@@ -305,7 +305,7 @@ impl<'a> Judge<'a> {
             let (told, known) = *first.entry(&record.key).or_insert((*line, record));
             let newest = newest.get(&*record.key).copied();
             if record.state == Some(Commitment::Tentative) {
-                let text = format!("line {line} is still tentative after everything came to rest");
+                let text = format!("line {line} is still tentative after quiescence");
                 self.blame(Rule::Convergence, text, &[*line]);
             } else if known.value != record.value
                 // The version of an absent key is its slot's newest deletion, and the expiry of
@@ -313,7 +313,7 @@ impl<'a> Judge<'a> {
                 || (record.value.is_some() && known.version != record.version)
             {
                 let text = format!(
-                    "lines {told} and {line} differ about key {:?} after everything came to rest",
+                    "lines {told} and {line} disagree on key {:?} after quiescence",
                     record.key
                 );
                 self.blame(Rule::Convergence, text, &[told, *line]);
@@ -321,7 +321,7 @@ impl<'a> Judge<'a> {
                 newest.filter(|(version, _)| record.version.is_some_and(|shown| shown < *version))
             {
                 let text = format!(
-                    "line {line} does not show version {version} of line {writer} after everything came to rest"
+                    "line {line} does not show version {version} of line {writer} after quiescence"
                 );
                 self.blame(Rule::Convergence, text, &[writer, *line]);
             }

@@ -1,22 +1,23 @@
-//! Puts one key into the order of timestamps and gives it to the judges of linearizability.
+//! Checks one key against timestamp order by reusing the linearizability checkers.
 //!
-//! Legality in the one order of the cluster is linearizability with another clock:
-//! * a committed write stands at the instant of its version;
-//! * a read stands right behind all writes up to the time for which it is true;
-//! * a write of unknown outcome begins right behind what its session did before it, and never ends.
+//! Legality in the cluster's total order is linearizability with a different clock:
+//! * a committed write happens at the instant of its version;
+//! * a read happens right after all writes up to its `as_of`;
+//! * a write of unknown outcome begins right after its session's previous operation, and never
+//!   ends.
 //!
-//! All these instants differ. So the only order that respects this clock is the order by
-//! timestamps, and an answer fits it or does not. Both judges look at it, by version and by search,
-//! and they handle unknown outcomes as always.
+//! These instants all differ, so timestamp order is the only order that respects this clock. The
+//! version checker and the search checker both run on the result, and handle unknown outcomes as
+//! usual.
 //!
-//! Timestamps use all 64 bits, so the clock counts their ranks: two ticks for each, one for the
-//! write and one for the reads behind it.
+//! Timestamps use all 64 bits, so the clock counts their ranks, with two ticks each: one for the
+//! write and one for the reads after it.
 //!
-//! A read whose version no answered write made has a twin at that version itself. The value was
-//! there by then, so its write had begun.
+//! A read of a version that no acknowledged write created is duplicated at that version. The value
+//! existed by then, so its write had begun.
 //!
-//! Not here: the order within sessions (`program_order`), and one order for several keys: the
-//! versions give it.
+//! Not here: the order within sessions (`program_order`), and the order across keys, which follows
+//! from the versions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -144,9 +145,9 @@ fn in_words(pair: &[&(Operation, Place)]) -> String {
             continue;
         };
         if version < newer && newer <= as_of {
-            let what = if matches!(writer.action, Action::Get { .. }) { "showed" } else { "made" };
+            let what = if matches!(writer.action, Action::Get { .. }) { "showed" } else { "wrote" };
             return format!(
-                "line {} is true as of {as_of}, yet it shows version {version} of the key and not version {newer}, which line {} {what}",
+                "line {} reads as of {as_of}, but shows version {version} of the key instead of version {newer}, which line {} {what}",
                 reader.line, writer.line
             );
         }
@@ -154,7 +155,7 @@ fn in_words(pair: &[&(Operation, Place)]) -> String {
     for (operation, place) in pair {
         if let Place::OpenBehind(time) = place {
             return format!(
-                "only line {} could explain what was seen, and it cannot stand at or before {time}: its session had got so far before it",
+                "only line {} could explain the observed value, but it cannot be ordered at or before {time}, which its session had already reached",
                 operation.line
             );
         }

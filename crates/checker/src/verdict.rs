@@ -1,10 +1,11 @@
-//! Judgements, and the violations that explain them.
+//! Verdicts, and the violations that explain them.
 //!
-//! A judgement is *legal*, *violation* or *undecided*. *Undecided* exists so that no judge passes
-//! what it did not judge. A violation carries the broken rule, a sentence, and the few operations
-//! that show it.
+//! A verdict is *legal*, *violation* or *undecided*. *Undecided* ensures that nothing passes
+//! unchecked. A violation has the violated rule, an explanation, and the few operations that
+//! demonstrate it.
 //!
-//! Not here: the exit codes of commands. [`Class`] offers numbers, and the command line decides.
+//! Not here: the exit codes of commands. [`Class`] suggests codes, and the command line chooses its
+//! own.
 
 use proto::printable::escape;
 use std::fmt;
@@ -35,7 +36,7 @@ pub enum Rule {
     OneOrder,
     /// The order by timestamps contradicts the order of a session.
     SessionOrder,
-    /// The version of an answer is newer than the time for which the answer is true.
+    /// A reply's version is newer than its `as_of`.
     Certificate,
     /// An answer shows a write that began only after it.
     SeenBeforeBegun,
@@ -66,23 +67,23 @@ impl fmt::Display for Rule {
         f.write_str(match self {
             Rule::VersionsAreUnique => "versions are unique",
             Rule::RealTime => "real-time order",
-            Rule::Legality => "every answer is legal",
+            Rule::Legality => "every reply is legal",
             Rule::NoLegalOrder => "a legal order exists",
             Rule::LogAgreement => "log agreement",
             Rule::ReplicaEquality => "replicas are equal",
             Rule::ExactlyOnce => "applied exactly once",
             Rule::Durability => "no acknowledged write is lost",
-            Rule::OneOrder => "one order for the whole cluster",
-            Rule::SessionOrder => "the one order agrees with each session",
-            Rule::Certificate => "no answer is newer than the time it is true for",
-            Rule::SeenBeforeBegun => "nothing is seen before it began",
+            Rule::OneOrder => "one total order for the whole cluster",
+            Rule::SessionOrder => "the total order respects session order",
+            Rule::Certificate => "no reply is newer than its as_of",
+            Rule::SeenBeforeBegun => "no write is read before it began",
             Rule::ReadYourWrites => "read your writes",
             Rule::MonotonicReads => "monotonic reads",
             Rule::MonotonicWrites => "monotonic writes",
             Rule::WritesFollowReads => "writes follow reads",
             Rule::CausalOrder => "causal order between sessions",
-            Rule::LosesToUnseen => "a write loses only to what it had not seen",
-            Rule::DecidedIsShown => "what was decided is not shown as tentative",
+            Rule::LosesToUnseen => "a write loses only to a write it had not seen",
+            Rule::DecidedIsShown => "a resolved write is not shown as tentative",
             Rule::StrongWins => "strong wins",
             Rule::NewestWins => "newest wins",
             Rule::Convergence => "convergence",
@@ -137,7 +138,7 @@ impl Judgement {
     }
 }
 
-/// An inner invariant that does not hold. The small judges that the simulator feeds return it.
+/// A violated internal invariant, returned by the small checkers that the simulator feeds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Broken {
     /// The broken rule.
@@ -170,7 +171,7 @@ pub enum Class {
 }
 
 impl Class {
-    /// A number for a process to end with. 2 is left for wrong usage and unreadable input.
+    /// A suggested process exit code. 2 is reserved for usage errors and unreadable input.
     pub fn exit_code(self) -> u8 {
         match self {
             Class::Legal => 0,
@@ -223,8 +224,8 @@ impl LevelReport {
         }
     }
 
-    /// The finished report. A violation decides it unless the judges disagree. Without an operation
-    /// to judge it is undecided.
+    /// Finalizes the report. A violation determines the class unless the checkers disagree. With no
+    /// checked operations it is undecided.
     pub(crate) fn finished(mut self) -> LevelReport {
         if !self.violations.is_empty() && self.class != Class::JudgesDisagree {
             self.class = Class::Violation;
@@ -239,12 +240,12 @@ impl LevelReport {
 impl fmt::Display for LevelReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         const MOST_SHOWN: usize = 5;
-        writeln!(f, "judged at {}: {}", self.level, self.judged)?;
+        writeln!(f, "checked at {}: {}", self.level, self.judged)?;
         for note in self.notes.iter().take(MOST_SHOWN) {
             writeln!(f, "  {}", escape(note))?;
         }
         if self.notes.len() > MOST_SHOWN {
-            writeln!(f, "  and {} more remarks like these", self.notes.len() - MOST_SHOWN)?;
+            writeln!(f, "  and {} more notes", self.notes.len() - MOST_SHOWN)?;
         }
         for violation in self.violations.iter().take(MOST_SHOWN) {
             writeln!(f, "{violation}")?;
@@ -256,13 +257,13 @@ impl fmt::Display for LevelReport {
             Class::Legal => writeln!(f, "{}: yes", self.level),
             Class::Violation => writeln!(f, "{}: NO", self.level),
             Class::Undecided if self.operations == 0 => {
-                writeln!(f, "{}: not judged, there was nothing to ask", self.level)
+                writeln!(f, "{}: not checked, no operations to check", self.level)
             }
-            Class::Undecided => writeln!(f, "{}: UNDECIDED, not everything could be judged", self.level),
+            Class::Undecided => writeln!(f, "{}: UNDECIDED, some operations could not be checked", self.level),
             Class::JudgesDisagree => {
                 writeln!(
                     f,
-                    "{}: UNDECIDED, the judges contradict each other: please report this history",
+                    "{}: UNDECIDED, the checkers disagree; please report this history",
                     self.level
                 )
             }

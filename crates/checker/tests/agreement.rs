@@ -1,6 +1,6 @@
-//! The two judges must agree on thousands of small random histories: from a sound store, from one
-//! with bugs, and spoilt ones. Few texts and many unknown outcomes allow as many explanations as
-//! possible.
+//! The version checker and the search checker must agree on thousands of small random histories:
+//! correct, buggy and corrupted. Few distinct values and many unknown outcomes maximize the number
+//! of explanations.
 
 use crate::register::{EVERYTHING, NUMBERS, Random, Shape, TEXTS, history, spoil};
 use checker::{
@@ -68,7 +68,7 @@ fn correct_store(seeds: std::ops::Range<u64>) {
         let mut random = Random(seed);
         let shape = shape(&mut random, None);
         let records = history(&mut random, shape);
-        assert!(judge_both(seed, &records, &mut tally), "seed {seed} accused:\n{}", text(&records));
+        assert!(judge_both(seed, &records, &mut tally), "seed {seed} was wrongly rejected:\n{}", text(&records));
     }
     assert_eq!(tally.wrong, 0);
 }

@@ -42,7 +42,7 @@ fn compare(seed: u64, level: Level, history: &History, holds: impl Fn() -> bool,
         Class::JudgesDisagree => panic!("seed {seed}: {report}\n{}", text(history)),
     };
     let holds = holds();
-    assert_eq!(verdict, holds, "seed {seed}: the search says {holds}\n{report}\n{}", text(history));
+    assert_eq!(verdict, holds, "seed {seed}: the search returned {holds}\n{report}\n{}", text(history));
     if holds { tally.good += 1 } else { tally.bad += 1 }
 }
 

@@ -17,7 +17,7 @@ fn a_session_reads_its_writes_tentative_or_decided() {
         Causal,
         Rule::ReadYourWrites,
         &[1, 2],
-        "line 2 shows key \"x\" at version 0, and not version 10, which was in its past by line 1",
+        "line 2 shows key \"x\" at version 0 instead of version 10, which was in its causal past through line 1",
         &text.replace("x 1 2..3 @0 ^5 ~ !n1.1", "x - 2..3 @0 ^5"),
     );
     for read in ["seq get x - 2..3 @9 ^9", "lin get x - 2..3 @9"] {
@@ -55,7 +55,7 @@ fn a_session_never_sees_less_than_it_saw() {
                 a cau get x 2 6..7 @20 ^20";
     kept(Causal, text);
     let older = text.replace("2 6..7 @20 ^20", "1 6..7 @10 ^20");
-    broken(Causal, Rule::MonotonicReads, &[3, 4], "version 20, which was in its past by line 3", &older);
+    broken(Causal, Rule::MonotonicReads, &[3, 4], "version 20, which was in its causal past through line 3", &older);
     kept(Causal, &older.replace("a cau get x 1", "b cau get x 1"));
     kept(Causal, &older.replace("a cau get x 1", "a eve get x 1"));
     kept(Causal, &older.replace("6..7", "4..7"));
@@ -76,7 +76,7 @@ fn a_tentative_write_that_was_seen_is_seen_again_until_something_beats_it() {
         Causal,
         Rule::MonotonicReads,
         &[3, 4],
-        "not version 12, which was in its past by line 3",
+        "instead of version 12, which was in its causal past through line 3",
         &swapped,
     );
     // The assignment that is shown lost later: registers may flip before they settle.
@@ -103,12 +103,12 @@ fn tentative_effects_are_shown_by_their_dots_as_prefixes() {
         Causal,
         Rule::ReadYourWrites,
         &[2, 3],
-        "not version 20, which was in its past by line 2",
+        "instead of version 20, which was in its causal past through line 2",
         &text.replace("x 2 4..5 @0 ^5 ~ !n1.4", "x 1 4..5 @0 ^5 ~ !n1.3"),
     );
     // A dot of another origin covers nothing of this one.
     let other = text.replace("x 2 4..5 @0 ^5 ~ !n1.4", "x 1 4..5 @0 ^5 ~ !n2.9");
-    broken(Causal, Rule::ReadYourWrites, &[2, 3], "not version 20", &other);
+    broken(Causal, Rule::ReadYourWrites, &[2, 3], "instead of version 20", &other);
 }
 
 #[test]
@@ -119,14 +119,14 @@ fn a_sessions_writes_are_decided_in_its_order() {
                 decided n2.1 @11";
     kept(Causal, text);
     let swapped = text.replace("n2.1 @11", "n2.1 @9");
-    broken(Causal, Rule::MonotonicWrites, &[1, 2], "line 2 was decided at version 9", &swapped);
+    broken(Causal, Rule::MonotonicWrites, &[1, 2], "line 2 committed at version 9", &swapped);
     kept(Causal, &swapped.replace("decided n2.1 @9", "superseded n2.1 @9 by=8"));
     kept(Causal, &swapped.replace("a cau set x 2", "a eve set x 2"));
     broken(
         Causal,
         Rule::MonotonicWrites,
         &[1, 2],
-        "line 2 was decided at version 9",
+        "line 2 committed at version 9",
         "
         a cau set x 1 0..1 @0 ^5 !n1.1
         a seq set x 2 2..3 @9
@@ -145,7 +145,7 @@ fn writes_are_decided_behind_what_their_session_had_seen() {
         Causal,
         Rule::WritesFollowReads,
         &[2, 3],
-        "line 3 was decided at version 9",
+        "line 3 committed at version 9",
         &text.replace("n1.1 @20", "n1.1 @9"),
     );
 }
@@ -172,7 +172,7 @@ fn effects_are_seen_with_their_causes_across_sessions_and_shards() {
                 decided n1.2 @12";
     kept(Causal, text);
     let without_cause = text.replace("x 1 6..7 @0 ^5 ~ !n1.1", "x - 6..7 @0 ^5");
-    broken(Causal, Rule::CausalOrder, &[1, 4], "in its past by line 1", &without_cause);
+    broken(Causal, Rule::CausalOrder, &[1, 4], "in its causal past through line 1", &without_cause);
     kept(Causal, &without_cause.replace("b cau get y", "b eve get y"));
     kept(Causal, &without_cause.replace("a cau set y", "a eve set y"));
     // The effect was seen committed, through yet another session.
@@ -186,7 +186,7 @@ fn effects_are_seen_with_their_causes_across_sessions_and_shards() {
                  decided n2.1 @14";
     kept(Causal, chain);
     let old = chain.replace("x 1 10..11 @10 ^13", "x - 10..11 @0 ^13");
-    broken(Causal, Rule::CausalOrder, &[1, 6], "in its past by line 1", &old);
+    broken(Causal, Rule::CausalOrder, &[1, 6], "in its causal past through line 1", &old);
 }
 
 #[test]
@@ -220,7 +220,7 @@ fn a_strong_deletion_that_found_nothing_wipes_the_causes_of_the_one_before() {
     // The deletion's own session had the answer that nothing was there.
     broken(Causal, Rule::CausalOrder, &[1, 5], "line 1", &text.replace("b lin get x", "c lin get x"));
     let broken_without =
-        |text: &str| broken(Causal, Rule::CausalOrder, &[1, 5], "in its past by line 1", text);
+        |text: &str| broken(Causal, Rule::CausalOrder, &[1, 5], "in its causal past through line 1", text);
     // The deletion stood before the first one, or behind what was shown; or it was a read, or found
     // something and was refused.
     broken_without(&text.replace("@12 ^14", "@10 ^11"));
@@ -234,7 +234,7 @@ fn a_token_that_is_handed_over_carries_the_past() {
     let text = "a cau set x 1 0..10 @0 ^5 !n1.1
                 b cau get x - 12..13 @0 ^5 <a.10
                 decided n1.1 @10";
-    broken(Causal, Rule::CausalOrder, &[1, 2], "in its past by line 1", text);
+    broken(Causal, Rule::CausalOrder, &[1, 2], "in its causal past through line 1", text);
     kept(Causal, &text.replace("<a.10", "<a.9"));
 }
 
@@ -246,12 +246,12 @@ fn a_committed_answer_shows_the_value_of_its_version() {
                 c cau get x 1 4..5 @10 ^20
                 decided n1.1 @20";
     kept(Causal, text);
-    broken(Causal, Rule::Legality, &[1, 2, 3], "line 3 does not fit", &text.replace("x 2 4..5", "x 1 4..5"));
+    broken(Causal, Rule::Legality, &[1, 2, 3], "line 3 has an impossible result", &text.replace("x 2 4..5", "x 1 4..5"));
     broken(
         Causal,
         Rule::Legality,
         &[1, 2, 3],
-        "line 3 does not fit",
+        "line 3 has an impossible result",
         &text.replace("x 2 4..5 @20", "x 2 4..5 @19"),
     );
 }
@@ -266,18 +266,18 @@ fn a_tentative_answer_names_the_assignment_that_it_shows() {
         Causal,
         Rule::Legality,
         &[2],
-        "no tentative write of its key made",
+        "no tentative write of its key produced",
         &text.replace("x 2 4", "x 3 4"),
     );
     broken(Causal, Rule::Legality, &[2], "of its key", &text.replace("get x", "get y"));
-    broken(Causal, Rule::SeenBeforeBegun, &[1, 2], "began only later", &text.replace("4..5", "0..1"));
+    broken(Causal, Rule::SeenBeforeBegun, &[1, 2], "before that write began", &text.replace("4..5", "0..1"));
     let unnamed = text.replace("~ !n1.1", "~ !n2.7");
-    broken(Causal, Rule::Legality, &[1, 2], "and does not name it", &unnamed);
+    broken(Causal, Rule::Legality, &[1, 2], "but does not list its dot", &unnamed);
     // Dots stand for prefixes and come with others. They are left out once a replica has applied
     // their writes.
     kept(Causal, &text.replace("~ !n1.1", "~ !n1.6 !n2.7"));
     kept(Causal, &unnamed.replace("@20", "@20 known=5"));
-    broken(Causal, Rule::Legality, &[1, 2], "does not name it", &unnamed.replace("@20", "@20 known=6"));
+    broken(Causal, Rule::Legality, &[1, 2], "does not list its dot", &unnamed.replace("@20", "@20 known=6"));
 }
 
 #[test]
@@ -288,7 +288,7 @@ fn an_effect_that_was_known_to_be_decided_may_be_left_out_of_the_dots() {
                 decided n1.1 @10 known=5
                 decided n2.1 @20";
     kept(Causal, text);
-    broken(Causal, Rule::ReadYourWrites, &[1, 3], "not version 10", &text.replace("known=5", "known=6"));
+    broken(Causal, Rule::ReadYourWrites, &[1, 3], "instead of version 10", &text.replace("known=5", "known=6"));
 }
 
 #[test]
@@ -297,7 +297,7 @@ fn what_was_decided_is_not_shown_as_tentative() {
                 b cau get x 2 4..5 @0 ^19 ~ !n1.1
                 superseded n1.1 @20 by=19";
     kept(Causal, text);
-    broken(Causal, Rule::DecidedIsShown, &[1, 2], "where that was superseded", &text.replace("^19", "^20"));
+    broken(Causal, Rule::DecidedIsShown, &[1, 2], "where the write was superseded", &text.replace("^19", "^20"));
 }
 
 #[test]
@@ -327,7 +327,7 @@ fn an_answer_without_version_is_an_error_that_names_the_line() {
 fn operations_without_session_have_no_past_and_the_report_says_so() {
     let report = judged(&history("- cau get x - 0..1 @0 ^7"), Causal);
     assert_eq!(report.class, Class::Legal);
-    assert!(report.to_string().contains("1 of them name no session"), "{report}");
+    assert!(report.to_string().contains("1 of them have no session"), "{report}");
 }
 
 // Found by the search by brute force (`brute_force`).
@@ -341,14 +341,14 @@ fn a_decided_value_is_not_shown_before_its_write_began() {
         Causal,
         Rule::SeenBeforeBegun,
         &[1, 2],
-        "began to write only later",
+        "before that write began",
         &text.replace("31..32", "10..11"),
     );
 }
 
 #[test]
 fn what_a_strong_write_made_and_a_deletion_that_nobody_asked_for_are_never_tentative() {
-    let words = "what no tentative write of its key made";
+    let words = "that no tentative write of its key produced";
     let text = "a seq set x 1 0..1 @10
                 b cau get x 1 4..5 @10 ^10
                 c cau del y 4..5 @0 ^10 !n1.1";
@@ -367,5 +367,5 @@ fn an_origin_that_was_decided_out_of_its_order_hides_nothing_that_is_demanded() 
                 decided n1.1 @4
                 decided n1.2 @5";
     kept(Causal, text);
-    broken(Causal, Rule::MonotonicWrites, &[1, 3], "version 9 was in its past", &text.replace("@4", "@9"));
+    broken(Causal, Rule::MonotonicWrites, &[1, 3], "version 9 was in its causal past", &text.replace("@4", "@9"));
 }

@@ -1,12 +1,11 @@
-//! The judges of `causal` and `eventual` against a tiny store that keeps the contract. Its replicas
-//! apply late, show tentative registers as an overlay, and its sessions hop between nodes with
-//! their dots.
+//! Tests the `causal` and `eventual` checkers against a small model store. Its replicas lag and
+//! show tentative registers as an overlay, and its sessions move between nodes with their dots.
 //!
-//! The judges must accept all answers of the store. They must find one answer that was surely
-//! spoilt. If the store forgets one of its rules, they must find that in some histories.
+//! The checkers must accept all replies of the correct store and detect a single corrupted reply.
+//! If one of the store's rules is disabled, they must detect that in some histories.
 //!
-//! The store is a model of `docs/internals/protocol.md`, *Sessions*, rules 2 to 4, for registers. It has no
-//! effects, no gc floor and no lost disks.
+//! The store models `docs/internals/protocol.md`, *Sessions*, rules 2 to 4, for registers. It has
+//! no effects, no gc floor and no lost disks.
 
 use crate::lines::{judged, text};
 use crate::register::Random;
@@ -18,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 const NODES: usize = 3;
 
-/// The rule of the contract that the store forgets.
+/// The protocol rule that is disabled in the store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Off {
     Nothing,
@@ -459,7 +458,7 @@ fn an_answer_that_was_surely_spoilt_is_found() {
         let Some(at) = answers.get(random.below(answers.len().max(1) as u64) as usize) else { continue };
         let fates = history.fates.len();
         match random.below(4) {
-            0 => history.records[*at].1.value = Some("nobody wrote this".to_owned()),
+            0 => history.records[*at].1.value = Some("never written".to_owned()),
             // The answer shows the beginning, although its session had read the key at a version.
             1 => {
                 let record = history.records[*at].1.clone();

@@ -1,5 +1,4 @@
-//! The smallest counterexamples: which operations stay, that none of them can go, and how they are
-//! drawn.
+//! Tests which operations a counterexample keeps, that it is minimal, and how it is drawn.
 
 use crate::cluster::Cluster;
 use crate::lines::{history, text};
@@ -40,10 +39,10 @@ fn of_a_long_history_only_the_stale_read_and_the_write_that_it_missed_are_left()
     assert!(example.complete);
     assert_eq!(
         example.to_string(),
-        r#"counterexample at linearizable: 3 of 302 operations break it (rule: real-time order)
-  line 203 was answered before line 301 began, yet by their versions it stands behind it
-  All of it is about key "k".
-  None of these operations can be left out.
+        r#"counterexample at linearizable: 3 of 302 operations reproduce the violation (rule: real-time order)
+  line 203 completed before line 301 began, but their versions order it after that line
+  All operations are on key "k".
+  None of these operations can be removed.
 
   client -      [A set "v100"-] [B! set "v101"-]
   client -late                                   [C! get = "v100"-]
@@ -53,8 +52,8 @@ fn of_a_long_history_only_the_stale_read_and_the_write_that_it_missed_are_left()
   B!: set "v101" (line 203, client -, 100 ns to 150 ns, version 102)
   C!: get = "v100" (line 301, client -late, 10 µs to 10.05 µs, version 101)
   - C shows version 101, which A wrote.
-  - B ended 9.85 µs before C began, yet by its version 101 C stands before B, 102.
-  Left to right is real time, not to scale, from 10000 ns of the history's clock; ! marks what the judge named.
+  - B ended 9.85 µs before C began, but version 101 orders C before B (version 102).
+  Real time runs left to right, not to scale, starting at 10000 ns in the history; ! marks the violation.
 "#
     );
 }
@@ -107,8 +106,8 @@ fn causal_order_between_sessions_keeps_the_session_in_between() {
     );
     assert_eq!(example.violation.rule, Rule::CausalOrder, "{example}");
     assert_eq!(lines_of(&example), [1, 3, 4, 5, 7], "{example}");
-    assert_eq!(example.history.fates.len(), 2, "one sighting of each fate is enough: {example}");
-    for words in ["B names A, which was tentative then", "decided later, at version 5", "session b"] {
+    assert_eq!(example.history.fates.len(), 2, "one observation of each fate is enough: {example}");
+    for words in ["B has the dot of A, which was still tentative", "later committed at version 5", "session b"] {
         assert!(example.to_string().contains(words), "{example}");
     }
 }
@@ -123,7 +122,7 @@ fn a_search_that_is_cut_short_says_so() {
     let limits = ShrinkLimits { judgements: 9, ..ShrinkLimits::default() };
     let example = &found(&history(&long), Scope::All, limits)[0];
     assert!(!example.complete);
-    assert!(example.to_string().contains("a smaller one may exist"), "{example}");
+    assert!(example.to_string().contains("a smaller counterexample may exist"), "{example}");
 }
 
 /// Histories from stores with one spoilt answer. The part that stays is broken in the same way, and

@@ -19,7 +19,7 @@ fn every_acknowledged_tentative_write_is_decided_or_superseded() {
         Eventual,
         Rule::ExactlyOnce,
         &[1],
-        "neither decided nor superseded",
+        "has no fate",
         &TWO.replace("decided n1.1 @10 seen=5 time=7", ""),
     );
 }
@@ -34,7 +34,7 @@ fn a_fate_is_one_however_often_it_is_seen() {
 
 #[test]
 fn two_writes_never_share_a_dot() {
-    broken(Eventual, Rule::ExactlyOnce, &[1, 2], "one dot, (n1, 1)", &TWO.replace("n2.1", "n1.1"));
+    broken(Eventual, Rule::ExactlyOnce, &[1, 2], "the same dot, (n1, 1)", &TWO.replace("n2.1", "n1.1"));
 }
 
 #[test]
@@ -42,7 +42,7 @@ fn an_origins_writes_of_a_key_are_decided_in_their_order() {
     let text = TWO.replace("n2.1", "n1.2");
     kept(Eventual, &text);
     let swapped = text.replace("@10", "@14").replace("time=7", "time=9");
-    broken(Eventual, Rule::ExactlyOnce, &[1, 2], "behind its number 2", &swapped);
+    broken(Eventual, Rule::ExactlyOnce, &[1, 2], "committed after write 2", &swapped);
 }
 
 #[test]
@@ -72,7 +72,7 @@ fn a_late_assignment_does_not_undo_a_deletion_that_beats_it() {
         Eventual,
         Rule::NewestWins,
         &[1, 2],
-        "line 1 of time 6 took effect at version 90 over line 2, which is newer",
+        "line 1 (time 6) took effect at version 90 over the newer line 2",
         &text.replace("time=8", "time=6"),
     );
     // A strong write that both had seen ends the contest.
@@ -92,14 +92,14 @@ fn a_write_loses_only_with_reason() {
                 superseded n1.1 @10 by=6 seen=5";
     kept(Eventual, text);
     broken(Eventual, Rule::LosesToUnseen, &[1, 2], "which it had seen", &text.replace("seen=5", "seen=6"));
-    broken(Eventual, Rule::LosesToUnseen, &[1], "behind its own place", &text.replace("@10", "@6"));
+    broken(Eventual, Rule::LosesToUnseen, &[1], "does not precede it", &text.replace("@10", "@6"));
     let newest = TWO.replace("decided n1.1 @10 seen=5 time=7", "superseded n1.1 @13 by=12 seen=5 time=7");
     kept(Eventual, &newest);
     broken(
         Eventual,
         Rule::NewestWins,
         &[1, 2],
-        "lost to line 2 of time 8, which is older",
+        "lost to the older line 2 (time 8)",
         &newest.replace("time=7", "time=9"),
     );
 }
@@ -116,7 +116,7 @@ fn nodes_agree_after_everything_came_to_rest() {
         Eventual,
         Rule::Convergence,
         &[5, 6],
-        "differ about key",
+        "disagree on key",
         &text.replace("x 2 22..23 @12", "x 1 22..23 @10"),
     );
     let both = text.replace("x 2 22..23 @12", "x 1 22..23 @10").replace("x 2 20..21 @12", "x 1 20..21 @10");
@@ -135,12 +135,12 @@ fn nodes_agree_after_everything_came_to_rest() {
 fn eventual_answers_may_be_old_but_not_made_up() {
     let text = format!("{TWO}\n r eve get x 2 20..21 @12 ^30\n r eve get x 1 22..23 @10 ^11");
     kept(Eventual, &text);
-    broken(Eventual, Rule::Legality, &[1, 6], "line 6 does not fit", &text.replace("x 1 22", "x 2 22"));
+    broken(Eventual, Rule::Legality, &[1, 6], "line 6 has an impossible result", &text.replace("x 1 22", "x 2 22"));
     broken(
         Eventual,
         Rule::DecidedIsShown,
         &[1, 6],
-        "where that was decided",
+        "where the write was decided",
         &text.replace("@10 ^11", "@0 ^11 ~ !n1.1"),
     );
 }
@@ -149,7 +149,7 @@ fn eventual_answers_may_be_old_but_not_made_up() {
 fn without_fates_the_verdict_is_undecided() {
     let report = judged(&history("a cau set x 1 0..1 @0 ^5 !n1.1"), Eventual);
     assert_eq!(report.class, Class::Undecided);
-    assert!(report.to_string().contains("nobody knows what became"), "{report}");
+    assert!(report.to_string().contains("the outcomes of tentative writes are unknown"), "{report}");
 }
 
 #[test]

@@ -100,7 +100,7 @@ fn what_a_client_can_record_of_a_tentative_write_is_enough_to_be_judged() {
     let all = |text: &str| check_history(&history(text), Scope::All, SearchLimits::default()).unwrap();
     let report = all(text);
     assert_eq!(report.class(), Class::Legal, "{report}");
-    assert!(report.to_string().contains("eventual: not judged"), "{report}");
+    assert!(report.to_string().contains("eventual: not checked"), "{report}");
     assert_eq!(all(&text.replace("get color red", "get color blue")).class(), Class::Violation);
     // If a history has fates, they have the time at which a replica had first applied the write.
     let decided = |known: &str| format!("{text}\n decided n2.9 @50 seen=3 time=4 known={known}");

@@ -16,8 +16,8 @@ fn a_legal_history_is_reported_with_its_counts() {
     assert_eq!(report.class(), Class::Legal);
     assert_eq!(
         report.to_string(),
-        "4 operations: 2 ok, 1 failed, 1 of unknown outcome\n\
-         judged at linearizable: 3 operations on 2 keys, each by version and by search\n\
+        "4 operations: 2 ok, 1 failed, 1 unknown\n\
+         checked at linearizable: 3 operations on 2 keys, each by version and by search\n\
          linearizable: yes\n"
     );
 }
@@ -28,9 +28,9 @@ fn a_violation_names_the_key_the_lines_and_the_rule() {
     assert_eq!(report.class(), Class::Violation);
     assert_eq!(
         report.to_string(),
-        "5 operations: 3 ok, 1 failed, 1 of unknown outcome\n\
-         judged at linearizable: 4 operations on 2 keys, each by version and by search\n\
-         key \"k\": line 1 was answered before line 5 began, yet by their versions it stands behind it (rule: real-time order)\n  \
+        "5 operations: 3 ok, 1 failed, 1 unknown\n\
+         checked at linearizable: 4 operations on 2 keys, each by version and by search\n\
+         key \"k\": line 1 completed before line 5 began, but their versions order it after that line (rule: real-time order)\n  \
          line 1: client a, set \"1\", from 10 to 20 ns, version 5\n  \
          line 5: client c, get = nothing, from 50 to 60 ns, version 0\n\
          linearizable: NO\n"
@@ -43,7 +43,7 @@ fn wrong_versions_of_right_values_are_told_apart() {
         GOOD.replace(r#""return":40,"status":"ok","version":5"#, r#""return":40,"status":"ok","version":6"#);
     let report = check_file(&text, Level::Linearizable).unwrap();
     assert_eq!(report.class(), Class::Violation);
-    assert!(report.to_string().contains("it is the versions that break the promise"), "{report}");
+    assert!(report.to_string().contains("only the versions violate the guarantee"), "{report}");
 }
 
 #[test]
@@ -52,30 +52,30 @@ fn a_key_without_versions_is_judged_by_search_and_the_report_says_so() {
     let report = check_file(&text, Level::Linearizable).unwrap();
     assert_eq!(report.class(), Class::Legal);
     assert!(
-        report.to_string().contains("not judged by version: key \"k\" (line 1 is ok but has no `version`)")
+        report.to_string().contains("not checked by version: key \"k\" (line 1 is ok but has no `version`)")
     );
 
     let tight = SearchLimits { operations: 1, ..SearchLimits::default() };
     let report = check_history(&parse_history(&text).unwrap(), Level::Linearizable, tight).unwrap();
     assert_eq!(report.class(), Class::Undecided);
-    assert!(report.to_string().contains("not judged by search: key \"k\" (too large to search"), "{report}");
+    assert!(report.to_string().contains("not checked by search: key \"k\" (too large to search"), "{report}");
     assert!(
-        report.to_string().ends_with("linearizable: UNDECIDED, some keys could not be judged\n"),
+        report.to_string().ends_with("linearizable: UNDECIDED, some keys could not be checked\n"),
         "{report}"
     );
 }
 
 #[test]
 fn levels_that_do_not_exist_and_empty_histories_are_refused_with_a_sentence() {
-    assert!("strong".parse::<Scope>().unwrap_err().contains("there is no level \"strong\""));
+    assert!("strong".parse::<Scope>().unwrap_err().contains("unknown level \"strong\""));
     let text = GOOD.replace(r#""level":"linearizable""#, r#""level":"quorum""#);
     let error = check_file(&text, Scope::All).unwrap_err().to_string();
-    assert!(error.starts_with("line 2: there is no level \"quorum\""), "{error}");
+    assert!(error.starts_with("line 2: unknown level \"quorum\""), "{error}");
     for nothing in
         ["", "\n\n", r#"{"client":"b","op":"set","key":"k","value":"1","invoke":50,"status":"unknown"}"#]
     {
         let error = check_file(nothing, Level::Linearizable).unwrap_err().to_string();
-        assert!(error.contains("nothing to judge"), "{error}");
+        assert!(error.contains("nothing to check"), "{error}");
     }
 }
 

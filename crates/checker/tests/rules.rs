@@ -108,7 +108,7 @@ fn a_stale_read_is_found() {
     wrong(
         Rule::RealTime,
         &[2, 3],
-        "line 2 was answered before line 3 began",
+        "line 2 completed before line 3 began",
         "a set x 0..1 @10
          b set y 2..3 @20
          c get x 4..5 @10",
@@ -120,7 +120,7 @@ fn time_may_not_run_backwards_between_readers() {
     wrong(
         Rule::RealTime,
         &[3, 4],
-        "line 3 was answered before line 4 began",
+        "line 3 completed before line 4 began",
         "a set x 0..1 @10
          b set y 2..9 @20
          c get y 3..4 @20
@@ -133,7 +133,7 @@ fn an_absent_key_after_an_acknowledged_write_is_found() {
     wrong(
         Rule::RealTime,
         &[1, 2],
-        "line 1 was answered before line 2 began",
+        "line 1 completed before line 2 began",
         "a set x 0..1 @10
          b get - 4..5 @0",
     );
@@ -176,7 +176,7 @@ fn a_read_of_another_value_than_its_version_was_given_is_found() {
     wrong(
         Rule::Legality,
         &[1, 3],
-        "line 3 does not fit: line 1 wrote version 10 and left \"x\"",
+        "line 3 has an impossible result: line 1 wrote version 10 and left \"x\"",
         "a set x 0..1 @10
          b set y 0..9 @20
          c get y 0..9 @10",
@@ -187,7 +187,7 @@ fn a_read_of_another_value_than_its_version_was_given_is_found() {
 fn versions_that_deny_real_time_are_found_even_where_the_values_can_be_ordered() {
     let text = "a set x 0..1 @20
                 b set y 2..3 @10";
-    wrong(Rule::RealTime, &[1, 2], "stands behind it", text);
+    wrong(Rule::RealTime, &[1, 2], "order it after that line", text);
     assert_eq!(judge_by_search_of_values(&operations(text), SearchLimits::default()), Judgement::Legal);
 }
 
@@ -196,7 +196,7 @@ fn a_cas_that_took_effect_on_another_value_is_found() {
     wrong(
         Rule::Legality,
         &[1, 2],
-        "line 2 cannot have been answered so at version 20: the key held \"x\" (line 1)",
+        "line 2 has an impossible result at version 20: the key held \"x\" (line 1)",
         "a set x 0..1 @10
          b cas z>y 2..3 @20",
     );
@@ -207,7 +207,7 @@ fn two_compare_and_swaps_from_one_value_cannot_both_take_effect() {
     wrong(
         Rule::Legality,
         &[2, 3],
-        "line 3 cannot have been answered so",
+        "line 3 has an impossible result",
         "a set x 0..1 @10
          b cas x>y 2..5 @20
          c cas x>z 2..5 @30",
@@ -219,7 +219,7 @@ fn a_refusal_of_a_cas_that_would_have_fit_is_found() {
     wrong(
         Rule::Legality,
         &[1, 2],
-        "line 2 does not fit",
+        "line 2 has an impossible result",
         "a set x 0..1 @10
          b cas! x>y 2..3 @10",
     );
@@ -314,7 +314,7 @@ fn a_write_of_unknown_outcome_takes_effect_once_at_most() {
     wrong(
         Rule::Legality,
         &[2, 4, 5],
-        "line 5 does not fit at version 40",
+        "line 5 has an impossible result at version 40",
         "a set x 0..1 @10
          b set? y 2..
          c get y 3..4 @20
@@ -324,7 +324,7 @@ fn a_write_of_unknown_outcome_takes_effect_once_at_most() {
     wrong(
         Rule::Legality,
         &[1, 3],
-        "line 3 does not fit at version 20",
+        "line 3 has an impossible result at version 20",
         "b incr? 1 0..
          c get 1 3..4 @10
          c get 2 9..10 @20",
@@ -336,7 +336,7 @@ fn a_write_of_unknown_outcome_cannot_be_seen_before_it_began() {
     wrong(
         Rule::Legality,
         &[1, 2, 3],
-        "nor does one of unknown outcome that had begun in time",
+        "and no write of unknown outcome that had begun in time",
         "a set x 0..1 @10
          c get y 2..3 @20
          b set? y 5..",
@@ -348,7 +348,7 @@ fn a_value_of_a_write_that_certainly_failed_is_found() {
     wrong(
         Rule::Legality,
         &[1, 3],
-        "line 3 does not fit at version 20",
+        "line 3 has an impossible result at version 20",
         "a set x 0..1 @10
          b set# y 2..3
          c get y 4..5 @20",
@@ -398,7 +398,8 @@ fn one_value_may_come_from_a_set_here_and_from_an_increment_there() {
 fn deletions_of_unknown_writes(deletions: u64) -> Vec<Operation> {
     let mut text = "a set x 0..1 @5\n".to_owned();
     for number in 0..12 {
-        // The refusals keep the writes apart, because an answer depends on each of their values.
+        // The failed CAS operations keep the writes distinct, because a reply depends on each of
+        // their values.
         text += &format!("u{number} set? v{number} 0..\n r cas! v{number}>w 0..1 @5\n");
     }
     text += "a del - 2..3 @10\n";
@@ -433,7 +434,7 @@ fn an_unknown_operation_that_was_seen_binds_what_follows() {
     wrong(
         Rule::RealTime,
         &[3, 4],
-        "line 3 was answered before line 4 began",
+        "line 3 completed before line 4 began",
         "a set x 0..1 @10
          b set? y 2..
          c get y 3..4 @20

@@ -27,7 +27,7 @@ fn the_order_is_one_for_all_shards() {
                 c seq get y - 12..13 @0 ^10
                 d seq get y 1 10..11 @20 ^20
                 d seq get x - 12..13 @0 ^20";
-    broken(Sequential, Rule::OneOrder, &[1, 6], "true as of 20, yet it shows version 0 of the key", text);
+    broken(Sequential, Rule::OneOrder, &[1, 6], "reads as of 20, but shows version 0 of the key", text);
     kept(Sequential, &text.replace("^20\n                d seq get x - 12..13 @0 ^20", "^20"));
 }
 
@@ -41,7 +41,7 @@ fn a_read_shows_the_newest_write_up_to_its_time() {
         Sequential,
         Rule::OneOrder,
         &[2, 3],
-        "line 3 is true as of 20, yet it shows version 10 of the key and not version 20, which line 2 made",
+        "line 3 reads as of 20, but shows version 10 of the key instead of version 20, which line 2 wrote",
         &text.replace("^19", "^20"),
     );
 }
@@ -53,7 +53,7 @@ fn what_a_read_showed_is_there_for_every_later_time_even_if_its_writer_is_unknow
                 c seq get x 2 4..5 @20 ^20
                 d seq get x 1 6..7 @10 ^19";
     kept(Sequential, text);
-    broken(Sequential, Rule::OneOrder, &[3, 4], "line 4 is true as of 20", &text.replace("^19", "^20"));
+    broken(Sequential, Rule::OneOrder, &[3, 4], "line 4 reads as of 20", &text.replace("^19", "^20"));
 }
 
 #[test]
@@ -62,21 +62,21 @@ fn a_read_returns_the_value_of_the_write_whose_version_it_reports() {
                 b seq set x 2 2..3 @20
                 c seq get x 2 4..5 @20 ^20";
     kept(Sequential, text);
-    broken(Sequential, Rule::Legality, &[1, 2, 3], "line 3 does not fit", &text.replace("x 2 4", "x 1 4"));
+    broken(Sequential, Rule::Legality, &[1, 2, 3], "line 3 has an impossible result", &text.replace("x 2 4", "x 1 4"));
 }
 
 #[test]
 fn a_version_that_nobody_wrote_is_found() {
     let text = "a seq set x 1 0..1 @10
                 c seq get x 1 4..5 @11 ^11";
-    broken(Sequential, Rule::Legality, &[1, 2], "no answered write made this version", text);
+    broken(Sequential, Rule::Legality, &[1, 2], "no acknowledged write created this version", text);
 }
 
 #[test]
 fn an_answer_is_not_newer_than_the_time_it_is_true_for() {
     let text = "a seq set x 1 0..1 @10
                 c seq get x 1 4..5 @10 ^9";
-    broken(Sequential, Rule::Certificate, &[2], "version 10 and says that this is true as of 9", text);
+    broken(Sequential, Rule::Certificate, &[2], "version 10 as of 9", text);
 }
 
 #[test]
@@ -152,11 +152,11 @@ fn an_unknown_write_stands_behind_what_its_session_did_before_it() {
         Sequential,
         Rule::Legality,
         &[2, 3],
-        "nor does one of unknown outcome",
+        "and no write of unknown outcome",
         &text.replace("@11 ^11", "@10 ^11"),
     );
-    // No operation is bound to stand behind it. It may have taken effect after the next one of its
-    // session.
+    // Nothing has to be ordered after it. It may have taken effect after its session's next
+    // operation.
     kept(Sequential, &format!("{text}\n a seq set y 2 8..9 @11"));
 }
 
@@ -166,7 +166,7 @@ fn an_unknown_write_takes_effect_once() {
                 b seq get x 1 4..5 @5 ^5
                 b seq del x 6..7 @6
                 b seq get x 1 8..9 @7 ^7";
-    broken(Sequential, Rule::Legality, &[1, 3, 4], "line 4 does not fit", text);
+    broken(Sequential, Rule::Legality, &[1, 3, 4], "line 4 has an impossible result", text);
     kept(Sequential, &format!("{text}\n c seq set? x 1 0.."));
 }
 
@@ -174,7 +174,7 @@ fn an_unknown_write_takes_effect_once() {
 fn a_write_that_certainly_failed_is_never_seen() {
     let text = "a seq set# x 1 0..1
                 b seq get x 1 4..5 @5 ^5";
-    broken(Sequential, Rule::Legality, &[2], "no answered write made this version", text);
+    broken(Sequential, Rule::Legality, &[2], "no acknowledged write created this version", text);
 }
 
 #[test]
@@ -190,7 +190,7 @@ fn equal_timestamps_of_two_shards_are_one_order_with_reads_behind() {
         Sequential,
         Rule::OneOrder,
         &[2, 4],
-        "and not version 7, which line 2 made",
+        "instead of version 7, which line 2 wrote",
         "
         a seq set x 1 0..1 @7
         b seq set y 1 0..1 @7
@@ -224,17 +224,17 @@ fn a_write_that_answers_stands_where_its_answer_is_true() {
         Sequential,
         Rule::Legality,
         &[1, 2],
-        "line 2 cannot have been answered",
+        "line 2 has an impossible result",
         &text.replace("1>2", "3>2"),
     );
     broken(
         Sequential,
         Rule::Legality,
         &[2, 3],
-        "line 3 cannot have been answered",
+        "line 3 has an impossible result",
         &text.replace("5=7", "5=8"),
     );
-    broken(Sequential, Rule::Legality, &[2, 3, 4], "line 4 does not fit", &text.replace("9>0", "7>0"));
+    broken(Sequential, Rule::Legality, &[2, 3, 4], "line 4 has an impossible result", &text.replace("9>0", "7>0"));
 }
 
 #[test]
@@ -265,7 +265,7 @@ fn tentative_writes_stand_where_they_were_decided_which_no_session_binds() {
     // Without a fate it may be the write that was seen; if it was superseded, it may not.
     kept(Sequential, &text.replace("decided n1.1 @40", ""));
     let superseded = text.replace("decided", "superseded");
-    broken(Sequential, Rule::Legality, &[3], "no answered write made this version", &superseded);
+    broken(Sequential, Rule::Legality, &[3], "no acknowledged write created this version", &superseded);
     // The log may commit a deletion at a weak level although the key is absent.
     kept(Sequential, &text.replace("set y 1", "del y").replace("1 4..5", "- 4..5"));
 }
@@ -276,7 +276,7 @@ fn nothing_is_seen_before_it_began() {
         Sequential,
         Rule::SeenBeforeBegun,
         &[1, 2],
-        "line 1 shows what line 2 began to write only later",
+        "line 1 shows the write of line 2 before that write began",
         "
         a seq get x 1 0..1 @7 ^7
         b seq set x 1 2..3 @7",
@@ -287,7 +287,7 @@ fn nothing_is_seen_before_it_began() {
 fn operations_without_session_are_judged_by_values_and_the_report_says_so() {
     let report = judged(&history("- seq get x - 0..1 @0 ^7\n - seq get x - 2..3 @0 ^6"), Sequential);
     assert_eq!(report.class, Class::Legal);
-    assert!(report.to_string().contains("2 of them name no session"), "{report}");
+    assert!(report.to_string().contains("2 of them have no session"), "{report}");
 }
 
 #[test]
@@ -319,7 +319,7 @@ fn an_unknown_write_is_not_seen_before_it_began_either() {
         Sequential,
         Rule::SeenBeforeBegun,
         &[2, 3],
-        "line 3 shows what line 2 began to write only later",
+        "line 3 shows the write of line 2 before that write began",
         &text.replace("30..31", "10..11"),
     );
     // Another write may have made it.

@@ -263,7 +263,7 @@ fn surely_wrong(random: &mut Random, history: &mut History) -> Option<&'static [
     let versions = versions_of(history, &record.key);
     match random.below(4) {
         // A value that was never written.
-        0 => history.records[at].1.value = Some("nobody wrote this".to_owned()),
+        0 => history.records[at].1.value = Some("never written".to_owned()),
         // As of a time at which there was a newer value.
         1 => {
             let newer = versions.into_iter().filter(|version| Some(*version) > record.as_of).min()?;

@@ -1,15 +1,10 @@
-//! The command `sim`: runs seeds of the simulated world and prints the results.
+//! The `sim` command: runs simulation seeds and prints the results. `runner::arguments` defines the
+//! options and lists the exit codes.
 //!
-//! `--seeds N [--from S]` is for a batch, `--minutes M [--from S]` for as many seeds as fit,
-//! `--seed S` for one, which can be traced, drawn and shrunk. The exit code is 0 or the number of a
-//! class of failure (`verdict`): 10 crash, 11 safety, 12 liveness, 13 two runs of one seed differ,
-//! 14 a batch did not reach what it should have (`coverage`). Of several failures the gravest
-//! counts: safety, then crash, then liveness. 2 is wrong usage.
-//!
-//! This is the only file here that reads the real time, for measuring speed and for ending. The
-//! time never reaches a run. The arguments are in `arguments`.
+//! This is the only file in the crate that reads the real time, to measure speed and enforce time
+//! limits. Real time never affects a run.
 
-use sim::runner::arguments::{Wanted, usage};
+use sim::runner::arguments::Invocation;
 use sim::runner::batch::{Sum, run_seeds};
 use sim::params::overrides::Overrides;
 use sim::runner::{Ended, Options, run_changed};
@@ -20,7 +15,7 @@ use std::io::{Write, stderr, stdout};
 use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
 
-/// The allocator of the binary `quartet`. The system's took a tenth of a run.
+/// The same allocator as in `quartet`. The system allocator took a tenth of the run time.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
@@ -28,13 +23,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 const UNREACHED: u8 = 14;
 
 fn main() -> ExitCode {
-    let wanted = match Wanted::parse(std::env::args().skip(1)) {
-        Ok(wanted) => wanted,
-        Err(why) => {
-            say_aside(&format!("{why}\n\n{}\n", usage()));
-            return ExitCode::from(2);
-        }
-    };
+    let wanted = Invocation::parse_from(std::env::args_os()).unwrap_or_else(|error| error.exit());
     #[cfg(feature = "planted")]
     if let Some(bugs) = &wanted.planted_table {
         let is_over = |since: Instant| since.elapsed().as_secs() >= wanted.seconds;
@@ -57,7 +46,7 @@ fn main() -> ExitCode {
     })
 }
 
-/// Writes to stdout; a reader that went away is no failure.
+/// Writes to stdout, ignoring a closed pipe.
 fn say(text: &str) {
     let _ = stdout().write_all(text.as_bytes());
 }
@@ -66,7 +55,7 @@ fn say_aside(text: &str) {
     let _ = stderr().write_all(text.as_bytes());
 }
 
-fn one(seed: u64, wanted: &Wanted) -> u8 {
+fn one(seed: u64, wanted: &Invocation) -> u8 {
     let options = wanted.options;
     let ended = run_changed(seed, &wanted.overrides, options);
     if options.with_shiviz {
@@ -82,20 +71,20 @@ fn one(seed: u64, wanted: &Wanted) -> u8 {
         return report(&ended, &wanted.overrides, options);
     }
     if !options.with_lines && run_changed(seed, &wanted.overrides, options).fingerprint != ended.fingerprint {
-        say_aside(&format!("seed {seed}: two runs differ; something in the core is not deterministic\n"));
+        say_aside(&format!("seed {seed}: two runs differ, so the core or the simulator is not deterministic\n"));
         return 13;
     }
     0
 }
 
-/// Shrinks a seed that fails, and prints what is left of its world.
-fn smallest(seed: u64, wanted: Wanted) -> u8 {
+/// Shrinks a failing seed and prints the remaining world.
+fn smallest(seed: u64, wanted: Invocation) -> u8 {
     let began = Instant::now();
     let is_over = || began.elapsed().as_secs() >= wanted.seconds;
     let options = Options { with_lines: false, with_shiviz: false, ..wanted.options };
     let before = run_changed(seed, &wanted.overrides, options);
     let Some(found) = shrink(seed, wanted.overrides, options, wanted.threads, &is_over) else {
-        say(&format!("seed {seed} does not fail: there is nothing to shrink\n"));
+        say(&format!("seed {seed} passes, so there is nothing to shrink\n"));
         return 0;
     };
     say(&format!(
@@ -127,7 +116,7 @@ fn size(ended: &Ended) -> String {
     )
 }
 
-fn many(wanted: &Wanted) -> u8 {
+fn many(wanted: &Invocation) -> u8 {
     let began = Instant::now();
     let budget = wanted.minutes.map(|minutes| Duration::from_secs(60 * minutes));
     let count = wanted.seeds.unwrap_or(u64::MAX);
@@ -164,14 +153,14 @@ fn many(wanted: &Wanted) -> u8 {
         let complaints = sum.coverage.complaints(sum.runs);
         if !complaints.is_empty() {
             let list = complaints.join("\n  ");
-            say_aside(&format!("not as it should be after {} seeds:\n  {list}\n", sum.runs));
+            say_aside(&format!("coverage check failed after {} seeds:\n  {list}\n", sum.runs));
             return UNREACHED;
         }
     }
     gravest.map_or(0, Class::exit_code)
 }
 
-/// Prints how a run failed and how to see it again. Returns the exit code.
+/// Prints a run's failure and the command that reproduces it. Returns the exit code.
 fn report(ended: &Ended, overrides: &Overrides, options: Options) -> u8 {
     let Some(failure) = &ended.failure else { return 0 };
     let seed = ended.params.seed;
@@ -187,7 +176,7 @@ fn report(ended: &Ended, overrides: &Overrides, options: Options) -> u8 {
         |output| String::from_utf8_lossy(&output.stdout).trim().to_owned(),
     );
     say_aside(&format!(
-        "{}\n{failure}\n  at {}.{:03} virtual seconds; commit {commit}; again with: cargo run --release -p sim -- --seed {seed}{weak}{overrides} --trace\n\n",
+        "{}\n{failure}\n  at {}.{:03} virtual seconds; commit {commit}; reproduce with: cargo run --release -p sim -- --seed {seed}{weak}{overrides} --trace\n\n",
         ended.params,
         ended.virtual_ns / SECOND,
         ended.virtual_ns % SECOND / 1_000_000,

@@ -1,7 +1,7 @@
-//! Writes go on soon whatever links are cut, as long as a majority is connected at all
-//! (`sim::runner::write_gaps`).
+//! Writes resume soon after any partition that leaves a majority connected, directly or through
+//! relays (`sim::runner::write_gaps`).
 
-#![allow(clippy::print_stdout)] // the figures are of use
+#![allow(clippy::print_stdout)] // prints the measurements
 
 use sim::runner::write_gaps::{Breakage, measure};
 

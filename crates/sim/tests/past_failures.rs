@@ -39,7 +39,7 @@ fn a_pipeline_through_a_follower_gets_oom() {
 /// phase.
 ///
 /// Guarded by `healing_starts_a_node_whose_restart_is_scheduled_for_later` in
-/// `crates/sim/src/world.rs`.
+/// `crates/sim/src/world/mod.rs`.
 #[test]
 #[ignore = "soak: a pinned seed"]
 fn healing_ends_an_outage_of_any_length() {
@@ -100,7 +100,7 @@ fn sessions_do_not_wait_for_the_watermark_of_a_removed_node() {
 /// The simulator considered the cluster converged while a clogged link still held a write.
 ///
 /// Guarded by `a_world_does_not_converge_before_delayed_frames_arrive` in
-/// `crates/sim/src/world.rs`.
+/// `crates/sim/src/world/mod.rs`.
 #[test]
 #[ignore = "soak: a pinned seed"]
 fn a_run_does_not_converge_while_frames_are_delayed() {
@@ -122,7 +122,7 @@ fn a_removed_node_does_not_block_a_protocol_upgrade() {
 /// request the second time.
 ///
 /// Guarded by `a_repeated_answer_is_not_matched_to_the_next_request` in
-/// `crates/sim/src/transacting.rs`.
+/// `crates/sim/src/workload/transacting.rs`.
 #[test]
 #[ignore = "soak: a pinned seed"]
 fn an_answer_is_judged_once() {
@@ -133,7 +133,7 @@ fn an_answer_is_judged_once() {
 /// before the clocks had caught up.
 ///
 /// Guarded by `liveness_waits_for_the_clocks_to_catch_up_with_an_unreplicated_shard` in
-/// `crates/sim/src/run.rs`.
+/// `crates/sim/src/runner/mod.rs`.
 #[test]
 #[ignore = "soak: a pinned seed"]
 fn liveness_is_not_demanded_before_the_clocks_have_caught_up() {

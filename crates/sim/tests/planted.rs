@@ -1,12 +1,12 @@
-//! Each planted bug is caught by a seed that general search found, while the same seed passes
-//! without the bug. So every judge proves that it can find something.
+//! Each planted bug is caught by a seed that passes without the bug. This shows that the checkers
+//! can detect real bugs.
 //!
-//! The search itself (`sim --planted NAME --seeds 2000`) is a soak. When a change of the core makes
-//! these seeds other runs, the test goes on from the noted seed for a few more. If the bug needs
-//! more than that, search again and note the new seed here.
+//! The search for such seeds (`sim --planted NAME --seeds 2000`) is a soak. A change in the core
+//! gives a seed a different run, so each test tries a few seeds from the recorded one on. If that
+//! is not enough, search again and record the new seed here.
 //!
-//! Two bugs of arbitration hardly ever show in a whole cluster, because no leader proposes what
-//! would meet them (`PredecessorNotChecked`, `FloorNotEnforced`).
+//! Two arbitration bugs (`PredecessorNotChecked`, `FloorNotEnforced`) almost never show in a whole
+//! cluster, because no leader proposes the entries that trigger them;
 //! `crates/node/tests/arbitration.rs` catches them. `NumbersForgotten` needs thousands of seeds, so
 //! `crates/node/tests/leaving.rs` catches it.
 
@@ -280,11 +280,6 @@ fn a_world_that_fails_is_shrunk_and_fails_alike_as_its_command_line_says() {
     assert_eq!(alike(found.ended.failure.as_ref()), alike(before.failure.as_ref()));
     assert!(found.ended.events * 2 < before.events, "{} events of {}", found.ended.events, before.events);
     // The printed arguments can be read again, and show the same run.
-    let text = found.overrides.to_string();
-    let mut words = text.split_whitespace().map(str::to_owned);
-    let mut read = Overrides::default();
-    while let Some(word) = words.next() {
-        assert_eq!(read.parse(&word, &mut || words.next()), Ok(true), "{word}");
-    }
+    let read = Overrides::parse(&found.overrides.to_string()).expect("the printed overrides are valid");
     assert_eq!(run_changed(seed, &read, options).fingerprint, found.ended.fingerprint);
 }

@@ -1,9 +1,9 @@
-//! Bugs that other projects have had, planted in every node, and for each a story that ends
-//! otherwise then. So the stories prove that they can find something.
+//! For each planted bug, a story whose output changes when every node has that bug. This shows that
+//! the stories can detect real bugs.
 //!
-//! Built only with the feature `planted` (`docs/internals/simulator.md`). Seeds that catch the same bugs are
-//! in `planted.rs`, but no bug depends on a seed: one without a story has a scenario in
-//! `crates/node/tests`, named in `every_bug_has_its_story`.
+//! Built only with the feature `planted` (`docs/internals/simulator.md`). Seeds that catch the same
+//! bugs are in `planted.rs`, but no bug depends on a seed: one without a story has a scenario in
+//! `crates/node/tests`, listed in `every_bug_has_its_story`.
 
 #![cfg(feature = "planted")]
 
@@ -14,7 +14,7 @@ use sim::stories::Story;
 /// Whether a story ends as recorded in a cluster with this bug.
 fn ends_as_recorded(planted: Planted, name: &str) -> bool {
     let file = format!("{}/tests/stories/{name}.story", env!("CARGO_MANIFEST_DIR"));
-    let recorded = std::fs::read_to_string(file).expect("the story is there");
+    let recorded = std::fs::read_to_string(file).expect("the story exists");
     let told =
         std::panic::catch_unwind(|| goldenscript::generate(&mut Teller(Story::with(planted)), &recorded));
     matches!(told, Ok(Ok(told)) if told == recorded)
@@ -25,8 +25,8 @@ macro_rules! caught {
         $(#[test]
         fn $test() {
             let name = concat!($folder, "/", stringify!($test));
-            assert!(ends_as_recorded(Planted::Nothing, name), "{name} does not end as recorded anyway");
-            assert!(!ends_as_recorded(Planted::$planted, name), "{name} ends as recorded with this bug too");
+            assert!(ends_as_recorded(Planted::Nothing, name), "{name} differs from its recording even without the bug");
+            assert!(!ends_as_recorded(Planted::$planted, name), "{name} does not detect this bug");
         })*
 
         #[test]
@@ -60,7 +60,7 @@ macro_rules! caught {
             ];
             let rules = include_str!("../../node/tests/transaction_rules.rs");
             for planted in Planted::ALL.iter().filter(|bug| !rules.contains(&format!("Planted::{bug:?}"))) {
-                assert!(caught.contains(planted) || known.contains(planted), "no story meets {planted:?}");
+                assert!(caught.contains(planted) || known.contains(planted), "no story catches {planted:?}");
             }
         }
     };
@@ -112,13 +112,13 @@ caught! {
     NumbersNotLeftOut by a_core_skips_the_numbers_that_another_core_has_passed: "cores";
 }
 
-/// The same story meets another bug.
+/// This story catches a second bug.
 #[test]
 fn a_reader_that_forgets_what_it_was_shown_is_caught_too() {
     assert!(!ends_as_recorded(Planted::ReadDoesNotJoinDots, "sessions/who_read_a_write_depends_on_it"));
 }
 
-/// So does a node that drops what it holds together with its replica.
+/// This story also catches a node that drops its outbox together with its replica.
 #[test]
 fn a_write_that_goes_with_its_replica_is_caught_too() {
     assert!(!ends_as_recorded(

@@ -1,6 +1,6 @@
-//! The test of the simulator itself: a run is a function of its seed. Two runs of one seed must
-//! agree in every line of their traces. Otherwise something in the core, or here, reads a clock, an
-//! address or the order of a hash map, and no failure could be shown a second time.
+//! Tests that a run is a function of its seed: two runs of one seed must have identical traces.
+//! Otherwise the core or the simulator depends on a clock, a memory address or hash map order, and
+//! failures cannot be reproduced.
 
 use sim::runner::{Options, run};
 

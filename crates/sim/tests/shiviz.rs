@@ -1,5 +1,5 @@
-//! The log for ShiViz is right about what could have caused what. The clock of one host rises by
-//! one with each event, and a receipt's clock has everything that its sending's had.
+//! Tests the vector clocks in the ShiViz log. A host's own component increases by one per event,
+//! and the clock of a receive event covers that of its send event.
 
 use sim::params::overrides::Overrides;
 use sim::runner::{Options, run_changed};
@@ -33,11 +33,7 @@ fn parse(log: &str) -> Vec<Event> {
 }
 
 fn smaller() -> Overrides {
-    let mut overrides = Overrides::default();
-    for (argument, value) in [("--until", "4s"), ("--shards", "2"), ("--operations", "60")] {
-        assert_eq!(overrides.parse(argument, &mut || Some(value.to_owned())), Ok(true));
-    }
-    overrides
+    Overrides::parse("--until 4s --shards 2 --operations 60").expect("the overrides are valid")
 }
 
 #[test]
@@ -53,11 +49,11 @@ fn every_receipt_knows_what_its_sender_knew_and_every_host_counts_by_one() {
         of_host.push(event);
         assert_eq!(event.clock[&event.host], of_host.len() as u64, "{}", event.what);
         for (other, count) in &event.clock {
-            let known = by_host[other.as_str()].get(*count as usize - 1).expect("nobody knows the future");
+            let known = by_host[other.as_str()].get(*count as usize - 1).expect("a clock refers only to earlier events");
             let is_known = known.clock.iter().all(|(host, count)| event.clock.get(host) >= Some(count));
             assert!(
                 is_known,
-                "{} at {} knows {other} {count}, and not all that was known there",
+                "{} at {} includes event {count} of {other}, but not all of that event's clock",
                 event.what, event.host
             );
         }
@@ -73,7 +69,7 @@ fn every_receipt_knows_what_its_sender_knew_and_every_host_counts_by_one() {
         let from = format!("n{from}");
         let sender_knew = event.clock.get(&from).copied().unwrap_or_default() as usize;
         let was_sent = by_host[from.as_str()][..sender_knew].iter().any(|event| event.what == sent);
-        assert!(was_sent, "{} heard {:?}, which {from} had not sent", event.host, event.what);
+        assert!(was_sent, "{} received {:?}, which {from} had not sent", event.host, event.what);
     }
     assert!(receipts > 100, "{receipts} receipts");
 }

@@ -1,12 +1,12 @@
-//! Hand-written stories over real cores, with recorded output. Each story is a test of its own, so
+//! Runs the stories and compares their output with the recording. Each story is a separate test, so
 //! that a failure names it.
 //!
-//! `docs/internals/simulator.md` describes what a story can do. Run the tests with `UPDATE_GOLDENFILES=1` to
-//! record the output again, then read the diff.
+//! `docs/internals/simulator.md` describes the story language. Run the tests with
+//! `UPDATE_GOLDENFILES=1` to record the output again, then read the diff.
 
 use crate::teller::Teller;
 
-/// The stories of each folder. If one is not named here, `every_story_is_told` fails.
+/// Declares the stories of each directory. If one is missing here, `every_story_is_listed` fails.
 macro_rules! stories {
     ($($folder:ident { $($name:ident)* })*) => {
         $(mod $folder {
@@ -17,17 +17,17 @@ macro_rules! stories {
             })*
         })*
 
-        /// Folder and name of each.
+        /// The relative path of each story.
         const TOLD: &[&str] = &[$($(concat!(stringify!($folder), "/", stringify!($name), ".story")),*),*];
 
         #[test]
         fn every_story_is_told() {
             let root = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/stories");
-            let folders = std::fs::read_dir(root).expect("the folder of stories").map(|entry| entry.expect("a name").path());
-            let files = folders.flat_map(|folder| std::fs::read_dir(folder).expect("a folder of stories"));
+            let folders = std::fs::read_dir(root).expect("the stories directory").map(|entry| entry.expect("a name").path());
+            let files = folders.flat_map(|folder| std::fs::read_dir(folder).expect("a directory of stories"));
             for file in files.map(|entry| entry.expect("a name").path()) {
                 let name = file.strip_prefix(root).expect("below the root").to_str().expect("text").to_owned();
-                assert!(TOLD.contains(&name.as_str()), "{name} is not named in crates/sim/tests/stories.rs");
+                assert!(TOLD.contains(&name.as_str()), "{name} is not listed in crates/sim/tests/stories.rs");
             }
         }
     };

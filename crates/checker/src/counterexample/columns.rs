@@ -1,13 +1,12 @@
-//! The position of each instant from left to right: in the order of time, as narrow as the labels
+//! Horizontal layout of the timeline: instants in time order, as close together as the labels
 //! allow.
 //!
-//! A picture to scale would show nothing, because operations take microseconds and may be minutes
-//! apart. So only the order of sendings and answers is true, and the axis has the times.
+//! A drawing to scale would be unreadable, because operations take microseconds and may be minutes
+//! apart. Only the order of invocations and replies is preserved; the axis shows the actual times.
 
 use std::collections::BTreeMap;
 
-/// One bar, from its sending to its answer (`None`: there was none), with the least width that it
-/// needs.
+/// One bar, from invocation to reply (`None`: no reply), with its minimum width.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Span {
     pub(super) from_ns: u64,

@@ -1,17 +1,17 @@
-//! The smallest counterexample: a few operations of a history that broke a level. By themselves
-//! they break it in the same way.
+//! Minimal counterexamples: a few operations that violate a level in the same way as the whole
+//! history.
 //!
-//! A violation names the lines that contradict each other. A reader needs more: the writes whose
-//! values were shown, and how sessions put one operation behind another. So `shrink` leaves
-//! operations out as long as the judge returns the same sentence about the rest, and `picture`
-//! draws what is left, as text for a terminal or as SVG.
+//! A violation lists the lines that contradict each other. A reader also needs the writes whose
+//! values were read, and the session order that connects them. `shrink` removes operations while
+//! the checker still reports the same violation, and `picture` lays out the rest, for a terminal or
+//! as SVG.
 //!
 //! Invariants:
-//! * The judge has judged the counterexample, and its violation is that of the whole history.
-//! * The writes that an answer shows stay in (`support`).
-//! * No single operation can be left out, unless the counterexample notes that the search was
-//!   bounded.
-//! * The same history gives the same picture.
+//! * The counterexample has been checked, and has the same violation as the whole history.
+//! * The writes that a reply shows are kept (`support`).
+//! * No single operation can be removed, unless the counterexample notes that the search hit a
+//!   limit.
+//! * The same history produces the same picture.
 //!
 //! Not here: files, and the rules of the levels.
 
@@ -93,8 +93,7 @@ pub fn counterexamples(
         .collect()
 }
 
-/// Draws counterexamples as one picture for a browser, in light or dark colours and without
-/// anything from outside.
+/// Draws counterexamples as one self-contained SVG image with light and dark colours.
 pub fn to_svg(examples: &[Counterexample]) -> String {
     let pictures: Vec<Picture> = examples.iter().map(Picture::new).collect();
     svg::draw(&pictures)

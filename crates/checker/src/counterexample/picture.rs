@@ -1,12 +1,12 @@
-//! The parts of a picture, before it is drawn: lanes for sessions, bars for operations, and the
-//! links between them.
+//! The layout of a counterexample: lanes for sessions, bars for operations, and links between them.
 //!
-//! `text` and `svg` draw the same picture. Times count from the first sending, and the letters
-//! follow that order. The notes come from the records: which answer shows whose write, and which
-//! operation had ended before another began. The judge's own words stand above the picture.
+//! `text` and `svg` render the same layout. Times are relative to the first invocation, and letters
+//! are assigned in invocation order. The notes are derived from the records: which reply shows
+//! which write, and which operation ended before another began. The checker's explanation is the
+//! first caption.
 //!
-//! Invariant: the operations that the judge named are always in the picture, however many others
-//! are left out.
+//! Invariant: the operations named in the violation are always drawn, however many others are
+//! omitted.
 
 use proto::printable::escape;
 use std::collections::BTreeMap;
@@ -38,7 +38,7 @@ pub(super) struct Bar {
     pub(super) label: String,
     /// All other facts about it.
     pub(super) detail: String,
-    /// Whether the judge named it.
+    /// Whether the violation names it.
     pub(super) culprit: bool,
 }
 
@@ -54,9 +54,9 @@ pub(super) struct Lane {
 pub(super) enum Kind {
     /// The second shows what the first wrote.
     Shows,
-    /// The second took over the token of the first one's session.
+    /// The second imported the session token of the first.
     Token,
-    /// The second began after the first had ended, and yet stands before it.
+    /// The second began after the first had ended, but is ordered before it.
     Contradicts,
 }
 
@@ -72,7 +72,7 @@ pub(super) struct Link {
 #[derive(Debug)]
 pub(super) struct Picture {
     pub(super) title: String,
-    /// The violation, and other remarks that stand above the picture.
+    /// The violation and other remarks, printed above the picture.
     pub(super) captions: Vec<String>,
     pub(super) lanes: Vec<Lane>,
     pub(super) bars: Vec<Bar>,
@@ -81,7 +81,7 @@ pub(super) struct Picture {
     pub(super) start_ns: u64,
 }
 
-/// A span of time for people.
+/// A duration, displayed with a readable unit.
 pub(super) struct Time(pub(super) u64);
 
 impl fmt::Display for Time {
@@ -101,7 +101,7 @@ impl fmt::Display for Time {
     }
 }
 
-/// A name without characters that would tear the picture, and cut if it is long.
+/// Escapes control characters in a name and truncates it if it is long.
 fn plain(name: &str) -> String {
     const LONGEST_CHARS: usize = 24;
     let shown = escape(&name.chars().take(LONGEST_CHARS).collect::<String>()).into_owned();
@@ -163,7 +163,7 @@ impl Picture {
         }
         let mut picture = Picture {
             title: format!(
-                "{}: {} of {} operations break it (rule: {})",
+                "{}: {} of {} operations reproduce the violation (rule: {})",
                 example.level,
                 example.history.records.len(),
                 example.out_of,
@@ -177,14 +177,14 @@ impl Picture {
             start_ns,
         };
         if one_key && let Some((_, record)) = shown.first() {
-            picture.captions.push(format!("All of it is about key {:?}.", plain(&record.key)));
+            picture.captions.push(format!("All operations are on key {:?}.", plain(&record.key)));
         }
         picture.captions.push(match example.complete {
-            true => "None of these operations can be left out.".to_owned(),
-            false => "The search for this part was bounded: a smaller one may exist.".to_owned(),
+            true => "None of these operations can be removed.".to_owned(),
+            false => "Minimization reached its limit; a smaller counterexample may exist.".to_owned(),
         });
         if left_out > 0 {
-            picture.captions.push(format!("{left_out} more operations are part of it and not drawn."));
+            picture.captions.push(format!("{left_out} more operations in the counterexample are not drawn."));
         }
         picture.relate(&shown, &fates, example);
         picture
@@ -220,7 +220,7 @@ impl Picture {
                 });
                 if let Some((from, _)) = given.max_by_key(|(_, (_, other))| other.return_ns) {
                     self.notes.push(format!(
-                        "{} took over the token that session {} had after {}",
+                        "{} imported the token that session {} had after {}",
                         self.bars[place].letter,
                         plain(session),
                         self.bars[from].letter
@@ -247,16 +247,16 @@ impl Picture {
                     (false, Some(version)) => {
                         format!("{reader} shows version {version}, which {writer} wrote")
                     }
-                    _ => format!("{reader} names {writer}, which was tentative then"),
+                    _ => format!("{reader} has the dot of {writer}, which was still tentative"),
                 });
                 self.links.push(Link { from, to: place, kind: Kind::Shows });
             }
             match record.version {
                 Some(0) if record.state != Some(Commitment::Tentative) => {
-                    self.notes.push(format!("{reader} shows version 0: that nothing was ever written"));
+                    self.notes.push(format!("{reader} shows version 0, which means that the key was never written"));
                 }
                 Some(version) if beneath.is_none() && version > 0 => {
-                    self.notes.push(format!("{reader} shows version {version}, which no write here made"));
+                    self.notes.push(format!("{reader} shows version {version}, which none of these writes created"));
                 }
                 _ => {}
             }
@@ -285,7 +285,7 @@ impl Picture {
                 let order = match earlier.cmp(&later) {
                     std::cmp::Ordering::Greater => {
                         format!(
-                            ", yet by its version {later} {} stands before {}, {earlier}",
+                            ", but version {later} orders {} before {} (version {earlier})",
                             other.letter, one.letter
                         )
                     }
@@ -303,7 +303,7 @@ impl Picture {
     }
 }
 
-/// The operation and its answer, in few words.
+/// A short label with the operation and its result.
 fn label(line: usize, record: &Record) -> String {
     let whole = Record { status: Status::Ok, ..record.clone() };
     let mut operation =
@@ -314,7 +314,7 @@ fn label(line: usize, record: &Record) -> String {
     operation.map_or_else(|| record.op.as_str().to_owned(), |operation| operation.action.to_string())
 }
 
-/// The operation's line in the file, and all facts of its answer.
+/// The operation's line number and the metadata of its reply.
 fn detail(line: usize, record: &Record, start_ns: u64, fates: &Fates<'_>) -> String {
     let mut words = vec![format!("line {line}"), format!("client {}", plain(&record.client))];
     let level = record.valid_level();
@@ -344,7 +344,7 @@ fn detail(line: usize, record: &Record, start_ns: u64, fates: &Fates<'_>) -> Str
         && let Some(fate) = record.dots.first().and_then(|dot| fates.of(dot))
     {
         words.push(match (fate.ending, fate.decided_version) {
-            (Ending::Decided, Some(version)) => format!("decided later, at version {version}"),
+            (Ending::Decided, Some(version)) => format!("later committed at version {version}"),
             (ending, _) => format!("later {}", ending.as_str()),
         });
     }

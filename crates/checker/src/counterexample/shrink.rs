@@ -1,15 +1,15 @@
-//! Leaves operations out of a history as long as its judge finds the same violation in the rest.
-//! This is *ddmin*: halves first, single operations last.
+//! Minimizes a history with delta debugging (*ddmin*): removes halves first and single operations
+//! last, while the checker still finds the same violation.
 //!
-//! The same violation has the same rule and the same sentence about the same lines. "Still broken"
-//! is not enough: a history from which the right write is missing is broken too, and proves nothing
-//! about the store. Only the search by brute force has no sentence of its own. There the same rule
-//! is enough, and `support` keeps the writes in.
+//! "The same" means the same rule and the same explanation, including line numbers. Accepting any
+//! violation would be wrong: removing a write that was read also causes one, which proves nothing
+//! about the store. The search checker has no specific explanation, so for it the same rule is
+//! enough, and `support` keeps the writes.
 //!
-//! Most counterexamples are the operations to blame and those that they rest on, so that is tried
-//! first.
+//! Most counterexamples consist of the reported operations and their dependencies, so that set is
+//! tried first.
 //!
-//! *Bounds*: the number of judgements, and the sum of their operations.
+//! *Limits*: the number of checks, and the total number of operations checked.
 
 use std::collections::BTreeSet;
 
@@ -31,8 +31,7 @@ struct Trial<'a> {
     operations: usize,
 }
 
-/// The smallest part that was found. `None` if the judge does not find the violation a second time:
-/// then there is nothing to draw.
+/// Returns the smallest counterexample found, or `None` if the violation cannot be reproduced.
 pub(super) fn shrink(
     history: &History,
     level: Level,
@@ -41,7 +40,7 @@ pub(super) fn shrink(
     limits: ShrinkLimits,
 ) -> Option<Counterexample> {
     let by_search = violation.rule == Rule::NoLegalOrder;
-    // If the judge goes by versions, the search only costs time.
+    // If the violation was found by version, a long search only wastes time.
     let quick = SearchLimits { operations: 100, steps: 20_000, ..search };
     let mut trial = Trial {
         whole: history,
@@ -71,7 +70,7 @@ pub(super) fn shrink(
                 at = end;
             }
         }
-        // Repeats with single operations until none can go, because each one that goes may free
+        // Repeats with single operations until none can be removed, because one removal may enable
         // another.
         chunk = if chunk == 1 && shorter { 1 } else { chunk / 2 };
         if trial.is_spent() {

@@ -1,15 +1,14 @@
-//! The operations that an answer rests on, so that a reader can believe it: the writes of the
-//! values that it shows.
+//! The writes that a counterexample must keep to explain the values in its replies.
 //!
-//! An answer rests on the write of its version, and on the tentative writes of its key that it
-//! names. If none of these is known, it rests on all writes of its value. They stay in a
-//! counterexample with it. So a value never looks invented only because its write was left out.
+//! A reply depends on the write of its version, and on the tentative writes of its key whose dots
+//! it lists. If none of these is known, it depends on all writes of its value. Keeping them ensures
+//! that a value never appears to come from nowhere only because its write was removed.
 //!
-//! If the judge searched for any order, versions do not help. An answer that is more than a plain
-//! value of a plain write may then rest on any write of its key, so it rests on all of them.
+//! If the search checker found the violation, versions do not help. Any reply other than a plain
+//! read of a plainly written value then depends on all writes of its key.
 //!
-//! Not here: operations that come before in real time or in a session. Without those the judge no
-//! longer finds the violation.
+//! Not here: predecessors in real time or session order. Removing those makes the violation
+//! disappear, so `shrink` keeps them anyway.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +16,7 @@ use crate::decided::{Became, Fates, Lines};
 use crate::fate::Dot;
 use crate::history::{History, OpName, Record, Status};
 
-/// For each record, the places of those that it rests on.
+/// For each record, the indexes of the records that it depends on.
 pub(super) struct Support(Vec<Vec<usize>>);
 
 impl Support {
@@ -74,7 +73,7 @@ impl Support {
         Support(history.records.iter().enumerate().map(of).collect())
     }
 
-    /// The places with all that they rest on, in order.
+    /// Returns these indexes and their transitive dependencies, sorted.
     pub(super) fn closed(&self, places: impl IntoIterator<Item = usize>) -> Vec<usize> {
         let mut open: Vec<usize> = places.into_iter().collect();
         let mut all = BTreeSet::new();

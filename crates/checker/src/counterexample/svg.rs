@@ -1,12 +1,12 @@
-//! Draws the picture for a browser: one SVG file that needs nothing from outside, in light or dark
-//! colours as the reader has them.
+//! Renders counterexamples as one self-contained SVG file that follows the viewer's light or dark
+//! theme.
 //!
-//! It draws a few shapes of its own, because a chart library would bring many packages for boxes
-//! that are no chart. Widths are estimated from the number of letters in a monospaced font, so a
-//! label may be a little wider or narrower than its box.
+//! The few shapes are written directly, to avoid the dependencies of a chart library. Widths are
+//! estimated from character counts in a monospaced font, so a label may be slightly wider or
+//! narrower than its box.
 //!
-//! Invariant: the file is well-formed XML whatever the history holds. Text is escaped, and
-//! characters that XML does not have are replaced.
+//! Invariant: the output is well-formed XML for any history. Text is escaped, and characters that
+//! XML does not allow are replaced.
 
 use std::fmt::Write;
 
@@ -49,7 +49,7 @@ text { fill: #f0f6fc }
 }
 ";
 
-/// A text that XML can hold.
+/// Escapes text for XML.
 fn escaped(text: &str) -> String {
     let mut safe = String::with_capacity(text.len());
     for letter in text.chars() {
@@ -67,8 +67,7 @@ fn escaped(text: &str) -> String {
     safe
 }
 
-/// Breaks a text at blanks into lines of at most `most` letters. A longer word has a line of its
-/// own.
+/// Wraps text at spaces into lines of at most `most` characters. A longer word gets its own line.
 fn wrapped(text: &str, most: usize) -> Vec<String> {
     let mut lines = vec![String::new()];
     for word in text.split(' ') {
@@ -242,8 +241,8 @@ fn one(page: &mut Page, picture: &Picture) {
         }
     }
     let foot = format!(
-        "Left to right is real time, not to scale, from {} ns of the history's clock. Red: what the judge named, and what \
-         contradicts. Arrows: from a write to the answer that shows it; dotted: a token that was handed over; dashed frame: outcome unknown.",
+        "Real time runs left to right, not to scale, starting at {} ns in the history. Red: the operations in the violation and their \
+         conflict. Arrow: from a write to a reply that shows it. Dotted arrow: an imported session token. Dashed frame: unknown outcome.",
         picture.start_ns
     );
     for line in wrapped(&foot, letters) {

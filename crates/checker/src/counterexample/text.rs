@@ -1,10 +1,11 @@
-//! Draws the picture for a terminal: a line for each session, with real time from left to right.
+//! Renders a counterexample for a terminal: one line per session, with real time from left to
+//! right.
 //!
-//! A bar runs from `[`, where the operation was sent, to `]`, where its answer came. `~>` means
-//! that there was no answer. `!` marks the operations that the judge named.
+//! A bar runs from `[` (invocation) to `]` (reply). `~>` means that there was no reply. `!` marks
+//! the operations named in the violation.
 //!
-//! Not here: colours, and the width of the terminal. Where the labels would make lines too long,
-//! bars have letters alone.
+//! Colours and the terminal width are not used. If labels would make the lines too long, the bars
+//! show only their letters.
 
 use proto::printable::escape;
 use std::fmt;
@@ -72,7 +73,7 @@ pub(super) fn draw(picture: &Picture, f: &mut fmt::Formatter<'_>) -> fmt::Result
     }
     writeln!(
         f,
-        "  Left to right is real time, not to scale, from {} ns of the history's clock; ! marks what the judge named.",
+        "  Real time runs left to right, not to scale, starting at {} ns in the history; ! marks the violation.",
         picture.start_ns
     )
 }

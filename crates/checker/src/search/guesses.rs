@@ -1,12 +1,12 @@
-//! Operations of unknown outcome for the search. Each may have taken effect once, at any time after
+//! Operations of unknown outcome in the search. Each may have taken effect once, at any time after
 //! it began.
 //!
-//! Three things keep the search from trying them in every order:
-//! * Operations that do the same are one *kind*, used in the order in which they began. The first
-//!   can stand in for any other.
-//! * One is tried only if an answer that may come next could use the state that it leaves
-//!   (`Wanted`), directly or through others.
-//! * All values that no answer depends on count as one value.
+//! Three rules avoid trying them in every order:
+//! * Operations with the same action form one *kind* and are used in invocation order. The earliest
+//!   can substitute for any other.
+//! * One is tried only if a reply that may come next could use the resulting state (`Wanted`),
+//!   directly or through other operations.
+//! * All values that no reply depends on count as one value.
 //!
 //! Not here: when they may be used (`walk`).
 

@@ -1,23 +1,23 @@
-//! Judge B: is there any legal order at all? It searches for one.
+//! The search checker: searches for any legal order of one key's operations.
 //!
-//! It shares only the rules of the register with judge A. A computes what must have happened
-//! between two versions. B places one operation after the other and takes back what led nowhere. To
-//! B the version is part of the key's state, and an answer must fit it. So the two must agree
-//! exactly.
+//! It shares only the register specification with the version checker, which computes what must
+//! have happened between two versions. The search places one operation at a time and backtracks. It
+//! treats the version as part of the key's state, which each reply must match, so the two checkers
+//! must agree exactly.
 //!
-//! Answers without a version are judged by their values alone, and `judge_values` judges all of
-//! them so. Tests compare the results with those of the crate `todc-utils`.
+//! Replies without a version are checked by value only; `check_values` ignores all versions. Tests
+//! compare the results with the crate `todc-utils`.
 //!
-//! *Unknown outcomes*: the search tries "took effect once, at any time" and "never".
+//! *Unknown outcomes*: the search tries both "took effect once, at any time" and "never".
 //!
-//! *Bounds*: the search is exponential in the worst case, with many writes at once and answers
-//! without a version. Beyond `SearchLimits` the judgement is *undecided*, never *legal*.
+//! *Limits*: the search is exponential in the worst case, with many concurrent writes and no
+//! versions. Beyond `SearchLimits` the verdict is *undecided*, never *legal*.
 //!
-//! Where to look: `walk` is the search, `state` a key with its version, `guesses` the operations of
-//! unknown outcome, `order` the lists.
+//! Modules: `walk` is the search, `state` a key with its version, `guesses` the operations of
+//! unknown outcome, and `order` the linked lists.
 //!
-//! Not here: the operations to blame. The search only finds that there is no order. So the part
-//! that is shown is found by judging shorter and shorter histories.
+//! The search only finds that no order exists, not which operations are at fault. The reported part
+//! is found by checking ever shorter histories.
 
 mod guesses;
 mod order;
@@ -65,13 +65,13 @@ pub(crate) fn without_versions(operations: &[Operation]) -> Vec<Operation> {
     operations.iter().map(|op| Operation { version: None, ..op.clone() }).collect()
 }
 
-/// Like [`judge`], for a caller that has an explanation already. A violation names no operations.
+/// Like [`check`], for a caller that already has an explanation. A violation lists no operations.
 pub(crate) fn judge_in_brief(operations: &[Operation], limits: SearchLimits) -> Judgement {
     match exists_legal_order(operations, limits) {
         Ok(true) => Judgement::Legal,
         Ok(false) => Judgement::Violation(Box::new(Violation {
             rule: Rule::NoLegalOrder,
-            explanation: "no order explains all answers".to_owned(),
+            explanation: "no order explains all replies".to_owned(),
             operations: Vec::new(),
         })),
         Err(reason) => Judgement::Undecided(reason),
@@ -89,7 +89,7 @@ fn exists_legal_order(operations: &[Operation], limits: SearchLimits) -> Result<
     let mut budget = Budget { steps: limits.steps, bytes: limits.cache_bytes };
     walk::exists_legal_order(operations, &mut budget).ok_or_else(|| {
         format!(
-            "too large to search: {} operations, {} steps did not suffice",
+            "too large to search: {} operations, {} steps were not enough",
             operations.len(),
             limits.steps
         )
@@ -116,8 +116,7 @@ fn slice(operations: &[Operation], limits: SearchLimits) -> Violation {
 
     let mut ends: Vec<u64> = operations.iter().filter_map(|op| op.return_ns).collect();
     ends.sort_unstable();
-    // The shortest beginning without a legal order: once there is none, a longer history has none
-    // either.
+    // Finds the shortest prefix without a legal order. Any longer prefix has none either.
     let shortest = ends.partition_point(|end_ns| !illegal(&beginning(operations, *end_ns)));
     let mut part = ends.get(shortest).map_or(operations.to_vec(), |end_ns| beginning(operations, *end_ns));
     if part.len() <= MOST_THINNED {
@@ -139,7 +138,7 @@ fn slice(operations: &[Operation], limits: SearchLimits) -> Violation {
     Violation {
         rule: Rule::NoLegalOrder,
         explanation: format!(
-            "no order of {size} operations of this key explains all their answers; the last of them that were answered"
+            "no order of {size} operations on this key explains all their replies; the last ones to complete are listed"
         ),
         operations: part,
     }

@@ -1,7 +1,7 @@
-//! An ordered list of places. A place can be taken out and put back in constant time, the last one
-//! out first.
+//! A doubly linked list of indexes with constant-time removal and reinsertion, in last-out,
+//! first-in order.
 
-/// The list. A place that was never in it may be taken out and put back too, without an effect.
+/// The list. Removing or reinserting an index that was never in it has no effect.
 pub(super) struct Order {
     next: Vec<usize>,
     previous: Vec<usize>,
@@ -10,7 +10,7 @@ pub(super) struct Order {
 impl Order {
     /// The list of `places` in their order. Each is below `size`.
     pub(super) fn new(size: usize, places: impl IntoIterator<Item = usize>) -> Order {
-        // The place `size` is no entry: it closes the ring.
+        // The index `size` is a sentinel that closes the ring.
         let mut order = Order { next: (0..=size).collect(), previous: (0..=size).collect() };
         let mut last = size;
         for place in places {

@@ -1,23 +1,23 @@
-//! The search of Wing and Gong, with Lowe's cache of states that led nowhere. Its lists give up an
-//! operation in constant time.
+//! The Wing and Gong search, with Lowe's cache of failed states. Its lists remove an operation in
+//! constant time.
 //!
-//! The search places one operation after the other. One may come next if no operation that is still
-//! to be placed was answered before it began, and if it could give its answer in the key's state.
-//! If none may, the search takes the last choice back.
+//! The search places one operation at a time. An operation may come next if no unplaced operation
+//! completed before it began, and if its reply is possible in the key's state. If none may, the
+//! search backtracks.
 //!
-//! Four rules keep the choices few, and never leave out the only legal order:
-//! * An answer that changes neither the value nor the bounds of its version is placed as soon as it
+//! Four rules prune the choices without ever excluding the only legal order:
+//! * A reply that changes neither the value nor the bounds of its version is placed as soon as it
 //!   fits.
-//! * Versions grow. So of the writes with a version only the next one can come next, and only when
-//!   no answer about an older version is left. No answer about its version, or a newer one, comes
-//!   before it.
-//! * An operation of unknown outcome is tried last, and the next operation must use the state that
-//!   it leaves. Otherwise it need not have happened.
-//! * The search has failed before with the same operations placed, the same state, and no more
-//!   unknown operations used up. Then it fails here too.
+//! * Versions increase, so only the versioned write with the lowest version can come next, and only
+//!   when no reply with an older version remains. No reply with its version or a newer one precedes
+//!   it.
+//! * An operation of unknown outcome is tried last, and the next operation must use the resulting
+//!   state. Otherwise it need not have happened.
+//! * If the search has already failed with the same operations placed, the same state, and no more
+//!   unknown operations consumed, it fails again.
 //!
-//! A sum of 128 bits stands for the set of placed operations. Two sets with one sum are less likely
-//! than a fault of the memory.
+//! A 128-bit checksum represents the set of placed operations. A collision is less likely than a
+//! memory fault.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -55,7 +55,7 @@ struct Now {
     is_idle: bool,
 }
 
-/// A point from which several ways lead on.
+/// A choice point of the search.
 struct Fork {
     now: Now,
     /// How many operations were placed by then.
@@ -87,13 +87,13 @@ struct Walk<'a> {
 /// The placed operations, and the key's state behind them.
 type Point = (u128, State, Option<u64>, bool);
 
-/// A state from which no way led to the end.
+/// A state from which the search failed.
 struct Failed {
     bounds: (u64, u64),
     used: Used,
 }
 
-/// The part of the sum that a place adds: random bits, always the same.
+/// The fixed pseudo-random bits that an index contributes to the checksum.
 fn weight(place: usize) -> u128 {
     let mix = |seed: u64| {
         let mut bits = seed.wrapping_mul(0x9E37_79B9_7F4A_7C15);
@@ -272,7 +272,7 @@ impl<'a> Walk<'a> {
         self.trail.push(placed);
     }
 
-    /// Takes the newest operations back until `left` are placed.
+    /// Backtracks until `left` operations are placed.
     fn take_back(&mut self, left: usize) {
         while self.trail.len() > left {
             match self.trail.pop() {
@@ -307,7 +307,7 @@ impl<'a> Walk<'a> {
         self.failed.get(&self.point(now)).is_some_and(|all| all.iter().any(allowed_more))
     }
 
-    /// Notes that no way leads from here to the end.
+    /// Records that the search failed from this state.
     fn remember(&mut self, now: &Now, budget: &mut Budget) -> Option<()> {
         const BYTES: u64 = 200;
         /// The most entries for one point. Comparing with more costs more than it saves.

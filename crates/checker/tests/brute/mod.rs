@@ -1,17 +1,16 @@
-//! The promises of the contract once more, in the plainest form: searches that try every order and
-//! every replica state. They share no code with the judges, have no shortcuts, and manage eight
-//! operations at most.
+//! Brute-force reference checkers that try every order and every replica state. They share no code
+//! with the real checkers, have no optimizations, and handle at most eight operations.
 //!
-//! * `linearizable`: the crate `todc-utils` with a specification of its own. Unknown outcomes are
-//!   all tried.
+//! * `linearizable`: the crate `todc-utils` with a separate specification. All unknown outcomes are
+//!   tried.
 //! * `sequential`: every total order of the cluster's committed writes and sequential reads.
-//! * `causal`: happened-before as a closed relation, and for each answer every replica state that
-//!   could have given it.
-//! * `weather`: small histories of a careless store, some right and some wrong.
+//! * `causal`: happened-before as a transitive closure, and for each reply every replica state that
+//!   could have produced it.
+//! * `generator`: small histories of a faulty store, some legal and some not.
 //!
-//! They read only the public fields of records. Every value is written once and by a plain write,
-//! so it is always clear which write an answer shows. Only `linearizable` takes every operation,
-//! and values that repeat.
+//! They read only the public fields of records. Every value is written once, by a plain write, so
+//! the write that a reply shows is unambiguous. Only `linearizable` supports all operations and
+//! repeated values.
 
 pub(crate) mod causal;
 pub(crate) mod linearizable;

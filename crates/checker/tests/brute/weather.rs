@@ -1,5 +1,5 @@
-//! Small histories of a careless store, and ways to spoil them. Its replicas lag, its sessions hop
-//! between nodes, and now and then it leaves a wait out. One seed decides all, and all keys share
+//! Generates and corrupts small histories of a faulty store. Its replicas lag, its sessions move
+//! between nodes, and it sometimes skips a wait. One seed determines everything, and all keys share
 //! one log.
 
 use std::collections::BTreeSet;
@@ -275,8 +275,8 @@ pub(crate) fn spoil(random: &mut Random, history: &mut History) {
     }
 }
 
-/// Makes all instants differ, in an order that they allowed before. Hand-made histories cover times
-/// that only touch.
+/// Makes all instants distinct while preserving their order. The fixed histories in other tests
+/// cover equal times.
 pub(crate) fn untie(history: &mut History) {
     let mut moments: Vec<(u64, u8, usize)> = Vec::new();
     for (place, (_, record)) in history.records.iter().enumerate() {

@@ -1,9 +1,9 @@
-//! A tiny store that keeps the contract, and the records of its clients. Each shard has a log and a
-//! clock of its own, and replicas lag. Sessions hop between nodes, hand their tokens over, and lose
-//! answers. Tentative writes are an overlay until the log resolves them. One seed decides all.
+//! A small model store that meets the guarantees, and its clients' records. Each shard has its own
+//! log and clock, and replicas lag. Sessions move between nodes, share tokens, and lose replies.
+//! Tentative writes are an overlay until the log resolves them. One seed determines everything.
 //!
-//! It is a model of the promises, not of the product: it has the state of all shards in one place,
-//! and lags on purpose.
+//! It models the guarantees, not the implementation: all shards are in one struct, and the lag is
+//! deliberate.
 
 use crate::register::Random;
 use checker::{Commitment, Dot, Ending, Fate, History, Level, OpName, Record, Status};

@@ -1,19 +1,17 @@
-//! The contents of sets, lists and hashes, worked out from the log by the words of the contract:
-//! add wins, pushes count once, strong wins, newest wins (`docs/internals/protocol.md`, *Arbitration*).
+//! A reference model of sets, lists and hashes, computed from the log by the documented rules: add
+//! wins, pushes count once, strong wins, newest wins (`docs/internals/protocol.md`, *Arbitration*).
 //!
-//! This is a second opinion on `node::state_machine::arbitration`, which has to forget. Here every
-//! add of a member is remembered with its dot and its time, and every field with the newest writes
-//! that it has had. The judge accepts the verdict on each tentative write. It finds assignments
-//! that took effect though they had to lose. It also finds everything that is there, or is not
-//! there, against the adds, pushes and assignments.
+//! It cross-checks `node::state_machine::arbitration`, which must discard old metadata. The model
+//! keeps every add of a member with its dot and time, and the newest writes of every field. It
+//! accepts the verdict on each tentative write, and detects assignments that took effect although
+//! they should have lost, as well as contents that do not match the adds, pushes and assignments.
 //!
-//! Caveats: the state machine may supersede a removal because it no longer remembers enough. Then
-//! the judge cannot work out either which of the member's adds are left. It does not judge the
-//! member until that is certain again. A hint may also set a field although a newer deletion of it
-//! was resolved, if that found nothing and is forgotten. Then the judge does not judge the key.
+//! Limits: the state machine may supersede a removal because it has discarded the metadata. The
+//! model then cannot determine which of the member's adds remain, and skips the member until that
+//! is certain again. A hint may also set a field after a newer deletion that found nothing and was
+//! discarded. The model then skips the key.
 //!
-//! Not here: where the entries come from and what replicas hold (`contents`), strings and numbers
-//! (`weak`), sorted sets.
+//! Not here: reading entries and replicas (`contents`), strings and numbers (`weak`), sorted sets.
 
 use bytes::Bytes;
 use node::state_machine::arbitration::Verdict;
@@ -24,8 +22,7 @@ use proto::reply::Reply;
 use proto::tentative::{Dot, Operation, SupersedeReason};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A client's repetition may come so many numbers late that the dedup table has forgotten the
-/// number.
+/// A retry that is this many request IDs late may no longer be in the dedup table.
 const NUMBERS_KEPT: u64 = 60;
 
 /// The write that put a member in: a tentative one, with its dot, or a strong one.
@@ -221,8 +218,8 @@ impl Collection {
             Change::Deletes => self.content = None,
         }
         if was_there && !self.is_there() || matches!(change, Change::Deletes) {
-            // The key is gone, and that is a strong write of all of it. A deletion that found
-            // nothing counts alike.
+            // Removing the key is a strong write of the whole key. So is a deletion that found
+            // nothing.
             *self = Collection { strong: at, whole: at, ..Collection::default() };
         }
     }
@@ -252,7 +249,7 @@ impl Collection {
                 Change::Removes(_) | Change::Adds(_) | Change::Pushes(..) | Change::Increments(..),
                 Some(why),
             ) => {
-                return Err(format!("{} is an effect, and was superseded: {why:?}", operation.dot));
+                return Err(format!("{} is an effect, but was superseded: {why:?}", operation.dot));
             }
             (Change::Sets(_) | Change::Drops(_) | Change::Deletes, Some(_)) => return Ok(()),
             (_, None) => {}
@@ -265,8 +262,8 @@ impl Collection {
                 }
             }
             Change::Removes(members) => {
-                // Of several members the state machine may have left some, and the verdict does not
-                // show which.
+                // If several members are removed, the state machine may have kept some, and the
+                // verdict does not show which.
                 let may_be_partial =
                     members.len() > 1 && (operation.seen < self.strong || operation.seen == Timestamp::ZERO);
                 for name in *members {
@@ -334,9 +331,9 @@ impl Collection {
                     let name = name.escape_ascii();
                     return Some(match member.adds.first() {
                         Some(add) => format!(
-                            "member {name} is not there, though nothing that observed {add:?} removed it"
+                            "member {name} is missing, although no write that observed {add:?} removed it"
                         ),
-                        None => format!("member {name} is there, though every add of it was removed"),
+                        None => format!("member {name} is present, although every add of it was removed"),
                     });
                 }
                 let stranger = held.iter().find(|name| !members.contains_key(*name));
@@ -344,7 +341,7 @@ impl Collection {
             }
             (Some(Content::List(values)), Reply::Array(held)) => {
                 let held: Vec<Bytes> = held.iter().map(bytes).collect();
-                (held != *values).then(|| format!("it holds {held:?}, and was pushed {values:?}"))
+                (held != *values).then(|| format!("the list holds {held:?}, expected {values:?}"))
             }
             (Some(Content::Hash(fields)), Reply::Map(held)) => {
                 let held: BTreeMap<Bytes, Bytes> =
@@ -353,12 +350,12 @@ impl Collection {
                     .iter()
                     .filter_map(|(name, field)| Some((name.clone(), field.value.clone()?)))
                     .collect();
-                (held != wanted).then(|| format!("it holds {held:?}, and was given {wanted:?}"))
+                (held != wanted).then(|| format!("the hash holds {held:?}, expected {wanted:?}"))
             }
             (None, Reply::Set(held)) if held.is_empty() => None,
             (None, Reply::Array(held)) if held.is_empty() => None,
             (None, Reply::Map(held)) if held.is_empty() => None,
-            (content, other) => Some(format!("it answers {other:?}, and should hold {content:?}")),
+            (content, other) => Some(format!("the replica returned {other:?}, expected {content:?}")),
         }
     }
 }
@@ -376,12 +373,12 @@ fn increment(field: &mut Field, delta: i64) {
     field.value = Some(Bytes::from((before.unwrap_or(0_i64) + delta).to_string()));
 }
 
-/// An error if an assignment took effect and had to lose.
+/// Returns an error if an assignment took effect although it should have lost.
 fn may_win(operation: &Operation, strong: Timestamp, newest: Option<(Timestamp, Dot)>) -> Result<(), String> {
     let (dot, seen) = (operation.dot, operation.seen);
     if strong > seen {
         return Err(format!(
-            "{dot} took effect over the strong write at {strong:?}, and had seen up to {seen:?}"
+            "{dot} took effect over the strong write at {strong:?}, but had only seen up to {seen:?}"
         ));
     }
     match newest.filter(|newest| *newest > (operation.time, dot)) {
@@ -542,7 +539,7 @@ mod tests {
         decide(&mut all, 11, operation(2, 1, 9, &[], remove())).unwrap();
         let differs = |all: &Collections, held: &[&'static str]| all.differs(&name("s"), &members(held));
         assert_eq!(differs(&all, &["m"]), None, "add wins");
-        assert!(differs(&all, &[]).unwrap().contains("is not there"));
+        assert!(differs(&all, &[]).unwrap().contains("is missing"));
         assert!(differs(&all, &["m", "n"]).unwrap().contains("never added"));
         decide(&mut all, 12, operation(2, 2, 9, &[dot(1, 1)], remove())).unwrap();
         assert_eq!(differs(&all, &[]), None, "held when it was removed");
@@ -591,7 +588,7 @@ mod tests {
         all.strong(Timestamp(8), None, &delete);
         assert_eq!(all.differs(&name("l"), &held(&[])), None);
         let counts = ["a", "b", "c"].map(|value| all.pushes(&name("l"), &name(value)));
-        assert_eq!(counts, [1, 1, 0], "the deletion takes nothing back");
+        assert_eq!(counts, [1, 1, 0], "the deletion does not change the counts");
     }
 
     #[test]
@@ -621,7 +618,7 @@ mod tests {
         all.strong(Timestamp(10), None, &both);
         assert!(
             decide(&mut all, 11, operation(2, 5, 6, &[], both)).is_err(),
-            "both lose, and the verdict does not say so"
+            "both lose, but the verdict is applied"
         );
     }
 }

@@ -1,12 +1,12 @@
-//! Sets, lists and hashes hold what follows from the log (`collections`). So do streams: every
-//! entry that was appended is there, and a consumer was given it.
+//! Checks that sets, lists and hashes hold what the log implies (`collections`), and that every
+//! entry appended to a stream exists and was delivered to a consumer.
 //!
-//! The first replica that applies an entry is compared at once: each collection that the entries
-//! since the last look have touched must have the right contents. All other replicas are judged by
-//! being equal (`replicas`).
+//! The first replica to apply an entry is checked at once: each collection touched since the last
+//! check must have the expected contents. The other replicas are checked for equality with it
+//! (`replicas`).
 //!
-//! Not here: answers to clients; registers, counters and strings, which are judged by their answers
-//! (`weak`).
+//! Not here: replies to clients; registers, counters and strings, which are checked through their
+//! replies (`weak`).
 
 use super::collections::Collections;
 use crate::runner::verdict::Failure;
@@ -29,13 +29,13 @@ struct Shard {
     collections: Collections,
     /// How many entries each stream got.
     entries: BTreeMap<Bytes, usize>,
-    /// The streams since the last look.
+    /// The streams appended to since the last check.
     appended: BTreeSet<Bytes>,
-    /// What waits for the outcome of a transaction over several shards.
+    /// The prepared part of a cross-shard transaction, until its outcome is known.
     prepared: Option<Transaction>,
     /// The entries that have carried such a part out.
     outcomes: BTreeSet<LogIndex>,
-    /// The judge has missed an entry, so nothing behind it is certain.
+    /// The checker missed an entry, so later contents cannot be verified.
     is_lost: bool,
 }
 
@@ -58,15 +58,15 @@ pub(super) struct Contents {
     shards: BTreeMap<GroupId, Shard>,
     moved: BTreeSet<GroupId>,
     compared: u64,
-    /// Others have seen the first entries, so nothing can be said of the contents.
+    /// The cluster had data before this checker started, so contents cannot be verified.
     pub(super) began_before: bool,
 }
 
 fn wrong(explanation: String) -> Failure {
-    Failure::safety("collections hold what was put in and not taken out", explanation)
+    Failure::safety("collections match the log", explanation)
 }
 
-/// What clients take out of a queue is judged by their answers (`together`).
+/// Elements popped from a queue are checked through the replies (`together`).
 fn is_of_queue(write: &Write) -> bool {
     match write {
         Write::List(ListWrite::Push { key, .. } | ListWrite::Pop { key, .. }) => key.ends_with(b"queue"),
@@ -146,7 +146,7 @@ impl Contents {
                     matches!(&given, Some(Reply::Array(parts)) if parts.first() == Some(&expected));
                 if given.is_some() && (!is_given || length.as_ref() != Some(&expected)) {
                     return Err(wrong(format!(
-                        "stream {} got {expected:?} entries, has {length:?}, and gave {given:?}",
+                        "stream {} should have {expected:?} entries, but has {length:?} and delivered {given:?}",
                         key.escape_ascii()
                     )));
                 }
@@ -175,7 +175,7 @@ impl Contents {
             let count: u64 = self.shards.values().map(|shard| shard.collections.pushes(key, value)).sum();
             if count != 1 {
                 let (key, value) = (key.escape_ascii(), value.escape_ascii());
-                let explanation = format!("{value} was pushed to {key}, and that took effect {count} times");
+                let explanation = format!("the push of {value} to {key} took effect {count} times");
                 return Err(wrong(explanation));
             }
         }

@@ -1,9 +1,9 @@
-//! The state that the liveness phase must reach. Every node serves, every group has one leader, and
-//! every replica has applied the same and holds the same. No tentative write is unresolved, and
-//! leaders are spread.
+//! The state that the liveness phase must reach: every node serves, every group has one leader, all
+//! replicas have the same applied index and state, no tentative write is unresolved, and leaders
+//! are balanced.
 //!
-//! *Spread* means that no shard could move its leadership to another of its replicas and make the
-//! two nodes more equal: no leader's node leads two shards more than another replica's.
+//! *Balanced* means that no leader's node leads two shards more than the node of another replica of
+//! that shard, so no leadership transfer would improve the balance.
 
 use crate::world::cores::Node;
 use crate::runner::verdict::Failure;
@@ -14,13 +14,13 @@ use std::collections::BTreeMap;
 
 pub(super) fn check(world: &World) -> Result<(), Failure> {
     if world.now() < world.trouble.unclogged_at {
-        return Err(Failure::liveness("frames that were held up arrive", "a write may be among them"));
+        return Err(Failure::liveness("delayed frames arrive", "a write may be among them"));
     }
     if !world.workload.is_done() {
-        return Err(Failure::liveness("clients get their answers", world.workload.missing()));
+        return Err(Failure::liveness("clients receive their replies", world.workload.missing()));
     }
     if let Some(dot) = world.workload.acknowledged().find(|dot| !world.judges.knows(*dot)) {
-        return Err(Failure::liveness("acknowledged tentative writes are decided", dot.to_string()));
+        return Err(Failure::liveness("acknowledged tentative writes are resolved", dot.to_string()));
     }
     let mut groups: BTreeMap<GroupId, Vec<(usize, Probe)>> = BTreeMap::new();
     if let Some(node) = world.operator.is_busy_with() {
@@ -29,7 +29,7 @@ pub(super) fn check(world: &World) -> Result<(), Failure> {
         let groups = directory.into_iter().flat_map(|directory| &directory.membership.groups);
         let left: Vec<_> = groups.filter(|(_, placement)| placement.on(id_of(node)).is_some()).collect();
         let explanation = format!("node {} is in {left:?}", id_of(node));
-        return Err(Failure::liveness("a node that is to leave has left", explanation));
+        return Err(Failure::liveness("a planned node removal completes", explanation));
     }
     let left = world.machines.iter().enumerate().filter(|(_, machine)| !machine.is_lost);
     for (node, machine) in left {
@@ -40,8 +40,8 @@ pub(super) fn check(world: &World) -> Result<(), Failure> {
             return Err(Failure::liveness("every node is ready", format!("node {}", id_of(node))));
         }
         if core.undecided() > 0 {
-            let explanation = format!("node {} holds {} that are not", id_of(node), core.undecided());
-            return Err(Failure::liveness("tentative operations are decided", explanation));
+            let explanation = format!("node {} holds {} unresolved writes", id_of(node), core.undecided());
+            return Err(Failure::liveness("tentative writes are resolved", explanation));
         }
         settled(node, core)?;
         for probe in core.probes() {
@@ -80,17 +80,18 @@ pub(super) fn check(world: &World) -> Result<(), Failure> {
     spread(world, &leads, &leaders)
 }
 
-/// Whether a node has just the replicas that the directory gives it, and none is to change.
+/// Checks that a node has exactly the replicas that the cluster metadata assigns to it, and that no
+/// change is pending.
 fn settled(node: usize, core: &Node) -> Result<(), Failure> {
-    let wrong = |what: String| Err(Failure::liveness("changes of replicas come to an end", what));
+    let wrong = |what: String| Err(Failure::liveness("replica changes complete", what));
     for (group, placement) in &core.first().directory().membership.groups {
         if let Some(next) = &placement.next {
-            return wrong(format!("group {group} is to get {next:?}, as node {} has it", id_of(node)));
+            return wrong(format!("group {group} is still changing to {next:?} according to node {}", id_of(node)));
         }
         let is_here = core.views().any(|(id, _, _)| id == *group);
         if is_here != placement.now.on(id_of(node)).is_some() {
             return wrong(format!(
-                "group {group} has {:?}, and on node {} it is {is_here}",
+                "group {group} has {:?}, but the presence of a replica on node {} is {is_here}",
                 placement.now,
                 id_of(node)
             ));
@@ -108,7 +109,7 @@ fn spread(world: &World, leads: &[i64], leaders: &BTreeMap<GroupId, usize>) -> R
         for replica in &placement.replicas {
             if leads[leader] - leads[number_of(*replica)] > 1 {
                 return Err(Failure::liveness(
-                    "leaders are spread",
+                    "leaders are balanced",
                     format!("shards led by each node: {leads:?}"),
                 ));
             }

@@ -1,9 +1,9 @@
-//! Every replica applies the same entries in the same places (`checker::LogAgreement`), and each
-//! numbered write takes effect once (`checker::ExactlyOnce`).
+//! Checks that every replica applies the same entry at each index (`checker::LogAgreement`), and
+//! that each idempotent write takes effect once (`checker::ExactlyOnce`).
 //!
-//! The judges get every entry that a core has applied since the last look. A write has up to two
-//! numbers: its place in its coordinator's stream, and the one that its client gave it. Both are
-//! judged.
+//! Both checkers receive every entry that a core applies. A write has up to two identifiers, and
+//! both are checked: its sequence number in its coordinator's write channel, and the request ID
+//! from its client.
 
 use crate::runner::verdict::Failure;
 use checker::{Application, ExactlyOnce, LogAgreement, LogObservation};
@@ -12,7 +12,7 @@ use proto::ids::{GroupId, LogIndex};
 use proto::log_entry::LogEntry;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-/// Both judges. Numbers of streams and numbers of clients are judged apart.
+/// Both checkers. Write channel sequence numbers and client request IDs are checked separately.
 #[derive(Default)]
 pub(super) struct Entries {
     agreement: LogAgreement,
@@ -21,8 +21,7 @@ pub(super) struct Entries {
 }
 
 impl Entries {
-    /// Takes in a state that a replica has not made by applying entries: it came from the disk at a
-    /// start, or from a snapshot.
+    /// Records that a replica loaded its state from disk at startup, or from a snapshot.
     pub(super) fn restored(&mut self, node: usize, group: GroupId, applied: LogIndex) {
         let (group, replica) = (u64::from(group.0), node as u64 + 1);
         self.by_stream.restored(group, replica, applied.0);
@@ -64,7 +63,7 @@ impl Entries {
             let stream = xxh3_64_with_seed(&client.client, 1);
             judged = judged.and(self.by_client.applied(application(stream, client.number)));
         }
-        judged.map_err(|broken| Failure::safety("a numbered write takes effect once", broken.to_string()))
+        judged.map_err(|broken| Failure::safety("an idempotent write takes effect once", broken.to_string()))
     }
 
     pub(super) fn places(&self) -> u64 {

@@ -1,13 +1,13 @@
-//! The fates of tentative writes. Each is resolved once, and alike on every replica. Those of one
-//! origin are resolved in their order. An origin's clock never goes back, whatever happened to the
-//! node: a later number has a later time.
+//! Checks the outcomes of tentative writes. Each is resolved once, identically on every replica,
+//! and an origin's writes are resolved in order. An origin's clock never goes back, whatever
+//! happens to the node: a higher sequence number has a later time.
 //!
-//! The judge gets the verdict at each place of the log (`node::group::applied_entry::Decision`). From the
-//! first sighting of each verdict it makes the fates of the history (`checker::Fate`). So the
-//! judges of `causal` and `eventual` have the writes that took effect, and their places.
+//! The checker receives the verdict at each log index (`Decision`). The first observation of each
+//! verdict becomes a fate in the history (`checker::Fate`), which gives the `causal` and `eventual`
+//! checkers the writes that took effect and their versions.
 //!
-//! Not here: whether a write had reason to lose, or to win (`checker`), and whether every
-//! acknowledged one has a fate (`weak`, `world`).
+//! Not here: whether a write was right to win or lose (`checker`), and whether every acknowledged
+//! write has a fate (`weak`, `world`).
 
 use crate::workload::operations::in_history;
 use crate::world::schedule::Instant;
@@ -31,7 +31,7 @@ pub const NAMES: [&str; 10] = [
     "superseded by strong",
     "superseded by newer",
     "superseded by the floor",
-    "refused by what was there",
+    "rejected by the current value",
     "repeated",
     "too early",
     "hints applied",
@@ -49,16 +49,16 @@ pub(super) struct Fates {
     /// By origin: the numbers that are resolved, with their times. By group too if clocks may be
     /// hours off.
     times: BTreeMap<(Option<GroupId>, Origin), BTreeMap<u64, Timestamp>>,
-    /// If an origin's clock was hours ahead when it took a write, the leader gives that write its
-    /// own time (`docs/internals/protocol.md`, *Time*, rule 5). Then times rise only shard by shard. So they
-    /// do with several cores, which take writes at once. Times of different shards are never
-    /// compared.
+    /// If an origin's clock was hours ahead when it accepted a write, the leader assigns its own
+    /// time to that write (`docs/internals/protocol.md`, *Time*, rule 5). Times then increase only
+    /// per shard. The same holds with several cores, which accept writes concurrently. Times of
+    /// different shards are never compared.
     pub(super) rise_by_shard: bool,
     verdicts: Verdicts,
 }
 
 fn wrong(explanation: String) -> Result<(), Failure> {
-    Err(Failure::safety("each tentative operation is decided once, and everywhere alike", explanation))
+    Err(Failure::safety("each tentative write is resolved once, identically on all replicas", explanation))
 }
 
 impl Fates {
@@ -71,7 +71,7 @@ impl Fates {
                 return Ok(());
             }
             let text = format!(
-                "group {} index {}: node {} says {decision:?}, another said {known:?}",
+                "group {} index {}: node {} reported {decision:?}, but another node reported {known:?}",
                 place.0,
                 place.1,
                 id_of(node)
@@ -87,7 +87,7 @@ impl Fates {
             Some(Ok(LogEntry::Tentative { operation, .. })) if operation.dot == dot => operation,
             _ => {
                 return wrong(format!(
-                    "group {} index {} decides {dot}, which it does not bring",
+                    "group {} index {} resolves {dot}, but does not contain that write",
                     place.0, place.1
                 ));
             }
@@ -109,7 +109,7 @@ impl Fates {
         fate.node = Some(format!("n{}", id_of(node)));
         if let Some((group, index, _)) = self.decided.insert(dot, (place.0, place.1, fate)) {
             return wrong(format!(
-                "{dot} is decided at index {index} of group {group} and at index {} of group {}",
+                "{dot} is resolved at index {index} of group {group} and at index {} of group {}",
                 place.1, place.0
             ));
         }
@@ -121,7 +121,7 @@ impl Fates {
         if let Some((number, time)) = before.or(behind) {
             return Err(Failure::safety(
                 "the clock of an origin never goes back",
-                format!("{dot} was taken at {}, number {number} at {time}", operation.time),
+                format!("{dot} has time {}, but write {number} has time {time}", operation.time),
             ));
         }
         let numbers = self.numbers.entry((place.0, dot.origin)).or_default();
@@ -131,7 +131,7 @@ impl Fates {
         match before.or(behind) {
             None => Ok(()),
             Some((index, number)) => wrong(format!(
-                "group {}: origin {} has its number {} at index {} and its number {number} at index {index}",
+                "group {}: origin {} is out of order, with write {} at index {} and write {number} at index {index}",
                 place.0, dot.origin, dot.number, place.1
             )),
         }
@@ -233,7 +233,7 @@ mod tests {
             ]
         );
         let other = fates.applied(2, &entry(7, 1, Verdict::TooEarly), Instant(9)).unwrap_err();
-        assert!(other.to_string().contains("node 3 says"), "{other}");
+        assert!(other.to_string().contains("node 3 reported"), "{other}");
     }
 
     #[test]
@@ -246,7 +246,7 @@ mod tests {
             fates.applied(0, &entry(7, 2, Verdict::Applied), Instant(5)).unwrap();
             fates.applied(1, &entry(6, 1, Verdict::TooEarly), Instant(5)).unwrap();
             let broken = fates.applied(1, &entry(index, number, Verdict::Applied), Instant(5)).unwrap_err();
-            assert!(broken.to_string().contains("has its number"), "{broken}");
+            assert!(broken.to_string().contains("is out of order"), "{broken}");
         }
     }
 

@@ -1,10 +1,10 @@
-//! Every key is linearizable, by both of the checker's judges.
+//! Checks that every key is linearizable, by version and by search.
 
 use crate::runner::verdict::Failure;
 use checker::{Class, History, Level, SearchLimits, check_history};
 
-/// How much search one key may cost. The limits are low, because the other judge needs no search
-/// and a batch judges thousands of keys.
+/// The search limits per key. They are low, because the version checker needs no search and a batch
+/// checks thousands of keys.
 const LIMITS: SearchLimits = SearchLimits { operations: 600, steps: 100_000, cache_bytes: 16 << 20 };
 
 /// Counts of what was judged.

@@ -1,10 +1,16 @@
-//! The invariants, one file each, and the places where they are checked.
+//! The simulator's invariant checkers, one per file.
 //!
-//! The judges look at a core after every step (`node::core::inspect::report`), and every few entries at
-//! digests. They look at the whole cluster in the liveness phase, and at the clients' history when
-//! the run is over. Judges that need no node are in `checker`; here they get their observations.
+//! Each core is inspected after every step, and state digests are compared every few entries. The
+//! whole cluster is checked during the liveness phase, and the clients' history at the end of the
+//! run. Checkers that do not depend on `node` are in the crate `checker`; the modules here feed
+//! them.
 //!
-//! Invariant: looking changes nothing.
+//! * After every step: `one_leader`, `progress`, `entries`, `fates`, `replicas`, `contents` (with
+//!   the model in `collections`). At bootstrap: `one_cluster`. On every reply: `read_order`.
+//! * After healing: `convergence`, `durability`.
+//! * On the history: `linearizability`, `sequentiality`, `sessions`, `weak`.
+//!
+//! Invariant: checking does not change the run.
 
 mod collections;
 mod contents;
@@ -39,7 +45,7 @@ pub use linearizability::Judged;
 /// A digest is expensive, so replicas are compared only at indexes that are multiples of this.
 /// Nearly every replica stops at nearly every index.
 const DIGEST_EVERY: u64 = 16;
-/// If more events than these wait in the world, something multiplies.
+/// More pending events than this indicate a message storm.
 const MOST_EVENTS: usize = 200_000;
 /// The limit for one node's folder. A group at rest may keep the log's oldest segment until the log
 /// is 128 MiB long, and the data is far less than the rest.
@@ -56,7 +62,7 @@ pub struct Judges {
     contents: contents::Contents,
 }
 
-/// How much the judges had to judge. A run in which one of these stays 0 proves less than it seems.
+/// How much was checked. A run in which one of these stays 0 proves less than it seems.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Evidence {
     /// Replicas that were compared at equal indexes.
@@ -71,7 +77,7 @@ pub struct Evidence {
     pub verdicts: Verdicts,
 }
 
-#[allow(clippy::new_without_default)] // judges that have seen nothing are no default worth a name
+#[allow(clippy::new_without_default)] // nothing needs a `Default`
 impl Judges {
     /// Judges without any observation.
     pub fn new() -> Judges {
@@ -86,7 +92,8 @@ impl Judges {
         }
     }
 
-    /// Judges for a cluster that holds what others have written. Later clients use no collections.
+    /// Checkers for a cluster that already holds data. Clients started after a disaster use no
+    /// collections.
     pub(crate) fn for_later_clients(&self) -> Judges {
         let mut judges = Judges::new();
         judges.contents.began_before = true;
@@ -113,7 +120,7 @@ impl Judges {
         }
     }
 
-    /// Notes that a node has founded a cluster. An error if it is another one than the first.
+    /// Records that a node has bootstrapped a cluster. Fails if it differs from the first one.
     pub(crate) fn founded(&mut self, set: &FoundingSet) -> Result<(), Failure> {
         self.one_cluster.founded(set)
     }
@@ -175,7 +182,7 @@ impl World {
         if self.schedule.waiting() > MOST_EVENTS {
             seen = Err(Failure::safety(
                 "queues stay bounded",
-                format!("{} events wait", self.schedule.waiting()),
+                format!("{} events are pending", self.schedule.waiting()),
             ));
         }
         if let Err(failure) = seen {

@@ -1,9 +1,9 @@
-//! All founders that found a cluster found the same one.
+//! Checks that all initial members bootstrap the same cluster.
 
 use crate::runner::verdict::Failure;
 use directory::founding::FoundingSet;
 
-/// The set that was founded first.
+/// The first bootstrap set that was confirmed.
 #[derive(Default)]
 pub(super) struct OneCluster {
     first: Option<FoundingSet>,
@@ -16,6 +16,6 @@ impl OneCluster {
             return Ok(());
         }
         let explanation = format!("{first:?} and {set:?}");
-        Err(Failure::safety("founders found one cluster", explanation))
+        Err(Failure::safety("initial members bootstrap one cluster", explanation))
     }
 }

@@ -1,6 +1,5 @@
-//! Within one process a replica only goes forward: its term, its commit index and its applied index
-//! never go back. It applies only committed entries, and it has every entry that it counts as
-//! committed.
+//! Checks that a replica's term, commit index and applied index never decrease within one process,
+//! that it applies only committed entries, and that it has every entry that it counts as committed.
 
 use crate::runner::verdict::Failure;
 use crate::world::id_of;
@@ -15,12 +14,12 @@ pub(super) struct Progress {
 }
 
 impl Progress {
-    /// A new process begins, and whatever was not durable may be gone.
+    /// Resets a node's progress, because a new process may have lost state that was not durable.
     pub(super) fn restarted(&mut self, node: usize) {
         self.seen.retain(|(of, _), _| *of != node);
     }
 
-    /// Takes one look. Returns whether the replica has applied something since the last one.
+    /// Checks a replica. Returns whether it has applied anything since the last check.
     pub(super) fn look(
         &mut self,
         node: usize,
@@ -30,10 +29,10 @@ impl Progress {
     ) -> Result<bool, Failure> {
         let wrong = |what: String| {
             let place = format!("node {}, group {group}: {what}", id_of(node));
-            Err(Failure::safety("replicas apply only what is decided and never go back", place))
+            Err(Failure::safety("replicas apply only committed entries and never go back", place))
         };
         if applied > view.decided || view.decided > view.last {
-            return wrong(format!("applied {applied}, decided {}, last {}", view.decided, view.last));
+            return wrong(format!("applied {applied}, committed {}, last {}", view.decided, view.last));
         }
         let Some((before, applied_before)) = self.seen.insert((node, group), (view, applied)) else {
             return Ok(true);

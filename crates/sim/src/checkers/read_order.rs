@@ -1,9 +1,9 @@
-//! The judge of pipelines. On one slot, no strong operation of a connection stands before one that
-//! the connection had sent earlier (`docs/internals/protocol.md`, *Sessions*, rule 7). A read shows what the
-//! writes before it have done, and nothing of those behind it.
+//! Checks pipeline order. On one slot, no strong operation is ordered before one that its
+//! connection sent earlier (`docs/internals/protocol.md`, *Sessions*, rule 7). A read shows the
+//! effects of earlier writes and none of later ones.
 //!
-//! Each of them may be linearizable and two in the wrong order all the same, because both were
-//! under way at once. No other judge sees that.
+//! Two pipelined operations are concurrent, so they can be linearizable and still be in the wrong
+//! order. No other checker detects that.
 
 use proto::command::Command;
 use proto::hlc::Timestamp;
@@ -11,21 +11,20 @@ use proto::ids::{RequestId, Slot};
 use proto::level::{Ladder, Level};
 use std::collections::BTreeMap;
 
-/// So many answers of a slot are kept: more than a client ever has under way.
+/// The number of replies kept per slot: more than a client ever has in flight.
 const MOST_KEPT: usize = 64;
 
-/// The part of an operation at its place in the shard's log.
+/// How an operation accessed the state at its position in the shard's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Did {
-    /// It was answered from the state there.
+    /// It read that state.
     Read,
     /// It made the state there.
     Write,
 }
 
-/// The slot of a command and its part there, if its place in the shard's log must follow those of
-/// its connection's earlier commands. A write that is sent again is left out: it may have been
-/// applied for another connection.
+/// The slot and access of a command, if it must be ordered after its connection's earlier commands.
+/// A retried write is excluded, because it may have been applied for another connection.
 pub(crate) fn did(command: &Command, ladder: &Ladder, is_first: bool) -> Option<(Slot, Did)> {
     match (command, ladder.steps()) {
         (Command::Read { slot, .. }, [rung]) if rung.level == Level::Linearizable => Some((*slot, Did::Read)),
@@ -64,7 +63,7 @@ impl ReadOrder {
             .or(later.filter(|(_, (later, did_later))| !is_in_order(as_of, *later, *did_later)));
         if let Some((other, (other_as_of, other_did))) = wrong {
             return Err(format!(
-                "pipelined operations out of order: request {request} ({did:?}) stands at {as_of:?}, request {other} ({other_did:?}) at {other_as_of:?}"
+                "pipelined operations out of order: request {request} ({did:?}) is ordered at {as_of:?}, request {other} ({other_did:?}) at {other_as_of:?}"
             ));
         }
         places.insert(request, (as_of, did));

@@ -1,14 +1,13 @@
-//! All committed writes and sequential reads of the run have one order that every session agrees
-//! with.
+//! Checks that all committed writes and sequential reads have one total order that is consistent
+//! with every session.
 //!
-//! Keys that are read and written several at a time are left out: one answer has one certificate,
-//! and they would need one for each key. A history that is legal as a whole is legal without them.
+//! Keys used by multi-key commands are excluded: a reply has one certificate, and the check needs
+//! one per key. A legal history remains legal without them.
 
 use crate::runner::verdict::Failure;
 use checker::{Class, History, Level, Record, SearchLimits, Status, check_history};
 
-/// The limits of the search. They are low, because the search is the second opinion, and it runs
-/// often.
+/// The search limits. They are low, because the search is only a cross-check and runs often.
 const LIMITS: SearchLimits = SearchLimits { operations: 200, steps: 20_000, cache_bytes: 4 << 20 };
 
 /// The part of a history whose answers have a certificate for each key.
@@ -32,7 +31,7 @@ pub(super) fn check(judged: &History) -> Result<u64, Failure> {
         return Ok(0);
     }
     let report = check_history(judged, Level::Sequential, LIMITS)
-        .map_err(|error| Failure::crash(format!("the history cannot be judged: {error}")))?;
+        .map_err(|error| Failure::crash(format!("cannot check the history: {error}")))?;
     match report.class() {
         Class::Legal | Class::Undecided => Ok(reads as u64),
         Class::Violation | Class::JudgesDisagree => {

@@ -1,13 +1,12 @@
-//! A strong write stands behind everything that its session depended on when it was sent. All that
-//! the session had written or been shown at weak levels was resolved before it, at an earlier time
+//! Checks that a strong write is ordered after all dependencies of its session. Everything that the
+//! session had written or read at weak levels must be resolved at an earlier timestamp
 //! (`docs/internals/protocol.md`, *Sessions*, rule 1).
 //!
-//! The judges of the levels find a write that stands too early only if somebody reads both keys in
-//! between, which hardly ever happens. Here the two times are compared, for the history has both:
-//! the write's version and the fates of the dots.
+//! The level checkers detect a write that is ordered too early only if a client reads both keys in
+//! between, which is rare. This checker compares the write's version directly with the fates of the
+//! dots.
 //!
-//! Not here: sessions that were handed over to others, and commands of several keys, which have no
-//! version of their own.
+//! Not here: imported session tokens, and multi-key commands, which have no version.
 
 use crate::runner::verdict::Failure;
 use checker::{Dot, History, Level, OpName, Record, Status};
@@ -36,8 +35,8 @@ pub(super) fn check(history: &History) -> Result<(), Failure> {
         }
     }
     for (session, records) in sessions {
-        // For each answer, in their order: the latest time at which anything was resolved that had
-        // been answered by then, and its dot.
+        // For each reply, in order: the latest resolution time among the dots received so far, with
+        // its dot.
         let mut answers: Vec<(u64, u64, &Dot)> = Vec::new();
         for record in &records {
             let is_causal = record.level.as_deref() == Some(Level::Causal.as_str());
@@ -58,9 +57,9 @@ pub(super) fn check(history: &History) -> Result<(), Failure> {
             if version <= at {
                 let (op, key) = (record.op.as_str(), &record.key);
                 return Err(Failure::safety(
-                    "a strong write stands behind what its session depends on",
+                    "a strong write is ordered after its session's dependencies",
                     format!(
-                        "session {session}: {op} of {key}, sent at {} ns, has version {version}, but {dot}, which the session had been answered, was decided at {at}",
+                        "session {session}: {op} of {key}, sent at {} ns, has version {version}, but {dot}, which the session had received, was resolved at {at}",
                         record.invoke_ns
                     ),
                 ));
@@ -85,9 +84,9 @@ mod tests {
         let judge = |text: &str| check(&parse_history(text).unwrap());
         assert_eq!(judge(HISTORY), Ok(()));
         let early = HISTORY.replace("\"version\":10", "\"version\":9");
-        assert!(judge(&early).unwrap_err().explanation.contains("decided at 9"));
+        assert!(judge(&early).unwrap_err().explanation.contains("resolved at 9"));
         let concurrent = early.replace("\"invoke\":3", "\"invoke\":1");
-        assert_eq!(judge(&concurrent), Ok(()), "it was not answered when the write was sent");
+        assert_eq!(judge(&concurrent), Ok(()), "the weak write was still in flight");
         let other = early.replacen("\"session\":\"a\"", "\"session\":\"b\"", 1);
         assert_eq!(judge(&other), Ok(()));
     }

@@ -1,14 +1,12 @@
-//! The promises of the weak levels (`checker`, `causal` and `eventual`): causal order and session
-//! guarantees. Every tentative write is resolved once and loses only with reason, and in the end
-//! all nodes show the same.
+//! Runs the `causal` and `eventual` checkers of the crate `checker`: causal order, session
+//! guarantees, arbitration of tentative writes, and convergence.
 //!
-//! Keys that are read and written several at a time are left out, as in `sequentiality`.
+//! Keys used by multi-key commands are excluded, as in `sequentiality`.
 
 use crate::runner::verdict::Failure;
 use checker::{Class, History, Level, Record, SearchLimits, Status, check_history};
 
-/// The limits of the search. They are low, because the search is the second opinion, and it runs
-/// often.
+/// The search limits. They are low, because the search is only a cross-check and runs often.
 const LIMITS: SearchLimits = SearchLimits { operations: 200, steps: 20_000, cache_bytes: 4 << 20 };
 
 /// Returns how many answers at weak levels were judged, in a history without keys that are read and
@@ -26,14 +24,14 @@ pub(super) fn check(history: &History) -> Result<u64, Failure> {
         return Ok(0);
     }
     for (level, invariant) in [
-        (Level::Causal, "nobody sees an effect without what it depends on"),
+        (Level::Causal, "no read shows an effect without its dependencies"),
         (
             Level::Eventual,
-            "tentative writes are decided once, lose only with reason, and replicas agree in the end",
+            "tentative writes are resolved once by the arbitration rules, and replicas converge",
         ),
     ] {
         let report = check_history(history, level, LIMITS)
-            .map_err(|error| Failure::crash(format!("the history cannot be judged: {error}")))?;
+            .map_err(|error| Failure::crash(format!("cannot check the history: {error}")))?;
         match report.class() {
             Class::Legal | Class::Undecided => {}
             Class::Violation | Class::JudgesDisagree => {
@@ -62,7 +60,7 @@ mod tests {
         assert_eq!(judge(HISTORY), Ok(2));
         let lost = HISTORY.replace("n1.0.1\",1]],\"decided", "n1.0.1\",2]],\"decided");
         let failure = judge(&lost).unwrap_err();
-        assert!(failure.explanation.contains("neither decided nor superseded"), "{failure}");
+        assert!(failure.explanation.contains("has no fate"), "{failure}");
         let forgets = HISTORY
             .replace(r#""op":"get","key":"register-1","value":"x""#, r#""op":"get","key":"register-1""#);
         let forgets = forgets.replace(
@@ -72,6 +70,6 @@ mod tests {
         {"client":"a","session":"a","op":"get","key":"several"#,
         );
         let failure = judge(&forgets).unwrap_err();
-        assert!(failure.invariant.contains("depends on"), "{failure}");
+        assert!(failure.invariant.contains("dependencies"), "{failure}");
     }
 }

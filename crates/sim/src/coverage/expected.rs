@@ -1,8 +1,7 @@
-//! The kinds that a batch need not reach, and why. It must reach all others: within [`GATE_SEEDS`]
-//! seeds, or, if they are rare, within [`SOAK_SEEDS`] or [`LONG_SOAK_SEEDS`].
+//! The kinds that a batch need not reach, with reasons. It must reach all others within
+//! [`COMMON_SEEDS`] seeds, or, if they are rare, within [`SOAK_SEEDS`] or [`LONG_SOAK_SEEDS`].
 //!
-//! If a run reaches a kind that is listed as out of reach, that is a complaint too. So a kind
-//! leaves these lists when the simulator learns to reach it.
+//! Reaching a kind that is listed as unreachable is also reported, so that the lists stay current.
 
 use super::Family;
 
@@ -20,34 +19,33 @@ const RAREST: &[(Family, &str, &str)] = &[
     (
         Family::Branches,
         "lost words about copies were asked for again",
-        "a word must be lost that an answer waits for, of an operation that is decided meanwhile",
+        "an acknowledgement that a reply waits for must be lost while its write is resolved",
     ),
     (
         Family::Branches,
         "an operation in the middle of others lacked its predecessor",
-        "a part of a message must be decided before the rest of it comes",
+        "part of a message must be resolved before the rest arrives",
     ),
 ];
 
-/// Kinds that only long batches reach, or that short ones reach so seldom that any change may take
-/// them away.
+/// Kinds that short batches reach so rarely that any change may lose them.
 const RARE: &[(Family, &str, &str)] = &[
     (
         Family::Verdicts,
-        "refused by what was there",
+        "rejected by the current value",
         "its origin must not have seen what the key became meanwhile",
     ),
     (
         Family::Branches,
         "a late message of a higher term made a replica forget its leader, and it kept from voting",
-        "an answer to an election that is over must come late",
+        "a response must arrive after its election is over",
     ),
-    (Family::Mishaps, "a node left", "few worlds have more nodes than replicas, and time for it"),
-    (Family::Mishaps, "a node was lost for good, and removed", "as a node left"),
+    (Family::Mishaps, "a node left", "few worlds have more nodes than replicas, and enough time"),
+    (Family::Mishaps, "a node was permanently lost and removed", "as a node left"),
     (
         Family::Branches,
         "the library did not take proposals at once",
-        "a leader must be asked for writes just when it hands over or is removed",
+        "a leader must receive writes just as it transfers leadership or is removed",
     ),
     (
         Family::Branches,
@@ -62,7 +60,7 @@ const RARE: &[(Family, &str, &str)] = &[
     (
         Family::Branches,
         "a recovered shard went on without a tentative write that nobody has",
-        "a lost majority must have resolved a write whose successor is still held",
+        "the lost quorum must have resolved a write whose successor is still held",
     ),
     (
         Family::Branches,
@@ -79,12 +77,12 @@ const RARE: &[(Family, &str, &str)] = &[
     (
         Family::Messages,
         "directory-wanted",
-        "a node must have lost its replica of the directory with its disk",
+        "a node must have lost its metadata replica with its disk",
     ),
     (Family::Messages, "directory-copy", "as directory-wanted"),
     (
         Family::Mishaps,
-        "a node did not start for want of space",
+        "a node failed to start on a full disk",
         "a machine must lose power while its disk is full",
     ),
     (
@@ -101,22 +99,22 @@ const RARE: &[(Family, &str, &str)] = &[
     (
         Family::Branches,
         "a leader found itself removed and stopped leading",
-        "a leader that hands over must be the leader again when the joint configuration is left",
+        "a leader that transfers leadership must be the leader again when the joint configuration is left",
     ),
     (Family::Mishaps, "write misdirected", "such a write must hit what a later start reads"),
     (
         Family::Events,
         "time stepped",
-        "the clocks of a majority must stay ahead for some seconds; a story of clocks has it",
+        "the clocks of a majority must stay ahead for some seconds; covered by a story in `clocks`",
     ),
     (
         Family::Events,
-        "peer refused",
-        "a consensus message must reach a replica that has forgotten what it answers",
+        "peer rejected",
+        "a consensus message must reach a replica that has lost the state that it refers to",
     ),
     (
         Family::Events,
-        "space ran out for what can wait",
+        "space ran out for background work",
         "a disk must fill up between the driver's report and a snapshot's next piece",
     ),
 ];
@@ -130,13 +128,13 @@ const OUT_OF_REACH: &[(Family, &str, &str)] = &[
     (Family::Events, "state differs", "a failure of the run; `node/tests/quarantine.rs` has it"),
     (Family::Events, "quarantined", "as state differs"),
     (Family::Messages, "subscribers", "no client subscribes; `node/tests/blocking.rs` has it"),
-    (Family::Messages, "changed-keys", "no client keeps copies; `node/tests/changed_keys.rs` has it"),
+    (Family::Messages, "changed-keys", "no client uses client-side caching; `node/tests/changed_keys.rs` has it"),
     (Family::Messages, "admin", "only the server sends it; `cli/tests/e2e/one_address.rs` has it"),
     (Family::Messages, "usage", "random worlds do not report capacity; the stories in `members` do"),
-    (Family::Answers, "Invalid", "the workload asks for nothing invalid"),
-    (Family::Answers, "Level", "the workload asks for no command below its levels"),
+    (Family::Answers, "Invalid", "the workload sends no invalid request"),
+    (Family::Answers, "Level", "the workload sends no command at an unsupported level"),
     (Family::Answers, "Closed", "a node that stops lets its clients finish, and then the connection is gone"),
-    (Family::Answers, "Expired", "a client repeats a number before it has given out 64 others"),
+    (Family::Answers, "Expired", "a client retries a request ID before it has used 64 others"),
     (
         Family::Verdicts,
         "repeated",
@@ -145,13 +143,13 @@ const OUT_OF_REACH: &[(Family, &str, &str)] = &[
     (
         Family::Verdicts,
         "too early",
-        "a leader proposes nothing whose time has not come; `node/tests/arbitration.rs` has it",
+        "a leader proposes nothing before its dependencies; `node/tests/arbitration.rs` has it",
     ),
     (Family::Verdicts, "hints repeated", "as repeated"),
     (
         Family::Branches,
         "an origin took no write, because the shard does not list it",
-        "no node starts on a copy of an old data folder; `node/tests/listed_origins.rs` has it",
+        "no node starts on a clone of an old data directory; `node/tests/listed_origins.rs` has it",
     ),
     (
         Family::Branches,
@@ -166,7 +164,7 @@ const OUT_OF_REACH: &[(Family, &str, &str)] = &[
     (
         Family::Branches,
         "an entry was applied before its predecessor, and did nothing",
-        "a leader accepts a front's writes in their order only",
+        "a leader accepts a coordinator's writes in their order only",
     ),
     (
         Family::Branches,
@@ -184,7 +182,7 @@ pub(super) fn is_out_of_reach(family: Family, name: &str) -> bool {
     reason(OUT_OF_REACH, family, name).is_some() || (family == Family::Operations && !is_asked(name))
 }
 
-/// The complaint about a kind's count after so many seeds, if there is one.
+/// Describes what is wrong with a kind's count after this many seeds, if anything.
 pub(super) fn complaint(family: Family, name: &str, count: u64, seeds: u64) -> Option<&'static str> {
     let enough = if reason(RAREST, family, name).is_some() {
         LONG_SOAK_SEEDS
@@ -194,7 +192,7 @@ pub(super) fn complaint(family: Family, name: &str, count: u64, seeds: u64) -> O
         GATE_SEEDS
     };
     match (is_out_of_reach(family, name), count) {
-        (true, 1..) => Some("was reached, and is listed as out of reach: take it off the list"),
+        (true, 1..) => Some("was reached but is listed as unreachable; remove it from the list"),
         (false, 0) if seeds >= enough => Some("was never reached"),
         _ => None,
     }
@@ -205,7 +203,7 @@ fn is_asked(name: &str) -> bool {
     let Some((kind, level)) = name.rsplit_once(", ") else { return false };
     let is_strong = matches!(level, "linearizable" | "sequential");
     match kind {
-        // `together` makes these of others, which are counted.
+        // `together` builds these from other commands, which are counted.
         "transaction" | "script" => false,
         "blocking pop" | "read of a stream" | "write of a stream" => false,
         "read of a bitmap" | "write of a bitmap" => false,

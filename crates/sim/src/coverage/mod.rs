@@ -1,13 +1,13 @@
-//! Counts what runs have reached, by kinds, and complains of what a batch should have reached and
-//! did not.
+//! Counts what runs have reached, by kind, and reports what a batch should have reached but did
+//! not.
 //!
-//! A batch of seeds that never had a snapshot transfer proves nothing about snapshot transfers. So
-//! everything that has a kind is counted: faults, shapes of partitions, fates of frames, messages,
-//! events, answers, operations by level, verdicts on tentative writes, and branches inside the
-//! protocol (`node::marks`). The matches that name the kinds also make the lists (`kinds`), so none
-//! can be forgotten. `expected` lists the kinds that a batch may miss, with reasons.
+//! A batch without a snapshot transfer proves nothing about snapshot transfers. So the simulator
+//! counts faults, partition shapes, frame outcomes, messages, events, replies, operations by level,
+//! verdicts on tentative writes, and protocol branches (`node::marks`). `kinds` generates the lists
+//! from exhaustive matches, so none can be missed. `expected` lists the kinds that a batch may
+//! miss, with reasons.
 //!
-//! Invariant: counting changes nothing in the run.
+//! Invariant: counting does not change the run.
 
 mod expected;
 mod kinds;
@@ -33,7 +33,7 @@ pub enum Family {
     Faults,
     /// Shapes of the partitions among them.
     Partitions,
-    /// Consequences of disk faults, and what a person does against worse ones.
+    /// Consequences of disk faults, and operator actions.
     Mishaps,
     /// Fates of frames.
     Frames,
@@ -71,11 +71,11 @@ impl Family {
         match self {
             Family::Faults => "faults",
             Family::Partitions => "partitions",
-            Family::Mishaps => "mishaps and remedies",
+            Family::Mishaps => "incidents",
             Family::Frames => "frames",
             Family::Messages => "messages read",
             Family::Events => "events",
-            Family::Answers => "answers",
+            Family::Answers => "replies",
             Family::Operations => "operations",
             Family::Verdicts => "tentative operations in logs",
             Family::Branches => "branches",
@@ -122,7 +122,7 @@ impl Coverage {
         counts[at] += times;
     }
 
-    /// Counts a mishap or a remedy.
+    /// Counts an incident or an operator action.
     pub fn mishap(&mut self, mishap: Mishap) {
         self.count(Family::Mishaps, mishap as usize, 1);
     }
@@ -188,8 +188,8 @@ impl Coverage {
         family.names().into_iter().enumerate().map(|(at, name)| (name, count(at))).collect()
     }
 
-    /// One sentence for each kind that so many seeds should have reached and did not, and for each
-    /// that they reached although it is listed as out of reach.
+    /// One message for each kind that this many seeds should have reached but did not, and for each
+    /// that they reached although it is listed as unreachable.
     pub fn complaints(&self, seeds: u64) -> Vec<String> {
         let mut complaints = Vec::new();
         for family in Family::ALL {
@@ -239,6 +239,6 @@ mod tests {
         assert_eq!(coverage.complaints(u64::MAX).len(), 1);
         assert_eq!(coverage.complaints(20), Vec::<String>::new(), "a few seeds need not see everything");
         coverage.counts[Family::Messages as usize][MessageKind::ReadIndex as usize] = 1;
-        assert_eq!(coverage.complaints(u64::MAX).len(), 2, "what is said to be out of reach was reached");
+        assert_eq!(coverage.complaints(u64::MAX).len(), 2, "a kind listed as unreachable was reached");
     }
 }

@@ -1,11 +1,11 @@
-//! Backups of a running cluster, as `quartet backup` takes them.
+//! Takes backups of a running cluster, as `quartet backup` does.
 //!
-//! All nodes are told to keep their state as of one time, a little ahead. Once some node keeps each
-//! shard, the backup is whole. It becomes a part of the history: a session that reads many keys,
-//! all as of that time. So the judge of `sequential` says whether the backup is one moment of the
-//! whole cluster. Replicas that keep the same shard must keep the same.
+//! All nodes are asked for a point-in-time snapshot slightly in the future. The backup is complete
+//! once some node has captured each shard. It then joins the history as a session that reads many
+//! keys as of that time, so the `sequential` checker verifies that it is consistent across the
+//! cluster. Replicas that capture the same shard must capture the same state.
 //!
-//! Not here: files and how they are fetched (`server::backup`, the command `backup`).
+//! Not here: backup files and their transfer (`server::backup`, the command `backup`).
 
 use crate::coverage::Mishap;
 use crate::world::random::Random;
@@ -26,15 +26,16 @@ use proto::reply::Reply;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// A backup is of so much later, so that all nodes hear of it in time.
+/// How far in the future the backup's timestamp is, so that all nodes receive the request in time.
 const LEAD: Duration = Duration::from_millis(500);
-/// How often the nodes are asked what they keep, in nanoseconds.
+/// How often the nodes are polled for captured shards, in nanoseconds.
 const LOOK_NS: u64 = 200 * MILLISECOND;
-/// After so long a backup is given up, and another one begins later. A clock may have been wrong.
+/// After this long a backup is abandoned, because a clock may have been wrong. Another starts
+/// later.
 const PATIENCE_NS: u64 = 5 * SECOND;
 /// A usual pause between two backups.
 const PAUSE_NS: u64 = 6 * SECOND;
-/// A backup counts as a reader of so many keys.
+/// How many keys of a backup are read into the history.
 const MOST_KEYS: usize = 60;
 
 /// A whole backup.
@@ -61,7 +62,7 @@ pub(crate) struct Backups {
     /// The newest whole one.
     newest: Option<Backup>,
     taken: u64,
-    /// What the readers of the backups have seen.
+    /// The history records of the reads from backups.
     records: Vec<Record>,
 }
 
@@ -71,7 +72,7 @@ impl Backup {
         self.shards.values().map(|(place, kept)| {
             let mut machine = empty_shard(place);
             let slots = kept.content.slots.iter().cloned().collect();
-            assert!(machine.restore(slots, &kept.content.tables), "a node has encoded them");
+            assert!(machine.restore(slots, &kept.content.tables), "a node encoded these tables");
             (place, machine)
         })
     }
@@ -88,7 +89,7 @@ impl Backups {
         self.newest.as_ref()
     }
 
-    /// What the readers of the backups have seen.
+    /// The history records of the reads from backups.
     pub(crate) fn records(&self) -> &[Record] {
         &self.records
     }
@@ -100,7 +101,7 @@ impl Backups {
 }
 
 impl World {
-    /// Begins a backup, or looks how far the nodes are with it.
+    /// Starts a backup, or polls the one in progress.
     pub(crate) fn backs_up(&mut self) {
         let mut wait_ns = LOOK_NS;
         match self.backups.under_way.take() {
@@ -142,7 +143,7 @@ impl World {
         self.backups.under_way = Some(UnderWay { backup, count, begun: self.now(), compared });
     }
 
-    /// Takes what the nodes keep. Returns whether that is all.
+    /// Collects the shards that the nodes have captured. Returns whether the backup is complete.
     fn gather(&self, under_way: &mut UnderWay) -> Result<bool, Failure> {
         let UnderWay { backup, count, compared, .. } = under_way;
         for (node, machine) in self.machines.iter().enumerate() {
@@ -156,7 +157,7 @@ impl World {
                     backup.shards.entry(place.shard).or_insert_with(|| (place.clone(), (**kept).clone()));
                 if first.content.digest() != kept.content.digest() {
                     return Err(Failure::safety(
-                        "all replicas keep the same state for a backup",
+                        "all replicas capture the same state for a backup",
                         format!(
                             "as of {}, shard {}: node {} has applied up to {}, another up to {}",
                             backup.at,
@@ -189,8 +190,8 @@ impl World {
                 continue;
             };
             let Some(shard) = machine.as_shard() else { continue };
-            // The shard also has its part of a transaction over several shards that was committed
-            // by then, though the part was carried out a little later.
+            // The shard also includes its part of a cross-shard transaction that had committed by
+            // then, although that part was applied slightly later.
             let index = under_way.backup.shards[&place.shard].1.point.index;
             let has_late_part = self.judges.may_be_outcome(place.shard.group(), index);
             let as_of = if has_late_part { at.max(shard.state.last()) } else { at };

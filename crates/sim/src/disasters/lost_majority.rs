@@ -1,8 +1,8 @@
-//! A majority of the nodes is lost for good, and the others go on by force, as `quartet recover
-//! --force` orders it.
+//! Permanent quorum loss: a majority of the nodes is lost, and the survivors are recovered as with
+//! `quartet recover --force`.
 //!
-//! Everything had come to rest before. So nothing may be missing, but for shards that none of the
-//! others has.
+//! The cluster was quiescent beforehand, so no data may be missing, except in shards without a
+//! surviving replica.
 
 use super::{until, work};
 use crate::world::cores::Node;
@@ -18,7 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// After so long every leader has noticed that its followers are gone, in nanoseconds.
 const NOTICED_AFTER_NS: u64 = 3 * SECOND;
-/// An order whose effect does not show is given again after so long, in nanoseconds.
+/// A recovery request without visible effect is repeated after this long, in nanoseconds.
 const ASK_AGAIN_NS: u64 = 10 * SECOND;
 
 pub(super) fn strike(world: &mut World, random: &mut Random) {
@@ -34,13 +34,13 @@ pub(super) fn strike(world: &mut World, random: &mut Random) {
         world.end_process(*node, true);
     }
     world.coverage.mishap(Mishap::MajorityLost);
-    // A leader among those that are left does not know at once that it is alone.
+    // A surviving leader does not notice the quorum loss at once.
     world.run_until(world.now().after(NOTICED_AFTER_NS));
-    // Other entries than those of the lost nodes may stand in the same places of the logs.
+    // The logs may now get different entries at indexes that the lost nodes had used.
     let later = world.judges.for_later_clients();
     let before = std::mem::replace(&mut world.judges, later);
     let mut orders = Orders { lost: lost.into_iter().map(id_of).collect(), given: BTreeMap::new() };
-    until(world, "what is left of a cluster goes on by force", |world| orders.give(world));
+    until(world, "forced recovery restores service", |world| orders.give(world));
     check(world, &known);
     if world.failure.is_none() {
         world.backups.forget();
@@ -56,17 +56,17 @@ fn is_led(world: &World, group: GroupId) -> bool {
     views.any(|(id, view, _)| id == group && view.serves)
 }
 
-/// The orders of the person who recovers the cluster.
+/// The operator's recovery requests.
 struct Orders {
     lost: Vec<NodeId>,
-    /// When each was given last.
+    /// When each was last sent.
     given: BTreeMap<GroupId, Instant>,
 }
 
 impl Orders {
-    /// Orders what is possible now. Returns whether every group is led again.
+    /// Sends the requests that are possible now. Returns whether every group has a leader again.
     fn give(&mut self, world: &mut World) -> bool {
-        // A node that only starts again is not lost, and may have what is missing.
+        // A node that is only restarting is not lost, and may have the missing data.
         if world.machines.iter().any(|machine| !machine.is_lost && machine.core().is_none()) {
             return false;
         }
@@ -121,7 +121,7 @@ fn versions(world: &World, nodes: &[usize]) -> BTreeMap<String, u64> {
     names.into_iter().filter_map(|name| Some((name.clone(), version(name)?))).collect()
 }
 
-/// Compares what is left with what was there.
+/// Checks that the survivors still have the versions that they had before.
 fn check(world: &mut World, known: &BTreeMap<String, u64>) {
     let mut missing = None;
     for core in world.machines.iter().filter_map(|machine| machine.core()) {
@@ -133,6 +133,6 @@ fn check(world: &mut World, known: &BTreeMap<String, u64>) {
         }
     }
     if let Some(why) = missing {
-        world.fail(Failure::safety("a recovery by force keeps what a node has", why));
+        world.fail(Failure::safety("forced recovery keeps the survivors' data", why));
     }
 }

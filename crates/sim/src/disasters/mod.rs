@@ -1,11 +1,11 @@
-//! What operators fear, in drawn worlds.
+//! Backup, restore and forced recovery in random worlds.
 //!
-//! In some worlds backups are taken while clients write and nodes fail (`backups`). When everything
-//! has come to rest, some clusters are lost as a whole, and a new one begins with a backup
-//! (`restored`). Others lose a majority of their nodes for good, and the rest goes on by force
-//! (`lost_majority`). New clients then write keys of their own, and are judged as in any run.
+//! Some worlds take backups while clients write and nodes fail (`backups`). Once the cluster is
+//! quiescent, some lose all nodes and restore a new cluster from a backup (`restored`). Others
+//! permanently lose a majority and force recovery (`quorum_loss`). New clients then write their own
+//! keys and are checked as in any run.
 //!
-//! Not here: disks that fail in a cluster that can heal itself (`disk_faults`).
+//! Not here: disk faults that a cluster repairs by itself (`faults::disk`).
 
 mod backups;
 mod lost_majority;
@@ -37,7 +37,7 @@ pub enum Disaster {
     MajorityLost,
 }
 
-/// What a world has of all this.
+/// The disaster parameters of a world.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DisasterParams {
     /// Whether backups are taken while clients write.
@@ -47,7 +47,7 @@ pub struct DisasterParams {
 }
 
 impl DisasterParams {
-    /// Nothing of it.
+    /// No backups and no disaster.
     pub const NONE: DisasterParams = DisasterParams { has_backups: false, at_end: Disaster::None };
 
     /// Draws them for a cluster of so many nodes.
@@ -73,7 +73,7 @@ impl fmt::Display for DisasterParams {
     }
 }
 
-/// Brings the disaster of a world about, if it has one. Whatever goes wrong then fails the world.
+/// Runs the world's disaster, if it has one. Any failure in it fails the run.
 pub(crate) fn strike(world: &mut World) {
     let mut random = Random::new(world.params.seed).fork("disaster", world.params.left.variant);
     match world.params.disasters.at_end {
@@ -83,12 +83,12 @@ pub(crate) fn strike(world: &mut World) {
     }
 }
 
-/// Lets the world go on until this is true, and fails it if that takes too long.
+/// Runs the world until the condition holds, and fails it on timeout.
 fn until(world: &mut World, invariant: &'static str, mut is_true: impl FnMut(&mut World) -> bool) {
     let end = world.now().after(PATIENCE_NS);
     while world.failure.is_none() && !is_true(world) {
         if world.now() >= end {
-            return world.fail(Failure::liveness(invariant, "not after a minute"));
+            return world.fail(Failure::liveness(invariant, "timed out after one minute"));
         }
         world.run_until(world.next_look().after(100 * MILLISECOND));
     }
@@ -114,7 +114,7 @@ fn work(world: &mut World, random: &Random) {
     world.run_until(world.now().after(WORK_NS));
     world.workload.close();
     all_go_on(world);
-    until(world, "clients get their answers after a disaster", |world| {
+    until(world, "clients receive their replies after a disaster", |world| {
         world.workload.is_done() && world.workload.acknowledged().all(|dot| world.judges.knows(dot))
     });
     if world.failure.is_none()

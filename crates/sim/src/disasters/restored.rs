@@ -1,7 +1,7 @@
-//! All nodes are lost, and a new cluster begins with the newest backup.
+//! All nodes are lost, and a new cluster is restored from the newest backup.
 //!
-//! It has one node and another number of shards. It must have what the backup has, key by key, and
-//! still have that when new clients have written and the node has crashed.
+//! The new cluster has one node and a different number of shards. It must contain every key of the
+//! backup, also after new clients have written and the node has crashed.
 
 use super::backups::Backup;
 use super::{DisasterParams, until, work};
@@ -26,7 +26,7 @@ use std::collections::BTreeSet;
 use std::convert::Infallible;
 use storage::log::SegmentSizes;
 
-const INVARIANT: &str = "a restored cluster has what the backup has";
+const INVARIANT: &str = "a restored cluster contains the backup's data";
 
 pub(super) fn strike(world: &mut World, random: &mut Random) {
     let Some(backup) = world.backups.newest().cloned() else { return };
@@ -59,7 +59,7 @@ pub(super) fn strike(world: &mut World, random: &mut Random) {
     #[cfg(not(feature = "planted"))]
     let planted = Planted::Nothing;
     if let Err(why) = restore(&backup, &mut disk, set, &params, planted) {
-        return world.fail(Failure::safety("a backup becomes a cluster", why));
+        return world.fail(Failure::safety("a backup can be restored", why));
     }
     let mut new = World::begin(params, TraceParams::default(), world.now());
     new.machines[0].disk = disk;
@@ -107,7 +107,7 @@ fn is_served(world: &World) -> bool {
     world.machines[0].core().is_some_and(|core| core.is_ready())
 }
 
-/// Compares the state of the only node with the backup, but for keys that time has removed.
+/// Compares the state of the only node with the backup, except for keys with a TTL.
 fn has_all(new: &mut World, backup: &Backup) {
     let Some(core) = new.machines[0].core() else { return };
     let mut missing = None;

@@ -1,14 +1,13 @@
-//! Disks that lose or change what was synced, and the operator who then does what the node's error
-//! message asks for.
+//! Disk faults that lose or corrupt fsynced data, and the operator who then follows the node's
+//! error message.
 //!
-//! A machine is *hurt* from the damage until all its replicas are whole again. At most a minority
-//! of every group's replicas may be hurt at a time: more would lose data, whatever the program
-//! does. For the same reason no node loses data while it holds unresolved tentative writes. Those
-//! that only it held would rightly be gone.
+//! A machine is *damaged* from the fault until all its replicas are rebuilt. At most a minority of
+//! each group's replicas may be damaged at a time, because more would lose data in any
+//! implementation. For the same reason no node loses data while it holds unresolved tentative
+//! writes, of which it may have the only copy.
 //!
-//! Bits flip anywhere but in the small files that name the node, and in the newest batch of the
-//! log. With nothing behind it, a batch that was damaged and one that a crash tore look alike
-//! (`docs/operations/disks.md`).
+//! Bits flip anywhere except in the node's identity files and in the newest WAL batch. With nothing
+//! after it, a corrupt batch cannot be distinguished from a torn one (`docs/operations/disks.md`).
 
 use crate::coverage::Mishap;
 use crate::faults::Kind;
@@ -21,9 +20,9 @@ use storage::disk::Disk;
 use storage::folder::{self, Folder, Phase};
 
 impl World {
-    /// Cuts a machine's power, and takes all data or some bits from its disk. Does nothing if too
-    /// many machines are hurt already, or if this node is being rebuilt or holds unresolved
-    /// tentative writes.
+    /// Cuts a machine's power, and erases its data or flips some bits. Does nothing if too many
+    /// machines are already damaged, or if this node is being rebuilt or holds unresolved tentative
+    /// writes.
     pub(crate) fn hurt_disk(&mut self, node: usize, kind: Kind, length_ns: u64) {
         if !self.may_hurt(node) {
             return;
@@ -46,10 +45,9 @@ impl World {
         }
     }
 
-    /// Sends the next batch of a machine's log to a wrong place on its disk. That shows only after
-    /// the next start, so the machine loses power, half a second later at the earliest. Only worlds
-    /// without weak levels have this: tentative writes that the node takes until then would be lost
-    /// with its memory.
+    /// Writes a machine's next WAL batch to the wrong offset. That only shows after a restart, so
+    /// the machine loses power at least half a second later. Only worlds without weak levels have
+    /// this fault, because tentative writes accepted until then would be lost.
     pub(crate) fn misdirect(&mut self, node: usize, length_ns: u64) {
         self.look_for_the_healed();
         let (hurt, has_all_copies) = (self.hurt(), self.has_all_copies());
@@ -81,7 +79,7 @@ impl World {
         self.machines.iter().filter(|machine| machine.is_hurt).count()
     }
 
-    /// Ends the state *hurt* of each machine whose replicas are all whole again.
+    /// Clears the *damaged* flag of each machine whose replicas are all rebuilt.
     pub(crate) fn look_for_the_healed(&mut self) {
         for machine in self.machines.iter_mut().filter(|machine| !machine.is_lost) {
             machine.is_hurt &= machine.is_misdirected
@@ -89,8 +87,8 @@ impl World {
         }
     }
 
-    /// The node has refused to start on its damaged folder. Its operator runs `quartet rebuild` and
-    /// starts it again. One time in four the machine loses power meanwhile.
+    /// The node failed to start on its damaged data directory. The operator runs `quartet rebuild`
+    /// and restarts it. One time in four the machine loses power during the command.
     pub(crate) fn rebuild(&mut self, node: usize) {
         let machine = &mut self.machines[node];
         machine.is_misdirected = false;
@@ -103,13 +101,13 @@ impl World {
         self.coverage.mishap(Mishap::FolderEmptied);
         self.note(node, "emptied", || if is_cut_short { "in part" } else { "" }.to_owned());
         if let Err(why) = emptied {
-            self.fail(Failure::safety("a folder can be emptied", why));
+            self.fail(Failure::safety("a data directory can be emptied", why));
         }
         self.start_after(node, 50 * MILLISECOND);
     }
 }
 
-/// Does to a folder what `quartet rebuild` does.
+/// Empties a data directory as `quartet rebuild` does.
 pub(crate) fn empty(disk: &mut SimDisk, drawn: u64, is_cut_short: bool) -> Result<(), String> {
     let known = folder::load(disk).map_err(|error| error.to_string())?.unwrap_or(Folder::FIRST);
     let emptied = known.emptied(drawn);
@@ -129,7 +127,7 @@ pub(crate) fn empty(disk: &mut SimDisk, drawn: u64, is_cut_short: bool) -> Resul
     steps().map_err(|error: storage::disk::DiskError| error.to_string())
 }
 
-/// Removes everything but the small files that name the node.
+/// Removes everything except the node's identity files.
 pub(crate) fn lose(disk: &mut SimDisk) -> Result<(), storage::disk::DiskError> {
     for file in folder::to_set_aside(disk)? {
         disk.remove(&file)?;
@@ -137,7 +135,7 @@ pub(crate) fn lose(disk: &mut SimDisk) -> Result<(), storage::disk::DiskError> {
     disk.sync_folder()
 }
 
-/// Flips up to three bits. Returns their places.
+/// Flips up to three bits. Returns their locations.
 fn flip(disk: &mut SimDisk, random: &mut Random) -> Vec<String> {
     let mut files = folder::to_set_aside(disk).unwrap_or_default();
     files.retain(|file| !disk.pages(file).is_empty());

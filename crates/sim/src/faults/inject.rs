@@ -1,8 +1,8 @@
-//! Carries out the plan of faults: does the damage, and plans its end.
+//! Injects the planned faults and schedules their end.
 //!
-//! Invariant: whatever a fault takes away comes back, by an event or a time that is fixed when it
-//! is taken: a process that ended starts again, a cut heals, a pause ends. Only a wall clock that
-//! jumped stays as it is until the liveness phase.
+//! Invariant: the end of every fault is fixed when it begins: a crashed process restarts, a
+//! partition heals, a pause ends. The exception is a wall clock jump, which lasts until the
+//! liveness phase.
 
 use crate::faults::{Fault, Kind, Victim};
 use crate::world::machine::Program;
@@ -11,14 +11,16 @@ use crate::world::schedule::{MILLISECOND, SECOND};
 use crate::world::{Ending, Event, World};
 use node::io::Input;
 
-/// How long an origin that died of its answer stays down at least, in nanoseconds.
+/// The minimum downtime of an origin that crashes after replying, in nanoseconds.
 const BACK_AT_ONCE_NS: u64 = 20 * MILLISECOND;
-/// How far behind its wall clock may then be, in milliseconds: less than peers accept.
+/// How far behind its wall clock may then be, in milliseconds. This is within the offset that peers
+/// accept.
 const MOST_BEHIND_MS: i64 = 480;
 
-/// A sleeping leader is cut off within so long, in nanoseconds: about as long as an election takes.
+/// A paused leader is isolated within this time, in nanoseconds: about as long as an election
+/// takes.
 const EARLY_NS: u64 = 500 * MILLISECOND;
-/// For so long the frames of a candidate whose voter died vanish, in nanoseconds: several
+/// How long a candidate's frames are dropped after its voter crashes, in nanoseconds: several
 /// elections.
 const UNHEARD_NS: u64 = 1_500 * MILLISECOND;
 
@@ -91,8 +93,8 @@ impl World {
             Kind::LateVotes => self.trouble.delay_votes(now.after((4 * fault.length_ns).min(10 * SECOND))),
             Kind::ReplicaMoves => crate::faults::replica_moves::move_replica(self, fault.detail),
             Kind::VoterDies => {
-                // The leader is back soon. It may then stand for election in the same term as
-                // another candidate, and ask the same voters.
+                // The leader restarts soon. It may then campaign in the same term as another
+                // candidate, and ask the same voters.
                 let leader = self.victim(Victim::Leader);
                 for node in (0..self.nodes()).filter(|node| *node != leader) {
                     self.machines[node].dies_of_votes = true;
@@ -174,7 +176,7 @@ impl World {
                 clocks.jump_wall(by_ms - clocks.wall_offset_ms());
                 self.schedule.after(2 * fault.length_ns, Event::FaultEnds(Ending::ClockMended(victim)));
             }
-            // Only a majority of right clocks can tell a wrong one.
+            // Detecting a wrong clock takes a majority of correct ones.
             Kind::WallHoursOff if self.machines.iter().filter(|machine| !machine.is_outside).count() < 3 => {}
             Kind::WallHoursOff => {
                 // One clock at a time: if one is off already, that one jumps again.
@@ -184,8 +186,8 @@ impl World {
                 let by_ms = if (fault.detail >> 8).is_multiple_of(2) { hours } else { -hours } * 3_600_000;
                 let clocks = &mut self.machines[victim].clocks;
                 clocks.jump_wall(by_ms - clocks.wall_offset_ms());
-                // Some last a moment. Others last longer than the nodes would need to follow if a
-                // majority's clocks were off.
+                // Some are brief. Others last longer than the nodes would take to follow a majority
+                // of wrong clocks.
                 let length_ns = fault.length_ns * (1 + (fault.detail >> 16) % 6);
                 self.schedule.after(length_ns, Event::FaultEnds(Ending::ClockMended(victim)));
             }
@@ -219,8 +221,8 @@ impl World {
         self.trace.add(self.schedule.now(), None, "over", &[], || format!("{ending:?}"));
     }
 
-    /// A client has the answer of this process to a tentative write. If the plan has chosen this
-    /// machine, it loses power now.
+    /// Called when a client receives this process's reply to a tentative write. If the plan
+    /// selected this machine, it loses power now.
     pub(crate) fn origin_dies(&mut self, node: usize, number: u64) {
         let machine = &mut self.machines[node];
         if machine.process(number).is_none() {
@@ -231,7 +233,7 @@ impl World {
                 // A machine's clock loses a little while the power is off.
                 machine.clocks.jump_wall(-MOST_BEHIND_MS / 2);
             }
-            self.note(node, "dies", || "with what it has answered".to_owned());
+            self.note(node, "dies", || "after replying".to_owned());
             self.crash_for(node, true, length_ns);
         }
     }
@@ -239,7 +241,7 @@ impl World {
     /// A voter that the plan has chosen has granted its vote, and loses power now.
     pub(crate) fn voter_dies(&mut self, node: usize, candidate: usize) {
         self.note(node, "dies", || "having voted".to_owned());
-        // The candidate's frames vanish for a while, so that other nodes stand for election too.
+        // The candidate's frames are dropped for a while, so that other nodes campaign too.
         self.trouble.mute(candidate, self.schedule.now().after(UNHEARD_NS));
         let length_ns = self.random.between(1, 50) * MILLISECOND;
         self.crash_for(node, true, length_ns);
@@ -266,8 +268,8 @@ impl World {
         }
     }
 
-    /// Stops the process for so long: at once, or after its next read under a lease and before the
-    /// answer. It may have read the clock just before it stops.
+    /// Pauses the process, either at once or between its next lease read and the reply. It may have
+    /// read the clock just before the pause.
     fn pause(&mut self, node: usize, length_ns: u64, detail: u64) {
         let now = self.now();
         let machine = &mut self.machines[node];

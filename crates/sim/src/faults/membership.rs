@@ -1,13 +1,13 @@
-//! Nodes that join, leave and are lost for good, and the operator who sees to it.
+//! Nodes that join, leave or are permanently lost, and the simulated operator who manages them.
 //!
-//! In some worlds only a part of the nodes found the cluster. The others join while clients write.
-//! So a cluster grows from one node to three and more. Then nodes may leave: the operator drains
-//! one, removes it, and stops it. Or its machine is gone, and the operator removes it by force.
+//! In some worlds only some of the nodes bootstrap the cluster, and the others join while clients
+//! write, so a cluster grows from one node to three or more. Nodes may then leave: the operator
+//! drains, removes and stops one, or removes it by force if its machine is lost.
 //!
-//! The operator looks at the cluster about twice a second and does the next thing. What was begun
-//! before the healing must come to its end after it.
+//! The operator polls the cluster about twice a second and takes the next step. A change that began
+//! before healing must complete after it.
 //!
-//! Invariant: nodes join one after the other, so node number `n` (from 0) gets the id `n + 1`.
+//! Invariant: nodes join one at a time, so node number `n` (from 0) gets the id `n + 1`.
 
 use crate::world::cores::Node;
 use crate::coverage::Mishap;
@@ -26,17 +26,17 @@ use proto::ids::{Incarnation, LogIndex, NodeId};
 use std::fmt;
 use storage::identity::Identity;
 
-/// How nodes come and go in a world.
+/// The membership changes of a world.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct MemberParams {
-    /// So many of the nodes join later. The others found the cluster.
+    /// How many nodes join later. The others bootstrap the cluster.
     pub newcomers: usize,
     /// So many leave, or are lost.
     pub leavers: usize,
 }
 
 impl MemberParams {
-    /// Draws them for a world that is drawn otherwise.
+    /// Draws them, given the world's other parameters.
     pub fn draw(random: &mut Random, params: &Params) -> MemberParams {
         let may = params.moves.is_on && params.nodes >= 3 && params.disasters.at_end == Disaster::None;
         if !may || !random.chance(1, 3) {
@@ -53,7 +53,7 @@ impl fmt::Display for MemberParams {
         if *self == MemberParams::default() {
             return Ok(());
         }
-        write!(f, ", {} nodes join later, {} go", self.newcomers, self.leavers)
+        write!(f, ", {} nodes join later, {} leave", self.newcomers, self.leavers)
     }
 }
 
@@ -61,13 +61,13 @@ impl fmt::Display for MemberParams {
 #[derive(Debug)]
 pub(crate) struct Operator {
     random: Random,
-    /// When the next node joins, or goes.
+    /// When the next node joins or leaves.
     next: Instant,
-    /// The operator lets about a quarter of this pass between two nodes, in nanoseconds.
+    /// The operator waits up to a quarter of this between two nodes, in nanoseconds.
     length_ns: u64,
-    /// How many nodes are still to go.
+    /// How many nodes have yet to leave.
     leavers: usize,
-    /// The node that is going.
+    /// The node that is leaving.
     going: Option<usize>,
 }
 
@@ -79,13 +79,13 @@ impl Operator {
         Operator { random, next, length_ns, leavers: params.members.leavers, going: None }
     }
 
-    /// What is not done yet.
+    /// The node whose removal is in progress.
     pub(crate) fn is_busy_with(&self) -> Option<usize> {
         self.going
     }
 }
 
-/// Gives the empty disk of a newcomer its identity and a copy of the directory.
+/// Writes the identity and a copy of the cluster metadata to the empty disk of a joining node.
 pub(crate) fn store_welcome(
     disk: &mut SimDisk,
     set: FoundingSet,
@@ -97,8 +97,8 @@ pub(crate) fn store_welcome(
     let founding = StoredFounding { set, founded: true }.encode();
     let identity = Identity { cluster, node, incarnation: Incarnation(0), cores: 1, founding };
     let copy = storage::directory_copy::store_ops(index, &directory.encode());
-    storage::identity::store(disk, &identity).expect("a new disk takes files");
-    storage::disk::run(disk, &copy).expect("a new disk takes files");
+    storage::identity::store(disk, &identity).expect("a new disk is writable");
+    storage::disk::run(disk, &copy).expect("a new disk is writable");
 }
 
 impl World {
@@ -113,7 +113,7 @@ impl World {
         }
     }
 
-    /// The operator looks at the cluster.
+    /// Polls the cluster and takes the operator's next step.
     pub(crate) fn operator_looks(&mut self) {
         let span_ns = self.operator.random.between(300, 700) * MILLISECOND;
         self.schedule.after(span_ns, Event::OperatorLooks);
@@ -139,15 +139,16 @@ impl World {
         }
     }
 
-    /// Lets a node join: the directory admits it, and it gets its identity and a copy.
+    /// Adds a node: the metadata group admits it, and it receives its identity and the cluster
+    /// metadata.
     fn joins(&mut self, node: usize, asked: usize, index: LogIndex, directory: &DirectoryState) {
         let newcomer = founders::founder(node);
         let Some(id) = directory.admitted(newcomer.id) else {
             return self.enqueue(asked, Input::Change { change: Change::Admit { newcomer } });
         };
         if id != id_of(node) {
-            let what = format!("the newcomer {node} got the id {id}");
-            return self.fail(Failure::safety("ids are given out once and in order", what));
+            let what = format!("joining node {node} got the id {id}");
+            return self.fail(Failure::safety("node ids are assigned once and in order", what));
         }
         let set = self.machines[asked].core().expect("it serves").first().founding().clone();
         let machine = &mut self.machines[node];
@@ -165,8 +166,8 @@ impl World {
         self.operator.next = self.now().after(span_ns);
     }
 
-    /// Chooses the next node that goes. Half of them are lost with their disks at once, if the
-    /// cluster can bear that.
+    /// Chooses the next node to leave. Half of them are lost with their disks at once, if the
+    /// cluster can tolerate that.
     fn chooses_leaver(&mut self, directory: &DirectoryState) {
         self.waits();
         if directory.members.len() <= self.params.replicas.max(1) {
@@ -190,12 +191,13 @@ impl World {
         }
     }
 
-    /// Does the next thing for a node that goes.
+    /// Takes the next step of removing a node.
     fn goes(&mut self, node: usize, asked: usize, directory: &DirectoryState) {
         let id = id_of(node);
         let is_lost = self.machines[node].is_lost;
         let is_member = directory.members.contains_key(&id);
-        // It may still hold what only it has, such as hints, and with a replica it takes more.
+        // It may still hold the only copy of some writes, such as hints, and it accepts more while
+        // it has a replica.
         let is_empty = |core: &Node| core.undecided() == 0 && core.views().next().is_none();
         let holds_nothing = self.machines[node].core().is_some_and(is_empty);
         if !is_member && (is_lost || holds_nothing) {
@@ -221,8 +223,8 @@ impl World {
         self.enqueue(asked, Input::Change { change });
     }
 
-    /// Whether every group has all its copies, as far as a node knows. In a cluster that grows, the
-    /// only copy must not be lost.
+    /// Whether every group is fully replicated according to the newest metadata. A growing cluster
+    /// must not lose its only replica.
     pub(crate) fn has_all_copies(&self) -> bool {
         let copies = self
             .machines

@@ -1,9 +1,13 @@
-//! The plan of one run's faults: their kinds, times, lengths and victims.
+//! Faults. This file draws the plan of a run: the kind, time, length and victim of each fault.
+//! Faults are drawn in sequence, each after a calm interval, and may overlap.
 //!
-//! Faults are drawn one after the other: a calm span, a kind out of those that this run has, a
-//! length, a victim. Only the drawing is here; `inject` does the damage. Faults may overlap.
+//! * `inject`: carries out the plan.
+//! * `disk`: lost, corrupt and misdirected data.
+//! * `silent_links`: link faults that neither end is notified of.
+//! * `membership`: nodes that join, leave or are lost. `replica_moves`: replicas that move between
+//!   nodes.
 //!
-//! Invariant: every fault is drawn with its length, so no run can have a fault without an end.
+//! Invariant: every fault is drawn with its length, so every fault ends.
 
 pub(crate) mod disk;
 pub(crate) mod inject;
@@ -20,9 +24,9 @@ use crate::world::schedule::{MILLISECOND, SECOND};
 pub enum Kind {
     /// The machine loses power. Unsynced writes are kept or lost, and it starts again later.
     PowerLoss,
-    /// The process dies and its machine lives on, with the page cache.
+    /// The process is killed. The machine and its page cache survive.
     Kill,
-    /// The machine loses power while its driver carries out the outputs of a drain.
+    /// The machine loses power while its driver carries out the outputs of a flush.
     PowerLossAmongOutputs,
     /// All machines lose power at once.
     PowerLossOfAll,
@@ -34,22 +38,21 @@ pub enum Kind {
     LossStorm,
     /// All latencies are many times as long.
     SlowNetwork,
-    /// A node takes no step for a while, then takes in everything at once.
+    /// A node pauses for a while, then processes all pending inputs at once.
     Pause,
-    /// A node is stopped in good order and started again.
+    /// A node is stopped gracefully and restarted.
     GracefulStop,
     /// A node's disk is many times as slow.
     SlowDisk,
     /// A node's wall clock is set forward or back.
     ClockJump,
-    /// A node reaches no other node for long, while its clients go on.
+    /// A node is isolated for a long time while its clients keep sending requests.
     CutOff,
     /// A node loses power right after it has answered a write that perhaps no other node has.
     OriginDies,
     /// A node's disk is so slow that its replicas apply far behind the others.
     LateReplica,
-    /// A machine comes back without the data on its disk, but for the small files that name the
-    /// node.
+    /// A machine restarts with all data lost except the node's identity files.
     LostDisk,
     /// Bits on a disk flip while its machine is down.
     FlippedBits,
@@ -72,25 +75,24 @@ pub enum Kind {
     /// A node's wall clock is set further ahead than its peers accept, until the operator corrects
     /// it.
     WallFarAhead,
-    /// One node's wall clock is hours or years off, ahead or behind, for a while. Only worlds that
-    /// are aimed at wrong clocks have this.
+    /// One node's wall clock is temporarily hours or years ahead or behind. Only the aim
+    /// `wrong-clocks` has this fault.
     WallHoursOff,
-    /// The process dies while its driver carries out the outputs of a drain. Its machine lives on.
+    /// The process is killed while its driver carries out the outputs of a flush.
     KillAmongOutputs,
-    /// A leader takes no step for longer than an election takes, and is cut off from the others
-    /// when it goes on.
+    /// A leader pauses for longer than an election takes, and is isolated when it resumes.
     WakesCutOff,
     /// Nodes lose power right after they have granted a vote, and are back at once. The candidate's
     /// frames vanish for a while.
     VoterDies,
     /// Requests for votes come late.
     LateVotes,
-    /// The directory is told to move a replica to another node, whatever the planner wants.
+    /// The metadata group is asked to move a replica to another node, regardless of the planner.
     ReplicaMoves,
 }
 
 impl Kind {
-    /// Faults of disks other than slowness. Some cost a node its memory (`forgets`).
+    /// Disk faults other than slowness. Some lose durable state (`forgets`).
     pub const DISK: [Kind; 6] = [
         Kind::LostDisk,
         Kind::FlippedBits,
@@ -100,7 +102,7 @@ impl Kind {
         Kind::Stall,
     ];
 
-    /// Whether the fault costs a node its memory. Then groups need three replicas at least.
+    /// Whether the fault loses durable state. Groups then need at least three replicas.
     pub fn forgets(self) -> bool {
         matches!(self, Kind::LostDisk | Kind::FlippedBits | Kind::MisdirectedWrite)
     }
@@ -124,8 +126,8 @@ impl Kind {
         Kind::ClockJump,
     ];
 
-    /// The kinds that were added later. They are drawn from a stream of their own, so that the
-    /// worlds of older seeds keep the kinds that they had.
+    /// Further kinds, drawn from a separate random stream so that they do not affect the draws from
+    /// `ALL`.
     pub const LATER: [Kind; 9] = [
         Kind::Clog,
         Kind::HalfDead,
@@ -171,8 +173,7 @@ impl FaultParams {
     }
 }
 
-/// Draws the disk faults of a run. Half of the runs have none. The stream is one of its own, so
-/// these runs are what they were before there were disk faults.
+/// Draws the disk faults of a run from a separate random stream. Half of the runs have none.
 pub fn draw_of_disks(random: &mut Random, replicas: usize) -> Vec<Kind> {
     let mut kinds: Vec<Kind> = Kind::DISK.to_vec();
     kinds.retain(|kind| replicas >= 3 || !kind.forgets());
@@ -214,7 +215,7 @@ pub struct Fault {
     pub shape: Shape,
     /// How long it lasts, in nanoseconds.
     pub length_ns: u64,
-    /// A number for whatever else the kind needs.
+    /// A random number for any other parameter that the kind needs.
     pub detail: u64,
 }
 
@@ -242,8 +243,8 @@ impl Plan {
         let kind = self.first.pop().unwrap_or_else(|| *random.pick(&self.params.kinds));
         let victim =
             if random.chance(1, 2) { Victim::Leader } else { Victim::Node(random.index(self.nodes)) };
-        // This process is back before another leader is elected. If it has forgotten a promise,
-        // that shows at once.
+        // The process restarts before another leader is elected, which exposes a lost vote or
+        // acknowledgement at once.
         let is_back_at_once =
             matches!(kind, Kind::PowerLoss | Kind::Kill | Kind::PowerLossOfAll) && random.chance(1, 3);
         let length_ns = if is_back_at_once {

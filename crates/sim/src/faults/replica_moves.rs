@@ -1,8 +1,8 @@
-//! Replicas that come and go in a simulated world.
+//! Replica moves in a simulated world.
 //!
-//! In half of the worlds the cluster plans such changes by itself, and at random moments it is told
-//! to move some replica to some node, also back to one that had it. Not here: what the cores make
-//! of it (`node::group::membership`).
+//! In half of the worlds the cluster plans moves by itself, and is also asked at random times to
+//! move a replica to another node, possibly one that had it before. Not here: how the cores carry
+//! out a move (`node::group::membership`).
 
 use crate::world::random::Random;
 use crate::world::schedule::SECOND;
@@ -13,10 +13,10 @@ use node::io::Input;
 use proto::ids::{GroupId, NodeId, ReplicaId};
 use std::fmt;
 
-/// How replicas come and go in a world.
+/// The replica move parameters of a world.
 #[derive(Clone, Copy, Debug)]
 pub struct MoveParams {
-    /// Whether they do at all.
+    /// Whether replicas move at all.
     pub is_on: bool,
     /// After so long the replicas of a silent node are replaced, in nanoseconds.
     pub replace_after_ns: u64,
@@ -38,8 +38,8 @@ impl fmt::Display for MoveParams {
     }
 }
 
-/// The change that moves a group's replica from one node to another. `None` if there is none on the
-/// first, or one on the second, or a change is under way.
+/// The change that moves a group's replica between two nodes. `None` if the source has no replica,
+/// the target already has one, or a change is in progress.
 pub(crate) fn exchange(group: GroupId, placement: &Placement, from: NodeId, to: NodeId) -> Option<Change> {
     let leaving = placement.now.on(from)?;
     if placement.next.is_some() || placement.now.on(to).is_some() {
@@ -54,7 +54,7 @@ pub(crate) fn exchange(group: GroupId, placement: &Placement, from: NodeId, to: 
     })
 }
 
-/// Tells a node that some replica is to move. `detail` decides which.
+/// Asks a node to move a replica. `detail` selects which.
 pub(crate) fn move_replica(world: &mut World, detail: u64) {
     let pick = |count: usize, bits: u32| (detail.rotate_right(bits) % count.max(1) as u64) as usize;
     let serving: Vec<usize> =

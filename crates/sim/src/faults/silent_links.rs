@@ -1,12 +1,11 @@
-//! Faults of links that neither end gets a notice of: frames that are held up and come in a burst,
-//! frames that vanish though the link is up, and requests for votes that come late.
+//! Link faults that neither end is notified of: frames that are delayed and arrive in a burst,
+//! frames that are dropped while the link is up, and late vote requests.
 //!
-//! `network` has the cuts, which both ends notice after a while. Here a node meets nothing but
-//! silence, or a flood. Real causes are a full queue in a switch, a connection that is only half
-//! dead, or a process that reads slowly.
+//! Unlike the partitions in `world::network`, these appear to a node only as silence or a flood.
+//! Real causes are a full queue in a switch, a half-open connection, or a slow reader.
 //!
-//! Invariant: frames that are held up arrive right after the fault's time is over. Not here: which
-//! node is hit and for how long (`inject`).
+//! Invariant: delayed frames arrive right after the fault ends. Not here: the choice of node and
+//! duration (`inject`).
 
 use crate::coverage::FrameFate;
 use crate::trace::describe;
@@ -24,7 +23,8 @@ pub struct Trouble {
     nodes: usize,
     /// For each direction, until when frames are held up.
     clogged: Vec<Instant>,
-    /// When the last clog lets its frames go. Those on their way stay so when everything is mended.
+    /// When the last clog releases its frames. Healing does not change the arrival time of frames
+    /// in flight.
     pub unclogged_at: Instant,
     /// For each direction, until when frames vanish.
     swallowed: Vec<Instant>,
@@ -47,25 +47,25 @@ impl Trouble {
         }
     }
 
-    /// Holds up, until then, the frames from a node to some of the others, or from them to it.
+    /// Delays frames between a node and some of the others, in one direction, until the given time.
     pub fn clog(&mut self, node: usize, until: Instant) {
         let directions = self.some_directions(node);
         directions.into_iter().for_each(|at| self.clogged[at] = until);
         self.unclogged_at = self.unclogged_at.max(until);
     }
 
-    /// Lets vanish, until then, the frames from a node to some of the others, or from them to it.
+    /// Drops frames between a node and some of the others, in one direction, until the given time.
     pub fn swallow(&mut self, node: usize, until: Instant) {
         let directions = self.some_directions(node);
         directions.into_iter().for_each(|at| self.swallowed[at] = until);
     }
 
-    /// Lets vanish, until then, all frames from a node.
+    /// Drops all frames from a node until the given time.
     pub fn mute(&mut self, node: usize, until: Instant) {
         self.swallowed[node * self.nodes..(node + 1) * self.nodes].fill(until);
     }
 
-    /// Lets requests for votes come late until then.
+    /// Delays vote requests until the given time.
     pub fn delay_votes(&mut self, until: Instant) {
         self.late_votes = until;
     }
@@ -87,8 +87,8 @@ impl Trouble {
         others.iter().take(count).map(direction).collect()
     }
 
-    /// Decides the fate of a frame that the network would deliver after these delays, and changes
-    /// the delays.
+    /// Applies the active faults to a frame by changing its delivery delays. Returns the outcome if
+    /// it was dropped or clogged.
     pub fn meddle(
         &mut self,
         from: usize,
@@ -109,8 +109,7 @@ impl Trouble {
         }
         let until = self.clogged[direction];
         if now < until && !deliveries.is_empty() {
-            // The frames keep their order, as in a queue. Each waits as much longer as the queue
-            // stands still.
+            // The frames keep their order, as in a blocked queue.
             let wait_ns = until.0 - now.0;
             for delay_ns in deliveries.iter_mut() {
                 *delay_ns = wait_ns + *delay_ns / 64;

@@ -1,15 +1,15 @@
-//! Aimed worlds. Some mistakes show only where several rare things come together, and a seed that
-//! draws each of them by itself hardly ever draws them all.
+//! Aims bias a world towards one class of bugs. Some bugs need several rare conditions at once,
+//! which independent draws almost never produce.
 //!
-//! Five seeds in ten are aimed, each in one direction. An aim changes a few parameters of a drawn
-//! world and leaves the rest to chance. It is not made for any particular bug. The planted bugs
-//! (`docs/internals/simulator.md`) have shown what is needed:
+//! Half of the seeds have an aim. It changes a few parameters and leaves the rest random, and does
+//! not target a specific bug. The planted bugs (`docs/internals/simulator.md`) show why aims are
+//! needed:
 //!
-//! * A vote that is counted twice does no harm unless two candidates stand in the same term.
-//! * A deposed leader does no harm unless a client asks it.
-//! * A clock that is behind does no harm unless a session comes from a node whose clock is ahead.
+//! * A vote that is counted twice is harmless unless two candidates campaign in the same term.
+//! * A deposed leader is harmless unless a client sends it a request.
+//! * A slow clock is harmless unless a session arrives from a node whose clock is ahead.
 //!
-//! Invariant: an aim is drawn from a stream of its own.
+//! Invariant: the aim is drawn from a separate random stream.
 
 use crate::disasters::{Disaster, DisasterParams};
 use crate::faults::Kind;
@@ -32,18 +32,18 @@ pub enum Aim {
     StaleLeaders,
     /// Many replicas, and links that are broken in part for long.
     PartialCuts,
-    /// Leases of leaders that sleep, are deposed, hand over leadership and start again. Clocks
-    /// drift, and frames are relayed around broken links.
+    /// Leases of leaders that pause, are deposed, transfer leadership and restart. Clocks drift,
+    /// and frames are relayed around broken links.
     Leases,
     /// Sessions that go from a node whose clock is ahead to one whose clock is behind.
     SkewedSessions,
     /// One wall clock at a time that is hours or years off, mostly a leader's, and keys that have a
     /// time to live.
     WrongClocks,
-    /// Clusters that lose a majority of their nodes for good at the end, or all of them, while many
-    /// tentative writes are on their way.
+    /// Clusters that permanently lose a majority or all of their nodes at the end, with many
+    /// tentative writes in flight.
     Disasters,
-    /// Replicas and nodes that come and go all the time, while others die.
+    /// Frequent replica moves and membership changes, while other nodes crash.
     Members,
 }
 
@@ -61,7 +61,7 @@ impl Aim {
         Aim::Members,
     ];
 
-    /// The word for it behind `--aim`.
+    /// The value for `--aim`.
     pub fn word(self) -> &'static str {
         match self {
             Aim::Nowhere => "nowhere",
@@ -123,8 +123,8 @@ impl Aim {
                 params.shards = random.between(1, 4) as u32;
                 // Two clocks may then be 40 parts per thousand apart. The lease allows for 50.
                 params.drift_ppm = *random.pick(&[200, 5_000, 20_000]);
-                // Clients move often and wait long. So some of their requests come to a leader that
-                // sleeps, stand there behind others' writes, and still wait when it wakes.
+                // Clients switch nodes often and have long deadlines. Some requests then reach a
+                // paused leader, queue behind other writes, and are still pending when it resumes.
                 params.workload.moves_one_in = *random.pick(&[2, 3, 10]);
                 params.workload.deadline_ms = *random.pick(&[1_000, 2_000, 4_000]);
                 params.workload.think_ns = 40 * MILLISECOND;
@@ -194,7 +194,7 @@ impl Aim {
             params.faults.kinds.push(Kind::ReplicaMoves);
         }
         if self == Aim::Members {
-            // Every other fault is one.
+            // Makes about every second fault a replica move.
             params.faults.kinds.extend([Kind::ReplicaMoves; 4]);
         }
         params.faults.kinds.sort_unstable();

@@ -1,11 +1,12 @@
-//! Everything about a run that its seed decides before the first event.
+//! The parameters of a run, drawn from its seed before the first event. `aims` biases them towards
+//! a class of bugs, and `overrides` reduces them from the command line.
 //!
-//! The parameters are printed at the top of every trace and failure, so that a person sees what
-//! kind of world it was. Their ranges make most seeds hard, and nearly all of them still let half
-//! of the operations through: a run in which nothing succeeds proves nothing.
+//! The parameters are printed at the top of every trace and failure. Their ranges make most seeds
+//! hard, but nearly all still let half of the operations succeed, because a run in which nothing
+//! succeeds proves nothing.
 //!
-//! Invariant: the parameters are drawn from one fork of the seed. They depend on nothing but the
-//! seed and the options of the run.
+//! Invariant: the parameters are drawn from one fork of the seed, and depend only on the seed and
+//! the options of the run.
 
 pub mod aims;
 pub mod overrides;
@@ -59,10 +60,9 @@ pub struct WorkloadParams {
     pub sequential_percent: u64,
     /// How clients use the weak levels.
     pub weak: WeakParams,
-    /// Whether the ends of keys with a time to live are judged. Then at most one clock at a time
-    /// may be wrong.
+    /// Whether key expiry is checked. At most one clock at a time may then be wrong.
     pub brief: bool,
-    /// Whether others have written before, in a history of their own. Then these clients use other
+    /// Whether these clients start after a disaster, with a new history. They then use different
     /// keys.
     pub comes_later: bool,
 }
@@ -74,13 +74,14 @@ pub struct Params {
     pub seed: u64,
     /// Nodes of the cluster.
     pub nodes: usize,
-    /// A node has at most so many cores. Each start draws their number anew.
+    /// The maximum number of cores in a node. The actual number is drawn at each start.
     pub most_cores: u8,
     /// Shards.
     pub shards: u32,
     /// Replicas of each shard.
     pub replicas: usize,
-    /// Whether the nodes find each other. Otherwise they begin with a founding set that is ready.
+    /// Whether the nodes bootstrap by exchanging messages. Otherwise they start with a prepared
+    /// bootstrap set.
     pub founding_by_messages: bool,
     /// How long faults go on, in nanoseconds.
     pub safety_ns: u64,
@@ -106,13 +107,13 @@ pub struct Params {
     pub lease: bool,
     /// The memory limit in bytes, if the run has one.
     pub memory_limit_bytes: Option<u64>,
-    /// How replicas come and go.
+    /// Replica moves.
     pub moves: MoveParams,
-    /// How nodes come and go.
+    /// Membership changes.
     pub members: MemberParams,
     /// The faults.
     pub faults: FaultParams,
-    /// Backups, and what they are for.
+    /// Backups and disasters.
     pub disasters: DisasterParams,
     /// The clients.
     pub workload: WorkloadParams,
@@ -186,7 +187,7 @@ impl Params {
             wall_offset_ms: *draw.pick(&[0, 5, 50, 200]),
             segment_bytes: *draw.pick(&[64, 128, 256, 1_024]) * 1_024,
             snapshot_log_bytes: *draw.pick(&[16, 64, 256]) * 1_024,
-            // This has a stream of its own, as everything that was added later.
+            // A separate random stream, so that this draw does not affect the others.
             lease: random.fork("lease", 0).chance(1, 3),
             memory_limit_bytes: draw.chance(1, 8).then(|| draw.between(100, 600) * 256),
             moves,
@@ -204,7 +205,7 @@ impl Params {
                 cold_deletes_percent: 0,
                 deadline_ms: *draw.pick(&[500, 1_000, 2_000, 4_000]),
                 moves_one_in: 100,
-                // This has a stream of its own: the worlds of older seeds stay what they were.
+                // A separate random stream, so that this draw does not affect the others.
                 sequential_percent: *random.fork("levels", 0).pick(&[0, 20, 50, 80]),
                 weak,
                 brief: false,
@@ -224,7 +225,7 @@ impl Params {
         params.aim.bend(&mut params, &mut draw_aim);
         params.members = MemberParams::draw(&mut random.fork("members", 0), &params);
         if params.members.newcomers > 0 {
-            // At first there may be no second node that could have a copy.
+            // At first there may be no second node to acknowledge a write.
             params.workload.weak.acks_percent = 0;
         }
         if weak.is_on() {
@@ -244,7 +245,8 @@ impl Params {
         self.faults.length_ns = self.faults.length_ns.min(800 * MILLISECOND);
     }
 
-    /// The cores of a node for one start. Where it may have several, it mostly has.
+    /// Draws the number of cores for one start of a node: usually several, if the world allows
+    /// that.
     pub(crate) fn draw_cores(&self, random: &mut Random) -> u8 {
         if self.most_cores == 1 || random.chance(1, 8) {
             1
@@ -253,7 +255,7 @@ impl Params {
         }
     }
 
-    /// The number of nodes that found the cluster.
+    /// The number of initial members.
     pub fn founders(&self) -> usize {
         self.nodes - self.members.newcomers
     }
@@ -263,7 +265,7 @@ impl fmt::Display for Params {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(
             f,
-            "seed {}: {} nodes, {} shards, {} replicas each, founding {}, {} s of faults, aimed {}",
+            "seed {}: {} nodes, {} shards, {} replicas each, bootstrap {}, {} s of faults, aim {}",
             self.seed,
             self.nodes,
             self.shards,
@@ -312,7 +314,7 @@ impl fmt::Display for Params {
         let work = &self.workload;
         write!(
             f,
-            "  clients: {}, pipelines of {}, think {} ms, {} % reads, {} % sequential, {} hot and {} cold keys, values to {} B, deadline {} ms, moves 1 in {}",
+            "  clients: {}, pipelines of {}, think {} ms, {} % reads, {} % sequential, {} hot and {} cold keys, values up to {} B, deadline {} ms, moves 1 in {}",
             work.clients,
             work.pipeline,
             work.think_ns / MILLISECOND,

@@ -1,24 +1,25 @@
-//! Changes to a seed's world, in writing: the shrinker tries them, and a person types them to see
-//! its result again.
+//! Command-line overrides for a seed's world. The shrinker tries them, and prints the final set so
+//! that its result can be reproduced.
 //!
-//! A seed draws a world. Overrides take away from it: faults, clients, nodes, kinds of trouble,
-//! time. They are the arguments of a command line, so that a person can type what was printed.
+//! Overrides only remove things: faults, clients, nodes, sources of disturbance, time.
 //!
-//! Another *variant* of a world has the same parameters and the same plan of faults, and other
-//! chances in everything else. A world from which something was taken fails in another way than
-//! before, or not at all. A few variants show whether it still can.
+//! A *variant* of a world has the same parameters and fault plan, but different random draws for
+//! everything else. A reduced world may fail differently or not at all, so a few variants are
+//! tried.
 //!
 //! Invariant: [`Overrides::parse`] reads what `Display` writes.
 
 use crate::params::Params;
 use crate::world::schedule::{MILLISECOND, SECOND};
+use clap::builder::PossibleValue;
+use clap::{Args, Command, FromArgMatches, ValueEnum};
 use std::collections::BTreeSet;
 use std::fmt;
 
-/// A kind of trouble that a world can do without.
+/// A source of disturbance that can be disabled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Without {
-    /// Frames that are lost by themselves.
+    /// Random frame loss.
     Loss,
     /// Frames that come twice.
     Duplication,
@@ -32,13 +33,13 @@ pub enum Without {
     Skew,
     /// A memory limit.
     Memory,
-    /// Founding by messages.
+    /// Bootstrap by messages.
     Founding,
     /// Steps that wait for more inputs.
     Batching,
     /// Slow disks.
     SlowDisks,
-    /// Snapshots, and logs that are cut.
+    /// Snapshots and log truncation.
     Snapshots,
     /// Clients with several requests under way.
     Pipelines,
@@ -49,7 +50,7 @@ pub enum Without {
 }
 
 impl Without {
-    /// All kinds of trouble.
+    /// All of them.
     pub const ALL: [Without; 14] = [
         Without::Loss,
         Without::Duplication,
@@ -142,20 +143,74 @@ pub struct Overrides {
     pub without: BTreeSet<Without>,
 }
 
-/// The help text for the arguments that [`Overrides::parse`] reads.
-pub const USAGE: &str = "  --only-faults 3,7   only these faults of the plan, by their numbers in it; 0: none
-  --calm 1s           so much time before each of them, whatever the plan says
-  --only-clients 1,4  only these clients
-  --operations N      no more operations than these before the healing
-  --until 12.5s       the healing comes then
-  --nodes N, --shards N, --hot-keys N
-                      a smaller cluster, less data
-  --no loss,skew      without loss, duplication, reordering, latency, drift, skew, memory, founding, batching, slow-disks, snapshots, pipelines, large-values, cores
-  --variant K         the same world with other chances";
+/// The overrides as `clap` parses them.
+#[derive(Args)]
+#[command(next_help_heading = "Overrides (with --seed; printed by --shrink)")]
+pub(crate) struct OverrideArguments {
+    /// Inject only these faults, by their numbers in the plan (0: none)
+    #[arg(long, value_name = "LIST", value_parser = numbers::<u64>)]
+    only_faults: Option<BTreeSet<u64>>,
+    /// Wait this long before each fault, such as 1s
+    #[arg(long, value_name = "TIME", value_parser = parse_span)]
+    calm: Option<u64>,
+    /// Run only these clients, numbered from 0
+    #[arg(long, value_name = "LIST", value_parser = numbers::<usize>)]
+    only_clients: Option<BTreeSet<usize>>,
+    /// Start at most this many operations before healing
+    #[arg(long, value_name = "N")]
+    operations: Option<u64>,
+    /// Heal all faults at this virtual time, such as 12.5s
+    #[arg(long, value_name = "TIME", value_parser = parse_span)]
+    until: Option<u64>,
+    /// Use at most this many nodes
+    #[arg(long, value_name = "N")]
+    nodes: Option<usize>,
+    /// Use at most this many shards
+    #[arg(long, value_name = "N")]
+    shards: Option<u32>,
+    /// Use at most this many hot keys of each kind
+    #[arg(long, value_name = "N")]
+    hot_keys: Option<u64>,
+    /// Disable these sources of disturbance
+    #[arg(long, value_name = "LIST", value_delimiter = ',')]
+    no: Vec<Without>,
+    /// Keep the parameters and the fault plan, but change all other random draws
+    #[arg(long, value_name = "K", default_value_t = 0)]
+    variant: u64,
+}
 
-/// A span of time in nanoseconds: `12.5s` or `300ms`.
+impl From<OverrideArguments> for Overrides {
+    fn from(arguments: OverrideArguments) -> Overrides {
+        Overrides {
+            left: Left {
+                only_faults: arguments.only_faults,
+                calm_ns: arguments.calm,
+                only_clients: arguments.only_clients,
+                most_operations: arguments.operations,
+                variant: arguments.variant,
+            },
+            until_ns: arguments.until,
+            nodes: arguments.nodes,
+            shards: arguments.shards,
+            hot_keys: arguments.hot_keys,
+            without: arguments.no.into_iter().collect(),
+        }
+    }
+}
+
+impl ValueEnum for Without {
+    fn value_variants<'a>() -> &'a [Without] {
+        &Without::ALL
+    }
+
+    fn to_possible_value(&self) -> Option<PossibleValue> {
+        Some(PossibleValue::new(self.word()))
+    }
+}
+
+/// Parses a duration such as `12.5s` or `300ms` into nanoseconds.
 pub fn parse_span(text: &str) -> Result<u64, String> {
-    let wrong = || format!("write a time like 12.5s or 300ms, not {text:?}");
+    let wrong = || "expected a time such as 12.5s or 300ms".to_owned();
     let (number, unit_ns) = match (text.strip_suffix("ms"), text.strip_suffix('s')) {
         (Some(number), _) => (number, MILLISECOND),
         (None, Some(number)) => (number, SECOND),
@@ -168,38 +223,21 @@ pub fn parse_span(text: &str) -> Result<u64, String> {
     Ok((number * unit_ns as f64) as u64)
 }
 
+/// Parses a comma-separated list.
 fn numbers<T: std::str::FromStr + Ord>(text: &str) -> Result<BTreeSet<T>, String> {
-    let one = |word: &str| word.parse().map_err(|_| format!("write numbers with commas, not {text:?}"));
+    let one = |word: &str| word.parse().map_err(|_| "expected comma-separated numbers".to_owned());
     text.split(',').map(one).collect()
 }
 
 impl Overrides {
-    /// Reads one argument with its value. `Ok(false)`: the argument is none of these.
-    pub fn parse(
-        &mut self,
-        argument: &str,
-        value: &mut dyn FnMut() -> Option<String>,
-    ) -> Result<bool, String> {
-        let mut value = || value().ok_or_else(|| format!("{argument} wants a value"));
-        match argument {
-            "--only-faults" => self.left.only_faults = Some(numbers(&value()?)?),
-            "--calm" => self.left.calm_ns = Some(parse_span(&value()?)?),
-            "--only-clients" => self.left.only_clients = Some(numbers(&value()?)?),
-            "--operations" => self.left.most_operations = numbers(&value()?)?.first().copied(),
-            "--variant" => self.left.variant = numbers(&value()?)?.first().copied().unwrap_or_default(),
-            "--until" => self.until_ns = Some(parse_span(&value()?)?),
-            "--nodes" => self.nodes = numbers(&value()?)?.first().copied(),
-            "--shards" => self.shards = numbers(&value()?)?.first().copied(),
-            "--hot-keys" => self.hot_keys = numbers(&value()?)?.first().copied(),
-            "--no" => {
-                for word in value()?.split(',') {
-                    let known = Without::ALL.into_iter().find(|without| without.word() == word);
-                    self.without.insert(known.ok_or_else(|| format!("--no knows no {word:?}"))?);
-                }
-            }
-            _ => return Ok(false),
-        }
-        Ok(true)
+    /// Parses whitespace-separated override options, as `Display` writes them.
+    ///
+    /// # Errors
+    /// An option is unknown or has an invalid value.
+    pub fn parse(text: &str) -> Result<Overrides, clap::Error> {
+        let command = OverrideArguments::augment_args(Command::new("sim").no_binary_name(true));
+        let matches = command.try_get_matches_from(text.split_whitespace())?;
+        OverrideArguments::from_arg_matches(&matches).map(Overrides::from)
     }
 
     /// Changes the parameters of a world.
@@ -285,25 +323,15 @@ mod tests {
             hot_keys: Some(1),
             without: Without::ALL.into(),
         };
-        let text = written.to_string();
-        let mut words = text.split_whitespace().map(str::to_owned);
-        let mut read = Overrides::default();
-        while let Some(word) = words.next() {
-            assert_eq!(read.parse(&word, &mut || words.next()), Ok(true), "{word}");
-        }
-        assert_eq!(read, written);
+        assert_eq!(Overrides::parse(&written.to_string()).unwrap(), written);
     }
 
     #[test]
     fn what_makes_no_sense_is_refused() {
-        let mut overrides = Overrides::default();
-        for (argument, value) in
-            [("--only-faults", "x"), ("--until", "12"), ("--no", "sense"), ("--until", "-1s")]
-        {
-            assert!(overrides.parse(argument, &mut || Some(value.to_owned())).is_err(), "{argument} {value}");
+        for text in ["--only-faults x", "--until 12", "--no sense", "--until=-1s", "--nodes", "--threads 2"] {
+            assert!(Overrides::parse(text).is_err(), "{text}");
         }
-        assert_eq!(overrides, Overrides::default());
-        assert_eq!(overrides.parse("--threads", &mut || None), Ok(false));
+        assert_eq!(Overrides::parse("").unwrap(), Overrides::default());
         assert_eq!(parse_span("0.5s"), Ok(SECOND / 2));
     }
 }

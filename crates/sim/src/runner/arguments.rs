@@ -1,147 +1,288 @@
-//! The arguments of the command `sim`: how they are read, and the text that explains them.
+//! The command line of `sim`. The options that reduce a seed's world are in `params::overrides`.
 
 use crate::params::aims::Aim;
-use crate::params::overrides::{self, Overrides, parse_span};
+use crate::params::overrides::{OverrideArguments, Overrides, parse_span};
 use crate::runner::Options;
+use crate::trace::Filter;
+use clap::builder::PossibleValue;
+use clap::error::ErrorKind;
+use clap::{CommandFactory, Parser, ValueEnum};
+#[cfg(feature = "planted")]
+use node::planted::Planted;
+use std::ffi::OsString;
 
-const USAGE: &str = "usage: sim --seeds N [--from S] [--threads T] [--keep-going] [--weak P]
-       sim --minutes M [--from S] [--threads T] [--keep-going] [--weak P]
-       sim --seed S [--trace | --shiviz | --shrink] [--weak P] [what is left of its world]
+const EXIT_CODES: &str = "\
+Exit codes:
+   0  success
+   2  usage error
+  10  crash
+  11  safety violation
+  12  liveness failure
+  13  two runs of one seed differ
+  14  a batch missed the expected coverage
+If several seeds fail, 11 takes precedence over 10, and 10 over 12.";
 
-  --seeds N      run N seeds; with 150 or more, whatever they should have reached and did not is a failure
-  --minutes M    run seeds for M minutes
-  --from S       the first seed (1 unless said)
-  --threads T    seeds at a time (2 unless said)
-  --keep-going   do not stop at the first failure
-  --seed S       run one seed twice, and compare
-  --weak P       of a hundred operations P are below sequential, whatever the seed says; 0 is a world without any
-  --aim WHERE    worlds aimed at elections, stale-leaders, partial-cuts, leases, skewed-sessions, wrong-clocks, disasters, or nowhere, wherever the seed aims
-  --cores N      nodes have up to N cores, whatever the seed says
-  --short        five seconds of dense faults instead of a minute
-  --trace        run it once and print what happened, a line an event
-  --shiviz       run it once and print a log that ShiViz draws
-    --node N, --group G, --from 12s, --to 14.5s
-                 show no more than that of it
-  --shrink       look for a small world that fails as this seed does
-  --seconds N    for so long at most (120 unless said)
-
-what is left of a world (what --shrink prints):
-{}
-
-exit codes: 0 success, 2 wrong usage, 10 crash, 11 safety, 12 liveness, 13 two runs of one seed differ, 14 a batch did not reach all that it should; of several failures the gravest counts: 11, then 10, then 12";
-
-/// The arguments that a person has typed.
-#[derive(Default)]
-pub(crate) struct Wanted {
-    pub(crate) seeds: Option<u64>,
-    pub(crate) minutes: Option<u64>,
-    pub(crate) seed: Option<u64>,
-    pub(crate) from: u64,
-    pub(crate) threads: usize,
-    pub(crate) keep_going: bool,
-    pub(crate) shrink: bool,
-    pub(crate) seconds: u64,
-    pub(crate) overrides: Overrides,
-    pub(crate) options: Options,
-    /// The planted bugs for which a table is printed.
+/// Runs Quartet in a deterministic simulation with random faults
+///
+/// Give exactly one of --seeds, --minutes and --seed.
+#[derive(Parser)]
+#[command(name = "sim", args_override_self = true, after_help = EXIT_CODES)]
+struct Arguments {
+    /// Run a batch of N seeds; with 150 or more, missing coverage is a failure
+    #[arg(long, value_name = "N", value_parser = number)]
+    seeds: Option<u64>,
+    /// Run a batch of seeds for M minutes
+    #[arg(long, value_name = "M", value_parser = number)]
+    minutes: Option<u64>,
+    /// Run one seed twice and compare the runs
+    #[arg(long, value_name = "S", value_parser = number)]
+    seed: Option<u64>,
+    /// The first seed of a batch (default: 1); with --seed, the start of the trace, such as 12s
+    #[arg(long, value_name = "SEED|TIME")]
+    from: Option<String>,
+    /// Run this many seeds in parallel (1 to 64)
+    #[arg(long, value_name = "T", value_parser = number, default_value_t = 2)]
+    threads: u64,
+    /// Continue a batch after a failure
+    #[arg(long)]
+    keep_going: bool,
+    /// Send P percent of the operations at causal or eventual, instead of the seed's choice
+    #[arg(long, value_name = "P", value_parser = number)]
+    weak: Option<u64>,
+    /// Bias the worlds towards one class of bugs, instead of the seed's choice
+    #[arg(long)]
+    aim: Option<Aim>,
+    /// Give each node up to N cores, instead of the seed's choice
+    #[arg(long, value_name = "N", value_parser = number)]
+    cores: Option<u64>,
+    /// Inject dense faults for five seconds instead of sparse faults for a minute
+    #[arg(long)]
+    short: bool,
+    /// Run the seed once and print one line per event
+    #[arg(long)]
+    trace: bool,
+    /// Run the seed once and print a log for ShiViz
+    #[arg(long)]
+    shiviz: bool,
+    /// Trace only this node, numbered from 1
+    #[arg(long, value_name = "N", value_parser = node_index)]
+    node: Option<usize>,
+    /// Trace only the messages of this group
+    #[arg(long, value_name = "G", value_parser = number)]
+    group: Option<u64>,
+    /// The end of the trace, such as 14.5s
+    #[arg(long, value_name = "TIME", value_parser = parse_span)]
+    to: Option<u64>,
+    /// Search for a smaller world that fails in the same way as the seed
+    #[arg(long)]
+    shrink: bool,
+    /// The time limit for shrinking, or for each search for a planted bug
+    #[arg(long, value_name = "N", value_parser = number, default_value_t = 120)]
+    seconds: u64,
+    /// Plant this bug in every node
     #[cfg(feature = "planted")]
-    pub(crate) planted_table: Option<Vec<node::planted::Planted>>,
-    /// The seeds at which the searches for that table begin.
+    #[arg(long, value_name = "BUG", value_parser = planted)]
+    planted: Option<Planted>,
+    /// Print how many seeds it takes to catch these bugs (comma-separated, or "all")
     #[cfg(feature = "planted")]
-    pub(crate) starts: Vec<u64>,
+    #[arg(long, value_name = "BUGS", value_parser = planted_list)]
+    planted_table: Option<Box<[Planted]>>,
+    /// The seeds at which the searches of --planted-table start
+    #[cfg(feature = "planted")]
+    #[arg(long, value_name = "LIST", value_parser = number, value_delimiter = ',')]
+    starts: Vec<u64>,
+    #[command(flatten)]
+    overrides: OverrideArguments,
 }
 
-impl Wanted {
-    /// Reads the arguments. An error is a sentence for the person who typed them.
-    pub(crate) fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Wanted, String> {
-        let mut wanted = Wanted { from: 1, threads: 2, seconds: 120, ..Wanted::default() };
-        let mut from = None;
-        while let Some(argument) = arguments.next() {
-            if wanted.overrides.parse(&argument, &mut || arguments.next())? {
-                continue;
-            }
-            let mut value = || arguments.next().ok_or_else(|| format!("{argument} wants a value"));
-            match argument.as_str() {
-                "--seeds" => wanted.seeds = Some(number(&argument, &value()?)?),
-                "--minutes" => wanted.minutes = Some(number(&argument, &value()?)?),
-                "--seed" => wanted.seed = Some(number(&argument, &value()?)?),
-                "--from" => from = Some(value()?),
-                "--to" => wanted.options.filter.to_ns = Some(parse_span(&value()?)?),
-                "--node" => {
-                    let node =
-                        number(&argument, &value()?)?.checked_sub(1).ok_or("nodes are numbered from 1")?;
-                    wanted.options.filter.node = Some(node as usize);
-                }
-                "--group" => wanted.options.filter.group = Some(number(&argument, &value()?)? as u32),
-                "--threads" => wanted.threads = number(&argument, &value()?)?.clamp(1, 64) as usize,
-                "--seconds" => wanted.seconds = number(&argument, &value()?)?,
-                "--weak" => wanted.options.weak_percent = Some(number(&argument, &value()?)?.min(100)),
-                "--aim" => {
-                    let word = value()?;
-                    let aim = Aim::ALL.into_iter().find(|aim| aim.word() == word);
-                    wanted.options.aim =
-                        Some(aim.ok_or_else(|| format!("write one of {:?}", Aim::ALL.map(Aim::word)))?);
-                }
-                "--cores" => {
-                    let cores = number(&argument, &value()?)?.clamp(1, proto::limits::MAX_CORES.into());
-                    wanted.options.most_cores = Some(cores as u8);
-                }
-                "--short" => wanted.options.is_short = true,
-                "--keep-going" => wanted.keep_going = true,
-                "--trace" => wanted.options.with_lines = true,
-                "--shiviz" => wanted.options.with_shiviz = true,
-                "--shrink" => wanted.shrink = true,
+/// A validated command line.
+pub struct Invocation {
+    /// The number of seeds in a batch.
+    pub seeds: Option<u64>,
+    /// The duration of a batch.
+    pub minutes: Option<u64>,
+    /// The single seed to run, instead of a batch.
+    pub seed: Option<u64>,
+    /// The first seed of a batch.
+    pub from: u64,
+    /// The number of parallel runs.
+    pub threads: usize,
+    /// Whether a batch continues after a failure.
+    pub keep_going: bool,
+    /// Whether to shrink `seed`.
+    pub shrink: bool,
+    /// The time limit for shrinking, or for each search for a planted bug.
+    pub seconds: u64,
+    /// The overrides for the world of `seed`.
+    pub overrides: Overrides,
+    /// The options of every run.
+    pub options: Options,
+    /// The planted bugs for which a table is printed.
+    #[cfg(feature = "planted")]
+    pub planted_table: Option<Box<[Planted]>>,
+    /// The seeds at which the searches for that table start.
+    #[cfg(feature = "planted")]
+    pub starts: Vec<u64>,
+}
+
+impl Invocation {
+    /// Parses a command line whose first word is the program name.
+    ///
+    /// # Errors
+    /// The command line is invalid, or requests the help text.
+    pub fn parse_from(
+        words: impl IntoIterator<Item = impl Into<OsString> + Clone>,
+    ) -> Result<Invocation, clap::Error> {
+        let arguments = Arguments::try_parse_from(words)?;
+        let invalid_from = |why: String| usage_error(&format!("invalid value for '--from': {why}"));
+        let (from, from_ns) = match (&arguments.from, arguments.seed) {
+            (Some(text), None) => (number(text).map_err(invalid_from)?, None),
+            (Some(text), Some(_)) => (1, Some(parse_span(text).map_err(invalid_from)?)),
+            (None, _) => (1, None),
+        };
+        let group = arguments.group.map(|group| group as u32);
+        let invocation = Invocation {
+            seeds: arguments.seeds,
+            minutes: arguments.minutes,
+            seed: arguments.seed,
+            from,
+            threads: arguments.threads.clamp(1, 64) as usize,
+            keep_going: arguments.keep_going,
+            shrink: arguments.shrink,
+            seconds: arguments.seconds,
+            overrides: arguments.overrides.into(),
+            options: Options {
+                with_lines: arguments.trace,
+                with_shiviz: arguments.shiviz,
+                filter: Filter { node: arguments.node, group, from_ns, to_ns: arguments.to },
+                weak_percent: arguments.weak.map(|percent| percent.min(100)),
+                most_cores: arguments.cores.map(|cores| cores.clamp(1, proto::limits::MAX_CORES.into()) as u8),
+                is_short: arguments.short,
+                aim: arguments.aim,
                 #[cfg(feature = "planted")]
-                "--planted" => wanted.options.planted = planted(&value()?)?,
-                #[cfg(feature = "planted")]
-                "--planted-table" => {
-                    let text = value()?;
-                    let all = || Ok(node::planted::Planted::ALL.to_vec());
-                    let some = || text.split(',').map(planted).collect();
-                    wanted.planted_table = Some(if text == "all" { all() } else { some() }?);
-                }
-                #[cfg(feature = "planted")]
-                "--starts" => {
-                    let starts: Result<Vec<u64>, String> =
-                        value()?.split(',').map(|start| number("--starts", start)).collect();
-                    wanted.starts = starts?;
-                }
-                other => return Err(format!("{other:?} is not known")),
-            }
-        }
-        match (from, wanted.seed) {
-            (Some(text), None) => wanted.from = number("--from", &text)?,
-            (Some(text), Some(_)) => wanted.options.filter.from_ns = Some(parse_span(&text)?),
-            (None, _) => {}
-        }
+                planted: arguments.planted.unwrap_or_default(),
+            },
+            #[cfg(feature = "planted")]
+            planted_table: arguments.planted_table,
+            #[cfg(feature = "planted")]
+            starts: arguments.starts,
+        };
         #[cfg(feature = "planted")]
-        if wanted.planted_table.is_some() {
-            return Ok(wanted);
+        if invocation.planted_table.is_some() {
+            return Ok(invocation);
         }
-        let ways = [wanted.seeds, wanted.minutes, wanted.seed].iter().flatten().count();
-        if ways != 1 {
-            return Err("say one of --seeds, --minutes, --seed".to_owned());
+        if [invocation.seeds, invocation.minutes, invocation.seed].iter().flatten().count() != 1 {
+            return Err(usage_error("exactly one of --seeds, --minutes and --seed is required"));
         }
-        if wanted.seed.is_none() && wanted.overrides != Overrides::default() {
-            return Err("only one seed's world can be changed: say --seed".to_owned());
+        if invocation.seed.is_none() && invocation.overrides != Overrides::default() {
+            return Err(usage_error("overrides apply to a single seed; use --seed"));
         }
-        Ok(wanted)
+        Ok(invocation)
     }
 }
 
-/// The text that explains the arguments.
-pub(crate) fn usage() -> String {
-    USAGE.replace("{}", overrides::USAGE)
+impl ValueEnum for Aim {
+    fn value_variants<'a>() -> &'a [Aim] {
+        &Aim::ALL
+    }
+
+    fn to_possible_value(&self) -> Option<PossibleValue> {
+        Some(PossibleValue::new(self.word()))
+    }
 }
 
-fn number(argument: &str, text: &str) -> Result<u64, String> {
+fn usage_error(message: &str) -> clap::Error {
+    Arguments::command().error(ErrorKind::ValueValidation, message)
+}
+
+/// Parses a decimal number, or a hexadecimal one with the prefix `0x`.
+fn number(text: &str) -> Result<u64, String> {
     let digits = text.strip_prefix("0x").map_or_else(|| text.parse(), |hex| u64::from_str_radix(hex, 16));
-    digits.map_err(|_| format!("{argument} wants a whole number, not {text:?}"))
+    digits.map_err(|_| "expected a non-negative integer".to_owned())
 }
 
-/// Finds a planted bug by its name.
+/// Parses a 1-based node number into an index from 0.
+fn node_index(text: &str) -> Result<usize, String> {
+    Ok(number(text)?.checked_sub(1).ok_or("nodes are numbered from 1")? as usize)
+}
+
+/// Finds a planted bug by name. `Nothing` is accepted because a failure report prints it.
 #[cfg(feature = "planted")]
-fn planted(name: &str) -> Result<node::planted::Planted, String> {
-    let all = node::planted::Planted::ALL;
-    all.iter().copied().find(|bug| format!("{bug:?}") == name).ok_or_else(|| format!("write one of {all:?}"))
+fn planted(name: &str) -> Result<Planted, String> {
+    let mut known = Planted::ALL.iter().copied().chain([Planted::Nothing]);
+    known.find(|bug| format!("{bug:?}") == name).ok_or_else(|| format!("expected one of {:?}", Planted::ALL))
+}
+
+#[cfg(feature = "planted")]
+fn planted_list(text: &str) -> Result<Box<[Planted]>, String> {
+    if text == "all" { Ok(Planted::ALL.iter().copied().collect()) } else { text.split(',').map(planted).collect() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::world::schedule::{MILLISECOND, SECOND};
+
+    fn parse(line: &str) -> Result<Invocation, clap::Error> {
+        Invocation::parse_from(["sim"].into_iter().chain(line.split_whitespace()))
+    }
+
+    #[test]
+    fn the_clap_definition_is_consistent() {
+        Arguments::command().debug_assert();
+    }
+
+    #[test]
+    fn from_is_a_seed_in_a_batch_and_a_time_in_a_trace() {
+        let batch = parse("--from 0x10 --seeds 12").unwrap();
+        assert_eq!((batch.from, batch.seeds, batch.threads, batch.seconds), (16, Some(12), 2, 120));
+        assert!(batch.options.is_general());
+        let one = parse("--seed 17 --trace --group 3 --node 2 --from 12s --to 14.5s").unwrap();
+        let Filter { node, group, from_ns, to_ns } = one.options.filter;
+        assert_eq!((node, group), (Some(1), Some(3)));
+        assert_eq!((from_ns, to_ns), (Some(12 * SECOND), Some(14_500 * MILLISECOND)));
+    }
+
+    #[test]
+    fn a_printed_reproduction_command_is_accepted() {
+        let overrides = " --only-faults 3,7 --calm 250ms --nodes 3 --no loss,slow-disks --variant 2";
+        let line = format!("--seed 5 --weak 60 --cores 4 --short --aim stale-leaders{overrides} --trace");
+        let invocation = parse(&line).unwrap();
+        assert_eq!(invocation.overrides.to_string(), overrides);
+        let Options { weak_percent, most_cores, aim, is_short, with_lines, .. } = invocation.options;
+        assert_eq!((weak_percent, most_cores, aim), (Some(60), Some(4), Some(Aim::StaleLeaders)));
+        assert!(is_short && with_lines);
+    }
+
+    #[test]
+    fn the_last_value_of_a_repeated_option_counts_but_no_accumulates() {
+        let invocation = parse("--seed 1 --seed 2 --nodes 5 --nodes 3 --no skew --no loss").unwrap();
+        assert_eq!(invocation.seed, Some(2));
+        assert_eq!(invocation.overrides.to_string(), " --nodes 3 --no loss,skew");
+    }
+
+    #[test]
+    fn invalid_command_lines_exit_with_code_2() {
+        for line in [
+            "",
+            "--seeds 1 --seed 1",
+            "--seeds 1 --nodes 3",
+            "--seeds 1 --from 12s",
+            "--seed 1 --from 12",
+            "--seed 1 --node 0",
+            "--seed 1 --aim everything",
+            "--seed x",
+        ] {
+            assert_eq!(parse(line).err().map(|error| error.exit_code()), Some(2), "{line}");
+        }
+    }
+
+    #[cfg(feature = "planted")]
+    #[test]
+    fn a_planted_table_needs_no_seeds() {
+        let invocation = parse("--planted-table all --starts 1,10001 --seconds 60").unwrap();
+        assert_eq!(invocation.planted_table.unwrap().len(), Planted::ALL.len());
+        assert_eq!(invocation.starts, [1, 10_001]);
+        assert_eq!(parse("--seed 1 --planted Nothing").unwrap().options.planted, Planted::Nothing);
+    }
 }

@@ -1,9 +1,8 @@
-//! Many seeds on a few threads. Each run has one thread, and runs share nothing.
+//! Runs many seeds on a few threads. Each run uses one thread, and runs share nothing.
 //!
-//! Seeds are handed out in order. Results come back in the order in which runs end, and the sum
-//! does not depend on that order.
+//! Seeds start in order. Results arrive in completion order, which does not affect the summary.
 //!
-//! Not here: time. The caller decides when no more seeds are handed out.
+//! Not here: time. The caller decides when to stop.
 
 use crate::coverage::Coverage;
 use crate::runner::{Ended, Options, run};
@@ -13,9 +12,9 @@ use std::sync::Mutex;
 use std::sync::mpsc;
 use std::thread;
 
-/// Runs the seeds from `first` on. Before each seed it calls `stop` with the number of seeds handed
-/// out so far, and ends the batch if that returns true. On the calling thread it calls `each` with
-/// every result; that returns whether to go on.
+/// Runs seeds from `first` on. Before each seed it calls `stop` with the number started so far, and
+/// ends the batch if that returns true. It passes every result to `each` on the calling thread,
+/// which returns whether to continue.
 pub fn run_seeds(
     first: u64,
     threads: usize,
@@ -53,15 +52,15 @@ pub fn run_seeds(
     });
 }
 
-/// The sum of a batch.
+/// The summary of a batch.
 #[derive(Clone, Debug, Default)]
 pub struct Sum {
     /// How many runs there were.
     pub runs: u64,
     /// Operations that clients began.
     pub operations: u64,
-    /// Runs that were worth their names: a virtual minute, 2,000 operations, half of them
-    /// acknowledged, three kinds of faults.
+    /// Substantial runs: at least a virtual minute, 2,000 operations with half of them
+    /// acknowledged, and three kinds of faults.
     pub worthy: u64,
     /// Virtual time, in nanoseconds.
     pub virtual_ns: u64,
@@ -129,7 +128,7 @@ impl fmt::Display for Sum {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(
             f,
-            "  {} runs ({} worth their names), {} virtual seconds, {} events",
+            "  {} runs ({} substantial), {} virtual seconds, {} events",
             self.runs,
             self.worthy,
             self.virtual_ns / SECOND,
@@ -137,12 +136,12 @@ impl fmt::Display for Sum {
         )?;
         writeln!(
             f,
-            "  operations: {} begun, {} acknowledged ({} below sequential), {} failed, {} unknown, {} repeats",
+            "  operations: {} started, {} acknowledged ({} below sequential), {} failed, {} unknown, {} retries",
             self.operations, self.acknowledged, self.weak, self.failed, self.unknown, self.repeats
         )?;
         writeln!(
             f,
-            "  judged: {} keys ({} by one judge only, {} by none), {} sequential reads, {} answers below, {} places in logs, {} numbered writes, {} comparisons of replicas, {} of collections",
+            "  checked: {} keys ({} by one checker only, {} by none), {} sequential reads, {} weak replies, {} log entries, {} idempotent writes, {} replica comparisons, {} collection comparisons",
             self.keys,
             self.keys_by_one,
             self.keys_by_none,
@@ -155,7 +154,7 @@ impl fmt::Display for Sum {
         )?;
         writeln!(
             f,
-            "  medians: {} elections, {}.{:03} s from healing to rest",
+            "  medians: {} elections, {}.{:03} s from healing to quiescence",
             median(&self.elections),
             median(&self.healing_ns) / SECOND,
             median(&self.healing_ns) % SECOND / 1_000_000

@@ -1,15 +1,20 @@
-//! One run: a seed's world through both of its phases, and the result.
+//! Runs simulations. This file takes one seed's world through both phases and returns the result.
 //!
-//! First comes the safety phase, with faults on. Then everything is mended and the liveness phase
-//! begins. Within `LIVENESS_NS` of virtual time every client must have its answers, every replica
-//! must have converged and leadership must be spread. In worlds with weak levels every node is then
-//! asked for its contents, at every level. At the end the contents of the nodes and the clients'
-//! history are judged. Then a disaster may come (`disasters`).
+//! The safety phase runs with faults enabled. Then all faults are healed and the liveness phase
+//! begins: within `LIVENESS_NS` of virtual time every client must have its replies, all replicas
+//! must converge, and leaders must be balanced. In worlds with weak levels, every node is then read
+//! at every level. Finally the nodes' contents and the clients' history are checked, and a disaster
+//! may follow (`disasters`).
 //!
-//! Where the contract lets sessions wait for clocks, `LIVENESS_NS` starts later (`catch_up`).
+//! * `catch_up`: delays the liveness deadline where sessions are allowed to wait for clocks.
+//! * `verdict`: classes of failure and their exit codes.
+//! * `batch`: many seeds on several threads. `shrink`: minimizes a failing world.
+//! * `arguments`: the command line of `sim`.
+//! * `planted_table`: how many seeds each planted bug needs. `write_gaps`: write downtime during
+//!   partitions.
 //!
-//! Invariant: a run always ends, because virtual time is bounded, and so is the number of events in
-//! a virtual second. A panic anywhere in the core is a failure, even one that the core caught.
+//! Invariant: a run always ends, because virtual time and the number of events per virtual second
+//! are bounded. Any panic in the core is a failure, even one that the core caught.
 
 pub mod arguments;
 pub mod batch;
@@ -70,7 +75,7 @@ pub struct Ended {
     pub healing_ns: u64,
     /// The trace, if lines were wanted.
     pub lines: String,
-    /// The diagram, if one was wanted.
+    /// The ShiViz log, if requested.
     pub shiviz: String,
 }
 
@@ -79,7 +84,7 @@ thread_local! {
     static LISTENS: RefCell<bool> = const { RefCell::new(false) };
 }
 
-/// Keeps panics of this thread's runs instead of printing them.
+/// Collects the panics of this thread's runs instead of printing them.
 fn listen_to_panics() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
@@ -103,14 +108,13 @@ pub struct Options {
     pub with_shiviz: bool,
     /// The part of the run that lines and diagram show.
     pub filter: Filter,
-    /// Of a hundred operations so many are weak, whatever the seed has drawn; 0 is a world without
-    /// any.
+    /// Overrides the percentage of weak operations; 0 disables them.
     pub weak_percent: Option<u64>,
-    /// Nodes have up to so many cores, whatever the seed says.
+    /// Overrides the maximum number of cores in a node.
     pub most_cores: Option<u8>,
     /// Whether the worlds last for a few seconds only, with hardly any calm between their faults.
     pub is_short: bool,
-    /// Where worlds are aimed, whatever the seed has drawn.
+    /// Overrides the aim.
     pub aim: Option<Aim>,
     /// The bug that is planted.
     #[cfg(feature = "planted")]
@@ -216,7 +220,7 @@ fn phases(world: &mut World, judged: &mut Judged) -> u64 {
     {
         world.fail(failure);
     }
-    // A violation in the history explains more than a failure of liveness, so it takes its place.
+    // A violation in the history explains more than a liveness failure, so it takes precedence.
     let history = match &world.failure {
         None => world.history(),
         Some(_) => as_far_as_known(world.history()),
@@ -236,7 +240,7 @@ fn phases(world: &mut World, judged: &mut Judged) -> u64 {
     healing_ns
 }
 
-/// Runs the world until everything has come to rest and stays so, or until something fails.
+/// Runs the world until it is quiescent and stays so, or until it fails.
 fn come_to_rest(world: &mut World, since: Instant) {
     let mut rests_since = None;
     let mut deadline = Deadline::new(since, LIVENESS_NS, world.params.drift_ppm);

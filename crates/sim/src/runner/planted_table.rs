@@ -1,12 +1,11 @@
-//! Prints how many general seeds it takes until a planted bug is caught (`docs/internals/simulator.md`,
-//! *Planted bugs*).
+//! Prints how many ordinary seeds it takes to catch each planted bug
+//! (`docs/internals/simulator.md`, *Planted bugs*).
 //!
-//! For each bug the search begins at some starting points. From each it runs seeds that are not
-//! made for the bug, until one fails. The table has the median over the starting points. A search
-//! that gave up counts as longer than all that ended.
+//! For each bug, a search runs seeds from each of several starting points until one fails. The
+//! table shows the median over the starting points. A search that gave up counts as longer than all
+//! that finished.
 //!
-//! Not here: time. For each search the caller makes a function that returns whether it has lasted
-//! long enough.
+//! Not here: time. For each search the caller provides a function that returns whether time is up.
 
 use crate::runner::batch::run_seeds;
 use crate::runner::Options;

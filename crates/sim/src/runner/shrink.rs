@@ -1,16 +1,14 @@
-//! Makes a world that fails small: takes away faults, clients, nodes, kinds of trouble, operations
-//! and time as long as it fails in the same way.
+//! Minimizes a failing world: removes faults, clients, nodes, sources of disturbance, operations
+//! and time while it still fails in the same way.
 //!
-//! A world is chaotic: one thing less changes everything that comes after it. So each smaller world
-//! is tried in a few variants (`overrides`), with the same parameters and faults and other chances.
-//! The first that still breaks the same promise is kept.
+//! A run is chaotic: removing one thing changes everything after it. So each smaller world is tried
+//! in a few variants (`params::overrides`), and the first that violates the same invariant is kept.
 //!
-//! The shrinker goes through a list from coarse to fine, again and again, until nothing helps any
-//! more or the time is over. It first halves sets of faults and clients, and then thins them one by
-//! one.
+//! The shrinker repeats a list of reductions, from coarse to fine, until none helps or time is up.
+//! Sets of faults and clients are halved first and then reduced one by one.
 //!
-//! Invariant: the result fails with the class and the invariant that the seed itself failed with.
-//! Not here: clocks. The caller decides when to stop.
+//! Invariant: the result fails with the same class and invariant as the original seed. Not here:
+//! clocks. The caller decides when to stop.
 
 use crate::params::overrides::{Left, Overrides, Without};
 use crate::params::Params;
@@ -154,7 +152,7 @@ impl Shrinker<'_> {
         self.thin(present, |left, only| left.only_faults = Some(only));
     }
 
-    /// Lets the faults that are left come sooner.
+    /// Shortens the calm interval before the remaining faults.
     fn calm(&mut self) {
         if self.best.overrides.left.only_faults.is_some() {
             [2 * SECOND, SECOND, SECOND / 4].into_iter().all(|calm_ns| {

@@ -1,13 +1,13 @@
-//! How a run can end, and the exit codes of the process.
+//! The ways in which a run can fail, and their exit codes.
 //!
-//! *Crash*: something panicked, or a node ended itself. *Safety*: a promise was broken. *Liveness*:
-//! everything was healed, and still something did not finish or converge within its bound of
-//! virtual time. The classes are apart because their causes are looked for in different places.
+//! *Crash*: something panicked, or a node exited with an error. *Safety*: an invariant was
+//! violated. *Liveness*: all faults were healed, but something did not finish or converge within
+//! its bound of virtual time. The classes are separate because they are debugged differently.
 
 use std::fmt;
 
-/// Which kind of promise was broken. The order is from the least grave to the gravest: of several
-/// failures the gravest gives the exit code.
+/// The class of a failure, from least to most severe. The most severe failure determines the exit
+/// code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Class {
     /// Something did not happen that must happen.
@@ -64,7 +64,7 @@ impl fmt::Display for Failure {
             Class::Safety => "SAFETY",
             Class::Liveness => "LIVENESS",
         };
-        write!(f, "{class}: it is not so that {}: {}", self.invariant, self.explanation)
+        write!(f, "{class}: invariant \"{}\" violated: {}", self.invariant, self.explanation)
     }
 }
 

@@ -1,14 +1,13 @@
-//! How long writes stand still when links break: one cut in a calm world, and clients that do
-//! nothing but write.
+//! Measures write downtime when links break: one partition in an otherwise fault-free world, with
+//! clients that only write.
 //!
-//! For each node and shard a client writes one key through that node, a new write twenty
-//! milliseconds after each answer. At second 10 the links are cut in some shape, at second 16 they
-//! heal. The result is the longest span without an acknowledged write of the slowest client. Only
-//! clients count whose node is in the largest connected part of the cluster.
-//! `benches/partitions.sh` measures etcd alike.
+//! For each node and shard, a client writes one key through that node, 20 ms after each reply. The
+//! partition begins at second 10 and heals at second 16. The result is the longest interval without
+//! an acknowledged write, over all clients whose node is in the largest connected component. The
+//! partition benchmark in `benches` measures etcd in the same way.
 //!
-//! Nothing else is judged here (`run` judges histories). The seed still draws distances, start
-//! times, the nodes' parts in a shape, and the parameters that `calm` leaves alone.
+//! Histories are not checked here. The seed still determines latencies, start times, the nodes'
+//! roles in the partition, and the parameters that `calm` does not set.
 
 use crate::world::network::Shape;
 use crate::params::Params;
@@ -40,7 +39,7 @@ const FLAP_NS: u64 = 250 * MILLISECOND;
 pub enum Breakage {
     /// A shape that stays until it heals.
     Shape(Shape),
-    /// The links between a leader and one other node are cut and mended all the time.
+    /// The link between a leader and one other node repeatedly fails and recovers.
     Flapping,
 }
 
@@ -213,7 +212,7 @@ fn writers_of(world: &World) -> Vec<Writer> {
 }
 
 impl World {
-    /// Lets the writers that are due send, and plans the next look at them.
+    /// Sends a request for each writer that is due, and schedules the next poll.
     pub(crate) fn writers_ask(&mut self) {
         let now = self.now();
         let Some(writers) = &mut self.writers else { return };

@@ -1,11 +1,10 @@
-//! The clients of a story: which of them sends what, through which node and in which session.
+//! The clients of a story: their connections, sessions and requests.
 //!
-//! `1` is a connection to node 1, `1.b` another one; each connection has a session of its own.
-//! `ann@2` is a client with a name who carries her session as a token from node to node. `all`
-//! sends to every node that runs. A line with the tag `later` does not wait: its answer is printed
-//! when it comes.
+//! `1` is a connection to node 1, and `1.b` a second one; each connection has its own session.
+//! `ann@2` is a named client that carries its session token from node to node. `all` sends to every
+//! running node. A line with the tag `later` does not wait; its reply is printed when it arrives.
 //!
-//! Invariant: a request is answered once. If its node's process ends first, the connection is lost,
+//! Invariant: a request gets one reply. If its node's process ends first, the connection is lost
 //! and the client does not learn the outcome.
 
 use super::cluster::Cluster;
@@ -144,7 +143,7 @@ impl Cluster {
             self.next_event()?;
         }
         self.clients.waiting.remove(&key);
-        let answer = self.clients.answered.remove(&key).unwrap_or_else(|| "no answer".to_owned());
+        let answer = self.clients.answered.remove(&key).unwrap_or_else(|| "no reply".to_owned());
         Ok(format!("{text} → {answer}\n"))
     }
 
@@ -193,7 +192,7 @@ impl Cluster {
 
     fn told(&mut self, asked: Asked, key: (ConnectionId, RequestId), text: String) {
         if asked.later {
-            self.happened(&format!("{} hears {} → {text}", asked.who, asked.line));
+            self.happened(&format!("{} receives {} → {text}", asked.who, asked.line));
         } else {
             self.clients.answered.insert(key, text);
         }

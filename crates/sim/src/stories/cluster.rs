@@ -1,14 +1,14 @@
 //! The world of a story: virtual time, machines, and a driver for their cores.
 //!
-//! It is the simulator's world without chance. A frame takes a millisecond, and so does a disk job
-//! unless the story changes that. A core is stepped as soon as an input comes, and its outputs are
-//! carried out at once. All clocks are right until the story changes them. Machines, disks, clocks
-//! and the schedule are the simulator's own (`machine`, `sim_disk`, `clocks`, `schedule`).
+//! It is the simulator's world without randomness. A frame takes a millisecond, and so does a disk
+//! job by default. A core is stepped as soon as an input arrives, and its outputs are carried out
+//! at once. All clocks are correct until the story changes them. Machines, disks, clocks and the
+//! schedule come from `world`.
 //!
-//! If a node has several cores, all clients connect to the first, and mail between cores takes no
-//! time.
+//! If a node has several cores, all clients connect to the first, and messages between cores take
+//! no time.
 //!
-//! Invariant: events of one instant happen in the order in which they were put in.
+//! Invariant: events at the same instant run in the order in which they were scheduled.
 
 use super::clients::Clients;
 use super::links::Links;
@@ -39,7 +39,7 @@ pub(super) const DISK_JOB_NS: u64 = MILLISECOND;
 const COMING_UP_NS: u64 = 20 * SECOND;
 /// The size of log segments. It is small, so that a story can fill them.
 pub(super) const SEGMENT_BYTES: u64 = 64 * 1024;
-/// If there are more events than these, something multiplies.
+/// More events than this indicate a message storm.
 const MOST_EVENTS: u64 = 5_000_000;
 
 /// An event in the schedule.
@@ -48,7 +48,7 @@ pub(super) enum Event {
     Arrives { to: usize, from: usize, bytes: Bytes },
     /// A process steps its core with the inputs that have come.
     Steps { node: usize, life: u64 },
-    /// A process goes on after it was stopped between a drain and its outputs.
+    /// A process resumes after it was paused between a flush and its outputs.
     CarriesOut { node: usize, life: u64, outputs: Vec<Output> },
     /// The first disk job of a lane is complete.
     DiskDone { node: usize, life: u64, lane: usize },
@@ -56,15 +56,15 @@ pub(super) enum Event {
     LinkNotice { at: usize, peer: usize },
 }
 
-/// The orders of a story for one machine.
+/// The settings that a story has changed on one machine.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Said {
     /// How long a disk job takes, in nanoseconds.
     pub(super) disk_job_ns: u64,
     /// Syncs fail.
     pub(super) sync_fails: bool,
-    /// After the next drain with an answer or a read under a lease, the process stops for so long,
-    /// in nanoseconds, before it carries out the outputs.
+    /// After the next flush with a reply or a lease read, the process pauses for this long, in
+    /// nanoseconds, before it carries out the outputs.
     pub(super) stops_before_answer_ns: Option<u64>,
     /// The process stopped right after it had read the clock. Its next step uses that reading.
     pub(super) looked_before_pause: Option<Now>,
@@ -110,10 +110,10 @@ pub(super) struct Cluster {
 }
 
 impl Cluster {
-    /// The cluster that the words after `nodes` describe, with nothing running.
+    /// Creates the cluster that the arguments of `nodes` describe, with no node running.
     pub(super) fn found(arguments: &[String]) -> Result<Cluster, String> {
-        let (first, settings) = arguments.split_first().ok_or("how many nodes?")?;
-        let nodes: usize = first.parse().map_err(|_| format!("'{first}' is no number of nodes"))?;
+        let (first, settings) = arguments.split_first().ok_or("missing number of nodes")?;
+        let nodes: usize = first.parse().map_err(|_| format!("invalid number of nodes '{first}'"))?;
         let mut told = Settings {
             lease: false,
             // Leadership moves by plan only if the story asks for it.
@@ -127,21 +127,21 @@ impl Cluster {
         let (mut replicas, mut machines) = (nodes.min(3) as u32, nodes);
         for word in settings {
             let (key, value) = words::setting(word);
-            let number = || value.parse::<u64>().map_err(|_| format!("'{value}' is no number"));
+            let number = || value.parse::<u64>().map_err(|_| format!("invalid number '{value}'"));
             match key {
                 "shards" => told.shards = number()? as u32,
                 "replicas" => replicas = number()? as u32,
                 "spare" => machines += number()? as usize,
                 "cores" => {
                     let cores = value.parse().ok().filter(|cores| (1..=MAX_CORES).contains(cores));
-                    told.cores = cores.ok_or_else(|| format!("a node has 1 to {MAX_CORES} cores"))?;
+                    told.cores = cores.ok_or_else(|| format!("cores must be from 1 to {MAX_CORES}"))?;
                 }
                 "lease" => told.lease = value == "on",
                 "moves" => told.moves = value == "on",
                 "settle" => told.settle = Duration::from_nanos(words::span_ns(value)?),
                 "memory" => told.memory_limit_bytes = Some(number()?),
                 "snapshot" => told.snapshot_log_bytes = number()?,
-                _ => return Err(format!("'{key}' is no setting of a cluster")),
+                _ => return Err(format!("unknown cluster setting '{key}'")),
             }
         }
         let set = FoundingSet {
@@ -187,7 +187,7 @@ impl Cluster {
         let until = self.schedule.now().after(COMING_UP_NS);
         while !self.machines[..founders].iter().all(|machine| machine.core().is_some_and(Node::is_ready)) {
             if self.schedule.now() > until {
-                return Err("the cluster does not come up".to_owned());
+                return Err("the cluster did not become ready in time".to_owned());
             }
             self.next_event()?;
         }
@@ -206,11 +206,11 @@ impl Cluster {
         let now = self.schedule.now();
         let (machine, said) = (&mut self.machines[node], self.said[node]);
         if machine.process.is_some() {
-            return Err(format!("node {} runs already", node + 1));
+            return Err(format!("node {} is already running", node + 1));
         }
         machine.clocks.begin_process_with_drift(now, said.drift_ppm);
         let (identity, set) = founders::next_start(&mut machine.disk, node, Some(&self.set))?
-            .ok_or("a founder is not in its own set")?;
+            .ok_or("an initial member is missing from its bootstrap set")?;
         let member = founders::member(said.address_of.unwrap_or(node), identity.node, identity.incarnation);
         let mut config = Config::new(identity, set, member, 11 ^ (node as u64) << 32);
         config.cores = self.settings.cores;
@@ -266,9 +266,9 @@ impl Cluster {
     pub(super) fn next_event(&mut self) -> Result<(), String> {
         self.events += 1;
         if self.events > MOST_EVENTS {
-            return Err("the story does not end: something multiplies".to_owned());
+            return Err("too many events; the nodes may be in a message storm".to_owned());
         }
-        match self.schedule.take_next().ok_or("nothing will ever happen")? {
+        match self.schedule.take_next().ok_or("no event is scheduled")? {
             Event::Arrives { to, from, bytes } => {
                 self.enqueue(to, Input::Frame { from: id_of(from), bytes });
             }
@@ -368,7 +368,7 @@ impl Cluster {
                 | Output::Forgotten { message }
                 | Output::StartAgain { message } => {
                     let reason = message.split([':', '.', ';']).next().unwrap_or_default();
-                    self.happened(&format!("{} ends itself: {reason}", node + 1));
+                    self.happened(&format!("{} exits: {reason}", node + 1));
                     self.end_process(node, false);
                     return;
                 }
@@ -418,22 +418,22 @@ impl Cluster {
                 format!("{node} leads{} in term {}", self.of_shard(*group), self.term(*group, *term))
             }
             Observation::LeaderLost { group, term } if *group != GroupId::DIRECTORY => {
-                format!("{node} leads{} no more in term {}", self.of_shard(*group), self.term(*group, *term))
+                format!("{node} stops leading{} in term {}", self.of_shard(*group), self.term(*group, *term))
             }
             Observation::SnapshotInstalled { group, .. } if *group != GroupId::DIRECTORY => {
                 format!("{node} has installed a snapshot{}", self.of_shard(*group))
             }
             Observation::ReplicaReborn { group, .. } if *group != GroupId::DIRECTORY => {
-                format!("{node} is born again{}", self.of_shard(*group))
+                format!("{node} has rebuilt its replica{}", self.of_shard(*group))
             }
             Observation::ReplicaWanted { group } if *group != GroupId::DIRECTORY => {
-                format!("{node} is to have a replica{}", self.of_shard(*group))
+                format!("{node} is assigned a replica{}", self.of_shard(*group))
             }
             Observation::ReplicaGone { group } if *group != GroupId::DIRECTORY => {
                 format!("{node} has no replica{} any more", self.of_shard(*group))
             }
             Observation::GroupRefounded { group, .. } if *group != GroupId::DIRECTORY => {
-                format!("{node} goes on alone{}", self.of_shard(*group))
+                format!("{node} has force-recovered its replica{}", self.of_shard(*group))
             }
             Observation::ClockJudged { node: judged, is_wrong: true, .. } => {
                 format!("{node} finds the clock of {judged} wrong")
@@ -444,7 +444,7 @@ impl Cluster {
             Observation::TimeStepped { by_ms } => format!("time at {node} steps by {} s", by_ms / 1_000),
             Observation::GroupPoisoned { group, why } => format!("{node} lost group {group}: {why}"),
             Observation::PeerRefused { node: peer, why } => {
-                format!("{node} refuses a message of {peer}: {why}")
+                format!("{node} rejects a message from {peer}: {why}")
             }
             Observation::MemoryLimit { reached: true } => format!("the memory of {node} is full"),
             Observation::MemoryLimit { reached: false } => format!("the memory of {node} has room again"),
@@ -453,7 +453,7 @@ impl Cluster {
         self.happened(&what);
     }
 
-    /// The words for a group. With one shard there are none.
+    /// The shard suffix for output lines. Empty if there is only one shard.
     pub(super) fn of_shard(&self, group: GroupId) -> String {
         match group.shard() {
             Some(shard) if self.settings.shards > 1 => format!(" shard {shard}"),
@@ -468,8 +468,8 @@ impl Cluster {
     }
 }
 
-/// Drains the cores of a node in their order, and again each core that has received mail, until no
-/// mail is left. Unlike `Cores::drain`, this never delays a core at random.
+/// Flushes a node's cores in order, and again each core that received a message, until no message
+/// is left. Unlike `Cores::drain`, this never delays a core at random.
 fn drain_all(cores: &mut [Core], now: Now) -> Vec<Output> {
     let mut outputs = Vec::new();
     let mut due: BTreeSet<usize> = (0..cores.len()).collect();

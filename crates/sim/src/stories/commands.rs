@@ -1,6 +1,6 @@
-//! The commands of a story's world. Clients' commands are in `clients`.
+//! The story commands that control the world. Client commands are in `clients`.
 //!
-//! Invariant: a word that the language does not have is an error, and never ignored.
+//! Invariant: an unknown word is an error and is never ignored.
 
 use super::cluster::Cluster;
 use super::cluster::Event;
@@ -33,7 +33,7 @@ impl Cluster {
             }
             return Ok(told);
         }
-        let first = || words.first().ok_or_else(|| format!("'{name}' of what?"));
+        let first = || words.first().ok_or_else(|| format!("'{name}' needs an argument"));
         let node = || words::node(first()?, nodes);
         match name {
             "run" => self.run(words::span_ns(first()?)?)?,
@@ -81,7 +81,7 @@ impl Cluster {
             "remove" => {
                 let change = Change::Remove { node: id_of(node()?), force: true };
                 let at = self.machines.iter().position(|machine| machine.core().is_some());
-                self.enqueue(at.ok_or("no node runs")?, Input::Change { change });
+                self.enqueue(at.ok_or("no node is running")?, Input::Change { change });
                 self.run(LATENCY_NS)?;
             }
             "add" | "zone" | "drain" | "setting" | "await" | "voters" => return self.operate(name, words),
@@ -89,13 +89,13 @@ impl Cluster {
             "fill-up" => self.fill_up(first()?)?,
             "join" => match words {
                 [name, other] => self.clients.join(name, other)?,
-                _ => return Err("who joins whom?".to_owned()),
+                _ => return Err("usage: join CLIENT OTHER".to_owned()),
             },
             "forget-session" => self.clients.forget(first()?),
             "fill" => self.fill(words, "MSET")?,
             "empty" => self.fill(words, "DEL")?,
             "count" => self.count(words)?,
-            // looks
+            // inspection
             "leaders" => return Ok(self.leaders()),
             "state" => {
                 let told: Result<String, String> = words.iter().map(|key| self.state(key)).collect();
@@ -103,7 +103,7 @@ impl Cluster {
             }
             "log" => {
                 let shard = words.get(1).map_or(Ok(0), |shard| shard.parse::<u32>());
-                let shard = shard.map_err(|_| "which shard?".to_owned())?;
+                let shard = shard.map_err(|_| "invalid shard number".to_owned())?;
                 let node = node()?;
                 return self.log(node, GroupId(shard + 1));
             }
@@ -111,7 +111,7 @@ impl Cluster {
             "where" => return words.iter().map(|key| self.place(key)).collect(),
             "pending" => return Ok(self.pending()),
             "equal" => return Ok(self.equality()),
-            _ => return Err(format!("a story knows no '{name}'")),
+            _ => return Err(format!("unknown command '{name}'")),
         }
         let said = self.take_said();
         Ok(said)
@@ -129,7 +129,7 @@ impl Cluster {
                 self.links.cut(a, b);
                 self.links.cut(b, a);
             }
-            _ => return Err("cut A B, or cut A to B".to_owned()),
+            _ => return Err("usage: cut A B, or cut A to B".to_owned()),
         }
         self.update_links(true);
         Ok(())
@@ -138,7 +138,7 @@ impl Cluster {
     /// `split 1 2 from 3 4 5`
     fn split(&mut self, words: &[String]) -> Result<(), String> {
         let nodes = self.machines.len();
-        let at = words.iter().position(|word| word == "from").ok_or("split A B from C D")?;
+        let at = words.iter().position(|word| word == "from").ok_or("usage: split A B from C D")?;
         for a in &words[..at] {
             for b in &words[at + 1..] {
                 let (a, b) = (words::node(a, nodes)?, words::node(b, nodes)?);
@@ -150,17 +150,17 @@ impl Cluster {
         Ok(())
     }
 
-    /// `elect 2`, `elect 2 shard=1`: the last message of a leadership transfer reaches this node,
-    /// so it stands for election at once. The leader has not sent that message and has begun no
-    /// transfer: not for stories about leases.
+    /// `elect 2`, `elect 2 shard=1`: delivers the final message of a leadership transfer to this
+    /// node, so it campaigns at once. The leader did not send it and has begun no transfer, so do
+    /// not use this in stories about leases.
     fn elect(&mut self, node: usize, shard: Option<&String>) -> Result<(), String> {
         let shard = match shard.map(|word| words::setting(word)) {
             None => 0,
-            Some(("shard", number)) => number.parse::<u32>().map_err(|_| "which shard?".to_owned())?,
-            Some((other, _)) => return Err(format!("'{other}' is no setting of an election")),
+            Some(("shard", number)) => number.parse::<u32>().map_err(|_| "invalid shard number".to_owned())?,
+            Some((other, _)) => return Err(format!("unknown setting '{other}' for 'elect'")),
         };
         let group = GroupId(shard + 1);
-        let (leader, term) = self.newest_leader(group).ok_or("nobody leads there")?;
+        let (leader, term) = self.newest_leader(group).ok_or("the shard has no leader")?;
         if leader == node {
             return Ok(());
         }
@@ -180,21 +180,21 @@ impl Cluster {
         self.run(20 * LATENCY_NS)
     }
 
-    /// `move 1 to 4`, `move 1 to 4 shard=1`: the directory is told that the shard's replica on node
-    /// 1 goes to node 4.
+    /// `move 1 to 4`, `move 1 to 4 shard=1`: asks the metadata group to move the shard's replica
+    /// from node 1 to node 4.
     fn move_replica(&mut self, words: &[String]) -> Result<(), String> {
         let nodes = self.machines.len();
         let (from, to, shard) = match words {
             [from, word, to] if word == "to" => (from, to, 0),
             [from, word, to, shard] if word == "to" => (from, to, numbered(shard)?.1),
-            _ => return Err("move A to B".to_owned()),
+            _ => return Err("usage: move A to B".to_owned()),
         };
         let group = GroupId(u32::try_from(shard).unwrap_or_default() + 1);
         let (from, to) = (id_of(words::node(from, nodes)?), id_of(words::node(to, nodes)?));
-        let at = self.machines.iter().position(|machine| machine.core().is_some()).ok_or("no node runs")?;
-        let directory = self.machines[at].core().ok_or("no node runs")?.first().directory();
+        let at = self.machines.iter().position(|machine| machine.core().is_some()).ok_or("no node is running")?;
+        let directory = self.machines[at].core().ok_or("no node is running")?.first().directory();
         let placement = directory.membership.groups.get(&group).ok_or("no such shard")?;
-        let change = crate::faults::replica_moves::exchange(group, placement, from, to).ok_or("that cannot move")?;
+        let change = crate::faults::replica_moves::exchange(group, placement, from, to).ok_or("cannot move the replica: the source has none, the target has one, or a move is in progress")?;
         self.enqueue(at, Input::Change { change });
         self.run(LATENCY_NS)
     }
@@ -203,12 +203,12 @@ impl Cluster {
     /// deletes them.
     fn fill(&mut self, words: &[String], name: &str) -> Result<(), String> {
         let (mut keys, mut bytes) = (100, 1_000);
-        let (who, settings) = words.split_first().ok_or("through which node?")?;
+        let (who, settings) = words.split_first().ok_or("missing node number")?;
         for word in settings {
             match numbered(word)? {
                 ("keys", number) => keys = number,
                 ("bytes", number) => bytes = number,
-                (other, _) => return Err(format!("'{other}' is no setting of a filling")),
+                (other, _) => return Err(format!("unknown setting '{other}'; use keys or bytes")),
             }
         }
         for first in (0..keys).step_by(KEYS_PER_REQUEST) {
@@ -219,7 +219,7 @@ impl Cluster {
             }
             let told = self.ask(&format!("{who}.fill"), &line, &[])?;
             if !told.ends_with("OK\n") && name == "MSET" {
-                return Err("the filling was refused".to_owned());
+                return Err("a write of 'fill' was rejected".to_owned());
             }
         }
         Ok(())
@@ -233,14 +233,14 @@ impl Cluster {
                 return Ok(());
             }
         }
-        Err("the memory does not fill up".to_owned())
+        Err("the memory limit was not reached".to_owned())
     }
 
-    /// `count 1 n carol from=1 to=80`: Carol increments `n` under each of these numbers of hers,
-    /// through node 1.
+    /// `count 1 n carol from=1 to=80`: the client `carol` increments `n` through node 1, once with
+    /// each of these request IDs.
     fn count(&mut self, words: &[String]) -> Result<(), String> {
         let [who, key, name, from, to] = words else {
-            return Err("count NODE KEY CLIENT from=N to=N".to_owned());
+            return Err("usage: count NODE KEY CLIENT from=N to=N".to_owned());
         };
         for number in numbered(from)?.1..=numbered(to)?.1 {
             let line = format!("WITH {key} linearizable ID {name}:{number} DO INCR {key}");
@@ -253,10 +253,10 @@ impl Cluster {
 
 fn numbered(word: &str) -> Result<(&str, usize), String> {
     let (key, value) = words::setting(word);
-    value.parse().map(|number| (key, number)).map_err(|_| format!("'{value}' is no number"))
+    value.parse().map(|number| (key, number)).map_err(|_| format!("invalid number '{value}'"))
 }
 
-/// The message by which a leader lets another replica stand for election now.
+/// The message with which a leader makes another replica campaign at once.
 fn timeout_now(term: Term) -> ConsensusMessage {
     ConsensusMessage {
         kind: ConsensusKind::TimeoutNow,
@@ -274,7 +274,7 @@ fn timeout_now(term: Term) -> ConsensusMessage {
     }
 }
 
-/// The beginning of an error message that names offsets further on.
+/// The first clause of an error message, without the offsets that follow.
 fn short(why: &str) -> &str {
     why.split(['.', ';', '(']).next().unwrap_or(why).trim()
 }

@@ -1,11 +1,10 @@
-//! Faults of processes, disks and clocks in a story.
+//! Process, disk and clock faults in a story.
 //!
-//! The story names what a crash leaves. `kill`: the process ends, and the machine's page cache
-//! saves what it wrote. `power`: everything unsynced is gone. `torn`: of everything unsynced
-//! (names, lengths of files, sectors) every other piece is there, so a log batch under way is there
-//! in part.
+//! The story chooses what a crash leaves. `kill`: the process ends, and the page cache keeps its
+//! writes. `power`: everything not fsynced is lost. `torn`: every second unsynced piece (name, file
+//! length, sector) survives, so a WAL batch in flight is partly written.
 //!
-//! Invariant: nothing here is drawn.
+//! Invariant: nothing here is random.
 
 use super::cluster::{Cluster, DISK_JOB_NS};
 use super::words;
@@ -19,10 +18,10 @@ impl Cluster {
     /// `crash 2 power`
     pub(super) fn crash(&mut self, node: usize, how: &str) -> Result<(), String> {
         let machine = &mut self.machines[node];
-        let process = machine.process.as_ref().ok_or_else(|| format!("node {} does not run", node + 1))?;
+        let process = machine.process.as_ref().ok_or_else(|| format!("node {} is not running", node + 1))?;
         for job in process.lanes.iter().filter_map(|lane| lane.front()) {
-            // Of the job under way, a killed process leaves every operation that it had asked for.
-            // A machine without power leaves its writes and no sync.
+            // A killed process completes every operation of the job in flight. A power loss leaves
+            // its writes but no fsync.
             let whole =
                 |op: &&DiskOp| how == "kill" || matches!(op, DiskOp::Write { .. } | DiskOp::Create { .. });
             let ops: Vec<DiskOp> = job.ops.iter().filter(whole).cloned().collect();
@@ -36,7 +35,7 @@ impl Cluster {
                 sector += 1;
                 sector % 2 == 1
             }),
-            _ => return Err(format!("a crash is power, kill or torn, not '{how}'")),
+            _ => return Err(format!("unknown kind of crash '{how}'; use power, kill or torn")),
         }
         self.end_process(node, how != "kill");
         Ok(())
@@ -52,36 +51,36 @@ impl Cluster {
         self.update_links(slowly);
     }
 
-    /// `stop 2`: in good order.
+    /// `stop 2`: stops the node gracefully.
     pub(super) fn stop(&mut self, node: usize) {
         self.enqueue(node, Input::Stop);
     }
 
-    /// `pause 2 300ms` stops the process at once. With `before answering` it stops when its next
-    /// answer is ready and has not left. With `after looking` it stops at once, right after it has
-    /// read the clock: it takes inputs that come meanwhile for something of that moment.
+    /// `pause 2 300ms` pauses the process at once. With `before replying` it pauses when its next
+    /// reply is ready but not yet sent. With `after clock-read` it pauses right after reading the
+    /// clock, and then uses that stale reading for the inputs that arrived meanwhile.
     pub(super) fn pause(&mut self, node: usize, words: &[String]) -> Result<(), String> {
-        let span_ns = words::span_ns(words.first().ok_or("for how long?")?)?;
+        let span_ns = words::span_ns(words.first().ok_or("missing duration")?)?;
         match &words[1..] {
             [] => self.machines[node].paused_until = self.schedule.now().after(span_ns),
-            [before, answering] if before == "before" && answering == "answering" => {
+            [before, replying] if before == "before" && replying == "replying" => {
                 self.said[node].stops_before_answer_ns = Some(span_ns);
             }
-            [after, looking] if after == "after" && looking == "looking" => {
+            [after, reading] if after == "after" && reading == "clock-read" => {
                 if self.machines[node].process.is_none() {
-                    return Err("nobody looks at a clock there".to_owned());
+                    return Err(format!("node {} is not running", node + 1));
                 }
                 let now = self.schedule.now();
                 self.said[node].looked_before_pause = Some(self.machines[node].clocks.now(now));
                 self.machines[node].paused_until = now.after(span_ns);
             }
-            other => return Err(format!("a pause is not '{}'", other.join(" "))),
+            other => return Err(format!("unknown kind of pause '{}'", other.join(" "))),
         }
         Ok(())
     }
 
     /// `disk 2 slow 300ms`, `disk 2 fails`, `disk 2 usual`, `disk 2 flip log`, `disk 2 lose`. The
-    /// last removes everything but the small files that name the node.
+    /// last removes everything except the node's identity files.
     pub(super) fn disk(&mut self, node: usize, words: &[String]) -> Result<(), String> {
         let (machine, said) = (&mut self.machines[node], &mut self.said[node]);
         match words.iter().map(String::as_str).collect::<Vec<_>>()[..] {
@@ -90,16 +89,16 @@ impl Cluster {
             ["usual"] => (said.disk_job_ns, said.sync_fails) = (DISK_JOB_NS, false),
             ["flip", what] => flip(&mut machine.disk, what)?,
             ["lose"] => disk_faults::lose(&mut machine.disk).map_err(|error| error.to_string())?,
-            _ => return Err(format!("a disk cannot '{}'", words.join(" "))),
+            _ => return Err(format!("unknown disk fault '{}'", words.join(" "))),
         }
         Ok(())
     }
 
-    /// `rebuild 2`: what `quartet rebuild` does to the folder of a node that does not run.
+    /// `rebuild 2`: empties the data directory of a stopped node, as `quartet rebuild` does.
     pub(super) fn rebuild(&mut self, node: usize) -> Result<(), String> {
         let machine = &mut self.machines[node];
         if machine.process.is_some() {
-            return Err(format!("node {} runs", node + 1));
+            return Err(format!("cannot rebuild node {} while it is running", node + 1));
         }
         disk_faults::empty(&mut machine.disk, 7_000 + node as u64, false)
     }
@@ -108,21 +107,21 @@ impl Cluster {
     /// `slow 50` are for the monotonic clock of the process that starts next, in parts per
     /// thousand.
     pub(super) fn clock(&mut self, node: usize, words: &[String]) -> Result<(), String> {
-        let [how, much] = words else { return Err("a clock goes back, ahead, fast or slow".to_owned()) };
+        let [how, much] = words else { return Err("usage: clock NODE back|ahead|fast|slow AMOUNT".to_owned()) };
         let by_ms = || words::span_ns(much).map(|ns| (ns / MILLISECOND) as i64);
-        let per_mille = || much.parse::<i64>().map_err(|_| format!("'{much}' is no number"));
+        let per_mille = || much.parse::<i64>().map_err(|_| format!("invalid number '{much}'"));
         match how.as_str() {
             "back" => self.machines[node].clocks.jump_wall(-by_ms()?),
             "ahead" => self.machines[node].clocks.jump_wall(by_ms()?),
             "fast" => self.said[node].drift_ppm = 1_000 * per_mille()?,
             "slow" => self.said[node].drift_ppm = -1_000 * per_mille()?,
-            _ => return Err(format!("a clock does not go '{how}'")),
+            _ => return Err(format!("unknown clock fault '{how}'; use back, ahead, fast or slow")),
         }
         Ok(())
     }
 }
 
-/// Flips a bit in the middle of what the first file of this kind holds, durably.
+/// Durably flips a bit in the middle of the data in the first file of this kind.
 fn flip(disk: &mut SimDisk, what: &str) -> Result<(), String> {
     let names = disk.list().map_err(|error| error.to_string())?;
     let name = names.iter().find(|name| name.starts_with(what));

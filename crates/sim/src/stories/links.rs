@@ -1,13 +1,12 @@
-//! The links of a story, and the fates of messages on the way.
+//! The links of a story, and the rules for messages in flight.
 //!
-//! A frame takes a millisecond. A direction that is cut lets nothing through. Both ends notice that
-//! after half a second, as a real driver does when no frame comes. They notice at once that a
-//! process has ended on a machine that goes on. That a machine has lost power they notice as slowly
-//! as a cut.
+//! A frame takes a millisecond. A direction that is cut drops everything, and both ends notice
+//! after half a second, like a real driver's timeout. They notice a killed process at once, and a
+//! power loss as slowly as a cut.
 //!
-//! Rules are for single messages, not frames: `hold` keeps matching messages for later, `lose`
-//! drops them, `repeat` delivers them twice. A message that was held is delivered whatever is cut
-//! meanwhile: it was on its way already.
+//! Rules apply to single messages, not frames: `hold` keeps matching messages for later, `lose`
+//! drops them, and `repeat` delivers them twice. A held message is delivered even if its link is
+//! cut meanwhile, because it was already in flight.
 //!
 //! Invariant: messages that match no rule keep their order.
 
@@ -29,7 +28,7 @@ const NOTICE_NS: u64 = 500 * MILLISECOND;
 /// How long two ends that reach each other again need for a link, in nanoseconds.
 const RECONNECT_NS: u64 = 20 * MILLISECOND;
 
-/// The fate that a rule gives to matching messages.
+/// What a rule does to matching messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fate {
     /// They wait until the story delivers them.
@@ -79,7 +78,7 @@ impl Links {
         !self.cut[a * self.nodes + b] && !self.cut[b * self.nodes + a]
     }
 
-    /// Adds a rule: from now on matching messages have this fate.
+    /// Adds a rule for matching messages.
     pub(super) fn rule(&mut self, meant: Meant, fate: Fate) {
         self.rules.push((meant, fate));
     }
@@ -97,18 +96,18 @@ impl Links {
         if kinds.is_empty() { "nothing is held\n".to_owned() } else { kinds.into_iter().map(line).collect() }
     }
 
-    /// The part of a frame that travels on from one node to the next. The rules go by the maker and
-    /// the destination of a message, and apply only where it is made: relays pass on everything.
+    /// The part of a frame that is delivered to the next hop. Rules match the source and
+    /// destination of a message and apply only at the source; relays forward everything.
     fn pass(&mut self, from: usize, to: usize, bytes: &Bytes) -> Option<Bytes> {
         if self.cut[from * self.nodes + to] {
             return None;
         }
-        let addresses = Frame::addresses(bytes).expect("a node made it");
+        let addresses = Frame::addresses(bytes).expect("a node encoded the frame");
         let (maker, destination) = (number_of(addresses.source), number_of(addresses.destination));
         if self.rules.is_empty() || maker != from {
             return Some(bytes.clone());
         }
-        let mut frame = Frame::decode(bytes).expect("a node made it");
+        let mut frame = Frame::decode(bytes).expect("a node encoded the frame");
         let before = frame.messages.len();
         let mut pass = Vec::new();
         for message in std::mem::take(&mut frame.messages) {

@@ -1,7 +1,7 @@
-//! A story's cluster, seen from outside: leaders, the contents of replicas, logs.
+//! The story commands that inspect the cluster: leaders, replica contents, logs.
 //!
-//! Invariant: looking changes nothing that a client could notice. Some looks are reads at
-//! `eventual`.
+//! Invariant: inspection changes nothing that a client could observe. Some commands are `eventual`
+//! reads.
 
 use super::cluster::{Cluster, SEGMENT_BYTES};
 use super::show;
@@ -40,15 +40,15 @@ impl Cluster {
                 }
             }
             if leads.is_empty() {
-                leads.push(format!("nobody leads{}", self.of_shard(shard)));
+                leads.push(format!("no node leads{}", self.of_shard(shard)));
             }
             told += &format!("{}\n", leads.join("; "));
         }
         told
     }
 
-    /// The contents of a key at each replica: the committed value and, where it differs, the value
-    /// under the overlay.
+    /// The contents of a key at each replica: the committed value and, if it differs, the value
+    /// with the overlay applied.
     pub(super) fn state(&mut self, key: &str) -> Result<String, String> {
         let mut held: Vec<(String, Vec<usize>)> = Vec::new();
         for node in 0..self.machines.len() {
@@ -131,12 +131,12 @@ impl Cluster {
             told += "its end is torn\n";
         }
         if group.mark.is_some() {
-            told += "a snapshot stands for the beginning\n";
+            told += "a snapshot replaces the first entries\n";
         }
         for entry in &group.entries {
             let Ok(said) = postcard::from_bytes::<LogEntry>(&entry.data) else { continue };
             let Some(said) = show::entry(&said) else { continue };
-            let fate = if entry.index <= decided { "" } else { ", undecided" };
+            let fate = if entry.index <= decided { "" } else { ", uncommitted" };
             told += &format!("term {}: {said}{fate}\n", self.term(shard, entry.term));
         }
         if told.is_empty() {
@@ -147,11 +147,11 @@ impl Cluster {
 
     /// The shard of a key, and the nodes that have its replicas.
     pub(super) fn place(&self, key: &str) -> Result<String, String> {
-        let (_, core) = self.cores().next().ok_or("no node runs")?;
+        let (_, core) = self.cores().next().ok_or("no node is running")?;
         let shard = core.first().routing().shard_of(slot_of(key.as_bytes()));
         let placement = core.first().routing().placement(shard).ok_or("no such shard")?;
         let nodes: Vec<String> = placement.replicas.iter().map(ToString::to_string).collect();
-        Ok(format!("{key} is of shard {shard}, at {}\n", nodes.join(" ")))
+        Ok(format!("{key} is in shard {shard}, at {}\n", nodes.join(" ")))
     }
 
     /// Unresolved tentative writes and hints, node by node.
@@ -162,13 +162,13 @@ impl Cluster {
             let status = core.status(now);
             let (own, hints) = (status.undecided - status.hints, status.hints);
             if own > 0 {
-                told += &format!("{node} holds {own} undecided\n");
+                told += &format!("{node} holds {own} unresolved\n");
             }
             if hints > 0 {
                 told += &format!("{node} holds hints: {hints}\n");
             }
         }
-        if told.is_empty() { "nothing is undecided\n".to_owned() } else { told }
+        if told.is_empty() { "nothing is unresolved\n".to_owned() } else { told }
     }
 
     /// Whether the replicas of each shard are byte for byte the same.

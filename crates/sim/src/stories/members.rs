@@ -52,7 +52,7 @@ impl Cluster {
             }
             ("await", ["settled"]) => return self.settle(),
             ("voters", []) => return self.voters(),
-            _ => return Err(format!("'{name}' does not take these words")),
+            _ => return Err(format!("invalid arguments for '{name}'")),
         }
         Ok(String::new())
     }
@@ -61,7 +61,7 @@ impl Cluster {
     fn asked(&self) -> Result<(usize, &Core), String> {
         let mut running = self.machines.iter().enumerate();
         let found = running.find_map(|(node, machine)| Some((node, machine.core()?.first())));
-        found.ok_or_else(|| "no node runs".to_owned())
+        found.ok_or_else(|| "no node is running".to_owned())
     }
 
     /// Lets time pass until a condition holds. Returns whether it did in time.
@@ -76,7 +76,7 @@ impl Cluster {
         Ok(is_met)
     }
 
-    /// Repeats a change until the directory shows it.
+    /// Repeats a change until the cluster metadata reflects it.
     fn change(&mut self, change: &Change) -> Result<(), String> {
         let mut next = self.schedule.now();
         let is_applied = self.wait(|cluster| {
@@ -90,7 +90,7 @@ impl Cluster {
             }
             outcome == directory::ChangeOutcome::Unchanged
         })?;
-        is_applied.then_some(()).ok_or_else(|| format!("the directory does not apply {change:?}"))
+        is_applied.then_some(()).ok_or_else(|| format!("the metadata group did not apply {change:?}"))
     }
 
     /// `add 4 at=3 memory=1000 disk=1000`: a spare machine joins with an empty disk.
@@ -98,12 +98,12 @@ impl Cluster {
         let mut free_bytes = None;
         for word in settings {
             let (key, value) = words::setting(word);
-            let number = || value.parse::<u64>().map_err(|_| format!("'{value}' is no number"));
+            let number = || value.parse::<u64>().map_err(|_| format!("invalid number '{value}'"));
             match key {
                 "at" => self.said[node].address_of = Some(words::node(value, self.machines.len())?),
                 "memory" => self.said[node].memory_limit_bytes = Some(number()?),
                 "disk" => free_bytes = Some(number()?),
-                _ => return Err(format!("'{key}' is no setting of a new node")),
+                _ => return Err(format!("unknown setting '{key}' for 'add'")),
             }
         }
         let id = founders::founder(node).id;
@@ -111,7 +111,7 @@ impl Cluster {
         self.change(&Change::Admit { newcomer })?;
         let (index, directory) = self.asked()?.1.directory_copy();
         if directory.admitted(id) != Some(id_of(node)) {
-            return Err("spare nodes join in the order of their numbers".to_owned());
+            return Err("spare nodes must join in numerical order".to_owned());
         }
         let directory = directory.clone();
         store_welcome(&mut self.machines[node].disk, self.set.clone(), id_of(node), index, &directory);
@@ -138,7 +138,7 @@ impl Cluster {
         Ok(lines.into_iter().map(|line| line + "\n").collect())
     }
 
-    /// The voters of the directory, and in how many shards each node votes.
+    /// The voters of the metadata group, and the number of shards in which each node votes.
     fn voters(&self) -> Result<String, String> {
         let mut groups = self.asked()?.1.directory().membership.groups.values();
         let nodes = |placement: &Placement| {
@@ -151,7 +151,7 @@ impl Cluster {
         let mut votes: BTreeMap<u64, usize> = BTreeMap::new();
         groups.flat_map(nodes).for_each(|node| *votes.entry(node).or_default() += 1);
         let votes: Vec<String> = votes.iter().map(|(node, count)| format!("{count} at {node}")).collect();
-        Ok(format!("the directory is at {}; shards: {}\n", directory.join(" "), votes.join(", ")))
+        Ok(format!("the metadata group is at {}; shards: {}\n", directory.join(" "), votes.join(", ")))
     }
 }
 

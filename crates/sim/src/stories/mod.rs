@@ -1,23 +1,23 @@
-//! Hand-written stories: some real cores in a world where nothing is drawn.
+//! Stories: scripted scenarios that run real cores without randomness.
 //!
-//! The simulator's seeds look for what nobody thought of. A story is the opposite: its author has
-//! listed what happens to which node, in which order, and what every client must receive. It is
-//! read from top to bottom, commands above, recorded output below
-//! (`crates/sim/tests/stories/*/*.story`; `docs/internals/simulator.md` explains how to write one).
+//! Seeds search for unforeseen bugs. A story instead lists what happens to which node, in which
+//! order, and what every client must receive. Each block has commands followed by their recorded
+//! output (`crates/sim/tests/stories/*/*.story`; `docs/internals/simulator.md` explains how to
+//! write one).
 //!
-//! * `cluster`: the world: virtual time, and a driver for the cores.
-//! * `links`: which nodes reach each other, and which messages are held back, lost or doubled.
-//! * `damage`: faults of processes, disks and clocks.
+//! * `cluster`: virtual time and a driver for the cores.
+//! * `links`: partitions, and messages that are held, lost or duplicated.
+//! * `faults`: process, disk and clock faults.
 //! * `members`: the operator, who adds, replaces and drains nodes.
-//! * `clients`: which client sends what through which node, in which session.
-//! * `commands`, `words`: the language. `looks`, `show`: views from outside, and their text.
+//! * `clients`: connections, sessions and requests.
+//! * `commands`, `syntax`: the language. `inspect`, `output`: inspection commands and their text.
 //!
-//! Words in capitals are clients' commands and go through the real parser. Words in small letters
-//! are the world's.
+//! Uppercase commands are client commands and go through the real parser. Lowercase commands
+//! control the world.
 //!
-//! Invariant: the same story gives the same text, byte for byte. The text has no times, indexes or
-//! absolute terms, so that it changes only when its subject does. Not here: reading files and
-//! comparing (`crates/sim/tests/stories.rs`, with `goldenscript`).
+//! Invariant: a story always produces the same output, byte for byte. The output has no times,
+//! indexes or absolute terms, so unrelated changes do not affect it. Not here: reading and
+//! comparing files (`crates/sim/tests/stories.rs`, with `goldenscript`).
 
 mod clients;
 mod cluster;
@@ -34,7 +34,7 @@ use cluster::Cluster;
 /// One line of a story.
 #[derive(Clone, Copy, Debug)]
 pub struct Line<'a> {
-    /// The client that sends it, by its place (`1`, `1.b`, `ann@2`, `all`). `None`: a command of
+    /// The client that sends it (`1`, `1.b`, `ann@2`, `all`). `None` for a command that controls
     /// the world.
     pub who: Option<&'a str>,
     /// The command and its arguments.
@@ -43,7 +43,7 @@ pub struct Line<'a> {
     pub tags: &'a [&'a str],
 }
 
-/// A story under way.
+/// A running story.
 #[derive(Default)]
 pub struct Story {
     cluster: Option<Cluster>,
@@ -58,12 +58,12 @@ impl Story {
         Story { cluster: None, planted }
     }
 
-    /// Carries out a line, and returns the output.
+    /// Executes a line and returns its output.
     ///
     /// # Errors
-    /// A sentence, if the line makes no sense here.
+    /// The line is invalid, or cannot be executed in the current state.
     pub fn tell(&mut self, line: Line<'_>) -> Result<String, String> {
-        let (name, arguments) = line.words.split_first().ok_or("an empty line")?;
+        let (name, arguments) = line.words.split_first().ok_or("missing command")?;
         if name == "nodes" {
             let mut cluster = Cluster::found(arguments)?;
             #[cfg(feature = "planted")]
@@ -74,7 +74,7 @@ impl Story {
             self.cluster = Some(cluster);
             return Ok(String::new());
         }
-        let cluster = self.cluster.as_mut().ok_or("a story begins with 'nodes'")?;
+        let cluster = self.cluster.as_mut().ok_or("a story must begin with 'nodes'")?;
         match line.who {
             Some(who) => cluster.ask(who, line.words, line.tags),
             None => {

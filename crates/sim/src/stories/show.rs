@@ -38,13 +38,13 @@ pub(super) fn reply(reply: &Reply) -> String {
     }
 }
 
-/// The parser's message about a line that it does not understand, up to the first semicolon.
+/// The parser's error for an invalid command, up to the first semicolon.
 pub(super) fn refusal(reply: &Reply) -> String {
     let said = self::reply(reply);
     said.split(';').next().unwrap_or_default().to_owned()
 }
 
-/// The end of a request, with the details that its client asked to see.
+/// The outcome of a request, with the details that its tags select.
 pub(super) fn answer(
     outcome: &Outcome,
     achieved: &Achieved,
@@ -85,14 +85,14 @@ fn dot(dot: Dot) -> String {
     format!("{}:{}", origin(dot.origin), dot.number)
 }
 
-/// An origin is named by its node, and by its data folder if that is not the first.
+/// Names an origin by its node, and by its incarnation if that is not the first.
 fn origin(origin: Origin) -> String {
     let hint = if origin.is_hints() { " hint" } else { "" };
     let folder = if origin.incarnation > 1 { format!(".{}", origin.incarnation) } else { String::new() };
     format!("n{}{folder}{hint}", origin.node)
 }
 
-/// The effect of a log entry; `None` if no reader of stories would miss it.
+/// Describes a log entry. `None` for entries that stories do not show.
 pub(super) fn entry(entry: &LogEntry) -> Option<String> {
     match entry {
         LogEntry::Empty { .. }
@@ -100,14 +100,14 @@ pub(super) fn entry(entry: &LogEntry) -> Option<String> {
         | LogEntry::GcFloor { .. }
         | LogEntry::Directory { .. } => None,
         LogEntry::Rebuilt { replica, .. } | LogEntry::Admitted { replica, .. } => {
-            Some(format!("node {} begins anew", replica.node()))
+            Some(format!("node {} starts a new replica", replica.node()))
         }
         LogEntry::Stepped { by_ms, .. } => Some(format!("time is set forward by {} s", by_ms / 1_000)),
         LogEntry::Left { origin, .. } => Some(format!("{} leaves the list", self::origin(*origin))),
         LogEntry::Closed { origin, .. } => Some(format!("{} is closed", self::origin(*origin))),
         LogEntry::Write { action: EntryAction::Apply(write), .. } => Some(self::write(write)),
         LogEntry::Write { action: EntryAction::Nothing, .. } => {
-            Some("nothing, in a write's place".to_owned())
+            Some("a no-op in place of a write".to_owned())
         }
         LogEntry::Write { action: EntryAction::Together(transaction), .. } => {
             let writes: Vec<String> = transaction.writes().map(write).collect();
@@ -121,18 +121,18 @@ pub(super) fn entry(entry: &LogEntry) -> Option<String> {
             let writes: Vec<String> = part.transaction.writes().map(write).collect();
             Some(format!("commits {}", writes.join(", ")))
         }
-        LogEntry::Decided { committed: Some(_), .. } => Some("carries out what was prepared".to_owned()),
-        LogEntry::Decided { committed: None, .. } => Some("drops what was prepared".to_owned()),
+        LogEntry::Decided { committed: Some(_), .. } => Some("applies the prepared writes".to_owned()),
+        LogEntry::Decided { committed: None, .. } => Some("drops the prepared writes".to_owned()),
         LogEntry::Finished { .. } => None,
         LogEntry::Write { action: EntryAction::Run(_), .. } => {
-            Some("a script that nobody has run".to_owned())
+            Some("an unexecuted script".to_owned())
         }
         LogEntry::Write { action: EntryAction::Read(_), .. } => None,
         LogEntry::Write { action: EntryAction::RejectOutOfMemory, .. } => {
-            Some("a refusal for want of memory".to_owned())
+            Some("an out-of-memory rejection".to_owned())
         }
         LogEntry::Write { action: EntryAction::RejectDiskFull, .. } => {
-            Some("a refusal for want of room on disks".to_owned())
+            Some("a disk-full rejection".to_owned())
         }
         LogEntry::Tentative { operation, .. } => {
             Some(format!("{} {}", dot(operation.dot), write(&operation.write)))
@@ -174,8 +174,8 @@ fn conflict(lost: &Superseded) -> String {
     let by = match &lost.by {
         SupersededBy::StrongWrite { .. } => "a strong write that it had not seen".to_owned(),
         SupersededBy::NewerWrite { operation, .. } => format!("the newer {}", short(operation)),
-        SupersededBy::Floor { .. } => "what may be forgotten: it had seen less".to_owned(),
-        SupersededBy::Value => "what the key held".to_owned(),
+        SupersededBy::Floor { .. } => "the gc floor, which is above what it had seen".to_owned(),
+        SupersededBy::Value => "the key's current value".to_owned(),
     };
     format!("{} {} lost to {by}", short(&lost.operation), lost.write)
 }

@@ -1,15 +1,15 @@
-//! The words of the language: nodes, spans of time, directions, settings.
+//! Parses the arguments of story commands: nodes, durations, message filters, settings.
 
 use crate::world::schedule::{MILLISECOND, SECOND};
 
 /// The word for messages of all kinds.
 const ALL: &str = "all";
 
-/// A node's number, from 0, of a cluster of so many.
+/// Parses a 1-based node number into an index from 0.
 pub(super) fn node(word: &str, nodes: usize) -> Result<usize, String> {
     match word.parse::<usize>() {
         Ok(number) if (1..=nodes).contains(&number) => Ok(number - 1),
-        _ => Err(format!("'{word}' is none of the {nodes} nodes")),
+        _ => Err(format!("invalid node '{word}'; expected 1 to {nodes}")),
     }
 }
 
@@ -18,16 +18,15 @@ pub(super) fn span_ns(word: &str) -> Result<u64, String> {
     let number = |digits: &str| digits.parse::<u64>().ok();
     let ms = word.strip_suffix("ms").and_then(number).map(|ms| ms * MILLISECOND);
     let span = ms.or_else(|| word.strip_suffix('s').and_then(number).map(|seconds| seconds * SECOND));
-    span.ok_or_else(|| format!("'{word}' is no span of time, such as 300ms or 2s"))
+    span.ok_or_else(|| format!("invalid duration '{word}'; use a form such as 300ms or 2s"))
 }
 
-/// `key=value`, or the word alone and nothing.
+/// Splits `key=value`. Without `=` the value is empty.
 pub(super) fn setting(word: &str) -> (&str, &str) {
     word.split_once('=').unwrap_or((word, ""))
 }
 
-/// The messages that a command means: `append heartbeat from 1 to 2`. A part that is left out means
-/// any.
+/// A message filter such as `append heartbeat from 1 to 2`. An omitted part matches anything.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Meant {
     kinds: Vec<String>,
@@ -41,7 +40,7 @@ impl Meant {
         let mut meant = Meant::default();
         let mut words = words.iter();
         while let Some(word) = words.next() {
-            let mut end = || node(words.next().ok_or("a node is missing")?, nodes).map(Some);
+            let mut end = || node(words.next().ok_or("missing node number")?, nodes).map(Some);
             match word.as_str() {
                 "from" => meant.from = end()?,
                 "to" => meant.to = end()?,
@@ -52,7 +51,7 @@ impl Meant {
         Ok(meant)
     }
 
-    /// Whether a message is among them.
+    /// Whether a message matches.
     pub(super) fn has(&self, kind: &str, from: usize, to: usize) -> bool {
         (self.kinds.is_empty() || self.kinds.iter().any(|known| known == kind))
             && self.from.is_none_or(|known| known == from)
@@ -76,7 +75,7 @@ mod tests {
     #[test]
     fn what_is_left_out_means_any() {
         let words: Vec<String> = ["append", "from", "1"].map(str::to_owned).to_vec();
-        let meant = Meant::parse(&words, 3).expect("it makes sense");
+        let meant = Meant::parse(&words, 3).expect("the filter is valid");
         assert!(meant.has("append", 0, 2) && !meant.has("append", 1, 2) && !meant.has("heartbeat", 0, 2));
         assert!(Meant::default().has("announce", 2, 1));
     }

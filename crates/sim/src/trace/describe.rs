@@ -1,7 +1,7 @@
-//! Frames and requests in a few words, for the trace.
+//! Short descriptions of frames and requests for the trace.
 //!
-//! A message of a consensus group begins with `g` and the group's number, so that a reader, and the
-//! trace's filter, can follow one group.
+//! A Raft group's message begins with `g` and the group number, so that readers and the trace
+//! filter can follow one group.
 
 use crate::coverage::message_name;
 use bytes::Bytes;

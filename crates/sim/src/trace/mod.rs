@@ -1,14 +1,12 @@
-//! The record of a run: a number that two runs of a seed must share, and lines that a person can
-//! read.
+//! The record of a run: a fingerprint that two runs of a seed must share, and an optional readable
+//! trace. `describe` formats frames and requests for it.
 //!
-//! Every event goes into the fingerprint. Lines are made only when somebody wants them: one line an
-//! event, virtual time on the left, then a column for each node, so that the eye can follow one
-//! node down the page. Events of the whole world have a column of their own, at the left.
+//! Every event is hashed into the fingerprint. The trace has one line per event, with virtual time
+//! on the left, then a column for world events, then one for each node.
 //!
-//! A filter leaves lines out: other nodes, other groups, other times. Beside the lines there may be
-//! a diagram (`shiviz`), under the same filter.
+//! A filter selects lines by node, group and time. It also applies to the optional ShiViz log.
 //!
-//! Invariant: making lines changes nothing in the run.
+//! Invariant: tracing does not change the run.
 
 pub(crate) mod describe;
 
@@ -53,7 +51,7 @@ impl Filter {
     }
 }
 
-/// Whether a text is about this group, or about none that it names.
+/// Whether a text mentions this group, or no group at all.
 fn is_about(text: &str, group: u32) -> bool {
     let number =
         |text: &str| text.chars().take_while(char::is_ascii_digit).collect::<String>().parse::<u32>().ok();
@@ -100,9 +98,9 @@ impl Trace {
         }
     }
 
-    /// Records an event of a node (`Some`, from 0) or of the world (`None`). `what` is its kind, a
-    /// fixed word. `data` has the bytes that distinguish it from others. `line` is called only when
-    /// lines are wanted.
+    /// Records an event of a node (`Some`, from 0) or of the world (`None`). `what` is its kind and
+    /// `data` distinguishes it from others; both are hashed into the fingerprint. `line` is called
+    /// only if tracing is enabled.
     pub fn add(
         &mut self,
         at: Instant,
@@ -124,7 +122,7 @@ impl Trace {
             let ruler: String =
                 (0..indent).map(|at| if at % COLUMN_CHARS == 0 { '.' } else { ' ' }).collect();
             let space = if text.is_empty() { "" } else { " " };
-            writeln!(lines, "{at} {ruler}{what}{space}{text}").expect("a string takes everything");
+            writeln!(lines, "{at} {ruler}{what}{space}{text}").expect("writing to a string cannot fail");
         }
     }
 
@@ -184,7 +182,7 @@ impl Trace {
         let Some(lines) = self.lines else { return String::new() };
         let mut heading = format!("{:>10} {:<COLUMN_CHARS$}", "time", "world");
         for node in 1..=self.nodes {
-            write!(heading, "{:<COLUMN_CHARS$}", format!("node {node}")).expect("a string takes everything");
+            write!(heading, "{:<COLUMN_CHARS$}", format!("node {node}")).expect("writing to a string cannot fail");
         }
         format!("{}\n{lines}", heading.trim_end())
     }

@@ -1,14 +1,19 @@
-//! The clients: their connections, their requests, and what they remember of the answers.
+//! The clients: their connections, requests and history.
 //!
-//! Each client has one connection to one node and one request under way, or a few if it pipelines.
-//! The outcomes become a history (`checker`): an answer, a certain failure, or *unknown* when no
-//! answer came or the answer was UNKNOWN. Some clients number their writes and repeat them, through
-//! another node if need be, until they have a certain outcome. Such a write is one operation of the
-//! history however often it was sent.
+//! Each client has one connection to one node, with one request in flight, or several if it
+//! pipelines. The outcomes form a history (`checker`): a reply, a certain failure, or *unknown* if
+//! there was no reply or the reply was UNKNOWN. Some clients send idempotent writes and retry them,
+//! through another node if necessary, until the outcome is certain. Such a write is one operation
+//! in the history, however often it was sent.
 //!
-//! Invariants: an operation is written down when it is first sent; an outcome that was unknown once
-//! can only become *ok* (by the same number), never *failed*. Not here: keys and kinds of
-//! operations (`operations`), and the moving of requests and answers (`client_transport`).
+//! * `operations`: keys and kinds of operations. `tentative_mix`: the use of weak levels.
+//! * `together`: wraps some commands in transactions. `transacting`: separate clients for
+//!   transactions.
+//! * `stats`: operation counts.
+//!
+//! Invariants: an operation is recorded when it is first sent. An unknown outcome can become *ok*
+//! through a retry with the same request ID, but never *failed*. Not here: delivering requests and
+//! replies (`world::client_transport`).
 
 pub mod operations;
 pub mod stats;
@@ -37,7 +42,7 @@ use std::collections::{BTreeMap, VecDeque};
 /// How often a numbered write is sent before its client gives up on it, while faults are on.
 const MOST_ATTEMPTS: u32 = 12;
 
-/// The last rung: the level that the answer has at least.
+/// The ladder's last step: the weakest level that the reply may have.
 fn weakest(ladder: &Ladder) -> Level {
     ladder.steps().last().map_or(Level::Linearizable, |rung| rung.level)
 }
@@ -83,7 +88,7 @@ struct Client {
     carries_session: bool,
     /// Its newest token, and when it came, in nanoseconds.
     token: Option<(Bytes, u64)>,
-    /// Sessions that its connection has taken over, with the times of their tokens.
+    /// The sessions whose tokens its connection has imported, with the times of those tokens.
     joins: Vec<(String, u64)>,
     /// The only node to which it connects, after everything has come to rest.
     home: Option<usize>,
@@ -184,7 +189,7 @@ impl Workload {
     /// Notes that a client has a connection now.
     pub fn connected(&mut self, client: usize, node: usize, id: ConnectionId) {
         let client = &mut self.clients[client];
-        assert!(client.under_way.is_empty(), "the operations of the old connection are unknown by now");
+        assert!(client.under_way.is_empty(), "the operations of the old connection are already marked unknown");
         client.connection = Some(Connection { node, id, next_request: 1 });
         client.joins.clear();
     }
@@ -213,8 +218,8 @@ impl Workload {
         operation.attempts += 1;
         self.story.repeats += u64::from(operation.attempts > 1);
         if operation.attempts > 1 && !self.clients[client_index].carries_session {
-            // Sent again it may be on another connection, and then its first session's order does
-            // not bind it.
+            // A retry may use another connection, so the order of its first session no longer
+            // applies.
             for record in &operation.records {
                 (self.history[*record].session, self.history[*record].joins) = (None, Vec::new());
             }
@@ -289,8 +294,8 @@ impl Workload {
         })
     }
 
-    /// Now and then a client that pipelines writes and reads one number by turns, and waits for no
-    /// answer.
+    /// Occasionally a pipelining client sends alternating writes and reads of one counter without
+    /// waiting for replies.
     fn sends_ahead(&mut self, index: usize, now: Instant) -> Option<Asked> {
         let client = &mut self.clients[index];
         if client.pipeline > 1 && client.ahead.is_empty() && self.aheads.chance(1, 6) {
@@ -300,7 +305,7 @@ impl Workload {
         client.ahead.pop_front()
     }
 
-    /// Now and then a connection's session takes over what another client's has seen.
+    /// Occasionally a connection imports another client's session token.
     fn takes_over(&mut self, index: usize, now: Instant) -> Option<Asked> {
         let weak = self.params.weak;
         let client = &self.clients[index];
@@ -318,9 +323,8 @@ impl Workload {
         Some(Asked::resume(token))
     }
 
-    /// The levels at which an operation is tried, how old its answer may be, and on how many nodes
-    /// it must be durable. The last requests are linearizable unless they have a level of their
-    /// own: they show how the run ended.
+    /// Draws an operation's ladder, staleness bound and number of acks. The final requests show how
+    /// the run ended, so they are linearizable unless they have a fixed level.
     fn level_of(&mut self, asked: &Asked) -> (Ladder, Option<u64>, Option<u8>) {
         if let Some(level) = asked.level {
             return (Ladder::of(level), None, None);
@@ -349,7 +353,7 @@ impl Workload {
         let climbs = self.levels.chance(1, 4) && !asked.is_write();
         let ladder = if climbs {
             let patience_ms = self.levels.between(5, 300);
-            Ladder::parse(format!("linearizable;{patience_ms}ms, sequential").as_bytes()).expect("a ladder")
+            Ladder::parse(format!("linearizable;{patience_ms}ms, sequential").as_bytes()).expect("the ladder is valid")
         } else {
             Ladder::of(Level::Sequential)
         };
@@ -367,7 +371,7 @@ impl Workload {
         now: Instant,
     ) -> Result<(), String> {
         let Some(mut operation) = self.clients[client_index].under_way.remove(&request) else {
-            return Err(format!("client {client_index} got a second answer, or one to nothing: {request}"));
+            return Err(format!("client {client_index} received a duplicate or unexpected reply to request {request}"));
         };
         if let Some(token) = &achieved.token {
             self.clients[client_index].token = Some((Bytes::from(token.clone()), now.0));
@@ -375,7 +379,7 @@ impl Workload {
         match outcome {
             Outcome::Done { reply, certificate } => {
                 if !operation.ladder.steps().iter().any(|rung| rung.level == achieved.level) {
-                    return Err(format!("asked at {}, answered at {}", operation.ladder, achieved.level));
+                    return Err(format!("requested at {}, but served at {}", operation.ladder, achieved.level));
                 }
                 let is_first = operation.attempts == 1;
                 if let Some((slot, did)) =
@@ -419,15 +423,15 @@ impl Workload {
                         self.clients[client_index].lives += 1;
                     }
                     ErrorKind::Invalid | ErrorKind::Level => {
-                        return Err(format!("a valid request was called invalid: {}", failure.message));
+                        return Err(format!("a valid request was rejected as invalid: {}", failure.message));
                     }
                     ErrorKind::Behind
                     | ErrorKind::NoQuorum
                     | ErrorKind::Retry
                     | ErrorKind::OutOfMemory
                     | ErrorKind::DiskFull => {
-                        // A full memory may stay full. Every other refusal passes, and in the
-                        // liveness phase it must.
+                        // Memory may stay full. Every other rejection is transient and must end in
+                        // the liveness phase.
                         let passes = failure.kind != ErrorKind::OutOfMemory;
                         let goes_on = if self.closing { passes } else { operation.attempts < MOST_ATTEMPTS };
                         if goes_on && (operation.number.is_some() || self.closing) {
@@ -445,8 +449,8 @@ impl Workload {
         Ok(())
     }
 
-    /// A numbered weak write was sent more than once, and more than one node may have taken it. It
-    /// takes effect once, but nothing shows under which of its dots.
+    /// Marks a retried idempotent weak write as unknown. Several nodes may have accepted it. It
+    /// takes effect once, but nothing shows under which dot.
     fn cannot_tell(&mut self, operation: &Operation) {
         for place in &operation.records {
             let record = &self.history[*place];
@@ -476,8 +480,8 @@ impl Workload {
         }
         self.story.unknown += 1;
         if self.closing && !operation.asked.is_write() {
-            // The client sends the read anew: the liveness phase wants an answer to every last
-            // request.
+            // The client retries the read, because the liveness phase requires a reply to every
+            // final request.
             client.last_words.push_back(operation.asked);
         }
     }
@@ -509,7 +513,7 @@ impl Workload {
         Next::After(self.random.span(think_ns))
     }
 
-    /// Whether a client leaves its connection now, though it works.
+    /// Whether a client closes its working connection now to switch nodes.
     pub fn hops(&mut self, client: usize) -> bool {
         let weak = self.params.weak;
         let one_in = if weak.is_on() && self.clients[client].carries_session {
@@ -570,11 +574,11 @@ impl Workload {
             })
     }
 
-    /// The number of requests that are still missing, for a person.
+    /// Describes the outstanding requests.
     pub fn missing(&self) -> String {
         let count = |of: fn(&Client) -> usize| self.clients.iter().map(of).sum::<usize>();
         format!(
-            "{} requests under way, {} numbered writes to repeat, {} last words unsaid",
+            "{} requests in flight, {} idempotent writes to retry, {} final requests unsent",
             count(|client| client.under_way.len()),
             count(|client| client.again.len()),
             count(|client| client.last_words.len())
@@ -629,7 +633,7 @@ mod tests {
         workload.connected(1, 2, ConnectionId(2));
         let (again, same) = workload.ask(1, Instant(20)).unwrap();
         assert_eq!((again, &same), (RequestId(1), &body));
-        // An unknown outcome is not a failure because a repetition failed.
+        // A failed retry does not turn an unknown outcome into a failure.
         let no_quorum = Outcome::Failed(Failure::new(ErrorKind::NoQuorum, ""));
         workload.answered(1, again, no_quorum, Achieved::default(), Instant(30)).unwrap();
         let (last, _) = workload.ask(1, Instant(40)).unwrap();
@@ -726,9 +730,9 @@ mod tests {
     fn answers_that_no_level_may_give_are_errors() {
         for (achieved, why) in [
             (Achieved { dot: None, ..taken(1) }, "without its dot"),
-            (Achieved { state: State::Committed, ..taken(1) }, "called decided"),
-            (Achieved { level: Level::Eventual, ..taken(1) }, "asked at causal"),
-            (Achieved { level: Level::Sequential, ..taken(1) }, "asked at causal"),
+            (Achieved { state: State::Committed, ..taken(1) }, "reported as committed"),
+            (Achieved { level: Level::Eventual, ..taken(1) }, "requested at causal"),
+            (Achieved { level: Level::Sequential, ..taken(1) }, "requested at causal"),
         ] {
             let mut workload = weak(0);
             let (request, _, place) = ask_weakly(&mut workload, 0);

@@ -1,6 +1,6 @@
 //! Counts of the clients' operations in one run.
 
-/// Counts of the clients' operations, for coverage and for the worth of a seed.
+/// Counts of the clients' operations, for the summary of a batch.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct WorkStory {
     /// Operations that clients began.

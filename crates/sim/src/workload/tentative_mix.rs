@@ -1,12 +1,12 @@
-//! How much a run uses the weak levels, with which ladders, and which faults it has for them.
+//! How much a run uses the weak levels, with which ladders, and with which additional faults.
 //!
-//! Some rules of arbitration and of sessions matter in few of a hundred thousand random schedules.
-//! So runs are drawn in swarms, each with much of something: deletions, eventual operations,
-//! sessions that hop, or very few keys. Others have nodes that are cut off while their clients
-//! write on, origins that die right after they have answered, or replicas that apply late.
+//! Some arbitration and session rules matter in only a few of a hundred thousand random schedules.
+//! So runs use swarm testing: each has many deletions, many eventual operations, sessions that
+//! often switch nodes, or very few keys. Others isolate nodes while their clients keep writing,
+//! crash origins right after they reply, or make replicas apply late.
 //!
-//! Invariant: all this is drawn from a stream of its own, so a world without weak operations is
-//! what it was before there were any.
+//! Invariant: these parameters are drawn from a separate random stream, so they do not affect a
+//! world without weak operations.
 
 use crate::faults::Kind;
 use crate::world::random::Random;
@@ -16,8 +16,8 @@ use std::fmt;
 /// How clients use the weak levels.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct WeakParams {
-    /// Of a hundred operations that make sense there, so many ask for a weak level, or end a ladder
-    /// with one. 0: nothing here is on.
+    /// The percentage of eligible operations that use a weak level, or a ladder that ends in one. 0
+    /// disables everything here.
     pub percent: u64,
     /// Of a hundred weak operations, so many are eventual.
     pub eventual_percent: u64,
@@ -78,7 +78,7 @@ impl WeakParams {
                 text.push_str(&format!("{level};{}ms, ", random.between(5, 300)));
             }
         }
-        Ladder::parse(format!("{text}{last}").as_bytes()).expect("rungs become weaker")
+        Ladder::parse(format!("{text}{last}").as_bytes()).expect("each step is weaker than the previous one")
     }
 }
 

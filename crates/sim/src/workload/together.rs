@@ -1,13 +1,13 @@
-//! Some linearizable commands travel as transactions. Some of those have a script that does
-//! nothing, and some look at a key of another shard, so they are over several. The answers are
-//! taken apart again, so every judge judges them as it does the plain commands.
+//! Wraps some linearizable commands in transactions. Some of those include a no-op script, and some
+//! read a key of another shard, which makes them cross-shard. The replies are unwrapped again, so
+//! the checkers treat them as plain commands.
 //!
-//! A transaction that pushes to a list also appends to a stream, gives the entry to a consumer, and
-//! fills a queue. Some reads of lists become clients that wait at that queue, and some of those
-//! move the element to another shard. No element may be handed out twice. `judges::contents` looks
-//! at the streams.
+//! A transaction that pushes to a list also appends to a stream, delivers the entry to a consumer,
+//! and fills a queue. Some list reads become blocking pops on that queue, and some of those move
+//! the element to another shard. No element may be delivered twice. `checkers::contents` checks the
+//! streams.
 //!
-//! Not here: transactions of clients that know of them (`transacting`).
+//! Not here: clients that send their own transactions (`transacting`).
 
 use bytes::Bytes;
 use proto::blocking::Blocking;
@@ -183,7 +183,7 @@ impl Together {
                 if let Some(Reply::Bulk(element)) = replies.pop()
                     && !self.handed_out.insert(element.clone())
                 {
-                    return Err(format!("{} was handed out twice", element.escape_ascii()));
+                    return Err(format!("{} was delivered twice", element.escape_ascii()));
                 }
                 Ok(Outcome::Done { reply: Reply::Array(Vec::new()), certificate })
             }

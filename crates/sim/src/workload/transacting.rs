@@ -1,15 +1,15 @@
-//! Clients that know of transactions, beside the workload, and their judges.
+//! Transaction clients that run beside the main workload, and their checks.
 //!
-//! Some raise three counters together, which are in several shards if the world has several: by a
-//! transaction, or by a script that reads and then writes. They also read all three at once, and
-//! one after the other in a session. Each transaction puts an element into one of two queues. Other
-//! clients wait at both, for ever.
+//! Some increment three counters atomically, which are in several shards if the world has several,
+//! with a transaction or with a script that reads and then writes. They also read all three at
+//! once, and one at a time in a session. Each transaction pushes an element to one of two queues,
+//! on which other clients block without a timeout.
 //!
-//! * Nobody sees the counters differ, and a session never sees one behind another.
-//! * They count every raise that was acknowledged, once, and none that was refused.
-//! * No element is handed out twice, and at the end none is left while a client waits.
+//! * No client sees the counters differ, and a session never sees one lag behind another.
+//! * The counters include every acknowledged increment once, and none that was rejected.
+//! * No element is delivered twice, and at the end none remains while a client is blocked.
 //!
-//! Not here: plain commands that travel as transactions (`together`).
+//! Not here: plain commands wrapped in transactions (`together`).
 
 use crate::world::random::Random;
 use crate::world::schedule::MILLISECOND;
@@ -137,7 +137,7 @@ impl Transacting {
         if asked == Asked::Element {
             return match replies {
                 [_, Reply::Bulk(element)] if self.handed_out.insert(element.clone()) => Ok(()),
-                _ => Err(Failure::safety("an element is handed out once", format!("{replies:?}"))),
+                _ => Err(Failure::safety("an element is delivered once", format!("{replies:?}"))),
             };
         }
         let values: BTreeSet<Option<i64>> = replies.iter().take(COUNTERS.len()).map(number).collect();
@@ -151,7 +151,7 @@ impl Transacting {
                 Ok(())
             }
             _ => Err(Failure::safety(
-                "transactions are whole and count once",
+                "transactions are atomic and applied once",
                 format!("{asked:?} got {replies:?}; {least} to {} were possible", self.possible),
             )),
         }
@@ -240,14 +240,14 @@ impl World {
         let lengths = everywhere("LLEN", &QUEUES);
         if lengths != [0] {
             return Err(Failure::liveness(
-                "an element wakes a client that waits",
+                "an element wakes a blocked client",
                 format!("queues of {lengths:?}"),
             ));
         }
         let possible = all.raised.last().copied().unwrap_or(0)..=all.possible;
         match &everywhere("GET", &COUNTERS)[..] {
             [value] if possible.contains(value) => Ok(()),
-            values => Err(Failure::liveness("transactions end whole", format!("{values:?} of {possible:?}"))),
+            values => Err(Failure::liveness("transactions complete on all shards", format!("{values:?} of {possible:?}"))),
         }
     }
 }
@@ -300,7 +300,7 @@ mod tests {
         assert!(accepts(&mut judge, 1, 1));
         let client = judge.clients[0].as_mut().expect("it is connected");
         (client.request, client.awaits) = (RequestId(2), Some((Asked::Raise, 1)));
-        assert!(accepts(&mut judge, 1, 1), "the repeated answer is ignored");
-        assert!(!accepts(&mut judge, 2, 1), "the answer to the second request is still judged");
+        assert!(accepts(&mut judge, 1, 1), "the repeated reply is ignored");
+        assert!(!accepts(&mut judge, 2, 1), "the reply to the second request is still checked");
     }
 }

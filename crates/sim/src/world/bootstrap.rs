@@ -1,11 +1,11 @@
-//! How simulated nodes become a cluster, and how one of them starts again.
+//! Bootstraps a simulated cluster, and prepares a node for each start.
 //!
-//! Either the founding set is ready from the beginning, or the nodes agree on one by messages, with
-//! all faults of the network. In both cases a node starts as under the real driver: read the
-//! folder's identity, count the start, write the identity back, begin the core.
+//! Either the bootstrap set is prepared in advance, or the nodes agree on one by messages, subject
+//! to all network faults. In both cases a node starts as under the real driver: read the identity
+//! from the data directory, increment the incarnation, write the identity back, and start the core.
 //!
-//! Invariant: node number `n` (from 0) has the address `node-n`, so founding gives it the id
-//! `n + 1`.
+//! Invariant: node number `n` (from 0) has the address `node-n`, so bootstrap assigns it the id `n
+//! + 1`.
 
 use crate::params::Params;
 use crate::world::random::Random;
@@ -16,7 +16,8 @@ use proto::ids::{ClusterId, Incarnation, NodeId};
 use storage::disk::{Disk, DiskError};
 use storage::identity::Identity;
 
-/// The file in which a founder keeps what it has confirmed.
+/// The file in which an initial member stores the set that it has confirmed. File names determine
+/// the order of random draws in a crash, so changing this one changes every seed.
 const FOUNDING_FILE: &str = "founding";
 const FOUNDING_TEMPORARY_FILE: &str = "founding.tmp";
 
@@ -30,7 +31,7 @@ pub fn node_at(address: &Address) -> Option<usize> {
     address.host.strip_prefix("node-")?.parse().ok()
 }
 
-/// A node as a founder.
+/// A node as an initial member.
 pub fn founder(node: usize) -> Founder {
     Founder {
         id: 1_000 + node as u128,
@@ -40,7 +41,7 @@ pub fn founder(node: usize) -> Founder {
     }
 }
 
-/// The set that is ready when founding is not part of the run.
+/// The prepared bootstrap set, for runs that do not bootstrap by messages.
 pub fn ready_set(params: &Params) -> FoundingSet {
     FoundingSet {
         cluster: ClusterId(u128::from(params.seed).to_le_bytes()),
@@ -51,7 +52,7 @@ pub fn ready_set(params: &Params) -> FoundingSet {
     }
 }
 
-/// The settings of a founder: the addresses of all nodes, or only that of the first.
+/// The bootstrap settings of an initial member: the addresses of all nodes, or only of the first.
 pub fn wanted(params: &Params, random: &mut Random) -> Wanted {
     let known = if random.chance(1, 2) { params.founders() } else { 1 };
     Wanted {
@@ -62,24 +63,24 @@ pub fn wanted(params: &Params, random: &mut Random) -> Wanted {
     }
 }
 
-/// The random values that a founder draws at its start.
+/// The random values that an initial member draws at startup.
 pub fn drawn(random: &mut Random) -> Drawn {
     let mut cluster = [0; 16];
     cluster[..8].copy_from_slice(&random.bits().to_le_bytes());
     Drawn { cluster: ClusterId(cluster), token_key: [9; 32] }
 }
 
-/// The record that a founder has stored, if there is one.
+/// The stored bootstrap record, if there is one.
 pub fn load_stored(disk: &mut dyn Disk) -> Option<StoredFounding> {
     let length = disk.len_bytes(FOUNDING_FILE).expect("a simulated disk reads")?;
     let bytes = disk.read(FOUNDING_FILE, 0, length).expect("a simulated disk reads");
-    Some(StoredFounding::decode(&bytes).expect("a renamed file is whole"))
+    Some(StoredFounding::decode(&bytes).expect("a renamed file is complete"))
 }
 
-/// Stores durably what a founder has confirmed.
+/// Durably stores the bootstrap record.
 ///
 /// # Errors
-/// Those of the disk.
+/// The disk failed.
 pub fn store(disk: &mut dyn Disk, stored: &StoredFounding) -> Result<(), DiskError> {
     disk.create(FOUNDING_TEMPORARY_FILE, 0)?;
     disk.write(FOUNDING_TEMPORARY_FILE, 0, &stored.encode())?;
@@ -87,12 +88,12 @@ pub fn store(disk: &mut dyn Disk, stored: &StoredFounding) -> Result<(), DiskErr
     disk.rename(FOUNDING_TEMPORARY_FILE, FOUNDING_FILE)
 }
 
-/// The identity for one more start of a founded node, already written back. `None` if the node is
-/// not founded yet.
+/// Increments and stores the identity of a bootstrapped node for its next start. `None` if the node
+/// has not bootstrapped yet.
 ///
 /// # Errors
-/// A sentence about an identity that cannot be read or written. Unless the disk is full, that is a
-/// safety failure, because only crashes have damaged the disk.
+/// The identity cannot be read or written. Unless the disk is full, that is a safety failure,
+/// because only crashes have affected the disk.
 pub fn next_start(
     disk: &mut dyn Disk,
     node: usize,
@@ -105,7 +106,7 @@ pub fn next_start(
             (identity, stored.set)
         }
         (None, Some(set)) => {
-            let node = set.node_id_of(founder(node).id).ok_or("a founder is not in its own set")?;
+            let node = set.node_id_of(founder(node).id).ok_or("an initial member is missing from its bootstrap set")?;
             let founding = StoredFounding { set: set.clone(), founded: true }.encode();
             let fresh =
                 Identity { cluster: set.cluster, node, incarnation: Incarnation(0), cores: 1, founding };
@@ -118,7 +119,7 @@ pub fn next_start(
     Ok(Some((identity, set)))
 }
 
-/// A node as a member of the directory, in one of its starts.
+/// A node's entry in the cluster metadata, for one incarnation.
 pub fn member(node: usize, id: NodeId, incarnation: Incarnation) -> Member {
     let Founder { peer, resp, http, .. } = founder(node);
     Member { node: id, incarnation, peer, resp, http }

@@ -1,11 +1,9 @@
-//! Moves requests from clients to cores, and answers back.
+//! Delivers requests from clients to cores, and replies back.
 //!
-//! A client is one hop from its node. The answers of a process that is paused leave when it goes
-//! on. A client that has no answer long after its deadline closes the connection and opens another,
-//! to any node.
+//! A client is one hop from its node. A paused process sends its replies when it resumes. A client
+//! without a reply long after its deadline closes the connection and reconnects to any node.
 //!
-//! Invariant: an answer that reaches a client after the client gave up is dropped, as a closed
-//! socket drops it.
+//! Invariant: a reply that arrives after its client gave up is dropped, as on a closed socket.
 
 use crate::trace::describe;
 use crate::world::schedule::{MILLISECOND, SECOND};
@@ -77,7 +75,7 @@ impl World {
                 describe::command(&body.command)
             )
         });
-        let text = || format!("asks node {}: {}", connection.node + 1, describe::command(&body.command));
+        let text = || format!("request to node {}: {}", connection.node + 1, describe::command(&body.command));
         let stamp = self.trace.sent(Host::Client(client), || Some(text()));
         self.trace.received(Host::Node(connection.node), stamp, || format!("client {client} {}", text()));
         let body = self.together.wrap(connection.id, request, body, self.params.shards);
@@ -112,7 +110,7 @@ impl World {
         if answer.achieved.dot.is_some() && self.machines[node].dies_after_answer_ns.is_some() {
             self.schedule.after(CLIENT_LATENCY_NS + 1, Event::OriginDies { node, process: number });
         }
-        let text = || Some(format!("answers client {client}: {:?}", answer.outcome));
+        let text = || Some(format!("reply to client {client}: {:?}", answer.outcome));
         let stamp = self.trace.sent(Host::Node(node), text);
         let answer = Box::new(Answer { stamp, ..answer });
         self.schedule.after(CLIENT_LATENCY_NS, Event::AnswerArrives { client, answer });
@@ -127,15 +125,15 @@ impl World {
         let Answer { connection, request, outcome, achieved, stamp, .. } = answer;
         let outcome = match self.together.unwrap(connection, request, outcome) {
             Ok(outcome) => outcome,
-            Err(why) => return self.fail(Failure::safety("an element is handed out once", why)),
+            Err(why) => return self.fail(Failure::safety("an element is delivered once", why)),
         };
         self.trace.add(now, node, "answers", &request.0.to_le_bytes(), || {
             format!("client {client}, request {request}: {outcome:?} {achieved:?}")
         });
-        self.trace.received(Host::Client(client), stamp, || format!("hears {outcome:?}"));
+        self.trace.received(Host::Client(client), stamp, || format!("receives {outcome:?}"));
         self.coverage.outcome(&outcome, &achieved);
         if let Err(why) = self.workload.answered(client, request, outcome, achieved, now) {
-            self.fail(Failure::safety("answers make sense", why));
+            self.fail(Failure::safety("replies are valid", why));
             return;
         }
         if self.workload.hops(client) {

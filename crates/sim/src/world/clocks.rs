@@ -1,9 +1,8 @@
-//! The two clocks of one simulated machine. The monotonic clock runs a little too fast or too slow.
-//! The wall clock is a little wrong, and somebody may set it.
+//! The two clocks of a simulated machine.
 //!
-//! The monotonic clock starts at an arbitrary number with each process and drifts by some parts per
-//! million; it never jumps. The wall clock is kept right by a daemon, so it has an offset and
-//! little drift of its own ([`Clocks::drift_wall`]), until [`Clocks::jump_wall`] sets it forward or
+//! The monotonic clock starts at an arbitrary value in each process, drifts by some parts per
+//! million, and never jumps. The wall clock models one that a time daemon corrects: it has an
+//! offset and a small drift ([`Clocks::drift_wall`]), and [`Clocks::jump_wall`] sets it forward or
 //! back. Virtual time (`schedule::Instant`) is the true time, which no node can read.
 //!
 //! Invariant: `instant_of(m)` is the earliest instant at which `now().mono >= m`, so a deadline

@@ -1,9 +1,11 @@
-//! The cores of a simulated process, and the mail between them. To the world they look like one.
+//! The cores of a simulated process, and the messages between them. The rest of the world treats
+//! them as one core.
 //!
-//! Each core has a thread in reality. So here each gets its turn at a drawn moment after its first
-//! input or mail: mostly soon, and now and then much later. Mail is never lost or overtaken.
+//! In production each core has its own worker thread. To model that, each runs at a random time
+//! after its first input or message: usually soon, and occasionally much later. Messages between
+//! cores are never lost or reordered.
 //!
-//! Invariant: with one core nothing is drawn, and nothing is late.
+//! Invariant: with one core there are no random draws and no delays.
 
 use crate::world::random::Random;
 use node::core::Core;
@@ -18,7 +20,7 @@ use std::time::Duration;
 /// All cores of a node, as the judges see them.
 pub type Node = WholeNode<Core>;
 
-/// See the module's description.
+/// The cores of one process, with their simulated scheduling.
 pub struct Cores {
     /// The cores themselves.
     pub node: Node,
@@ -31,7 +33,7 @@ pub struct Cores {
 #[derive(Default)]
 struct Thread {
     mail: Vec<Mail>,
-    /// When it has its turn, if something waits for that.
+    /// When it runs next, if it has pending work.
     due: Option<Mono>,
 }
 
@@ -80,8 +82,7 @@ impl Cores {
         self.threads[core].due.unwrap_or_else(|| self.node.0[core].next_deadline())
     }
 
-    /// [`Core::drain`] of all cores whose turn has come, and of those that their mail wakes at
-    /// once.
+    /// [`Core::drain`] of all cores that are due, and of those that their messages wake at once.
     pub fn drain(&mut self, now: Now) -> Vec<Output> {
         if let [only] = &mut self.node.0[..] {
             return only.drain(now);

@@ -1,17 +1,17 @@
-//! A data folder in memory, which also keeps what a crash would leave of it.
+//! An in-memory data directory that also tracks what a crash would leave of it.
 //!
-//! Everything exists twice: as the process sees it, and as it would be found after the power failed
-//! now. A sync copies a file's written sectors from the first to the second, `sync_folder` and
-//! `rename` the names. At a crash each written and unsynced sector of 512 bytes is kept or lost
-//! **by itself**, and so is each changed name. So a write that was under way can be torn anywhere,
-//! and later writes can survive earlier ones. Real disks do less, and would be allowed to do as
-//! much.
+//! Everything exists twice: as the process sees it, and as it would be after a power loss now. An
+//! fsync copies a file's written sectors from the first to the second; a directory fsync or a
+//! rename copies the names. In a crash, each unsynced 512-byte sector and each changed name is kept
+//! or lost **independently**. A write in flight can therefore be torn anywhere, and later writes
+//! can survive earlier ones. Real disks are usually more benign, but are allowed to behave this
+//! way.
 //!
-//! Contents are pages of 4 KiB. A page that is not there reads as zeros, so preallocated segments
-//! cost nothing.
+//! Contents are stored in 4 KiB pages. A missing page reads as zeros, so preallocated segments cost
+//! nothing.
 //!
-//! Invariant: a crash never loses what was synced. Not here: time (the `world` runs a job when its
-//! virtual time has come), and the choice of damage to synced data (`disk_faults`).
+//! Invariant: a crash never loses fsynced data. Not here: timing (`driver` runs a job at its
+//! virtual time), and corruption of fsynced data (`faults::disk`).
 
 use crate::world::random::Random;
 use bytes::Bytes;
@@ -163,7 +163,7 @@ struct Astray {
     is_followed: bool,
 }
 
-/// One node's folder.
+/// One node's data directory.
 #[derive(Clone, Debug, Default)]
 pub struct SimDisk {
     files: BTreeMap<FileId, File>,
@@ -219,7 +219,7 @@ impl SimDisk {
         self.bytes
     }
 
-    /// Counts them anew, because names have changed.
+    /// Recomputes the total size after names have changed.
     fn count_bytes(&mut self) {
         self.bytes = self.names.values().map(|file| self.files[file].seen.length).sum();
         self.story.most_bytes = self.story.most_bytes.max(self.bytes);
@@ -262,7 +262,7 @@ impl SimDisk {
         true
     }
 
-    /// Puts the newest misplaced batch where it belongs, if nothing durable stands behind it.
+    /// Moves the newest misdirected batch to its correct offset, unless a later batch is durable.
     /// Returns whether it did.
     pub fn put_right(&mut self) -> bool {
         self.misdirects_next = false;
@@ -316,7 +316,7 @@ impl SimDisk {
 
     fn file_mut(&mut self, name: &str) -> Result<&mut File, DiskError> {
         let id = self.find(name)?;
-        Ok(self.files.get_mut(&id).expect("a name leads to a file"))
+        Ok(self.files.get_mut(&id).expect("every name refers to a file"))
     }
 
     fn persist_names(&mut self) {
@@ -373,7 +373,7 @@ impl Disk for SimDisk {
         if std::mem::take(&mut self.fails_next_sync) {
             let mut draws = Random::new(self.story.syncs);
             self.file_mut(file)?.fail_sync(|| draws.chance(1, 2));
-            let (place, message) = (file.to_owned(), "the disk says that it could not".to_owned());
+            let (place, message) = (file.to_owned(), "simulated fsync failure".to_owned());
             return Err(DiskError { place, message, full: false, sync: true });
         }
         self.file_mut(file)?.sync();
@@ -472,7 +472,7 @@ mod tests {
             assert_eq!(disk.list().unwrap(), ["current"]);
             lost += usize::from(content(&mut disk, "current") != [5; 600]);
         }
-        assert!(lost > 20, "a rename is no sync of the content");
+        assert!(lost > 20, "a rename does not fsync the content");
     }
 
     #[test]

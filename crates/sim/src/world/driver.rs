@@ -1,12 +1,11 @@
 //! The driver of a simulated node: starts its process, steps its core, and carries out the core's
 //! outputs.
 //!
-//! A step takes in everything that has come since the last one, then drains once, as the loop of
-//! the real driver does. If a machine is to crash among its outputs, the driver carries out a drawn
-//! number of them and no more. So crashes happen at every boundary between two outputs, and must do
-//! no harm there.
+//! Like the real driver, a step passes all pending inputs to the core and then flushes once. If a
+//! machine is set to crash among its outputs, the driver carries out only a random number of them.
+//! Crashes thus occur at every boundary between two outputs, and must be safe there.
 //!
-//! Invariant: a core is given only its own machine's clocks, and never the result of an earlier
+//! Invariant: a core sees only its own machine's clocks, and never the result of an earlier
 //! process's disk job. A frame, however, may reach a later process than the one it was sent to.
 
 use crate::world::cores::Cores;
@@ -33,14 +32,14 @@ use proto::time::Mono;
 use std::time::Duration;
 use storage::disk::DiskJob;
 
-/// How often a founder is given a tick, in nanoseconds.
+/// The tick interval during bootstrap, in nanoseconds.
 const FOUNDING_TICK_NS: u64 = 100 * MILLISECOND;
 /// No disk job takes longer, in nanoseconds. Otherwise a slow disk could outlast the healing.
 const LONGEST_JOB_NS: u64 = 10_000 * MILLISECOND;
 
 impl World {
-    /// Starts a machine's process: with a core if its folder has an identity or a founding set is
-    /// ready, as a founder otherwise.
+    /// Starts a machine's process. It runs a core if the data directory has an identity or a
+    /// bootstrap set is prepared, and the bootstrap protocol otherwise.
     pub(crate) fn start(&mut self, node: usize) {
         self.machines[node].start_planned = false;
         let machine = &self.machines[node];
@@ -74,7 +73,8 @@ impl World {
         let mut config = Config::new(identity, set, member, seed);
         config.memory_limit_bytes = self.params.memory_limit_bytes;
         config.lease = self.params.lease;
-        // So rounds begin again often, and answers to earlier ones still arrive.
+        // A short timeout makes rounds restart often, while replies to earlier ones are still in
+        // flight.
         config.round_patience = 3 * config.tick;
         config.moves_replicas = self.params.moves.is_on;
         config.reports_usage = false;
@@ -83,7 +83,7 @@ impl World {
         config.segment_sizes.largest_bytes = 4 * self.params.segment_bytes;
         config.disk_reserve_bytes = 4 * config.segment_sizes.largest_bytes;
         config.snapshot_min_log_bytes = self.params.snapshot_log_bytes;
-        // With 0, every expiry takes the way that is meant for many keys at once.
+        // With 0, every expiry takes the bulk path.
         config.expired_at_once = 0;
         config.record_applied = true;
         config.tail_bytes = self.params.snapshot_log_bytes as usize;
@@ -195,8 +195,8 @@ impl World {
         if dies.is_some() {
             outputs.truncate(machine.random.index(outputs.len() + 1));
         }
-        // The judges look before a crash too: some of what the core has applied may be on its way
-        // to others.
+        // The checkers also run before a crash, because some of what the core has applied may
+        // already be in flight to other nodes.
         self.look_at(node);
         if let Some(power_lost) = dies {
             self.carry_out(node, outputs);
@@ -211,8 +211,8 @@ impl World {
         }
     }
 
-    /// The core needs the clock once more before it answers reads under a lease. Before that the
-    /// process may lose its processor, for a moment or for long.
+    /// The core must read the clock again before it replies to lease reads. The process may be
+    /// descheduled before that, briefly or for a long time.
     fn looks_again(&mut self, node: usize) {
         let now = self.now();
         let machine = &mut self.machines[node];
@@ -234,7 +234,7 @@ impl World {
         };
         for output in outputs {
             if self.machines[node].process(process).is_none() {
-                // The process has died of something that it sent (`voter_dies`).
+                // The process crashed after sending a vote (`voter_dies`).
                 return;
             }
             match output {
@@ -257,13 +257,13 @@ impl World {
                     self.end_process(node, false);
                     return;
                 }
-                // The node's disk is full, or a sync has failed. Then the node must end itself.
+                // The disk is full or an fsync failed, so the node must exit.
                 Output::Fatal { .. } if self.machines[node].ends_itself => {
                     self.coverage.mishap(Mishap::EndedItself);
                     self.crash(node, false);
                     return;
                 }
-                // The node goes on with a group that has lost its majority.
+                // The node restarts for the forced recovery of a group.
                 Output::StartAgain { .. } if self.machines.iter().any(|machine| machine.is_lost) => {
                     self.crash(node, false);
                     return;
@@ -271,7 +271,7 @@ impl World {
                 Output::Fatal { message }
                 | Output::Forgotten { message }
                 | Output::StartAgain { message } => {
-                    self.fail(Failure::crash(format!("node {} ended itself: {message}", id_of(node))));
+                    self.fail(Failure::crash(format!("node {} exited: {message}", id_of(node))));
                     return;
                 }
             }
@@ -373,14 +373,14 @@ impl World {
         }
     }
 
-    // Founding
+    // Bootstrap
 
     pub(crate) fn founder_hears(&mut self, to: usize, message: FoundingMessage) {
         let Some(process) = &self.machines[to].process else { return };
         if let Program::Founding(_) = process.program {
             self.founder_steps(to, FoundingInput::Message(message));
         } else if let Some(mut answering) = self.latecomers_founder(to) {
-            // A founded node still answers founders that come late.
+            // A bootstrapped node still replies to initial members that start late.
             let mono = self.machines[to].clocks.now(self.now()).mono;
             answering.step(mono, FoundingInput::Message(message));
             while let Some(output) = answering.drain() {
@@ -391,7 +391,7 @@ impl World {
         }
     }
 
-    /// The founding round of a node that already serves, as its disk has it.
+    /// The bootstrap state of a node that already serves, loaded from its disk.
     fn latecomers_founder(&mut self, node: usize) -> Option<Founding> {
         let machine = &mut self.machines[node];
         let stored = founders::load_stored(&mut machine.disk)?;
@@ -423,11 +423,11 @@ impl World {
                 FoundingOutput::Send { to, message } => self.send_founding(node, &to, message),
                 FoundingOutput::Founded(set) => self.founded(node, set),
                 FoundingOutput::Refused(why) => {
-                    self.fail(Failure::safety("founders that want the same found a cluster", why));
+                    self.fail(Failure::safety("initial members with equal settings bootstrap a cluster", why));
                 }
                 FoundingOutput::Join(_) => {
                     let why = format!("node {} was left out", id_of(node));
-                    self.fail(Failure::safety("founders that want the same found a cluster", why));
+                    self.fail(Failure::safety("initial members with equal settings bootstrap a cluster", why));
                 }
                 FoundingOutput::Waiting(_) | FoundingOutput::Store(_) => {}
             }
@@ -451,8 +451,8 @@ impl World {
         }
         match founders::next_start(&mut self.machines[node].disk, node, Some(&set)) {
             Ok(Some((identity, set))) => {
-                // The process goes on and keeps its clocks. It gets a new number, because now a
-                // core runs in it and links begin.
+                // The process continues with the same clocks. It gets a new number, because it now
+                // runs a core and opens links.
                 self.machines[node].process = None;
                 self.start_core(node, identity, set);
             }

@@ -1,10 +1,9 @@
-//! The links of simulated processes, and when each end notices a change.
+//! The links between simulated processes, and when each end notices a change.
 //!
-//! A link is to one process of a peer. When that process ends, the link breaks, and a link to the
-//! peer's next process is another one. Both ends notice changes by themselves and at different
-//! times. Over a network that is whole they notice the end of a process at once, also when its
-//! machine has lost power. They notice a cut only after the time in the parameters, and a cut that
-//! heals sooner never.
+//! A link connects to one process of a peer and breaks when that process ends. The two ends notice
+//! changes independently. On a healthy network they notice the end of a process at once, even after
+//! a power loss. They notice a partition only after the configured delay, and never if it heals
+//! sooner.
 //!
 //! Invariant: a process receives `LinkDown` before it receives `LinkUp` again.
 

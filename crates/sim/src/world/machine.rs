@@ -1,12 +1,11 @@
 //! One simulated machine: its disk, its clocks, and the process that may run on it.
 //!
 //! A machine outlives its processes. A crash destroys the [`Process`], may damage the disk, and
-//! leaves the clocks alone. A machine does nothing by itself: the `world` hands it inputs and
-//! carries out the outputs of its core.
+//! does not affect the clocks. A machine is passive: `driver` passes inputs to its core and carries
+//! out the outputs.
 //!
-//! Invariant: disk jobs of one lane run one after the other, at the virtual time at which they
-//! complete. A crash catches at most one job of each lane in the middle, and those behind it have
-//! not begun.
+//! Invariant: the disk jobs of one lane run in sequence, each at the virtual time of its
+//! completion. A crash interrupts at most one job per lane; the later ones have not begun.
 
 use crate::world::clocks::Clocks;
 use crate::world::cores::{Cores, Node};
@@ -20,9 +19,9 @@ use proto::time::Now;
 use std::collections::{BTreeMap, VecDeque};
 use storage::disk::{DiskJob, Lane};
 
-/// The program in a process: founding, or a core.
+/// What a process runs: the bootstrap protocol or a core.
 pub enum Program {
-    /// It looks for the other founders of its cluster.
+    /// It is bootstrapping with the other initial members.
     Founding(Box<Founding>),
     /// It serves.
     Core(Box<Cores>),
@@ -46,7 +45,7 @@ pub struct Process {
     pub links: Vec<Option<u64>>,
     /// Client connections, with the clients that hold them.
     pub connections: BTreeMap<ConnectionId, usize>,
-    /// It has the order to stop.
+    /// It is shutting down gracefully.
     pub stopping: bool,
 }
 
@@ -60,11 +59,10 @@ pub struct Machine {
     pub process: Option<Process>,
     /// It takes no step before this.
     pub paused_until: Instant,
-    /// It will stop for so long, in nanoseconds, when it has read under a lease and not yet read
-    /// the clock again.
+    /// It pauses for this long, in nanoseconds, between a lease read and the second clock reading.
     pub pauses_before_look_ns: Option<u64>,
-    /// It stopped right after it had read the clock. It will take inputs that came meanwhile for
-    /// something of that moment.
+    /// It paused right after reading the clock, and uses this stale reading for the inputs that
+    /// arrive meanwhile.
     pub looked_before_pause: Option<Now>,
     /// Its disk takes this many times as long; 1 usually.
     pub disk_slowness: u64,
@@ -72,8 +70,8 @@ pub struct Machine {
     pub stalled_until: Instant,
     /// Its disk had hardly any space once, so the driver reports the free space.
     pub reports_space: bool,
-    /// It dies while its driver carries out the outputs of the next drain. With `true` it loses
-    /// power too.
+    /// It crashes while its driver carries out the outputs of the next flush. With `true` it also
+    /// loses power.
     pub dies_among_outputs: Option<bool>,
     /// It loses power right after it has granted a vote.
     pub dies_of_votes: bool,
@@ -82,16 +80,16 @@ pub struct Machine {
     pub dies_after_answer_ns: Option<u64>,
     /// How long it stays down after a graceful stop, in nanoseconds.
     pub restart_after_stop_ns: u64,
-    /// Its disk was damaged or has lost its data. Until all its replicas are whole again, it counts
-    /// among the few machines that may be hurt.
+    /// Its disk was corrupted or erased. Until all its replicas are rebuilt, it counts towards the
+    /// limit on damaged machines.
     pub is_hurt: bool,
     /// Its node has not joined the cluster yet.
     pub is_outside: bool,
-    /// It is gone for good.
+    /// It is permanently lost.
     pub is_lost: bool,
-    /// A batch of its log lies in a wrong place, and the process has not noticed.
+    /// A WAL batch was written to the wrong offset, and the process has not noticed.
     pub is_misdirected: bool,
-    /// The running process has met a failed sync or a full disk, and will end itself.
+    /// The running process hit a failed fsync or a full disk, and will exit.
     pub ends_itself: bool,
     /// It is down, and an event that starts it is in the schedule.
     pub start_planned: bool,
@@ -181,8 +179,8 @@ impl Machine {
         self.pauses_before_look_ns = None;
         self.looked_before_pause = None;
         self.disk.fails_next_sync = false;
-        // With nothing durable behind it, a misplaced batch would look like a torn one. So it is
-        // put right.
+        // With nothing durable after it, a misdirected batch would look like a torn one, so it is
+        // moved to its correct offset.
         if self.disk.put_right() {
             self.is_misdirected = false;
         }

@@ -1,16 +1,17 @@
-//! The simulated world: machines, the network between them, clients, and the schedule of events.
+//! The simulated world: machines, the network, clients, and the event loop.
 //!
-//! It is a loop over events. The world does for a core what the real driver does (`node::io`): it
-//! gathers inputs and steps them in a batch, drains once, and carries out the outputs in order. It
-//! also does to a node what the real world does, and worse.
+//! Like the real driver (`node::io`), the world batches a core's inputs, flushes once, and carries
+//! out the outputs in order. This file has the shared state and the loop.
 //!
-//! The parts are in other files. `body` steps cores and carries out their outputs, and `links`
-//! gives them notices of their links. `inject` and `disk_faults` do damage, `client_transport`
-//! moves requests and answers between clients and cores, `judges` checks the invariants. This file
-//! has what they share, and the loop.
+//! * `schedule`, `random`: virtual time and the random generator.
+//! * `machine`, `disk`, `clocks`, `cores`: one machine and its parts.
+//! * `network`, `links`: frame delivery and link notifications.
+//! * `driver`: steps cores and carries out their outputs. `bootstrap`: cluster bootstrap and node
+//!   identities.
+//! * `client_transport`: delivers requests and replies.
 //!
-//! Invariant: every draw comes from a fork of the seed, every event from the schedule. Nodes are
-//! numbered from 0 here; a core's `NodeId` is one more.
+//! Invariant: every random draw comes from a fork of the seed, and every event from the schedule.
+//! Nodes are numbered from 0 here; a core's `NodeId` is one higher.
 
 pub mod bootstrap;
 pub(crate) mod client_transport;
@@ -49,15 +50,15 @@ use proto::ids::{ConnectionId, NodeId, RequestId};
 use proto::outcome::{Achieved, Outcome};
 use proto::tentative::Dot;
 
-/// If one virtual second has more events than these, something multiplies. A busy world has some
-/// thousands.
+/// More events than this in one virtual second indicate a message storm. A busy world has a few
+/// thousand.
 const MOST_EVENTS_A_SECOND: u64 = 200_000;
 
 /// An event in the schedule.
 pub(crate) enum Event {
     /// A frame reaches a machine.
     Arrives { to: usize, from: usize, bytes: Bytes, stamp: Stamp },
-    /// A founding message reaches a machine.
+    /// A bootstrap message reaches a machine.
     FounderHears { to: usize, message: Box<FoundingMessage> },
     /// A process steps its core with the inputs that have come. Only valid while the step is still
     /// due at this instant.
@@ -78,16 +79,16 @@ pub(crate) enum Event {
     AnswerArrives { client: usize, answer: Box<Answer> },
     /// A client gives up, if the request is still without an answer long after its deadline.
     GivesUp { client: usize, connection: ConnectionId, request: RequestId },
-    /// A client has the answer to a tentative write of this process, and the plan lets its machine
-    /// die of that.
+    /// A client received this process's reply to a tentative write, and the plan crashes its
+    /// machine now.
     OriginDies { node: usize, process: u64 },
     /// The writers of `write_gaps` may send.
     WritersAsk,
     /// The clients of `transacting` may send.
     TransactingAsk,
-    /// The operator sees to nodes that come and go.
+    /// The operator polls the cluster for membership changes.
     OperatorLooks,
-    /// A backup begins or goes on.
+    /// A backup is started or polled.
     BacksUp,
     /// The next fault of the plan begins.
     FaultBegins(Box<Fault>),
@@ -112,13 +113,13 @@ pub(crate) struct Answer {
 /// The end of a fault that lasts.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Ending {
-    /// Every cut is mended.
+    /// Every partition heals.
     Heals,
     /// Loss is as usual again.
     LossEnds,
     /// Latency is as usual again.
     SlownessEnds,
-    /// This machine sleeps, and is cut off from the others for so long, in nanoseconds.
+    /// This paused machine is isolated for this long, in nanoseconds.
     CutOff { node: usize, length_ns: u64 },
     /// The operator sets this machine's wall clock right.
     ClockMended(usize),
@@ -267,14 +268,14 @@ impl World {
         }
     }
 
-    /// Fails a run with too many events in one second. Nodes that answer each message with two
-    /// would keep the world in that second for ever.
+    /// Fails a run with too many events in one second. Nodes that reply to each message with two
+    /// would otherwise keep the world in that second forever.
     fn keep_pace(&mut self) {
         let second = self.now().0 / SECOND;
         self.pace = if self.pace.0 == second { (second, self.pace.1 + 1) } else { (second, 1) };
         if self.pace.1 > MOST_EVENTS_A_SECOND {
             let explanation = format!("{} events within second {second}", self.pace.1);
-            self.fail(Failure::safety("messages do not multiply", explanation));
+            self.fail(Failure::safety("there is no message storm", explanation));
         }
     }
 
@@ -335,8 +336,8 @@ impl World {
             machine.dies_of_votes = false;
             machine.dies_after_answer_ns = None;
             machine.clocks.mend_wall(50);
-            // Also a machine whose start is planned: the drawn outage may last longer than the
-            // world.
+            // This includes a machine whose restart is already scheduled, because the outage may
+            // outlast the run.
             if machine.process.is_none() {
                 machine.start_planned = true;
                 self.schedule.after(100 * MILLISECOND, Event::Starts { node });
@@ -375,8 +376,8 @@ impl World {
         if open.is_empty() {
             return Ok(());
         }
-        let explanation = format!("{} are open, among them {}", open.len(), open[0]);
-        Err(Failure::liveness("acknowledged tentative writes are decided in time", explanation))
+        let explanation = format!("{} are unresolved, including {}", open.len(), open[0]);
+        Err(Failure::liveness("acknowledged tentative writes are resolved in time", explanation))
     }
 }
 

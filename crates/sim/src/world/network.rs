@@ -1,16 +1,16 @@
-//! The network between simulated nodes: which nodes reach each other, how fast, and which frames
-//! are lost on the way.
+//! The network between simulated nodes: reachability, latency and frame loss.
 //!
-//! A real link is a stream that neither loses nor reorders. Here every frame travels alone and may
-//! be lost, doubled or overtaken. The core must not rely on the stream, because frames are relayed
-//! and links break and come back. A *cut* has a direction: frames of that direction vanish.
+//! A real link is a TCP stream that neither loses nor reorders. Here each frame travels
+//! independently and may be lost, duplicated or reordered. The core must tolerate that, because
+//! frames are relayed and links break and reconnect. A *cut* is directional: it drops the frames of
+//! one direction.
 //!
-//! Both ends get notices of a link as from a real driver. It is up when both directions work. It is
-//! down some time after either direction is cut, or never if the cut is short, and soon after a
-//! process dies.
+//! Both ends receive link notifications as from a real driver. A link is up when both directions
+//! work. It goes down some time after either direction is cut (never, if the cut is short), and
+//! soon after a process dies.
 //!
-//! Invariant: this file only keeps the state of links and draws. The `world` schedules what it
-//! decides.
+//! Invariant: this file only keeps link state and draws delays. `World` schedules the resulting
+//! events.
 
 use crate::world::random::Random;
 use crate::world::schedule::{MILLISECOND, SECOND};
@@ -35,7 +35,7 @@ pub struct NetworkParams {
 pub enum Shape {
     /// Two sides that do not reach each other.
     Split,
-    /// One node reaches nobody and is reached by nobody.
+    /// One node can neither send nor receive.
     Isolate,
     /// One node can send and not receive.
     Deaf,
@@ -151,7 +151,7 @@ impl Network {
             .unwrap_or_default()
     }
 
-    /// Ends every cut and everything unreliable, for the liveness phase.
+    /// Heals every cut and disables loss, duplication and reordering, for the liveness phase.
     pub fn calm(&mut self) {
         self.heal();
         self.storm_loss_ppm = 0;

@@ -1,13 +1,13 @@
-//! The only source of chance in a simulated run: a small generator, seeded from one `u64`.
+//! The only source of randomness in a run: a small generator seeded from one `u64`.
 //!
-//! It is xoshiro256++ (Blackman and Vigna, 2019), its state filled by SplitMix64. The code is ours,
-//! because a seed that is written down today must draw the same run after any upgrade of any
-//! dependency. It uses integers only: logarithms differ between platforms in their last bit.
+//! It is xoshiro256++ (Blackman and Vigna, 2019), initialized by SplitMix64. It is implemented here
+//! so that a seed gives the same run after any dependency upgrade. It uses only integers, because
+//! logarithms differ between platforms in their last bit.
 //!
-//! Invariant: components never share a stream. Each takes a [`Random::fork`] with a name of its
-//! own, so one more draw in one of them leaves the draws of the others untouched. Not for secrets.
+//! Invariant: components never share a stream. Each takes a named [`Random::fork`], so an extra
+//! draw in one does not affect the others. Not for cryptographic use.
 
-/// A stream of chance.
+/// A stream of random numbers.
 #[derive(Clone, Debug)]
 pub struct Random {
     state: [u64; 4],
@@ -54,7 +54,7 @@ impl Random {
     /// A number below `bound`, which is not 0. The bias of the multiplication is below 2^-32 for
     /// every bound used here.
     pub fn below(&mut self, bound: u64) -> u64 {
-        assert!(bound > 0, "nothing lies below zero");
+        assert!(bound > 0, "the bound must be positive");
         ((u128::from(self.bits()) * u128::from(bound)) >> 64) as u64
     }
 

@@ -1,9 +1,9 @@
-//! The schedule: a queue of events in virtual time.
+//! The event queue, ordered by virtual time.
 //!
-//! Events of one instant leave in the order in which they were put in. This makes a run repeatable,
-//! because a heap alone promises nothing about equals.
+//! Events at the same instant run in insertion order. A heap alone does not order equal keys, and
+//! runs must be repeatable.
 //!
-//! Invariant: time never goes back; an event put in for the past happens now.
+//! Invariant: time never goes back; an event scheduled in the past runs now.
 
 use std::cmp::{Ordering, Reverse};
 use std::collections::BinaryHeap;

@@ -1,11 +1,10 @@
-//! Keys that live for a while. Each is written once, with a time to live, and read before and after
-//! its end.
+//! Keys with a TTL. Each is written once, and read before and after it expires.
 //!
-//! They are judged by virtual time, which no node can read. If a key is gone before its time, or
-//! there after it, the cluster has gone by a wrong clock. Writes and reads are linearizable, so
-//! that an answer is about the present.
+//! They are checked against virtual time, which no node can read. A key that expires early or late
+//! shows that the cluster followed a wrong clock. Writes and reads are linearizable, so each reply
+//! reflects the present.
 //!
-//! Not here: what an expiry means to the other levels.
+//! Not here: expiry at the other levels.
 
 use super::{Asked, Chooser, string_set, unjudged};
 use crate::world::random::Random;
@@ -21,10 +20,10 @@ use proto::slots::slot_of;
 
 /// How many of the newest keys are read.
 const READ_KEYS: usize = 12;
-/// How far clocks that count as right may be from virtual time together, in nanoseconds.
+/// The total error that correct clocks may have against virtual time, in nanoseconds.
 const TOLERANCE_NS: u64 = 1_500 * MILLISECOND;
 
-/// The part of a request of this file by which its answer is judged.
+/// What is needed to check the reply to a request on such a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Brief {
     /// The key's number.
@@ -76,7 +75,7 @@ impl Lives {
         asked(command, Brief { key: number, asked_ns })
     }
 
-    /// Takes in an answer. An error explains that the key lived for too short, or too long.
+    /// Checks a reply. Returns an error if the key expired too early or too late.
     pub(super) fn answered(
         &mut self,
         brief: Brief,
@@ -95,14 +94,14 @@ impl Lives {
         }
         let told = |what: &str, lived_ns: u64| {
             let (lived, span) = (lived_ns as f64 / SECOND as f64, life.span_ns as f64 / SECOND as f64);
-            Err(format!("brief-{} was to live for {span:.1} s and {what} after {lived:.1} s", brief.key))
+            Err(format!("brief-{} had a TTL of {span:.1} s but {what} after {lived:.1} s", brief.key))
         };
         match reply {
             Reply::Nil if now_ns - asked_ns + TOLERANCE_NS < life.span_ns => {
                 told("is gone", now_ns - asked_ns)
             }
             Reply::Bulk(_) if brief.asked_ns - written_ns > life.span_ns + TOLERANCE_NS => {
-                told("is there", brief.asked_ns - written_ns)
+                told("still exists", brief.asked_ns - written_ns)
             }
             _ => Ok(()),
         }
@@ -118,8 +117,8 @@ fn asked(command: Command, brief: Brief) -> Asked {
 }
 
 impl Chooser {
-    /// Operations on keys whose end is not judged. Their times to live change, and replicas must
-    /// agree on them all the same.
+    /// Operations on keys whose expiry is not checked. Their TTLs change, and replicas must still
+    /// agree on them.
     pub(super) fn on_expiring(&mut self, key: String, reads: bool) -> Asked {
         let (slot, name) = (slot_of(key.as_bytes()), Bytes::from(key.clone()));
         let span_ms = self.random.between(1, 3_000);
@@ -160,14 +159,14 @@ mod tests {
             let brief = Brief { key: 0, asked_ns: at_s * SECOND };
             lives.answered(brief, is_write, &reply, at_s * SECOND + MILLISECOND)
         };
-        assert_eq!(answer(1, false, Reply::Nil), Ok(()), "nobody knows yet that it was written");
+        assert_eq!(answer(1, false, Reply::Nil), Ok(()), "the write is not acknowledged yet");
         assert_eq!(answer(1, true, Reply::OK), Ok(()));
         let early = answer(5, false, Reply::Nil).unwrap_err();
         assert!(early.contains("is gone after 5.0 s"), "{early}");
-        assert_eq!(answer(9, false, Reply::Nil), Ok(()), "as good as right");
+        assert_eq!(answer(9, false, Reply::Nil), Ok(()), "within the tolerance");
         assert_eq!(answer(12, false, Reply::bulk("lives")), Ok(()));
         let late = answer(14, false, Reply::bulk("lives")).unwrap_err();
-        assert!(late.contains("is there after 13.0 s"), "{late}");
+        assert!(late.contains("still exists after 13.0 s"), "{late}");
         assert_eq!(answer(14, false, Reply::Nil), Ok(()));
     }
 }

@@ -1,21 +1,22 @@
-//! The operations that clients may ask for, and the meaning of the answers.
+//! Draws the clients' operations and interprets the replies.
 //!
-//! Keys come in families, each with operations of its own:
+//! Each family of keys has its own operations:
 //!
 //! * registers: get, set, compare-and-set, delete;
-//! * counters, and lists to append to;
-//! * cold keys, which give the state some size;
-//! * keys that are read and written several at a time;
+//! * counters, and strings to append to;
+//! * cold keys, which add bulk to the state;
+//! * keys for multi-key commands;
 //! * keys that expire;
-//! * in worlds with weak levels, numbers that are both set and added to, numbers that are sometimes
-//!   a text, and collections.
+//! * in worlds with weak levels: numbers that are both set and incremented, numbers that are
+//!   sometimes strings, and collections.
 //!
-//! Answers become records of the history, except for the last two and keys that expire. If clocks
-//! go wrong, keys with a time to live are judged too (`brief`). The names of most hot keys change
-//! every twenty seconds, so that no key's history grows too long to be searched.
+//! Replies become history records, except for the last two families and keys that expire. In worlds
+//! with wrong clocks, expiry is checked too (`ttl`). Most hot keys are renamed every twenty
+//! seconds, so that no key's history grows too long to search.
 //!
-//! Invariant: every value that is set or appended in a judged family is unique in its run, so an
-//! answer names the write that made it. Not here: which client sends, and when (`workload`).
+//! Invariant: every value that is set or appended in a checked family is unique in its run, so a
+//! reply identifies the write that produced it. Not here: which client sends, and when
+//! (`workload`).
 
 mod brief;
 
@@ -38,7 +39,7 @@ use proto::slots::slot_of;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 const EPOCH_NS: u64 = 20 * SECOND;
-/// Of a hundred operations, so many are on keys whose names change, and clients that come later use
+/// The percentage of operations on keys whose names change. Clients that start after a disaster use
 /// only those.
 const LATER_FAMILIES: u64 = 65;
 /// How many keys every node is asked for at the end.
@@ -66,7 +67,7 @@ pub struct Asked {
     brief: Option<Brief>,
 }
 
-/// An answer from the state.
+/// The reply to an executed command.
 pub struct Said<'a> {
     /// The reply to the command.
     pub reply: Reply,
@@ -79,17 +80,17 @@ pub struct Said<'a> {
     pub is_repeated: bool,
 }
 
-/// The meaning of an answer from the state.
+/// The meaning of such a reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Meaning {
-    /// It answers the question.
+    /// The command succeeded.
     Answered,
-    /// The command refused: it had no effect.
+    /// The command returned an error and had no effect.
     Refused,
 }
 
 impl Asked {
-    /// Whether a client may number it: a write to one shard.
+    /// Whether it can have a request ID, which requires a write to one shard.
     pub fn can_be_numbered(&self) -> bool {
         matches!(self.command, Command::Write { .. })
     }
@@ -218,7 +219,7 @@ impl Chooser {
         }
     }
 
-    /// Writes and reads of one number by turns, which a client sends without waiting for answers.
+    /// Alternating writes and reads of one counter, for a client to pipeline.
     pub fn by_turns(&mut self, now: Instant, hot: u64, count: u64) -> VecDeque<Asked> {
         let key = format!("counter-{}-{hot}", self.epoch(now));
         self.used.insert(key.clone());
@@ -319,8 +320,8 @@ impl Chooser {
         }
     }
 
-    /// A number that is sometimes a text. The text refuses additions, some of them only when they
-    /// are resolved. Only the equality of replicas is judged.
+    /// A number that is sometimes a string. Increments of the string are rejected, some only when
+    /// they are resolved. Only replica equality is checked.
     fn on_odd(&mut self, key: String) -> Asked {
         let slot = slot_of(key.as_bytes());
         let write = match self.random.below(4) {
@@ -331,10 +332,10 @@ impl Chooser {
         unjudged(Command::Write { slot, write })
     }
 
-    /// Elements of collections. Their answers are not judged, but their contents are
-    /// (`judges::contents`); for sorted sets only the equality of replicas is.
+    /// Operations on collections. Their contents are checked (`checkers::contents`), but not their
+    /// replies. For sorted sets only replica equality is checked.
     fn on_collection(&mut self, hot: u64, reads: bool) -> Asked {
-        // Sets come twice as often: the next writes soon make good what one of them has forgotten.
+        // Sets are drawn twice as often, because later writes soon mask an error in a set.
         let family = *self.random.pick(&[0, 1, 1, 2, 3]);
         let key = Bytes::from(format!("collection-{family}-{hot}"));
         let slot = slot_of(&key);
@@ -467,7 +468,7 @@ impl Chooser {
             if let Reply::Array(values) = &reply {
                 if values.len() != records.len() {
                     return Err(format!(
-                        "{} keys were asked for and {} answered",
+                        "requested {} keys, but received {} values",
                         records.len(),
                         values.len()
                     ));
@@ -503,7 +504,7 @@ impl Chooser {
 fn write_down_dots(record: &mut Record, achieved: &Achieved, is_repeated: bool) -> Result<(), String> {
     let level = achieved.level;
     match (level.is_weak(), achieved.state) {
-        (false, State::Tentative) => return Err(format!("an answer at {level} shows what is not decided")),
+        (false, State::Tentative) => return Err(format!("a reply at {level} shows tentative state")),
         (false, State::Committed) => return Ok(()),
         (true, State::Committed) => {}
         (true, State::Tentative) => record.state = Some(Commitment::Tentative),
@@ -519,19 +520,19 @@ fn write_down_dots(record: &mut Record, achieved: &Achieved, is_repeated: bool) 
         return Err(format!("a write at {level} was acknowledged without its dot"));
     };
     if achieved.state == State::Committed {
-        return Err(format!("a write at {level}, {dot}, was called decided when it was taken"));
+        return Err(format!("a write at {level}, {dot}, was reported as committed when it was accepted"));
     }
     record.dots = vec![in_history(dot)];
     Ok(())
 }
 
-/// A dot in the spelling of histories.
+/// Converts a dot to its form in histories.
 pub fn in_history(dot: proto::tentative::Dot) -> Dot {
     Dot { origin: dot.origin.to_string(), number: dot.number }
 }
 
 fn nonsense(asked: &Asked, reply: &Reply) -> String {
-    format!("{:?} was answered {reply:?}", asked.command)
+    format!("{:?} received the unexpected reply {reply:?}", asked.command)
 }
 
 /// A value of the history from a reply; `None` where the reply is neither bytes nor absent.
@@ -621,6 +622,6 @@ mod tests {
         let (reply, certificate, achieved) = (Reply::Int(5), Certificate::default(), &Achieved::default());
         let said = Said { reply, certificate, achieved, is_repeated: false };
         let answer = chooser.understand(&asked, said, 2, vec![&mut record]);
-        assert!(answer.unwrap_err().contains("was answered"));
+        assert!(answer.unwrap_err().contains("unexpected reply"));
     }
 }
