@@ -18,7 +18,7 @@ fn passes_in(seed: u64, options: Options) {
 
 /// A client got OOM although an earlier leader had proposed its write, which was committed later.
 ///
-/// Guarded by the story `a_retry_is_not_refused_for_memory_while_its_first_attempt_can_commit`.
+/// Guarded by the story `a_retry_is_not_rejected_for_memory_while_its_first_attempt_can_commit`.
 #[test]
 #[ignore = "soak: a pinned seed"]
 fn an_oom_reply_holds_for_every_attempt_of_a_write() {
@@ -59,7 +59,7 @@ fn a_strong_deletion_of_an_absent_key_clears_its_causal_dependencies() {
 
 /// A read was lost and sent again, so it returned a newer state than the next read of its pipeline.
 ///
-/// Guarded by the story `a_read_that_was_lost_is_not_overtaken_by_the_one_behind_it`.
+/// Guarded by the story `a_retried_read_is_not_overtaken_by_the_next_one`.
 #[test]
 #[ignore = "soak: a pinned seed"]
 fn pipelined_reads_keep_their_order_when_one_is_lost() {

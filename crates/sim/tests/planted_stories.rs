@@ -67,47 +67,47 @@ macro_rules! caught {
 }
 
 caught! {
-    ReplyBeforeSync by a_write_is_answered_only_when_a_majority_has_it_on_disk: "logs";
-    DedupNotInSnapshot by the_exactly_once_table_travels_with_the_snapshot: "snapshots";
-    RepeatAppliedAgain by a_refused_condition_is_remembered_as_well: "exactly_once";
-    AppliedAtRecovery by an_undecided_entry_is_not_applied_at_a_restart: "logs";
+    ReplyBeforeSync by a_write_is_acknowledged_only_when_a_majority_has_it_on_disk: "logs";
+    DedupNotInSnapshot by the_dedup_table_travels_with_the_snapshot: "snapshots";
+    RepeatAppliedAgain by a_failed_condition_is_deduplicated_too: "exactly_once";
+    AppliedAtRecovery by an_uncommitted_entry_is_not_applied_at_a_restart: "logs";
     VoteCountedTwice by a_vote_that_arrives_twice_counts_once: "elections";
     VoteForgotten by a_vote_is_remembered_across_a_power_loss: "elections";
-    ReadWithoutRound by a_leader_cut_off_from_its_followers_answers_no_linearizable_read: "levels";
-    LeaseByAnEarlierClock by a_request_that_came_while_its_node_slept_finds_no_lease_of_before: "lease";
-    LeaseTooLong by a_lease_is_over_before_anybody_else_leads: "lease";
-    ReadsOutOfLine by a_read_that_was_lost_is_not_overtaken_by_the_one_behind_it: "sessions";
-    ReadBeforeApplied by a_leader_answers_no_read_before_it_has_applied_what_others_show: "levels";
+    ReadWithoutRound by an_isolated_leader_serves_no_linearizable_read: "levels";
+    LeaseByAnEarlierClock by a_request_that_arrives_during_a_pause_does_not_use_the_old_lease: "lease";
+    LeaseTooLong by a_lease_expires_before_another_node_leads: "lease";
+    ReadsOutOfLine by a_retried_read_is_not_overtaken_by_the_next_one: "sessions";
+    ReadBeforeApplied by a_leader_serves_no_read_before_it_has_applied_what_followers_show: "levels";
     SessionNotAwaited by a_sequential_read_is_no_older_than_what_its_session_has_seen: "sessions";
-    SessionNotMerged by what_a_session_writes_later_has_a_later_version_on_every_shard: "clocks";
+    SessionNotMerged by a_sessions_later_write_has_a_later_version_on_every_shard: "clocks";
     SafeTimeByClock by a_sequential_reader_of_one_shard_is_not_behind_on_another: "sessions";
     CausalWriteDoesNotWait by a_causal_write_waits_for_what_its_session_depends_on: "sessions";
-    FoldIsNoPrefix by a_later_decision_does_not_vouch_for_an_earlier_one: "sessions";
-    CoverageOutsideTheStream by a_replica_that_missed_one_write_does_not_think_that_it_has_all: "sessions";
-    OutboxAnsweredBeforeSync by an_origin_that_restarts_sees_to_its_writes: "tentative";
-    ClockBackOnRestart by an_origin_restarts_its_clock_above_what_it_had_taken: "clocks";
+    FoldIsNoPrefix by a_resolved_write_does_not_cover_an_earlier_unresolved_one: "sessions";
+    CoverageOutsideTheStream by a_replica_that_missed_a_write_is_not_covered_by_a_later_one: "sessions";
+    OutboxAnsweredBeforeSync by an_origin_submits_its_writes_after_a_restart: "tentative";
+    ClockBackOnRestart by an_origin_restarts_its_clock_above_its_earlier_writes: "clocks";
     StrongTimeForgotten by a_weak_overwrite_does_not_hide_the_strong_write_beneath: "tentative";
     TombstonesDropped by an_older_weak_write_does_not_bring_a_deleted_key_back: "tentative";
     OverlayByOtherRules by a_strong_write_hides_a_weak_one_as_soon_as_it_is_seen: "tentative";
-    KeyForgetsDots by who_read_a_write_depends_on_it: "sessions";
+    KeyForgetsDots by a_reader_depends_on_the_write_that_it_read: "sessions";
     OtherShardsDotsForgotten by a_strong_write_waits_for_its_sessions_tentative_ones: "sessions";
-    AbsentIsVersionZero by who_was_told_that_a_key_is_gone_does_not_see_it_again: "sessions";
+    AbsentIsVersionZero by a_session_that_saw_a_deletion_does_not_see_the_key_again: "sessions";
     ExpiryByReplicaClock by a_replica_with_a_fast_clock_expires_no_key_by_itself: "clocks";
-    FoldAfterProposal by a_strong_write_stands_behind_the_decisions_that_it_depends_on: "clocks";
+    FoldAfterProposal by a_strong_write_is_ordered_after_the_tentative_writes_of_its_session: "clocks";
     TimeByOwnClock by a_leader_whose_clock_jumps_an_hour_ahead_deletes_nothing: "clocks";
-    RebuiltVotesAtOnce by an_unborn_replica_votes_for_nobody: "rebuild";
+    RebuiltVotesAtOnce by a_replica_does_not_vote_until_it_is_rebuilt: "rebuild";
     RemovedLeaderStays by a_replica_moves_while_clients_write: "members";
-    GroupsFromFoundingSet by a_replica_that_has_moved_away_stays_away_at_a_start: "members";
-    StrangersRefused by a_replica_that_slept_through_a_change_hears_the_new_ones: "members";
-    DestroyedAtOnce by a_removed_replica_votes_until_the_others_know: "members";
-    FoldWithoutTime by a_strong_write_stands_behind_what_a_removed_replica_took: "members";
-    LeavesWithReplica by a_node_that_still_holds_a_write_stays_on_the_list: "members";
-    OldWordUnlists by a_late_word_does_not_end_a_new_listing: "members";
+    GroupsFromFoundingSet by a_replica_that_has_moved_away_is_not_recreated_at_a_restart: "members";
+    StrangersRefused by a_replica_that_missed_a_change_accepts_messages_from_new_replicas: "members";
+    DestroyedAtOnce by a_removed_replica_votes_until_its_removal_is_known_to_be_committed: "members";
+    FoldWithoutTime by a_strong_write_is_ordered_after_a_write_from_a_removed_replica: "members";
+    LeavesWithReplica by a_node_that_still_holds_a_write_stays_listed: "members";
+    OldWordUnlists by a_late_origin_leaving_message_does_not_end_a_new_listing: "members";
     FrontRowDropped by a_late_write_of_a_removed_node_counts_once: "members";
     RemovalTakesUnseen by a_member_that_was_added_again_survives_its_removal: "tentative";
     PromotedOnOldWord by a_replica_that_does_not_respond_is_not_promoted: "members";
     CoverageInSnapshot by a_new_replica_waits_for_tentative_writes_that_its_snapshot_lacks: "members";
-    DurableWhenHandedOver by a_write_is_not_answered_before_the_first_core_has_synced_it: "cores";
+    DurableWhenHandedOver by a_write_is_not_acknowledged_before_the_first_core_has_synced_it: "cores";
     WatermarkOfOneCore by a_watermark_waits_for_the_writes_of_every_core: "cores";
     NumbersNotLeftOut by a_core_skips_the_numbers_that_another_core_has_passed: "cores";
 }
@@ -115,7 +115,7 @@ caught! {
 /// This story catches a second bug.
 #[test]
 fn a_reader_that_forgets_what_it_was_shown_is_caught_too() {
-    assert!(!ends_as_recorded(Planted::ReadDoesNotJoinDots, "sessions/who_read_a_write_depends_on_it"));
+    assert!(!ends_as_recorded(Planted::ReadDoesNotJoinDots, "sessions/a_reader_depends_on_the_write_that_it_read"));
 }
 
 /// This story also catches a node that drops its outbox together with its replica.
@@ -123,7 +123,7 @@ fn a_reader_that_forgets_what_it_was_shown_is_caught_too() {
 fn a_write_that_goes_with_its_replica_is_caught_too() {
     assert!(!ends_as_recorded(
         Planted::OutboxGoesWithReplica,
-        "members/a_node_that_still_holds_a_write_stays_on_the_list"
+        "members/a_node_that_still_holds_a_write_stays_listed"
     ));
 }
 

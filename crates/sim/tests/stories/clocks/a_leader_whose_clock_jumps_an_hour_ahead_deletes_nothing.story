@@ -1,5 +1,6 @@
-# Its entries carry the time by which keys expire, at every replica. So it does not go by its own clock where most others contradict it.
-# Wrong would be: the session is gone, or the lock is never free.
+# A leader's entries carry the time by which every replica expires keys, so it ignores its own clock
+# when a majority disagrees.
+# Failure: the session key expires, or the lock never does.
 nodes 3
 1: SET session here EX 1800
 run 200ms

@@ -1,5 +1,5 @@
-# Within a shard log order is time order, whatever the leader's clock says: who has seen the newer value is not shown the older one.
-# Wrong would be: "1" for anybody, because the second write got an earlier time.
+# Within a shard, log order is timestamp order regardless of the leader's clock.
+# Failure: a read returns "1" because the second write got an earlier timestamp.
 nodes 3
 ann@1: SET k 1
 clock 1 back 400ms

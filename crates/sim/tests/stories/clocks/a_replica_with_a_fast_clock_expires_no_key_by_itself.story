@@ -1,5 +1,7 @@
-# Node 3's clock is 400 ms ahead, and nobody has been told. It applies an entry when its own clock has passed a key's expiry and the log has not. A key expires when the log says so, at every replica at the same entry.
-# Wrong would be: nothing at 3 while the others have it.
+# Node 3's clock is 400 ms ahead, and its announcements are lost. It applies an entry when its own
+# clock has passed a key's expiry but the log's time has not. Keys expire by the log's time, at the
+# same entry on every replica.
+# Failure: the key is missing on node 3 while the others have it.
 nodes 3
 1: SET k v PX 800
 run 50ms

@@ -1,7 +1,7 @@
 # Node 2 restarts alone with a clock that is 17 s ahead, and writes to a shard with one replica.
 # Node 1 does not follow a single node's time, even after that clock has been corrected.
-# Wrong would be: node 1 adopts that time, a session that has not seen it is refused, a write is
-# lost, or Ann is still refused after the clocks have caught up.
+# Failure: node 1 adopts that time, a session that has not seen it is rejected, a write is lost, or
+# Ann is still rejected after the clocks have caught up.
 nodes 2 shards=2 replicas=1
 where x k
 1: SET k before
@@ -18,8 +18,8 @@ ann@1: SET k refused
 bob@1: GET k
 bob@1: SET k bob
 ---
-x is of shard 1, at 2
-k is of shard 0, at 1
+x is in shard 1, at 2
+k is in shard 0, at 1
 1: SET k before → OK
 2 leads shard 1 in term 2
 ann@2: SET x ahead → OK
@@ -29,8 +29,8 @@ ann@1: SET k refused → NOQUORUM
 bob@1: GET k → "before"
 bob@1: SET k bob → OK
 
-# While its shard is written to, node 2's time runs only a tenth slower than the clocks. So Ann is
-# still refused after more than 17 s.
+# While its shard is written to, node 2's time runs only a tenth slower than the clocks, so Ann is
+# still rejected after more than 17 s.
 run 8s
 ann@2: SET x second
 run 10s

@@ -1,5 +1,6 @@
-# Node 3's clock is 300 ms behind, but it has heard of the others' writes: hybrid clocks merge what they hear.
-# Wrong would be: "first", because node 3's clock said that its write was older.
+# Node 3's clock is 300 ms behind, but it has received node 1's write, and its hybrid clock merges
+# the timestamps that it receives.
+# Failure: "first" wins because node 3's write got an earlier time.
 nodes 3
 clock 3 back 300ms
 1: SET@causal k first

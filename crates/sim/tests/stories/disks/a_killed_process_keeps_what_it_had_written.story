@@ -1,5 +1,6 @@
-# The process is killed, the machine goes on: what was written and not synced is in its cache. More may be there than was answered, never less.
-# Wrong would be: the node does not start, or forgets k altogether.
+# The process is killed, but the page cache keeps its unsynced writes. The node may have more writes
+# than it acknowledged, never fewer.
+# Failure: the node fails to start, or loses k.
 nodes 1
 1: SET k v
 disk 1 slow 20ms
@@ -12,6 +13,6 @@ run 1s
 1: GET k
 ---
 1: SET k v → OK
-1 hears SET k w → the connection is lost
+1 receives SET k w → the connection is lost
 1 leads in term 2
 1: GET k → "w"

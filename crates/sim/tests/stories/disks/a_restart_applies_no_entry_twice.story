@@ -1,4 +1,5 @@
-# What is applied and how far stand in the same place. Wrong would be: a counter that counts again what it had counted before the restart.
+# The applied index is stored together with the applied state.
+# Failure: the counter repeats an increment after a restart.
 nodes 3
 1: INCR n
 1: INCR n

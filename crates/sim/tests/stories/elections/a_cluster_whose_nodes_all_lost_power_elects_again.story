@@ -1,5 +1,5 @@
-# Nothing but disks is left. Terms go up, nobody leads in a term in which another did.
-# Wrong would be: no leader, or an old term.
+# All nodes lose power and restart from their disks. They elect a leader in a higher term.
+# Failure: there is no leader, or a term is reused.
 nodes 3
 1: SET k v
 crash all power

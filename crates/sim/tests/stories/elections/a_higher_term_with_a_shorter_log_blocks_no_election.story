@@ -1,5 +1,7 @@
-# Node 3 has begun a term of its own that nobody joined, and its log lacks the newest write. Node 2 has the write and an older term. With pre-votes alone each would refuse the other for ever.
-# Wrong would be: nobody leads. (What a refused pre-vote says of a higher term must be taken over.)
+# Node 3 has started a higher term alone, and its log lacks the newest write. Node 2 has the write
+# and an older term. Each would reject the other's pre-votes forever, unless node 2 adopts the
+# higher term from a pre-vote rejection.
+# Failure: no leader is elected.
 nodes 3
 hold append to 3
 1: SET k v

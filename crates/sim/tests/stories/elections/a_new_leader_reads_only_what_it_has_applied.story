@@ -1,5 +1,6 @@
-# A write was decided just before the leader fell silent; the next one has it in its log and does not know yet that it is decided. Two reads wait for whoever leads.
-# Wrong would be: "old".
+# A write commits just before the leader goes silent. The next leader has it in its log but has not
+# learned that it is committed. Two reads wait for that leader.
+# Failure: a read returns "old".
 nodes 3
 1: SET k old
 run 100ms
@@ -14,8 +15,8 @@ leaders
 ---
 1: SET k old → OK
 1: SET k new → OK
-1 leads no more in term 1
+1 stops leading in term 1
 2 leads in term 2
-2 hears GET k → "new"
-3 hears GET k → "new"
+2 receives GET k → "new"
+3 receives GET k → "new"
 2 leads in term 2

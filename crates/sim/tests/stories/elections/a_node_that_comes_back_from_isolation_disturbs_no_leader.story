@@ -1,5 +1,6 @@
-# Pre-vote: a node that hears nobody asks whether it would be elected before it begins a term. So it comes back in the term in which it left.
-# Wrong would be: the term is higher than before, and the leader was deposed for nothing.
+# Pre-vote: an isolated node does not start a new term unless it could win, so it returns in the
+# term in which it left.
+# Failure: the term increases and the leader is deposed needlessly.
 nodes 3
 1: SET k v
 isolate 3

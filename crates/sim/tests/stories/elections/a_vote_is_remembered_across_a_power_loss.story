@@ -1,5 +1,6 @@
-# Nodes 2 and 3 stand in the same term. Node 1 votes for 2, loses its power before 2 hears of it, and then 3's request reaches it.
-# Wrong would be: 1 has forgotten its vote and gives 3 another one. Then 2 and 3 both lead in one term, and the logs part.
+# Nodes 2 and 3 campaign in the same term. Node 1 votes for node 2, loses power before the vote
+# arrives, and then receives node 3's request.
+# Failure: node 1 votes again, so nodes 2 and 3 both lead in one term and their logs diverge.
 nodes 3
 run 100ms
 hold request-vote
@@ -8,7 +9,7 @@ elect 2
 elect 3
 held
 ---
-1 leads no more in term 1
+1 stops leading in term 1
 2 to 1: request-vote
 2 to 3: request-vote
 3 to 1: request-vote

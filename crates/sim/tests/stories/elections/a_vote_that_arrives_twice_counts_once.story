@@ -1,5 +1,5 @@
-# Of five nodes two are no majority, also if the second one's vote arrives twice.
-# Wrong would be: 2 leads with its own vote and that of 3, while 1, 4 and 5 know nothing of it.
+# Two of five nodes are not a majority, even if one vote arrives twice.
+# Failure: node 2 becomes the leader with only its own vote and that of node 3.
 nodes 5 replicas=5
 lose request-vote from 2 to 1
 lose request-vote from 2 to 4
@@ -14,8 +14,8 @@ run 2s
 leaders
 5: SET k v
 ---
-1 leads no more in term 1
-nobody leads
+1 stops leading in term 1
+no node leads
 1 leads in term 3
 1 leads in term 3
 5: SET k v → OK

@@ -1,5 +1,6 @@
-# Frames may be doubled on the way. Forwards are numbered within their front's stream.
-# Wrong would be: a counter above 2.
+# The network may duplicate frames. Forwarded writes have sequence numbers in their coordinator's
+# write channel.
+# Failure: the counter exceeds 2.
 nodes 3
 repeat forward-write
 repeat write-answer

@@ -1,5 +1,6 @@
-# The write is held up on its way to the leader, the read behind it is not. On one connection the read stands after the write.
-# Wrong would be: nothing.
+# A write is delayed on its way to the leader, but the read pipelined after it is not. The read must
+# still be ordered after the write.
+# Failure: the read returns nothing.
 nodes 3
 hold forward-write from 3 to 1
 3: SET k v [later]
@@ -8,5 +9,5 @@ run 100ms
 deliver
 run 50ms
 ---
-3 hears SET k v → OK
-3 hears GET k → "v"
+3 receives SET k v → OK
+3 receives GET k → "v"

@@ -1,5 +1,6 @@
-# The forward got lost for good and its deadline passed. The next write of the same node is not kept waiting for it.
-# Wrong would be: b is refused, or a appears later.
+# A forwarded write is lost and its deadline passes. The same node's next write does not wait for
+# it.
+# Failure: b is rejected, or a appears later.
 nodes 3
 lose forward-write from 2 to 1
 2: SET a 1

@@ -1,6 +1,6 @@
 # The memory is full, and a client pipelines writes through a follower. The first forwards are
 # delayed, so the follower sends each write more than once.
-# Wrong would be: UNKNOWN, or a write that takes effect.
+# Failure: a write returns UNKNOWN, or takes effect.
 nodes 3 memory=150000
 fill 1 keys=125 bytes=1000
 1: SETRANGE pad 12000 x
@@ -18,7 +18,7 @@ run 200ms
 the memory of 1 is full
 the memory of 2 is full
 the memory of 3 is full
-2 hears WITH a linearizable DEADLINE 5000 DO SET a 1 → OOM
-2 hears WITH b linearizable DEADLINE 5000 DO SET b 2 → OOM
-2 hears WITH c linearizable DEADLINE 5000 DO SET c 3 → OOM
+2 receives WITH a linearizable DEADLINE 5000 DO SET a 1 → OOM
+2 receives WITH b linearizable DEADLINE 5000 DO SET b 2 → OOM
+2 receives WITH c linearizable DEADLINE 5000 DO SET c 3 → OOM
 2: EXISTS a b c → 0

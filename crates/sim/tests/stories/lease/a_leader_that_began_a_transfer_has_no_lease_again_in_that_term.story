@@ -1,5 +1,8 @@
-# Node 2 leads and hands leadership back to 1; its message to 1 is late. Then 2 hears nothing of 1 any more, gives the transfer up and leads on. When the message arrives after all, 1 stands for election with force: 3 does not refuse it although it hears its leader. So 2 must not count on a lease again in this term.
-# Wrong would be: 2 answers "old" when 1 leads and has written "new".
+# Node 2 transfers leadership back to node 1, but its message is delayed. It receives nothing more
+# from node 1, aborts the transfer and remains the leader. When the message arrives, node 1 forces
+# an election, and node 3 votes for it despite having a leader. So node 2 must not use a lease again
+# in this term.
+# Failure: node 2 returns "old" after node 1 has become the leader and written "new".
 nodes 3 lease=on settle=1s
 crash 1 kill
 run 3s
@@ -17,7 +20,8 @@ leaders
 2 to 1: timeout-now
 2 leads in term 2
 
-# The round that proves this read would grant a lease in any other term. Then 2 is told nothing more.
+# In any other term, the quorum round for this read would grant a lease. Afterwards node 2 receives
+# nothing more.
 2: WITH k linearizable DEADLINE 500 DO GET k
 hold all from 3 to 2
 deliver timeout-now from 2 to 1

@@ -1,5 +1,6 @@
-# The whole machine room stands still for a second and goes on. Nobody has heard anybody meanwhile, and nobody could have: that says nothing of who lives.
-# Wrong would be: everybody makes up for forty ticks at once, the leader steps down and the followers stand for election.
+# All nodes pause for a second. The silence during the pause is no evidence that a peer has failed.
+# Failure: the nodes catch up on forty ticks at once, so the leader steps down and the followers
+# campaign.
 nodes 3 lease=on
 1: SET k v
 pause all 1s
@@ -9,11 +10,12 @@ run 2s
 leaders
 ---
 1: SET k v → OK
-1 hears GET k → "v"
-2 hears SET k w → OK
+1 receives GET k → "v"
+2 receives SET k w → OK
 1 leads in term 1
 
-# A follower that wakes up after two seconds does not stand for election before it has read what the leader said meanwhile.
+# A follower that resumes after two seconds reads the leader's pending messages before it would
+# campaign.
 pause 2 2s
 run 3s
 leaders

@@ -1,5 +1,5 @@
-# Node 5 has none of the shard's data. It asks who has.
-# Wrong would be: an answer from nowhere once it reaches nobody.
+# Node 5 has no replica of the shard, so it forwards requests to nodes that do.
+# Failure: it returns a value while it is isolated.
 nodes 5 replicas=3
 where k
 5: SET k v
@@ -12,7 +12,7 @@ run 200ms
 isolate 5
 5: GET@eventual k
 ---
-k is of shard 0, at 1 2 3
+k is in shard 0, at 1 2 3
 5: SET k v → OK
 5: GET k → "v"
 5: GET@sequential k → "v"

@@ -1,5 +1,5 @@
-# Names are promises. What is not known is not taken for something else.
-# Wrong would be: a silent downgrade, or k is set.
+# Each level name is a guarantee, so an unknown name never falls back to another level.
+# Failure: the request is silently downgraded, or k is set.
 nodes 3
 1: SET@strong k v
 1: GET@quorum k

@@ -1,5 +1,6 @@
-# 1-2-3-4-5. Node 3 dies: neither side has a majority, so neither side leads. It comes back, and one leads for all.
-# Wrong would be: two leaders, or none after the return.
+# The nodes form the chain 1-2-3-4-5. Node 3 crashes, so neither side has a majority or a leader.
+# When it returns, one leader is elected.
+# Failure: there are two leaders, or none after the return.
 nodes 5 replicas=5
 split 1 from 3 4 5
 split 2 from 4 5
@@ -15,8 +16,8 @@ leaders
 ---
 1 leads in term 1
 5: SET k v → OK
-1 leads no more in term 1
-nobody leads
+1 stops leading in term 1
+no node leads
 1: SET k w → NOQUORUM
 5: SET k w → NOQUORUM
 

@@ -1,5 +1,7 @@
-# Omni-Paxos, constrained election: of five nodes only 2 reaches 3, 4 and 5, nobody reaches the leader of before, and 2 lacks the newest write, so nobody votes for it. Consensus alone elects nobody here: each of the others reaches one voter besides itself. Frames that are relayed through 2 let one of them lead.
-# Wrong would be: nobody leads.
+# The constrained election of Omni-Paxos: only node 2 reaches nodes 3, 4 and 5, the old leader is
+# isolated, and node 2 lacks the newest write, so it cannot win. Raft alone would elect no leader,
+# because each other node reaches only one voter. Relaying through node 2 lets one of them win.
+# Failure: no leader is elected.
 nodes 5 replicas=5
 lose append to 2
 1: SET k v
@@ -18,7 +20,7 @@ equal
 ---
 1: SET k v → OK
 3 leads in term 2
-1 leads no more in term 1
+1 stops leading in term 1
 3 leads in term 2
 3: SET k w → OK
 2: GET k → "w"

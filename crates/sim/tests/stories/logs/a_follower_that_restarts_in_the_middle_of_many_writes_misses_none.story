@@ -1,4 +1,5 @@
-# Wrong would be: replicas that differ.
+# A follower is killed and restarted between batches of writes.
+# Failure: the replicas differ.
 nodes 3
 fill 1 keys=40 bytes=100
 crash 2 kill

@@ -1,5 +1,5 @@
-# Three entries were written while it was away; the leader still has them.
-# Wrong would be: an entry is missing or stands twice.
+# Three entries are written while a follower is down, and the leader's log still has them.
+# Failure: an entry is missing or duplicated.
 nodes 3
 crash 3 kill
 1: SET a 1

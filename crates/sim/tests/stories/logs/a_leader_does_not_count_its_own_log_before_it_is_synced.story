@@ -1,5 +1,6 @@
-# Two nodes are left. The follower has the entry on disk and says so; the leader has sent it before its own disk was done. One disk is no majority.
-# Wrong would be: OK while the leader's disk is still busy.
+# Two nodes are running. The follower acknowledges the entry before the leader's own fsync
+# completes. One disk is not a quorum.
+# Failure: the write returns OK while the leader's disk is still busy.
 nodes 3
 crash 3 kill
 disk 1 slow 800ms
@@ -7,8 +8,8 @@ disk 1 slow 800ms
 run 500ms
 log 2
 ---
-term 1: SET k v, undecided
+term 1: SET k v, uncommitted
 
 run 1s
 ---
-1 hears SET k v → OK
+1 receives SET k v → OK

@@ -1,5 +1,5 @@
-# The network may double whatever it likes.
-# Wrong would be: more than two entries, or a counter above 2.
+# The network duplicates every append.
+# Failure: the log has more than two entries, or the counter exceeds 2.
 nodes 3
 repeat append
 repeat append-response

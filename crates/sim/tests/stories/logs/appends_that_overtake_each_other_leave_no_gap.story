@@ -1,5 +1,5 @@
-# The first append is late, the second arrives before it. A follower takes entries only where they follow what it has.
-# Wrong would be: a log with a hole, or entries in another order than the leader's.
+# The second append overtakes the first. A follower accepts only entries that continue its log.
+# Failure: the log has a gap, or a different order than the leader's.
 nodes 3
 hold append from 1 to 2
 1: SET a 1

@@ -1,5 +1,6 @@
-# Of five nodes first 1, then 2 leads alone with a write that nobody else has. Both come back to a cluster that decided something else at the same places of the log.
-# Wrong would be: logs that differ, or either lost write in any of them.
+# Of five nodes, first node 1 and then node 2 is an isolated leader with an unreplicated write. Both
+# return to a cluster that has committed other entries at the same indexes.
+# Failure: the logs differ, or one of them keeps a lost write.
 nodes 5 replicas=5
 1: SET k v
 isolate 1
@@ -16,18 +17,18 @@ log 2
 2 leads in term 2
 1 leads in term 1; 2 leads in term 2
 term 1: SET k v
-term 1: SET k lost-by-1, undecided
+term 1: SET k lost-by-1, uncommitted
 term 1: SET k v
-term 2: SET k lost-by-2, undecided
+term 2: SET k lost-by-2, uncommitted
 
 run 2s
 3: SET k w
 ---
 3 leads in term 3
-1 leads no more in term 1
-2 leads no more in term 2
-1 hears SET k lost-by-1 → UNKNOWN
-2 hears SET k lost-by-2 → UNKNOWN
+1 stops leading in term 1
+2 stops leading in term 2
+1 receives SET k lost-by-1 → UNKNOWN
+2 receives SET k lost-by-2 → UNKNOWN
 3: SET k w → OK
 
 heal
@@ -38,10 +39,10 @@ equal
 ---
 term 1: SET k v
 term 3: SET k w
-term 3: nothing, in a write's place
-term 3: nothing, in a write's place
+term 3: a no-op in place of a write
+term 3: a no-op in place of a write
 term 1: SET k v
 term 3: SET k w
-term 3: nothing, in a write's place
-term 3: nothing, in a write's place
+term 3: a no-op in place of a write
+term 3: a no-op in place of a write
 all replicas are equal

@@ -1,4 +1,5 @@
-# Wrong would be: a single voter, whose disk alone has the acknowledged writes.
+# One of three nodes is drained, and no node can take over its replicas.
+# Failure: a single voter remains, whose disk has the only copy of acknowledged writes.
 nodes 3 shards=2 moves=on
 drain 3
 await settled
@@ -6,5 +7,5 @@ voters
 1: SET k v
 ---
 Fewer than 3 voting replicas for 2 shards because of the drain of node 3. Add a node, or run `quartet drain NODE --undo`.
-the directory is at 1 2; shards: 2 at 1, 2 at 2
+the metadata group is at 1 2; shards: 2 at 1, 2 at 2
 1: SET k v → OK

@@ -1,5 +1,5 @@
 # All nodes hold slightly more than their memory limit.
-# Wrong would be: a replacement with the same limit that does not get all replicas.
+# Failure: a replacement with the same limit does not get all replicas.
 nodes 3 spare=1 shards=4 moves=on memory=100000
 fill-up 1
 crash 3 power
@@ -7,4 +7,4 @@ add 4 at=3
 await ready 4
 voters
 ---
-the directory is at 1 2 4; shards: 4 at 1, 4 at 2, 4 at 4
+the metadata group is at 1 2 4; shards: 4 at 1, 4 at 2, 4 at 4

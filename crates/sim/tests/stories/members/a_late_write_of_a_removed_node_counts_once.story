@@ -1,5 +1,5 @@
-# A write of node 3 arrives, and once more when the node was removed for good and its origin is closed.
-# Wrong would be: n is 3, because the shard has forgotten what it had applied of that node.
+# A write from node 3 arrives once, and again after the node has been removed and its origin closed.
+# Failure: n is 3, because the shard has dropped that node's dedup state.
 nodes 4 replicas=3 moves=on
 1: SET n 1
 hold forward-write from 3
@@ -23,16 +23,16 @@ log 1
 ---
 1: SET n 1 → OK
 3 to 1: forward-write
-3 hears WITH n linearizable DEADLINE 60000 DO INCR n → 2
-4 is to have a replica
-4 is born again
-1 leads no more in term 1
+3 receives WITH n linearizable DEADLINE 60000 DO INCR n → 2
+4 is assigned a replica
+4 has rebuilt its replica
+1 stops leading in term 1
 2 leads in term 2
 3 has no replica any more
-2 leads no more in term 2
+2 stops leading in term 2
 1 leads in term 3
 1: GET n → "2"
 term 1: SET n 1
 term 1: INCRBY n 1
-term 1: node 4 begins anew
+term 1: node 4 starts a new replica
 term 1: n3 is closed

@@ -1,6 +1,6 @@
-# Node 2 takes a causal write that reaches nobody. Node 4 then gets a replica, from a snapshot
-# without that write, and the writer reads there.
-# Wrong would be: the read at node 4 returns "old".
+# Node 2 accepts a causal write that reaches no other node. Node 4 then gets a replica from a
+# snapshot without that write, and the writer reads there.
+# Failure: the read at node 4 returns "old".
 nodes 4 replicas=3
 ann@2: SET@causal k old
 run 200ms
@@ -16,8 +16,8 @@ ann@4: GET@causal k
 ---
 ann@2: SET@causal k old → OK (tentative)
 ann@2: SET@causal k new → OK (tentative)
-4 is to have a replica
-4 is born again
+4 is assigned a replica
+4 has rebuilt its replica
 3 has no replica any more
 ann@4: GET@causal k → "new" (tentative)
 ann@4: GET@causal k → "new"

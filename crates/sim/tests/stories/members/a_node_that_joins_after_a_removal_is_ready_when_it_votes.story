@@ -1,5 +1,5 @@
 # The lost node is removed first, and the new one has another address.
-# Wrong would be: a single voter in between, or no quorum when the next node fails.
+# Failure: there is a single voter in between, or no quorum when the next node fails.
 nodes 3 spare=1 shards=8 moves=on
 1: SET k v
 crash 3 power
@@ -16,7 +16,7 @@ voters
 ---
 1: SET k v → OK
 No answer from node 3, which affects 8 shards and the directory. Start it, replace it, or remove it with `quartet remove NODE --force`.
-the directory is at 1 2; shards: 8 at 1, 8 at 2
+the metadata group is at 1 2; shards: 8 at 1, 8 at 2
 No answer from node 1, which affects 8 shards and the directory. Start it, replace it, or remove it with `quartet remove NODE --force`.
 4: GET k → "v"
-the directory is at 1 2 4; shards: 8 at 1, 8 at 2, 8 at 4
+the metadata group is at 1 2 4; shards: 8 at 1, 8 at 2, 8 at 4

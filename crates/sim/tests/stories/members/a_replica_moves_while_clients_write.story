@@ -1,5 +1,5 @@
-# A shard's replica goes from node 1, which leads, to node 4, which has nothing of it.
-# Wrong would be: a write that is lost or refused, or a replica on node 1 that stays.
+# A shard's replica moves from node 1, the leader, to node 4.
+# Failure: a write is lost or rejected, or node 1 keeps its replica.
 nodes 4 replicas=3
 where k
 1: SET k v
@@ -15,19 +15,19 @@ where k
 equal
 pending
 ---
-k is of shard 0, at 1 2 3
+k is in shard 0, at 1 2 3
 1: SET k v → OK
 1: SET@causal c w → OK (tentative)
-4 is to have a replica
-4 is born again
-1 leads no more in term 1
+4 is assigned a replica
+4 has rebuilt its replica
+1 stops leading in term 1
 4 leads in term 2
 1 has no replica any more
-k is of shard 0, at 2 3 4
+k is in shard 0, at 2 3 4
 1: GET k → "v"
 4: GET k → "v"
 4: SET k x → OK
 1: GET@causal c → "w"
 1: GET k → "x"
 all replicas are equal
-nothing is undecided
+nothing is unresolved

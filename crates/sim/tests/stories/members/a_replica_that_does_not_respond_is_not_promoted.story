@@ -1,6 +1,6 @@
 # A replica is to move from node 3 to node 4, which is down. Then node 2 fails too. Nodes 1 and 3
 # are still a majority, and the move completes when node 4 is back.
-# Wrong would be: node 4 becomes a voter while it is down, and the shard loses its quorum.
+# Failure: node 4 becomes a voter while it is down, and the shard loses its quorum.
 nodes 4 replicas=3
 1: SET k v
 crash 4 kill
@@ -16,10 +16,10 @@ where k
 4: GET k
 ---
 1: SET k v → OK
-k is of shard 0, at 1 2 3
+k is in shard 0, at 1 2 3
 1: SET k w → OK
-4 is to have a replica
-4 is born again
+4 is assigned a replica
+4 has rebuilt its replica
 3 has no replica any more
-k is of shard 0, at 1 2 4
+k is in shard 0, at 1 2 4
 4: GET k → "w"

@@ -1,6 +1,6 @@
-# Each node loses its disk and returns empty at its address. The next one fails at the very moment
-# when the replacement is ready.
-# Wrong would be: a group without a quorum, a lost key, or a ready node that does not vote.
+# Each node loses its disk and returns empty at its address. The next one fails as soon as the
+# replacement is ready.
+# Failure: a group loses its quorum, a key is lost, or a ready node does not vote.
 nodes 3 spare=3 shards=8 moves=on cores=2
 1: MSET a 1 b 2 c 3 d 4
 crash 3 power
@@ -21,10 +21,10 @@ voters
 1: MSET a 1 b 2 c 3 d 4 → OK
 4: WITH a linearizable DEADLINE 5000 DO INCR a → 2
 5: WITH b linearizable DEADLINE 5000 DO INCR b → 3
-the directory is at 4 5 6; shards: 8 at 4, 8 at 5, 8 at 6
+the metadata group is at 4 5 6; shards: 8 at 4, 8 at 5, 8 at 6
 6: MGET a b c d → ["2", "3", "3", "4"]
 
-# Half of the members are replaced ones. The clocks of the others are still a majority.
+# Half of the members have been replaced. The clocks of the others still form a majority.
 clock 6 ahead 60s
 run 3s
 ---

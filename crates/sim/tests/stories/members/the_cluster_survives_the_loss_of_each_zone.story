@@ -1,5 +1,6 @@
-# Six nodes in three zones. The first three, which began as the directory, are in only two.
-# Wrong would be: a shard or the directory without a quorum while a zone is down.
+# Six nodes are in three zones. The first three, which form the initial metadata group, are in only
+# two.
+# Failure: a shard or the metadata group has no quorum while a zone is down.
 nodes 3 spare=4 shards=4 moves=on
 zone a 1 2
 zone b 3
@@ -13,7 +14,7 @@ await settled
 voters
 1: MSET a 1 b 2 c 3 d 4
 ---
-the directory is at 1 2 3 4 6; shards: 1 at 1, 2 at 2, 2 at 3, 4 at 4, 1 at 5, 2 at 6
+the metadata group is at 1 2 3 4 6; shards: 1 at 1, 2 at 2, 2 at 3, 4 at 4, 1 at 5, 2 at 6
 1: MSET a 1 b 2 c 3 d 4 → OK
 
 crash 4 power
@@ -50,5 +51,5 @@ await settled
 voters
 7: MGET a b c d
 ---
-the directory is at 3 4 6; shards: 3 at 3, 3 at 4, 3 at 6, 3 at 7
+the metadata group is at 3 4 6; shards: 3 at 3, 3 at 4, 3 at 6, 3 at 7
 7: MGET a b c d → ["1", "2", "3", "4"]

@@ -1,5 +1,5 @@
-# As an origin of weak writes a node with a new folder is another one.
-# Wrong would be: its first INCR is taken for the SET that it had numbered so before.
+# A node with a new data directory is a new origin of weak writes.
+# Failure: its first INCR is mistaken for the earlier SET with the same number.
 nodes 3
 3: SET@causal k v
 run 300ms
@@ -16,11 +16,11 @@ state n
 equal
 ---
 3: SET@causal k v → OK (tentative)
-3 is born again
+3 has rebuilt its replica
 3: INCR@causal n → 1 (tentative)
 3: INCR@causal n → 2 (tentative)
 term 1: n3:1 SET k v
-term 1: node 3 begins anew
+term 1: node 3 starts a new replica
 term 1: n3 is closed
 term 1: n3.2:1 INCRBY n 1
 term 1: n3.2:2 INCRBY n 1

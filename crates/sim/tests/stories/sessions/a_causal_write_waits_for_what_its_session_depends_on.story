@@ -1,5 +1,6 @@
-# Ann writes at node 1, then at node 3, which has not heard of the first. Were the second taken at once, a third node could see it without the first.
-# Wrong would be: OK for b before 3 has a.
+# Ann writes at node 1, and then at node 3, which lacks the first write. If node 3 accepted the
+# second at once, another node could see it without the first.
+# Failure: the write of b returns OK before node 3 has a.
 nodes 3
 hold append
 hold replicate-tentative to 3
@@ -10,12 +11,12 @@ run 100ms
 pending
 ---
 ann@1: SET@causal a 1 → OK (tentative)
-1 holds 1 undecided
-2 holds 1 undecided
+1 holds 1 unresolved
+2 holds 1 unresolved
 
 deliver
 run 100ms
 pending
 ---
-ann@3 hears SET@causal b 2 → OK (tentative)
-nothing is undecided
+ann@3 receives SET@causal b 2 → OK (tentative)
+nothing is unresolved

@@ -1,5 +1,6 @@
-# Node 3 lags. Ann has seen her own strong write; Bob has seen nothing, so an older state is true for him.
-# Wrong would be: Ann reads nothing at 3.
+# Node 3 lags. Ann's session includes her strong write. Bob's is empty, so he may read an older
+# state.
+# Failure: Ann reads nothing at node 3.
 nodes 3
 hold append to 3
 ann@1: SET k v
@@ -13,6 +14,6 @@ bob@3: GET@sequential k
 ---
 ann@1: SET k v → OK
 bob@3: GET@sequential k → nothing
-ann@3 hears GET@sequential k → "v"
+ann@3 receives GET@sequential k → "v"
 ann@3: GET@sequential k → "v"
 bob@3: GET@sequential k → "v"

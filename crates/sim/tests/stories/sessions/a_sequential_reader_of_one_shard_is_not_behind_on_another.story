@@ -1,5 +1,6 @@
-# One order for the whole cluster. Ann writes x on shard 1, then k on shard 0. Bob reads k at node 3, which knows nothing of x yet; he may not read an older x after it.
-# Wrong would be: "2", then nothing.
+# The total order spans all shards. Ann writes x in shard 1 and then k in shard 0. Bob reads k at
+# node 3, which lacks x, and must not read an older x afterwards.
+# Failure: he reads "2" and then nothing.
 nodes 3 shards=2
 where x k
 hold append from 2 to 3
@@ -13,10 +14,10 @@ run 100ms
 deliver
 run 200ms
 ---
-x is of shard 1, at 2 3 1
-k is of shard 0, at 1 2 3
+x is in shard 1, at 2 3 1
+k is in shard 0, at 1 2 3
 ann@1: SET x 1 → OK
 ann@1: SET k 2 → OK
 carol@3: GET@sequential x → nothing
 bob@3: GET@sequential k → "2"
-bob@3 hears GET@sequential x → "1"
+bob@3 receives GET@sequential x → "1"

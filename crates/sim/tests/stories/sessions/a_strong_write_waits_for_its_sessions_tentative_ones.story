@@ -1,5 +1,7 @@
-# A weak write of shard 0 cannot be decided: its shard's leader does not hear of it. The connection's strong write of shard 1 stands after it, so it waits, and is refused at its deadline.
-# Wrong would be: OK for x while k is undecided. Then a sequential reader could see x without k.
+# A weak write to shard 0 cannot be resolved, because it does not reach the leader. The session's
+# next strong write, to shard 1, waits for it and is rejected at its deadline.
+# Failure: the write of x returns OK while k is unresolved, so a sequential reader could see x
+# without k.
 nodes 3 shards=2
 where k x
 hold replicate-tentative
@@ -13,8 +15,8 @@ run 200ms
 carol@2: GET@sequential x
 carol@2: GET@sequential k
 ---
-k is of shard 0, at 1 2 3
-x is of shard 1, at 2 3 1
+k is in shard 0, at 1 2 3
+x is in shard 1, at 2 3 1
 3: SET@causal k 1 → OK (tentative)
 3: SET x 2 → NOQUORUM
 bob@2: GET x → nothing

@@ -1,4 +1,5 @@
-# Wrong would be: the transfer waits for ever.
+# Snapshot pieces are lost for a second.
+# Failure: the transfer never completes.
 nodes 3 snapshot=20000
 crash 3 kill
 fill 1 keys=200 bytes=1000

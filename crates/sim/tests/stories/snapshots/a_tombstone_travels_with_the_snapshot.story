@@ -1,5 +1,6 @@
-# Node 3 missed a deletion and gets a snapshot instead. Its own older weak write was made before; it must lose on 3 as it does everywhere.
-# Wrong would be: "old".
+# Node 3 misses a deletion and receives a snapshot instead. Its own older weak write must lose
+# there, as on every replica.
+# Failure: the value is "old".
 nodes 3 snapshot=20000
 1: SET k v
 run 200ms

@@ -1,5 +1,6 @@
-# Node 2's weak INCR was decided, and 2 does not know it. Node 3 learns of it through a snapshot alone, and leads. Then 2 hands its operation in again, to 3.
-# Wrong would be: 2. The mark that says which operations of an origin are decided is part of what a snapshot brings.
+# Node 2's weak INCR is resolved, but node 2 does not learn that. Node 3 receives it only through a
+# snapshot and becomes the leader. Then node 2 submits the write again.
+# Failure: the counter is 2, because the snapshot lacked the marks of each origin's resolved writes.
 nodes 5 replicas=5 snapshot=20000
 crash 3 kill
 2: INCR@causal n
@@ -19,9 +20,9 @@ leaders
 ---
 2: INCR@causal n → 1 (tentative)
 4: GET n → "1"
-2 holds 1 undecided
+2 holds 1 unresolved
 3 has installed a snapshot
-1 leads no more in term 1
+1 stops leading in term 1
 3 leads in term 2
 3 leads in term 2
 
@@ -47,5 +48,5 @@ equal
 3: GET n → "1"
 2 has installed a snapshot
 3: GET n → "1"
-nothing is undecided
+nothing is unresolved
 all replicas are equal

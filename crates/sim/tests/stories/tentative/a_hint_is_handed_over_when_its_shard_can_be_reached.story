@@ -1,5 +1,6 @@
-# Node 5 has no replica of the key's shard and reaches nobody. An eventual write is held as a hint, on its disk, also over a restart.
-# Wrong would be: the hint is lost at the restart, or counts twice. (At causal there are no hints: nobody could say what it stands behind.)
+# Node 5 has no replica of the key's shard and is isolated. It stores an eventual write durably as a
+# hint. A causal write cannot become a hint, because its dependencies are unknown.
+# Failure: the hint is lost at the restart, or applied twice.
 nodes 5 shards=8
 where b
 isolate 5
@@ -16,12 +17,12 @@ run 2s
 pending
 state b
 ---
-b is of shard 1, at 2 3 4
+b is in shard 1, at 2 3 4
 1 leads shard 4 in term 2
-5 leads shard 4 no more in term 1
+5 stops leading shard 4 in term 1
 5: SET@causal b v → NOQUORUM
 5: SET@eventual b v → OK (tentative)
 5 holds hints: 1
 5 holds hints: 1
-nothing is undecided
+nothing is unresolved
 b at 2 3 4: "v"

@@ -1,5 +1,5 @@
-# Add wins: a removal takes what its origin had seen, not what somebody adds meanwhile.
-# Wrong would be: "pear" is gone, or "apple" is still there.
+# Add wins: a removal affects only the adds that its origin had seen.
+# Failure: "pear" is missing, or "apple" remains.
 nodes 3
 1: SADD basket pear apple
 run 200ms

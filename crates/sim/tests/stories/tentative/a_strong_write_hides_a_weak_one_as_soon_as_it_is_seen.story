@@ -1,5 +1,6 @@
-# Node 3's weak write is not decided yet, but node 3 has applied a strong write that it had not seen. Everybody can tell how this will end, so it is shown that way from now on.
-# Wrong would be: "mine" at 3, then "theirs" for ever.
+# Node 3's weak write is unresolved, but node 3 has applied a strong write that it had not seen. The
+# weak write is certain to lose, so the overlay hides it at once.
+# Failure: node 3 keeps showing "mine" until the write is resolved.
 nodes 3
 hold replicate-tentative from 3
 hold propose-tentative from 3
@@ -23,7 +24,7 @@ conflicts k
 1: SET k theirs → OK
 3: SET@causal k mine → OK (tentative)
 3: GET@causal k → "mine" (tentative)
-3 holds 1 undecided
+3 holds 1 unresolved
 k at 1 2 3: "theirs"
 3: GET@eventual k → "theirs"
 k at 1 2 3: "theirs"

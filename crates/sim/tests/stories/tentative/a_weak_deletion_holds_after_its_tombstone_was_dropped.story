@@ -1,5 +1,5 @@
-# As with a strong one, though nothing strong was ever written.
-# Wrong would be: "back".
+# A weak deletion, like a strong one, wins over a late hint after its tombstone was dropped.
+# Failure: the value is "back".
 nodes 5 shards=8
 1: SET@causal b v
 run 1s
@@ -16,8 +16,8 @@ conflicts b
 ---
 1: SET@causal b v → OK (tentative)
 1 leads shard 4 in term 2
-5 leads shard 4 no more in term 1
+5 stops leading shard 4 in term 1
 5: SET@eventual b back → OK (tentative)
 1: DEL@causal b → 1 (tentative)
 b at 2 3 4: nothing
-at 2 3 4: n5 hint:1 SET "back" lost to what may be forgotten: it had seen less
+at 2 3 4: n5 hint:1 SET "back" lost to the gc floor, which is above what it had seen

@@ -1,5 +1,6 @@
-# The majority decides a strong write, and a weak one over it that had seen it. Node 3 had seen neither: its write is the newest of the weak ones, but the strong one came in between.
-# Wrong would be: "mine".
+# The majority commits a strong write, and then a weak write that had seen it. Node 3 has seen
+# neither. Its write is the newest weak one, but still loses to the strong write.
+# Failure: the value is "mine".
 nodes 3
 isolate 3
 1: SET k strong

@@ -1,5 +1,6 @@
-# Node 3 is cut off and takes a weak write; the majority decides a strong one. Strong wins, and the conflict log says so, on every replica.
-# Wrong would be: a lock or a balance is overwritten by somebody who had never seen it.
+# Node 3 is isolated and accepts a weak write, while the majority commits a strong one. The strong
+# write wins, and every replica's conflict log records that.
+# Failure: the lock is overwritten by a client that had never seen it.
 nodes 3
 isolate 3
 3: SET@causal lock mine

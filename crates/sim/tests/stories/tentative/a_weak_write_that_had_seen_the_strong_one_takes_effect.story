@@ -1,5 +1,5 @@
-# Strong wins over what had not seen it. This one had.
-# Wrong would be: "strong".
+# A strong write wins only over writes that had not seen it. This weak write had.
+# Failure: the value is "strong".
 nodes 3
 1: SET k strong
 run 200ms

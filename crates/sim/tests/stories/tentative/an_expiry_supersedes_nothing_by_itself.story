@@ -1,5 +1,6 @@
-# The key expires while a weak write that had seen it is on its way. Expiry is no strong write: the new value stands.
-# Wrong would be: nothing.
+# The key expires while a weak write that had seen it is in flight. Expiry is not a strong write, so
+# the new value takes effect.
+# Failure: the key is absent.
 nodes 3
 1: SET k v PX 300
 run 100ms

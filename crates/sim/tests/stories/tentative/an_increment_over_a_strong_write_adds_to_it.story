@@ -1,5 +1,5 @@
-# An effect loses to nothing: it is added to whatever is there where it is decided.
-# Wrong would be: 15, 100, or a conflict.
+# An effect never loses. It applies to the value that the key has when it is resolved.
+# Failure: the counter is 15 or 100, or there is a conflict.
 nodes 3
 1: SET n 10
 run 200ms

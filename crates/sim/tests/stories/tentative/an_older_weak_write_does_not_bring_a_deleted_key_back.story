@@ -1,5 +1,5 @@
-# The deletion is newer, though it is decided first: its tombstone remembers.
-# Wrong would be: "older".
+# The deletion is newer but is resolved first. Its tombstone makes the older write lose.
+# Failure: the value is "older".
 nodes 3
 1: SET k v
 run 200ms

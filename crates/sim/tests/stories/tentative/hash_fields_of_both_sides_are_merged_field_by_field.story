@@ -1,5 +1,6 @@
-# Fields are arbitrated one by one: different fields are both kept, of one field the newer wins.
-# Wrong would be: a field is missing, or the older name.
+# Fields are arbitrated separately: different fields are all kept, and for the same field the newer
+# write wins.
+# Failure: a field is missing, or the name is "old".
 nodes 3
 isolate 3
 3: HSET@causal h name old colour red

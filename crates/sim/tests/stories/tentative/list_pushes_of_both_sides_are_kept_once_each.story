@@ -1,5 +1,5 @@
-# A push is added to whatever is there; each origin's stay in their order.
-# Wrong would be: an element is missing or stands twice, or d before a.
+# A push applies to the current list, and each origin's pushes stay in order.
+# Failure: an element is missing or duplicated, or d precedes a.
 nodes 3
 isolate 3
 3: RPUSH@causal l a b

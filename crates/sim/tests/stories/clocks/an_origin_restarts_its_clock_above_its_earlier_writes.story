@@ -1,0 +1,19 @@
+# Node 3 accepts a write, loses power, and restarts with a clock that is behind. Its next write must
+# win over its previous one.
+# Failure: "first" wins because the second write got an earlier time.
+nodes 3
+isolate 3
+3: SET@causal k first
+crash 3 power
+clock 3 back 400ms
+start 3
+3: SET@causal k second
+heal
+run 1s
+state k
+conflicts k
+---
+3: SET@causal k first → OK (tentative)
+3: SET@causal k second → OK (tentative)
+k at 1 2 3: "second"
+at 1 2 3: no conflicts

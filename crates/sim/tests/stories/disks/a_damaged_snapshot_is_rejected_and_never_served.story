@@ -1,0 +1,15 @@
+# A bit flips in a snapshot file. Its node fails to start, and the others continue.
+# Failure: the node serves the damaged data, or treats the damage as the end of the file.
+nodes 3 snapshot=20000
+fill 1 keys=200 bytes=1000
+fill 1 keys=200 bytes=1001
+run 2s
+crash 2 kill
+disk 2 flip snapshot
+start 2
+1: SET k v
+1: STRLEN "filling:7"
+---
+2 does not start: the snapshot is damaged: snapshot-1-20
+1: SET k v → OK
+1: STRLEN filling:7 → 1001

@@ -1,0 +1,23 @@
+# Node 1 proposes a write from node 3 and cannot commit it yet. A write to the other shard fills the
+# memory. Node 3 has no reply and sends its write again.
+# Failure: SET k v returns OOM and then takes effect.
+nodes 3 shards=2 memory=150000
+where k x
+fill 1 keys=125 bytes=1000
+hold append from 1
+3: WITH k linearizable DEADLINE 5000 DO SET k v [later]
+run 10ms
+2: SETRANGE x 12000 y
+run 2s
+deliver
+run 200ms
+2: GET k
+---
+k is in shard 0, at 1 2 3
+x is in shard 1, at 2 3 1
+2: SETRANGE x 12000 y → 12001
+the memory of 1 is full
+the memory of 2 is full
+the memory of 3 is full
+3 receives WITH k linearizable DEADLINE 5000 DO SET k v → OK
+2: GET k → "v"
