@@ -43,16 +43,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::decided::{Became, Fates, Lines};
+use crate::committed::{Became, Fates, Lines};
 use crate::fate::{Dot, Ending};
 use crate::history::{Commitment, HistoryError, OpName, Record, Status};
 use crate::level::Level;
-use crate::maker::{Maker, Makers};
+use crate::source::{Maker, Makers};
 use crate::past::{Awaited, Demand, Past, Sessions, join};
 use crate::program_order::{Moment, moments};
 use crate::register::Operation;
 use crate::search::SearchLimits;
-use crate::shown;
+use crate::weak_reads;
 use crate::verdict::{LevelReport, Rule, Violation};
 
 /// Whether a history has operations for this judge.
@@ -103,7 +103,7 @@ pub(crate) fn judge(lines: Lines<'_>, limits: SearchLimits) -> Result<LevelRepor
             judge.without_fate
         ));
     }
-    shown::judge(lines, Level::Causal, limits, &mut report)?;
+    weak_reads::judge(lines, Level::Causal, limits, &mut report)?;
     Ok(report.finished())
 }
 

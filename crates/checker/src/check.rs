@@ -16,7 +16,7 @@
 use std::fmt;
 
 use crate::causal;
-use crate::decided::{Lines, linearizable_operations};
+use crate::committed::{Lines, linearizable_operations};
 use crate::history::{History, HistoryError, Record, Status, parse_history};
 use crate::level::{Level, Scope};
 use crate::linearizable;

@@ -36,7 +36,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::decided::{Became, Fates, Lines};
+use crate::committed::{Became, Fates, Lines};
 use crate::history::{HistoryError, Record, Status};
 use crate::level::Level;
 use crate::program_order::{Step, newest_before};

@@ -25,13 +25,13 @@
 
 use std::collections::BTreeMap;
 
-use crate::decided::{Became, Fates, Lines};
+use crate::committed::{Became, Fates, Lines};
 use crate::fate::{Dot, Ending, Fate};
 use crate::history::{Commitment, HistoryError, OpName, Record, Status};
 use crate::level::Level;
 use crate::register::Operation;
 use crate::search::SearchLimits;
-use crate::shown;
+use crate::weak_reads;
 use crate::verdict::{LevelReport, Rule, Violation};
 
 /// Whether a history has operations for this judge.
@@ -69,7 +69,7 @@ pub(crate) fn judge(lines: Lines<'_>, limits: SearchLimits) -> Result<LevelRepor
                 .to_owned(),
         );
     }
-    shown::judge(lines, Level::Eventual, limits, &mut report)?;
+    weak_reads::judge(lines, Level::Eventual, limits, &mut report)?;
     Ok(report.finished())
 }
 

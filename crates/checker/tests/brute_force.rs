@@ -4,7 +4,7 @@
 //! `cargo test` compares 20,000 histories a level. `a_larger_comparison` takes a million a level:
 //! `cargo test --workspace --test histories brute_force -- --ignored`.
 
-use crate::brute::weather::{Weather, draw, spoil, untie};
+use crate::brute::generator::{Weather, draw, spoil, untie};
 use crate::brute::{causal, linearizable, sequential};
 use crate::lines::text;
 use crate::register::{EVERYTHING, NUMBERS, Random, Shape, TEXTS};

@@ -1,6 +1,6 @@
 //! The integration tests of the simulator. They are one program, which links faster than many.
 
-mod teller;
+mod story_runner;
 
 mod fixed_seeds;
 mod partitions;

@@ -7,7 +7,7 @@
 
 #![cfg(feature = "planted")]
 
-use crate::teller::Teller;
+use crate::story_runner::Teller;
 use node::planted::Planted;
 use sim::stories::Story;
 

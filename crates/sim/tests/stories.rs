@@ -4,7 +4,7 @@
 //! `docs/internals/simulator.md` describes the story language. Run the tests with
 //! `UPDATE_GOLDENFILES=1` to record the output again, then read the diff.
 
-use crate::teller::Teller;
+use crate::story_runner::Teller;
 
 /// Declares the stories of each directory. If one is missing here, `every_story_is_listed` fails.
 macro_rules! stories {

@@ -14,7 +14,7 @@ use std::fmt;
 
 use super::Counterexample;
 use super::columns::Span;
-use crate::decided::{Became, Fates, Lines};
+use crate::committed::{Became, Fates, Lines};
 use crate::fate::Ending;
 use crate::history::{Commitment, Record, Status};
 use crate::level::Level;

@@ -12,7 +12,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::decided::{Became, Fates, Lines};
+use crate::committed::{Became, Fates, Lines};
 use crate::fate::Dot;
 use crate::history::{History, OpName, Record, Status};
 

@@ -15,7 +15,7 @@
 pub(crate) mod causal;
 pub(crate) mod linearizable;
 pub(crate) mod sequential;
-pub(crate) mod weather;
+pub(crate) mod generator;
 
 use checker::{Fate, History, Level, OpName, Record, Status};
 

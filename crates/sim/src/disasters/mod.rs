@@ -8,7 +8,7 @@
 //! Not here: disk faults that a cluster repairs by itself (`faults::disk`).
 
 mod backups;
-mod lost_majority;
+mod quorum_loss;
 mod restored;
 
 use crate::checkers::judge_history;
@@ -79,7 +79,7 @@ pub(crate) fn strike(world: &mut World) {
     match world.params.disasters.at_end {
         Disaster::None => {}
         Disaster::AllLost => restored::strike(world, &mut random),
-        Disaster::MajorityLost => lost_majority::strike(world, &mut random),
+        Disaster::MajorityLost => quorum_loss::strike(world, &mut random),
     }
 }
 

@@ -51,7 +51,7 @@ pub(super) fn strike(world: &mut World, random: &mut Random) {
     };
     let set = FoundingSet {
         cluster: ClusterId(u128::from(!params.seed).to_le_bytes()),
-        ..founders::ready_set(&params)
+        ..bootstrap::ready_set(&params)
     };
     let mut disk = SimDisk::default();
     #[cfg(feature = "planted")]

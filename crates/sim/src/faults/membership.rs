@@ -142,7 +142,7 @@ impl World {
     /// Adds a node: the metadata group admits it, and it receives its identity and the cluster
     /// metadata.
     fn joins(&mut self, node: usize, asked: usize, index: LogIndex, directory: &DirectoryState) {
-        let newcomer = founders::founder(node);
+        let newcomer = bootstrap::founder(node);
         let Some(id) = directory.admitted(newcomer.id) else {
             return self.enqueue(asked, Input::Change { change: Change::Admit { newcomer } });
         };

@@ -113,13 +113,13 @@ impl Cluster {
         let text = line.join(" ");
         let body = match proto::commands::parse_request(&argv) {
             Ok(parsed) => parsed.request,
-            Err(reply) => return Ok(format!("{text} → {}\n", show::refusal(&reply))),
+            Err(reply) => return Ok(format!("{text} → {}\n", output::refusal(&reply))),
         };
         let (session, node) = match who.split_once('@') {
             Some((name, node)) => (Some(name.to_owned()), node),
             None => (None, who.split('.').next().unwrap_or_default()),
         };
-        let node = words::node(node, self.machines.len())?;
+        let node = syntax::node(node, self.machines.len())?;
         let Some(life) = self.machines[node].process.as_ref().map(|process| process.number) else {
             return Ok(format!("{text} → no connection\n"));
         };
@@ -186,7 +186,7 @@ impl Cluster {
             _ => None,
         };
         let level = asked.is_ladder.then_some(achieved.level);
-        let text = show::answer(&outcome, &achieved, level, version, asked.shows.who);
+        let text = output::answer(&outcome, &achieved, level, version, asked.shows.who);
         self.told(asked, (id, request), text);
     }
 

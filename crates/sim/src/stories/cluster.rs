@@ -12,7 +12,7 @@
 
 use super::clients::Clients;
 use super::links::Links;
-use super::words;
+use super::syntax;
 use crate::world::clocks::Clocks;
 use crate::world::cores::{Cores, Node};
 use crate::world::bootstrap;
@@ -126,7 +126,7 @@ impl Cluster {
         };
         let (mut replicas, mut machines) = (nodes.min(3) as u32, nodes);
         for word in settings {
-            let (key, value) = words::setting(word);
+            let (key, value) = syntax::setting(word);
             let number = || value.parse::<u64>().map_err(|_| format!("invalid number '{value}'"));
             match key {
                 "shards" => told.shards = number()? as u32,
@@ -138,7 +138,7 @@ impl Cluster {
                 }
                 "lease" => told.lease = value == "on",
                 "moves" => told.moves = value == "on",
-                "settle" => told.settle = Duration::from_nanos(words::span_ns(value)?),
+                "settle" => told.settle = Duration::from_nanos(syntax::span_ns(value)?),
                 "memory" => told.memory_limit_bytes = Some(number()?),
                 "snapshot" => told.snapshot_log_bytes = number()?,
                 _ => return Err(format!("unknown cluster setting '{key}'")),
@@ -147,7 +147,7 @@ impl Cluster {
         let set = FoundingSet {
             cluster: ClusterId([5; 16]),
             token_key: [7; 32],
-            members: (0..nodes).map(founders::founder).collect(),
+            members: (0..nodes).map(bootstrap::founder).collect(),
             replicas,
             shards: told.shards,
         };
@@ -209,9 +209,9 @@ impl Cluster {
             return Err(format!("node {} is already running", node + 1));
         }
         machine.clocks.begin_process_with_drift(now, said.drift_ppm);
-        let (identity, set) = founders::next_start(&mut machine.disk, node, Some(&self.set))?
+        let (identity, set) = bootstrap::next_start(&mut machine.disk, node, Some(&self.set))?
             .ok_or("an initial member is missing from its bootstrap set")?;
-        let member = founders::member(said.address_of.unwrap_or(node), identity.node, identity.incarnation);
+        let member = bootstrap::member(said.address_of.unwrap_or(node), identity.node, identity.incarnation);
         let mut config = Config::new(identity, set, member, 11 ^ (node as u64) << 32);
         config.cores = self.settings.cores;
         config.lease = self.settings.lease;

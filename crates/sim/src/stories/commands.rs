@@ -5,7 +5,7 @@
 use super::cluster::Cluster;
 use super::cluster::Event;
 use super::links::{Fate, LATENCY_NS};
-use super::words::{self, Meant};
+use super::syntax::{self, Meant};
 use crate::world::id_of;
 use bytes::Bytes;
 use directory::state::Change;
@@ -34,9 +34,9 @@ impl Cluster {
             return Ok(told);
         }
         let first = || words.first().ok_or_else(|| format!("'{name}' needs an argument"));
-        let node = || words::node(first()?, nodes);
+        let node = || syntax::node(first()?, nodes);
         match name {
-            "run" => self.run(words::span_ns(first()?)?)?,
+            "run" => self.run(syntax::span_ns(first()?)?)?,
             // links
             "cut" => self.cut(words)?,
             "isolate" => {
@@ -122,10 +122,10 @@ impl Cluster {
         let nodes = self.machines.len();
         match words {
             [from, to, other] if to == "to" => {
-                self.links.cut(words::node(from, nodes)?, words::node(other, nodes)?);
+                self.links.cut(syntax::node(from, nodes)?, syntax::node(other, nodes)?);
             }
             [a, b] => {
-                let (a, b) = (words::node(a, nodes)?, words::node(b, nodes)?);
+                let (a, b) = (syntax::node(a, nodes)?, syntax::node(b, nodes)?);
                 self.links.cut(a, b);
                 self.links.cut(b, a);
             }
@@ -141,7 +141,7 @@ impl Cluster {
         let at = words.iter().position(|word| word == "from").ok_or("usage: split A B from C D")?;
         for a in &words[..at] {
             for b in &words[at + 1..] {
-                let (a, b) = (words::node(a, nodes)?, words::node(b, nodes)?);
+                let (a, b) = (syntax::node(a, nodes)?, syntax::node(b, nodes)?);
                 self.links.cut(a, b);
                 self.links.cut(b, a);
             }
@@ -154,7 +154,7 @@ impl Cluster {
     /// node, so it campaigns at once. The leader did not send it and has begun no transfer, so do
     /// not use this in stories about leases.
     fn elect(&mut self, node: usize, shard: Option<&String>) -> Result<(), String> {
-        let shard = match shard.map(|word| words::setting(word)) {
+        let shard = match shard.map(|word| syntax::setting(word)) {
             None => 0,
             Some(("shard", number)) => number.parse::<u32>().map_err(|_| "invalid shard number".to_owned())?,
             Some((other, _)) => return Err(format!("unknown setting '{other}' for 'elect'")),
@@ -190,7 +190,7 @@ impl Cluster {
             _ => return Err("usage: move A to B".to_owned()),
         };
         let group = GroupId(u32::try_from(shard).unwrap_or_default() + 1);
-        let (from, to) = (id_of(words::node(from, nodes)?), id_of(words::node(to, nodes)?));
+        let (from, to) = (id_of(syntax::node(from, nodes)?), id_of(syntax::node(to, nodes)?));
         let at = self.machines.iter().position(|machine| machine.core().is_some()).ok_or("no node is running")?;
         let directory = self.machines[at].core().ok_or("no node is running")?.first().directory();
         let placement = directory.membership.groups.get(&group).ok_or("no such shard")?;
@@ -252,7 +252,7 @@ impl Cluster {
 }
 
 fn numbered(word: &str) -> Result<(&str, usize), String> {
-    let (key, value) = words::setting(word);
+    let (key, value) = syntax::setting(word);
     value.parse().map(|number| (key, number)).map_err(|_| format!("invalid number '{value}'"))
 }
 

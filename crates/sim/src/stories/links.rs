@@ -11,7 +11,7 @@
 //! Invariant: messages that match no rule keep their order.
 
 use super::cluster::{Cluster, Event};
-use super::words::Meant;
+use super::syntax::Meant;
 use crate::world::machine::Program;
 use crate::world::schedule::MILLISECOND;
 use crate::world::{id_of, number_of};

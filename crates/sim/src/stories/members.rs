@@ -3,7 +3,7 @@
 //! Invariant: waiting prints no elections or transfers, because their order depends on the plan.
 
 use super::cluster::Cluster;
-use super::words;
+use super::syntax;
 use crate::world::bootstrap;
 use crate::faults::membership::store_welcome;
 use crate::world::schedule::{MILLISECOND, SECOND};
@@ -28,19 +28,19 @@ impl Cluster {
         let nodes = self.machines.len();
         let words: Vec<&str> = words.iter().map(String::as_str).collect();
         match (name, &words[..]) {
-            ("add", [node, settings @ ..]) => self.add(words::node(node, nodes)?, settings)?,
+            ("add", [node, settings @ ..]) => self.add(syntax::node(node, nodes)?, settings)?,
             ("zone", [zone, members @ ..]) => {
                 for node in members {
-                    let node = id_of(words::node(node, nodes)?);
+                    let node = id_of(syntax::node(node, nodes)?);
                     self.change(&Change::Zone { node, zone: (*zone).to_owned() })?;
                 }
             }
             ("drain", [node]) => {
-                self.change(&Change::Drain { node: id_of(words::node(node, nodes)?), drains: true })?;
+                self.change(&Change::Drain { node: id_of(syntax::node(node, nodes)?), drains: true })?;
             }
             ("setting", [name, value]) => self.change(&directory::settings::change(name, value)?)?,
             ("await", ["ready", node]) => {
-                let node = words::node(node, nodes)?;
+                let node = syntax::node(node, nodes)?;
                 if !self.wait(|cluster| cluster.machines[node].core().is_some_and(|core| core.is_ready()))? {
                     return Ok(format!("{} is not ready\n", node + 1));
                 }
@@ -97,17 +97,17 @@ impl Cluster {
     fn add(&mut self, node: usize, settings: &[&str]) -> Result<(), String> {
         let mut free_bytes = None;
         for word in settings {
-            let (key, value) = words::setting(word);
+            let (key, value) = syntax::setting(word);
             let number = || value.parse::<u64>().map_err(|_| format!("invalid number '{value}'"));
             match key {
-                "at" => self.said[node].address_of = Some(words::node(value, self.machines.len())?),
+                "at" => self.said[node].address_of = Some(syntax::node(value, self.machines.len())?),
                 "memory" => self.said[node].memory_limit_bytes = Some(number()?),
                 "disk" => free_bytes = Some(number()?),
                 _ => return Err(format!("unknown setting '{key}' for 'add'")),
             }
         }
-        let id = founders::founder(node).id;
-        let newcomer = Founder { id, ..founders::founder(self.said[node].address_of.unwrap_or(node)) };
+        let id = bootstrap::founder(node).id;
+        let newcomer = Founder { id, ..bootstrap::founder(self.said[node].address_of.unwrap_or(node)) };
         self.change(&Change::Admit { newcomer })?;
         let (index, directory) = self.asked()?.1.directory_copy();
         if directory.admitted(id) != Some(id_of(node)) {

@@ -22,12 +22,12 @@
 mod clients;
 mod cluster;
 mod commands;
-mod damage;
+mod faults;
 mod links;
-mod looks;
+mod inspect;
 mod members;
-mod show;
-mod words;
+mod output;
+mod syntax;
 
 use cluster::Cluster;
 

@@ -51,13 +51,13 @@ impl World {
         let mut random = machine.random.fork("process", self.processes);
         machine.clocks.begin_process(now, &mut random);
         let ready = self.ready_set.clone();
-        match founders::next_start(&mut machine.disk, node, ready.as_ref()) {
+        match bootstrap::next_start(&mut machine.disk, node, ready.as_ref()) {
             Ok(Some((identity, set))) => self.start_core(node, identity, set),
             Ok(None) => {
-                let stored = founders::load_stored(&mut machine.disk);
-                let wanted = founders::wanted(&self.params, &mut random);
+                let stored = bootstrap::load_stored(&mut machine.disk);
+                let wanted = bootstrap::wanted(&self.params, &mut random);
                 let founding =
-                    Founding::new(founders::founder(node), wanted, founders::drawn(&mut random), stored);
+                    Founding::new(bootstrap::founder(node), wanted, bootstrap::drawn(&mut random), stored);
                 self.begin_process(node, Program::Founding(Box::new(founding)));
             }
             Err(_) if self.machines[node].disk.capacity_bytes.is_some() => self.waits_for_space(node),
@@ -68,7 +68,7 @@ impl World {
     fn start_core(&mut self, node: usize, identity: storage::identity::Identity, set: FoundingSet) {
         let clocks_now = self.machines[node].clocks.now(self.now());
         let incarnation = identity.incarnation;
-        let member = founders::member(node, identity.node, incarnation);
+        let member = bootstrap::member(node, identity.node, incarnation);
         let seed = self.params.seed ^ (node as u64) << 32;
         let mut config = Config::new(identity, set, member, seed);
         config.memory_limit_bytes = self.params.memory_limit_bytes;
@@ -394,10 +394,10 @@ impl World {
     /// The bootstrap state of a node that already serves, loaded from its disk.
     fn latecomers_founder(&mut self, node: usize) -> Option<Founding> {
         let machine = &mut self.machines[node];
-        let stored = founders::load_stored(&mut machine.disk)?;
+        let stored = bootstrap::load_stored(&mut machine.disk)?;
         let mut random = machine.random.fork("latecomers", 0);
-        let wanted = founders::wanted(&self.params, &mut random);
-        Some(Founding::new(founders::founder(node), wanted, founders::drawn(&mut random), Some(stored)))
+        let wanted = bootstrap::wanted(&self.params, &mut random);
+        Some(Founding::new(bootstrap::founder(node), wanted, bootstrap::drawn(&mut random), Some(stored)))
     }
 
     fn founder_steps(&mut self, node: usize, input: FoundingInput) {
@@ -409,7 +409,7 @@ impl World {
         let mut said = Vec::new();
         while let Some(output) = founding.drain() {
             if let FoundingOutput::Store(stored) = &output {
-                if let Err(error) = founders::store(&mut machine.disk, stored) {
+                if let Err(error) = bootstrap::store(&mut machine.disk, stored) {
                     said.push(FoundingOutput::Refused(error.to_string()));
                     break;
                 }
@@ -436,7 +436,7 @@ impl World {
     }
 
     fn send_founding(&mut self, node: usize, to: &directory::Address, message: FoundingMessage) {
-        let Some(to) = founders::node_at(to) else { return };
+        let Some(to) = bootstrap::node_at(to) else { return };
         for delay in self.network.send(node, to, 200) {
             let message = Box::new(message.clone());
             self.schedule.after(delay, Event::FounderHears { to, message });
@@ -449,7 +449,7 @@ impl World {
             self.fail(failure);
             return;
         }
-        match founders::next_start(&mut self.machines[node].disk, node, Some(&set)) {
+        match bootstrap::next_start(&mut self.machines[node].disk, node, Some(&set)) {
             Ok(Some((identity, set))) => {
                 // The process continues with the same clocks. It gets a new number, because it now
                 // runs a core and opens links.

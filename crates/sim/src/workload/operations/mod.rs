@@ -18,12 +18,12 @@
 //! reply identifies the write that produced it. Not here: which client sends, and when
 //! (`workload`).
 
-mod brief;
+mod ttl;
 
 use crate::params::WorkloadParams;
 use crate::world::random::Random;
 use crate::world::schedule::{Instant, SECOND};
-use brief::{Brief, Lives};
+use ttl::{Brief, Lives};
 use bytes::Bytes;
 use checker::{Commitment, Dot, OpName, Record, Status};
 use proto::command::Command;

@@ -18,11 +18,11 @@
 
 use std::collections::BTreeMap;
 
-use crate::decided::{Became, Fates, Lines};
+use crate::committed::{Became, Fates, Lines};
 use crate::fate::Dot;
 use crate::history::{Commitment, HistoryError, OpName, Record, Status};
 use crate::level::Level;
-use crate::maker::{Maker, Makers};
+use crate::source::{Maker, Makers};
 use crate::register::Operation;
 use crate::search::SearchLimits;
 use crate::sequential::seen_before_begun;

@@ -4,7 +4,7 @@
 //! reads.
 
 use super::cluster::{Cluster, SEGMENT_BYTES};
-use super::show;
+use super::output;
 use crate::world::cores::Node;
 use bytes::Bytes;
 use proto::ids::{GroupId, Incarnation, LogIndex};
@@ -73,7 +73,7 @@ impl Cluster {
         let line = reading(&kind, key);
         match proto::commands::parse(&line.iter().map(|word| Bytes::from(word.clone())).collect::<Vec<_>>()) {
             Ok(proto::command::Command::Read { read, .. }) => {
-                core.look(&read).map(|reply| show::reply(&reply))
+                core.look(&read).map(|reply| output::reply(&reply))
             }
             _ => None,
         }
@@ -135,7 +135,7 @@ impl Cluster {
         }
         for entry in &group.entries {
             let Ok(said) = postcard::from_bytes::<LogEntry>(&entry.data) else { continue };
-            let Some(said) = show::entry(&said) else { continue };
+            let Some(said) = output::entry(&said) else { continue };
             let fate = if entry.index <= decided { "" } else { ", uncommitted" };
             told += &format!("term {}: {said}{fate}\n", self.term(shard, entry.term));
         }

@@ -10,7 +10,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::decided::{Fates, Lines};
+use crate::committed::{Fates, Lines};
 use crate::history::{OpName, Record, Status};
 
 /// The write behind a tentative answer.

@@ -7,7 +7,7 @@
 //! Invariant: nothing here is random.
 
 use super::cluster::{Cluster, DISK_JOB_NS};
-use super::words;
+use super::syntax;
 use crate::faults::disk;
 use crate::world::schedule::MILLISECOND;
 use crate::world::disk::SimDisk;
@@ -60,7 +60,7 @@ impl Cluster {
     /// reply is ready but not yet sent. With `after clock-read` it pauses right after reading the
     /// clock, and then uses that stale reading for the inputs that arrived meanwhile.
     pub(super) fn pause(&mut self, node: usize, words: &[String]) -> Result<(), String> {
-        let span_ns = words::span_ns(words.first().ok_or("missing duration")?)?;
+        let span_ns = syntax::span_ns(words.first().ok_or("missing duration")?)?;
         match &words[1..] {
             [] => self.machines[node].paused_until = self.schedule.now().after(span_ns),
             [before, replying] if before == "before" && replying == "replying" => {
@@ -84,11 +84,11 @@ impl Cluster {
     pub(super) fn disk(&mut self, node: usize, words: &[String]) -> Result<(), String> {
         let (machine, said) = (&mut self.machines[node], &mut self.said[node]);
         match words.iter().map(String::as_str).collect::<Vec<_>>()[..] {
-            ["slow", span] => said.disk_job_ns = words::span_ns(span)?,
+            ["slow", span] => said.disk_job_ns = syntax::span_ns(span)?,
             ["fails"] => said.sync_fails = true,
             ["usual"] => (said.disk_job_ns, said.sync_fails) = (DISK_JOB_NS, false),
             ["flip", what] => flip(&mut machine.disk, what)?,
-            ["lose"] => disk_faults::lose(&mut machine.disk).map_err(|error| error.to_string())?,
+            ["lose"] => disk::lose(&mut machine.disk).map_err(|error| error.to_string())?,
             _ => return Err(format!("unknown disk fault '{}'", words.join(" "))),
         }
         Ok(())
@@ -100,7 +100,7 @@ impl Cluster {
         if machine.process.is_some() {
             return Err(format!("cannot rebuild node {} while it is running", node + 1));
         }
-        disk_faults::empty(&mut machine.disk, 7_000 + node as u64, false)
+        disk::empty(&mut machine.disk, 7_000 + node as u64, false)
     }
 
     /// `clock 2 back 700ms` and `clock 2 ahead 300ms` set the wall clock. `clock 2 fast 50` and
@@ -108,7 +108,7 @@ impl Cluster {
     /// thousand.
     pub(super) fn clock(&mut self, node: usize, words: &[String]) -> Result<(), String> {
         let [how, much] = words else { return Err("usage: clock NODE back|ahead|fast|slow AMOUNT".to_owned()) };
-        let by_ms = || words::span_ns(much).map(|ns| (ns / MILLISECOND) as i64);
+        let by_ms = || syntax::span_ns(much).map(|ns| (ns / MILLISECOND) as i64);
         let per_mille = || much.parse::<i64>().map_err(|_| format!("invalid number '{much}'"));
         match how.as_str() {
             "back" => self.machines[node].clocks.jump_wall(-by_ms()?),
