@@ -19,7 +19,7 @@ pub fn histories(bytes: &[u8]) {
         |history: &checker::History| history.records.iter().map(|(_, it)| it.clone()).collect::<Vec<_>>();
     assert_eq!(records(&again), records(&history));
     let search = SearchLimits { operations: 60, steps: 3_000, cache_bytes: 1 << 20 };
-    let shrink = ShrinkLimits { judgements: 60, operations: 2_000, violations: 1 };
+    let shrink = ShrinkLimits { checks: 60, operations: 2_000, violations: 1 };
     let Ok(report) = check_history(&history, Scope::All, search) else { return };
     let first_report = report.to_string();
     let examples = counterexamples(&history, &report, search, shrink);

@@ -43,12 +43,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::committed::{Became, Fates, Lines};
+use crate::committed::{CommitState, Fates, Lines};
 use crate::fate::{Dot, Ending};
 use crate::history::{Commitment, HistoryError, OpName, Record, Status};
 use crate::level::Level;
-use crate::source::{Maker, Makers};
-use crate::past::{Awaited, Demand, Past, Sessions, join};
+use crate::source::{Source, Sources};
+use crate::past::{Awaited, Requirement, Past, Sessions, join};
 use crate::program_order::{Moment, moments};
 use crate::register::Operation;
 use crate::search::SearchLimits;
@@ -56,7 +56,7 @@ use crate::weak_reads;
 use crate::verdict::{LevelReport, Rule, Violation};
 
 /// Whether a history has operations for this judge.
-pub(crate) fn is_called_for(lines: Lines<'_>) -> bool {
+pub(crate) fn applies_to(lines: Lines<'_>) -> bool {
     lines.records.iter().any(|(_, record)| {
         let level = record.valid_level();
         record.status != Status::Fail
@@ -68,49 +68,49 @@ pub(crate) fn is_called_for(lines: Lines<'_>) -> bool {
 ///
 /// # Errors
 /// An answer of this level lacks its `version`.
-pub(crate) fn judge(lines: Lines<'_>, limits: SearchLimits) -> Result<LevelReport, HistoryError> {
-    let mut judge = Judge::new(lines)?;
-    for (now_ns, what, place) in moments(
+pub(crate) fn check(lines: Lines<'_>, limits: SearchLimits) -> Result<LevelReport, HistoryError> {
+    let mut checker = Checker::new(lines)?;
+    for (now_ns, what, index) in moments(
         lines
             .records
             .iter()
             .map(|(_, record)| (record.invoke_ns, record.return_ns.filter(|_| record.status == Status::Ok))),
     ) {
-        let (_, record) = &lines.records[place];
+        let (_, record) = &lines.records[index];
         if record.status == Status::Fail || record.valid_level() == Level::Eventual {
             continue;
         }
         if what == Moment::Sent {
-            let past = record.session.as_deref().map(|session| judge.sessions.sent(session, &record.joins));
-            judge.pasts[place] = past;
+            let past = record.session.as_deref().map(|session| checker.sessions.sent(session, &record.joins));
+            checker.pasts[index] = past;
         } else {
-            judge.answered(place, now_ns)?;
+            checker.completed(index, now_ns)?;
         }
     }
-    let mut report = judge.report;
-    report.operations = judge.asked;
-    let sessions = judge.sessions.len();
-    report.judged = format!(
+    let mut report = checker.report;
+    report.operations = checker.checked;
+    let sessions = checker.sessions.len();
+    report.summary = format!(
         "{} replies and committed writes in {sessions} sessions against their causal pasts, by version and dot; {} replies by value",
-        judge.asked, judge.values
+        checker.checked, checker.values
     );
-    if judge.without_session > 0 {
-        report.notes.push(format!("{} of them have no session and therefore no causal past", judge.without_session));
+    if checker.without_session > 0 {
+        report.notes.push(format!("{} of them have no session and therefore no causal past", checker.without_session));
     }
-    if judge.without_fate > 0 {
+    if checker.without_fate > 0 {
         report.notes.push(format!(
             "{} tentative writes have no fate, so reads were not required to show them",
-            judge.without_fate
+            checker.without_fate
         ));
     }
-    weak_reads::judge(lines, Level::Causal, limits, &mut report)?;
+    weak_reads::check(lines, Level::Causal, limits, &mut report)?;
     Ok(report.finished())
 }
 
-struct Judge<'a> {
+struct Checker<'a> {
     lines: Lines<'a>,
     fates: Fates<'a>,
-    makers: Makers<'a>,
+    sources: Sources<'a>,
     sessions: Sessions<'a>,
     /// The past of each operation when it was sent. `None` before that, and without a session.
     pasts: Vec<Option<Past>>,
@@ -129,14 +129,14 @@ struct Judge<'a> {
     /// Keys with tentative assignments and tentative effects.
     mixed: BTreeSet<&'a str>,
     report: LevelReport,
-    asked: usize,
+    checked: usize,
     values: usize,
     without_session: usize,
     without_fate: usize,
 }
 
 /// An answer about a key.
-struct Answer<'a> {
+struct Reply<'a> {
     /// The version of the committed value, or of the one beneath a tentative one.
     version: u64,
     /// The dots of the tentative writes that the answer shows, and of those that it depends on.
@@ -146,19 +146,19 @@ struct Answer<'a> {
     /// Whether that is an assignment, which hides the value beneath.
     assignment: bool,
     /// The place of that assignment, if it is known.
-    maker: Option<usize>,
+    source: Option<usize>,
 }
 
 fn is_effect(record: &Record) -> bool {
     matches!(record.op, OpName::Incr | OpName::Append)
 }
 
-impl<'a> Judge<'a> {
-    fn new(lines: Lines<'a>) -> Result<Judge<'a>, HistoryError> {
+impl<'a> Checker<'a> {
+    fn new(lines: Lines<'a>) -> Result<Checker<'a>, HistoryError> {
         let fates = Fates::new(lines);
-        let mut judge = Judge {
+        let mut checker = Checker {
             lines,
-            makers: Makers::new(lines),
+            sources: Sources::new(lines),
             sessions: Sessions::default(),
             pasts: vec![None; lines.records.len()],
             writers: BTreeMap::new(),
@@ -168,42 +168,42 @@ impl<'a> Judge<'a> {
             effects: BTreeSet::new(),
             mixed: BTreeSet::new(),
             report: LevelReport::new(Level::Causal),
-            asked: 0,
+            checked: 0,
             values: 0,
             without_session: 0,
             without_fate: 0,
             fates,
         };
         let (mut assigned, mut effects) = (BTreeSet::new(), BTreeSet::new());
-        for (place, (line, record)) in lines.records.iter().enumerate() {
+        for (index, (line, record)) in lines.records.iter().enumerate() {
             if record.status == Status::Fail {
                 continue;
             }
             if !record.may_write() {
                 if let (OpName::Del, Some(found)) = (record.op, record.version) {
                     let at = record.as_of.map_or(found, |as_of| as_of.max(found));
-                    judge.wiped.entry(&record.key).or_default().push((found, at));
+                    checker.wiped.entry(&record.key).or_default().push((found, at));
                 }
                 continue;
             }
             let weak = record.valid_level().is_weak();
             if weak {
-                judge.writers.extend(record.dots.first().map(|dot| (dot, place)));
+                checker.writers.extend(record.dots.first().map(|dot| (dot, index)));
                 if is_effect(record) {
                     effects.insert(&*record.key)
                 } else {
                     assigned.insert(&*record.key)
                 };
             }
-            match judge.fates.became(*line, record)? {
-                Became::Decided(version) => {
-                    judge.versions.entry(&record.key).or_default().entry(version).or_insert(place);
+            match checker.fates.commit_state(*line, record)? {
+                CommitState::Committed(version) => {
+                    checker.versions.entry(&record.key).or_default().entry(version).or_insert(index);
                 }
-                Became::Open if weak && record.status == Status::Ok => judge.without_fate += 1,
-                Became::Open | Became::Nothing => {}
+                CommitState::Open if weak && record.status == Status::Ok => checker.without_fate += 1,
+                CommitState::Open | CommitState::Nothing => {}
             }
         }
-        for wiped in judge.wiped.values_mut() {
+        for wiped in checker.wiped.values_mut() {
             wiped.sort_unstable();
             let mut last = 0;
             for (_, at) in wiped {
@@ -211,18 +211,18 @@ impl<'a> Judge<'a> {
                 *at = last;
             }
         }
-        judge.mixed = assigned.intersection(&effects).copied().collect();
-        judge.effects = effects;
-        Ok(judge)
+        checker.mixed = assigned.intersection(&effects).copied().collect();
+        checker.effects = effects;
+        Ok(checker)
     }
 
-    fn record(&self, place: usize) -> &'a Record {
-        &self.lines.records[place].1
+    fn record(&self, index: usize) -> &'a Record {
+        &self.lines.records[index].1
     }
 
     /// The answer of an operation about its key. `None` for a blind write.
-    fn answer(&self, place: usize) -> Result<Option<Answer<'a>>, HistoryError> {
-        let (line, record) = &self.lines.records[place];
+    fn reply(&self, index: usize) -> Result<Option<Reply<'a>>, HistoryError> {
+        let (line, record) = &self.lines.records[index];
         let reads = !record.may_write();
         let tentative = record.state == Some(Commitment::Tentative);
         let Some(version) = record.version else {
@@ -235,155 +235,155 @@ impl<'a> Judge<'a> {
         let tentative = reads && tentative;
         let dots = if tentative { &record.dots[..] } else { &[] };
         let assignment = tentative && !self.effects.contains(&*record.key);
-        let maker = match assignment.then(|| self.makers.of(record, &self.fates)) {
-            Some(Maker::Write(place)) => Some(place),
-            Some(Maker::Nobody | Maker::Unclear) | None => None,
+        let source = match assignment.then(|| self.sources.of(record, &self.fates)) {
+            Some(Source::Write(index)) => Some(index),
+            Some(Source::NoWrite | Source::Ambiguous) | None => None,
         };
-        Ok(Some(Answer { version, dots, tentative, assignment, maker }))
+        Ok(Some(Reply { version, dots, tentative, assignment, source }))
     }
 
-    fn answered(&mut self, place: usize, now_ns: u64) -> Result<(), HistoryError> {
-        let record = self.record(place);
+    fn completed(&mut self, index: usize, now_ns: u64) -> Result<(), HistoryError> {
+        let record = self.record(index);
         let weak = record.valid_level().is_weak();
-        let answer = self.answer(place)?;
+        let reply = self.reply(index)?;
         let Some(session) = record.session.as_deref() else {
-            self.asked += 1;
+            self.checked += 1;
             self.without_session += 1;
             return Ok(());
         };
-        let mut past = self.pasts[place].clone().unwrap_or_default();
-        let demand = self.sessions.demand(&past, &record.key);
-        let mut own = Demand::default();
-        let became = match record.may_write() {
-            true => Some(self.fates.became(self.lines.records[place].0, record)?),
+        let mut past = self.pasts[index].clone().unwrap_or_default();
+        let requirement = self.sessions.requirement(&past, &record.key);
+        let mut own = Requirement::default();
+        let commit_state = match record.may_write() {
+            true => Some(self.fates.commit_state(self.lines.records[index].0, record)?),
             false => None,
         };
-        match (became, &answer) {
-            (None, Some(answer)) => {
-                self.asked += 1;
+        match (commit_state, &reply) {
+            (None, Some(reply)) => {
+                self.checked += 1;
                 self.values += 1;
-                self.ask_answer(place, &demand, answer);
-                self.join_shown(place, &mut past, answer, &mut own);
+                self.check_read(index, &requirement, reply);
+                self.join_shown(index, &mut past, reply, &mut own);
             }
             (None, None) => {}
-            (Some(Became::Decided(version)), answer) => {
-                self.asked += 1;
-                self.ask_write(place, &demand, version);
+            (Some(CommitState::Committed(version)), reply) => {
+                self.checked += 1;
+                self.check_write(index, &requirement, version);
                 match record.dots.first().filter(|_| weak) {
                     Some(dot) => {
                         let known_ns = self.fates.of(dot).and_then(|fate| fate.known_ns);
-                        let awaited = Awaited { number: dot.number, version, by: place, known_ns };
+                        let awaited = Awaited { number: dot.number, version, by: index, known_ns };
                         own.tentative.insert(&dot.origin, awaited);
                     }
-                    None => own.decided = Some((version, place)),
+                    None => own.committed = Some((version, index)),
                 }
-                let answers = matches!(record.op, OpName::Cas | OpName::Incr | OpName::Append);
-                if let Some(answer) = answer.as_ref().filter(|_| answers) {
+                let replies = matches!(record.op, OpName::Cas | OpName::Incr | OpName::Append);
+                if let Some(reply) = reply.as_ref().filter(|_| replies) {
                     // The reply to a strong write shows the resulting state. The reply to a
                     // tentative write shows the state beneath it.
-                    self.join_shown(place, &mut past, answer, &mut own);
+                    self.join_shown(index, &mut past, reply, &mut own);
                 }
             }
-            (Some(Became::Nothing), _) => self.ask_superseded(place, &demand),
-            (Some(Became::Open), _) => {}
+            (Some(CommitState::Nothing), _) => self.check_superseded(index, &requirement),
+            (Some(CommitState::Open), _) => {}
         }
-        self.sessions.answered(session, now_ns, &record.key, &past, own);
+        self.sessions.completed(session, now_ns, &record.key, &past, own);
         Ok(())
     }
 
     /// Checks that the reply shows every write that its past requires.
-    fn ask_answer(&mut self, place: usize, demand: &Demand<'a>, answer: &Answer<'a>) {
-        if let Some((version, by)) = demand.decided
-            && version > answer.version
+    fn check_read(&mut self, index: usize, requirement: &Requirement<'a>, reply: &Reply<'a>) {
+        if let Some((version, by)) = requirement.committed
+            && version > reply.version
         {
-            return self.misses(place, by, version, answer.version);
+            return self.misses(index, by, version, reply.version);
         }
-        if self.mixed.contains(&*self.record(place).key) {
+        if self.mixed.contains(&*self.record(index).key) {
             return;
         }
-        let now_ns = self.record(place).return_ns;
-        for (origin, awaited) in &demand.tentative {
-            if awaited.version > answer.version && !self.is_shown(answer, origin, awaited, now_ns) {
-                return self.misses(place, awaited.by, awaited.version, answer.version);
+        let now_ns = self.record(index).return_ns;
+        for (origin, awaited) in &requirement.tentative {
+            if awaited.version > reply.version && !self.is_shown(reply, origin, awaited, now_ns) {
+                return self.misses(index, awaited.by, awaited.version, reply.version);
             }
         }
     }
 
     /// Whether an answer shows a tentative write that is not beneath, or an assignment that beats
     /// it.
-    fn is_shown(&self, answer: &Answer<'a>, origin: &str, awaited: &Awaited, now_ns: Option<u64>) -> bool {
+    fn is_shown(&self, reply: &Reply<'a>, origin: &str, awaited: &Awaited, now_ns: Option<u64>) -> bool {
         let beats = |dot: &Dot| match self.fates.of(dot) {
-            Some(fate) if fate.ending == Ending::Decided => fate.decided_version >= Some(awaited.version),
+            Some(fate) if fate.ending == Ending::Committed => fate.decided_version >= Some(awaited.version),
             // The assignment was later superseded, or has no fate: the register flipped before it
             // converged.
             _ => true,
         };
-        if let Some(maker) = answer.maker {
-            return self.record(maker).dots.first().is_some_and(beats);
+        if let Some(source) = reply.source {
+            return self.record(source).dots.first().is_some_and(beats);
         }
         // If a replica had applied the write by then, the answer may leave its dot out.
         let is_left_out = awaited.known_ns.is_some_and(|known_ns| now_ns >= Some(known_ns));
-        let is_named = answer.dots.iter().any(|dot| dot.origin == origin && dot.number >= awaited.number);
-        is_named || (answer.tentative && is_left_out) || (answer.assignment && answer.dots.iter().any(beats))
+        let is_named = reply.dots.iter().any(|dot| dot.origin == origin && dot.number >= awaited.number);
+        is_named || (reply.tentative && is_left_out) || (reply.assignment && reply.dots.iter().any(beats))
     }
 
     /// Checks that the write commits after every write that its past requires.
-    fn ask_write(&mut self, place: usize, demand: &Demand<'a>, version: u64) {
-        let Some((newest, by)) = demand.newest() else { return };
+    fn check_write(&mut self, index: usize, requirement: &Requirement<'a>, version: u64) {
+        let Some((newest, by)) = requirement.newest() else { return };
         // The version that a strong write's own answer showed is that of the write itself.
-        if newest < version || by == place {
+        if newest < version || by == index {
             return;
         }
-        let rule = self.rule(place, by, [Rule::MonotonicWrites, Rule::WritesFollowReads]);
+        let rule = self.rule(index, by, [Rule::MonotonicWrites, Rule::WritesFollowReads]);
         let explanation = format!(
             "line {} committed at version {version} of key {:?}, but version {newest} was in its causal past through line {}",
-            self.line(place),
-            self.record(place).key,
+            self.line(index),
+            self.record(index).key,
             self.line(by)
         );
-        self.blame(rule, explanation, [by, place]);
+        self.report_violation(rule, explanation, [by, index]);
     }
 
     /// Checks that the write did not lose to a strong one in its past.
-    fn ask_superseded(&mut self, place: usize, demand: &Demand<'a>) {
-        let record = self.record(place);
+    fn check_superseded(&mut self, index: usize, requirement: &Requirement<'a>) {
+        let record = self.record(index);
         let fate = record.dots.first().and_then(|dot| self.fates.of(dot));
         let Some(winner) = fate.and_then(|fate| fate.by) else { return };
         let writer = self.versions.get(&*record.key).and_then(|versions| versions.get(&winner)).copied();
         let strong = writer.is_some_and(|writer| !self.record(writer).valid_level().is_weak());
-        let Some((newest, by)) = demand.decided.filter(|(newest, _)| strong && winner <= *newest) else {
+        let Some((newest, by)) = requirement.committed.filter(|(newest, _)| strong && winner <= *newest) else {
             return;
         };
         let explanation = format!(
             "line {} was superseded by version {winner} of key {:?}, although its session had seen version {newest} in line {}",
-            self.line(place),
+            self.line(index),
             record.key,
             self.line(by)
         );
-        self.blame(Rule::LosesToUnseen, explanation, [by, place]);
+        self.report_violation(Rule::LosesToUnseen, explanation, [by, index]);
     }
 
     /// Adds the writes that an answer shows to a past, and to the demand of the operation on its
     /// key.
-    fn join_shown(&mut self, place: usize, past: &mut Past, answer: &Answer<'a>, own: &mut Demand<'a>) {
-        let key = &*self.record(place).key;
-        own.decided = own.decided.max(Some((answer.version, place)));
-        if !answer.assignment {
-            let state = self.past_of_state(key, answer.version);
+    fn join_shown(&mut self, index: usize, past: &mut Past, reply: &Reply<'a>, own: &mut Requirement<'a>) {
+        let key = &*self.record(index).key;
+        own.committed = own.committed.max(Some((reply.version, index)));
+        if !reply.assignment {
+            let state = self.past_of_state(key, reply.version);
             join(past, &state);
         }
-        let shown = answer.maker.and_then(|maker| self.record(maker).dots.first());
-        for dot in answer.dots.iter().chain(shown) {
+        let shown = reply.source.and_then(|source| self.record(source).dots.first());
+        for dot in reply.dots.iter().chain(shown) {
             let Some(&writer) = self.writers.get(dot) else { continue };
             if let Some(shown) = &self.pasts[writer] {
                 join(past, shown);
             }
-            let fate = self.fates.of(dot).filter(|fate| fate.ending == Ending::Decided);
+            let fate = self.fates.of(dot).filter(|fate| fate.ending == Ending::Committed);
             if let Some((version, known_ns)) =
                 fate.and_then(|fate| Some((fate.decided_version?, fate.known_ns)))
                 && self.record(writer).key == *key
             {
-                let awaited = Awaited { number: dot.number, version, by: place, known_ns };
+                let awaited = Awaited { number: dot.number, version, by: index, known_ns };
                 own.await_also(&dot.origin, awaited);
             }
         }
@@ -443,14 +443,14 @@ impl<'a> Judge<'a> {
         last.is_some_and(|last| below <= wiped[last].1)
     }
 
-    fn line(&self, place: usize) -> usize {
-        self.lines.records[place].0
+    fn line(&self, index: usize) -> usize {
+        self.lines.records[index].0
     }
 
     /// Selects the violated rule from the earlier operation: the session's own write, its own read,
     /// or an operation of another session.
-    fn rule(&self, place: usize, by: usize, [own_write, own_read]: [Rule; 2]) -> Rule {
-        let (now, before) = (self.record(place), self.record(by));
+    fn rule(&self, index: usize, by: usize, [own_write, own_read]: [Rule; 2]) -> Rule {
+        let (now, before) = (self.record(index), self.record(by));
         if now.session != before.session {
             Rule::CausalOrder
         } else if before.may_write() {
@@ -460,22 +460,22 @@ impl<'a> Judge<'a> {
         }
     }
 
-    fn misses(&mut self, place: usize, by: usize, version: u64, shown: u64) {
-        let rule = self.rule(place, by, [Rule::ReadYourWrites, Rule::MonotonicReads]);
+    fn misses(&mut self, index: usize, by: usize, version: u64, shown: u64) {
+        let rule = self.rule(index, by, [Rule::ReadYourWrites, Rule::MonotonicReads]);
         let explanation = format!(
             "line {} shows key {:?} at version {shown} instead of version {version}, which was in its causal past through line {}",
-            self.line(place),
-            self.record(place).key,
+            self.line(index),
+            self.record(index).key,
             self.line(by)
         );
-        self.blame(rule, explanation, [by, place]);
+        self.report_violation(rule, explanation, [by, index]);
     }
 
-    fn blame(&mut self, rule: Rule, explanation: String, places: [usize; 2]) {
-        let mut operations: Vec<Operation> = places
+    fn report_violation(&mut self, rule: Rule, explanation: String, indexes: [usize; 2]) {
+        let mut operations: Vec<Operation> = indexes
             .iter()
-            .filter_map(|place| {
-                let (line, record) = &self.lines.records[*place];
+            .filter_map(|index| {
+                let (line, record) = &self.lines.records[*index];
                 Operation::from_record(*line, record)
             })
             .collect();

@@ -24,15 +24,15 @@ use crate::register::Operation;
 use crate::search::{self, SearchLimits};
 use crate::sequential;
 use crate::tentative;
-use crate::verdict::{Class, Judgement, LevelReport, Violation, class_of_both};
+use crate::verdict::{Class, Verdict, LevelReport, Violation, class_of_both};
 
 /// Returns the verdicts by version and by search. If the first explains a violation, the search
 /// skips its own explanation.
-pub(crate) fn by_both(operations: &[Operation], limits: SearchLimits) -> (Judgement, Judgement) {
-    let by_version = linearizable::judge(operations);
+pub(crate) fn by_both(operations: &[Operation], limits: SearchLimits) -> (Verdict, Verdict) {
+    let by_version = linearizable::check(operations);
     let by_search = match by_version.violation() {
-        None => search::judge(operations, limits),
-        Some(_) => search::judge_in_brief(operations, limits),
+        None => search::check(operations, limits),
+        Some(_) => search::check_without_explanation(operations, limits),
     };
     (by_version, by_search)
 }
@@ -47,11 +47,11 @@ pub struct KeyReport {
     /// How many of them have an unknown outcome.
     pub unknown: usize,
     /// The verdict of the version checker.
-    pub by_version: Judgement,
+    pub by_version: Verdict,
     /// The verdict of the search checker.
-    pub by_search: Judgement,
+    pub by_search: Verdict,
     /// The verdict of the search checker with versions ignored. Only set for a violation.
-    pub by_values: Option<Judgement>,
+    pub by_values: Option<Verdict>,
 }
 
 impl KeyReport {
@@ -70,7 +70,7 @@ impl KeyReport {
         let versioned = operations.iter().any(|op| op.version.is_some());
         if versioned && report.violation().is_some() {
             let limits = SearchLimits { steps: limits.steps.min(STEPS_FOR_VALUES), ..limits };
-            report.by_values = Some(search::judge_in_brief(&search::without_versions(operations), limits));
+            report.by_values = Some(search::check_without_explanation(&search::without_versions(operations), limits));
         }
         report
     }
@@ -164,14 +164,14 @@ fn check(lines: Lines<'_>, scope: Scope, limits: SearchLimits) -> Result<Report,
         report.keys =
             keys.into_iter().map(|(key, operations)| KeyReport::new(key, &operations, limits)).collect();
     }
-    if asked(Level::Sequential) || (scope == Scope::All && sequential::is_called_for(lines)) {
-        report.levels.push(sequential::judge(lines, limits)?);
+    if asked(Level::Sequential) || (scope == Scope::All && sequential::applies_to(lines)) {
+        report.levels.push(sequential::check(lines, limits)?);
     }
-    if asked(Level::Causal) || (scope == Scope::All && causal::is_called_for(lines)) {
-        report.levels.push(causal::judge(lines, limits)?);
+    if asked(Level::Causal) || (scope == Scope::All && causal::applies_to(lines)) {
+        report.levels.push(causal::check(lines, limits)?);
     }
-    if asked(Level::Eventual) || (scope == Scope::All && tentative::is_called_for(lines)) {
-        report.levels.push(tentative::judge(lines, limits)?);
+    if asked(Level::Eventual) || (scope == Scope::All && tentative::applies_to(lines)) {
+        report.levels.push(tentative::check(lines, limits)?);
     }
     // Tentative writes without fates cannot be checked, but the history does not count as empty.
     let is_nothing = |level: &LevelReport| {
@@ -223,7 +223,7 @@ impl fmt::Display for Report {
 impl Report {
     /// Writes the part about `linearizable`.
     fn show_keys(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        const MOST_SHOWN_KEYS: usize = 5;
+        const MAX_SHOWN_KEYS: usize = 5;
         writeln!(
             f,
             "checked at linearizable: {} operations on {} keys, each by version and by search",
@@ -231,31 +231,31 @@ impl Report {
             self.keys.len()
         )?;
         let by_search_alone =
-            self.keys.iter().filter(|key| matches!(key.by_version, Judgement::Undecided(_)));
+            self.keys.iter().filter(|key| matches!(key.by_version, Verdict::Undecided(_)));
         self.list(f, by_search_alone, "not checked by version", |key| &key.by_version)?;
         let by_version_alone =
-            self.keys.iter().filter(|key| matches!(key.by_search, Judgement::Undecided(_)));
+            self.keys.iter().filter(|key| matches!(key.by_search, Verdict::Undecided(_)));
         self.list(f, by_version_alone, "not checked by search", |key| &key.by_search)?;
 
         let wrong: Vec<&KeyReport> = self.keys.iter().filter(|key| key.violation().is_some()).collect();
-        for key in wrong.iter().take(MOST_SHOWN_KEYS) {
+        for key in wrong.iter().take(MAX_SHOWN_KEYS) {
             let Some(violation) = key.violation() else { continue };
             writeln!(f, "key {:?}: {violation}", key.key)?;
-            if key.by_values == Some(Judgement::Legal) {
+            if key.by_values == Some(Verdict::Legal) {
                 writeln!(
                     f,
                     "  The values alone have a legal order; only the versions violate the guarantee."
                 )?;
             }
-            if key.class() == Class::JudgesDisagree {
+            if key.class() == Class::CheckersDisagree {
                 writeln!(
                     f,
                     "  The other checker found a legal order. This is a checker bug; please report this history."
                 )?;
             }
         }
-        if wrong.len() > MOST_SHOWN_KEYS {
-            writeln!(f, "and {} more keys with violations", wrong.len() - MOST_SHOWN_KEYS)?;
+        if wrong.len() > MAX_SHOWN_KEYS {
+            writeln!(f, "and {} more keys with violations", wrong.len() - MAX_SHOWN_KEYS)?;
         }
         writeln!(
             f,
@@ -264,7 +264,7 @@ impl Report {
                 Class::Legal => "linearizable: yes",
                 Class::Violation => "linearizable: NO",
                 Class::Undecided => "linearizable: UNDECIDED, some keys could not be checked",
-                Class::JudgesDisagree => "linearizable: UNDECIDED, the checkers disagree",
+                Class::CheckersDisagree => "linearizable: UNDECIDED, the checkers disagree",
             }
         )
     }
@@ -276,10 +276,10 @@ impl Report {
         f: &mut fmt::Formatter<'_>,
         mut keys: impl Iterator<Item = &'a KeyReport>,
         what: &str,
-        judgement: fn(&KeyReport) -> &Judgement,
+        verdict: fn(&KeyReport) -> &Verdict,
     ) -> fmt::Result {
         let Some(first) = keys.next() else { return Ok(()) };
-        let Judgement::Undecided(reason) = judgement(first) else { return Ok(()) };
+        let Verdict::Undecided(reason) = verdict(first) else { return Ok(()) };
         let others = keys.count();
         write!(f, "{what}: key {:?} ({reason})", first.key)?;
         if others > 0 {

@@ -30,9 +30,9 @@ impl<'a> From<&'a History> for Lines<'a> {
 
 /// The outcome of a write for committed state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Became {
+pub(crate) enum CommitState {
     /// It was committed at this version.
-    Decided(u64),
+    Committed(u64),
     /// It never takes effect.
     Nothing,
     /// It may take effect once, or never.
@@ -61,18 +61,18 @@ impl<'a> Fates<'a> {
     ///
     /// # Errors
     /// A strong write was answered without its version.
-    pub(crate) fn became(&self, line: usize, record: &Record) -> Result<Became, HistoryError> {
+    pub(crate) fn commit_state(&self, line: usize, record: &Record) -> Result<CommitState, HistoryError> {
         if record.valid_level().is_weak() {
             let fate = record.dots.first().and_then(|dot| self.of(dot));
             return Ok(match fate.map(|fate| (fate.ending, fate.decided_version)) {
-                Some((Ending::Decided, Some(version))) => Became::Decided(version),
-                Some((Ending::Superseded | Ending::Lost, _)) => Became::Nothing,
-                Some((Ending::Decided, None)) | None => Became::Open,
+                Some((Ending::Committed, Some(version))) => CommitState::Committed(version),
+                Some((Ending::Superseded | Ending::Lost, _)) => CommitState::Nothing,
+                Some((Ending::Committed, None)) | None => CommitState::Open,
             });
         }
         match (record.status, record.version) {
-            (Status::Unknown, _) => Ok(Became::Open),
-            (_, Some(version)) => Ok(Became::Decided(version)),
+            (Status::Unknown, _) => Ok(CommitState::Open),
+            (_, Some(version)) => Ok(CommitState::Committed(version)),
             (_, None) => Err(HistoryError {
                 line,
                 message: "an acknowledged write needs `version`, its commit timestamp, to be checked with other levels"
@@ -104,10 +104,10 @@ pub(crate) fn linearizable_operations(lines: Lines<'_>) -> BTreeMap<String, Vec<
             Level::Linearizable => Operation::from_record(*line, record),
             Level::Sequential if record.may_write() => Operation::from_record(*line, record),
             Level::Causal | Level::Eventual if record.may_write() && record.status != Status::Fail => {
-                match fates.became(*line, record) {
-                    Ok(Became::Decided(version)) => Operation::tentative(*line, record, Some(version)),
-                    Ok(Became::Open) => Operation::tentative(*line, record, None),
-                    Ok(Became::Nothing) | Err(_) => None,
+                match fates.commit_state(*line, record) {
+                    Ok(CommitState::Committed(version)) => Operation::tentative(*line, record, Some(version)),
+                    Ok(CommitState::Open) => Operation::tentative(*line, record, None),
+                    Ok(CommitState::Nothing) | Err(_) => None,
                 }
             }
             _ => continue,

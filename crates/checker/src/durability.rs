@@ -9,7 +9,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::verdict::{Broken, Rule};
+use crate::verdict::{InvariantViolation, Rule};
 
 /// A key at a version. Keys are numbers here: the caller's own, or a digest of the name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,9 +37,9 @@ impl Durability {
     ///
     /// # Errors
     /// A newer version was acknowledged.
-    pub fn holds(&self, replica: u64, held: KeyVersion) -> Result<(), Broken> {
+    pub fn holds(&self, replica: u64, held: KeyVersion) -> Result<(), InvariantViolation> {
         match self.newest.get(&held.key) {
-            Some(newest) if held.version < *newest => Err(Broken {
+            Some(newest) if held.version < *newest => Err(InvariantViolation {
                 rule: Rule::Durability,
                 explanation: format!(
                     "key {}: version {newest} was acknowledged, but replica {replica} holds only version {}",
@@ -61,16 +61,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_acknowledged_must_still_be_there_or_be_followed_by_something_newer() {
-        let mut judge = Durability::default();
+    fn a_replica_must_hold_the_acknowledged_version_or_a_newer_one() {
+        let mut checker = Durability::default();
         for version in [5, 9, 7] {
-            judge.acknowledged(KeyVersion { key: 1, version });
+            checker.acknowledged(KeyVersion { key: 1, version });
         }
-        assert_eq!(judge.keys().collect::<Vec<_>>(), [1]);
-        judge.holds(2, KeyVersion { key: 1, version: 9 }).unwrap();
-        judge.holds(2, KeyVersion { key: 1, version: 12 }).unwrap();
-        judge.holds(2, KeyVersion { key: 3, version: 0 }).unwrap();
-        let broken = judge.holds(2, KeyVersion { key: 1, version: 7 }).unwrap_err();
+        assert_eq!(checker.keys().collect::<Vec<_>>(), [1]);
+        checker.holds(2, KeyVersion { key: 1, version: 9 }).unwrap();
+        checker.holds(2, KeyVersion { key: 1, version: 12 }).unwrap();
+        checker.holds(2, KeyVersion { key: 3, version: 0 }).unwrap();
+        let broken = checker.holds(2, KeyVersion { key: 1, version: 7 }).unwrap_err();
         assert_eq!(broken.rule, Rule::Durability);
         assert!(broken.to_string().contains("version 9 was acknowledged"), "{broken}");
     }

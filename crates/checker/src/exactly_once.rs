@@ -13,7 +13,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::verdict::{Broken, Rule};
+use crate::verdict::{InvariantViolation, Rule};
 
 /// A replica applied one numbered operation, and it took effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,8 +51,8 @@ impl ExactlyOnce {
     /// # Errors
     /// The operation took effect at another index before, or the replica's state already had the
     /// entry.
-    pub fn applied(&mut self, now: Application) -> Result<(), Broken> {
-        let broken = |explanation| Err(Broken { rule: Rule::ExactlyOnce, explanation });
+    pub fn applied(&mut self, now: Application) -> Result<(), InvariantViolation> {
+        let broken = |explanation| Err(InvariantViolation { rule: Rule::ExactlyOnce, explanation });
         let reached = self.reached.insert((now.group, now.replica), now.log_index).unwrap_or(0);
         if now.log_index <= reached {
             return broken(format!(
@@ -86,21 +86,21 @@ mod tests {
 
     #[test]
     fn every_replica_applies_each_operation_at_the_same_index() {
-        let mut judge = ExactlyOnce::default();
+        let mut checker = ExactlyOnce::default();
         for replica in 1..=3 {
             for number in 1..=5 {
-                judge.applied(application(replica, number, 10 + number)).unwrap();
+                checker.applied(application(replica, number, 10 + number)).unwrap();
             }
         }
-        assert_eq!(judge.operations(), 5);
+        assert_eq!(checker.operations(), 5);
     }
 
     #[test]
     fn a_retry_that_takes_effect_again_is_found_even_on_another_replica() {
         for replica in [1, 2] {
-            let mut judge = ExactlyOnce::default();
-            judge.applied(application(1, 7, 10)).unwrap();
-            let broken = judge.applied(application(replica, 7, 14)).unwrap_err();
+            let mut checker = ExactlyOnce::default();
+            checker.applied(application(1, 7, 10)).unwrap();
+            let broken = checker.applied(application(replica, 7, 14)).unwrap_err();
             assert_eq!(broken.rule, Rule::ExactlyOnce);
             assert!(broken.to_string().contains("operation 7 of stream 40"), "{broken}");
         }
@@ -108,13 +108,13 @@ mod tests {
 
     #[test]
     fn entries_applied_again_after_a_restart_need_a_state_without_them() {
-        let mut judge = ExactlyOnce::default();
-        judge.applied(application(1, 1, 10)).unwrap();
-        judge.applied(application(1, 2, 11)).unwrap();
-        judge.restored(1, 1, 10);
-        judge.applied(application(1, 2, 11)).unwrap();
-        judge.restored(1, 1, 11);
-        let broken = judge.applied(application(1, 2, 11)).unwrap_err();
+        let mut checker = ExactlyOnce::default();
+        checker.applied(application(1, 1, 10)).unwrap();
+        checker.applied(application(1, 2, 11)).unwrap();
+        checker.restored(1, 1, 10);
+        checker.applied(application(1, 2, 11)).unwrap();
+        checker.restored(1, 1, 11);
+        let broken = checker.applied(application(1, 2, 11)).unwrap_err();
         assert!(broken.to_string().contains("included all entries up to 11"), "{broken}");
     }
 }

@@ -48,7 +48,7 @@ impl fmt::Display for Dot {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Ending {
     /// The log committed it, at its `decided_version`.
-    Decided,
+    Committed,
     /// The log superseded it, so it was never applied.
     Superseded,
     /// Every disk that held it is gone.
@@ -56,12 +56,12 @@ pub enum Ending {
 }
 
 impl Ending {
-    const ALL: [Ending; 3] = [Ending::Decided, Ending::Superseded, Ending::Lost];
+    const ALL: [Ending; 3] = [Ending::Committed, Ending::Superseded, Ending::Lost];
 
     /// The name in the file.
     pub fn as_str(self) -> &'static str {
         match self {
-            Ending::Decided => "decided",
+            Ending::Committed => "decided",
             Ending::Superseded => "superseded",
             Ending::Lost => "lost",
         }
@@ -125,7 +125,7 @@ impl Fate {
     /// # Errors
     /// A sentence that names what is missing.
     pub fn validate(&self) -> Result<(), String> {
-        if self.ending == Ending::Decided && self.decided_version.is_none() {
+        if self.ending == Ending::Committed && self.decided_version.is_none() {
             return Err("fate `decided` needs `decided_version`, the timestamp of its log entry".into());
         }
         Ok(())
@@ -160,7 +160,7 @@ mod tests {
     use crate::history::parse_history;
 
     #[test]
-    fn a_fate_survives_being_written_and_read_again() {
+    fn a_fate_round_trips() {
         for line in [
             r#"{"fate":"decided","dots":[["n1.0.2",7]],"decided_version":90,"seen":40,"time":50,"known":70,"node":"n3"}"#,
             r#"{"fate":"superseded","dots":[["n1.0.2",8]],"decided_version":91,"by":77}"#,

@@ -42,8 +42,8 @@ impl Effort {
     /// The effort for a key with this many operations.
     pub(crate) fn new(operations: usize) -> Effort {
         /// The step budget for explanations, in addition to one step per operation.
-        const MOST_STEPS: u64 = 1_000_000;
-        Effort { steps: MOST_STEPS + operations as u64, complete: true }
+        const MAX_STEPS: u64 = 1_000_000;
+        Effort { steps: MAX_STEPS + operations as u64, complete: true }
     }
 
     /// How many steps one search for chains may take. They are few once a violation can no longer
@@ -55,10 +55,10 @@ impl Effort {
     /// Consumes one step. Returns `false` when this search has used its share.
     fn spend(&mut self, left_of_search: &mut u64) -> Result<bool, OutOfEffort> {
         self.steps = self.steps.checked_sub(1).ok_or(OutOfEffort)?;
-        let goes_on = *left_of_search > 0;
+        let continues = *left_of_search > 0;
         *left_of_search = left_of_search.saturating_sub(1);
-        self.complete &= goes_on;
-        Ok(goes_on)
+        self.complete &= continues;
+        Ok(continues)
     }
 }
 
@@ -135,7 +135,7 @@ impl Hidden {
         let mut kinds: BTreeMap<Action, Kind> = BTreeMap::new();
         let mut makers: BTreeMap<Arc<str>, u32> = BTreeMap::new();
         let mut unmentioned: Option<Arc<str>> = None;
-        for (place, op) in operations.iter().enumerate().filter(|(_, op)| op.is_unknown()) {
+        for (index, op) in operations.iter().enumerate().filter(|(_, op)| op.is_unknown()) {
             let mut action = op.action.clone();
             match &mut action {
                 // No reply depends on this value, so all such writes are interchangeable and form
@@ -152,7 +152,7 @@ impl Hidden {
             let kind = kinds.entry(action.clone());
             kind.or_insert_with(|| Kind { action, members: Vec::new(), reserved_for: None })
                 .members
-                .push((op.invoke_ns, place));
+                .push((op.invoke_ns, index));
         }
         for kind in kinds.values_mut() {
             kind.members.sort_unstable();

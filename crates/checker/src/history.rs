@@ -433,7 +433,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_record_survives_being_written_and_read_again() {
+    fn a_record_round_trips() {
         for line in [
             r#"{"client":"a","op":"get","key":"k","value":null,"invoke":1,"return":2,"status":"ok","version":0}"#,
             r#"{"client":7,"op":"cas","key":"k","value":"n","expect":null,"swapped":false,"invoke":1,"return":2,"status":"ok","version":18446744073709551615,"as_of":9,"level":"linearizable"}"#,
@@ -448,7 +448,7 @@ mod tests {
     }
 
     #[test]
-    fn a_field_that_nobody_knows_is_an_error_unless_it_is_marked_as_the_recorders_own() {
+    fn an_unknown_field_is_an_error_unless_it_has_the_custom_prefix() {
         let line =
             r#"{"client":"a","op":"get","key":"k","invoke":1,"return":2,"status":"ok","x-front":"redis"}"#;
         let record = Record::from_line(line).unwrap();
@@ -459,7 +459,7 @@ mod tests {
     }
 
     #[test]
-    fn an_error_names_the_line_and_says_what_to_write() {
+    fn an_error_gives_the_line_and_the_fix() {
         let good = r#"{"client":"a","op":"get","key":"k","invoke":1,"return":2,"status":"ok"}"#;
         let cases = [
             ("nonsense", "expected one object per line"),

@@ -34,29 +34,29 @@ use std::sync::Arc;
 use crate::hidden::{
     Chain, Effort, Hidden, Newest, OutOfEffort, Used, Window, exact_states_of_number, exact_states_of_text,
 };
-use crate::register::{Action, Operation, Shown, State, number};
-use crate::verdict::{Judgement, Rule, Violation};
+use crate::register::{Action, Operation, DisplayValue, State, number};
+use crate::verdict::{Verdict, Rule, Violation};
 
 /// The maximum number of explanations tracked in parallel.
-const MOST_WAYS: usize = 512;
+const MAX_CANDIDATES: usize = 512;
 
 /// How many it keeps when there are more.
-const KEPT_WAYS: usize = 64;
+const KEPT_CANDIDATES: usize = 64;
 
 /// The maximum number of counters across all explanations. Each explanation has one counter per
 /// kind of unknown operation, so many kinds allow fewer explanations.
-const MOST_COUNTED: usize = 32 * 1024;
+const MAX_COUNTERS: usize = 32 * 1024;
 
 /// Judges the operations of one key that began absent.
-pub fn judge(operations: &[Operation]) -> Judgement {
+pub fn check(operations: &[Operation]) -> Verdict {
     let unversioned = operations.iter().find(|op| !op.is_unknown() && op.version.is_none());
     if let Some(op) = unversioned {
-        return Judgement::Undecided(format!("line {} is ok but has no `version`", op.line));
+        return Verdict::Undecided(format!("line {} is ok but has no `version`", op.line));
     }
     match (Walk { operations, groups: groups(operations) }).walk() {
-        Ok(()) => Judgement::Legal,
-        Err(Stop::Violation(violation)) => Judgement::Violation(violation),
-        Err(Stop::OutOfEffort) => Judgement::Undecided(
+        Ok(()) => Verdict::Legal,
+        Err(Stop::Violation(violation)) => Verdict::Violation(violation),
+        Err(Stop::OutOfEffort) => Verdict::Undecided(
             "operations of unknown outcome can explain the replies in too many ways to check them all".into(),
         ),
     }
@@ -74,7 +74,7 @@ struct Group {
 
 /// One explanation of everything so far.
 #[derive(Clone)]
-struct Way {
+struct Candidate {
     state: State,
     used: Used,
     /// The operation that began last, of those up to and including the last write.
@@ -110,7 +110,7 @@ struct Walk<'a> {
 
 fn groups(operations: &[Operation]) -> Vec<Group> {
     let mut by_version: BTreeMap<u64, Group> = BTreeMap::new();
-    for (place, op) in operations.iter().enumerate().filter(|(_, op)| !op.is_unknown()) {
+    for (index, op) in operations.iter().enumerate().filter(|(_, op)| !op.is_unknown()) {
         let version = op.version.unwrap_or_default();
         let group = by_version.entry(version).or_insert_with(|| Group {
             version,
@@ -119,7 +119,7 @@ fn groups(operations: &[Operation]) -> Vec<Group> {
             deadline_ns: u64::MAX,
         });
         group.deadline_ns = group.deadline_ns.min(op.end_ns());
-        if op.action.writes() { group.writers.push(place) } else { group.observers.push(place) }
+        if op.action.writes() { group.writers.push(index) } else { group.observers.push(index) }
     }
     let mut groups: Vec<Group> = by_version.into_values().collect();
     let mut deadline_ns = u64::MAX;
@@ -135,27 +135,27 @@ impl Walk<'_> {
         self.check_versions_of_writes()?;
         let hidden = Hidden::new(self.operations, &self.orphans());
         let mut effort = Effort::new(self.operations.len());
-        let mut ways =
-            vec![Way { state: None, used: hidden.unused(), before_write: None, so_far: None, writer: None }];
+        let mut candidates =
+            vec![Candidate { state: None, used: hidden.unused(), before_write: None, so_far: None, writer: None }];
         let mut previous_version = 0;
         for group in &self.groups {
             let mut next = Vec::new();
             let mut too_late = None;
-            for way in &ways {
-                self.step(group, previous_version, way, &hidden, &mut effort, &mut next, &mut too_late)?;
+            for candidate in &candidates {
+                self.step(group, previous_version, candidate, &hidden, &mut effort, &mut next, &mut too_late)?;
             }
             if next.is_empty() {
                 return Err(match effort.complete {
-                    true => self.violation(group, &ways[0], too_late),
+                    true => self.violation(group, &candidates[0], too_late),
                     false => Stop::OutOfEffort,
                 });
             }
-            ways = without_worse(next);
-            let most = (MOST_COUNTED / ways[0].used.len().max(1)).clamp(KEPT_WAYS, MOST_WAYS);
-            if ways.len() > most {
+            candidates = without_worse(next);
+            let most = (MAX_COUNTERS / candidates[0].used.len().max(1)).clamp(KEPT_CANDIDATES, MAX_CANDIDATES);
+            if candidates.len() > most {
                 effort.complete = false;
-                ways.sort_by_cached_key(|way| (way.used.iter().sum::<u32>(), way.so_far));
-                ways.truncate(KEPT_WAYS);
+                candidates.sort_by_cached_key(|candidate| (candidate.used.iter().sum::<u32>(), candidate.so_far));
+                candidates.truncate(KEPT_CANDIDATES);
             }
             previous_version = group.version;
         }
@@ -205,16 +205,16 @@ impl Walk<'_> {
         &self,
         group: &Group,
         previous_version: u64,
-        way: &Way,
+        candidate: &Candidate,
         hidden: &Hidden,
         effort: &mut Effort,
-        next: &mut Vec<Way>,
+        next: &mut Vec<Candidate>,
         too_late: &mut Option<TooLate>,
     ) -> Result<(), Stop> {
         let free = group.version - previous_version;
         let mut push = |chain: Chain, writer: Option<usize>| {
-            match self.follow(group, way, chain, writer) {
-                Ok(way) => next.push(way),
+            match self.follow(group, candidate, chain, writer) {
+                Ok(candidate) => next.push(candidate),
                 Err(late) => *too_late = too_late.or(Some(late)),
             };
         };
@@ -228,39 +228,39 @@ impl Walk<'_> {
         if let Some(&writer) = group.writers.first() {
             let action = &self.operations[writer].action;
             let fits =
-                |state: &State| action.answer(state).is_some_and(|after| self.all_answer(group, &after));
+                |state: &State| action.check_reply(state).is_some_and(|after| self.all_replies_fit(group, &after));
             // The version itself is the writer's. Only those between are free.
             let between = window(0, free - 1);
             let chains = match self.states_before(action, group) {
                 Some(targets) => {
                     let mut chains = Vec::new();
                     for target in targets.iter().filter(|target| fits(target)) {
-                        chains.extend(hidden.chains_to(&way.state, &way.used, target, &between, effort)?);
+                        chains.extend(hidden.chains_to(&candidate.state, &candidate.used, target, &between, effort)?);
                     }
                     chains
                 }
                 // The state before a blind write does not affect the result, so the shortest chain
                 // is enough.
                 None if matches!(action, Action::Set { .. } | Action::Del { .. } | Action::Erase) => {
-                    let longest = if fits(&way.state) { 0 } else { 1.min(free - 1) };
-                    hidden.chains_from(&way.state, &way.used, fits, &window(0, longest), effort)?
+                    let longest = if fits(&candidate.state) { 0 } else { 1.min(free - 1) };
+                    hidden.chains_from(&candidate.state, &candidate.used, fits, &window(0, longest), effort)?
                 }
-                None => hidden.chains_from(&way.state, &way.used, fits, &between, effort)?,
+                None => hidden.chains_from(&candidate.state, &candidate.used, fits, &between, effort)?,
             };
             chains.into_iter().for_each(|chain| push(chain, Some(writer)));
             return Ok(());
         }
 
-        let fits = |state: &State| self.all_answer(group, state);
+        let fits = |state: &State| self.all_replies_fit(group, state);
         if fits(&None) {
-            let chains = hidden.chains_to(&way.state, &way.used, &None, &window(0, free), effort)?;
+            let chains = hidden.chains_to(&candidate.state, &candidate.used, &None, &window(0, free), effort)?;
             chains.into_iter().for_each(|chain| push(chain, None));
         }
         // No answered write made this version, and it has a value. So a hidden write made exactly
         // this version.
         let chains = match self.seen(group) {
             Some(seen @ Some(_)) if fits(seen) => {
-                hidden.chains_to(&way.state, &way.used, seen, &window(1, free), effort)?
+                hidden.chains_to(&candidate.state, &candidate.used, seen, &window(1, free), effort)?
             }
             None if group
                 .observers
@@ -268,7 +268,7 @@ impl Walk<'_> {
                 .all(|&op| matches!(self.operations[op].action, Action::Cas { .. })) =>
             {
                 let present = |state: &State| state.is_some() && fits(state);
-                hidden.chains_from(&way.state, &way.used, present, &window(1, free), effort)?
+                hidden.chains_from(&candidate.state, &candidate.used, present, &window(1, free), effort)?
             }
             _ => Vec::new(),
         };
@@ -297,18 +297,18 @@ impl Walk<'_> {
         }
     }
 
-    fn all_answer(&self, group: &Group, state: &State) -> bool {
-        group.observers.iter().all(|&observer| self.operations[observer].action.answer(state).is_some())
+    fn all_replies_fit(&self, group: &Group, state: &State) -> bool {
+        group.observers.iter().all(|&observer| self.operations[observer].action.check_reply(state).is_some())
     }
 
     /// Returns the explanation after this group, if real time allows it.
-    fn follow(&self, group: &Group, way: &Way, chain: Chain, writer: Option<usize>) -> Result<Way, TooLate> {
-        let mut after = Way {
+    fn follow(&self, group: &Group, candidate: &Candidate, chain: Chain, writer: Option<usize>) -> Result<Candidate, TooLate> {
+        let mut after = Candidate {
             state: chain.after,
             used: chain.used,
-            before_write: way.before_write,
-            so_far: way.so_far,
-            writer: way.writer,
+            before_write: candidate.before_write,
+            so_far: candidate.so_far,
+            writer: candidate.writer,
         };
         if chain.last.is_some() {
             after.so_far = after.so_far.max(chain.newest);
@@ -318,7 +318,7 @@ impl Walk<'_> {
         if let Some(writer) = writer {
             self.check_time(writer, after.so_far)?;
             let op = &self.operations[writer];
-            after.state = op.action.answer(&after.state).expect("the chain was chosen to fit the writer");
+            after.state = op.action.check_reply(&after.state).expect("the chain was chosen to fit the writer");
             after.so_far = after.so_far.max(Some((op.invoke_ns, writer)));
             after.before_write = after.so_far;
             after.writer = Some(writer);
@@ -339,18 +339,18 @@ impl Walk<'_> {
         }
     }
 
-    fn stop(&self, rule: Rule, explanation: String, places: impl IntoIterator<Item = usize>) -> Stop {
-        let places: BTreeSet<usize> = places.into_iter().collect();
-        let operations = places.into_iter().map(|place| self.operations[place].clone()).collect();
+    fn stop(&self, rule: Rule, explanation: String, indexes: impl IntoIterator<Item = usize>) -> Stop {
+        let indexes: BTreeSet<usize> = indexes.into_iter().collect();
+        let operations = indexes.into_iter().map(|index| self.operations[index].clone()).collect();
         Stop::Violation(Box::new(Violation { rule, explanation, operations }))
     }
 
-    fn line(&self, place: usize) -> usize {
-        self.operations[place].line
+    fn line(&self, index: usize) -> usize {
+        self.operations[index].line
     }
 
     /// Builds the violation for a group that no explanation can pass.
-    fn violation(&self, group: &Group, way: &Way, too_late: Option<TooLate>) -> Stop {
+    fn violation(&self, group: &Group, candidate: &Candidate, too_late: Option<TooLate>) -> Stop {
         if let Some(TooLate { operation, behind }) = too_late {
             let explanation = format!(
                 "line {} completed before line {} began, but their versions order it after that line",
@@ -359,23 +359,23 @@ impl Walk<'_> {
             );
             return self.stop(Rule::RealTime, explanation, [operation, behind]);
         }
-        let held = match way.writer {
-            Some(writer) => format!("{} (line {})", Shown(&way.state), self.line(writer)),
+        let held = match candidate.writer {
+            Some(writer) => format!("{} (line {})", DisplayValue(&candidate.state), self.line(writer)),
             None => "nothing yet".to_owned(),
         };
         let version = group.version;
-        let mut places: Vec<usize> = way.writer.into_iter().collect();
+        let mut indexes: Vec<usize> = candidate.writer.into_iter().collect();
         let explanation = if let Some(&writer) = group.writers.first() {
-            places.push(writer);
-            let after = self.operations[writer].action.answer(&way.state);
+            indexes.push(writer);
+            let after = self.operations[writer].action.check_reply(&candidate.state);
             let odd = after.as_ref().and_then(|after| self.misfit(group, after));
             if let (Some(odd), Some(after)) = (odd, after) {
-                places.push(odd);
+                indexes.push(odd);
                 format!(
                     "line {} has an impossible result: line {} wrote version {version} and left {}",
                     self.line(odd),
                     self.line(writer),
-                    Shown(&after),
+                    DisplayValue(&after),
                 )
             } else {
                 format!(
@@ -386,7 +386,7 @@ impl Walk<'_> {
             }
         } else {
             let odd = self.misfit(group, &None).unwrap_or(group.observers[0]);
-            places.push(odd);
+            indexes.push(odd);
             let op = &self.operations[odd];
             let maker = self.operations.iter().position(|other| match (&op.action, &other.action) {
                 (
@@ -397,7 +397,7 @@ impl Walk<'_> {
             });
             let hint = match maker {
                 Some(maker) => {
-                    places.push(maker);
+                    indexes.push(maker);
                     match self.operations[maker].version {
                         Some(made) => {
                             format!("; line {} wrote that value, at version {made}", self.line(maker))
@@ -418,44 +418,44 @@ impl Walk<'_> {
                 op.line,
             )
         };
-        self.stop(Rule::Legality, explanation, places)
+        self.stop(Rule::Legality, explanation, indexes)
     }
 
     /// An observer that cannot have given its answer in `state`.
     fn misfit(&self, group: &Group, state: &State) -> Option<usize> {
-        group.observers.iter().copied().find(|&op| self.operations[op].action.answer(state).is_none())
+        group.observers.iter().copied().find(|&op| self.operations[op].action.check_reply(state).is_none())
     }
 }
 
 /// Drops dominated explanations. One dominates another if it has the same state, has consumed no
 /// more operations, and has none that began later.
-fn without_worse(ways: Vec<Way>) -> Vec<Way> {
+fn without_worse(candidates: Vec<Candidate>) -> Vec<Candidate> {
     /// Comparing all pairs is worth it only while there are few.
-    const MOST_PAIRED: usize = 128;
-    if ways.len() == 1 {
-        return ways;
+    const MAX_PAIRED: usize = 128;
+    if candidates.len() == 1 {
+        return candidates;
     }
     let begun = |newest: Newest| newest.map(|(time_ns, _)| time_ns);
-    let mut kept: Vec<Way> = Vec::new();
-    let paired = ways.len() <= MOST_PAIRED;
+    let mut kept: Vec<Candidate> = Vec::new();
+    let paired = candidates.len() <= MAX_PAIRED;
     let mut seen = BTreeSet::new();
-    for way in ways {
-        if !seen.insert((way.state.clone(), way.used.clone(), begun(way.before_write), begun(way.so_far))) {
+    for candidate in candidates {
+        if !seen.insert((candidate.state.clone(), candidate.used.clone(), begun(candidate.before_write), begun(candidate.so_far))) {
             continue;
         }
-        let better = |a: &Way, b: &Way| {
+        let better = |a: &Candidate, b: &Candidate| {
             a.state == b.state
                 && begun(a.before_write) <= begun(b.before_write)
                 && begun(a.so_far) <= begun(b.so_far)
                 && a.used.iter().zip(&b.used).all(|(a, b)| a <= b)
         };
         if paired {
-            if kept.iter().any(|other| better(other, &way)) {
+            if kept.iter().any(|other| better(other, &candidate)) {
                 continue;
             }
-            kept.retain(|other| !better(&way, other));
+            kept.retain(|other| !better(&candidate, other));
         }
-        kept.push(way);
+        kept.push(candidate);
     }
     kept
 }

@@ -9,7 +9,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::verdict::{Broken, Rule};
+use crate::verdict::{InvariantViolation, Rule};
 
 /// A replica has learned that this entry is committed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,7 +30,7 @@ pub struct LogObservation {
 #[derive(Clone, Debug, Default)]
 pub struct LogAgreement {
     /// By group and index.
-    decided: BTreeMap<(u64, u64), LogObservation>,
+    committed: BTreeMap<(u64, u64), LogObservation>,
 }
 
 impl LogAgreement {
@@ -38,13 +38,13 @@ impl LogAgreement {
     ///
     /// # Errors
     /// Another entry was reported for this place before.
-    pub fn observe(&mut self, seen: LogObservation) -> Result<(), Broken> {
-        let first = *self.decided.entry((seen.group, seen.index)).or_insert(seen);
+    pub fn observe(&mut self, seen: LogObservation) -> Result<(), InvariantViolation> {
+        let first = *self.committed.entry((seen.group, seen.index)).or_insert(seen);
         if (first.term, first.digest) == (seen.term, seen.digest) {
             return Ok(());
         }
         let entry = |of: &LogObservation| format!("term {} digest {:016x}", of.term, of.digest);
-        Err(Broken {
+        Err(InvariantViolation {
             rule: Rule::LogAgreement,
             explanation: format!(
                 "group {} index {}: replica {} committed {}, replica {} committed {}",
@@ -60,7 +60,7 @@ impl LogAgreement {
 
     /// How many indexes have an entry. A run in which this stays 0 judged nothing.
     pub fn places(&self) -> usize {
-        self.decided.len()
+        self.committed.len()
     }
 }
 
@@ -73,22 +73,22 @@ mod tests {
     }
 
     #[test]
-    fn replicas_that_decide_the_same_entries_agree() {
-        let mut judge = LogAgreement::default();
+    fn replicas_that_commit_the_same_entries_agree() {
+        let mut checker = LogAgreement::default();
         for replica in 1..=3 {
             for index in 1..=4 {
-                judge.observe(seen(replica, index, 2, index * 7)).unwrap();
+                checker.observe(seen(replica, index, 2, index * 7)).unwrap();
             }
         }
-        assert_eq!(judge.places(), 4);
+        assert_eq!(checker.places(), 4);
     }
 
     #[test]
-    fn another_entry_at_the_same_place_is_found_whoever_reports_it() {
+    fn a_different_entry_at_the_same_index_is_found_on_any_replica() {
         for (replica, term, digest) in [(2, 3, 70), (2, 4, 71), (1, 3, 71)] {
-            let mut judge = LogAgreement::default();
-            judge.observe(seen(1, 5, 3, 70)).unwrap();
-            let verdict = judge.observe(seen(replica, 5, term, digest));
+            let mut checker = LogAgreement::default();
+            checker.observe(seen(1, 5, 3, 70)).unwrap();
+            let verdict = checker.observe(seen(replica, 5, term, digest));
             if (term, digest) == (3, 70) {
                 assert_eq!(verdict, Ok(()));
             } else {
@@ -101,8 +101,8 @@ mod tests {
 
     #[test]
     fn groups_have_logs_of_their_own() {
-        let mut judge = LogAgreement::default();
-        judge.observe(seen(1, 5, 3, 70)).unwrap();
-        judge.observe(LogObservation { group: 8, ..seen(1, 5, 1, 2) }).unwrap();
+        let mut checker = LogAgreement::default();
+        checker.observe(seen(1, 5, 3, 70)).unwrap();
+        checker.observe(LogObservation { group: 8, ..seen(1, 5, 1, 2) }).unwrap();
     }
 }

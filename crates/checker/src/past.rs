@@ -37,9 +37,9 @@ pub(crate) fn join(into: &mut Past, other: &Past) {
 
 /// The versions of a key that a past demands.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Demand<'a> {
+pub(crate) struct Requirement<'a> {
     /// The newest committed version that was made or seen, and the place of the operation that did.
-    pub(crate) decided: Option<(u64, usize)>,
+    pub(crate) committed: Option<(u64, usize)>,
     /// By origin, the last tentative write that was made or seen and has been committed.
     pub(crate) tentative: BTreeMap<&'a str, Awaited>,
 }
@@ -56,9 +56,9 @@ pub(crate) struct Awaited {
     pub(crate) known_ns: Option<u64>,
 }
 
-impl<'a> Demand<'a> {
-    pub(crate) fn add(&mut self, other: &Demand<'a>) {
-        self.decided = self.decided.max(other.decided);
+impl<'a> Requirement<'a> {
+    pub(crate) fn add(&mut self, other: &Requirement<'a>) {
+        self.committed = self.committed.max(other.committed);
         for (origin, awaited) in &other.tentative {
             self.await_also(origin, *awaited);
         }
@@ -76,20 +76,20 @@ impl<'a> Demand<'a> {
     /// The newest version that is demanded, and the place of the operation that demands it.
     pub(crate) fn newest(&self) -> Option<(u64, usize)> {
         let tentative = self.tentative.values().map(|awaited| (awaited.version, awaited.by));
-        tentative.chain(self.decided).max()
+        tentative.chain(self.committed).max()
     }
 }
 
 /// One session, up to its newest answer.
 #[derive(Debug, Default)]
 struct Session<'a> {
-    answered: usize,
+    completed: usize,
     /// The past of the session's next operation.
     past: Past,
     /// `(ns, past)` after each answer.
     by_time: Vec<(u64, Past)>,
     /// By key, the number of answers and the running demand after each.
-    keys: BTreeMap<&'a str, Vec<(usize, Demand<'a>)>>,
+    keys: BTreeMap<&'a str, Vec<(usize, Requirement<'a>)>>,
 }
 
 /// All sessions.
@@ -127,36 +127,36 @@ impl<'a> Sessions<'a> {
         past
     }
 
-    /// Records a reply. The session's past now includes the operation and its past. `demand` is the
+    /// Records a reply. The session's past now includes the operation and its past. `requirement` is the
     /// operation's requirement on its key.
-    pub(crate) fn answered(
+    pub(crate) fn completed(
         &mut self,
         name: &'a str,
         now_ns: u64,
         key: &'a str,
         past: &Past,
-        demand: Demand<'a>,
+        requirement: Requirement<'a>,
     ) {
         let number = self.number(name);
         let session = &mut self.sessions[number];
-        session.answered += 1;
-        let count = session.answered;
+        session.completed += 1;
+        let count = session.completed;
         join(&mut session.past, past);
         Rc::make_mut(&mut session.past).insert(number, count);
         session.by_time.push((now_ns, session.past.clone()));
-        let demands = session.keys.entry(key).or_default();
-        let mut running = demands.last().map(|(_, demand)| demand.clone()).unwrap_or_default();
-        running.add(&demand);
-        demands.push((count, running));
+        let requirements = session.keys.entry(key).or_default();
+        let mut running = requirements.last().map(|(_, requirement)| requirement.clone()).unwrap_or_default();
+        running.add(&requirement);
+        requirements.push((count, running));
     }
 
     /// The versions of a key that a past demands.
-    pub(crate) fn demand(&self, past: &Past, key: &str) -> Demand<'a> {
-        let mut all = Demand::default();
+    pub(crate) fn requirement(&self, past: &Past, key: &str) -> Requirement<'a> {
+        let mut all = Requirement::default();
         for (number, count) in past.iter() {
-            let Some(demands) = self.sessions[*number].keys.get(key) else { continue };
-            if let Some(last) = demands.partition_point(|(answered, _)| answered <= count).checked_sub(1) {
-                all.add(&demands[last].1);
+            let Some(requirements) = self.sessions[*number].keys.get(key) else { continue };
+            if let Some(last) = requirements.partition_point(|(completed, _)| completed <= count).checked_sub(1) {
+                all.add(&requirements[last].1);
             }
         }
         all

@@ -27,19 +27,19 @@ pub(crate) struct Step<'a> {
 /// took no time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Moment {
-    Answered,
+    Completed,
     Sent,
-    AnsweredAtOnce,
+    CompletedAtOnce,
 }
 
 /// All sendings and answers by time: `(ns, event, place of the step)`.
 pub(crate) fn moments(spans: impl Iterator<Item = (u64, Option<u64>)>) -> Vec<(u64, Moment, usize)> {
     let mut moments = Vec::new();
-    for (place, (invoke_ns, return_ns)) in spans.enumerate() {
-        moments.push((invoke_ns, Moment::Sent, place));
+    for (index, (invoke_ns, return_ns)) in spans.enumerate() {
+        moments.push((invoke_ns, Moment::Sent, index));
         if let Some(end_ns) = return_ns {
-            let what = if end_ns == invoke_ns { Moment::AnsweredAtOnce } else { Moment::Answered };
-            moments.push((end_ns, what, place));
+            let what = if end_ns == invoke_ns { Moment::CompletedAtOnce } else { Moment::Completed };
+            moments.push((end_ns, what, index));
         }
     }
     moments.sort_unstable();
@@ -53,22 +53,22 @@ pub(crate) type Bound = Option<(u64, usize)>;
 pub(crate) fn newest_before(steps: &[Step<'_>]) -> Vec<Bound> {
     let mut bounds = vec![None; steps.len()];
     let mut sessions: BTreeMap<&str, Vec<(u64, Bound)>> = BTreeMap::new();
-    for (now_ns, what, place) in moments(steps.iter().map(|step| (step.invoke_ns, step.return_ns))) {
-        let step = &steps[place];
+    for (now_ns, what, index) in moments(steps.iter().map(|step| (step.invoke_ns, step.return_ns))) {
+        let step = &steps[index];
         let Some(session) = step.session else { continue };
         if what == Moment::Sent {
             let own = sessions.get(session).and_then(|past| past.last()).and_then(|(_, bound)| *bound);
             let joined = step.joins.iter().map(|(other, at_ns)| {
                 let past = sessions.get(other.as_str()).map_or(&[][..], Vec::as_slice);
-                let answered = past.partition_point(|(ns, _)| ns <= at_ns);
-                answered.checked_sub(1).and_then(|last| past[last].1)
+                let completed = past.partition_point(|(ns, _)| ns <= at_ns);
+                completed.checked_sub(1).and_then(|last| past[last].1)
             });
-            bounds[place] = joined.fold(own, Ord::max);
+            bounds[index] = joined.fold(own, Ord::max);
         } else {
             let past = sessions.entry(session).or_default();
             let before = past.last().and_then(|(_, bound)| *bound);
-            let own = step.time.map(|time| (time, place));
-            past.push((now_ns, before.max(bounds[place]).max(own)));
+            let own = step.time.map(|time| (time, index));
+            past.push((now_ns, before.max(bounds[index]).max(own)));
         }
     }
     bounds
@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn an_operation_stands_after_what_had_been_answered_when_it_was_sent() {
+    fn an_operation_follows_those_that_completed_before_it_was_sent() {
         let steps = [
             step("a", 0, Some(10), 7),
             step("a", 5, Some(20), 9),
@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_brings_what_the_other_session_knew_at_its_time() {
+    fn a_token_imports_the_other_sessions_timestamp() {
         let joins = [("a".to_owned(), 15)];
         let later = [("b".to_owned(), 40)];
         let steps = [

@@ -1,6 +1,6 @@
 //! The sequential specification of one key, shared by the version checker and the search checker.
 //!
-//! A key is absent or holds a string. `Action::answer` decides whether an operation's reply is
+//! A key is absent or holds a string. `Action::check_reply` decides whether an operation's reply is
 //! possible in a state. `Action::effect` returns the effect of an operation of unknown outcome. As
 //! in Redis, numbers are 64-bit and in canonical decimal form, and an absent key counts as 0 or as
 //! an empty string.
@@ -113,7 +113,7 @@ impl Action {
     }
 
     /// The state after the operation if it could give its answer in `state`, else `None`.
-    pub fn answer(&self, state: &State) -> Option<State> {
+    pub fn check_reply(&self, state: &State) -> Option<State> {
         if !self.writes() {
             let fits = match self {
                 Action::Get { seen } => seen == state,
@@ -215,13 +215,13 @@ pub fn operations_by_key(records: &[(usize, Record)]) -> BTreeMap<String, Vec<Op
 }
 
 /// Displays a value in quotes, truncated if it is long.
-pub(crate) struct Shown<'a>(pub(crate) &'a State);
+pub(crate) struct DisplayValue<'a>(pub(crate) &'a State);
 
-impl fmt::Display for Shown<'_> {
+impl fmt::Display for DisplayValue<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        const LONGEST_SHOWN_CHARS: usize = 40;
+        const MAX_SHOWN_CHARS: usize = 40;
         let Some(text) = self.0 else { return f.write_str("nothing") };
-        match text.char_indices().nth(LONGEST_SHOWN_CHARS) {
+        match text.char_indices().nth(MAX_SHOWN_CHARS) {
             None => write!(f, "{text:?}"),
             Some((cut, _)) => write!(f, "{:?}… ({} bytes)", &text[..cut], text.len()),
         }
@@ -230,14 +230,14 @@ impl fmt::Display for Shown<'_> {
 
 impl fmt::Display for Action {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let shown = |text: &Arc<str>| Shown(&Some(text.clone())).to_string();
+        let shown = |text: &Arc<str>| DisplayValue(&Some(text.clone())).to_string();
         match self {
-            Action::Get { seen } => write!(f, "get = {}", Shown(seen)),
+            Action::Get { seen } => write!(f, "get = {}", DisplayValue(seen)),
             Action::Set { value } => write!(f, "set {}", shown(value)),
             Action::Del { found: true } | Action::Erase => f.write_str("del"),
             Action::Del { found: false } => f.write_str("del = not found"),
             Action::Cas { expect, value, swapped } => {
-                write!(f, "cas {} to {}", Shown(expect), shown(value))?;
+                write!(f, "cas {} to {}", DisplayValue(expect), shown(value))?;
                 f.write_str(if *swapped { "" } else { " = not swapped" })
             }
             Action::Incr { delta, result } => {
@@ -274,38 +274,38 @@ mod tests {
     }
 
     #[test]
-    fn an_increment_treats_an_absent_key_as_zero_and_refuses_what_is_no_number() {
+    fn an_increment_treats_an_absent_key_as_zero_and_rejects_non_numbers() {
         let incr = Action::Incr { delta: 2, result: Some(2) };
-        assert_eq!(incr.answer(&None), Some(state("2")));
-        assert_eq!(incr.answer(&state("0")), Some(state("2")));
-        assert_eq!(incr.answer(&state("1")), None);
+        assert_eq!(incr.check_reply(&None), Some(state("2")));
+        assert_eq!(incr.check_reply(&state("0")), Some(state("2")));
+        assert_eq!(incr.check_reply(&state("1")), None);
         for not_canonical in ["", "x", "01", "+1", " 1", "9223372036854775807"] {
             assert_eq!(incr.effect(&state(not_canonical)), None, "{not_canonical:?}");
         }
     }
 
     #[test]
-    fn a_cas_is_legal_only_where_its_answer_is_true() {
+    fn a_cas_is_legal_only_if_its_result_matches_the_state() {
         let cas = |swapped| Action::Cas { expect: state("a"), value: "b".into(), swapped };
-        assert_eq!(cas(true).answer(&state("a")), Some(state("b")));
-        assert_eq!(cas(true).answer(&state("x")), None);
-        assert_eq!(cas(false).answer(&state("x")), Some(state("x")));
-        assert_eq!(cas(false).answer(&None), Some(None));
-        assert_eq!(cas(false).answer(&state("a")), None);
+        assert_eq!(cas(true).check_reply(&state("a")), Some(state("b")));
+        assert_eq!(cas(true).check_reply(&state("x")), None);
+        assert_eq!(cas(false).check_reply(&state("x")), Some(state("x")));
+        assert_eq!(cas(false).check_reply(&None), Some(None));
+        assert_eq!(cas(false).check_reply(&state("a")), None);
     }
 
     #[test]
-    fn a_deletion_tells_whether_the_key_was_there() {
-        assert_eq!(Action::Del { found: true }.answer(&state("a")), Some(None));
-        assert_eq!(Action::Del { found: true }.answer(&None), None);
-        assert_eq!(Action::Del { found: false }.answer(&None), Some(None));
-        assert_eq!(Action::Del { found: false }.answer(&state("a")), None);
+    fn a_deletion_returns_whether_the_key_existed() {
+        assert_eq!(Action::Del { found: true }.check_reply(&state("a")), Some(None));
+        assert_eq!(Action::Del { found: true }.check_reply(&None), None);
+        assert_eq!(Action::Del { found: false }.check_reply(&None), Some(None));
+        assert_eq!(Action::Del { found: false }.check_reply(&state("a")), None);
     }
 
     #[test]
-    fn an_append_answers_the_new_length_in_bytes() {
+    fn an_append_returns_the_new_length_in_bytes() {
         let append = Action::Append { suffix: "é".into(), result: Some(3) };
-        assert_eq!(append.answer(&state("a")), Some(state("aé")));
-        assert_eq!(append.answer(&None), None);
+        assert_eq!(append.check_reply(&state("a")), Some(state("aé")));
+        assert_eq!(append.check_reply(&None), None);
     }
 }

@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::verdict::{Broken, Rule};
+use crate::verdict::{InvariantViolation, Rule};
 
 /// The state of a replica that has applied everything up to an index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,7 +35,7 @@ impl ReplicaEquality {
     ///
     /// # Errors
     /// Another digest was reported for this group and index before.
-    pub fn observe(&mut self, seen: ReplicaObservation) -> Result<(), Broken> {
+    pub fn observe(&mut self, seen: ReplicaObservation) -> Result<(), InvariantViolation> {
         let Some((digest, replica)) = self.states.get(&(seen.group, seen.applied_index)) else {
             self.states.insert((seen.group, seen.applied_index), (seen.digest, seen.replica));
             return Ok(());
@@ -44,7 +44,7 @@ impl ReplicaEquality {
             self.comparisons += u64::from(*replica != seen.replica);
             return Ok(());
         }
-        Err(Broken {
+        Err(InvariantViolation {
             rule: Rule::ReplicaEquality,
             explanation: format!(
                 "group {} at applied index {}: replica {replica} has state {digest:016x}, replica {} has {:016x}",
@@ -69,27 +69,27 @@ mod tests {
 
     #[test]
     fn states_at_different_indexes_are_not_compared() {
-        let mut judge = ReplicaEquality::default();
-        judge.observe(seen(1, 10, 5)).unwrap();
-        judge.observe(seen(2, 11, 6)).unwrap();
-        assert_eq!(judge.comparisons(), 0);
-        judge.observe(seen(2, 10, 5)).unwrap();
-        assert_eq!(judge.comparisons(), 1);
+        let mut checker = ReplicaEquality::default();
+        checker.observe(seen(1, 10, 5)).unwrap();
+        checker.observe(seen(2, 11, 6)).unwrap();
+        assert_eq!(checker.comparisons(), 0);
+        checker.observe(seen(2, 10, 5)).unwrap();
+        assert_eq!(checker.comparisons(), 1);
     }
 
     #[test]
     fn a_replica_that_differs_at_the_same_index_is_found() {
-        let mut judge = ReplicaEquality::default();
-        judge.observe(seen(1, 10, 5)).unwrap();
-        let broken = judge.observe(seen(2, 10, 6)).unwrap_err();
+        let mut checker = ReplicaEquality::default();
+        checker.observe(seen(1, 10, 5)).unwrap();
+        let broken = checker.observe(seen(2, 10, 6)).unwrap_err();
         assert_eq!(broken.rule, Rule::ReplicaEquality);
         assert!(broken.to_string().contains("applied index 10"), "{broken}");
     }
 
     #[test]
     fn a_replica_that_comes_back_different_from_a_restart_is_found() {
-        let mut judge = ReplicaEquality::default();
-        judge.observe(seen(1, 10, 5)).unwrap();
-        assert!(judge.observe(seen(1, 10, 6)).is_err());
+        let mut checker = ReplicaEquality::default();
+        checker.observe(seen(1, 10, 5)).unwrap();
+        assert!(checker.observe(seen(1, 10, 6)).is_err());
     }
 }

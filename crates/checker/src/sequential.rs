@@ -36,17 +36,17 @@
 
 use std::collections::BTreeMap;
 
-use crate::committed::{Became, Fates, Lines};
+use crate::committed::{CommitState, Fates, Lines};
 use crate::history::{HistoryError, Record, Status};
 use crate::level::Level;
 use crate::program_order::{Step, newest_before};
 use crate::register::{Action, Operation, number};
 use crate::search::SearchLimits;
-use crate::timeline::{Place, Timeline};
+use crate::timeline::{Position, Timeline};
 use crate::verdict::{Class, LevelReport, Rule, Violation};
 
 /// Whether a history has operations for this judge.
-pub(crate) fn is_called_for(lines: Lines<'_>) -> bool {
+pub(crate) fn applies_to(lines: Lines<'_>) -> bool {
     lines
         .records
         .iter()
@@ -57,14 +57,14 @@ pub(crate) fn is_called_for(lines: Lines<'_>) -> bool {
 struct Placed<'a> {
     record: &'a Record,
     operation: Operation,
-    place: Place,
+    place: Position,
 }
 
 /// Judges valid records.
 ///
 /// # Errors
 /// A sequential read lacks `as_of` or `version`, or an answered strong write its `version`.
-pub(crate) fn judge(lines: Lines<'_>, limits: SearchLimits) -> Result<LevelReport, HistoryError> {
+pub(crate) fn check(lines: Lines<'_>, limits: SearchLimits) -> Result<LevelReport, HistoryError> {
     let fates = Fates::new(lines);
     let mut report = LevelReport::new(Level::Sequential);
     let mut placed: Vec<Option<Placed<'_>>> = Vec::with_capacity(lines.records.len());
@@ -87,9 +87,9 @@ pub(crate) fn judge(lines: Lines<'_>, limits: SearchLimits) -> Result<LevelRepor
         .collect();
     for (at, bound) in newest_before(&steps).into_iter().enumerate() {
         let (Some((time, before)), Some(now)) = (bound, &mut placed[at]) else { continue };
-        if let Place::OpenBehind(_) = now.place {
+        if let Position::OpenBehind(_) = now.place {
             if is_bound(now) {
-                now.place = Place::OpenBehind(time);
+                now.place = Position::OpenBehind(time);
             }
             continue;
         }
@@ -103,7 +103,7 @@ pub(crate) fn judge(lines: Lines<'_>, limits: SearchLimits) -> Result<LevelRepor
         }
     }
     for placed in placed.iter().flatten() {
-        if let Place::TrueFor { version, as_of } = placed.place
+        if let Position::TrueFor { version, as_of } = placed.place
             && version > as_of
         {
             report.violations.push(Violation {
@@ -118,7 +118,7 @@ pub(crate) fn judge(lines: Lines<'_>, limits: SearchLimits) -> Result<LevelRepor
     }
     describe(&placed, &mut report);
     if report.violations.is_empty() {
-        judge_keys(placed.into_iter().flatten(), limits, &mut report);
+        check_keys(placed.into_iter().flatten(), limits, &mut report);
     }
     Ok(report.finished())
 }
@@ -130,10 +130,10 @@ fn place<'a>(line: usize, record: &'a Record, fates: &Fates<'_>) -> Result<Optio
     }
     let level = record.valid_level();
     let place = if record.may_write() {
-        match fates.became(line, record)? {
-            Became::Decided(version) => Place::Decided(version),
-            Became::Open => Place::OpenBehind(0),
-            Became::Nothing => return Ok(None),
+        match fates.commit_state(line, record)? {
+            CommitState::Committed(version) => Position::Committed(version),
+            CommitState::Open => Position::OpenBehind(0),
+            CommitState::Nothing => return Ok(None),
         }
     } else if level == Level::Sequential && record.status == Status::Ok {
         let missing = |field: &str| HistoryError {
@@ -143,7 +143,7 @@ fn place<'a>(line: usize, record: &'a Record, fates: &Fates<'_>) -> Result<Optio
                 record.op.as_str()
             ),
         };
-        Place::TrueFor {
+        Position::TrueFor {
             version: record.version.ok_or_else(|| missing("version"))?,
             as_of: record.as_of.ok_or_else(|| missing("as_of"))?,
         }
@@ -152,7 +152,7 @@ fn place<'a>(line: usize, record: &'a Record, fates: &Fates<'_>) -> Result<Optio
     };
     let operation = match (level.is_weak(), place) {
         (false, _) => Operation::from_record(line, record),
-        (true, Place::Decided(version)) => Operation::tentative(line, record, Some(version)),
+        (true, Position::Committed(version)) => Operation::tentative(line, record, Some(version)),
         (true, _) => Operation::tentative(line, record, None),
     };
     Ok(operation.map(|operation| Placed { record, operation, place }))
@@ -164,16 +164,16 @@ fn is_bound(placed: &Placed<'_>) -> bool {
 }
 
 /// The time of a place, if it has one.
-fn time_of(place: Place) -> Option<u64> {
+fn time_of(place: Position) -> Option<u64> {
     match place {
-        Place::Decided(time) | Place::Shows(time) | Place::TrueFor { as_of: time, .. } => Some(time),
-        Place::OpenBehind(_) => None,
+        Position::Committed(time) | Position::Shows(time) | Position::TrueFor { as_of: time, .. } => Some(time),
+        Position::OpenBehind(_) => None,
     }
 }
 
 fn out_of_order(now: &Placed<'_>, before: &Placed<'_>) -> Violation {
     let stands = |placed: &Placed<'_>| match placed.place {
-        Place::TrueFor { as_of, .. } => format!("reads as of {as_of}"),
+        Position::TrueFor { as_of, .. } => format!("reads as of {as_of}"),
         _ => format!("wrote version {}", time_of(placed.place).unwrap_or_default()),
     };
     let session = now.record.session.as_deref().unwrap_or_default();
@@ -198,9 +198,9 @@ fn describe(placed: &[Option<Placed<'_>>], report: &mut LevelReport) {
     let (mut writes, mut open, mut reads, mut free) = (0, 0, 0, 0);
     for placed in placed.iter().flatten() {
         match placed.place {
-            Place::Decided(_) => writes += 1,
-            Place::OpenBehind(_) => open += 1,
-            Place::Shows(_) | Place::TrueFor { .. } => reads += 1,
+            Position::Committed(_) => writes += 1,
+            Position::OpenBehind(_) => open += 1,
+            Position::Shows(_) | Position::TrueFor { .. } => reads += 1,
         }
         match &placed.record.session {
             Some(session) => drop(sessions.insert(session)),
@@ -209,7 +209,7 @@ fn describe(placed: &[Option<Placed<'_>>], report: &mut LevelReport) {
         }
     }
     report.operations = writes + open + reads;
-    report.judged = format!(
+    report.summary = format!(
         "{writes} committed writes, {open} that may have taken effect, and {reads} sequential reads in one total order, by timestamp \
          and by search; {} sessions",
         sessions.len()
@@ -222,8 +222,8 @@ fn describe(placed: &[Option<Placed<'_>>], report: &mut LevelReport) {
     }
 }
 
-fn judge_keys<'a>(placed: impl Iterator<Item = Placed<'a>>, limits: SearchLimits, report: &mut LevelReport) {
-    let mut keys: BTreeMap<&str, Vec<(Operation, Place)>> = BTreeMap::new();
+fn check_keys<'a>(placed: impl Iterator<Item = Placed<'a>>, limits: SearchLimits, report: &mut LevelReport) {
+    let mut keys: BTreeMap<&str, Vec<(Operation, Position)>> = BTreeMap::new();
     for placed in placed {
         keys.entry(&placed.record.key).or_default().push((placed.operation, placed.place));
     }
@@ -233,26 +233,26 @@ fn judge_keys<'a>(placed: impl Iterator<Item = Placed<'a>>, limits: SearchLimits
             report.violations.push(violation);
             continue;
         }
-        let judged = timeline.judge(&key, limits);
-        report.add(name, judged.class, judged.violation, judged.undecided);
+        let result = timeline.check(&key, limits);
+        report.add(name, result.class, result.violation, result.undecided);
     }
 }
 
 /// Finds an answer that shows a version whose write was sent only later.
-pub(crate) fn seen_before_begun(key: &[(Operation, Place)]) -> Option<Violation> {
+pub(crate) fn seen_before_begun(key: &[(Operation, Position)]) -> Option<Violation> {
     let mut writers: BTreeMap<u64, &Operation> = BTreeMap::new();
     for (operation, place) in key {
-        if let Place::Decided(version) = place {
+        if let Position::Committed(version) = place {
             writers.insert(*version, operation);
         }
     }
     let open: Vec<&Operation> = key
         .iter()
-        .filter(|(_, place)| matches!(place, Place::OpenBehind(_)))
+        .filter(|(_, place)| matches!(place, Position::OpenBehind(_)))
         .map(|(operation, _)| operation)
         .collect();
     key.iter().find_map(|(reader, place)| {
-        let (Place::TrueFor { version, .. } | Place::Shows(version)) = place else { return None };
+        let (Position::TrueFor { version, .. } | Position::Shows(version)) = place else { return None };
         // The answer about an absent key may have the version of another key's deletion.
         if matches!(reader.action, Action::Get { seen: None } | Action::Del { .. }) {
             return None;

@@ -88,7 +88,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_receipt_knows_what_its_sending_knew() {
+    fn a_receive_event_merges_the_senders_clock() {
         let mut log = ShiViz::default();
         log.happened(Host::Node(1), "starts");
         let stamp = log.sent(Host::Node(0), "to 2");

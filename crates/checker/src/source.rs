@@ -15,13 +15,13 @@ use crate::history::{OpName, Record, Status};
 
 /// The write behind a tentative answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Maker {
+pub(crate) enum Source {
     /// The tentative write at this place of the history. It has a dot.
     Write(usize),
     /// No tentative write of the history made it.
-    Nobody,
+    NoWrite,
     /// Several writes are possible, or the value is no single write's.
-    Unclear,
+    Ambiguous,
 }
 
 /// The tentative writes of one key.
@@ -35,17 +35,17 @@ struct Key<'a> {
 }
 
 /// The tentative writes of a history, by key.
-pub(crate) struct Makers<'a> {
+pub(crate) struct Sources<'a> {
     lines: Lines<'a>,
     keys: BTreeMap<&'a str, Key<'a>>,
     /// Keys with an INCR or APPEND, at any level.
     computed: BTreeSet<&'a str>,
 }
 
-impl<'a> Makers<'a> {
-    pub(crate) fn new(lines: Lines<'a>) -> Makers<'a> {
-        let mut makers = Makers { lines, keys: BTreeMap::new(), computed: BTreeSet::new() };
-        for (place, (_, record)) in lines.records.iter().enumerate() {
+impl<'a> Sources<'a> {
+    pub(crate) fn new(lines: Lines<'a>) -> Sources<'a> {
+        let mut makers = Sources { lines, keys: BTreeMap::new(), computed: BTreeSet::new() };
+        for (index, (_, record)) in lines.records.iter().enumerate() {
             if record.status == Status::Fail || !record.may_write() {
                 continue;
             }
@@ -53,9 +53,9 @@ impl<'a> Makers<'a> {
             let weak = record.valid_level().is_weak();
             match record.op {
                 OpName::Set | OpName::Cas if weak => {
-                    key.setters.entry(record.value.as_deref().unwrap_or_default()).or_default().push(place);
+                    key.setters.entry(record.value.as_deref().unwrap_or_default()).or_default().push(index);
                 }
-                OpName::Del if weak => key.erasers.push(place),
+                OpName::Del if weak => key.erasers.push(index),
                 OpName::Incr | OpName::Append => drop(makers.computed.insert(&record.key)),
                 OpName::Set | OpName::Cas | OpName::Del | OpName::Get => {}
             }
@@ -64,34 +64,34 @@ impl<'a> Makers<'a> {
     }
 
     /// The write that this tentative answer to a get shows.
-    pub(crate) fn of(&self, answer: &Record, fates: &Fates<'_>) -> Maker {
-        if self.computed.contains(&*answer.key) {
-            return Maker::Unclear;
+    pub(crate) fn of(&self, reply: &Record, fates: &Fates<'_>) -> Source {
+        if self.computed.contains(&*reply.key) {
+            return Source::Ambiguous;
         }
-        let key = self.keys.get(&*answer.key);
-        let candidates: Vec<usize> = match &answer.value {
+        let key = self.keys.get(&*reply.key);
+        let candidates: Vec<usize> = match &reply.value {
             Some(value) => {
                 let setters = key.and_then(|key| key.setters.get(&**value));
-                let Some(setters) = setters else { return Maker::Nobody };
+                let Some(setters) = setters else { return Source::NoWrite };
                 setters.clone()
             }
             None => {
                 let erasers = key.map(|key| &key.erasers[..]).unwrap_or_default();
-                erasers.iter().copied().filter(|place| self.may_be_shown(*place, answer, fates)).collect()
+                erasers.iter().copied().filter(|index| self.may_be_shown(*index, reply, fates)).collect()
             }
         };
         match candidates[..] {
-            [] => Maker::Nobody,
-            [only] if !self.lines.records[only].1.dots.is_empty() => Maker::Write(only),
-            _ => Maker::Unclear,
+            [] => Source::NoWrite,
+            [only] if !self.lines.records[only].1.dots.is_empty() => Source::Write(only),
+            _ => Source::Ambiguous,
         }
     }
 
     /// Whether a deletion had begun and was still unresolved on the replica that replied.
-    fn may_be_shown(&self, place: usize, answer: &Record, fates: &Fates<'_>) -> bool {
-        let write = &self.lines.records[place].1;
-        let decided = write.dots.first().and_then(|dot| fates.of(dot)).and_then(|fate| fate.decided_version);
-        answer.return_ns >= Some(write.invoke_ns)
-            && decided.is_none_or(|at| answer.as_of.is_none_or(|as_of| at > as_of))
+    fn may_be_shown(&self, index: usize, reply: &Record, fates: &Fates<'_>) -> bool {
+        let write = &self.lines.records[index].1;
+        let committed = write.dots.first().and_then(|dot| fates.of(dot)).and_then(|fate| fate.decided_version);
+        reply.return_ns >= Some(write.invoke_ns)
+            && committed.is_none_or(|at| reply.as_of.is_none_or(|as_of| at > as_of))
     }
 }

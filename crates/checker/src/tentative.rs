@@ -25,7 +25,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::committed::{Became, Fates, Lines};
+use crate::committed::{CommitState, Fates, Lines};
 use crate::fate::{Dot, Ending, Fate};
 use crate::history::{Commitment, HistoryError, OpName, Record, Status};
 use crate::level::Level;
@@ -35,7 +35,7 @@ use crate::weak_reads;
 use crate::verdict::{LevelReport, Rule, Violation};
 
 /// Whether a history has operations for this judge.
-pub(crate) fn is_called_for(lines: Lines<'_>) -> bool {
+pub(crate) fn applies_to(lines: Lines<'_>) -> bool {
     let weak = |record: &Record| {
         record.valid_level() == Level::Eventual || (record.valid_level().is_weak() && record.may_write())
     };
@@ -46,20 +46,20 @@ pub(crate) fn is_called_for(lines: Lines<'_>) -> bool {
 ///
 /// # Errors
 /// An acknowledged tentative write lacks its dot, or an answer its `version`.
-pub(crate) fn judge(lines: Lines<'_>, limits: SearchLimits) -> Result<LevelReport, HistoryError> {
-    let mut judge = Judge { lines, fates: Fates::new(lines), report: LevelReport::new(Level::Eventual) };
-    let acknowledged = judge.exactly_once()?;
-    let decided = judge.arbitration()?;
-    let settled = judge.convergence()?;
+pub(crate) fn check(lines: Lines<'_>, limits: SearchLimits) -> Result<LevelReport, HistoryError> {
+    let mut checker = Checker { lines, fates: Fates::new(lines), report: LevelReport::new(Level::Eventual) };
+    let acknowledged = checker.exactly_once()?;
+    let committed = checker.arbitration()?;
+    let settled = checker.convergence()?;
     let eventual = |(_, record): &&(usize, Record)| {
         record.status == Status::Ok && !record.may_write() && record.valid_level() == Level::Eventual
     };
-    let answers = lines.records.iter().filter(eventual).count();
-    let mut report = judge.report;
+    let replies = lines.records.iter().filter(eventual).count();
+    let mut report = checker.report;
     let has_fates = !lines.fates.is_empty();
-    report.operations = answers + settled + if has_fates { acknowledged } else { 0 };
-    report.judged = format!(
-        "{acknowledged} acknowledged tentative writes, {decided} of them committed, against {} fates; {answers} eventual reads by value; {settled} reads \
+    report.operations = replies + settled + if has_fates { acknowledged } else { 0 };
+    report.summary = format!(
+        "{acknowledged} acknowledged tentative writes, {committed} of them committed, against {} fates; {replies} eventual reads by value; {settled} reads \
          after quiescence",
         lines.fates.len()
     );
@@ -69,11 +69,11 @@ pub(crate) fn judge(lines: Lines<'_>, limits: SearchLimits) -> Result<LevelRepor
                 .to_owned(),
         );
     }
-    weak_reads::judge(lines, Level::Eventual, limits, &mut report)?;
+    weak_reads::check(lines, Level::Eventual, limits, &mut report)?;
     Ok(report.finished())
 }
 
-struct Judge<'a> {
+struct Checker<'a> {
     lines: Lines<'a>,
     fates: Fates<'a>,
     report: LevelReport,
@@ -101,7 +101,7 @@ impl Write<'_> {
     }
 }
 
-impl<'a> Judge<'a> {
+impl<'a> Checker<'a> {
     /// Checks that each acknowledged tentative write has one dot and one fate. Returns how many
     /// there are.
     fn exactly_once(&mut self) -> Result<usize, HistoryError> {
@@ -123,29 +123,29 @@ impl<'a> Judge<'a> {
             acknowledged += usize::from(record.status == Status::Ok);
             if let Some(first) = writers.insert(dot, *line) {
                 let text = format!("lines {first} and {line} are two writes with the same dot, {dot}");
-                self.blame(Rule::ExactlyOnce, text, &[first, *line]);
+                self.report_violation(Rule::ExactlyOnce, text, &[first, *line]);
             }
             if record.status == Status::Ok && self.fates.of(dot).is_none() && !self.lines.fates.is_empty() {
                 let text = format!(
                     "line {line} was acknowledged, but {dot} has no fate (decided, superseded or lost)"
                 );
-                self.blame(Rule::ExactlyOnce, text, &[*line]);
+                self.report_violation(Rule::ExactlyOnce, text, &[*line]);
             }
         }
         let mut first: BTreeMap<&Dot, (usize, &Fate)> = BTreeMap::new();
         for (line, fate) in self.lines.fates {
-            let (told, known) = *first.entry(&fate.dot).or_insert((*line, fate));
+            let (first_line, known) = *first.entry(&fate.dot).or_insert((*line, fate));
             let place =
                 known.decided_version.zip(fate.decided_version).is_none_or(|(one, other)| one == other);
             if known.ending != fate.ending || !place {
                 let text = format!(
-                    "{} has two fates: {} in line {told} and {} in line {line}",
+                    "{} has two fates: {} in line {first_line} and {} in line {line}",
                     fate.dot,
-                    in_words(known),
-                    in_words(fate)
+                    describe(known),
+                    describe(fate)
                 );
                 let writer = writers.get(&fate.dot).copied();
-                self.blame(Rule::ExactlyOnce, text, writer.as_slice());
+                self.report_violation(Rule::ExactlyOnce, text, writer.as_slice());
             }
         }
         Ok(acknowledged)
@@ -164,9 +164,9 @@ impl<'a> Judge<'a> {
                 .first()
                 .filter(|_| record.valid_level().is_weak())
                 .and_then(|dot| self.fates.of(dot));
-            let version = match self.fates.became(*line, record)? {
-                Became::Decided(version) => version,
-                Became::Nothing | Became::Open => continue,
+            let version = match self.fates.commit_state(*line, record)? {
+                CommitState::Committed(version) => version,
+                CommitState::Nothing | CommitState::Open => continue,
             };
             keys.entry(&record.key).or_default().push(Write { line: *line, record, version, fate });
         }
@@ -194,7 +194,7 @@ impl<'a> Judge<'a> {
                     "line {} took effect at version {} over the strong write of line {}, version {}, which it had not seen: it had seen up to {seen}",
                     write.line, write.version, strong.line, strong.version
                 );
-                self.blame(Rule::StrongWins, text, &[strong.line, write.line]);
+                self.report_violation(Rule::StrongWins, text, &[strong.line, write.line]);
             }
         }
     }
@@ -216,7 +216,7 @@ impl<'a> Judge<'a> {
                     "line {} (time {time}) took effect at version {} over the newer line {} (time {newer}, version {})",
                     write.line, write.version, before.line, before.version
                 );
-                self.blame(Rule::NewestWins, text, &[before.line, write.line]);
+                self.report_violation(Rule::NewestWins, text, &[before.line, write.line]);
             }
             winner = Some((write, time));
         }
@@ -233,7 +233,7 @@ impl<'a> Judge<'a> {
                     "origin {}: write {} (line {}) committed after write {number} (line {}) on the same key",
                     dot.origin, dot.number, write.line, before.line
                 );
-                self.blame(Rule::ExactlyOnce, text, &[before.line, write.line]);
+                self.report_violation(Rule::ExactlyOnce, text, &[before.line, write.line]);
             }
         }
     }
@@ -251,7 +251,7 @@ impl<'a> Judge<'a> {
                 let text = format!(
                     "line {line} was superseded by version {by}, which does not precede it in the log"
                 );
-                self.blame(Rule::LosesToUnseen, text, &[*line]);
+                self.report_violation(Rule::LosesToUnseen, text, &[*line]);
                 continue;
             }
             let winner =
@@ -266,7 +266,7 @@ impl<'a> Judge<'a> {
                     "line {line} was superseded by the strong write of line {}, version {by}, which it had seen: it had seen up to {seen}",
                     winner.line
                 );
-                self.blame(Rule::LosesToUnseen, text, &[winner.line, *line]);
+                self.report_violation(Rule::LosesToUnseen, text, &[winner.line, *line]);
             } else if let (false, Some(seen), Some(time), Some(newer)) =
                 (winner.is_strong(), fate.seen, fate.time, winner.fate.and_then(|fate| fate.time))
                 // It may have lost to another strong write that it had not seen, whichever write
@@ -278,7 +278,7 @@ impl<'a> Judge<'a> {
                     "line {line} (time {time}) lost to the older line {} (time {newer})",
                     winner.line
                 );
-                self.blame(Rule::NewestWins, text, &[winner.line, *line]);
+                self.report_violation(Rule::NewestWins, text, &[winner.line, *line]);
             }
         }
     }
@@ -289,7 +289,7 @@ impl<'a> Judge<'a> {
         for (line, record) in self.lines.records {
             if record.status != Status::Fail
                 && record.may_write()
-                && let Became::Decided(version) = self.fates.became(*line, record)?
+                && let CommitState::Committed(version) = self.fates.commit_state(*line, record)?
             {
                 let known = newest.entry(&record.key).or_insert((version, *line));
                 *known = (*known).max((version, *line));
@@ -302,34 +302,34 @@ impl<'a> Judge<'a> {
                 continue;
             }
             settled += 1;
-            let (told, known) = *first.entry(&record.key).or_insert((*line, record));
+            let (first_line, known) = *first.entry(&record.key).or_insert((*line, record));
             let newest = newest.get(&*record.key).copied();
             if record.state == Some(Commitment::Tentative) {
                 let text = format!("line {line} is still tentative after quiescence");
-                self.blame(Rule::Convergence, text, &[*line]);
+                self.report_violation(Rule::Convergence, text, &[*line]);
             } else if known.value != record.value
                 // The version of an absent key is its slot's newest deletion, and the expiry of
                 // another key may move that.
                 || (record.value.is_some() && known.version != record.version)
             {
                 let text = format!(
-                    "lines {told} and {line} disagree on key {:?} after quiescence",
+                    "lines {first_line} and {line} disagree on key {:?} after quiescence",
                     record.key
                 );
-                self.blame(Rule::Convergence, text, &[told, *line]);
+                self.report_violation(Rule::Convergence, text, &[first_line, *line]);
             } else if let Some((version, writer)) =
                 newest.filter(|(version, _)| record.version.is_some_and(|shown| shown < *version))
             {
                 let text = format!(
                     "line {line} does not show version {version} of line {writer} after quiescence"
                 );
-                self.blame(Rule::Convergence, text, &[writer, *line]);
+                self.report_violation(Rule::Convergence, text, &[writer, *line]);
             }
         }
         Ok(settled)
     }
 
-    fn blame(&mut self, rule: Rule, explanation: String, lines: &[usize]) {
+    fn report_violation(&mut self, rule: Rule, explanation: String, lines: &[usize]) {
         let shown = self.lines.records.iter().filter(|(line, _)| lines.contains(line));
         let mut operations: Vec<Operation> =
             shown.filter_map(|(line, record)| Operation::from_record(*line, record)).collect();
@@ -338,7 +338,7 @@ impl<'a> Judge<'a> {
     }
 }
 
-fn in_words(fate: &Fate) -> String {
+fn describe(fate: &Fate) -> String {
     let at = fate.decided_version.map(|version| format!(" at {version}")).unwrap_or_default();
     format!("{}{at}", fate.ending.as_str())
 }

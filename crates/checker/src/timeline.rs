@@ -24,13 +24,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::check::by_both;
 use crate::register::{Action, Operation};
 use crate::search::SearchLimits;
-use crate::verdict::{Class, Judgement, Rule, Violation, class_of_both};
+use crate::verdict::{Class, Verdict, Rule, Violation, class_of_both};
 
 /// The place of an operation by its timestamps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Place {
+pub(crate) enum Position {
     /// A committed write at its version.
-    Decided(u64),
+    Committed(u64),
     /// A write that may have taken effect once, behind this time, or never.
     OpenBehind(u64),
     /// An answer that is true at its version, and perhaps not later.
@@ -41,7 +41,7 @@ pub(crate) enum Place {
 
 /// The judgement of both judges about one key.
 #[derive(Clone, Debug)]
-pub(crate) struct Judged {
+pub(crate) struct KeyVerdict {
     pub(crate) class: Class,
     pub(crate) violation: Option<Violation>,
     /// Why neither judge could decide.
@@ -55,12 +55,12 @@ pub(crate) struct Timeline {
 }
 
 impl Timeline {
-    pub(crate) fn new(places: impl Iterator<Item = Place>) -> Timeline {
+    pub(crate) fn new(places: impl Iterator<Item = Position>) -> Timeline {
         let mut times = BTreeSet::from([0]);
         for place in places {
             match place {
-                Place::Decided(time) | Place::OpenBehind(time) | Place::Shows(time) => times.extend([time]),
-                Place::TrueFor { version, as_of } => times.extend([version, as_of]),
+                Position::Committed(time) | Position::OpenBehind(time) | Position::Shows(time) => times.extend([time]),
+                Position::TrueFor { version, as_of } => times.extend([version, as_of]),
             }
         }
         Timeline { times: times.into_iter().collect() }
@@ -75,11 +75,11 @@ impl Timeline {
     }
 
     /// Judges one key that began absent.
-    pub(crate) fn judge(&self, key: &[(Operation, Place)], limits: SearchLimits) -> Judged {
+    pub(crate) fn check(&self, key: &[(Operation, Position)], limits: SearchLimits) -> KeyVerdict {
         let made: BTreeSet<u64> = key
             .iter()
             .filter_map(|(_, place)| match place {
-                Place::Decided(version) => Some(*version),
+                Position::Committed(version) => Some(*version),
                 _ => None,
             })
             .collect();
@@ -89,12 +89,12 @@ impl Timeline {
                 placed.push(Operation { invoke_ns, return_ns, version, ..operation.clone() });
             };
             match *place {
-                Place::Decided(version) | Place::Shows(version) => {
+                Position::Committed(version) | Position::Shows(version) => {
                     let tick = self.write_tick(version);
                     put(tick, Some(tick), Some(version));
                 }
-                Place::OpenBehind(time) => put(self.read_tick(time), None, None),
-                Place::TrueFor { version, as_of } => {
+                Position::OpenBehind(time) => put(self.read_tick(time), None, None),
+                Position::TrueFor { version, as_of } => {
                     let tick = self.read_tick(as_of);
                     put(tick, Some(tick), Some(version));
                     if !made.contains(&version) {
@@ -107,10 +107,10 @@ impl Timeline {
         let (by_version, by_search) = by_both(&placed, limits);
         let violation = by_version.violation().or(by_search.violation());
         let undecided = match (&by_version, &by_search) {
-            (Judgement::Undecided(one), Judgement::Undecided(other)) => Some(format!("{one}; {other}")),
+            (Verdict::Undecided(one), Verdict::Undecided(other)) => Some(format!("{one}; {other}")),
             _ => None,
         };
-        Judged {
+        KeyVerdict {
             class: class_of_both(&by_version, &by_search),
             violation: violation.map(|violation| restored(violation, key)),
             undecided,
@@ -119,8 +119,8 @@ impl Timeline {
 }
 
 /// The violation with the operations as they were recorded.
-fn restored(violation: &Violation, key: &[(Operation, Place)]) -> Violation {
-    let mut shown: BTreeMap<usize, &(Operation, Place)> = BTreeMap::new();
+fn restored(violation: &Violation, key: &[(Operation, Position)]) -> Violation {
+    let mut shown: BTreeMap<usize, &(Operation, Position)> = BTreeMap::new();
     for operation in &violation.operations {
         let recorded = key.iter().find(|(recorded, _)| recorded.line == operation.line);
         shown.extend(recorded.map(|recorded| (operation.line, recorded)));
@@ -129,17 +129,17 @@ fn restored(violation: &Violation, key: &[(Operation, Place)]) -> Violation {
     restored.operations = shown.values().map(|(operation, _)| operation.clone()).collect();
     if violation.rule == Rule::RealTime {
         restored.rule = Rule::OneOrder;
-        restored.explanation = in_words(&shown.into_values().collect::<Vec<_>>());
+        restored.explanation = describe(&shown.into_values().collect::<Vec<_>>());
     }
     restored
 }
 
-fn in_words(pair: &[&(Operation, Place)]) -> String {
+fn describe(pair: &[&(Operation, Position)]) -> String {
     for (one, other) in [(0, 1), (1, 0)] {
         let (Some((reader, place)), Some((writer, at))) = (pair.get(one), pair.get(other)) else { continue };
         let (
-            Place::TrueFor { version, as_of },
-            Place::Decided(newer) | Place::TrueFor { version: newer, .. },
+            Position::TrueFor { version, as_of },
+            Position::Committed(newer) | Position::TrueFor { version: newer, .. },
         ) = (*place, *at)
         else {
             continue;
@@ -153,7 +153,7 @@ fn in_words(pair: &[&(Operation, Place)]) -> String {
         }
     }
     for (operation, place) in pair {
-        if let Place::OpenBehind(time) = place {
+        if let Position::OpenBehind(time) = place {
             return format!(
                 "only line {} could explain the observed value, but it cannot be ordered at or before {time}, which its session had already reached",
                 operation.line

@@ -53,7 +53,7 @@ pub enum Rule {
     /// A write lost to one that it had seen, or to one that stands behind it in the log.
     LosesToUnseen,
     /// A replica shows a write as tentative although it has applied the log entry that resolved it.
-    DecidedIsShown,
+    ResolvedShownAsTentative,
     /// A tentative assignment takes effect over a strong write that it had not seen.
     StrongWins,
     /// A tentative assignment takes effect over a newer one.
@@ -83,7 +83,7 @@ impl fmt::Display for Rule {
             Rule::WritesFollowReads => "writes follow reads",
             Rule::CausalOrder => "causal order between sessions",
             Rule::LosesToUnseen => "a write loses only to a write it had not seen",
-            Rule::DecidedIsShown => "a resolved write is not shown as tentative",
+            Rule::ResolvedShownAsTentative => "a resolved write is not shown as tentative",
             Rule::StrongWins => "strong wins",
             Rule::NewestWins => "newest wins",
             Rule::Convergence => "convergence",
@@ -114,7 +114,7 @@ impl fmt::Display for Violation {
 
 /// The judgement of one judge about one key.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Judgement {
+pub enum Verdict {
     /// A legal order exists.
     Legal,
     /// No legal order exists.
@@ -123,37 +123,37 @@ pub enum Judgement {
     Undecided(String),
 }
 
-impl Judgement {
+impl Verdict {
     /// Whether a legal order was found.
     pub fn is_legal(&self) -> bool {
-        *self == Judgement::Legal
+        *self == Verdict::Legal
     }
 
     /// The violation, if that is the judgement.
     pub fn violation(&self) -> Option<&Violation> {
         match self {
-            Judgement::Violation(violation) => Some(violation),
-            Judgement::Legal | Judgement::Undecided(_) => None,
+            Verdict::Violation(violation) => Some(violation),
+            Verdict::Legal | Verdict::Undecided(_) => None,
         }
     }
 }
 
 /// A violated internal invariant, returned by the small checkers that the simulator feeds.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Broken {
+pub struct InvariantViolation {
     /// The broken rule.
     pub rule: Rule,
     /// The observations that contradict each other, in one sentence.
     pub explanation: String,
 }
 
-impl fmt::Display for Broken {
+impl fmt::Display for InvariantViolation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} (rule: {})", self.explanation, self.rule)
     }
 }
 
-impl std::error::Error for Broken {}
+impl std::error::Error for InvariantViolation {}
 
 /// The class of a whole report, from the best to the worst. The worst of its keys and levels
 /// counts.
@@ -165,7 +165,7 @@ pub enum Class {
     Undecided,
     /// The judges contradict each other. That is a bug in this crate and proves nothing about the
     /// store.
-    JudgesDisagree,
+    CheckersDisagree,
     /// At least one rule is broken.
     Violation,
 }
@@ -177,21 +177,21 @@ impl Class {
             Class::Legal => 0,
             Class::Violation => 1,
             Class::Undecided => 3,
-            Class::JudgesDisagree => 4,
+            Class::CheckersDisagree => 4,
         }
     }
 }
 
 /// The class of two judgements about one key. If they contradict each other, that is a bug in this
 /// crate.
-pub(crate) fn class_of_both(one: &Judgement, other: &Judgement) -> Class {
+pub(crate) fn class_of_both(one: &Verdict, other: &Verdict) -> Class {
     match (one, other) {
-        (Judgement::Legal, Judgement::Violation(_)) | (Judgement::Violation(_), Judgement::Legal) => {
-            Class::JudgesDisagree
+        (Verdict::Legal, Verdict::Violation(_)) | (Verdict::Violation(_), Verdict::Legal) => {
+            Class::CheckersDisagree
         }
-        (Judgement::Violation(_), _) | (_, Judgement::Violation(_)) => Class::Violation,
-        (Judgement::Legal, _) | (_, Judgement::Legal) => Class::Legal,
-        (Judgement::Undecided(_), Judgement::Undecided(_)) => Class::Undecided,
+        (Verdict::Violation(_), _) | (_, Verdict::Violation(_)) => Class::Violation,
+        (Verdict::Legal, _) | (_, Verdict::Legal) => Class::Legal,
+        (Verdict::Undecided(_), Verdict::Undecided(_)) => Class::Undecided,
     }
 }
 
@@ -203,7 +203,7 @@ pub struct LevelReport {
     /// How many operations the judge has judged.
     pub operations: usize,
     /// The operations and the method, in a sentence.
-    pub judged: String,
+    pub summary: String,
     /// The verdict.
     pub class: Class,
     /// The violations, the clearest first.
@@ -217,7 +217,7 @@ impl LevelReport {
         LevelReport {
             level,
             operations: 0,
-            judged: String::new(),
+            summary: String::new(),
             class: Class::Legal,
             violations: Vec::new(),
             notes: Vec::new(),
@@ -227,7 +227,7 @@ impl LevelReport {
     /// Finalizes the report. A violation determines the class unless the checkers disagree. With no
     /// checked operations it is undecided.
     pub(crate) fn finished(mut self) -> LevelReport {
-        if !self.violations.is_empty() && self.class != Class::JudgesDisagree {
+        if !self.violations.is_empty() && self.class != Class::CheckersDisagree {
             self.class = Class::Violation;
         }
         if self.operations == 0 {
@@ -239,19 +239,19 @@ impl LevelReport {
 
 impl fmt::Display for LevelReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        const MOST_SHOWN: usize = 5;
-        writeln!(f, "checked at {}: {}", self.level, self.judged)?;
-        for note in self.notes.iter().take(MOST_SHOWN) {
+        const MAX_SHOWN: usize = 5;
+        writeln!(f, "checked at {}: {}", self.level, self.summary)?;
+        for note in self.notes.iter().take(MAX_SHOWN) {
             writeln!(f, "  {}", escape(note))?;
         }
-        if self.notes.len() > MOST_SHOWN {
-            writeln!(f, "  and {} more notes", self.notes.len() - MOST_SHOWN)?;
+        if self.notes.len() > MAX_SHOWN {
+            writeln!(f, "  and {} more notes", self.notes.len() - MAX_SHOWN)?;
         }
-        for violation in self.violations.iter().take(MOST_SHOWN) {
+        for violation in self.violations.iter().take(MAX_SHOWN) {
             writeln!(f, "{violation}")?;
         }
-        if self.violations.len() > MOST_SHOWN {
-            writeln!(f, "and {} more violations", self.violations.len() - MOST_SHOWN)?;
+        if self.violations.len() > MAX_SHOWN {
+            writeln!(f, "and {} more violations", self.violations.len() - MAX_SHOWN)?;
         }
         match self.class {
             Class::Legal => writeln!(f, "{}: yes", self.level),
@@ -260,7 +260,7 @@ impl fmt::Display for LevelReport {
                 writeln!(f, "{}: not checked, no operations to check", self.level)
             }
             Class::Undecided => writeln!(f, "{}: UNDECIDED, some operations could not be checked", self.level),
-            Class::JudgesDisagree => {
+            Class::CheckersDisagree => {
                 writeln!(
                     f,
                     "{}: UNDECIDED, the checkers disagree; please report this history",

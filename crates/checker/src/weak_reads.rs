@@ -18,22 +18,22 @@
 
 use std::collections::BTreeMap;
 
-use crate::committed::{Became, Fates, Lines};
+use crate::committed::{CommitState, Fates, Lines};
 use crate::fate::Dot;
 use crate::history::{Commitment, HistoryError, OpName, Record, Status};
 use crate::level::Level;
-use crate::source::{Maker, Makers};
+use crate::source::{Source, Sources};
 use crate::register::Operation;
 use crate::search::SearchLimits;
 use crate::sequential::seen_before_begun;
-use crate::timeline::{Place, Timeline};
+use crate::timeline::{Position, Timeline};
 use crate::verdict::{Class, LevelReport, Rule, Violation};
 
 /// Judges the answers of one weak level.
 ///
 /// # Errors
 /// A committed answer lacks its `version`, or an answered strong write does.
-pub(crate) fn judge(
+pub(crate) fn check(
     lines: Lines<'_>,
     level: Level,
     limits: SearchLimits,
@@ -45,7 +45,7 @@ pub(crate) fn judge(
 }
 
 /// Whether the record is an answer of this level that shows committed state only.
-fn is_committed_answer(record: &Record, level: Level) -> bool {
+fn is_committed_read(record: &Record, level: Level) -> bool {
     record.status == Status::Ok
         && record.op == OpName::Get
         && record.valid_level() == level
@@ -59,8 +59,8 @@ fn committed(
     report: &mut LevelReport,
 ) -> Result<(), HistoryError> {
     let fates = Fates::new(lines);
-    let mut keys: BTreeMap<&str, Vec<(Operation, Place)>> = BTreeMap::new();
-    for (line, record) in lines.records.iter().filter(|(_, record)| is_committed_answer(record, level)) {
+    let mut keys: BTreeMap<&str, Vec<(Operation, Position)>> = BTreeMap::new();
+    for (line, record) in lines.records.iter().filter(|(_, record)| is_committed_read(record, level)) {
         let version = record.version.ok_or_else(|| HistoryError {
             line: *line,
             message:
@@ -70,16 +70,16 @@ fn committed(
         let operation = Operation::from_record(*line, record);
         keys.entry(&record.key)
             .or_default()
-            .extend(operation.map(|operation| (operation, Place::Shows(version))));
+            .extend(operation.map(|operation| (operation, Position::Shows(version))));
     }
     for (line, record) in
         lines.records.iter().filter(|(_, record)| record.may_write() && record.status != Status::Fail)
     {
         let Some(key) = keys.get_mut(&*record.key) else { continue };
-        let (place, version) = match fates.became(*line, record)? {
-            Became::Decided(version) => (Place::Decided(version), Some(version)),
-            Became::Open => (Place::OpenBehind(0), None),
-            Became::Nothing => continue,
+        let (place, version) = match fates.commit_state(*line, record)? {
+            CommitState::Committed(version) => (Position::Committed(version), Some(version)),
+            CommitState::Open => (Position::OpenBehind(0), None),
+            CommitState::Nothing => continue,
         };
         let operation = match record.valid_level().is_weak() {
             true => Operation::tentative(*line, record, version),
@@ -93,15 +93,15 @@ fn committed(
             report.add(name, Class::Violation, Some(violation), None);
             continue;
         }
-        let judged = timeline.judge(&key, limits);
-        report.add(name, judged.class, judged.violation, judged.undecided);
+        let result = timeline.check(&key, limits);
+        report.add(name, result.class, result.violation, result.undecided);
     }
     Ok(())
 }
 
 fn tentative(lines: Lines<'_>, level: Level, report: &mut LevelReport) {
     let fates = Fates::new(lines);
-    let makers = Makers::new(lines);
+    let sources = Sources::new(lines);
     let mut writers: BTreeMap<&Dot, &(usize, Record)> = BTreeMap::new();
     let mut strong: BTreeMap<&str, Vec<u64>> = BTreeMap::new();
     for write in
@@ -113,41 +113,41 @@ fn tentative(lines: Lines<'_>, level: Level, report: &mut LevelReport) {
             writers.entry(dot).or_insert(write);
         }
     }
-    let answers = lines.records.iter().filter(|(_, record)| {
+    let replies = lines.records.iter().filter(|(_, record)| {
         record.status == Status::Ok
             && record.op == OpName::Get
             && record.valid_level() == level
             && record.state == Some(Commitment::Tentative)
     });
-    for answer in answers {
-        let maker = makers.of(&answer.1, &fates);
-        let shown = match maker {
-            Maker::Write(place) => Some(&lines.records[place]),
-            Maker::Nobody | Maker::Unclear => None,
+    for reply in replies {
+        let source = sources.of(&reply.1, &fates);
+        let shown = match source {
+            Source::Write(place) => Some(&lines.records[place]),
+            Source::NoWrite | Source::Ambiguous => None,
         };
-        let named = answer.1.dots.iter().filter_map(|dot| writers.get(dot).copied());
-        let too_new = named.chain(shown).find(|(_, write)| answer.1.return_ns < Some(write.invoke_ns));
+        let named = reply.1.dots.iter().filter_map(|dot| writers.get(dot).copied());
+        let too_new = named.chain(shown).find(|(_, write)| reply.1.return_ns < Some(write.invoke_ns));
         let newer = |seen: u64, as_of: u64| {
-            let versions = strong.get(&*answer.1.key).into_iter().flatten();
+            let versions = strong.get(&*reply.1.key).into_iter().flatten();
             versions.copied().find(|version| seen < *version && *version <= as_of)
         };
-        let found = match (too_new, maker, shown) {
+        let found = match (too_new, source, shown) {
             (Some(write), ..) => Some((
                 Rule::SeenBeforeBegun,
-                format!("line {} depends on the write of line {} before that write began", answer.0, write.0),
+                format!("line {} depends on the write of line {} before that write began", reply.0, write.0),
                 Some(write),
             )),
-            (None, Maker::Nobody, _) => Some((
+            (None, Source::NoWrite, _) => Some((
                 Rule::Legality,
-                format!("line {} shows a tentative value that no tentative write of its key produced", answer.0),
+                format!("line {} shows a tentative value that no tentative write of its key produced", reply.0),
                 None,
             )),
-            (None, _, Some(write)) => wrongly_shown(answer, write, &fates, newer)
+            (None, _, Some(write)) => wrongly_shown(reply, write, &fates, newer)
                 .map(|(rule, explanation)| (rule, explanation, Some(write))),
             (None, _, None) => None,
         };
         if let Some((rule, explanation, writer)) = found {
-            let lines = writer.into_iter().chain([answer]);
+            let lines = writer.into_iter().chain([reply]);
             let mut operations: Vec<Operation> =
                 lines.filter_map(|(line, record)| Operation::from_record(*line, record)).collect();
             operations.sort_by_key(|operation| operation.line);
@@ -159,30 +159,30 @@ fn tentative(lines: Lines<'_>, level: Level, report: &mut LevelReport) {
 /// The mistake in an answer that shows this assignment, if there is one. `newer` finds a strong
 /// write above the first time and not above the second.
 fn wrongly_shown(
-    (line, answer): &(usize, Record),
+    (line, reply): &(usize, Record),
     (written_at, write): &(usize, Record),
     fates: &Fates<'_>,
     newer: impl Fn(u64, u64) -> Option<u64>,
 ) -> Option<(Rule, String)> {
     let dot = write.dots.first()?;
     let fate = fates.of(dot);
-    let is_named = answer.dots.iter().any(|named| named.origin == dot.origin && named.number >= dot.number);
-    let is_known = fate.and_then(|fate| fate.known_ns).is_some_and(|ns| answer.return_ns >= Some(ns));
-    if let (Some(fate), Some(as_of)) = (fate, answer.as_of)
+    let is_named = reply.dots.iter().any(|named| named.origin == dot.origin && named.number >= dot.number);
+    let is_known = fate.and_then(|fate| fate.known_ns).is_some_and(|ns| reply.return_ns >= Some(ns));
+    if let (Some(fate), Some(as_of)) = (fate, reply.as_of)
         && let Some(at) = fate.decided_version.filter(|at| *at <= as_of)
     {
         let text = format!(
             "line {line} shows {dot} as tentative at a replica that had applied its log up to {as_of}, which includes entry {at}, where the write was {}",
             fate.ending.as_str()
         );
-        return Some((Rule::DecidedIsShown, text));
+        return Some((Rule::ResolvedShownAsTentative, text));
     }
     if fate.is_some() && !is_named && !is_known {
         let text = format!("line {line} shows the write of line {written_at} but does not list its dot {dot}");
         return Some((Rule::Legality, text));
     }
     let seen = fate.and_then(|fate| fate.seen).or(write.as_of)?;
-    let newer = newer(seen, answer.as_of?)?;
+    let newer = newer(seen, reply.as_of?)?;
     let text = format!(
         "line {line} shows {dot} at a replica that had applied the strong write of version {newer}, which {dot} had not seen (it had seen up to {seen})"
     );

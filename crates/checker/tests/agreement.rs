@@ -2,9 +2,9 @@
 //! correct, buggy and corrupted. Few distinct values and many unknown outcomes maximize the number
 //! of explanations.
 
-use crate::register::{EVERYTHING, NUMBERS, Random, Shape, TEXTS, history, spoil};
+use crate::register::{EVERYTHING, NUMBERS, Random, Shape, TEXTS, history, corrupt};
 use checker::{
-    Judgement, Operation, Record, SearchLimits, judge_by_search, judge_by_search_of_values, judge_by_version,
+    Verdict, Operation, Record, SearchLimits, check_by_search, check_by_search_of_values, check_by_version,
 };
 
 fn operations(records: &[(usize, Record)]) -> Vec<Operation> {
@@ -37,12 +37,12 @@ struct Tally {
 }
 
 /// Gives one history to both judges. Panics if they contradict each other.
-fn judge_both(seed: u64, records: &[(usize, Record)], tally: &mut Tally) -> bool {
+fn check_both(seed: u64, records: &[(usize, Record)], tally: &mut Tally) -> bool {
     let operations = operations(records);
-    let by_version = judge_by_version(&operations);
-    let by_search = judge_by_search(&operations, SearchLimits::default());
-    let by_values = judge_by_search_of_values(&operations, SearchLimits::default());
-    assert!(!matches!(by_version, Judgement::Undecided(_)), "seed {seed}: {by_version:?}\n{}", text(records));
+    let by_version = check_by_version(&operations);
+    let by_search = check_by_search(&operations, SearchLimits::default());
+    let by_values = check_by_search_of_values(&operations, SearchLimits::default());
+    assert!(!matches!(by_version, Verdict::Undecided(_)), "seed {seed}: {by_version:?}\n{}", text(records));
     assert_eq!(
         by_version.is_legal(),
         by_search.is_legal(),
@@ -59,8 +59,8 @@ fn judge_both(seed: u64, records: &[(usize, Record)], tally: &mut Tally) -> bool
 }
 
 /// Enough to find any planted change of a judge's rules. The soak goes on from there.
-const GATE: std::ops::Range<u64> = 0..4_000;
-const SOAK: std::ops::Range<u64> = 4_000..400_000;
+const CI_SEEDS: std::ops::Range<u64> = 0..4_000;
+const SOAK_SEEDS: std::ops::Range<u64> = 4_000..400_000;
 
 fn correct_store(seeds: std::ops::Range<u64>) {
     let mut tally = Tally::default();
@@ -68,7 +68,7 @@ fn correct_store(seeds: std::ops::Range<u64>) {
         let mut random = Random(seed);
         let shape = shape(&mut random, None);
         let records = history(&mut random, shape);
-        assert!(judge_both(seed, &records, &mut tally), "seed {seed} was wrongly rejected:\n{}", text(&records));
+        assert!(check_both(seed, &records, &mut tally), "seed {seed} was wrongly rejected:\n{}", text(&records));
     }
     assert_eq!(tally.wrong, 0);
 }
@@ -79,46 +79,46 @@ fn store_with_bugs(seeds: std::ops::Range<u64>) {
         let mut random = Random(seed ^ 0xB06);
         let shape = shape(&mut random, Some(5));
         let records = history(&mut random, shape);
-        judge_both(seed, &records, &mut tally);
+        check_both(seed, &records, &mut tally);
     }
     assert!(tally.legal > tally.wrong / 20 && tally.wrong > tally.legal / 20, "one-sided: {tally:?}");
     assert!(tally.wrong_by_values > 0, "{tally:?}");
 }
 
-fn spoilt_histories(seeds: std::ops::Range<u64>) {
+fn corrupted_histories(seeds: std::ops::Range<u64>) {
     let mut tally = Tally::default();
     for seed in seeds {
         let mut random = Random(seed ^ 0x5B01_1ED0);
         let shape = shape(&mut random, None);
         let mut records = history(&mut random, shape);
         for _ in 0..1 + random.below(3) {
-            spoil(&mut random, &mut records);
+            corrupt(&mut random, &mut records);
         }
-        judge_both(seed, &records, &mut tally);
+        check_both(seed, &records, &mut tally);
     }
     assert!(tally.legal > tally.wrong / 20 && tally.wrong > tally.legal / 20, "one-sided: {tally:?}");
     assert!(tally.wrong_by_values > 0, "{tally:?}");
 }
 
 #[test]
-fn a_correct_store_is_never_accused() {
-    correct_store(GATE);
+fn a_correct_store_always_passes() {
+    correct_store(CI_SEEDS);
 }
 
 #[test]
-fn both_judges_agree_on_a_store_with_bugs() {
-    store_with_bugs(GATE);
+fn both_checkers_agree_on_a_store_with_bugs() {
+    store_with_bugs(CI_SEEDS);
 }
 
 #[test]
-fn both_judges_agree_on_spoilt_histories() {
-    spoilt_histories(GATE);
+fn both_checkers_agree_on_corrupted_histories() {
+    corrupted_histories(CI_SEEDS);
 }
 
 #[test]
 #[ignore = "soak: slow"]
-fn both_judges_agree_at_length() {
-    correct_store(SOAK);
-    store_with_bugs(SOAK);
-    spoilt_histories(SOAK);
+fn both_checkers_agree_on_many_more_histories() {
+    correct_store(SOAK_SEEDS);
+    store_with_bugs(SOAK_SEEDS);
+    corrupted_histories(SOAK_SEEDS);
 }

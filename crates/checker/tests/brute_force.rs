@@ -4,42 +4,42 @@
 //! `cargo test` compares 20,000 histories a level. `a_larger_comparison` takes a million a level:
 //! `cargo test --workspace --test histories brute_force -- --ignored`.
 
-use crate::brute::generator::{Weather, draw, spoil, untie};
+use crate::brute::generator::{GeneratorOptions, draw, corrupt, untie};
 use crate::brute::{causal, linearizable, sequential};
 use crate::lines::text;
 use crate::register::{EVERYTHING, NUMBERS, Random, Shape, TEXTS};
 use checker::{Class, History, Level, SearchLimits, check_history};
 
-const IN_THE_GATE: u64 = 20_000;
-const AT_LENGTH: u64 = 1_000_000;
+const CI_HISTORIES: u64 = 20_000;
+const SOAK_HISTORIES: u64 = 1_000_000;
 
 #[derive(Debug, Default)]
 struct Tally {
     good: u64,
     bad: u64,
-    not_judged: u64,
+    not_checked: u64,
 }
 
 /// Compares the judge's verdict with that of the search. Panics if they differ.
 fn compare(seed: u64, level: Level, history: &History, holds: impl Fn() -> bool, tally: &mut Tally) {
     for (_, record) in &history.records {
         if record.validate().is_err() {
-            tally.not_judged += 1;
+            tally.not_checked += 1;
             return;
         }
     }
     let Ok(report) = check_history(history, level, SearchLimits::default()) else {
-        tally.not_judged += 1;
+        tally.not_checked += 1;
         return;
     };
     let verdict = match report.class() {
         Class::Legal => true,
         Class::Violation => false,
         Class::Undecided => {
-            tally.not_judged += 1;
+            tally.not_checked += 1;
             return;
         }
-        Class::JudgesDisagree => panic!("seed {seed}: {report}\n{}", text(history)),
+        Class::CheckersDisagree => panic!("seed {seed}: {report}\n{}", text(history)),
     };
     let holds = holds();
     assert_eq!(verdict, holds, "seed {seed}: the search returned {holds}\n{report}\n{}", text(history));
@@ -60,7 +60,7 @@ fn of_linearizable(seeds: std::ops::Range<u64>) -> Tally {
         };
         let mut records = crate::register::history(random, shape);
         if random.one_in(2) {
-            crate::register::spoil(random, &mut records);
+            crate::register::corrupt(random, &mut records);
         }
         let history = History { records, fates: Vec::new() };
         compare(seed, Level::Linearizable, &history, || linearizable::holds(&history.records), &mut tally);
@@ -68,7 +68,7 @@ fn of_linearizable(seeds: std::ops::Range<u64>) -> Tally {
     tally
 }
 
-fn of_weather(
+fn of_generator(
     seeds: std::ops::Range<u64>,
     level: Level,
     unknown: bool,
@@ -78,16 +78,16 @@ fn of_weather(
     let mut tally = Tally::default();
     for seed in seeds {
         let random = &mut Random(seed);
-        let weather = Weather {
+        let options = GeneratorOptions {
             operations: 8,
             careless_one_in: 1 + random.below(3),
             unknown_one_in: if unknown { 4 } else { 0 },
             levels,
         };
-        let mut history = draw(random, weather);
+        let mut history = draw(random, options);
         // One change often makes no difference.
         for _ in 0..random.below(12) {
-            spoil(random, &mut history);
+            corrupt(random, &mut history);
         }
         untie(&mut history);
         compare(seed, level, &history, || holds(&history), &mut tally);
@@ -104,7 +104,7 @@ fn of_sequential(seeds: std::ops::Range<u64>) -> Tally {
         Level::Causal,
         Level::Eventual,
     ];
-    of_weather(seeds, Level::Sequential, true, LEVELS, sequential::holds)
+    of_generator(seeds, Level::Sequential, true, LEVELS, sequential::holds)
 }
 
 fn of_causal(seeds: std::ops::Range<u64>) -> Tally {
@@ -116,38 +116,38 @@ fn of_causal(seeds: std::ops::Range<u64>) -> Tally {
         Level::Sequential,
         Level::Linearizable,
     ];
-    of_weather(seeds, Level::Causal, false, LEVELS, causal::holds)
+    of_generator(seeds, Level::Causal, false, LEVELS, causal::holds)
 }
 
 /// Checks that most histories were judged, and that many were right and many wrong.
 #[track_caller]
 #[allow(clippy::print_stdout)] // the figures of docs/internals/testing.md
 fn assert_mixed(tally: &Tally, asked: u64) {
-    let judged = tally.good + tally.bad;
+    let checked = tally.good + tally.bad;
     println!("{tally:?} of {asked}");
-    assert!(judged * 10 >= asked * 9, "{tally:?}");
-    assert!(tally.good * 5 >= judged && tally.bad * 5 >= judged, "{tally:?}");
+    assert!(checked * 10 >= asked * 9, "{tally:?}");
+    assert!(tally.good * 5 >= checked && tally.bad * 5 >= checked, "{tally:?}");
 }
 
 #[test]
 fn linearizable_agrees_with_todc_utils() {
-    assert_mixed(&of_linearizable(0..IN_THE_GATE), IN_THE_GATE);
+    assert_mixed(&of_linearizable(0..CI_HISTORIES), CI_HISTORIES);
 }
 
 #[test]
 fn sequential_agrees_with_a_search_of_all_orders() {
-    assert_mixed(&of_sequential(0..IN_THE_GATE), IN_THE_GATE);
+    assert_mixed(&of_sequential(0..CI_HISTORIES), CI_HISTORIES);
 }
 
 #[test]
 fn causal_agrees_with_a_search_of_all_replica_states() {
-    assert_mixed(&of_causal(0..IN_THE_GATE), IN_THE_GATE);
+    assert_mixed(&of_causal(0..CI_HISTORIES), CI_HISTORIES);
 }
 
 #[test]
 #[ignore = "soak: slow"]
 fn a_larger_comparison() {
-    assert_mixed(&of_linearizable(1_000_000..1_000_000 + AT_LENGTH), AT_LENGTH);
-    assert_mixed(&of_sequential(1_000_000..1_000_000 + AT_LENGTH), AT_LENGTH);
-    assert_mixed(&of_causal(1_000_000..1_000_000 + AT_LENGTH), AT_LENGTH);
+    assert_mixed(&of_linearizable(1_000_000..1_000_000 + SOAK_HISTORIES), SOAK_HISTORIES);
+    assert_mixed(&of_sequential(1_000_000..1_000_000 + SOAK_HISTORIES), SOAK_HISTORIES);
+    assert_mixed(&of_causal(1_000_000..1_000_000 + SOAK_HISTORIES), SOAK_HISTORIES);
 }

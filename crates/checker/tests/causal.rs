@@ -1,19 +1,19 @@
 //! Hand-made histories for the judge of `causal`, one rule each, in the language of `lines`.
 
-use crate::lines::{broken, history, judged, kept};
+use crate::lines::{assert_violates, history, check_level, assert_holds};
 use checker::Level::Causal;
 use checker::{Class, Rule, Scope, check_file};
 
 #[test]
-fn a_session_reads_its_writes_tentative_or_decided() {
+fn a_session_reads_its_tentative_and_committed_writes() {
     let text = "a cau set x 1 0..1 @0 ^5 !n1.1
                 a cau get x 1 2..3 @0 ^5 ~ !n1.1
                 a cau get x 1 4..5 @10 ^12
                 a seq get x 1 6..7 @10 ^10
                 a lin get x 1 8..9 @10
                 decided n1.1 @10";
-    kept(Causal, text);
-    broken(
+    assert_holds(Causal, text);
+    assert_violates(
         Causal,
         Rule::ReadYourWrites,
         &[1, 2],
@@ -22,9 +22,9 @@ fn a_session_reads_its_writes_tentative_or_decided() {
     );
     for read in ["seq get x - 2..3 @9 ^9", "lin get x - 2..3 @9"] {
         let text = format!("a cau set x 1 0..1 @0 ^5 !n1.1\na {read}\ndecided n1.1 @10");
-        broken(Causal, Rule::ReadYourWrites, &[1, 2], "line 2", &text);
+        assert_violates(Causal, Rule::ReadYourWrites, &[1, 2], "line 2", &text);
     }
-    broken(
+    assert_violates(
         Causal,
         Rule::ReadYourWrites,
         &[1, 2],
@@ -36,15 +36,15 @@ fn a_session_reads_its_writes_tentative_or_decided() {
 }
 
 #[test]
-fn what_was_superseded_or_lost_or_never_told_is_excused() {
+fn superseded_lost_and_unresolved_writes_are_exempt() {
     let text = "a cau set x 1 0..1 @0 ^5 !n1.1
                 a cau get x - 2..3 @0 ^5
                 superseded n1.1 @10 by=9";
-    kept(Causal, text);
-    kept(Causal, &text.replace("superseded n1.1 @10 by=9", "lost n1.1"));
-    let untold = text.replace("superseded n1.1 @10 by=9", "");
-    kept(Causal, &untold);
-    assert!(judged(&history(&untold), Causal).to_string().contains("1 tentative writes have no fate"));
+    assert_holds(Causal, text);
+    assert_holds(Causal, &text.replace("superseded n1.1 @10 by=9", "lost n1.1"));
+    let without_fate = text.replace("superseded n1.1 @10 by=9", "");
+    assert_holds(Causal, &without_fate);
+    assert!(check_level(&history(&without_fate), Causal).to_string().contains("1 tentative writes have no fate"));
 }
 
 #[test]
@@ -53,13 +53,13 @@ fn a_session_never_sees_less_than_it_saw() {
                 w seq set x 2 2..3 @20
                 a cau get x 2 4..5 @20 ^20
                 a cau get x 2 6..7 @20 ^20";
-    kept(Causal, text);
+    assert_holds(Causal, text);
     let older = text.replace("2 6..7 @20 ^20", "1 6..7 @10 ^20");
-    broken(Causal, Rule::MonotonicReads, &[3, 4], "version 20, which was in its causal past through line 3", &older);
-    kept(Causal, &older.replace("a cau get x 1", "b cau get x 1"));
-    kept(Causal, &older.replace("a cau get x 1", "a eve get x 1"));
-    kept(Causal, &older.replace("6..7", "4..7"));
-    broken(Causal, Rule::MonotonicReads, &[3, 4], "line 4", &older.replace("a cau get x 2", "a lin get x 2"));
+    assert_violates(Causal, Rule::MonotonicReads, &[3, 4], "version 20, which was in its causal past through line 3", &older);
+    assert_holds(Causal, &older.replace("a cau get x 1", "b cau get x 1"));
+    assert_holds(Causal, &older.replace("a cau get x 1", "a eve get x 1"));
+    assert_holds(Causal, &older.replace("6..7", "4..7"));
+    assert_violates(Causal, Rule::MonotonicReads, &[3, 4], "line 4", &older.replace("a cau get x 2", "a lin get x 2"));
 }
 
 #[test]
@@ -70,9 +70,9 @@ fn a_tentative_write_that_was_seen_is_seen_again_until_something_beats_it() {
                 a cau get x 2 4..5 @0 ^5 ~ !n2.1
                 decided n1.1 @10
                 decided n2.1 @11";
-    kept(Causal, text);
+    assert_holds(Causal, text);
     let swapped = text.replace("n1.1 @10", "n1.1 @12");
-    broken(
+    assert_violates(
         Causal,
         Rule::MonotonicReads,
         &[3, 4],
@@ -80,8 +80,8 @@ fn a_tentative_write_that_was_seen_is_seen_again_until_something_beats_it() {
         &swapped,
     );
     // The assignment that is shown lost later: registers may flip before they settle.
-    kept(Causal, &swapped.replace("decided n2.1 @11", "superseded n2.1 @13 by=12"));
-    broken(
+    assert_holds(Causal, &swapped.replace("decided n2.1 @11", "superseded n2.1 @13 by=12"));
+    assert_violates(
         Causal,
         Rule::MonotonicReads,
         &[3, 4],
@@ -98,8 +98,8 @@ fn tentative_effects_are_shown_by_their_dots_as_prefixes() {
                 w cau get x 2 6..7 @10 ^10 ~ !n1.4
                 decided n1.1 @10
                 decided n1.4 @20";
-    kept(Causal, text);
-    broken(
+    assert_holds(Causal, text);
+    assert_violates(
         Causal,
         Rule::ReadYourWrites,
         &[2, 3],
@@ -108,21 +108,21 @@ fn tentative_effects_are_shown_by_their_dots_as_prefixes() {
     );
     // A dot of another origin covers nothing of this one.
     let other = text.replace("x 2 4..5 @0 ^5 ~ !n1.4", "x 1 4..5 @0 ^5 ~ !n2.9");
-    broken(Causal, Rule::ReadYourWrites, &[2, 3], "instead of version 20", &other);
+    assert_violates(Causal, Rule::ReadYourWrites, &[2, 3], "instead of version 20", &other);
 }
 
 #[test]
-fn a_sessions_writes_are_decided_in_its_order() {
+fn a_sessions_writes_commit_in_order() {
     let text = "a cau set x 1 0..1 @0 ^5 !n1.1
                 a cau set x 2 2..3 @0 ^5 !n2.1
                 decided n1.1 @10
                 decided n2.1 @11";
-    kept(Causal, text);
+    assert_holds(Causal, text);
     let swapped = text.replace("n2.1 @11", "n2.1 @9");
-    broken(Causal, Rule::MonotonicWrites, &[1, 2], "line 2 committed at version 9", &swapped);
-    kept(Causal, &swapped.replace("decided n2.1 @9", "superseded n2.1 @9 by=8"));
-    kept(Causal, &swapped.replace("a cau set x 2", "a eve set x 2"));
-    broken(
+    assert_violates(Causal, Rule::MonotonicWrites, &[1, 2], "line 2 committed at version 9", &swapped);
+    assert_holds(Causal, &swapped.replace("decided n2.1 @9", "superseded n2.1 @9 by=8"));
+    assert_holds(Causal, &swapped.replace("a cau set x 2", "a eve set x 2"));
+    assert_violates(
         Causal,
         Rule::MonotonicWrites,
         &[1, 2],
@@ -135,13 +135,13 @@ fn a_sessions_writes_are_decided_in_its_order() {
 }
 
 #[test]
-fn writes_are_decided_behind_what_their_session_had_seen() {
+fn writes_commit_after_those_that_their_session_read() {
     let text = "w seq set x 1 0..1 @10
                 a cau get x 1 2..3 @10 ^10
                 a cau set x 2 4..5 @10 ^10 !n1.1
                 decided n1.1 @20";
-    kept(Causal, text);
-    broken(
+    assert_holds(Causal, text);
+    assert_violates(
         Causal,
         Rule::WritesFollowReads,
         &[2, 3],
@@ -157,9 +157,9 @@ fn a_write_does_not_lose_to_a_strong_one_that_its_session_had_seen() {
                 a cau set x 2 4..5 @10 ^10 !n1.1
                 v seq set x 3 6..7 @15
                 superseded n1.1 @20 by=15";
-    kept(Causal, text);
+    assert_holds(Causal, text);
     let text = text.replace("by=15", "by=10");
-    broken(Causal, Rule::LosesToUnseen, &[2, 3], "superseded by version 10", &text);
+    assert_violates(Causal, Rule::LosesToUnseen, &[2, 3], "superseded by version 10", &text);
 }
 
 #[test]
@@ -170,11 +170,11 @@ fn effects_are_seen_with_their_causes_across_sessions_and_shards() {
                 b cau get x 1 6..7 @0 ^5 ~ !n1.1
                 decided n1.1 @10
                 decided n1.2 @12";
-    kept(Causal, text);
+    assert_holds(Causal, text);
     let without_cause = text.replace("x 1 6..7 @0 ^5 ~ !n1.1", "x - 6..7 @0 ^5");
-    broken(Causal, Rule::CausalOrder, &[1, 4], "in its causal past through line 1", &without_cause);
-    kept(Causal, &without_cause.replace("b cau get y", "b eve get y"));
-    kept(Causal, &without_cause.replace("a cau set y", "a eve set y"));
+    assert_violates(Causal, Rule::CausalOrder, &[1, 4], "in its causal past through line 1", &without_cause);
+    assert_holds(Causal, &without_cause.replace("b cau get y", "b eve get y"));
+    assert_holds(Causal, &without_cause.replace("a cau set y", "a eve set y"));
     // The effect was seen committed, through yet another session.
     let chain = "a cau set x 1 0..1 @0 ^5 !n1.1
                  a seq set y 1 2..3 @12
@@ -184,9 +184,9 @@ fn effects_are_seen_with_their_causes_across_sessions_and_shards() {
                  c seq get x 1 10..11 @10 ^13
                  decided n1.1 @10
                  decided n2.1 @14";
-    kept(Causal, chain);
+    assert_holds(Causal, chain);
     let old = chain.replace("x 1 10..11 @10 ^13", "x - 10..11 @0 ^13");
-    broken(Causal, Rule::CausalOrder, &[1, 6], "in its causal past through line 1", &old);
+    assert_violates(Causal, Rule::CausalOrder, &[1, 6], "in its causal past through line 1", &old);
 }
 
 #[test]
@@ -199,11 +199,11 @@ fn a_counter_carries_the_causes_of_all_its_effects() {
                 decided n1.1 @10
                 decided n1.2 @12
                 decided n2.1 @14";
-    kept(Causal, text);
-    broken(Causal, Rule::CausalOrder, &[1, 5], "line 1", &text.replace("x 1 8..9 @10", "x - 8..9 @0"));
+    assert_holds(Causal, text);
+    assert_violates(Causal, Rule::CausalOrder, &[1, 5], "line 1", &text.replace("x 1 8..9 @10", "x - 8..9 @0"));
     // A blind write wipes the causes away with the values.
     let blind = text.replace("b cau incr n 1", "b cau set n 2").replace("x 1 8..9 @10", "x - 8..9 @0");
-    kept(Causal, &blind);
+    assert_holds(Causal, &blind);
 }
 
 #[test]
@@ -215,39 +215,39 @@ fn a_strong_deletion_that_found_nothing_wipes_the_causes_of_the_one_before() {
                 b lin get x - 8..9 @0
                 decided n1.2 @12
                 decided n1.1 @20";
-    kept(Causal, text);
-    kept(Causal, &text.replace("@12 ^14", "@12"));
+    assert_holds(Causal, text);
+    assert_holds(Causal, &text.replace("@12 ^14", "@12"));
     // The deletion's own session had the answer that nothing was there.
-    broken(Causal, Rule::CausalOrder, &[1, 5], "line 1", &text.replace("b lin get x", "c lin get x"));
-    let broken_without =
-        |text: &str| broken(Causal, Rule::CausalOrder, &[1, 5], "in its causal past through line 1", text);
+    assert_violates(Causal, Rule::CausalOrder, &[1, 5], "line 1", &text.replace("b lin get x", "c lin get x"));
+    let assert_still_violates =
+        |text: &str| assert_violates(Causal, Rule::CausalOrder, &[1, 5], "in its causal past through line 1", text);
     // The deletion stood before the first one, or behind what was shown; or it was a read, or found
     // something and was refused.
-    broken_without(&text.replace("@12 ^14", "@10 ^11"));
-    broken_without(&text.replace("@12 ^14", "@17 ^17"));
-    broken_without(&text.replace("lin del! k 4..5 @12 ^14", "lin get k - 4..5 @12 ^14"));
-    broken_without(&text.replace("lin del! k 4..5 @12 ^14", "lin cas! k w>v 4..5 @12 ^14"));
+    assert_still_violates(&text.replace("@12 ^14", "@10 ^11"));
+    assert_still_violates(&text.replace("@12 ^14", "@17 ^17"));
+    assert_still_violates(&text.replace("lin del! k 4..5 @12 ^14", "lin get k - 4..5 @12 ^14"));
+    assert_still_violates(&text.replace("lin del! k 4..5 @12 ^14", "lin cas! k w>v 4..5 @12 ^14"));
 }
 
 #[test]
-fn a_token_that_is_handed_over_carries_the_past() {
+fn an_imported_token_carries_the_causal_past() {
     let text = "a cau set x 1 0..10 @0 ^5 !n1.1
                 b cau get x - 12..13 @0 ^5 <a.10
                 decided n1.1 @10";
-    broken(Causal, Rule::CausalOrder, &[1, 2], "in its causal past through line 1", text);
-    kept(Causal, &text.replace("<a.10", "<a.9"));
+    assert_violates(Causal, Rule::CausalOrder, &[1, 2], "in its causal past through line 1", text);
+    assert_holds(Causal, &text.replace("<a.10", "<a.9"));
 }
 
 #[test]
-fn a_committed_answer_shows_the_value_of_its_version() {
+fn a_committed_reply_shows_the_value_of_its_version() {
     let text = "w seq set x 1 0..1 @10
                 w cau set x 2 2..3 @10 ^10 !n1.1
                 b cau get x 2 4..5 @20 ^20
                 c cau get x 1 4..5 @10 ^20
                 decided n1.1 @20";
-    kept(Causal, text);
-    broken(Causal, Rule::Legality, &[1, 2, 3], "line 3 has an impossible result", &text.replace("x 2 4..5", "x 1 4..5"));
-    broken(
+    assert_holds(Causal, text);
+    assert_violates(Causal, Rule::Legality, &[1, 2, 3], "line 3 has an impossible result", &text.replace("x 2 4..5", "x 1 4..5"));
+    assert_violates(
         Causal,
         Rule::Legality,
         &[1, 2, 3],
@@ -257,57 +257,57 @@ fn a_committed_answer_shows_the_value_of_its_version() {
 }
 
 #[test]
-fn a_tentative_answer_names_the_assignment_that_it_shows() {
+fn a_tentative_reply_lists_the_dot_of_its_assignment() {
     let text = "w cau set x 2 2..3 @0 ^10 !n1.1
                 b cau get x 2 4..5 @0 ^10 ~ !n1.1
                 decided n1.1 @20";
-    kept(Causal, text);
-    broken(
+    assert_holds(Causal, text);
+    assert_violates(
         Causal,
         Rule::Legality,
         &[2],
         "no tentative write of its key produced",
         &text.replace("x 2 4", "x 3 4"),
     );
-    broken(Causal, Rule::Legality, &[2], "of its key", &text.replace("get x", "get y"));
-    broken(Causal, Rule::SeenBeforeBegun, &[1, 2], "before that write began", &text.replace("4..5", "0..1"));
+    assert_violates(Causal, Rule::Legality, &[2], "of its key", &text.replace("get x", "get y"));
+    assert_violates(Causal, Rule::SeenBeforeBegun, &[1, 2], "before that write began", &text.replace("4..5", "0..1"));
     let unnamed = text.replace("~ !n1.1", "~ !n2.7");
-    broken(Causal, Rule::Legality, &[1, 2], "but does not list its dot", &unnamed);
+    assert_violates(Causal, Rule::Legality, &[1, 2], "but does not list its dot", &unnamed);
     // Dots stand for prefixes and come with others. They are left out once a replica has applied
     // their writes.
-    kept(Causal, &text.replace("~ !n1.1", "~ !n1.6 !n2.7"));
-    kept(Causal, &unnamed.replace("@20", "@20 known=5"));
-    broken(Causal, Rule::Legality, &[1, 2], "does not list its dot", &unnamed.replace("@20", "@20 known=6"));
+    assert_holds(Causal, &text.replace("~ !n1.1", "~ !n1.6 !n2.7"));
+    assert_holds(Causal, &unnamed.replace("@20", "@20 known=5"));
+    assert_violates(Causal, Rule::Legality, &[1, 2], "does not list its dot", &unnamed.replace("@20", "@20 known=6"));
 }
 
 #[test]
-fn an_effect_that_was_known_to_be_decided_may_be_left_out_of_the_dots() {
+fn the_dot_of_an_effect_known_to_be_committed_may_be_omitted() {
     let text = "w cau incr x 1 0..1 @0 ^5 !n1.1
                 w cau incr x 1 2..3 @0 ^5 !n2.1
                 w cau get x 2 4..5 @0 ^5 ~ !n2.1
                 decided n1.1 @10 known=5
                 decided n2.1 @20";
-    kept(Causal, text);
-    broken(Causal, Rule::ReadYourWrites, &[1, 3], "instead of version 10", &text.replace("known=5", "known=6"));
+    assert_holds(Causal, text);
+    assert_violates(Causal, Rule::ReadYourWrites, &[1, 3], "instead of version 10", &text.replace("known=5", "known=6"));
 }
 
 #[test]
-fn what_was_decided_is_not_shown_as_tentative() {
+fn a_resolved_write_is_not_shown_as_tentative() {
     let text = "w cau set x 2 2..3 @0 ^10 !n1.1
                 b cau get x 2 4..5 @0 ^19 ~ !n1.1
                 superseded n1.1 @20 by=19";
-    kept(Causal, text);
-    broken(Causal, Rule::DecidedIsShown, &[1, 2], "where the write was superseded", &text.replace("^19", "^20"));
+    assert_holds(Causal, text);
+    assert_violates(Causal, Rule::ResolvedShownAsTentative, &[1, 2], "where the write was superseded", &text.replace("^19", "^20"));
 }
 
 #[test]
-fn the_overlay_hides_what_had_not_seen_a_strong_write() {
+fn the_overlay_hides_a_write_that_had_not_seen_a_strong_write() {
     let text = "v seq set x 1 0..1 @15
                 w cau set x 2 2..3 @0 ^10 !n1.1
                 b cau get x 2 4..5 @0 ^14 ~ !n1.1
                 superseded n1.1 @20 by=15";
-    kept(Causal, text);
-    broken(
+    assert_holds(Causal, text);
+    assert_violates(
         Causal,
         Rule::StrongWins,
         &[2, 3],
@@ -317,15 +317,15 @@ fn the_overlay_hides_what_had_not_seen_a_strong_write() {
 }
 
 #[test]
-fn an_answer_without_version_is_an_error_that_names_the_line() {
+fn a_reply_without_version_is_an_error_that_names_the_line() {
     let text = r#"{"client":"a","session":"a","op":"get","key":"k","invoke":0,"return":9,"status":"ok","level":"causal"}"#;
     let error = check_file(text, Scope::All).unwrap_err().to_string();
     assert!(error.starts_with("line 1: ") && error.contains("needs `version`"), "{error}");
 }
 
 #[test]
-fn operations_without_session_have_no_past_and_the_report_says_so() {
-    let report = judged(&history("- cau get x - 0..1 @0 ^7"), Causal);
+fn the_report_notes_operations_without_a_session() {
+    let report = check_level(&history("- cau get x - 0..1 @0 ^7"), Causal);
     assert_eq!(report.class, Class::Legal);
     assert!(report.to_string().contains("1 of them have no session"), "{report}");
 }
@@ -333,11 +333,11 @@ fn operations_without_session_have_no_past_and_the_report_says_so() {
 // Found by the search by brute force (`brute_force`).
 
 #[test]
-fn a_decided_value_is_not_shown_before_its_write_began() {
+fn a_committed_value_is_not_shown_before_its_write_began() {
     let text = "a seq set x 1 20..30 @10
                 b cau get x 1 31..32 @10 ^10";
-    kept(Causal, text);
-    broken(
+    assert_holds(Causal, text);
+    assert_violates(
         Causal,
         Rule::SeenBeforeBegun,
         &[1, 2],
@@ -347,25 +347,25 @@ fn a_decided_value_is_not_shown_before_its_write_began() {
 }
 
 #[test]
-fn what_a_strong_write_made_and_a_deletion_that_nobody_asked_for_are_never_tentative() {
+fn a_tentative_reply_needs_a_matching_tentative_write() {
     let words = "that no tentative write of its key produced";
     let text = "a seq set x 1 0..1 @10
                 b cau get x 1 4..5 @10 ^10
                 c cau del y 4..5 @0 ^10 !n1.1";
-    kept(Causal, text);
+    assert_holds(Causal, text);
     let line = "b cau get x 1 4..5 @10 ^10";
-    broken(Causal, Rule::Legality, &[2], words, &text.replace(line, "b cau get x 1 4..5 @10 ^10 ~"));
-    broken(Causal, Rule::Legality, &[2], words, &text.replace(line, "b cau get x - 4..5 @10 ^10 ~ !n1.1"));
-    kept(Causal, &text.replace(line, "b cau get y - 6..7 @0 ^10 ~ !n1.1"));
+    assert_violates(Causal, Rule::Legality, &[2], words, &text.replace(line, "b cau get x 1 4..5 @10 ^10 ~"));
+    assert_violates(Causal, Rule::Legality, &[2], words, &text.replace(line, "b cau get x - 4..5 @10 ^10 ~ !n1.1"));
+    assert_holds(Causal, &text.replace(line, "b cau get y - 6..7 @0 ^10 ~ !n1.1"));
 }
 
 #[test]
-fn an_origin_that_was_decided_out_of_its_order_hides_nothing_that_is_demanded() {
+fn an_origins_out_of_order_commits_hide_no_requirement() {
     let text = "a cau set x 1 0..1 @0 ^0 !n1.1
                 b cau set x 2 2..3 @0 ^0 !n1.2
                 a lin set x 3 4..5 @6 <b.3
                 decided n1.1 @4
                 decided n1.2 @5";
-    kept(Causal, text);
-    broken(Causal, Rule::MonotonicWrites, &[1, 3], "version 9 was in its causal past", &text.replace("@4", "@9"));
+    assert_holds(Causal, text);
+    assert_violates(Causal, Rule::MonotonicWrites, &[1, 3], "version 9 was in its causal past", &text.replace("@4", "@9"));
 }

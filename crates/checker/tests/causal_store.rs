@@ -7,7 +7,7 @@
 //! The store models `docs/internals/protocol.md`, *Sessions*, rules 2 to 4, for registers. It has
 //! no effects, no gc floor and no lost disks.
 
-use crate::lines::{judged, text};
+use crate::lines::{check_level, text};
 use crate::register::Random;
 use checker::{
     Class, Commitment, Dot, Ending, Fate, History, Level, OpName, Record, Rule, Scope, SearchLimits, Status,
@@ -19,7 +19,7 @@ const NODES: usize = 3;
 
 /// The protocol rule that is disabled in the store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Off {
+enum DisabledRule {
     Nothing,
     ReadsWaitForTime,
     ReadsWaitForDots,
@@ -46,7 +46,7 @@ struct Tentative {
     time: u64,
     seen: u64,
     dependencies: (u64, BTreeSet<usize>),
-    decided: Option<u64>,
+    committed: Option<u64>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -57,7 +57,7 @@ struct Session {
 }
 
 struct Store {
-    off: Off,
+    off: DisabledRule,
     history: History,
     line: usize,
     now_ns: u64,
@@ -73,7 +73,7 @@ struct Store {
 }
 
 impl Store {
-    fn run(random: &mut Random, off: Off, steps: u64) -> History {
+    fn run(random: &mut Random, off: DisabledRule, steps: u64) -> History {
         let shards = 1 + random.below(2) as usize;
         let mut store = Store {
             off,
@@ -90,8 +90,8 @@ impl Store {
         for _ in 0..steps {
             store.step(random);
         }
-        while let Some(next) = store.undecided().first().copied() {
-            store.decide(next);
+        while let Some(next) = store.unresolved().first().copied() {
+            store.resolve(next);
         }
         for node in 0..NODES {
             for shard in 0..shards {
@@ -115,8 +115,8 @@ impl Store {
         self.history.records.push((self.line, record));
     }
 
-    fn undecided(&self) -> Vec<usize> {
-        (0..self.operations.len()).filter(|at| self.operations[*at].decided.is_none()).collect()
+    fn unresolved(&self) -> Vec<usize> {
+        (0..self.operations.len()).filter(|at| self.operations[*at].committed.is_none()).collect()
     }
 
     fn append(
@@ -147,10 +147,10 @@ impl Store {
         }
     }
 
-    fn decide(&mut self, at: usize) {
+    fn resolve(&mut self, at: usize) {
         let write = self.operations[at].clone();
         // An origin's writes enter the log in their order, and behind all that it held.
-        let earlier = self.undecided().into_iter().filter(|other| {
+        let earlier = self.unresolved().into_iter().filter(|other| {
             let other = &self.operations[*other];
             other.dot.origin == write.dot.origin
                 && other.shard == write.shard
@@ -163,19 +163,19 @@ impl Store {
             .iter()
             .copied()
             .filter(|other| {
-                self.operations[*other].decided.is_none() && self.operations[*other].shard == write.shard
+                self.operations[*other].committed.is_none() && self.operations[*other].shard == write.shard
             })
             .collect();
         if let Some(first) = earlier.into_iter().chain(behind).next() {
-            return self.decide(first);
+            return self.resolve(first);
         }
-        let mut fate = Fate::new(write.dot.clone(), Ending::Decided, None);
+        let mut fate = Fate::new(write.dot.clone(), Ending::Committed, None);
         let off = self.off;
         let time = self.append(write.shard, write.time.max(write.dependencies.0), |time, state| {
             let key = state.entry(write.key.clone()).or_default();
             let newest = (write.time, write.dot.origin.clone());
-            let strong = off != Off::StrongWins && key.strong > write.seen;
-            if strong || (off != Off::NewestWins && key.winner > newest) {
+            let strong = off != DisabledRule::StrongWins && key.strong > write.seen;
+            if strong || (off != DisabledRule::NewestWins && key.winner > newest) {
                 fate.ending = Ending::Superseded;
                 fate.by = Some(if strong { key.strong } else { key.version });
             } else {
@@ -184,7 +184,7 @@ impl Store {
                 *key = Key { value: write.value, version: time, strong: key.strong, winner: newest, dots };
             }
         });
-        self.operations[at].decided = Some(time);
+        self.operations[at].committed = Some(time);
         fate.decided_version = Some(time);
         fate.seen = Some(write.seen);
         fate.time = Some(write.time);
@@ -194,10 +194,10 @@ impl Store {
 
     /// Replaces each dot of a committed write by its time.
     fn fold(&self, session: &mut Session) {
-        let decided: Vec<usize> =
-            session.dots.iter().copied().filter(|at| self.operations[*at].decided.is_some()).collect();
-        for at in decided {
-            session.hlc = session.hlc.max(self.operations[at].decided.unwrap());
+        let committed: Vec<usize> =
+            session.dots.iter().copied().filter(|at| self.operations[*at].committed.is_some()).collect();
+        for at in committed {
+            session.hlc = session.hlc.max(self.operations[at].committed.unwrap());
             session.dots.remove(&at);
         }
     }
@@ -212,7 +212,7 @@ impl Store {
             let hidden = key.strong > write.seen || key.winner > (write.time, write.dot.origin.clone());
             level.is_weak()
                 && write.key == record.key
-                && write.decided.is_none_or(|time| time > *safe)
+                && write.committed.is_none_or(|time| time > *safe)
                 && !hidden
         });
         let shown =
@@ -240,9 +240,9 @@ impl Store {
                 return;
             }
             1 => {
-                let undecided = self.undecided();
-                if !undecided.is_empty() && random.one_in(2) {
-                    self.decide(undecided[random.below(undecided.len() as u64) as usize]);
+                let unresolved = self.unresolved();
+                if !unresolved.is_empty() && random.one_in(2) {
+                    self.resolve(unresolved[random.below(unresolved.len() as u64) as usize]);
                 }
                 return;
             }
@@ -273,19 +273,19 @@ impl Store {
 
         if level == Level::Causal {
             self.fold(&mut session);
-            if self.off != Off::ReadsWaitForTime {
+            if self.off != DisabledRule::ReadsWaitForTime {
                 self.wait(node, shard, session.hlc);
             }
-            if self.off != Off::ReadsWaitForDots {
+            if self.off != DisabledRule::ReadsWaitForDots {
                 for dot in session.dots.clone() {
                     self.hold(node, dot);
                 }
             }
         } else if level == Level::Sequential {
-            let waits = op == OpName::Get || self.off != Off::StrongWritesWaitForDots;
+            let waits = op == OpName::Get || self.off != DisabledRule::StrongWritesWaitForDots;
             for dot in session.dots.clone() {
-                while waits && self.operations[dot].decided.is_none() {
-                    self.decide(dot);
+                while waits && self.operations[dot].committed.is_none() {
+                    self.resolve(dot);
                 }
             }
             self.fold(&mut session);
@@ -348,7 +348,7 @@ impl Store {
                     time: self.clocks[node],
                     seen,
                     dependencies,
-                    decided: None,
+                    committed: None,
                 });
                 self.held[node].insert(place);
                 if level == Level::Causal {
@@ -378,14 +378,14 @@ impl Store {
 }
 
 #[test]
-fn a_store_that_keeps_the_contract_is_never_accused() {
+fn a_correct_store_always_passes() {
     for seed in 0..1_500 {
-        let history = Store::run(&mut Random(seed), Off::Nothing, 70);
+        let history = Store::run(&mut Random(seed), DisabledRule::Nothing, 70);
         for level in [Level::Sequential, Level::Causal, Level::Eventual] {
             if !history.records.iter().any(|(_, record)| record.level.as_deref() == Some(level.as_str())) {
                 continue;
             }
-            let report = judged(&history, level);
+            let report = check_level(&history, level);
             assert_eq!(report.class, Class::Legal, "seed {seed}: {report}\n{}", text(&history));
         }
     }
@@ -406,56 +406,56 @@ fn as_clients_see_it(random: &mut Random, mut history: History) -> History {
 #[track_caller]
 fn is_kept_as_clients_see_it(seed: u64, steps: u64) {
     let random = &mut Random(seed);
-    let history = Store::run(random, Off::Nothing, steps);
+    let history = Store::run(random, DisabledRule::Nothing, steps);
     let history = as_clients_see_it(random, history);
     let report = check_history(&history, Scope::All, SearchLimits::default()).unwrap();
     assert_eq!(report.class(), Class::Legal, "seed {seed}: {report}");
 }
 
 #[test]
-fn what_clients_alone_can_see_of_a_sound_store_is_never_accused() {
+fn a_correct_store_passes_without_fates() {
     (0..1_000).for_each(|seed| is_kept_as_clients_see_it(seed, 70));
 }
 
 /// The search gets through although many writes may have taken effect or not.
 #[test]
-fn thousands_of_writes_that_nobody_knows_the_end_of_are_judged() {
+fn thousands_of_writes_without_fates_are_checked() {
     is_kept_as_clients_see_it(1, 12_000);
 }
 
 #[test]
-fn a_store_that_forgets_a_rule_is_found() {
+fn a_store_with_a_disabled_rule_is_found() {
     let cases = [
-        (Off::ReadsWaitForTime, Level::Causal, Rule::MonotonicReads),
-        (Off::ReadsWaitForDots, Level::Causal, Rule::ReadYourWrites),
-        (Off::ReadsWaitForDots, Level::Causal, Rule::CausalOrder),
-        (Off::StrongWins, Level::Eventual, Rule::StrongWins),
-        (Off::NewestWins, Level::Eventual, Rule::NewestWins),
-        (Off::StrongWritesWaitForDots, Level::Causal, Rule::CausalOrder),
+        (DisabledRule::ReadsWaitForTime, Level::Causal, Rule::MonotonicReads),
+        (DisabledRule::ReadsWaitForDots, Level::Causal, Rule::ReadYourWrites),
+        (DisabledRule::ReadsWaitForDots, Level::Causal, Rule::CausalOrder),
+        (DisabledRule::StrongWins, Level::Eventual, Rule::StrongWins),
+        (DisabledRule::NewestWins, Level::Eventual, Rule::NewestWins),
+        (DisabledRule::StrongWritesWaitForDots, Level::Causal, Rule::CausalOrder),
     ];
     for (off, level, rule) in cases {
         let found = (0..300).any(|seed| {
             let history = Store::run(&mut Random(seed), off, 70);
-            judged(&history, level).violations.iter().any(|violation| violation.rule == rule)
+            check_level(&history, level).violations.iter().any(|violation| violation.rule == rule)
         });
         assert!(found, "{off:?} was never found as {rule:?}");
     }
 }
 
 #[test]
-fn an_answer_that_was_surely_spoilt_is_found() {
+fn a_corrupted_reply_is_found() {
     let mut found: BTreeMap<Rule, u32> = BTreeMap::new();
     for seed in 0..600 {
         let random = &mut Random(seed);
-        let mut history = Store::run(random, Off::Nothing, 70);
+        let mut history = Store::run(random, DisabledRule::Nothing, 70);
         let level = if random.one_in(2) { Level::Causal } else { Level::Eventual };
-        let answers: Vec<usize> = (0..history.records.len())
+        let replies: Vec<usize> = (0..history.records.len())
             .filter(|at| {
                 history.records[*at].1.op == OpName::Get
                     && history.records[*at].1.level.as_deref() == Some(level.as_str())
             })
             .collect();
-        let Some(at) = answers.get(random.below(answers.len().max(1) as u64) as usize) else { continue };
+        let Some(at) = replies.get(random.below(replies.len().max(1) as u64) as usize) else { continue };
         let fates = history.fates.len();
         match random.below(4) {
             0 => history.records[*at].1.value = Some("never written".to_owned()),
@@ -479,7 +479,7 @@ fn an_answer_that_was_surely_spoilt_is_found() {
             }
             _ => continue,
         }
-        let reports = [Level::Causal, Level::Eventual].map(|level| judged(&history, level));
+        let reports = [Level::Causal, Level::Eventual].map(|level| check_level(&history, level));
         let violations: Vec<Rule> =
             reports.iter().flat_map(|report| &report.violations).map(|violation| violation.rule).collect();
         if violations.is_empty() && history.fates.is_empty() {

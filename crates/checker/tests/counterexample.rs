@@ -26,7 +26,7 @@ fn lines_of(example: &Counterexample) -> Vec<usize> {
 }
 
 #[test]
-fn of_a_long_history_only_the_stale_read_and_the_write_that_it_missed_are_left() {
+fn a_long_history_shrinks_to_the_stale_read_and_its_writes() {
     let mut long = String::new();
     for n in 0..150 {
         long += &format!("- lin set k v{n} {}..{} @{}\n", 100 * n, 100 * n + 50, n + 1);
@@ -72,7 +72,7 @@ fn a_wrong_value_is_shown_with_the_write_of_its_version() {
 }
 
 #[test]
-fn without_versions_no_write_goes_that_could_explain_an_answer() {
+fn without_versions_every_write_that_could_explain_a_reply_is_kept() {
     let example = one(
         "a lin set k 1 0..10
          a lin get k 1 11..12
@@ -113,13 +113,13 @@ fn causal_order_between_sessions_keeps_the_session_in_between() {
 }
 
 #[test]
-fn a_search_that_is_cut_short_says_so() {
+fn a_search_that_hits_its_limit_reports_that() {
     let mut long = String::new();
     for n in 0..60 {
         long += &format!("-{n} lin incr k 1={} {}..{} @{}\n", n + 1, 100 * n, 100 * n + 50, n + 1);
     }
     long += "-late lin get k 30 20000..20050 @30";
-    let limits = ShrinkLimits { judgements: 9, ..ShrinkLimits::default() };
+    let limits = ShrinkLimits { checks: 9, ..ShrinkLimits::default() };
     let example = &found(&history(&long), Scope::All, limits)[0];
     assert!(!example.complete);
     assert!(example.to_string().contains("a smaller counterexample may exist"), "{example}");

@@ -12,17 +12,17 @@ fn records(seed: u64, operations: u64, texts: u64, mix: &'static [OpName]) -> Ve
 }
 
 #[track_caller]
-fn is_decided(seed: u64, records: &[(usize, Record)]) {
+fn assert_legal(seed: u64, records: &[(usize, Record)]) {
     let report = check_records(records, Level::Linearizable, SearchLimits::default()).unwrap();
     assert_eq!(report.class(), Class::Legal, "seed {seed}: {report}");
 }
 
 #[test]
-fn a_key_with_hundreds_of_unknown_outcomes_is_decided() {
+fn a_key_with_hundreds_of_unknown_outcomes_gets_a_verdict() {
     for (seed, operations, texts, mix) in
         [(1, 3_000, 0, TEXTS), (2, 3_000, 5, TEXTS), (3, 3_000, 50, TEXTS), (4, 300, 0, EVERYTHING)]
     {
-        is_decided(seed, &records(seed, operations, texts, mix));
+        assert_legal(seed, &records(seed, operations, texts, mix));
     }
 }
 
@@ -31,6 +31,6 @@ fn without_versions_the_search_decides_alone() {
     for (seed, texts) in [(1, 0), (2, 5), (3, 50)] {
         let mut records = records(seed, 1_000, texts, TEXTS);
         records.iter_mut().for_each(|(_, record)| record.version = None);
-        is_decided(seed, &records);
+        assert_legal(seed, &records);
     }
 }

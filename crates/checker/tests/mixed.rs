@@ -51,7 +51,7 @@ fn a_tentative_write_may_take_effect_at_any_time_after_it_began_and_once() {
 }
 
 #[test]
-fn answers_of_tentative_writes_prove_nothing_about_decided_state() {
+fn replies_to_tentative_writes_do_not_constrain_committed_state() {
     is(
         Class::Legal,
         "a cau incr x 5=5 0..1 @0 !n1.1
@@ -65,7 +65,7 @@ fn answers_of_tentative_writes_prove_nothing_about_decided_state() {
 }
 
 #[test]
-fn sessions_that_hop_between_nodes_and_levels_are_judged_at_every_level_that_they_use() {
+fn a_session_that_mixes_levels_is_checked_at_each_of_them() {
     let text = "a lin set x 1 0..1 @10 ^10 %n1
                 a seq get x 1 2..3 @10 ^10 %n2
                 a cau set y 1 4..5 @0 ^10 !n3.1 %n3
@@ -92,7 +92,7 @@ fn sessions_that_hop_between_nodes_and_levels_are_judged_at_every_level_that_the
 }
 
 #[test]
-fn what_a_client_can_record_of_a_tentative_write_is_enough_to_be_judged() {
+fn a_tentative_write_can_be_checked_from_client_records_alone() {
     // The node has learned that the write is resolved, and its replica has not applied it yet. So
     // it shows the write as tentative and does not name it.
     let text = "a cau set color red 10..20 @0 ^3 ~ !n2.9
@@ -103,7 +103,7 @@ fn what_a_client_can_record_of_a_tentative_write_is_enough_to_be_judged() {
     assert!(report.to_string().contains("eventual: not checked"), "{report}");
     assert_eq!(all(&text.replace("get color red", "get color blue")).class(), Class::Violation);
     // If a history has fates, they have the time at which a replica had first applied the write.
-    let decided = |known: &str| format!("{text}\n decided n2.9 @50 seen=3 time=4 known={known}");
-    assert_eq!(all(&decided("25")).class(), Class::Legal);
-    assert_eq!(all(&decided("45")).class(), Class::Violation);
+    let committed = |known: &str| format!("{text}\n decided n2.9 @50 seen=3 time=4 known={known}");
+    assert_eq!(all(&committed("25")).class(), Class::Legal);
+    assert_eq!(all(&committed("45")).class(), Class::Violation);
 }

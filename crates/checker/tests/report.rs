@@ -38,7 +38,7 @@ fn a_violation_names_the_key_the_lines_and_the_rule() {
 }
 
 #[test]
-fn wrong_versions_of_right_values_are_told_apart() {
+fn wrong_versions_are_distinguished_from_wrong_values() {
     let text =
         GOOD.replace(r#""return":40,"status":"ok","version":5"#, r#""return":40,"status":"ok","version":6"#);
     let report = check_file(&text, Level::Linearizable).unwrap();
@@ -47,7 +47,7 @@ fn wrong_versions_of_right_values_are_told_apart() {
 }
 
 #[test]
-fn a_key_without_versions_is_judged_by_search_and_the_report_says_so() {
+fn the_report_notes_a_key_that_was_checked_only_by_search() {
     let text = GOOD.replace(r#","version":5"#, "");
     let report = check_file(&text, Level::Linearizable).unwrap();
     assert_eq!(report.class(), Class::Legal);
@@ -66,7 +66,7 @@ fn a_key_without_versions_is_judged_by_search_and_the_report_says_so() {
 }
 
 #[test]
-fn levels_that_do_not_exist_and_empty_histories_are_refused_with_a_sentence() {
+fn unknown_levels_and_empty_histories_are_rejected() {
     assert!("strong".parse::<Scope>().unwrap_err().contains("unknown level \"strong\""));
     let text = GOOD.replace(r#""level":"linearizable""#, r#""level":"quorum""#);
     let error = check_file(&text, Scope::All).unwrap_err().to_string();

@@ -5,8 +5,8 @@
 //! * `op!` changed nothing, `op?` has an unknown outcome, `op#` certainly failed.
 
 use checker::{
-    Judgement, OpName, Operation, Record, Rule, SearchLimits, Status, judge_by_search,
-    judge_by_search_of_values, judge_by_version,
+    Verdict, OpName, Operation, Record, Rule, SearchLimits, Status, check_by_search,
+    check_by_search_of_values, check_by_version,
 };
 
 fn record(line: &str) -> Record {
@@ -57,8 +57,8 @@ fn operations(text: &str) -> Vec<Operation> {
 #[track_caller]
 fn legal(text: &str) {
     let operations = operations(text);
-    assert_eq!(judge_by_version(&operations), Judgement::Legal);
-    assert_eq!(judge_by_search(&operations, SearchLimits::default()), Judgement::Legal);
+    assert_eq!(check_by_version(&operations), Verdict::Legal);
+    assert_eq!(check_by_search(&operations, SearchLimits::default()), Verdict::Legal);
 }
 
 /// Both judges object: judge A with this rule, these lines, and an explanation that contains this
@@ -66,12 +66,12 @@ fn legal(text: &str) {
 #[track_caller]
 fn wrong(rule: Rule, lines: &[usize], words: &str, text: &str) {
     let operations = operations(text);
-    let judgement = judge_by_version(&operations);
-    let violation = judgement.violation().unwrap_or_else(|| panic!("{judgement:?}"));
+    let verdict = check_by_version(&operations);
+    let violation = verdict.violation().unwrap_or_else(|| panic!("{verdict:?}"));
     assert_eq!(violation.rule, rule, "{violation}");
     assert_eq!(violation.operations.iter().map(|op| op.line).collect::<Vec<_>>(), lines, "{violation}");
     assert!(violation.explanation.contains(words), "{violation}");
-    let by_search = judge_by_search(&operations, SearchLimits::default());
+    let by_search = check_by_search(&operations, SearchLimits::default());
     assert!(by_search.violation().is_some(), "{by_search:?}");
 }
 
@@ -188,7 +188,7 @@ fn versions_that_deny_real_time_are_found_even_where_the_values_can_be_ordered()
     let text = "a set x 0..1 @20
                 b set y 2..3 @10";
     wrong(Rule::RealTime, &[1, 2], "order it after that line", text);
-    assert_eq!(judge_by_search_of_values(&operations(text), SearchLimits::default()), Judgement::Legal);
+    assert_eq!(check_by_search_of_values(&operations(text), SearchLimits::default()), Verdict::Legal);
 }
 
 #[test]
@@ -215,7 +215,7 @@ fn two_compare_and_swaps_from_one_value_cannot_both_take_effect() {
 }
 
 #[test]
-fn a_refusal_of_a_cas_that_would_have_fit_is_found() {
+fn a_failed_cas_that_should_have_succeeded_is_found() {
     wrong(
         Rule::Legality,
         &[1, 2],
@@ -232,7 +232,7 @@ fn a_refusal_of_a_cas_that_would_have_fit_is_found() {
 }
 
 #[test]
-fn a_refused_cas_on_an_absent_key_reports_the_slots_newest_deletion() {
+fn a_failed_cas_on_an_absent_key_reports_the_slots_newest_deletion() {
     legal(
         "a set x 0..1 @10
          a del - 2..3 @20
@@ -243,7 +243,7 @@ fn a_refused_cas_on_an_absent_key_reports_the_slots_newest_deletion() {
 }
 
 #[test]
-fn answers_about_an_absent_key_have_no_order_among_themselves() {
+fn replies_about_an_absent_key_may_be_in_any_order() {
     legal(
         "a get - 0..1 @80
          b get - 2..3 @50
@@ -253,7 +253,7 @@ fn answers_about_an_absent_key_have_no_order_among_themselves() {
 }
 
 #[test]
-fn an_absent_answer_before_a_deletion_and_one_behind_the_next_write_are_found() {
+fn a_key_that_is_absent_before_its_deletion_is_found() {
     wrong(
         Rule::Legality,
         &[1, 3],
@@ -283,7 +283,7 @@ fn an_increment_that_was_lost_or_applied_twice_is_found() {
 }
 
 #[test]
-fn an_append_that_answers_the_wrong_length_is_found() {
+fn an_append_that_returns_the_wrong_length_is_found() {
     wrong(
         Rule::Legality,
         &[1, 2],
@@ -356,7 +356,7 @@ fn a_value_of_a_write_that_certainly_failed_is_found() {
 }
 
 #[test]
-fn unknown_operations_explain_later_answers_that_rest_on_them() {
+fn unknown_operations_explain_later_replies_that_depend_on_them() {
     legal(
         "a incr 5=5 0..1 @10
          b incr? 2 2..
@@ -411,8 +411,8 @@ fn deletions_of_unknown_writes(deletions: u64) -> Vec<Operation> {
 
 #[test]
 fn too_many_explanations_may_prove_a_history_legal_but_never_wrong() {
-    assert_eq!(judge_by_version(&deletions_of_unknown_writes(12)), Judgement::Legal);
-    let Judgement::Undecided(reason) = judge_by_version(&deletions_of_unknown_writes(13)) else { panic!() };
+    assert_eq!(check_by_version(&deletions_of_unknown_writes(12)), Verdict::Legal);
+    let Verdict::Undecided(reason) = check_by_version(&deletions_of_unknown_writes(13)) else { panic!() };
     assert!(reason.contains("too many ways"), "{reason}");
 }
 
@@ -430,7 +430,7 @@ fn unknown_operations_need_versions_of_their_own() {
 }
 
 #[test]
-fn an_unknown_operation_that_was_seen_binds_what_follows() {
+fn an_observed_unknown_operation_constrains_later_reads() {
     wrong(
         Rule::RealTime,
         &[3, 4],
@@ -443,19 +443,19 @@ fn an_unknown_operation_that_was_seen_binds_what_follows() {
 }
 
 #[test]
-fn an_answer_without_version_is_left_to_the_search() {
+fn a_reply_without_version_is_left_to_the_search() {
     let operations = operations(
         "a set x 0..1
          b get y 2..3",
     );
-    let Judgement::Undecided(reason) = judge_by_version(&operations) else { panic!() };
+    let Verdict::Undecided(reason) = check_by_version(&operations) else { panic!() };
     assert!(reason.contains("line 1 is ok but has no `version`"), "{reason}");
-    let by_search = judge_by_search(&operations, SearchLimits::default());
+    let by_search = check_by_search(&operations, SearchLimits::default());
     assert_eq!(by_search.violation().unwrap().rule, Rule::NoLegalOrder);
 }
 
 #[test]
-fn the_search_shows_only_the_beginning_that_is_wrong() {
+fn the_search_reports_only_the_illegal_prefix() {
     let mut text = String::new();
     for number in 0..200 {
         let at = number * 10;
@@ -464,8 +464,8 @@ fn the_search_shows_only_the_beginning_that_is_wrong() {
             text += &format!("c get 98 {}..{}\n", at + 4, at + 5);
         }
     }
-    let judgement = judge_by_search(&operations(&text), SearchLimits::default());
-    let violation = judgement.violation().unwrap();
+    let verdict = check_by_search(&operations(&text), SearchLimits::default());
+    let violation = verdict.violation().unwrap();
     assert!(violation.operations.len() <= 12, "{violation}");
     assert_eq!(violation.operations.last().unwrap().line, 203, "{violation}");
 }
@@ -479,11 +479,11 @@ fn a_search_that_would_take_too_long_is_undecided_and_never_legal() {
     text += "c get nothing 2000..2001\n";
     let operations = operations(&text);
     let tight = SearchLimits { steps: 20_000, ..SearchLimits::default() };
-    let Judgement::Undecided(reason) = judge_by_search(&operations, tight) else { panic!() };
+    let Verdict::Undecided(reason) = check_by_search(&operations, tight) else { panic!() };
     assert!(reason.contains("too large to search: 81 operations, 20000 steps"), "{reason}");
     let few = SearchLimits { operations: 80, ..SearchLimits::default() };
-    let Judgement::Undecided(reason) = judge_by_search(&operations, few) else { panic!() };
+    let Verdict::Undecided(reason) = check_by_search(&operations, few) else { panic!() };
     assert!(reason.contains("81 operations of one key, limit 80"), "{reason}");
     let no_memory = SearchLimits { cache_bytes: 1_000, ..SearchLimits::default() };
-    assert!(matches!(judge_by_search(&operations, no_memory), Judgement::Undecided(_)));
+    assert!(matches!(check_by_search(&operations, no_memory), Verdict::Undecided(_)));
 }

@@ -1,12 +1,12 @@
 //! Hand-made histories for the judge of `sequential`, one rule each, in the language of `lines`.
 
-use crate::lines::{broken, history, judged, kept};
+use crate::lines::{assert_violates, history, check_level, assert_holds};
 use checker::Level::Sequential;
 use checker::{Class, Rule, Scope, check_file};
 
 #[test]
 fn reads_may_be_old_as_long_as_each_session_goes_forward() {
-    kept(
+    assert_holds(
         Sequential,
         "a seq set x 1 0..1 @10
          a lin set y 1 2..3 @20
@@ -27,8 +27,8 @@ fn the_order_is_one_for_all_shards() {
                 c seq get y - 12..13 @0 ^10
                 d seq get y 1 10..11 @20 ^20
                 d seq get x - 12..13 @0 ^20";
-    broken(Sequential, Rule::OneOrder, &[1, 6], "reads as of 20, but shows version 0 of the key", text);
-    kept(Sequential, &text.replace("^20\n                d seq get x - 12..13 @0 ^20", "^20"));
+    assert_violates(Sequential, Rule::OneOrder, &[1, 6], "reads as of 20, but shows version 0 of the key", text);
+    assert_holds(Sequential, &text.replace("^20\n                d seq get x - 12..13 @0 ^20", "^20"));
 }
 
 #[test]
@@ -36,8 +36,8 @@ fn a_read_shows_the_newest_write_up_to_its_time() {
     let text = "a seq set x 1 0..1 @10
                 b seq set x 2 2..3 @20
                 c seq get x 1 4..5 @10 ^19";
-    kept(Sequential, text);
-    broken(
+    assert_holds(Sequential, text);
+    assert_violates(
         Sequential,
         Rule::OneOrder,
         &[2, 3],
@@ -47,13 +47,13 @@ fn a_read_shows_the_newest_write_up_to_its_time() {
 }
 
 #[test]
-fn what_a_read_showed_is_there_for_every_later_time_even_if_its_writer_is_unknown() {
+fn an_observed_unknown_write_is_visible_at_every_later_time() {
     let text = "a seq set x 1 0..1 @10
                 b seq set? x 2 2..
                 c seq get x 2 4..5 @20 ^20
                 d seq get x 1 6..7 @10 ^19";
-    kept(Sequential, text);
-    broken(Sequential, Rule::OneOrder, &[3, 4], "line 4 reads as of 20", &text.replace("^19", "^20"));
+    assert_holds(Sequential, text);
+    assert_violates(Sequential, Rule::OneOrder, &[3, 4], "line 4 reads as of 20", &text.replace("^19", "^20"));
 }
 
 #[test]
@@ -61,55 +61,55 @@ fn a_read_returns_the_value_of_the_write_whose_version_it_reports() {
     let text = "a seq set x 1 0..1 @10
                 b seq set x 2 2..3 @20
                 c seq get x 2 4..5 @20 ^20";
-    kept(Sequential, text);
-    broken(Sequential, Rule::Legality, &[1, 2, 3], "line 3 has an impossible result", &text.replace("x 2 4", "x 1 4"));
+    assert_holds(Sequential, text);
+    assert_violates(Sequential, Rule::Legality, &[1, 2, 3], "line 3 has an impossible result", &text.replace("x 2 4", "x 1 4"));
 }
 
 #[test]
-fn a_version_that_nobody_wrote_is_found() {
+fn a_version_that_was_never_written_is_found() {
     let text = "a seq set x 1 0..1 @10
                 c seq get x 1 4..5 @11 ^11";
-    broken(Sequential, Rule::Legality, &[1, 2], "no acknowledged write created this version", text);
+    assert_violates(Sequential, Rule::Legality, &[1, 2], "no acknowledged write created this version", text);
 }
 
 #[test]
-fn an_answer_is_not_newer_than_the_time_it_is_true_for() {
+fn a_reply_is_not_newer_than_its_as_of() {
     let text = "a seq set x 1 0..1 @10
                 c seq get x 1 4..5 @10 ^9";
-    broken(Sequential, Rule::Certificate, &[2], "version 10 as of 9", text);
+    assert_violates(Sequential, Rule::Certificate, &[2], "version 10 as of 9", text);
 }
 
 #[test]
 fn a_sessions_reads_do_not_go_back_but_may_share_a_time() {
     let text = "a seq get x - 0..1 @0 ^7
                 a seq get y - 2..3 @0 ^7";
-    kept(Sequential, text);
-    broken(
+    assert_holds(Sequential, text);
+    assert_violates(
         Sequential,
         Rule::SessionOrder,
         &[1, 2],
         "session a: line 2 reads as of 6 after line 1 reads as of 7",
         &text.replace("2..3 @0 ^7", "2..3 @0 ^6"),
     );
-    kept(Sequential, &text.replace("a seq get y - 2..3 @0 ^7", "b seq get y - 2..3 @0 ^6"));
-    kept(Sequential, &text.replace("a seq get y - 2..3 @0 ^7", "a seq get y - 0..3 @0 ^6"));
+    assert_holds(Sequential, &text.replace("a seq get y - 2..3 @0 ^7", "b seq get y - 2..3 @0 ^6"));
+    assert_holds(Sequential, &text.replace("a seq get y - 2..3 @0 ^7", "a seq get y - 0..3 @0 ^6"));
 }
 
 #[test]
 fn a_sessions_writes_grow_strictly_across_shards() {
     let text = "a seq set x 1 0..1 @7
                 a lin set y 1 1..3 @8";
-    kept(Sequential, text);
+    assert_holds(Sequential, text);
     for version in ["@7", "@6"] {
         let text = text.replace("@8", version);
-        broken(Sequential, Rule::SessionOrder, &[1, 2], "wrote version", &text);
+        assert_violates(Sequential, Rule::SessionOrder, &[1, 2], "wrote version", &text);
     }
-    kept(Sequential, &text.replace("@8", "@7").replace("a lin", "b lin"));
+    assert_holds(Sequential, &text.replace("@8", "@7").replace("a lin", "b lin"));
 }
 
 #[test]
-fn a_sessions_write_stands_behind_what_it_read_and_its_read_behind_what_it_wrote() {
-    broken(
+fn a_sessions_reads_and_writes_keep_their_order() {
+    assert_violates(
         Sequential,
         Rule::SessionOrder,
         &[1, 2],
@@ -118,12 +118,12 @@ fn a_sessions_write_stands_behind_what_it_read_and_its_read_behind_what_it_wrote
         a seq get x - 0..1 @0 ^7
         a seq set y 1 2..3 @7",
     );
-    kept(
+    assert_holds(
         Sequential,
         "a seq set y 1 0..1 @7
                       a seq get x - 2..3 @0 ^7",
     );
-    broken(
+    assert_violates(
         Sequential,
         Rule::SessionOrder,
         &[1, 2],
@@ -135,20 +135,20 @@ fn a_sessions_write_stands_behind_what_it_read_and_its_read_behind_what_it_wrote
 }
 
 #[test]
-fn a_token_that_was_handed_over_carries_the_order_with_it() {
+fn an_imported_token_carries_the_session_order() {
     let text = "a seq set x 1 0..10 @7
                 b seq get x - 12..13 @0 ^6 <a.10";
-    broken(Sequential, Rule::SessionOrder, &[1, 2], "session b: line 2 reads as of 6", text);
-    kept(Sequential, &text.replace("<a.10", "<a.9"));
+    assert_violates(Sequential, Rule::SessionOrder, &[1, 2], "session b: line 2 reads as of 6", text);
+    assert_holds(Sequential, &text.replace("<a.10", "<a.9"));
 }
 
 #[test]
-fn an_unknown_write_stands_behind_what_its_session_did_before_it() {
+fn an_unknown_write_follows_its_sessions_earlier_operations() {
     let text = "a seq set y 1 0..1 @10
                 a seq set? x 1 2..
                 b seq get x 1 4..5 @11 ^11";
-    kept(Sequential, text);
-    broken(
+    assert_holds(Sequential, text);
+    assert_violates(
         Sequential,
         Rule::Legality,
         &[2, 3],
@@ -157,7 +157,7 @@ fn an_unknown_write_stands_behind_what_its_session_did_before_it() {
     );
     // Nothing has to be ordered after it. It may have taken effect after its session's next
     // operation.
-    kept(Sequential, &format!("{text}\n a seq set y 2 8..9 @11"));
+    assert_holds(Sequential, &format!("{text}\n a seq set y 2 8..9 @11"));
 }
 
 #[test]
@@ -166,27 +166,27 @@ fn an_unknown_write_takes_effect_once() {
                 b seq get x 1 4..5 @5 ^5
                 b seq del x 6..7 @6
                 b seq get x 1 8..9 @7 ^7";
-    broken(Sequential, Rule::Legality, &[1, 3, 4], "line 4 has an impossible result", text);
-    kept(Sequential, &format!("{text}\n c seq set? x 1 0.."));
+    assert_violates(Sequential, Rule::Legality, &[1, 3, 4], "line 4 has an impossible result", text);
+    assert_holds(Sequential, &format!("{text}\n c seq set? x 1 0.."));
 }
 
 #[test]
 fn a_write_that_certainly_failed_is_never_seen() {
     let text = "a seq set# x 1 0..1
                 b seq get x 1 4..5 @5 ^5";
-    broken(Sequential, Rule::Legality, &[2], "no acknowledged write created this version", text);
+    assert_violates(Sequential, Rule::Legality, &[2], "no acknowledged write created this version", text);
 }
 
 #[test]
-fn equal_timestamps_of_two_shards_are_one_order_with_reads_behind() {
-    kept(
+fn at_equal_timestamps_reads_follow_the_writes_of_all_shards() {
+    assert_holds(
         Sequential,
         "a seq set x 1 0..1 @7
          b seq set y 1 0..1 @7
          c seq get x 1 4..5 @7 ^7
          c seq get y 1 6..7 @7 ^7",
     );
-    broken(
+    assert_violates(
         Sequential,
         Rule::OneOrder,
         &[2, 4],
@@ -201,7 +201,7 @@ fn equal_timestamps_of_two_shards_are_one_order_with_reads_behind() {
 
 #[test]
 fn two_writes_of_a_key_do_not_share_a_version() {
-    broken(
+    assert_violates(
         Sequential,
         Rule::VersionsAreUnique,
         &[1, 2],
@@ -213,33 +213,33 @@ fn two_writes_of_a_key_do_not_share_a_version() {
 }
 
 #[test]
-fn a_write_that_answers_stands_where_its_answer_is_true() {
+fn the_result_of_a_write_must_match_its_position() {
     let text = "a seq set x 1 0..1 @10
                 b seq cas x 1>2 2..3 @20
                 c seq incr x 5=7 4..5 @30
                 d seq cas! x 9>0 6..7 @30 ^30
                 d seq del! y 8..9 @12 ^30";
-    kept(Sequential, text);
-    broken(
+    assert_holds(Sequential, text);
+    assert_violates(
         Sequential,
         Rule::Legality,
         &[1, 2],
         "line 2 has an impossible result",
         &text.replace("1>2", "3>2"),
     );
-    broken(
+    assert_violates(
         Sequential,
         Rule::Legality,
         &[2, 3],
         "line 3 has an impossible result",
         &text.replace("5=7", "5=8"),
     );
-    broken(Sequential, Rule::Legality, &[2, 3, 4], "line 4 has an impossible result", &text.replace("9>0", "7>0"));
+    assert_violates(Sequential, Rule::Legality, &[2, 3, 4], "line 4 has an impossible result", &text.replace("9>0", "7>0"));
 }
 
 #[test]
-fn linearizable_reads_stand_outside() {
-    kept(
+fn linearizable_reads_are_excluded() {
+    assert_holds(
         Sequential,
         "a seq set y 1 0..9 @20
          b lin get y 1 1..2 @20 ^20
@@ -249,13 +249,13 @@ fn linearizable_reads_stand_outside() {
 }
 
 #[test]
-fn tentative_writes_stand_where_they_were_decided_which_no_session_binds() {
+fn tentative_writes_are_ordered_where_they_committed() {
     let text = "a seq set x 1 0..1 @50
                 a cau set y 1 2..3 @0 !n1.1
                 b seq get y 1 4..5 @40 ^45
                 decided n1.1 @40";
-    kept(Sequential, text);
-    broken(
+    assert_holds(Sequential, text);
+    assert_violates(
         Sequential,
         Rule::OneOrder,
         &[2, 3],
@@ -263,16 +263,16 @@ fn tentative_writes_stand_where_they_were_decided_which_no_session_binds() {
         &text.replace("n1.1 @40", "n1.1 @44").replace("1 4..5 @40", "- 4..5 @0"),
     );
     // Without a fate it may be the write that was seen; if it was superseded, it may not.
-    kept(Sequential, &text.replace("decided n1.1 @40", ""));
+    assert_holds(Sequential, &text.replace("decided n1.1 @40", ""));
     let superseded = text.replace("decided", "superseded");
-    broken(Sequential, Rule::Legality, &[3], "no acknowledged write created this version", &superseded);
+    assert_violates(Sequential, Rule::Legality, &[3], "no acknowledged write created this version", &superseded);
     // The log may commit a deletion at a weak level although the key is absent.
-    kept(Sequential, &text.replace("set y 1", "del y").replace("1 4..5", "- 4..5"));
+    assert_holds(Sequential, &text.replace("set y 1", "del y").replace("1 4..5", "- 4..5"));
 }
 
 #[test]
 fn nothing_is_seen_before_it_began() {
-    broken(
+    assert_violates(
         Sequential,
         Rule::SeenBeforeBegun,
         &[1, 2],
@@ -284,8 +284,8 @@ fn nothing_is_seen_before_it_began() {
 }
 
 #[test]
-fn operations_without_session_are_judged_by_values_and_the_report_says_so() {
-    let report = judged(&history("- seq get x - 0..1 @0 ^7\n - seq get x - 2..3 @0 ^6"), Sequential);
+fn operations_without_a_session_are_checked_by_value() {
+    let report = check_level(&history("- seq get x - 0..1 @0 ^7\n - seq get x - 2..3 @0 ^6"), Sequential);
     assert_eq!(report.class, Class::Legal);
     assert!(report.to_string().contains("2 of them have no session"), "{report}");
 }
@@ -314,8 +314,8 @@ fn an_unknown_write_is_not_seen_before_it_began_either() {
     let text = "a seq set x 1 9..9 @10
                 a seq set? x 2 20..
                 b seq get x 2 30..31 @20 ^20";
-    kept(Sequential, text);
-    broken(
+    assert_holds(Sequential, text);
+    assert_violates(
         Sequential,
         Rule::SeenBeforeBegun,
         &[2, 3],
@@ -323,7 +323,7 @@ fn an_unknown_write_is_not_seen_before_it_began_either() {
         &text.replace("30..31", "10..11"),
     );
     // Another write may have made it.
-    kept(Sequential, &format!("{}\nc lin set? x 2 5..", text.replace("30..31", "10..11")));
+    assert_holds(Sequential, &format!("{}\nc lin set? x 2 5..", text.replace("30..31", "10..11")));
 }
 
 #[test]
@@ -331,6 +331,6 @@ fn an_eventual_operation_touches_no_session_so_it_brings_no_token() {
     let text = "a seq set x 1 0..1 @10
                 b cau get x 1 2..3 @10 ^10 <a.1
                 b seq get x - 4..5 @0 ^9";
-    broken(Sequential, Rule::SessionOrder, &[1, 3], "reads as of 9 after line 1 wrote version 10", text);
-    kept(Sequential, &text.replace("b cau", "b eve"));
+    assert_violates(Sequential, Rule::SessionOrder, &[1, 3], "reads as of 9 after line 1 wrote version 10", text);
+    assert_holds(Sequential, &text.replace("b cau", "b eve"));
 }

@@ -4,13 +4,13 @@
 //! spoilt.
 
 use crate::cluster::Cluster;
-use crate::lines::{judged, text};
+use crate::lines::{check_level, text};
 use crate::register::Random;
 use checker::{Class, History, Level, OpName, Record, Rule, SearchLimits, Status, check_history};
 use std::collections::BTreeMap;
 
 /// A place in the order: the timestamp, and whether it is a read, which stands behind the writes.
-type Place = (u64, bool);
+type Position = (u64, bool);
 
 /// An operation that the search places.
 struct Item<'a> {
@@ -18,7 +18,7 @@ struct Item<'a> {
     weak: bool,
     open: bool,
     /// `None`: a write of unknown outcome. The search may put it anywhere or nowhere.
-    place: Option<Place>,
+    place: Option<Position>,
 }
 
 fn writes(record: &Record) -> bool {
@@ -44,7 +44,7 @@ fn brute_force(history: &History) -> bool {
             (_, true) if record.op == OpName::Get => continue,
             (_, true) => match record.dots.first().and_then(|dot| fates.get(dot)) {
                 None => None,
-                Some(fate) if fate.ending == checker::Ending::Decided => {
+                Some(fate) if fate.ending == checker::Ending::Committed => {
                     Some((fate.decided_version.unwrap(), false))
                 }
                 Some(_) => continue,
@@ -183,8 +183,8 @@ fn step(items: &[&Item<'_>], item: &Item<'_>, (value, version): &Key) -> Option<
     Some((after, time))
 }
 
-const GATE: std::ops::Range<u64> = 0..6_000;
-const SOAK: std::ops::Range<u64> = 6_000..400_000;
+const CI_SEEDS: std::ops::Range<u64> = 0..6_000;
+const SOAK_SEEDS: std::ops::Range<u64> = 6_000..400_000;
 
 /// Spreads the timestamps. The search finds that nothing fits between two neighbouring ones. The
 /// judge counts only what fits between two versions of a key, so there it is more lenient. Real
@@ -206,7 +206,7 @@ fn agree(seeds: std::ops::Range<u64>) {
         let mut random = Random(seed);
         let mut history = Cluster::small(&mut random).history;
         for _ in 0..random.below(7) {
-            crate::cluster::spoil(&mut random, &mut history);
+            crate::cluster::corrupt(&mut random, &mut history);
         }
         make_room(&mut history);
         // The judge refuses a history that has nothing for it.
@@ -227,16 +227,16 @@ fn agree(seeds: std::ops::Range<u64>) {
 }
 
 #[test]
-fn the_judge_agrees_with_a_search_of_all_orders() {
-    agree(GATE);
+fn the_checker_agrees_with_a_search_of_all_orders() {
+    agree(CI_SEEDS);
 }
 
 #[test]
-fn a_store_that_keeps_the_promise_is_never_accused() {
+fn a_correct_store_always_passes() {
     for seed in 0..600 {
         let mut random = Random(seed);
         let history = Cluster::run(&mut random, 120).history;
-        let report = judged(&history, Level::Sequential);
+        let report = check_level(&history, Level::Sequential);
         assert_eq!(report.class, Class::Legal, "seed {seed}: {report}\n{}", text(&history));
     }
 }
@@ -289,13 +289,13 @@ fn surely_wrong(random: &mut Random, history: &mut History) -> Option<&'static [
 }
 
 #[test]
-fn an_answer_that_was_surely_spoilt_is_found() {
+fn a_corrupted_reply_is_found() {
     let mut found: BTreeMap<Rule, u32> = BTreeMap::new();
     for seed in 0..1_500 {
         let mut random = Random(seed);
         let mut history = Cluster::run(&mut random, 60).history;
         let Some(rules) = surely_wrong(&mut random, &mut history) else { continue };
-        let report = judged(&history, Level::Sequential);
+        let report = check_level(&history, Level::Sequential);
         assert_eq!(report.class, Class::Violation, "seed {seed}: {report}\n{}", text(&history));
         let rule = report.violations[0].rule;
         assert!(rules.contains(&rule), "seed {seed}: {report}");
@@ -306,6 +306,6 @@ fn an_answer_that_was_surely_spoilt_is_found() {
 
 #[test]
 #[ignore = "soak: slow"]
-fn the_judge_agrees_with_a_search_of_all_orders_at_length() {
-    agree(SOAK);
+fn the_checker_agrees_with_a_search_on_many_more_histories() {
+    agree(SOAK_SEEDS);
 }

@@ -5,9 +5,9 @@
 //! limits. Real time never affects a run.
 
 use sim::runner::arguments::Invocation;
-use sim::runner::batch::{Sum, run_seeds};
+use sim::runner::batch::{Summary, run_seeds};
 use sim::params::overrides::Overrides;
-use sim::runner::{Ended, Options, run_changed};
+use sim::runner::{RunResult, Options, run_with_overrides};
 use sim::world::schedule::SECOND;
 use sim::runner::shrink::shrink;
 use sim::runner::verdict::Class;
@@ -23,15 +23,15 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 const UNREACHED: u8 = 14;
 
 fn main() -> ExitCode {
-    let wanted = Invocation::parse_from(std::env::args_os()).unwrap_or_else(|error| error.exit());
+    let invocation = Invocation::parse_from(std::env::args_os()).unwrap_or_else(|error| error.exit());
     #[cfg(feature = "planted")]
-    if let Some(bugs) = &wanted.planted_table {
-        let is_over = |since: Instant| since.elapsed().as_secs() >= wanted.seconds;
+    if let Some(bugs) = &invocation.planted_table {
+        let is_over = |since: Instant| since.elapsed().as_secs() >= invocation.seconds;
         sim::runner::planted_table::print(
             bugs,
-            &wanted.starts,
-            wanted.seeds.unwrap_or(2_000),
-            wanted.threads,
+            &invocation.starts,
+            invocation.seeds.unwrap_or(2_000),
+            invocation.threads,
             || {
                 let began = Instant::now();
                 move || is_over(began)
@@ -39,121 +39,121 @@ fn main() -> ExitCode {
         );
         return ExitCode::SUCCESS;
     }
-    ExitCode::from(match wanted.seed {
-        Some(seed) if wanted.shrink => smallest(seed, wanted),
-        Some(seed) => one(seed, &wanted),
-        None => many(&wanted),
+    ExitCode::from(match invocation.seed {
+        Some(seed) if invocation.shrink => smallest(seed, invocation),
+        Some(seed) => one(seed, &invocation),
+        None => many(&invocation),
     })
 }
 
 /// Writes to stdout, ignoring a closed pipe.
-fn say(text: &str) {
+fn print(text: &str) {
     let _ = stdout().write_all(text.as_bytes());
 }
 
-fn say_aside(text: &str) {
+fn print_error(text: &str) {
     let _ = stderr().write_all(text.as_bytes());
 }
 
-fn one(seed: u64, wanted: &Invocation) -> u8 {
-    let options = wanted.options;
-    let ended = run_changed(seed, &wanted.overrides, options);
+fn one(seed: u64, invocation: &Invocation) -> u8 {
+    let options = invocation.options;
+    let result = run_with_overrides(seed, &invocation.overrides, options);
     if options.with_shiviz {
-        say(&ended.shiviz);
-        return report(&ended, &wanted.overrides, options);
+        print(&result.shiviz);
+        return report(&result, &invocation.overrides, options);
     }
-    say(&format!("{}\n", ended.params));
-    say(&ended.lines);
-    let mut sum = Sum::default();
-    sum.add(&ended);
-    say(&format!("{sum}  fingerprint {:016x}\n", ended.fingerprint));
-    if ended.failure.is_some() {
-        return report(&ended, &wanted.overrides, options);
+    print(&format!("{}\n", result.params));
+    print(&result.lines);
+    let mut summary = Summary::default();
+    summary.add(&result);
+    print(&format!("{summary}  fingerprint {:016x}\n", result.fingerprint));
+    if result.failure.is_some() {
+        return report(&result, &invocation.overrides, options);
     }
-    if !options.with_lines && run_changed(seed, &wanted.overrides, options).fingerprint != ended.fingerprint {
-        say_aside(&format!("seed {seed}: two runs differ, so the core or the simulator is not deterministic\n"));
+    if !options.with_lines && run_with_overrides(seed, &invocation.overrides, options).fingerprint != result.fingerprint {
+        print_error(&format!("seed {seed}: two runs differ, so the core or the simulator is not deterministic\n"));
         return 13;
     }
     0
 }
 
 /// Shrinks a failing seed and prints the remaining world.
-fn smallest(seed: u64, wanted: Invocation) -> u8 {
+fn smallest(seed: u64, invocation: Invocation) -> u8 {
     let began = Instant::now();
-    let is_over = || began.elapsed().as_secs() >= wanted.seconds;
-    let options = Options { with_lines: false, with_shiviz: false, ..wanted.options };
-    let before = run_changed(seed, &wanted.overrides, options);
-    let Some(found) = shrink(seed, wanted.overrides, options, wanted.threads, &is_over) else {
-        say(&format!("seed {seed} passes, so there is nothing to shrink\n"));
+    let is_over = || began.elapsed().as_secs() >= invocation.seconds;
+    let options = Options { with_lines: false, with_shiviz: false, ..invocation.options };
+    let before = run_with_overrides(seed, &invocation.overrides, options);
+    let Some(found) = shrink(seed, invocation.overrides, options, invocation.threads, &is_over) else {
+        print(&format!("seed {seed} passes, so there is nothing to shrink\n"));
         return 0;
     };
-    say(&format!(
+    print(&format!(
         "before: {}\nafter:  {}\n  {} runs in {:.0} s\n\n",
         size(&before),
-        size(&found.ended),
+        size(&found.result),
         found.tries,
         began.elapsed().as_secs_f64()
     ));
-    report(&found.ended, &found.overrides, options)
+    report(&found.result, &found.overrides, options)
 }
 
 /// How large a world was, up to its failure.
-fn size(ended: &Ended) -> String {
-    let left = &ended.params.left;
-    let faults = match &left.only_faults {
-        Some(only) => only.iter().filter(|fault| **fault > 0 && **fault <= ended.faults).count() as u64,
-        None => ended.faults,
+fn size(result: &RunResult) -> String {
+    let limits = &result.params.limits;
+    let faults = match &limits.only_faults {
+        Some(only) => only.iter().filter(|fault| **fault > 0 && **fault <= result.faults).count() as u64,
+        None => result.faults,
     };
-    let clients = left.only_clients.as_ref().map_or(ended.params.workload.clients, |only| only.len());
+    let clients = limits.only_clients.as_ref().map_or(result.params.workload.clients, |only| only.len());
     format!(
         "{} nodes, {} shards, {faults} faults, {clients} clients, {} operations, {} events, {}.{:03} s",
-        ended.params.nodes,
-        ended.params.shards,
-        ended.story.operations,
-        ended.events,
-        ended.virtual_ns / SECOND,
-        ended.virtual_ns % SECOND / 1_000_000
+        result.params.nodes,
+        result.params.shards,
+        result.stats.operations,
+        result.events,
+        result.virtual_ns / SECOND,
+        result.virtual_ns % SECOND / 1_000_000
     )
 }
 
-fn many(wanted: &Invocation) -> u8 {
+fn many(invocation: &Invocation) -> u8 {
     let began = Instant::now();
-    let budget = wanted.minutes.map(|minutes| Duration::from_secs(60 * minutes));
-    let count = wanted.seeds.unwrap_or(u64::MAX);
+    let budget = invocation.minutes.map(|minutes| Duration::from_secs(60 * minutes));
+    let count = invocation.seeds.unwrap_or(u64::MAX);
     let stop =
         move |handed_out| handed_out >= count || budget.is_some_and(|budget| began.elapsed() >= budget);
-    let mut sum = Sum::default();
+    let mut summary = Summary::default();
     let mut gravest = None;
     let mut failed = Vec::new();
-    run_seeds(wanted.from, wanted.threads, wanted.options, stop, |ended| {
-        sum.add(&ended);
-        if let Some(failure) = &ended.failure {
-            failed.push(ended.params.seed);
+    run_seeds(invocation.from, invocation.threads, invocation.options, stop, |result| {
+        summary.add(&result);
+        if let Some(failure) = &result.failure {
+            failed.push(result.params.seed);
             gravest = gravest.max(Some(failure.class));
-            report(&ended, &wanted.overrides, wanted.options);
+            report(&result, &invocation.overrides, invocation.options);
         }
-        if sum.runs.is_multiple_of(100) {
-            say_aside(&format!("sim: {} seeds, {} failed\n", sum.runs, failed.len()));
+        if summary.runs.is_multiple_of(100) {
+            print_error(&format!("sim: {} seeds, {} failed\n", summary.runs, failed.len()));
         }
-        gravest.is_none() || wanted.keep_going
+        gravest.is_none() || invocation.keep_going
     });
     let seconds = began.elapsed().as_secs_f64();
-    say(&format!("sim: seeds from {}, {seconds:.1} s on {} threads\n{sum}", wanted.from, wanted.threads));
-    say(&format!(
+    print(&format!("sim: seeds from {}, {seconds:.1} s on {} threads\n{summary}", invocation.from, invocation.threads));
+    print(&format!(
         "  speed: {:.0} seeds a minute, {:.0} virtual seconds and {:.0} operations a second\n",
-        sum.runs as f64 * 60.0 / seconds,
-        sum.virtual_ns as f64 / SECOND as f64 / seconds,
-        sum.operations as f64 / seconds
+        summary.runs as f64 * 60.0 / seconds,
+        summary.virtual_ns as f64 / SECOND as f64 / seconds,
+        summary.operations as f64 / seconds
     ));
     if !failed.is_empty() {
-        say_aside(&format!("{} of {} seeds failed: {failed:?}\n", failed.len(), sum.runs));
+        print_error(&format!("{} of {} seeds failed: {failed:?}\n", failed.len(), summary.runs));
     }
     // Worlds with prescribed options, and cores with planted bugs, need not reach everything.
-    if gravest.is_none() && wanted.options.is_general() {
-        let complaints = sum.coverage.complaints(sum.runs);
-        if !complaints.is_empty() {
-            let list = complaints.join("\n  ");
-            say_aside(&format!("coverage check failed after {} seeds:\n  {list}\n", sum.runs));
+    if gravest.is_none() && invocation.options.is_general() {
+        let problems = summary.coverage.problems(summary.runs);
+        if !problems.is_empty() {
+            let list = problems.join("\n  ");
+            print_error(&format!("coverage check failed after {} seeds:\n  {list}\n", summary.runs));
             return UNREACHED;
         }
     }
@@ -161,11 +161,11 @@ fn many(wanted: &Invocation) -> u8 {
 }
 
 /// Prints a run's failure and the command that reproduces it. Returns the exit code.
-fn report(ended: &Ended, overrides: &Overrides, options: Options) -> u8 {
-    let Some(failure) = &ended.failure else { return 0 };
-    let seed = ended.params.seed;
+fn report(result: &RunResult, overrides: &Overrides, options: Options) -> u8 {
+    let Some(failure) = &result.failure else { return 0 };
+    let seed = result.params.seed;
     let weak = options.weak_percent.map_or(String::new(), |percent| format!(" --weak {percent}"));
-    let weak = options.most_cores.map_or(weak.clone(), |cores| format!("{weak} --cores {cores}"));
+    let weak = options.max_cores.map_or(weak.clone(), |cores| format!("{weak} --cores {cores}"));
     let weak = if options.is_short { weak + " --short" } else { weak };
     let weak = options.aim.map_or(weak.clone(), |aim| format!("{weak} --aim {aim}"));
     #[cfg(feature = "planted")]
@@ -175,11 +175,11 @@ fn report(ended: &Ended, overrides: &Overrides, options: Options) -> u8 {
         || "unknown".to_owned(),
         |output| String::from_utf8_lossy(&output.stdout).trim().to_owned(),
     );
-    say_aside(&format!(
+    print_error(&format!(
         "{}\n{failure}\n  at {}.{:03} virtual seconds; commit {commit}; reproduce with: cargo run --release -p sim -- --seed {seed}{weak}{overrides} --trace\n\n",
-        ended.params,
-        ended.virtual_ns / SECOND,
-        ended.virtual_ns % SECOND / 1_000_000,
+        result.params,
+        result.virtual_ns / SECOND,
+        result.virtual_ns % SECOND / 1_000_000,
     ));
     failure.class.exit_code()
 }

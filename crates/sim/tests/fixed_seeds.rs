@@ -4,8 +4,8 @@
 use sim::runner::{Options, run};
 
 fn passes(seed: u64) {
-    let ended = run(seed, Options::default());
-    assert_eq!(ended.failure, None, "repeat it with: cargo run --release -p sim -- --seed {seed}");
+    let result = run(seed, Options::default());
+    assert_eq!(result.failure, None, "repeat it with: cargo run --release -p sim -- --seed {seed}");
 }
 
 #[test]

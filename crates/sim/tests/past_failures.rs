@@ -12,8 +12,8 @@ fn passes(seed: u64) {
 }
 
 fn passes_in(seed: u64, options: Options) {
-    let ended = run(seed, options);
-    assert!(ended.failure.is_none(), "seed {seed}: {:?}", ended.failure);
+    let result = run(seed, options);
+    assert!(result.failure.is_none(), "seed {seed}: {:?}", result.failure);
 }
 
 /// A client got OOM although an earlier leader had proposed its write, which was committed later.
@@ -121,11 +121,11 @@ fn a_removed_node_does_not_block_a_protocol_upgrade() {
 /// The transaction judge saw the answer of a paused node twice, and matched it to the client's next
 /// request the second time.
 ///
-/// Guarded by `a_repeated_answer_is_not_matched_to_the_next_request` in
+/// Guarded by `a_repeated_reply_is_not_matched_to_the_next_request` in
 /// `crates/sim/src/workload/transacting.rs`.
 #[test]
 #[ignore = "soak: a pinned seed"]
-fn an_answer_is_judged_once() {
+fn a_reply_is_checked_once() {
     passes_in(105_333, Options { aim: Some(Aim::Members), ..Options::default() });
 }
 
@@ -137,5 +137,5 @@ fn an_answer_is_judged_once() {
 #[test]
 #[ignore = "soak: a pinned seed"]
 fn liveness_is_not_demanded_before_the_clocks_have_caught_up() {
-    passes_in(18_254, Options { most_cores: Some(4), is_short: true, ..Options::default() });
+    passes_in(18_254, Options { max_cores: Some(4), is_short: true, ..Options::default() });
 }

@@ -15,7 +15,7 @@
 use node::planted::Planted;
 use sim::params::aims::Aim;
 use sim::params::overrides::Overrides;
-use sim::runner::{Options, run, run_changed};
+use sim::runner::{Options, run, run_with_overrides};
 use sim::runner::shrink::shrink;
 use sim::runner::verdict::Failure;
 
@@ -41,7 +41,7 @@ fn is_caught_where(planted: Planted, aim: Aim, first: u64) {
 /// The same where nodes have several cores, and most operations are weak.
 fn is_caught_with_cores(planted: Planted, first: u64) {
     is_caught_in(
-        Options { most_cores: Some(4), weak_percent: Some(60), ..Options::default() },
+        Options { max_cores: Some(4), weak_percent: Some(60), ..Options::default() },
         planted,
         first,
     );
@@ -153,7 +153,7 @@ fn a_fold_that_is_no_prefix_is_caught() {
 }
 
 #[test]
-fn an_outbox_that_is_answered_before_the_sync_is_caught() {
+fn a_weak_write_acknowledged_before_the_sync_is_caught() {
     is_caught_below_sequential(Planted::OutboxAnsweredBeforeSync, 5);
 }
 
@@ -173,12 +173,12 @@ fn an_absent_key_that_counts_as_one_that_never_was_is_caught() {
 }
 
 #[test]
-fn an_expiry_that_a_replicas_clock_judges_is_caught() {
+fn expiry_by_a_replicas_clock_is_caught() {
     is_caught_below_sequential(Planted::ExpiryByReplicaClock, 1);
 }
 
 #[test]
-fn coverage_that_is_told_outside_the_stream_is_caught() {
+fn coverage_that_is_reported_out_of_band_is_caught() {
     is_caught_where(Planted::CoverageOutsideTheStream, Aim::Members, 1339);
 }
 
@@ -213,12 +213,12 @@ fn a_read_without_proof_of_leadership_is_caught() {
 }
 
 #[test]
-fn an_answer_under_a_lease_that_ended_while_its_process_slept_is_caught() {
+fn a_read_under_a_lease_that_expired_during_a_pause_is_caught() {
     is_caught_where(Planted::LeaseByAnEarlierClock, Aim::Leases, 138);
 }
 
 #[test]
-fn pipelined_reads_whose_answers_are_taken_as_they_come_are_caught() {
+fn reordered_pipelined_reads_are_caught() {
     is_caught(Planted::ReadsOutOfLine, 147);
 }
 
@@ -228,7 +228,7 @@ fn a_lease_that_lasts_too_long_is_caught() {
 }
 
 #[test]
-fn a_strong_write_that_stands_before_what_its_session_depends_on_is_caught() {
+fn a_strong_write_ordered_before_its_dependencies_is_caught() {
     is_caught_where(Planted::FoldAfterProposal, Aim::SkewedSessions, 154);
 }
 
@@ -243,7 +243,7 @@ fn a_joint_configuration_that_only_its_beginner_leaves_is_caught() {
 }
 
 #[test]
-fn voters_that_change_though_nobody_answers_are_caught() {
+fn promoting_an_unresponsive_replica_is_caught() {
     is_caught_where(Planted::PromotedOnOldWord, Aim::Members, 1);
 }
 
@@ -268,7 +268,7 @@ fn a_core_that_uses_numbers_below_a_released_one_is_caught() {
 }
 
 #[test]
-fn a_world_that_fails_is_shrunk_and_fails_alike_as_its_command_line_says() {
+fn a_shrunk_world_fails_the_same_way_and_is_reproducible() {
     let planted = Planted::TombstonesDropped;
     let options = Options { planted, weak_percent: Some(60), ..Options::default() };
     let seed = 5;
@@ -277,9 +277,9 @@ fn a_world_that_fails_is_shrunk_and_fails_alike_as_its_command_line_says() {
     let is_over = || tries.replace(tries.get() + 1) >= 25;
     let found = shrink(seed, Overrides::default(), options, 2, &is_over).expect("the seed fails");
     let alike = |failure: Option<&Failure>| failure.map(|failure| (failure.class, failure.invariant));
-    assert_eq!(alike(found.ended.failure.as_ref()), alike(before.failure.as_ref()));
-    assert!(found.ended.events * 2 < before.events, "{} events of {}", found.ended.events, before.events);
+    assert_eq!(alike(found.result.failure.as_ref()), alike(before.failure.as_ref()));
+    assert!(found.result.events * 2 < before.events, "{} events of {}", found.result.events, before.events);
     // The printed arguments can be read again, and show the same run.
     let read = Overrides::parse(&found.overrides.to_string()).expect("the printed overrides are valid");
-    assert_eq!(run_changed(seed, &read, options).fingerprint, found.ended.fingerprint);
+    assert_eq!(run_with_overrides(seed, &read, options).fingerprint, found.result.fingerprint);
 }

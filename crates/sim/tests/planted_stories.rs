@@ -7,7 +7,7 @@
 
 #![cfg(feature = "planted")]
 
-use crate::story_runner::Teller;
+use crate::story_runner::StoryRunner;
 use node::planted::Planted;
 use sim::stories::Story;
 
@@ -15,16 +15,16 @@ use sim::stories::Story;
 fn ends_as_recorded(planted: Planted, name: &str) -> bool {
     let file = format!("{}/tests/stories/{name}.story", env!("CARGO_MANIFEST_DIR"));
     let recorded = std::fs::read_to_string(file).expect("the story exists");
-    let told =
-        std::panic::catch_unwind(|| goldenscript::generate(&mut Teller(Story::with(planted)), &recorded));
-    matches!(told, Ok(Ok(told)) if told == recorded)
+    let generated =
+        std::panic::catch_unwind(|| goldenscript::generate(&mut StoryRunner(Story::with(planted)), &recorded));
+    matches!(generated, Ok(Ok(generated)) if generated == recorded)
 }
 
 macro_rules! caught {
-    ($($planted:ident by $test:ident: $folder:literal;)*) => {
+    ($($planted:ident by $test:ident: $dir:literal;)*) => {
         $(#[test]
         fn $test() {
-            let name = concat!($folder, "/", stringify!($test));
+            let name = concat!($dir, "/", stringify!($test));
             assert!(ends_as_recorded(Planted::Nothing, name), "{name} differs from its recording even without the bug");
             assert!(!ends_as_recorded(Planted::$planted, name), "{name} does not detect this bug");
         })*
@@ -114,7 +114,7 @@ caught! {
 
 /// This story catches a second bug.
 #[test]
-fn a_reader_that_forgets_what_it_was_shown_is_caught_too() {
+fn a_read_that_does_not_join_its_dots_is_caught_too() {
     assert!(!ends_as_recorded(Planted::ReadDoesNotJoinDots, "sessions/a_reader_depends_on_the_write_that_it_read"));
 }
 

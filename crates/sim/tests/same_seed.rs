@@ -5,8 +5,8 @@
 use sim::runner::{Options, run};
 
 fn lines(seed: u64, is_short: bool) -> (u64, String) {
-    let ended = run(seed, Options { with_lines: true, is_short, ..Options::default() });
-    (ended.fingerprint, ended.lines)
+    let result = run(seed, Options { with_lines: true, is_short, ..Options::default() });
+    (result.fingerprint, result.lines)
 }
 
 fn assert_repeats(seed: u64, is_short: bool) {
@@ -34,7 +34,7 @@ fn the_same_seed_twice_gives_the_same_trace_byte_for_byte() {
 
 #[test]
 #[ignore = "soak: slow"]
-fn lines_do_not_change_what_happens_and_seeds_do() {
+fn the_seed_changes_the_run_and_tracing_does_not() {
     let without = run(3, Options::default()).fingerprint;
     assert_eq!(lines(3, false).0, without);
     assert_ne!(run(4, Options::default()).fingerprint, without);

@@ -2,7 +2,7 @@
 //! and the clock of a receive event covers that of its send event.
 
 use sim::params::overrides::Overrides;
-use sim::runner::{Options, run_changed};
+use sim::runner::{Options, run_with_overrides};
 use std::collections::BTreeMap;
 
 type Clock = BTreeMap<String, u64>;
@@ -37,11 +37,11 @@ fn smaller() -> Overrides {
 }
 
 #[test]
-fn every_receipt_knows_what_its_sender_knew_and_every_host_counts_by_one() {
+fn vector_clocks_cover_their_senders_and_count_by_one() {
     #[allow(clippy::needless_update)] // with the feature `planted` there is one more field
     let options = Options { with_shiviz: true, ..Options::default() };
-    let ended = run_changed(9, &smaller(), options);
-    let events = parse(&ended.shiviz);
+    let result = run_with_overrides(9, &smaller(), options);
+    let events = parse(&result.shiviz);
     assert!(events.len() > 500, "{} events", events.len());
     let mut by_host: BTreeMap<&str, Vec<&Event>> = BTreeMap::new();
     for event in &events {
@@ -75,9 +75,9 @@ fn every_receipt_knows_what_its_sender_knew_and_every_host_counts_by_one() {
 }
 
 #[test]
-fn the_diagram_does_not_change_what_happens() {
+fn the_shiviz_log_does_not_change_the_run() {
     #[allow(clippy::needless_update)] // with the feature `planted` there is one more field
     let options = Options { with_shiviz: true, ..Options::default() };
-    let with = run_changed(9, &smaller(), options).fingerprint;
-    assert_eq!(run_changed(9, &smaller(), Options::default()).fingerprint, with);
+    let with = run_with_overrides(9, &smaller(), options).fingerprint;
+    assert_eq!(run_with_overrides(9, &smaller(), Options::default()).fingerprint, with);
 }

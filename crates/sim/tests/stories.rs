@@ -4,30 +4,30 @@
 //! `docs/internals/simulator.md` describes the story language. Run the tests with
 //! `UPDATE_GOLDENFILES=1` to record the output again, then read the diff.
 
-use crate::story_runner::Teller;
+use crate::story_runner::StoryRunner;
 
 /// Declares the stories of each directory. If one is missing here, `every_story_is_listed` fails.
 macro_rules! stories {
-    ($($folder:ident { $($name:ident)* })*) => {
-        $(mod $folder {
+    ($($dir:ident { $($name:ident)* })*) => {
+        $(mod $dir {
             $(#[test]
             fn $name() -> std::io::Result<()> {
-                let file = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/stories/", stringify!($folder), "/", stringify!($name), ".story");
-                goldenscript::run(&mut super::Teller::default(), file)
+                let file = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/stories/", stringify!($dir), "/", stringify!($name), ".story");
+                goldenscript::run(&mut super::StoryRunner::default(), file)
             })*
         })*
 
         /// The relative path of each story.
-        const TOLD: &[&str] = &[$($(concat!(stringify!($folder), "/", stringify!($name), ".story")),*),*];
+        const LISTED: &[&str] = &[$($(concat!(stringify!($dir), "/", stringify!($name), ".story")),*),*];
 
         #[test]
-        fn every_story_is_told() {
+        fn every_story_is_listed() {
             let root = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/stories");
-            let folders = std::fs::read_dir(root).expect("the stories directory").map(|entry| entry.expect("a name").path());
-            let files = folders.flat_map(|folder| std::fs::read_dir(folder).expect("a directory of stories"));
+            let dirs = std::fs::read_dir(root).expect("the stories directory").map(|entry| entry.expect("a name").path());
+            let files = dirs.flat_map(|dir| std::fs::read_dir(dir).expect("a directory of stories"));
             for file in files.map(|entry| entry.expect("a name").path()) {
                 let name = file.strip_prefix(root).expect("below the root").to_str().expect("text").to_owned();
-                assert!(TOLD.contains(&name.as_str()), "{name} is not listed in crates/sim/tests/stories.rs");
+                assert!(LISTED.contains(&name.as_str()), "{name} is not listed in crates/sim/tests/stories.rs");
             }
         }
     };

@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn instants_stand_in_their_order_and_bars_have_room_for_their_labels() {
+    fn instants_are_in_order_and_bars_fit_their_labels() {
         let span = |from_ns, to_ns, width| Span { from_ns, to_ns, width };
         let (places, end) =
             columns(&[span(10, Some(20), 8), span(15, Some(1_000_000), 3), span(30, None, 9)], 2);

@@ -35,7 +35,7 @@ use picture::Picture;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ShrinkLimits {
     /// The most judgements.
-    pub judgements: usize,
+    pub checks: usize,
     /// The most operations, summed over all judgements.
     pub operations: usize,
     /// The most violations of a level that are tried. The one with the smallest counterexample is
@@ -45,7 +45,7 @@ pub struct ShrinkLimits {
 
 impl Default for ShrinkLimits {
     fn default() -> ShrinkLimits {
-        ShrinkLimits { judgements: 2_000, operations: 4_000_000, violations: 4 }
+        ShrinkLimits { checks: 2_000, operations: 4_000_000, violations: 4 }
     }
 }
 

@@ -14,7 +14,7 @@ use std::fmt;
 
 use super::Counterexample;
 use super::columns::Span;
-use crate::committed::{Became, Fates, Lines};
+use crate::committed::{CommitState, Fates, Lines};
 use crate::fate::Ending;
 use crate::history::{Commitment, Record, Status};
 use crate::level::Level;
@@ -22,7 +22,7 @@ use crate::register::{Action, Operation};
 use crate::verdict::Rule;
 
 /// The most operations that are drawn.
-const MOST_BARS: usize = 40;
+const MAX_BARS: usize = 40;
 
 /// One operation.
 #[derive(Debug)]
@@ -103,9 +103,9 @@ impl fmt::Display for Time {
 
 /// Escapes control characters in a name and truncates it if it is long.
 fn plain(name: &str) -> String {
-    const LONGEST_CHARS: usize = 24;
-    let shown = escape(&name.chars().take(LONGEST_CHARS).collect::<String>()).into_owned();
-    if name.chars().nth(LONGEST_CHARS).is_some() { shown + "…" } else { shown }
+    const MAX_CHARS: usize = 24;
+    let shown = escape(&name.chars().take(MAX_CHARS).collect::<String>()).into_owned();
+    if name.chars().nth(MAX_CHARS).is_some() { shown + "…" } else { shown }
 }
 
 fn letter(number: usize) -> String {
@@ -122,8 +122,8 @@ impl Picture {
         let blamed = |line: usize| example.violation.operations.iter().any(|named| named.line == line);
         let mut shown: Vec<&(usize, Record)> = example.history.records.iter().collect();
         shown.sort_by_key(|(line, record)| (!blamed(*line), record.invoke_ns, *line));
-        let left_out = shown.len().saturating_sub(MOST_BARS);
-        shown.truncate(MOST_BARS);
+        let left_out = shown.len().saturating_sub(MAX_BARS);
+        shown.truncate(MAX_BARS);
         shown.sort_by_key(|(line, record)| (record.invoke_ns, *line));
         let start_ns = shown.iter().map(|(_, record)| record.invoke_ns).min().unwrap_or_default();
         let one_key = shown.windows(2).all(|pair| pair[0].1.key == pair[1].1.key);
@@ -197,19 +197,19 @@ impl Picture {
     }
 
     fn relate(&mut self, shown: &[&(usize, Record)], fates: &Fates<'_>, example: &Counterexample) {
-        let made = |place: usize| {
-            let (line, record) = shown[place];
+        let made = |index: usize| {
+            let (line, record) = shown[index];
             let writes = record.may_write() && record.status != Status::Fail;
-            match writes.then(|| fates.became(*line, record)) {
-                Some(Ok(Became::Decided(version))) => Some(version),
+            match writes.then(|| fates.commit_state(*line, record)) {
+                Some(Ok(CommitState::Committed(version))) => Some(version),
                 _ => None,
             }
         };
         let mut by_version: BTreeMap<(&str, u64), usize> = BTreeMap::new();
-        for (place, (_, record)) in shown.iter().enumerate() {
-            by_version.extend(made(place).map(|version| ((&*record.key, version), place)));
+        for (index, (_, record)) in shown.iter().enumerate() {
+            by_version.extend(made(index).map(|version| ((&*record.key, version), index)));
         }
-        for (place, (_, record)) in shown.iter().enumerate() {
+        for (index, (_, record)) in shown.iter().enumerate() {
             if record.status != Status::Ok {
                 continue;
             }
@@ -221,17 +221,17 @@ impl Picture {
                 if let Some((from, _)) = given.max_by_key(|(_, (_, other))| other.return_ns) {
                     self.notes.push(format!(
                         "{} imported the token that session {} had after {}",
-                        self.bars[place].letter,
+                        self.bars[index].letter,
                         plain(session),
                         self.bars[from].letter
                     ));
-                    self.links.push(Link { from, to: place, kind: Kind::Token });
+                    self.links.push(Link { from, to: index, kind: Kind::Token });
                 }
             }
             if record.may_write() {
                 continue;
             }
-            let reader = &self.bars[place].letter;
+            let reader = &self.bars[index].letter;
             let named = record.dots.iter().filter_map(|dot| {
                 shown.iter().position(|(_, other)| {
                     other.may_write() && other.key == record.key && other.dots.first() == Some(dot)
@@ -241,7 +241,7 @@ impl Picture {
             let mut shows: Vec<usize> = named.collect();
             let by_dot = shows.len();
             shows.extend(beneath);
-            for (at, from) in shows.into_iter().enumerate().filter(|(_, from)| *from != place) {
+            for (at, from) in shows.into_iter().enumerate().filter(|(_, from)| *from != index) {
                 let writer = &self.bars[from].letter;
                 self.notes.push(match (at < by_dot, record.version) {
                     (false, Some(version)) => {
@@ -249,7 +249,7 @@ impl Picture {
                     }
                     _ => format!("{reader} has the dot of {writer}, which was still tentative"),
                 });
-                self.links.push(Link { from, to: place, kind: Kind::Shows });
+                self.links.push(Link { from, to: index, kind: Kind::Shows });
             }
             match record.version {
                 Some(0) if record.state != Some(Commitment::Tentative) => {
@@ -277,7 +277,7 @@ impl Picture {
                 let Some(end_ns) = one.to_ns.filter(|end_ns| *end_ns <= other.from_ns && from != to) else {
                     continue;
                 };
-                let versions = |place: usize| made(place).or(shown[place].1.version);
+                let versions = |index: usize| made(index).or(shown[index].1.version);
                 let (Some(earlier), Some(later)) = (versions(from), versions(to)) else { continue };
                 if shown[from].1.key != shown[to].1.key && example.violation.rule != Rule::SessionOrder {
                     continue;
@@ -344,7 +344,7 @@ fn detail(line: usize, record: &Record, start_ns: u64, fates: &Fates<'_>) -> Str
         && let Some(fate) = record.dots.first().and_then(|dot| fates.of(dot))
     {
         words.push(match (fate.ending, fate.decided_version) {
-            (Ending::Decided, Some(version)) => format!("later committed at version {version}"),
+            (Ending::Committed, Some(version)) => format!("later committed at version {version}"),
             (ending, _) => format!("later {}", ending.as_str()),
         });
     }
@@ -356,7 +356,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_and_letters_are_for_people() {
+    fn times_letters_and_names_are_formatted() {
         let shown: Vec<String> =
             [0, 999, 1_000, 1_500, 2_000_010, 61_000_000_000].map(|ns| Time(ns).to_string()).into();
         assert_eq!(shown, ["0 ns", "999 ns", "1 µs", "1.5 µs", "2 ms", "61 s"]);

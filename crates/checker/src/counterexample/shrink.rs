@@ -27,7 +27,7 @@ struct Trial<'a> {
     level: Level,
     violation: &'a Violation,
     search: SearchLimits,
-    judgements: usize,
+    checks: usize,
     operations: usize,
 }
 
@@ -47,13 +47,13 @@ pub(super) fn shrink(
         level,
         violation,
         search: if by_search { search } else { quick },
-        judgements: limits.judgements,
+        checks: limits.checks,
         operations: limits.operations,
     };
     let support = Support::new(history, by_search);
     let culprits: BTreeSet<usize> = violation.operations.iter().map(|operation| operation.line).collect();
     let mut kept = trial.start(&support, &culprits)?;
-    let mut found = trial.says_the_same(&kept);
+    let mut found = trial.reproduces(&kept);
     let mut chunk = kept.len().div_ceil(2);
     while chunk > 0 {
         let mut at = 0;
@@ -63,7 +63,7 @@ pub(super) fn shrink(
             let rest = kept[..at].iter().chain(&kept[end..]).copied();
             let rest = support.closed(rest);
             if rest.len() < kept.len()
-                && let Some(violation) = trial.says_the_same(&rest)
+                && let Some(violation) = trial.reproduces(&rest)
             {
                 (kept, found, shorter) = (rest, Some(violation), true);
             } else {
@@ -90,45 +90,45 @@ pub(super) fn shrink(
 
 impl Trial<'_> {
     fn is_spent(&self) -> bool {
-        self.judgements == 0 || self.operations == 0
+        self.checks == 0 || self.operations == 0
     }
 
     /// The first of a few likely parts, from small to large, in which the judge finds the same
     /// violation.
     fn start(&mut self, support: &Support, culprits: &BTreeSet<usize>) -> Option<Vec<usize>> {
         let records = &self.whole.records;
-        let places = || 0..records.len();
-        let blamed = |place: &usize| culprits.contains(&records[*place].0);
-        let keys: BTreeSet<&str> = places().filter(blamed).map(|place| &*records[place].1.key).collect();
+        let indexes = || 0..records.len();
+        let blamed = |index: &usize| culprits.contains(&records[*index].0);
+        let keys: BTreeSet<&str> = indexes().filter(blamed).map(|index| &*records[index].1.key).collect();
         let sessions: BTreeSet<&str> =
-            places().filter(blamed).filter_map(|place| records[place].1.session.as_deref()).collect();
-        let of_key = |place: &usize| keys.contains(&*records[*place].1.key);
+            indexes().filter(blamed).filter_map(|index| records[index].1.session.as_deref()).collect();
+        let of_key = |index: &usize| keys.contains(&*records[*index].1.key);
         let of_session =
-            |place: &usize| records[*place].1.session.as_deref().is_some_and(|name| sessions.contains(name));
+            |index: &usize| records[*index].1.session.as_deref().is_some_and(|name| sessions.contains(name));
         let tries = [
-            support.closed(places().filter(blamed)),
-            support.closed(places().filter(of_key)),
-            support.closed(places().filter(|place| of_key(place) || of_session(place))),
-            places().collect(),
+            support.closed(indexes().filter(blamed)),
+            support.closed(indexes().filter(of_key)),
+            support.closed(indexes().filter(|index| of_key(index) || of_session(index))),
+            indexes().collect(),
         ];
-        tries.into_iter().find(|places| self.says_the_same(places).is_some())
+        tries.into_iter().find(|indexes| self.reproduces(indexes).is_some())
     }
 
     /// The history of these places, with the fates of their writes.
-    fn part(&self, places: &[usize]) -> History {
-        let records: Vec<_> = places.iter().map(|place| self.whole.records[*place].clone()).collect();
+    fn part(&self, indexes: &[usize]) -> History {
+        let records: Vec<_> = indexes.iter().map(|index| self.whole.records[*index].clone()).collect();
         let dots: BTreeSet<&Dot> = records.iter().flat_map(|(_, record)| record.dots.first()).collect();
         let fates = self.whole.fates.iter().filter(|(_, fate)| dots.contains(&fate.dot)).cloned().collect();
         History { records, fates }
     }
 
-    fn says_the_same(&mut self, places: &[usize]) -> Option<Violation> {
-        let part = self.part(places);
-        self.judge(&part)
+    fn reproduces(&mut self, indexes: &[usize]) -> Option<Violation> {
+        let part = self.part(indexes);
+        self.check(&part)
     }
 
-    fn judge(&mut self, part: &History) -> Option<Violation> {
-        self.judgements = self.judgements.saturating_sub(1);
+    fn check(&mut self, part: &History) -> Option<Violation> {
+        self.checks = self.checks.saturating_sub(1);
         self.operations = self.operations.saturating_sub(part.records.len());
         let report = check_history(part, Scope::Only(self.level), self.search).ok()?;
         let of_keys = report.keys.iter().filter_map(|key| key.violation());
@@ -147,13 +147,13 @@ impl Trial<'_> {
         let mut at = history.fates.len();
         while let Some(next) = at.checked_sub(1) {
             at = next;
-            let told = |fate: &crate::fate::Fate| (fate.dot.clone(), fate.ending, fate.decided_version);
-            let this = told(&history.fates[at].1);
-            let again = history.fates.iter().filter(|(_, fate)| told(fate) == this).count() > 1;
+            let identity = |fate: &crate::fate::Fate| (fate.dot.clone(), fate.ending, fate.decided_version);
+            let this = identity(&history.fates[at].1);
+            let again = history.fates.iter().filter(|(_, fate)| identity(fate) == this).count() > 1;
             if again && !self.is_spent() {
                 let mut shorter = history.clone();
                 shorter.fates.remove(at);
-                if self.judge(&shorter).is_some() {
+                if self.check(&shorter).is_some() {
                     *history = shorter;
                 }
             }

@@ -12,7 +12,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::committed::{Became, Fates, Lines};
+use crate::committed::{CommitState, Fates, Lines};
 use crate::fate::Dot;
 use crate::history::{History, OpName, Record, Status};
 
@@ -27,18 +27,18 @@ impl Support {
         let mut by_dot: BTreeMap<&Dot, usize> = BTreeMap::new();
         let mut writes: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
         let mut by_value: BTreeMap<(&str, Option<&str>), Vec<usize>> = BTreeMap::new();
-        for (place, (line, record)) in history.records.iter().enumerate() {
+        for (index, (line, record)) in history.records.iter().enumerate() {
             if record.status == Status::Fail || !record.may_write() {
                 continue;
             }
-            if let Ok(Became::Decided(version)) = fates.became(*line, record) {
-                by_version.entry((&record.key, version)).or_insert(place);
+            if let Ok(CommitState::Committed(version)) = fates.commit_state(*line, record) {
+                by_version.entry((&record.key, version)).or_insert(index);
             }
-            writes.entry(&record.key).or_default().push(place);
-            by_dot.extend(record.dots.first().map(|dot| (dot, place)));
-            by_value.entry((&record.key, record.value.as_deref())).or_default().push(place);
+            writes.entry(&record.key).or_default().push(index);
+            by_dot.extend(record.dots.first().map(|dot| (dot, index)));
+            by_value.entry((&record.key, record.value.as_deref())).or_default().push(index);
         }
-        let of = |(place, (_, record)): (usize, &(usize, Record))| {
+        let of = |(index, (_, record)): (usize, &(usize, Record))| {
             let mut rests: Vec<usize> = Vec::new();
             if by_search {
                 let of_key = writes.get(&*record.key).map_or(&[][..], Vec::as_slice);
@@ -54,7 +54,7 @@ impl Support {
                     }
                     _ => rests.extend(of_key),
                 }
-                rests.retain(|other| *other != place);
+                rests.retain(|other| *other != index);
                 return rests;
             }
             if record.status != Status::Ok || record.may_write() {
@@ -67,19 +67,19 @@ impl Support {
             if rests.is_empty() && record.value.is_some() {
                 rests.extend(by_value.get(&(&*record.key, record.value.as_deref())).into_iter().flatten());
             }
-            rests.retain(|other| *other != place);
+            rests.retain(|other| *other != index);
             rests
         };
         Support(history.records.iter().enumerate().map(of).collect())
     }
 
     /// Returns these indexes and their transitive dependencies, sorted.
-    pub(super) fn closed(&self, places: impl IntoIterator<Item = usize>) -> Vec<usize> {
-        let mut open: Vec<usize> = places.into_iter().collect();
+    pub(super) fn closed(&self, indexes: impl IntoIterator<Item = usize>) -> Vec<usize> {
+        let mut open: Vec<usize> = indexes.into_iter().collect();
         let mut all = BTreeSet::new();
-        while let Some(place) = open.pop() {
-            if all.insert(place) {
-                open.extend(&self.0[place]);
+        while let Some(index) = open.pop() {
+            if all.insert(index) {
+                open.extend(&self.0[index]);
             }
         }
         all.into_iter().collect()

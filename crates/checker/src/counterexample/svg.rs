@@ -18,7 +18,7 @@ const LINE_PX: usize = 20;
 const BAR_PX: usize = 26;
 const ROW_PX: usize = 44;
 const PAD_PX: usize = 20;
-const NARROWEST_PX: usize = 720;
+const MIN_WIDTH_PX: usize = 720;
 
 const STYLE: &str = "
 svg { color-scheme: light dark }
@@ -108,9 +108,9 @@ impl Page {
 
 /// Draws all pictures, one below the other.
 pub(super) fn draw(pictures: &[Picture]) -> String {
-    let mut page = Page { body: String::new(), width: NARROWEST_PX, y: PAD_PX / 2 };
+    let mut page = Page { body: String::new(), width: MIN_WIDTH_PX, y: PAD_PX / 2 };
     let widths: Vec<usize> = pictures.iter().map(width).collect();
-    page.width = widths.iter().copied().max().unwrap_or(0).max(NARROWEST_PX);
+    page.width = widths.iter().copied().max().unwrap_or(0).max(MIN_WIDTH_PX);
     for picture in pictures {
         one(&mut page, picture);
         page.y += LINE_PX;
@@ -255,7 +255,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nothing_in_a_history_can_break_out_of_its_text() {
+    fn text_is_escaped_and_wrapped() {
         assert_eq!(escaped("<a href=\"&\">\u{0}\u{1b}"), "&lt;a href=&quot;&amp;&quot;&gt;\u{FFFD}\u{FFFD}");
         assert_eq!(wrapped("one two three", 7), ["one two", "three"]);
         assert_eq!(wrapped("longerthanallthat b", 3), ["longerthanallthat", "b"]);

@@ -14,7 +14,7 @@ use super::columns::columns;
 use super::picture::{Bar, Picture, Time};
 
 /// In wider pictures the bars have letters alone.
-const WIDEST_COLUMNS: usize = 130;
+const MAX_COLUMNS: usize = 130;
 
 fn head(bar: &Bar) -> String {
     format!("{}{}", bar.letter, if bar.culprit { "!" } else { "" })
@@ -30,7 +30,7 @@ pub(super) fn draw(picture: &Picture, f: &mut fmt::Formatter<'_>) -> fmt::Result
     let width = |text: &dyn Fn(&Bar) -> String, bar: &Bar| text(bar).chars().count() + 2;
     let (mut places, mut end) = columns(&picture.spans(|bar| width(&labelled, bar)), 2);
     let mut words: &dyn Fn(&Bar) -> String = &labelled;
-    if end > WIDEST_COLUMNS {
+    if end > MAX_COLUMNS {
         words = &head;
         (places, end) = columns(&picture.spans(|bar| width(&head, bar)), 2);
     }

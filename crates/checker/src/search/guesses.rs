@@ -81,7 +81,7 @@ impl Guesses {
                 _ => None,
             })
             .collect();
-        let mut nobodys: Option<Arc<str>> = None;
+        let mut unread_value: Option<Arc<str>> = None;
         let mut kinds: BTreeMap<Action, Vec<u64>> = BTreeMap::new();
         for op in operations.iter().filter(|op| op.is_unknown()) {
             let mut action = op.action.clone();
@@ -89,7 +89,7 @@ impl Guesses {
                 Action::Set { value } | Action::Cas { value, .. }
                     if plain && !asked_for.contains(&**value) =>
                 {
-                    *value = nobodys.get_or_insert_with(|| value.clone()).clone();
+                    *value = unread_value.get_or_insert_with(|| value.clone()).clone();
                 }
                 Action::Incr { result, .. } | Action::Append { result, .. } => *result = None,
                 _ => {}

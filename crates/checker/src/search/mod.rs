@@ -25,7 +25,7 @@ mod state;
 mod walk;
 
 use crate::register::Operation;
-use crate::verdict::{Judgement, Rule, Violation};
+use crate::verdict::{Verdict, Rule, Violation};
 use walk::Budget;
 
 /// The limits of one search.
@@ -46,18 +46,18 @@ impl Default for SearchLimits {
 }
 
 /// Judges the operations of one key that began absent.
-pub fn judge(operations: &[Operation], limits: SearchLimits) -> Judgement {
+pub fn check(operations: &[Operation], limits: SearchLimits) -> Verdict {
     match exists_legal_order(operations, limits) {
-        Ok(true) => Judgement::Legal,
-        Ok(false) => Judgement::Violation(Box::new(slice(operations, limits))),
-        Err(reason) => Judgement::Undecided(reason),
+        Ok(true) => Verdict::Legal,
+        Ok(false) => Verdict::Violation(Box::new(slice(operations, limits))),
+        Err(reason) => Verdict::Undecided(reason),
     }
 }
 
 /// Judges by the values alone, as if no answer had a version. The order that it finds need not be
 /// the one that the store promises.
-pub fn judge_values(operations: &[Operation], limits: SearchLimits) -> Judgement {
-    judge(&without_versions(operations), limits)
+pub fn check_values(operations: &[Operation], limits: SearchLimits) -> Verdict {
+    check(&without_versions(operations), limits)
 }
 
 /// The operations without the versions of their answers.
@@ -66,15 +66,15 @@ pub(crate) fn without_versions(operations: &[Operation]) -> Vec<Operation> {
 }
 
 /// Like [`check`], for a caller that already has an explanation. A violation lists no operations.
-pub(crate) fn judge_in_brief(operations: &[Operation], limits: SearchLimits) -> Judgement {
+pub(crate) fn check_without_explanation(operations: &[Operation], limits: SearchLimits) -> Verdict {
     match exists_legal_order(operations, limits) {
-        Ok(true) => Judgement::Legal,
-        Ok(false) => Judgement::Violation(Box::new(Violation {
+        Ok(true) => Verdict::Legal,
+        Ok(false) => Verdict::Violation(Box::new(Violation {
             rule: Rule::NoLegalOrder,
             explanation: "no order explains all replies".to_owned(),
             operations: Vec::new(),
         })),
-        Err(reason) => Judgement::Undecided(reason),
+        Err(reason) => Verdict::Undecided(reason),
     }
 }
 
@@ -110,8 +110,8 @@ fn beginning(operations: &[Operation], last_end_ns: u64) -> Vec<Operation> {
 /// A small part of a history without a legal order. The part has none either.
 fn slice(operations: &[Operation], limits: SearchLimits) -> Violation {
     /// Operations are left out one by one, which is quadratic.
-    const MOST_THINNED: usize = 60;
-    const MOST_SHOWN: usize = 12;
+    const MAX_THINNED: usize = 60;
+    const MAX_SHOWN: usize = 12;
     let illegal = |part: &[Operation]| exists_legal_order(part, limits) == Ok(false);
 
     let mut ends: Vec<u64> = operations.iter().filter_map(|op| op.return_ns).collect();
@@ -119,7 +119,7 @@ fn slice(operations: &[Operation], limits: SearchLimits) -> Violation {
     // Finds the shortest prefix without a legal order. Any longer prefix has none either.
     let shortest = ends.partition_point(|end_ns| !illegal(&beginning(operations, *end_ns)));
     let mut part = ends.get(shortest).map_or(operations.to_vec(), |end_ns| beginning(operations, *end_ns));
-    if part.len() <= MOST_THINNED {
+    if part.len() <= MAX_THINNED {
         let mut place = 0;
         while place < part.len() {
             let mut thinner = part.clone();
@@ -131,9 +131,9 @@ fn slice(operations: &[Operation], limits: SearchLimits) -> Violation {
     }
     let size = part.len();
     part.sort_by_key(|op| (op.end_ns(), op.line));
-    let answered = part.iter().filter(|op| !op.is_unknown()).count();
-    part.drain(..answered.saturating_sub(MOST_SHOWN));
-    part.truncate(MOST_SHOWN);
+    let completed = part.iter().filter(|op| !op.is_unknown()).count();
+    part.drain(..completed.saturating_sub(MAX_SHOWN));
+    part.truncate(MAX_SHOWN);
     part.sort_by_key(|op| op.line);
     Violation {
         rule: Rule::NoLegalOrder,

@@ -8,15 +8,15 @@ pub(super) struct Order {
 }
 
 impl Order {
-    /// The list of `places` in their order. Each is below `size`.
-    pub(super) fn new(size: usize, places: impl IntoIterator<Item = usize>) -> Order {
+    /// The list of `indexes` in their order. Each is below `size`.
+    pub(super) fn new(size: usize, indexes: impl IntoIterator<Item = usize>) -> Order {
         // The index `size` is a sentinel that closes the ring.
         let mut order = Order { next: (0..=size).collect(), previous: (0..=size).collect() };
         let mut last = size;
-        for place in places {
-            order.next[last] = place;
-            order.previous[place] = last;
-            last = place;
+        for index in indexes {
+            order.next[last] = index;
+            order.previous[index] = last;
+            last = index;
         }
         order.next[last] = size;
         order.previous[size] = last;
@@ -33,21 +33,21 @@ impl Order {
     }
 
     /// The place behind another one of the list.
-    pub(super) fn after(&self, place: usize) -> Option<usize> {
-        let next = self.next[place];
+    pub(super) fn after(&self, index: usize) -> Option<usize> {
+        let next = self.next[index];
         (next != self.end()).then_some(next)
     }
 
-    pub(super) fn take_out(&mut self, place: usize) {
-        let (before, behind) = (self.previous[place], self.next[place]);
+    pub(super) fn take_out(&mut self, index: usize) {
+        let (before, behind) = (self.previous[index], self.next[index]);
         self.next[before] = behind;
         self.previous[behind] = before;
     }
 
-    pub(super) fn put_back(&mut self, place: usize) {
-        let (before, behind) = (self.previous[place], self.next[place]);
-        self.next[before] = place;
-        self.previous[behind] = place;
+    pub(super) fn put_back(&mut self, index: usize) {
+        let (before, behind) = (self.previous[index], self.next[index]);
+        self.next[before] = index;
+        self.previous[behind] = index;
     }
 }
 
@@ -56,19 +56,19 @@ mod tests {
     use super::*;
 
     fn all(order: &Order) -> Vec<usize> {
-        std::iter::successors(order.first(), |place| order.after(*place)).collect()
+        std::iter::successors(order.first(), |index| order.after(*index)).collect()
     }
 
     #[test]
-    fn what_was_taken_out_comes_back_to_its_place() {
+    fn a_removed_index_is_reinserted_at_its_position() {
         let mut order = Order::new(5, [3, 0, 4]);
         assert_eq!(all(&order), [3, 0, 4]);
-        for place in [0, 3, 1, 4] {
-            order.take_out(place);
+        for index in [0, 3, 1, 4] {
+            order.take_out(index);
         }
         assert!(all(&order).is_empty());
-        for place in [4, 1, 3] {
-            order.put_back(place);
+        for index in [4, 1, 3] {
+            order.put_back(index);
         }
         assert_eq!(all(&order), [3, 4]);
         order.put_back(0);

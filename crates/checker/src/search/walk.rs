@@ -42,7 +42,7 @@ pub(super) fn exists_legal_order(operations: &[Operation], budget: &mut Budget) 
 #[derive(Clone, Copy)]
 enum Placed {
     /// An answered operation, by its place.
-    Answered(usize),
+    Completed(usize),
     /// An operation of unknown outcome, by its kind.
     Guessed(usize),
 }
@@ -67,7 +67,7 @@ struct Fork {
 }
 
 struct Walk<'a> {
-    answered: Vec<&'a Operation>,
+    completed: Vec<&'a Operation>,
     guesses: Guesses,
     /// All answered operations, by the time of their answers.
     by_end: Order,
@@ -112,11 +112,11 @@ fn is_blind(action: &Action) -> bool {
 
 impl<'a> Walk<'a> {
     fn new(operations: &'a [Operation]) -> Walk<'a> {
-        let answered: Vec<&Operation> = operations.iter().filter(|op| !op.is_unknown()).collect();
-        let size = answered.len();
+        let completed: Vec<&Operation> = operations.iter().filter(|op| !op.is_unknown()).collect();
+        let size = completed.len();
         let sorted = |is_in: &dyn Fn(&Operation) -> bool, by: &dyn Fn(&Operation) -> u64| {
-            let mut places: Vec<usize> = (0..size).filter(|place| is_in(answered[*place])).collect();
-            places.sort_by_key(|place| by(answered[*place]));
+            let mut places: Vec<usize> = (0..size).filter(|place| is_in(completed[*place])).collect();
+            places.sort_by_key(|place| by(completed[*place]));
             Order::new(size, places)
         };
         let is_versioned_write = |op: &Operation| op.action.writes() && op.version.is_some();
@@ -131,7 +131,7 @@ impl<'a> Walk<'a> {
             sum: 0,
             trail: Vec::with_capacity(size),
             failed: BTreeMap::new(),
-            answered,
+            completed,
         }
     }
 
@@ -144,7 +144,7 @@ impl<'a> Walk<'a> {
                 return Some(true);
             }
             let is_known = self.has_failed(&now);
-            let ways = if is_known { Vec::new() } else { self.answers(&now) };
+            let ways = if is_known { Vec::new() } else { self.replies(&now) };
             forks.push(Fork { now, placed: self.trail.len(), ways, guessed: is_known });
             now = loop {
                 let Some(fork) = forks.last_mut() else { return Some(false) };
@@ -169,36 +169,36 @@ impl<'a> Walk<'a> {
     /// The earliest answer of those still to be placed. An operation that began later cannot come
     /// next.
     fn until_ns(&self) -> u64 {
-        self.by_end.first().map_or(u64::MAX, |place| self.answered[place].end_ns())
+        self.by_end.first().map_or(u64::MAX, |place| self.completed[place].end_ns())
     }
 
     /// Those of `others` that may come next by their times.
     fn others_that_may(&self) -> impl Iterator<Item = usize> {
         let until_ns = self.until_ns();
         let all = std::iter::successors(self.others.first(), |place| self.others.after(*place));
-        all.take_while(move |place| self.answered[*place].invoke_ns <= until_ns)
+        all.take_while(move |place| self.completed[*place].invoke_ns <= until_ns)
     }
 
     /// The write with a version that may come next.
     fn write_that_may(&self) -> Option<usize> {
         let place = self.writes.first()?;
-        let write = self.answered[place];
+        let write = self.completed[place];
         let is_too_new =
-            self.versions_seen.first().is_some_and(|seen| self.answered[seen].version < write.version);
+            self.versions_seen.first().is_some_and(|seen| self.completed[seen].version < write.version);
         (!is_too_new && write.invoke_ns <= self.until_ns()).then_some(place)
     }
 
     fn place_what_changes_nothing(&mut self, now: &mut Now) {
         let mut next = self.others.first();
         while let Some(place) = next {
-            let op = self.answered[place];
+            let op = self.completed[place];
             if op.invoke_ns > self.until_ns() {
                 break;
             }
             next = self.others.after(place);
-            let fits = !op.action.writes() && op.action.answer(&now.key.state).is_some();
+            let fits = !op.action.writes() && op.action.check_reply(&now.key.state).is_some();
             if fits && now.key.observed(op.version).as_ref() == Some(&now.key) {
-                self.place(Placed::Answered(place));
+                self.place(Placed::Completed(place));
                 now.is_idle = false;
             }
         }
@@ -206,25 +206,25 @@ impl<'a> Walk<'a> {
 
     /// The answered operations that may come next. An answer that fixes a version is likelier than
     /// a write.
-    fn answers(&self, now: &Now) -> Vec<(Placed, Now)> {
+    fn replies(&self, now: &Now) -> Vec<(Placed, Now)> {
         let mut writes = Vec::new();
         let mut seen = Vec::new();
-        let next_version = self.writes.first().and_then(|place| self.answered[place].version);
+        let next_version = self.writes.first().and_then(|place| self.completed[place].version);
         let is_for_later = |op: &Operation| {
             !op.action.writes()
                 && next_version.is_some_and(|next| op.version.is_some_and(|seen| seen >= next))
         };
         for place in self.others_that_may().chain(self.write_that_may()) {
-            let op = self.answered[place];
+            let op = self.completed[place];
             if (now.is_idle && is_blind(&op.action)) || is_for_later(op) {
                 continue;
             }
-            let Some(state) = op.action.answer(&now.key.state) else { continue };
+            let Some(state) = op.action.check_reply(&now.key.state) else { continue };
             let (ways, key) = match op.action.writes() {
                 true => (&mut writes, now.key.written(state, op.version)),
                 false => (&mut seen, now.key.observed(op.version)),
             };
-            ways.extend(key.map(|key| (Placed::Answered(place), Now { key, is_idle: false })));
+            ways.extend(key.map(|key| (Placed::Completed(place), Now { key, is_idle: false })));
         }
         writes.reverse();
         writes.extend(seen.into_iter().rev());
@@ -235,7 +235,7 @@ impl<'a> Walk<'a> {
     fn ways_by_guess(&self, now: &Now, budget: &mut Budget) -> Option<Vec<(Placed, Now)>> {
         let mut wanted = Wanted::default();
         for place in self.others_that_may().chain(self.write_that_may()) {
-            wanted.by(&self.answered[place].action);
+            wanted.by(&self.completed[place].action);
         }
         let kinds = self.guesses.that_help(wanted);
         budget.steps = budget.steps.checked_sub(kinds.len() as u64)?;
@@ -253,14 +253,14 @@ impl<'a> Walk<'a> {
         // The search tries the last one first.
         ways.sort_by_key(|(placed, _)| match placed {
             Placed::Guessed(kind) => Some(Reverse(self.guesses.missed(*kind))),
-            Placed::Answered(_) => None,
+            Placed::Completed(_) => None,
         });
         Some(ways)
     }
 
     fn place(&mut self, placed: Placed) {
         match placed {
-            Placed::Answered(place) => {
+            Placed::Completed(place) => {
                 for order in [&mut self.by_end, &mut self.writes, &mut self.versions_seen, &mut self.others] {
                     order.take_out(place);
                 }
@@ -276,7 +276,7 @@ impl<'a> Walk<'a> {
     fn take_back(&mut self, left: usize) {
         while self.trail.len() > left {
             match self.trail.pop() {
-                Some(Placed::Answered(place)) => {
+                Some(Placed::Completed(place)) => {
                     for order in
                         [&mut self.by_end, &mut self.writes, &mut self.versions_seen, &mut self.others]
                     {
@@ -311,11 +311,11 @@ impl<'a> Walk<'a> {
     fn remember(&mut self, now: &Now, budget: &mut Budget) -> Option<()> {
         const BYTES: u64 = 200;
         /// The most entries for one point. Comparing with more costs more than it saves.
-        const MOST: usize = 32;
+        const MAX_ENTRIES: usize = 32;
         let used = self.guesses.used();
         let point = self.point(now);
         let all = self.failed.entry(point).or_default();
-        if all.len() < MOST {
+        if all.len() < MAX_ENTRIES {
             budget.bytes = budget.bytes.checked_sub(BYTES + 16 * used.len() as u64)?;
             all.push(Failed { bounds: now.key.bounds(), used });
         }

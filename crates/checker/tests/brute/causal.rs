@@ -47,7 +47,7 @@ impl<'a> Past<'a> {
         let record = self.records[at];
         if record.state != Some(Commitment::Tentative) {
             let made = |other: &usize| {
-                self.records[*other].key == record.key && self.decided(*other) == record.version
+                self.records[*other].key == record.key && self.committed(*other) == record.version
             };
             return (0..self.records.len()).find(|other| record.version > Some(0) && made(other));
         }
@@ -62,19 +62,19 @@ impl<'a> Past<'a> {
 
     fn close(&mut self) {
         let mut before = self.order.clone();
-        let answers = (0..self.records.len()).filter(|at| !is_write(self.records[*at]) && self.counts(*at));
-        for at in answers {
+        let replies = (0..self.records.len()).filter(|at| !is_write(self.records[*at]) && self.counts(*at));
+        for at in replies {
             // Whether a strong read shows a write that began later is left to other promises.
-            let (answered_ns, strong) =
+            let (completed_ns, strong) =
                 (self.records[at].return_ns, level(self.records[at]) != Level::Causal);
-            let begun = |write: &usize| !strong || Some(self.records[*write].invoke_ns) < answered_ns;
+            let begun = |write: &usize| !strong || Some(self.records[*write].invoke_ns) < completed_ns;
             // An answer also depends on the writes that it names by a dot.
             let named = (0..self.records.len()).filter(|other| {
-                let (write, answer) = (self.records[*other], self.records[at]);
+                let (write, reply) = (self.records[*other], self.records[at]);
                 is_write(write)
-                    && write.key == answer.key
-                    && answer.state == Some(Commitment::Tentative)
-                    && write.dots.first().is_some_and(|dot| answer.dots.contains(dot))
+                    && write.key == reply.key
+                    && reply.state == Some(Commitment::Tentative)
+                    && write.dots.first().is_some_and(|dot| reply.dots.contains(dot))
             });
             for write in self.shown(at).filter(begun).into_iter().chain(named) {
                 before[write][at] = true;
@@ -84,7 +84,7 @@ impl<'a> Past<'a> {
     }
 
     /// The version at which a write was committed, if it was.
-    fn decided(&self, at: usize) -> Option<u64> {
+    fn committed(&self, at: usize) -> Option<u64> {
         let record = self.records[at];
         if !is_write(record) {
             return None;
@@ -93,7 +93,7 @@ impl<'a> Past<'a> {
             return record.version;
         }
         let fate = fate(self.history, record)?;
-        fate.decided_version.filter(|_| fate.ending == Ending::Decided)
+        fate.decided_version.filter(|_| fate.ending == Ending::Committed)
     }
 
     fn is_right(&self, at: usize) -> bool {
@@ -106,7 +106,7 @@ impl<'a> Past<'a> {
         }
         match level(record) {
             Level::Eventual => true,
-            _ => self.answer_is_right(at),
+            _ => self.reply_is_right(at),
         }
     }
 
@@ -124,7 +124,7 @@ impl<'a> Past<'a> {
 
     /// The newest version of its key that operations before it committed at a strong level or saw
     /// committed.
-    fn seen_decided(&self, at: usize) -> u64 {
+    fn seen_committed(&self, at: usize) -> u64 {
         let versions = self.past_of_key(at).into_iter().filter_map(|other| {
             let record = self.records[other];
             match is_write(record) {
@@ -141,9 +141,9 @@ impl<'a> Past<'a> {
         let record = self.records[at];
         let weak = level(record).is_weak();
         let own = fate(self.history, record).filter(|_| weak);
-        if let Some(version) = self.decided(at) {
-            let made = self.past_of_key(at).into_iter().filter_map(|other| self.decided(other));
-            return version > made.max().unwrap_or(0).max(self.seen_decided(at));
+        if let Some(version) = self.committed(at) {
+            let made = self.past_of_key(at).into_iter().filter_map(|other| self.committed(other));
+            return version > made.max().unwrap_or(0).max(self.seen_committed(at));
         }
         let Some(winner) = own.and_then(|fate| fate.by) else { return true };
         let strong = (0..self.records.len()).any(|other| {
@@ -153,16 +153,16 @@ impl<'a> Past<'a> {
                 && !level(write).is_weak()
                 && write.version == Some(winner)
         });
-        !strong || winner > self.seen_decided(at)
+        !strong || winner > self.seen_committed(at)
     }
 
-    fn answer_is_right(&self, at: usize) -> bool {
+    fn reply_is_right(&self, at: usize) -> bool {
         let record = self.records[at];
         let applied = record.version.unwrap();
         let writes: Vec<usize> = (0..self.records.len())
             .filter(|other| is_write(self.records[*other]) && self.records[*other].key == record.key)
             .collect();
-        if record.session.is_some() && self.seen_decided(at) > applied {
+        if record.session.is_some() && self.seen_committed(at) > applied {
             return false;
         }
         let needed: Vec<usize> =
@@ -171,13 +171,13 @@ impl<'a> Past<'a> {
             writes.iter().copied().filter(|other| level(self.records[*other]).is_weak()).collect();
         if level(record) != Level::Causal {
             // This answer shows committed state only. Its value is left to other promises.
-            return needed.iter().all(|write| self.decided(*write).is_none_or(|version| version <= applied));
+            return needed.iter().all(|write| self.committed(*write).is_none_or(|version| version <= applied));
         }
         (0..1_usize << weak.len()).any(|set| {
             let held: Vec<usize> =
                 weak.iter().enumerate().filter(|(bit, _)| set & (1 << bit) != 0).map(|(_, at)| *at).collect();
             let has_all = needed.iter().all(|write| {
-                self.decided(*write).is_none_or(|version| version <= applied || held.contains(write))
+                self.committed(*write).is_none_or(|version| version <= applied || held.contains(write))
             });
             has_all && self.shows(at, applied, &held)
         })
@@ -191,19 +191,19 @@ impl<'a> Past<'a> {
             // No tentative write lies on top: all that are held are beneath, or were superseded or
             // lost.
             let settled =
-                held.iter().all(|write| self.decided(*write).is_none_or(|version| version <= applied));
+                held.iter().all(|write| self.committed(*write).is_none_or(|version| version <= applied));
             let of_key = (0..self.records.len()).filter(|other| self.records[*other].key == record.key);
-            let decided = of_key
-                .filter_map(|other| Some((self.decided(other)?, other)))
+            let committed = of_key
+                .filter_map(|other| Some((self.committed(other)?, other)))
                 .filter(|(at, _)| *at <= applied)
                 .max();
-            let maker = decided.filter(|(version, _)| *version == applied).map(|(_, write)| write);
+            let maker = committed.filter(|(version, _)| *version == applied).map(|(_, write)| write);
             return settled
                 && match maker {
                     Some(maker) => self.records[maker].value == record.value && begun(maker),
                     // The key was always absent. The version may be that of another key's deletion
                     // in the slot.
-                    None => record.value.is_none() && decided.is_none(),
+                    None => record.value.is_none() && committed.is_none(),
                 };
         }
         let named_have_begun = (0..self.records.len()).all(|other| {
@@ -237,8 +237,8 @@ impl<'a> Past<'a> {
         // Of the held writes the one that is committed last lies on top. One that lost in the end
         // is excused.
         let on_top = held.iter().all(|other| {
-            self.decided(*other).is_none_or(|version| {
-                version <= applied || self.decided(shown).is_none_or(|shown| version <= shown)
+            self.committed(*other).is_none_or(|version| {
+                version <= applied || self.committed(shown).is_none_or(|shown| version <= shown)
             })
         });
         !hidden && on_top

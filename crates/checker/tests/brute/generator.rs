@@ -36,7 +36,7 @@ struct Replica {
 
 /// The choices for a run.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Weather {
+pub(crate) struct GeneratorOptions {
     /// The most operations.
     pub(crate) operations: u64,
     /// One answer in so many is given without waiting.
@@ -56,7 +56,7 @@ struct World {
 }
 
 /// Draws one history.
-pub(crate) fn draw(random: &mut Random, weather: Weather) -> History {
+pub(crate) fn draw(random: &mut Random, options: GeneratorOptions) -> History {
     let mut world = World {
         log: Vec::new(),
         tentative: Vec::new(),
@@ -66,7 +66,7 @@ pub(crate) fn draw(random: &mut Random, weather: Weather) -> History {
     };
     let mut free_ns = [0_u64; 3];
     let mut now_ns = 0;
-    let operations = 5 + random.below(weather.operations - 4);
+    let operations = 5 + random.below(options.operations - 4);
     for number in 0..operations {
         world.meanwhile(random);
         let session = random.below(3) as usize;
@@ -85,15 +85,15 @@ pub(crate) fn draw(random: &mut Random, weather: Weather) -> History {
         record.return_ns = Some(now_ns);
         record.status = Status::Ok;
         record.value = (op == OpName::Set).then(|| format!("v{number}"));
-        let level = weather.levels[random.below(weather.levels.len() as u64) as usize];
+        let level = options.levels[random.below(options.levels.len() as u64) as usize];
         record.level = Some(level.to_string());
         let replica = random.below(2) as usize;
-        if !random.one_in(weather.careless_one_in) {
+        if !random.one_in(options.careless_one_in) {
             world.catch_up(replica);
         }
-        world.answer(random, replica, level, &mut record);
-        let unknown = weather.unknown_one_in > 0 && !level.is_weak() && op == OpName::Set;
-        if unknown && random.one_in(weather.unknown_one_in) {
+        world.reply(random, replica, level, &mut record);
+        let unknown = options.unknown_one_in > 0 && !level.is_weak() && op == OpName::Set;
+        if unknown && random.one_in(options.unknown_one_in) {
             record.status = Status::Unknown;
             (record.return_ns, record.version) = (None, None);
         }
@@ -101,7 +101,7 @@ pub(crate) fn draw(random: &mut Random, weather: Weather) -> History {
         world.history.records.push((world.line, record));
     }
     while let Some(next) = world.tentative.iter().position(|write| write.ended.is_none()) {
-        world.decide(next, random.one_in(30));
+        world.resolve(next, random.one_in(30));
     }
     world.history
 }
@@ -113,7 +113,7 @@ impl World {
             0 => self.replicas[replica].applied = (self.replicas[replica].applied + 1).min(self.log.len()),
             1 => {
                 if let Some(next) = self.tentative.iter().position(|write| write.ended.is_none()) {
-                    self.decide(next, false);
+                    self.resolve(next, false);
                 }
             }
             2 if !self.tentative.is_empty() => {
@@ -146,10 +146,10 @@ impl World {
         self.last(key, applied).map_or(0, |entry| entry.time)
     }
 
-    fn decide(&mut self, at: usize, lost: bool) {
+    fn resolve(&mut self, at: usize, lost: bool) {
         let version = self.next_version(0);
         let write = self.tentative[at].clone();
-        let mut fate = Fate::new(write.dot.clone(), Ending::Decided, Some(version));
+        let mut fate = Fate::new(write.dot.clone(), Ending::Committed, Some(version));
         (fate.seen, fate.time) = (Some(write.seen), Some(write.time));
         let strong = self.strong(&write.key, self.log.len());
         let newest = self.last(&write.key, self.log.len()).map_or(0, |entry| entry.version);
@@ -170,7 +170,7 @@ impl World {
         self.history.fates.push((self.line, fate));
     }
 
-    fn answer(&mut self, random: &mut Random, replica: usize, level: Level, record: &mut Record) {
+    fn reply(&mut self, random: &mut Random, replica: usize, level: Level, record: &mut Record) {
         let key = record.key.clone();
         if level == Level::Linearizable || (level == Level::Sequential && record.op == OpName::Set) {
             self.catch_up(replica);
@@ -225,7 +225,7 @@ impl World {
 }
 
 /// Changes one thing. Often no store may give the answers that result.
-pub(crate) fn spoil(random: &mut Random, history: &mut History) {
+pub(crate) fn corrupt(random: &mut Random, history: &mut History) {
     let count = history.records.len() as u64;
     let place = random.below(count) as usize;
     let other = history.records[random.below(count) as usize].1.clone();
@@ -250,7 +250,7 @@ pub(crate) fn spoil(random: &mut Random, history: &mut History) {
         6 if !history.fates.is_empty() => {
             let at = random.below(history.fates.len() as u64) as usize;
             let fate = &mut history.fates[at].1;
-            if fate.ending == Ending::Decided {
+            if fate.ending == Ending::Committed {
                 fate.ending = Ending::Superseded;
             }
         }

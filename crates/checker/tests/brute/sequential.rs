@@ -32,7 +32,7 @@ pub(crate) fn holds(history: &History) -> bool {
             (true, false, Status::Ok) => (true, record.version),
             (true, false, Status::Unknown) => (true, None),
             (true, true, _) => match fate(history, record).map(|fate| (fate.ending, fate.decided_version)) {
-                Some((Ending::Decided, version)) => (false, version),
+                Some((Ending::Committed, version)) => (false, version),
                 Some(_) => continue,
                 None => (false, None),
             },

@@ -87,7 +87,7 @@ impl Cluster {
         for _ in 0..operations {
             cluster.step(random);
         }
-        cluster.decide_all(random, false);
+        cluster.resolve_all(random, false);
         cluster
     }
 
@@ -98,7 +98,7 @@ impl Cluster {
         for _ in 0..operations {
             cluster.step(random);
         }
-        cluster.decide_all(random, true);
+        cluster.resolve_all(random, true);
         cluster
     }
 
@@ -174,7 +174,7 @@ impl Cluster {
             let time = self.next_time(random, shard, record.as_of.unwrap());
             self.apply_strong(time, &mut record);
         }
-        while random.one_in(3) && self.decide_one(random, true) {}
+        while random.one_in(3) && self.resolve_one(random, true) {}
 
         let at = random.below(SESSIONS as u64) as usize;
         let key = "k".repeat(1 + random.below(self.keys) as usize);
@@ -304,7 +304,7 @@ impl Cluster {
     }
 
     /// Resolves a tentative write. Returns `false` if there is none.
-    fn decide_one(&mut self, random: &mut Random, tell: bool) -> bool {
+    fn resolve_one(&mut self, random: &mut Random, tell: bool) -> bool {
         let shard = random.below(self.shards.len() as u64) as usize;
         if self.shards[shard].pending.is_empty() {
             return false;
@@ -321,7 +321,7 @@ impl Cluster {
             let entry = Entry { time, key: String::new(), after: Key::default() };
             self.shards[shard].log.push(entry);
         } else {
-            fate.ending = Ending::Decided;
+            fate.ending = Ending::Committed;
             let after = Key { value: write.value, version: time, winner_time: write.time, ..before };
             self.append(time, &write.key, after);
         }
@@ -332,16 +332,16 @@ impl Cluster {
         true
     }
 
-    fn decide_all(&mut self, random: &mut Random, tell: bool) {
+    fn resolve_all(&mut self, random: &mut Random, tell: bool) {
         while self.shards.iter().any(|shard| !shard.pending.is_empty()) {
-            self.decide_one(random, tell);
+            self.resolve_one(random, tell);
         }
     }
 }
 
 /// Changes one thing in a history. Often, but not always, no store can have given the answers that
 /// result.
-pub(crate) fn spoil(random: &mut Random, history: &mut History) {
+pub(crate) fn corrupt(random: &mut Random, history: &mut History) {
     if history.records.is_empty() {
         return;
     }

@@ -24,7 +24,7 @@ fn dot(text: &str) -> Dot {
 fn fate(line: &str) -> Fate {
     let mut words = line.split_whitespace();
     let ending = match words.next() {
-        Some("decided") => Ending::Decided,
+        Some("decided") => Ending::Committed,
         Some("superseded") => Ending::Superseded,
         _ => Ending::Lost,
     };
@@ -123,23 +123,23 @@ pub(crate) fn history(text: &str) -> History {
 
 /// The verdict on one level.
 #[track_caller]
-pub(crate) fn judged(history: &History, level: Level) -> LevelReport {
+pub(crate) fn check_level(history: &History, level: Level) -> LevelReport {
     let report = check_history(history, Scope::Only(level), SearchLimits::default());
     report.unwrap_or_else(|error| panic!("{error}")).level(level).expect("the level was asked for").clone()
 }
 
 /// Checks that the history keeps the level.
 #[track_caller]
-pub(crate) fn kept(level: Level, text: &str) {
-    let report = judged(&history(text), level);
+pub(crate) fn assert_holds(level: Level, text: &str) {
+    let report = check_level(&history(text), level);
     assert!(report.violations.is_empty() && report.class == checker::Class::Legal, "{report}");
 }
 
 /// Checks that the history breaks the level: by this rule, on these lines, and with an explanation
 /// that contains this text.
 #[track_caller]
-pub(crate) fn broken(level: Level, rule: Rule, lines: &[usize], words: &str, text: &str) {
-    let report = judged(&history(text), level);
+pub(crate) fn assert_violates(level: Level, rule: Rule, lines: &[usize], words: &str, text: &str) {
+    let report = check_level(&history(text), level);
     assert_eq!(report.class, checker::Class::Violation, "{report}");
     let violation = &report.violations[0];
     assert_eq!(violation.rule, rule, "{report}");

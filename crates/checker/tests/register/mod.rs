@@ -199,7 +199,7 @@ fn take_effect(
 
 /// Changes one thing in a history. Often, but not always, no store can have given the answers that
 /// result.
-pub(crate) fn spoil(random: &mut Random, records: &mut [(usize, Record)]) {
+pub(crate) fn corrupt(random: &mut Random, records: &mut [(usize, Record)]) {
     let place = random.below(records.len() as u64) as usize;
     let other = records[random.below(records.len() as u64) as usize].1.clone();
     let record = &mut records[place].1;

@@ -174,7 +174,7 @@ impl Collection {
     }
 
     /// Takes in a strong write that took effect at this time.
-    fn strongly(&mut self, at: Timestamp, change: &Change<'_>) {
+    fn apply_strong(&mut self, at: Timestamp, change: &Change<'_>) {
         let was_there = self.is_there();
         match change {
             Change::Adds(members) => {
@@ -226,7 +226,7 @@ impl Collection {
 
     /// Takes in a tentative write that was resolved at this time. An error explains why the verdict
     /// cannot be right.
-    fn tentatively(
+    fn apply_tentative(
         &mut self,
         at: Timestamp,
         operation: &Operation,
@@ -409,7 +409,7 @@ impl Collections {
             if matches!(change, Change::Deletes) && !self.keys.contains_key(key) {
                 continue;
             }
-            self.keys.entry(key.clone()).or_default().strongly(at, &change);
+            self.keys.entry(key.clone()).or_default().apply_strong(at, &change);
             self.touched.insert(key.clone());
             note_pushes(&mut self.pushes, key, &change);
         }
@@ -443,7 +443,7 @@ impl Collections {
             return Ok(());
         }
         let collection = self.keys.entry(key.clone()).or_default();
-        let judged = collection.tentatively(at, operation, &change, why);
+        let checked = collection.apply_tentative(at, operation, &change, why);
         self.touched.insert(key.clone());
         let is_unsure = collection.is_unsure;
         if why.is_none() {
@@ -452,7 +452,7 @@ impl Collections {
         if is_unsure {
             return Ok(());
         }
-        judged.map_err(|why| format!("key {}: {why}", key.escape_ascii()))
+        checked.map_err(|why| format!("key {}: {why}", key.escape_ascii()))
     }
 
     /// Remembers that a client's number has taken effect. Returns whether it had done so before.
@@ -528,31 +528,31 @@ mod tests {
         Reply::Set(names.iter().map(|text| Reply::Bulk(name(text))).collect())
     }
 
-    fn decide(all: &mut Collections, at: u64, operation: Operation) -> Result<(), String> {
+    fn resolve(all: &mut Collections, at: u64, operation: Operation) -> Result<(), String> {
         all.tentative(Timestamp(at), &operation, Verdict::Applied)
     }
 
     #[test]
-    fn a_removal_takes_what_its_origin_had_observed_and_nothing_else() {
+    fn a_removal_affects_only_the_adds_that_its_origin_observed() {
         let mut all = Collections::default();
-        decide(&mut all, 10, operation(1, 1, 0, &[], add())).unwrap();
-        decide(&mut all, 11, operation(2, 1, 9, &[], remove())).unwrap();
+        resolve(&mut all, 10, operation(1, 1, 0, &[], add())).unwrap();
+        resolve(&mut all, 11, operation(2, 1, 9, &[], remove())).unwrap();
         let differs = |all: &Collections, held: &[&'static str]| all.differs(&name("s"), &members(held));
         assert_eq!(differs(&all, &["m"]), None, "add wins");
         assert!(differs(&all, &[]).unwrap().contains("is missing"));
         assert!(differs(&all, &["m", "n"]).unwrap().contains("never added"));
-        decide(&mut all, 12, operation(2, 2, 9, &[dot(1, 1)], remove())).unwrap();
+        resolve(&mut all, 12, operation(2, 2, 9, &[dot(1, 1)], remove())).unwrap();
         assert_eq!(differs(&all, &[]), None, "held when it was removed");
         assert!(differs(&all, &["m"]).unwrap().contains("every add of it was removed"));
         all.strong(Timestamp(20), None, &add());
-        decide(&mut all, 21, operation(2, 3, 20, &[], remove())).unwrap();
+        resolve(&mut all, 21, operation(2, 3, 20, &[], remove())).unwrap();
         assert_eq!(differs(&all, &[]), None, "seen in the log");
     }
 
     #[test]
-    fn a_removal_that_lost_for_a_reason_that_is_not_known_here_leaves_its_member_unjudged() {
+    fn a_removal_superseded_for_an_unknown_reason_leaves_its_member_unchecked() {
         let mut all = Collections::default();
-        decide(&mut all, 10, operation(1, 1, 0, &[], add())).unwrap();
+        resolve(&mut all, 10, operation(1, 1, 0, &[], add())).unwrap();
         let why = SupersedeReason::Strong(Timestamp(11));
         let lost = operation(1, 2, 10, &[], remove());
         all.tentative(Timestamp(12), &lost, Verdict::Superseded(why)).unwrap();
@@ -566,7 +566,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_pushed_is_there_once_and_in_the_order_of_the_log() {
+    fn pushes_apply_once_and_in_log_order() {
         let push = |value| {
             let (key, values, end) = (name("l"), vec![name(value)], End::Right);
             Write::List(ListWrite::Push { key, values, end, only_if_present: false })
@@ -578,8 +578,8 @@ mod tests {
         let client = ClientRequestId { client: name("c"), number: 7 };
         all.strong(Timestamp(5), Some(&client), &push("a"));
         let again = Operation { client: Some(client), ..operation(1, 1, 0, &[], push("a")) };
-        decide(&mut all, 6, again).unwrap();
-        decide(&mut all, 7, operation(1, 2, 0, &[], push("b"))).unwrap();
+        resolve(&mut all, 6, again).unwrap();
+        resolve(&mut all, 7, operation(1, 2, 0, &[], push("b"))).unwrap();
         assert_eq!(all.differs(&name("l"), &held(&["a", "b"])), None);
         for wrong in [&["b", "a"][..], &["a", "a", "b"], &["a"]] {
             assert!(all.differs(&name("l"), &held(wrong)).is_some(), "{wrong:?}");
@@ -592,17 +592,17 @@ mod tests {
     }
 
     #[test]
-    fn a_field_that_wins_though_it_had_to_lose_is_found() {
+    fn a_field_that_wins_although_it_should_lose_is_found() {
         let set = |value| {
             let (key, fields) = (name("h"), vec![(name("f"), name(value))]);
             Write::Hash(HashWrite::Set { key, fields, ok_reply: false })
         };
         let mut all = Collections::default();
         all.strong(Timestamp(5), None, &set("a"));
-        let over = decide(&mut all, 6, operation(1, 1, 4, &[], set("b"))).unwrap_err();
+        let over = resolve(&mut all, 6, operation(1, 1, 4, &[], set("b"))).unwrap_err();
         assert!(over.contains("over the strong write"), "{over}");
-        decide(&mut all, 7, operation(1, 9, 5, &[], set("c"))).unwrap();
-        let older = decide(&mut all, 8, operation(2, 3, 5, &[], set("d"))).unwrap_err();
+        resolve(&mut all, 7, operation(1, 9, 5, &[], set("c"))).unwrap();
+        let older = resolve(&mut all, 8, operation(2, 3, 5, &[], set("d"))).unwrap_err();
         assert!(older.contains("took effect over"), "{older}");
         let held = |value| Reply::Map(vec![(Reply::Bulk(name("f")), Reply::Bulk(name(value)))]);
         assert_eq!(all.differs(&name("h"), &held("c")), None);
@@ -612,12 +612,12 @@ mod tests {
         let both = Write::Hash(HashWrite::Set { key, fields, ok_reply: false });
         let mut all = Collections::default();
         all.strong(Timestamp(8), None, &set("b"));
-        decide(&mut all, 9, operation(2, 4, 6, &[], both.clone())).unwrap();
+        resolve(&mut all, 9, operation(2, 4, 6, &[], both.clone())).unwrap();
         let pair = |field, value| (Reply::Bulk(name(field)), Reply::Bulk(name(value)));
         assert_eq!(all.differs(&name("h"), &Reply::Map(vec![pair("f", "b"), pair("g", "e")])), None);
         all.strong(Timestamp(10), None, &both);
         assert!(
-            decide(&mut all, 11, operation(2, 5, 6, &[], both)).is_err(),
+            resolve(&mut all, 11, operation(2, 5, 6, &[], both)).is_err(),
             "both lose, but the verdict is applied"
         );
     }

@@ -13,13 +13,13 @@ use proto::ids::GroupId;
 use std::collections::BTreeMap;
 
 pub(super) fn check(world: &World) -> Result<(), Failure> {
-    if world.now() < world.trouble.unclogged_at {
+    if world.now() < world.link_faults.unclogged_at {
         return Err(Failure::liveness("delayed frames arrive", "a write may be among them"));
     }
     if !world.workload.is_done() {
         return Err(Failure::liveness("clients receive their replies", world.workload.missing()));
     }
-    if let Some(dot) = world.workload.acknowledged().find(|dot| !world.judges.knows(*dot)) {
+    if let Some(dot) = world.workload.acknowledged().find(|dot| !world.checkers.knows(*dot)) {
         return Err(Failure::liveness("acknowledged tentative writes are resolved", dot.to_string()));
     }
     let mut groups: BTreeMap<GroupId, Vec<(usize, Probe)>> = BTreeMap::new();

@@ -16,11 +16,11 @@ fn wrote(record: &Record) -> bool {
 }
 
 pub(super) fn check(world: &World) -> Result<(), Failure> {
-    let mut judge = Durability::default();
+    let mut checker = Durability::default();
     let made = |fate: &Fate| {
-        Some((vec![fate.dot.clone()], fate.decided_version.filter(|_| fate.ending == Ending::Decided)?))
+        Some((vec![fate.dot.clone()], fate.decided_version.filter(|_| fate.ending == Ending::Committed)?))
     };
-    let decided: BTreeMap<Vec<Dot>, u64> = world.judges.fates().filter_map(made).collect();
+    let resolved: BTreeMap<Vec<Dot>, u64> = world.checkers.fates().filter_map(made).collect();
     let mut names: BTreeMap<&str, u64> = BTreeMap::new();
     for record in world.workload.history() {
         let next = names.len() as u64;
@@ -28,18 +28,18 @@ pub(super) fn check(world: &World) -> Result<(), Failure> {
         // The answer to a weak write carries the version of the value beneath. The write's own
         // version is in its fate.
         let made = match record.level.as_deref().map(str::parse) {
-            Some(Ok(Level::Causal | Level::Eventual)) => decided.get(&record.dots).copied(),
+            Some(Ok(Level::Causal | Level::Eventual)) => resolved.get(&record.dots).copied(),
             _ => record.version,
         };
         if let (true, Some(version)) = (wrote(record), made) {
-            judge.acknowledged(KeyVersion { key, version });
+            checker.acknowledged(KeyVersion { key, version });
         }
     }
     for (node, machine) in world.machines.iter().enumerate() {
         let Some(core) = machine.core() else { continue };
         for (name, key) in &names {
             let Some(local) = core.where_key(name.as_bytes()).local else { continue };
-            judge.holds(node as u64 + 1, KeyVersion { key: *key, version: local.version }).map_err(
+            checker.holds(node as u64 + 1, KeyVersion { key: *key, version: local.version }).map_err(
                 |broken| Failure::safety("no acknowledged write is lost", format!("{name}: {broken}")),
             )?;
         }

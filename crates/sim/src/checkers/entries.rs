@@ -58,12 +58,12 @@ impl Entries {
             log_index: entry.index.0,
         };
         let stream = position.coordinator.0 << 32 | position.incarnation.0;
-        let mut judged = self.by_stream.applied(application(stream, position.number));
+        let mut checked = self.by_stream.applied(application(stream, position.number));
         if let Some(client) = client {
             let stream = xxh3_64_with_seed(&client.client, 1);
-            judged = judged.and(self.by_client.applied(application(stream, client.number)));
+            checked = checked.and(self.by_client.applied(application(stream, client.number)));
         }
-        judged.map_err(|broken| Failure::safety("an idempotent write takes effect once", broken.to_string()))
+        checked.map_err(|broken| Failure::safety("an idempotent write takes effect once", broken.to_string()))
     }
 
     pub(super) fn places(&self) -> u64 {

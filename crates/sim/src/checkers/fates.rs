@@ -43,7 +43,7 @@ pub const NAMES: [&str; 10] = [
 #[derive(Default)]
 pub(super) struct Fates {
     places: BTreeMap<(GroupId, LogIndex), Decision>,
-    decided: BTreeMap<Dot, (GroupId, LogIndex, Fate)>,
+    resolved: BTreeMap<Dot, (GroupId, LogIndex, Fate)>,
     /// By group and origin: the places of the log that resolved writes, with the writes' numbers.
     numbers: BTreeMap<(GroupId, Origin), BTreeMap<LogIndex, u64>>,
     /// By origin: the numbers that are resolved, with their times. By group too if clocks may be
@@ -93,7 +93,7 @@ impl Fates {
             }
         };
         let mut fate = match verdict {
-            Verdict::Applied => Fate::new(in_history(dot), Ending::Decided, Some(at.0)),
+            Verdict::Applied => Fate::new(in_history(dot), Ending::Committed, Some(at.0)),
             Verdict::Superseded(_) => Fate::new(in_history(dot), Ending::Superseded, Some(at.0)),
             Verdict::Repeated | Verdict::TooEarly => return Ok(()),
         };
@@ -107,7 +107,7 @@ impl Fates {
         fate.time = Some(operation.time.0);
         fate.known_ns = Some(now.0);
         fate.node = Some(format!("n{}", id_of(node)));
-        if let Some((group, index, _)) = self.decided.insert(dot, (place.0, place.1, fate)) {
+        if let Some((group, index, _)) = self.resolved.insert(dot, (place.0, place.1, fate)) {
             return wrong(format!(
                 "{dot} is resolved at index {index} of group {group} and at index {} of group {}",
                 place.1, place.0
@@ -139,12 +139,12 @@ impl Fates {
 
     /// Whether the fate of this write is known.
     pub(super) fn knows(&self, dot: Dot) -> bool {
-        self.decided.contains_key(&dot)
+        self.resolved.contains_key(&dot)
     }
 
     /// All fates so far.
     pub(super) fn all(&self) -> impl Iterator<Item = &Fate> {
-        self.decided.values().map(|(_, _, fate)| fate)
+        self.resolved.values().map(|(_, _, fate)| fate)
     }
 
     pub(super) fn verdicts(&self) -> Verdicts {
@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_sighting_makes_a_fate_and_others_must_agree() {
+    fn the_first_observation_sets_the_fate_and_others_must_agree() {
         let mut fates = Fates::default();
         let newer = Verdict::Superseded(SupersedeReason::Newer { dot: dot(1), at: Timestamp(107) });
         for (node, at) in [(0, 5), (1, 9)] {
@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn an_operation_that_is_decided_twice_or_out_of_turn_is_found() {
+    fn a_write_that_is_resolved_twice_or_out_of_order_is_found() {
         let mut fates = Fates::default();
         fates.applied(0, &entry(7, 2, Verdict::Applied), Instant(5)).unwrap();
         assert!(fates.applied(0, &entry(9, 2, Verdict::Applied), Instant(5)).is_err());
@@ -267,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_that_decides_what_it_does_not_bring_is_found() {
+    fn an_entry_that_resolves_a_different_write_is_found() {
         let mut wrong = entry(7, 2, Verdict::Applied);
         wrong.decision = Some(Decision { dot: dot(3), ..wrong.decision.unwrap() });
         assert!(Fates::default().applied(0, &wrong, Instant(5)).is_err());

@@ -9,7 +9,7 @@ const LIMITS: SearchLimits = SearchLimits { operations: 600, steps: 100_000, cac
 
 /// Counts of what was judged.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Judged {
+pub struct CheckedCounts {
     /// Keys of the history.
     pub keys: u64,
     /// Keys on which only one judge reached a verdict.
@@ -19,27 +19,27 @@ pub struct Judged {
     /// Sequential reads that have their place in the one order of the cluster.
     pub sequential_reads: u64,
     /// Answers at weak levels that agree with their pasts and with the fates of tentative writes.
-    pub weak_answers: u64,
+    pub weak_replies: u64,
 }
 
-pub(super) fn check(history: &History) -> Result<Judged, Failure> {
+pub(super) fn check(history: &History) -> Result<CheckedCounts, Failure> {
     let Ok(report) = check_history(history, Level::Linearizable, LIMITS) else {
         // No operation was answered, so there is nothing to judge here. The liveness phase finds
         // such a run.
-        return Ok(Judged::default());
+        return Ok(CheckedCounts::default());
     };
-    let mut judged = Judged { keys: report.keys.len() as u64, ..Judged::default() };
+    let mut checked = CheckedCounts { keys: report.keys.len() as u64, ..CheckedCounts::default() };
     for key in &report.keys {
         let undecided = [&key.by_version, &key.by_search]
             .into_iter()
-            .filter(|judgement| !judgement.is_legal() && judgement.violation().is_none())
+            .filter(|verdict| !verdict.is_legal() && verdict.violation().is_none())
             .count();
-        judged.by_one += u64::from(undecided == 1);
-        judged.by_none += u64::from(undecided == 2);
+        checked.by_one += u64::from(undecided == 1);
+        checked.by_none += u64::from(undecided == 2);
     }
     match report.class() {
-        Class::Legal | Class::Undecided => Ok(judged),
-        Class::Violation | Class::JudgesDisagree => {
+        Class::Legal | Class::Undecided => Ok(checked),
+        Class::Violation | Class::CheckersDisagree => {
             Err(Failure::safety("every key is linearizable", report.to_string()))
         }
     }

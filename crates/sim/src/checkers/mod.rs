@@ -40,19 +40,19 @@ use proto::tentative::Dot;
 use std::collections::BTreeSet;
 
 pub use fates::{NAMES as VERDICTS, Verdicts};
-pub use linearizability::Judged;
+pub use linearizability::CheckedCounts;
 
 /// A digest is expensive, so replicas are compared only at indexes that are multiples of this.
 /// Nearly every replica stops at nearly every index.
 const DIGEST_EVERY: u64 = 16;
 /// More pending events than this indicate a message storm.
-const MOST_EVENTS: usize = 200_000;
+const MAX_EVENTS: usize = 200_000;
 /// The limit for one node's folder. A group at rest may keep the log's oldest segment until the log
 /// is 128 MiB long, and the data is far less than the rest.
-const MOST_DISK_BYTES: u64 = 192 << 20;
+const MAX_DISK_BYTES: u64 = 192 << 20;
 
 /// All judges.
-pub struct Judges {
+pub struct Checkers {
     one_cluster: one_cluster::OneCluster,
     one_leader: one_leader::OneLeader,
     progress: progress::Progress,
@@ -78,10 +78,10 @@ pub struct Evidence {
 }
 
 #[allow(clippy::new_without_default)] // nothing needs a `Default`
-impl Judges {
+impl Checkers {
     /// Judges without any observation.
-    pub fn new() -> Judges {
-        Judges {
+    pub fn new() -> Checkers {
+        Checkers {
             one_cluster: one_cluster::OneCluster::default(),
             one_leader: one_leader::OneLeader::default(),
             progress: progress::Progress::default(),
@@ -94,11 +94,11 @@ impl Judges {
 
     /// Checkers for a cluster that already holds data. Clients started after a disaster use no
     /// collections.
-    pub(crate) fn for_later_clients(&self) -> Judges {
-        let mut judges = Judges::new();
-        judges.contents.began_before = true;
-        judges.fates.rise_by_shard = self.fates.rise_by_shard;
-        judges
+    pub(crate) fn for_later_clients(&self) -> Checkers {
+        let mut checkers = Checkers::new();
+        checkers.contents.began_before = true;
+        checkers.fates.rise_by_shard = self.fates.rise_by_shard;
+        checkers
     }
 
     /// Prepares the judges for a world in which a wall clock may be hours off, or nodes have
@@ -121,8 +121,8 @@ impl Judges {
     }
 
     /// Records that a node has bootstrapped a cluster. Fails if it differs from the first one.
-    pub(crate) fn founded(&mut self, set: &FoundingSet) -> Result<(), Failure> {
-        self.one_cluster.founded(set)
+    pub(crate) fn bootstrapped(&mut self, set: &FoundingSet) -> Result<(), Failure> {
+        self.one_cluster.bootstrapped(set)
     }
 
     /// How much was judged.
@@ -167,19 +167,19 @@ impl Judges {
 
 impl World {
     /// Judges a node that has just stepped.
-    pub(crate) fn look_at(&mut self, node: usize) {
+    pub(crate) fn check_node(&mut self, node: usize) {
         let now = self.now();
         let machine = &mut self.machines[node];
         let Some(process) = &mut machine.process else { return };
         let crate::world::machine::Program::Core(core) = &mut process.program else { return };
-        let mut seen = core.node.0.iter_mut().try_for_each(|core| self.judges.look(node, core, now));
-        if machine.disk.bytes() > MOST_DISK_BYTES {
+        let mut seen = core.node.0.iter_mut().try_for_each(|core| self.checkers.look(node, core, now));
+        if machine.disk.bytes() > MAX_DISK_BYTES {
             seen = Err(Failure::safety(
                 "disks stay bounded",
                 format!("node {} uses {} bytes", id_of(node), machine.disk.bytes()),
             ));
         }
-        if self.schedule.waiting() > MOST_EVENTS {
+        if self.schedule.waiting() > MAX_EVENTS {
             seen = Err(Failure::safety(
                 "queues stay bounded",
                 format!("{} events are pending", self.schedule.waiting()),
@@ -197,9 +197,9 @@ impl World {
     }
 
     /// Judges the contents of the nodes after everything has come to rest.
-    pub fn judge_holdings(&self) -> Result<(), Failure> {
+    pub fn check_contents(&self) -> Result<(), Failure> {
         durability::check(self)?;
-        self.judges.contents.acknowledged(self.workload.pushes())
+        self.checkers.contents.acknowledged(self.workload.pushes())
     }
 }
 
@@ -211,7 +211,7 @@ impl World {
             History { records: records.map(|(at, record)| (at + 1, record)).collect(), fates: Vec::new() };
         let first = history.records.len() + 1;
         history.fates =
-            self.judges.fates().cloned().enumerate().map(|(at, fate)| (first + at, fate)).collect();
+            self.checkers.fates().cloned().enumerate().map(|(at, fate)| (first + at, fate)).collect();
         history
     }
 }
@@ -233,11 +233,11 @@ pub fn as_far_as_known(mut history: History) -> History {
 ///
 /// # Errors
 /// A level's promise is broken.
-pub fn judge_history(history: &History) -> Result<Judged, Failure> {
-    let mut judged = linearizability::check(history)?;
+pub fn check_history(history: &History) -> Result<CheckedCounts, Failure> {
+    let mut checked = linearizability::check(history)?;
     let history = sequentiality::without_several(history);
-    judged.sequential_reads = sequentiality::check(&history)?;
+    checked.sequential_reads = sequentiality::check(&history)?;
     sessions::check(&history)?;
-    judged.weak_answers = weak::check(&history)?;
-    Ok(judged)
+    checked.weak_replies = weak::check(&history)?;
+    Ok(checked)
 }

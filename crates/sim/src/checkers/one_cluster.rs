@@ -10,7 +10,7 @@ pub(super) struct OneCluster {
 }
 
 impl OneCluster {
-    pub(super) fn founded(&mut self, set: &FoundingSet) -> Result<(), Failure> {
+    pub(super) fn bootstrapped(&mut self, set: &FoundingSet) -> Result<(), Failure> {
         let first = self.first.get_or_insert_with(|| set.clone());
         if first == set {
             return Ok(());

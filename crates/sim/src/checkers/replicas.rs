@@ -7,7 +7,7 @@ use proto::ids::{GroupId, LogIndex};
 /// The judge, as the simulator uses it.
 #[derive(Default)]
 pub(super) struct Replicas {
-    judge: ReplicaEquality,
+    checker: ReplicaEquality,
 }
 
 impl Replicas {
@@ -24,10 +24,10 @@ impl Replicas {
             applied_index: applied.0,
             digest: (digest >> 64) as u64 ^ digest as u64,
         };
-        self.judge.observe(seen).map_err(|broken| Failure::safety("replicas are equal", broken.to_string()))
+        self.checker.observe(seen).map_err(|broken| Failure::safety("replicas are equal", broken.to_string()))
     }
 
     pub(super) fn comparisons(&self) -> u64 {
-        self.judge.comparisons()
+        self.checker.comparisons()
     }
 }

@@ -20,21 +20,21 @@ pub(super) fn without_several(history: &History) -> History {
 }
 
 /// Returns how many sequential reads were judged, in a history [`without_several`].
-pub(super) fn check(judged: &History) -> Result<u64, Failure> {
+pub(super) fn check(checked: &History) -> Result<u64, Failure> {
     let is_read = |record: &Record| {
         record.level.as_deref() == Some(Level::Sequential.as_str())
             && record.status == Status::Ok
             && !record.may_write()
     };
-    let reads = judged.records.iter().filter(|(_, record)| is_read(record)).count();
+    let reads = checked.records.iter().filter(|(_, record)| is_read(record)).count();
     if reads == 0 {
         return Ok(0);
     }
-    let report = check_history(judged, Level::Sequential, LIMITS)
+    let report = check_history(checked, Level::Sequential, LIMITS)
         .map_err(|error| Failure::crash(format!("cannot check the history: {error}")))?;
     match report.class() {
         Class::Legal | Class::Undecided => Ok(reads as u64),
-        Class::Violation | Class::JudgesDisagree => {
+        Class::Violation | Class::CheckersDisagree => {
             Err(Failure::safety("the whole cluster has one sequential order", report.to_string()))
         }
     }

@@ -26,7 +26,7 @@ fn version_of_strong_write(record: &Record) -> Option<u64> {
 }
 
 pub(super) fn check(history: &History) -> Result<(), Failure> {
-    let decided: BTreeMap<&Dot, u64> =
+    let resolved: BTreeMap<&Dot, u64> =
         history.fates.iter().filter_map(|(_, fate)| Some((&fate.dot, fate.decided_version?))).collect();
     let mut sessions: BTreeMap<&str, Vec<&Record>> = BTreeMap::new();
     for (_, record) in &history.records {
@@ -41,7 +41,7 @@ pub(super) fn check(history: &History) -> Result<(), Failure> {
         for record in &records {
             let is_causal = record.level.as_deref() == Some(Level::Causal.as_str());
             let Some(return_ns) = record.return_ns.filter(|_| is_causal) else { continue };
-            let times = record.dots.iter().filter_map(|dot| Some((return_ns, *decided.get(dot)?, dot)));
+            let times = record.dots.iter().filter_map(|dot| Some((return_ns, *resolved.get(dot)?, dot)));
             answers.extend(times);
         }
         answers.sort_unstable();
@@ -80,14 +80,14 @@ mod tests {
         {"fate":"decided","dots":[["n1.0.1",1]],"decided_version":9,"seen":5,"time":7}"#;
 
     #[test]
-    fn a_strong_write_that_stands_before_what_its_session_had_written_is_found() {
-        let judge = |text: &str| check(&parse_history(text).unwrap());
-        assert_eq!(judge(HISTORY), Ok(()));
+    fn a_strong_write_ordered_before_its_sessions_weak_write_is_found() {
+        let checker = |text: &str| check(&parse_history(text).unwrap());
+        assert_eq!(checker(HISTORY), Ok(()));
         let early = HISTORY.replace("\"version\":10", "\"version\":9");
-        assert!(judge(&early).unwrap_err().explanation.contains("resolved at 9"));
+        assert!(checker(&early).unwrap_err().explanation.contains("resolved at 9"));
         let concurrent = early.replace("\"invoke\":3", "\"invoke\":1");
-        assert_eq!(judge(&concurrent), Ok(()), "the weak write was still in flight");
+        assert_eq!(checker(&concurrent), Ok(()), "the weak write was still in flight");
         let other = early.replacen("\"session\":\"a\"", "\"session\":\"b\"", 1);
-        assert_eq!(judge(&other), Ok(()));
+        assert_eq!(checker(&other), Ok(()));
     }
 }

@@ -34,7 +34,7 @@ pub(super) fn check(history: &History) -> Result<u64, Failure> {
             .map_err(|error| Failure::crash(format!("cannot check the history: {error}")))?;
         match report.class() {
             Class::Legal | Class::Undecided => {}
-            Class::Violation | Class::JudgesDisagree => {
+            Class::Violation | Class::CheckersDisagree => {
                 return Err(Failure::safety(invariant, report.to_string()));
             }
         }
@@ -55,11 +55,11 @@ mod tests {
         {"fate":"decided","dots":[["n1.0.1",1]],"decided_version":9,"seen":5,"time":7}"#;
 
     #[test]
-    fn what_was_answered_below_sequential_is_judged_with_its_fates() {
-        let judge = |text: &str| check(&sequentiality::without_several(&parse_history(text).unwrap()));
-        assert_eq!(judge(HISTORY), Ok(2));
+    fn weak_replies_are_checked_against_their_fates() {
+        let checker = |text: &str| check(&sequentiality::without_several(&parse_history(text).unwrap()));
+        assert_eq!(checker(HISTORY), Ok(2));
         let lost = HISTORY.replace("n1.0.1\",1]],\"decided", "n1.0.1\",2]],\"decided");
-        let failure = judge(&lost).unwrap_err();
+        let failure = checker(&lost).unwrap_err();
         assert!(failure.explanation.contains("has no fate"), "{failure}");
         let forgets = HISTORY
             .replace(r#""op":"get","key":"register-1","value":"x""#, r#""op":"get","key":"register-1""#);
@@ -69,7 +69,7 @@ mod tests {
             r#""as_of":5,"level":"causal"}
         {"client":"a","session":"a","op":"get","key":"several"#,
         );
-        let failure = judge(&forgets).unwrap_err();
+        let failure = checker(&forgets).unwrap_err();
         assert!(failure.invariant.contains("dependencies"), "{failure}");
     }
 }

@@ -7,7 +7,7 @@ use super::Family;
 
 /// A batch of so many seeds must have reached all kinds that are not listed here. The soak runs as
 /// many.
-pub(super) const GATE_SEEDS: u64 = 150;
+pub(super) const COMMON_SEEDS: u64 = 150;
 /// A batch of so many seeds must have reached the rare kinds too.
 const SOAK_SEEDS: u64 = 2_000;
 /// A batch of so many seeds must have reached even the rarest: branches that only repair the damage
@@ -40,8 +40,8 @@ const RARE: &[(Family, &str, &str)] = &[
         "a late message of a higher term made a replica forget its leader, and it kept from voting",
         "a response must arrive after its election is over",
     ),
-    (Family::Mishaps, "a node left", "few worlds have more nodes than replicas, and enough time"),
-    (Family::Mishaps, "a node was permanently lost and removed", "as a node left"),
+    (Family::Incidents, "a node left", "few worlds have more nodes than replicas, and enough time"),
+    (Family::Incidents, "a node was permanently lost and removed", "as a node left"),
     (
         Family::Branches,
         "the library did not take proposals at once",
@@ -81,7 +81,7 @@ const RARE: &[(Family, &str, &str)] = &[
     ),
     (Family::Messages, "directory-copy", "as directory-wanted"),
     (
-        Family::Mishaps,
+        Family::Incidents,
         "a node failed to start on a full disk",
         "a machine must lose power while its disk is full",
     ),
@@ -101,7 +101,7 @@ const RARE: &[(Family, &str, &str)] = &[
         "a leader found itself removed and stopped leading",
         "a leader that transfers leadership must be the leader again when the joint configuration is left",
     ),
-    (Family::Mishaps, "write misdirected", "such a write must hit what a later start reads"),
+    (Family::Incidents, "write misdirected", "such a write must hit what a later start reads"),
     (
         Family::Events,
         "time stepped",
@@ -120,7 +120,7 @@ const RARE: &[(Family, &str, &str)] = &[
 ];
 
 /// Kinds that no run reaches at present.
-const OUT_OF_REACH: &[(Family, &str, &str)] = &[
+const UNREACHABLE: &[(Family, &str, &str)] = &[
     (Family::Messages, "read-index", "the library's own; never travels between nodes"),
     (Family::Messages, "read-index-response", "the library's own; never travels between nodes"),
     (Family::Messages, "transfer-leader", "the library's own; never travels between nodes"),
@@ -131,10 +131,10 @@ const OUT_OF_REACH: &[(Family, &str, &str)] = &[
     (Family::Messages, "changed-keys", "no client uses client-side caching; `node/tests/changed_keys.rs` has it"),
     (Family::Messages, "admin", "only the server sends it; `cli/tests/e2e/one_address.rs` has it"),
     (Family::Messages, "usage", "random worlds do not report capacity; the stories in `members` do"),
-    (Family::Answers, "Invalid", "the workload sends no invalid request"),
-    (Family::Answers, "Level", "the workload sends no command at an unsupported level"),
-    (Family::Answers, "Closed", "a node that stops lets its clients finish, and then the connection is gone"),
-    (Family::Answers, "Expired", "a client retries a request ID before it has used 64 others"),
+    (Family::Replies, "Invalid", "the workload sends no invalid request"),
+    (Family::Replies, "Level", "the workload sends no command at an unsupported level"),
+    (Family::Replies, "Closed", "a node that stops lets its clients finish, and then the connection is gone"),
+    (Family::Replies, "Expired", "a client retries a request ID before it has used 64 others"),
     (
         Family::Verdicts,
         "repeated",
@@ -178,20 +178,20 @@ fn reason<'a>(list: &'a [(Family, &str, &str)], family: Family, name: &str) -> O
 }
 
 /// Whether no run can reach this kind.
-pub(super) fn is_out_of_reach(family: Family, name: &str) -> bool {
-    reason(OUT_OF_REACH, family, name).is_some() || (family == Family::Operations && !is_asked(name))
+pub(super) fn is_unreachable(family: Family, name: &str) -> bool {
+    reason(UNREACHABLE, family, name).is_some() || (family == Family::Operations && !is_asked(name))
 }
 
 /// Describes what is wrong with a kind's count after this many seeds, if anything.
-pub(super) fn complaint(family: Family, name: &str, count: u64, seeds: u64) -> Option<&'static str> {
+pub(super) fn problem(family: Family, name: &str, count: u64, seeds: u64) -> Option<&'static str> {
     let enough = if reason(RAREST, family, name).is_some() {
         LONG_SOAK_SEEDS
     } else if reason(RARE, family, name).is_some() {
         SOAK_SEEDS
     } else {
-        GATE_SEEDS
+        COMMON_SEEDS
     };
-    match (is_out_of_reach(family, name), count) {
+    match (is_unreachable(family, name), count) {
         (true, 1..) => Some("was reached but is listed as unreachable; remove it from the list"),
         (false, 0) if seeds >= enough => Some("was never reached"),
         _ => None,
@@ -223,7 +223,7 @@ mod tests {
 
     #[test]
     fn every_exception_names_a_kind_and_a_reason() {
-        for (family, name, why) in RARE.iter().chain(RAREST).chain(OUT_OF_REACH) {
+        for (family, name, why) in RARE.iter().chain(RAREST).chain(UNREACHABLE) {
             assert!(family.names().iter().any(|known| known == name), "{family:?} has no {name:?}");
             assert!(!why.is_empty(), "{name}");
         }

@@ -92,19 +92,19 @@ kinds! {
 
 kinds! {
     /// Consequences of disk faults, and operator actions.
-    Mishap of Mishap {
-        DiskLost "disk lost" = Mishap::DiskLost,
-        BitsFlipped "bits flipped" = Mishap::BitsFlipped,
-        WriteMisdirected "write misdirected" = Mishap::WriteMisdirected,
-        EndedItself "a node exited on a disk error" = Mishap::EndedItself,
-        NoSpaceToStart "a node failed to start on a full disk" = Mishap::NoSpaceToStart,
-        FolderEmptied "a data directory was emptied for a rebuild" = Mishap::FolderEmptied,
-        BackedUp "a backup was taken" = Mishap::BackedUp,
-        Restored "a cluster was restored from a backup" = Mishap::Restored,
-        MajorityLost "a quorum was permanently lost" = Mishap::MajorityLost,
-        NodeJoined "a node joined" = Mishap::NodeJoined,
-        NodeLeft "a node left" = Mishap::NodeLeft,
-        NodeLost "a node was permanently lost and removed" = Mishap::NodeLost,
+    Incident of Incident {
+        DiskLost "disk lost" = Incident::DiskLost,
+        BitsFlipped "bits flipped" = Incident::BitsFlipped,
+        WriteMisdirected "write misdirected" = Incident::WriteMisdirected,
+        ExitedOnDiskError "a node exited on a disk error" = Incident::ExitedOnDiskError,
+        NoSpaceToStart "a node failed to start on a full disk" = Incident::NoSpaceToStart,
+        DataDirEmptied "a data directory was emptied for a rebuild" = Incident::DataDirEmptied,
+        BackedUp "a backup was taken" = Incident::BackedUp,
+        Restored "a cluster was restored from a backup" = Incident::Restored,
+        MajorityLost "a quorum was permanently lost" = Incident::MajorityLost,
+        NodeJoined "a node joined" = Incident::NodeJoined,
+        NodeLeft "a node left" = Incident::NodeLeft,
+        NodeLost "a node was permanently lost and removed" = Incident::NodeLost,
     }
 }
 
@@ -164,7 +164,7 @@ macro_rules! failed {
 
 kinds! {
     /// Answers that clients receive.
-    AnswerKind of (&Outcome, &Achieved) {
+    ReplyKind of (&Outcome, &Achieved) {
         Linearizable "done, linearizable" = (Outcome::Done { .. }, Achieved { level: Level::Linearizable, .. }),
         Sequential "done, sequential" = (Outcome::Done { .. }, Achieved { level: Level::Sequential, .. }),
         Causal "done, causal" = done!(Causal, Committed, _),

@@ -15,7 +15,7 @@ mod kinds;
 use crate::faults;
 use crate::checkers::{VERDICTS, Verdicts};
 use crate::world::network::Shape;
-use kinds::{AnswerKind, CommandKind, EventKind, FaultKind, ShapeKind};
+use kinds::{ReplyKind, CommandKind, EventKind, FaultKind, ShapeKind};
 use node::event::Event as Observation;
 use node::kinds::MessageKind;
 use node::marks::Mark;
@@ -24,7 +24,7 @@ use proto::level::Level;
 use proto::outcome::{Achieved, Outcome};
 use std::fmt;
 
-pub use kinds::{FrameFate, Mishap, fault_name, message_name};
+pub use kinds::{FrameFate, Incident, fault_name, message_name};
 
 /// A family of kinds, which are counted and printed together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -34,7 +34,7 @@ pub enum Family {
     /// Shapes of the partitions among them.
     Partitions,
     /// Consequences of disk faults, and operator actions.
-    Mishaps,
+    Incidents,
     /// Fates of frames.
     Frames,
     /// Messages from peers that cores have read.
@@ -42,7 +42,7 @@ pub enum Family {
     /// Events that cores have reported.
     Events,
     /// Answers that clients have received.
-    Answers,
+    Replies,
     /// Operations that were answered from the state, by kind and by the level that was achieved.
     Operations,
     /// Verdicts of the state machines on tentative writes.
@@ -56,11 +56,11 @@ impl Family {
     pub const ALL: [Family; 10] = [
         Family::Faults,
         Family::Partitions,
-        Family::Mishaps,
+        Family::Incidents,
         Family::Frames,
         Family::Messages,
         Family::Events,
-        Family::Answers,
+        Family::Replies,
         Family::Operations,
         Family::Verdicts,
         Family::Branches,
@@ -71,11 +71,11 @@ impl Family {
         match self {
             Family::Faults => "faults",
             Family::Partitions => "partitions",
-            Family::Mishaps => "incidents",
+            Family::Incidents => "incidents",
             Family::Frames => "frames",
             Family::Messages => "messages read",
             Family::Events => "events",
-            Family::Answers => "replies",
+            Family::Replies => "replies",
             Family::Operations => "operations",
             Family::Verdicts => "tentative operations in logs",
             Family::Branches => "branches",
@@ -90,11 +90,11 @@ impl Family {
         match self {
             Family::Faults => own(FaultKind::ALL.iter().map(|kind| kind.text())),
             Family::Partitions => own(ShapeKind::ALL.iter().map(|kind| kind.text())),
-            Family::Mishaps => own(Mishap::ALL.iter().map(|mishap| mishap.text())),
+            Family::Incidents => own(Incident::ALL.iter().map(|incident| incident.text())),
             Family::Frames => own(FrameFate::ALL.iter().map(|fate| fate.text())),
             Family::Messages => own(MessageKind::ALL.iter().map(|kind| kind.text())),
             Family::Events => own(EventKind::ALL.iter().map(|kind| kind.text())),
-            Family::Answers => own(AnswerKind::ALL.iter().map(|kind| kind.text())),
+            Family::Replies => own(ReplyKind::ALL.iter().map(|kind| kind.text())),
             Family::Operations => {
                 let at_all = |kind: &CommandKind| Level::ALL.map(|level| format!("{}, {level}", kind.text()));
                 CommandKind::ALL.iter().flat_map(at_all).collect()
@@ -123,8 +123,8 @@ impl Coverage {
     }
 
     /// Counts an incident or an operator action.
-    pub fn mishap(&mut self, mishap: Mishap) {
-        self.count(Family::Mishaps, mishap as usize, 1);
+    pub fn incident(&mut self, incident: Incident) {
+        self.count(Family::Incidents, incident as usize, 1);
     }
 
     /// Counts a fault that has begun.
@@ -150,7 +150,7 @@ impl Coverage {
 
     /// Counts an answer that a client has received.
     pub fn outcome(&mut self, outcome: &Outcome, achieved: &Achieved) {
-        self.count(Family::Answers, AnswerKind::of(&(outcome, achieved)) as usize, 1);
+        self.count(Family::Replies, ReplyKind::of(&(outcome, achieved)) as usize, 1);
     }
 
     /// Counts an operation that was answered from the state.
@@ -190,16 +190,16 @@ impl Coverage {
 
     /// One message for each kind that this many seeds should have reached but did not, and for each
     /// that they reached although it is listed as unreachable.
-    pub fn complaints(&self, seeds: u64) -> Vec<String> {
-        let mut complaints = Vec::new();
+    pub fn problems(&self, seeds: u64) -> Vec<String> {
+        let mut problems = Vec::new();
         for family in Family::ALL {
             for (name, count) in self.of(family) {
-                if let Some(complaint) = expected::complaint(family, &name, count, seeds) {
-                    complaints.push(format!("{}: {name}: {complaint}", family.title()));
+                if let Some(problem) = expected::problem(family, &name, count, seeds) {
+                    problems.push(format!("{}: {name}: {problem}", family.title()));
                 }
             }
         }
-        complaints
+        problems
     }
 }
 
@@ -207,7 +207,7 @@ impl fmt::Display for Coverage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for family in Family::ALL {
             let is_unknown =
-                |(name, count): &(String, u64)| *count > 0 || !expected::is_out_of_reach(family, name);
+                |(name, count): &(String, u64)| *count > 0 || !expected::is_unreachable(family, name);
             let words: Vec<String> = self
                 .of(family)
                 .into_iter()
@@ -226,19 +226,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_kind_that_was_never_reached_is_complained_of_once_there_were_enough_seeds() {
+    fn an_unreached_kind_is_reported_after_enough_seeds() {
         let mut coverage = Coverage::default();
         for family in Family::ALL {
             for (at, name) in family.names().iter().enumerate() {
-                let is_reached = !expected::is_out_of_reach(family, name);
+                let is_reached = !expected::is_unreachable(family, name);
                 coverage.count(family, at, u64::from(is_reached));
             }
         }
-        assert_eq!(coverage.complaints(u64::MAX), Vec::<String>::new());
+        assert_eq!(coverage.problems(u64::MAX), Vec::<String>::new());
         coverage.counts[Family::Messages as usize][MessageKind::TimeoutNow as usize] = 0;
-        assert_eq!(coverage.complaints(u64::MAX).len(), 1);
-        assert_eq!(coverage.complaints(20), Vec::<String>::new(), "a few seeds need not see everything");
+        assert_eq!(coverage.problems(u64::MAX).len(), 1);
+        assert_eq!(coverage.problems(20), Vec::<String>::new(), "a few seeds need not see everything");
         coverage.counts[Family::Messages as usize][MessageKind::ReadIndex as usize] = 1;
-        assert_eq!(coverage.complaints(u64::MAX).len(), 2, "a kind listed as unreachable was reached");
+        assert_eq!(coverage.problems(u64::MAX).len(), 2, "a kind listed as unreachable was reached");
     }
 }

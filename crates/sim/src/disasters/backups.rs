@@ -7,7 +7,7 @@
 //!
 //! Not here: backup files and their transfer (`server::backup`, the command `backup`).
 
-use crate::coverage::Mishap;
+use crate::coverage::Incident;
 use crate::world::random::Random;
 use crate::world::schedule::{Instant, MILLISECOND, SECOND};
 use crate::runner::verdict::Failure;
@@ -29,14 +29,14 @@ use std::time::Duration;
 /// How far in the future the backup's timestamp is, so that all nodes receive the request in time.
 const LEAD: Duration = Duration::from_millis(500);
 /// How often the nodes are polled for captured shards, in nanoseconds.
-const LOOK_NS: u64 = 200 * MILLISECOND;
+const POLL_INTERVAL_NS: u64 = 200 * MILLISECOND;
 /// After this long a backup is abandoned, because a clock may have been wrong. Another starts
 /// later.
-const PATIENCE_NS: u64 = 5 * SECOND;
+const TIMEOUT_NS: u64 = 5 * SECOND;
 /// A usual pause between two backups.
 const PAUSE_NS: u64 = 6 * SECOND;
 /// How many keys of a backup are read into the history.
-const MOST_KEYS: usize = 60;
+const MAX_KEYS: usize = 60;
 
 /// A whole backup.
 #[derive(Clone)]
@@ -47,7 +47,7 @@ pub(super) struct Backup {
 }
 
 /// A backup that is being taken.
-struct UnderWay {
+struct PendingBackup {
     backup: Backup,
     count: usize,
     begun: Instant,
@@ -58,7 +58,7 @@ struct UnderWay {
 /// The backups of a world.
 pub(crate) struct Backups {
     random: Random,
-    under_way: Option<UnderWay>,
+    in_progress: Option<PendingBackup>,
     /// The newest whole one.
     newest: Option<Backup>,
     taken: u64,
@@ -81,7 +81,7 @@ impl Backup {
 impl Backups {
     /// No backups yet.
     pub(crate) fn new(random: Random) -> Backups {
-        Backups { random, under_way: None, newest: None, taken: 0, records: Vec::new() }
+        Backups { random, in_progress: None, newest: None, taken: 0, records: Vec::new() }
     }
 
     /// The newest whole one.
@@ -103,19 +103,19 @@ impl Backups {
 impl World {
     /// Starts a backup, or polls the one in progress.
     pub(crate) fn backs_up(&mut self) {
-        let mut wait_ns = LOOK_NS;
-        match self.backups.under_way.take() {
+        let mut wait_ns = POLL_INTERVAL_NS;
+        match self.backups.in_progress.take() {
             None => self.begin_backup(),
-            Some(mut under_way) => match self.gather(&mut under_way) {
+            Some(mut in_progress) => match self.gather(&mut in_progress) {
                 Err(failure) => return self.fail(failure),
                 Ok(is_whole) => {
-                    let is_over = is_whole || self.now() >= under_way.begun.after(PATIENCE_NS);
-                    let at = under_way.backup.at;
+                    let is_over = is_whole || self.now() >= in_progress.begun.after(TIMEOUT_NS);
+                    let at = in_progress.backup.at;
                     if is_whole {
-                        self.read_backup(&under_way);
-                        self.backups.newest = Some(under_way.backup);
+                        self.read_backup(&in_progress);
+                        self.backups.newest = Some(in_progress.backup);
                     } else if !is_over {
-                        self.backups.under_way = Some(under_way);
+                        self.backups.in_progress = Some(in_progress);
                     }
                     if is_over {
                         (0..self.nodes()).for_each(|node| self.enqueue(node, Input::EndCut { at }));
@@ -140,12 +140,12 @@ impl World {
         serving.into_iter().for_each(|node| self.enqueue(node, Input::Cut { at }));
         let backup = Backup { at, shards: BTreeMap::new() };
         let compared = BTreeSet::new();
-        self.backups.under_way = Some(UnderWay { backup, count, begun: self.now(), compared });
+        self.backups.in_progress = Some(PendingBackup { backup, count, begun: self.now(), compared });
     }
 
     /// Collects the shards that the nodes have captured. Returns whether the backup is complete.
-    fn gather(&self, under_way: &mut UnderWay) -> Result<bool, Failure> {
-        let UnderWay { backup, count, compared, .. } = under_way;
+    fn gather(&self, in_progress: &mut PendingBackup) -> Result<bool, Failure> {
+        let PendingBackup { backup, count, compared, .. } = in_progress;
         for (node, machine) in self.machines.iter().enumerate() {
             let Some(core) = machine.core() else { continue };
             for place in &core.first().directory().map.shards {
@@ -174,16 +174,16 @@ impl World {
     }
 
     /// Reads some keys of a backup.
-    fn read_backup(&mut self, under_way: &UnderWay) {
-        self.coverage.mishap(Mishap::BackedUp);
+    fn read_backup(&mut self, in_progress: &PendingBackup) {
+        self.coverage.incident(Incident::BackedUp);
         self.backups.taken += 1;
         let session = format!("backup {}", self.backups.taken);
         let names: BTreeSet<&String> = self.workload.history().iter().map(|record| &record.key).collect();
         let mut names: Vec<&String> = names.into_iter().collect();
         self.backups.random.shuffle(&mut names);
-        names.truncate(MOST_KEYS);
-        let (at, now) = (under_way.backup.at, self.now());
-        let machines: Vec<_> = under_way.backup.machines().collect();
+        names.truncate(MAX_KEYS);
+        let (at, now) = (in_progress.backup.at, self.now());
+        let machines: Vec<_> = in_progress.backup.machines().collect();
         for name in names {
             let slot = proto::slots::slot_of(name.as_bytes());
             let Some((place, machine)) = machines.iter().find(|(place, _)| place.holds(slot)) else {
@@ -192,8 +192,8 @@ impl World {
             let Some(shard) = machine.as_shard() else { continue };
             // The shard also includes its part of a cross-shard transaction that had committed by
             // then, although that part was applied slightly later.
-            let index = under_way.backup.shards[&place.shard].1.point.index;
-            let has_late_part = self.judges.may_be_outcome(place.shard.group(), index);
+            let index = in_progress.backup.shards[&place.shard].1.point.index;
+            let has_late_part = self.checkers.may_be_outcome(place.shard.group(), index);
             let as_of = if has_late_part { at.max(shard.state.last()) } else { at };
             let read = Read::String(StringRead::Get { key: Bytes::from(name.clone()) });
             let value = match query::read(&shard.state, at.wall_ms(), &read).reply {
@@ -201,7 +201,7 @@ impl World {
                 Reply::Bulk(bytes) => Some(String::from_utf8_lossy(&bytes).into_owned()),
                 _ => continue,
             };
-            let mut record = Record::invoked(session.clone(), OpName::Get, name.clone(), under_way.begun.0);
+            let mut record = Record::invoked(session.clone(), OpName::Get, name.clone(), in_progress.begun.0);
             (record.status, record.return_ns, record.value) = (Status::Ok, Some(now.0), value);
             record.version = Some(shard.state.version_of(name.as_bytes()).0);
             record.as_of = Some(as_of.0);

@@ -11,7 +11,7 @@ mod backups;
 mod quorum_loss;
 mod restored;
 
-use crate::checkers::judge_history;
+use crate::checkers::check_history;
 use crate::world::random::Random;
 use crate::world::schedule::{MILLISECOND, SECOND};
 use crate::runner::verdict::Failure;
@@ -24,7 +24,7 @@ pub(crate) use backups::Backups;
 /// How long clients write after a disaster, in nanoseconds.
 const WORK_NS: u64 = 4 * SECOND;
 /// How long a cluster may take until it serves again, in nanoseconds.
-const PATIENCE_NS: u64 = 60 * SECOND;
+const TIMEOUT_NS: u64 = 60 * SECOND;
 
 /// What happens when a run is over and everything has come to rest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -74,23 +74,23 @@ impl fmt::Display for DisasterParams {
 }
 
 /// Runs the world's disaster, if it has one. Any failure in it fails the run.
-pub(crate) fn strike(world: &mut World) {
-    let mut random = Random::new(world.params.seed).fork("disaster", world.params.left.variant);
+pub(crate) fn run(world: &mut World) {
+    let mut random = Random::new(world.params.seed).fork("disaster", world.params.limits.variant);
     match world.params.disasters.at_end {
         Disaster::None => {}
-        Disaster::AllLost => restored::strike(world, &mut random),
-        Disaster::MajorityLost => quorum_loss::strike(world, &mut random),
+        Disaster::AllLost => restored::run(world, &mut random),
+        Disaster::MajorityLost => quorum_loss::run(world, &mut random),
     }
 }
 
 /// Runs the world until the condition holds, and fails it on timeout.
 fn until(world: &mut World, invariant: &'static str, mut is_true: impl FnMut(&mut World) -> bool) {
-    let end = world.now().after(PATIENCE_NS);
+    let end = world.now().after(TIMEOUT_NS);
     while world.failure.is_none() && !is_true(world) {
         if world.now() >= end {
             return world.fail(Failure::liveness(invariant, "timed out after one minute"));
         }
-        world.run_until(world.next_look().after(100 * MILLISECOND));
+        world.run_until(world.next_event_at().after(100 * MILLISECOND));
     }
 }
 
@@ -102,23 +102,23 @@ fn work(world: &mut World, random: &Random) {
         }
     }
     let mut params = world.params.workload;
-    (params.comes_later, params.brief) = (true, false);
+    (params.starts_after_disaster, params.checks_expiry) = (true, false);
     // Some shards have only one replica now.
     params.weak.acks_percent = 0;
     world.workload = Workload::new(params, world.nodes(), random.fork("later clients", 0));
     world.client_plans = vec![false; world.workload.clients()];
     let all_go_on = |world: &mut World| {
-        (0..world.workload.clients()).for_each(|client| world.client_goes_on(client));
+        (0..world.workload.clients()).for_each(|client| world.schedule_client(client));
     };
     all_go_on(world);
     world.run_until(world.now().after(WORK_NS));
     world.workload.close();
     all_go_on(world);
     until(world, "clients receive their replies after a disaster", |world| {
-        world.workload.is_done() && world.workload.acknowledged().all(|dot| world.judges.knows(dot))
+        world.workload.is_done() && world.workload.acknowledged().all(|dot| world.checkers.knows(dot))
     });
     if world.failure.is_none()
-        && let Err(failure) = judge_history(&world.history())
+        && let Err(failure) = check_history(&world.history())
     {
         world.fail(failure);
     }

@@ -6,7 +6,7 @@
 
 use super::{until, work};
 use crate::world::cores::Node;
-use crate::coverage::Mishap;
+use crate::coverage::Incident;
 use crate::world::random::Random;
 use crate::world::schedule::{Instant, SECOND};
 use crate::runner::verdict::Failure;
@@ -19,9 +19,9 @@ use std::collections::{BTreeMap, BTreeSet};
 /// After so long every leader has noticed that its followers are gone, in nanoseconds.
 const NOTICED_AFTER_NS: u64 = 3 * SECOND;
 /// A recovery request without visible effect is repeated after this long, in nanoseconds.
-const ASK_AGAIN_NS: u64 = 10 * SECOND;
+const RETRY_INTERVAL_NS: u64 = 10 * SECOND;
 
-pub(super) fn strike(world: &mut World, random: &mut Random) {
+pub(super) fn run(world: &mut World, random: &mut Random) {
     let mut left: Vec<usize> = (0..world.nodes()).collect();
     random.shuffle(&mut left);
     let lost = left.split_off(random.between(1, (world.nodes() as u64 - 1) / 2) as usize);
@@ -33,13 +33,13 @@ pub(super) fn strike(world: &mut World, random: &mut Random) {
         world.machines[*node].is_lost = true;
         world.end_process(*node, true);
     }
-    world.coverage.mishap(Mishap::MajorityLost);
+    world.coverage.incident(Incident::MajorityLost);
     // A surviving leader does not notice the quorum loss at once.
     world.run_until(world.now().after(NOTICED_AFTER_NS));
     // The logs may now get different entries at indexes that the lost nodes had used.
-    let later = world.judges.for_later_clients();
-    let before = std::mem::replace(&mut world.judges, later);
-    let mut orders = Orders { lost: lost.into_iter().map(id_of).collect(), given: BTreeMap::new() };
+    let later = world.checkers.for_later_clients();
+    let before = std::mem::replace(&mut world.checkers, later);
+    let mut orders = RecoveryRequests { lost: lost.into_iter().map(id_of).collect(), given: BTreeMap::new() };
     until(world, "forced recovery restores service", |world| orders.give(world));
     check(world, &known);
     if world.failure.is_none() {
@@ -47,7 +47,7 @@ pub(super) fn strike(world: &mut World, random: &mut Random) {
         work(world, random);
         check(world, &known);
     }
-    world.judges = before;
+    world.checkers = before;
 }
 
 /// Whether one of the nodes leads a group.
@@ -57,13 +57,13 @@ fn is_led(world: &World, group: GroupId) -> bool {
 }
 
 /// The operator's recovery requests.
-struct Orders {
+struct RecoveryRequests {
     lost: Vec<NodeId>,
     /// When each was last sent.
     given: BTreeMap<GroupId, Instant>,
 }
 
-impl Orders {
+impl RecoveryRequests {
     /// Sends the requests that are possible now. Returns whether every group has a leader again.
     fn give(&mut self, world: &mut World) -> bool {
         // A node that is only restarting is not lost, and may have the missing data.
@@ -91,7 +91,7 @@ impl Orders {
     }
 
     fn order(&mut self, world: &mut World, asked: usize, group: GroupId, order: Input) {
-        let is_new = self.given.get(&group).is_none_or(|given| world.now() >= given.after(ASK_AGAIN_NS));
+        let is_new = self.given.get(&group).is_none_or(|given| world.now() >= given.after(RETRY_INTERVAL_NS));
         let core = world.machines[asked].core().expect("it serves");
         if is_new && core.first().why_not_recover(group).is_none() {
             self.given.insert(group, world.now());

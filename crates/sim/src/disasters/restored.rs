@@ -5,12 +5,12 @@
 
 use super::backups::Backup;
 use super::{DisasterParams, until, work};
-use crate::coverage::Mishap;
+use crate::coverage::Incident;
 use crate::faults::{FaultParams, Kind};
 use crate::world::bootstrap;
 use crate::faults::membership::MemberParams;
 use crate::faults::replica_moves::MoveParams;
-use crate::params::overrides::Left;
+use crate::params::overrides::Limits;
 use crate::params::Params;
 use crate::world::random::Random;
 use crate::world::schedule::{MILLISECOND, SECOND};
@@ -28,20 +28,20 @@ use storage::log::SegmentSizes;
 
 const INVARIANT: &str = "a restored cluster contains the backup's data";
 
-pub(super) fn strike(world: &mut World, random: &mut Random) {
+pub(super) fn run(world: &mut World, random: &mut Random) {
     let Some(backup) = world.backups.newest().cloned() else { return };
     let shards = random.between(1, 8) as u32;
     let params = Params {
         nodes: 1,
         replicas: 1,
         shards,
-        founding_by_messages: false,
+        bootstraps_by_messages: false,
         moves: MoveParams { is_on: false, ..world.params.moves },
         members: MemberParams::default(),
         disasters: DisasterParams::NONE,
         memory_limit_bytes: None,
         // Its first clients are those of `work`.
-        left: Left { only_clients: Some(BTreeSet::new()), ..Left::default() },
+        limits: Limits { only_clients: Some(BTreeSet::new()), ..Limits::default() },
         faults: FaultParams {
             kinds: vec![Kind::PowerLoss, Kind::Kill, Kind::GracefulStop],
             calm_ns: SECOND,
@@ -68,7 +68,7 @@ pub(super) fn strike(world: &mut World, random: &mut Random) {
         new.planted = planted;
     }
     std::mem::swap(&mut new.trace, &mut world.trace);
-    new.coverage.mishap(Mishap::Restored);
+    new.coverage.incident(Incident::Restored);
     new.note(0, "restored", || format!("a new cluster of {shards} shards, as of {}", backup.at));
     until(&mut new, "a restored node serves", |new| is_served(new));
     has_all(&mut new, &backup);

@@ -9,7 +9,7 @@
 //! Bits flip anywhere except in the node's identity files and in the newest WAL batch. With nothing
 //! after it, a corrupt batch cannot be distinguished from a torn one (`docs/operations/disks.md`).
 
-use crate::coverage::Mishap;
+use crate::coverage::Incident;
 use crate::faults::Kind;
 use crate::world::random::Random;
 use crate::world::schedule::{MILLISECOND, SECOND};
@@ -23,20 +23,20 @@ impl World {
     /// Cuts a machine's power, and erases its data or flips some bits. Does nothing if too many
     /// machines are already damaged, or if this node is being rebuilt or holds unresolved tentative
     /// writes.
-    pub(crate) fn hurt_disk(&mut self, node: usize, kind: Kind, length_ns: u64) {
-        if !self.may_hurt(node) {
+    pub(crate) fn damage_disk(&mut self, node: usize, kind: Kind, length_ns: u64) {
+        if !self.may_damage(node) {
             return;
         }
         self.crash_for(node, true, length_ns);
         let machine = &mut self.machines[node];
         let what = if kind == Kind::LostDisk {
-            machine.is_hurt = true;
-            self.coverage.mishap(Mishap::DiskLost);
+            machine.is_damaged = true;
+            self.coverage.incident(Incident::DiskLost);
             lose(&mut machine.disk).map(|()| "everything".to_owned())
         } else {
             let flipped = flip(&mut machine.disk, &mut machine.random);
-            machine.is_hurt = !flipped.is_empty();
-            self.coverage.mishap(Mishap::BitsFlipped);
+            machine.is_damaged = !flipped.is_empty();
+            self.coverage.incident(Incident::BitsFlipped);
             Ok(flipped.join(", "))
         };
         match what {
@@ -49,40 +49,40 @@ impl World {
     /// the machine loses power at least half a second later. Only worlds without weak levels have
     /// this fault, because tentative writes accepted until then would be lost.
     pub(crate) fn misdirect(&mut self, node: usize, length_ns: u64) {
-        self.look_for_the_healed();
-        let (hurt, has_all_copies) = (self.hurt(), self.has_all_copies());
+        self.clear_rebuilt();
+        let (damaged, is_fully_replicated) = (self.damaged(), self.is_fully_replicated());
         let machine = &mut self.machines[node];
-        let may = has_all_copies
-            && hurt < (self.params.replicas - 1) / 2
-            && !machine.is_hurt
+        let may = is_fully_replicated
+            && damaged < (self.params.replicas - 1) / 2
+            && !machine.is_damaged
             && !self.params.workload.weak.is_on()
             && machine.core().is_some_and(|core| core.rebuilding().next().is_none());
         if may {
-            (machine.is_hurt, machine.is_misdirected) = (true, true);
+            (machine.is_damaged, machine.is_misdirected) = (true, true);
             machine.disk.misdirects_next = true;
-            self.coverage.mishap(Mishap::WriteMisdirected);
+            self.coverage.incident(Incident::WriteMisdirected);
             self.schedule.after(length_ns + SECOND / 2, Event::FaultEnds(Ending::PowerFails(node)));
         }
     }
 
     /// Whether this machine may lose its data.
-    pub(crate) fn may_hurt(&mut self, node: usize) -> bool {
-        self.look_for_the_healed();
+    pub(crate) fn may_damage(&mut self, node: usize) -> bool {
+        self.clear_rebuilt();
         let machine = &self.machines[node];
-        self.hurt() < (self.params.replicas - 1) / 2
-            && !machine.is_hurt
+        self.damaged() < (self.params.replicas - 1) / 2
+            && !machine.is_damaged
             && machine.core().is_some_and(|core| core.rebuilding().next().is_none() && core.undecided() == 0)
-            && self.has_all_copies()
+            && self.is_fully_replicated()
     }
 
-    fn hurt(&self) -> usize {
-        self.machines.iter().filter(|machine| machine.is_hurt).count()
+    fn damaged(&self) -> usize {
+        self.machines.iter().filter(|machine| machine.is_damaged).count()
     }
 
     /// Clears the *damaged* flag of each machine whose replicas are all rebuilt.
-    pub(crate) fn look_for_the_healed(&mut self) {
+    pub(crate) fn clear_rebuilt(&mut self) {
         for machine in self.machines.iter_mut().filter(|machine| !machine.is_lost) {
-            machine.is_hurt &= machine.is_misdirected
+            machine.is_damaged &= machine.is_misdirected
                 || machine.core().is_none_or(|core| core.rebuilding().next().is_some());
         }
     }
@@ -98,7 +98,7 @@ impl World {
         if is_cut_short {
             machine.disk.crash(&mut machine.random);
         }
-        self.coverage.mishap(Mishap::FolderEmptied);
+        self.coverage.incident(Incident::DataDirEmptied);
         self.note(node, "emptied", || if is_cut_short { "in part" } else { "" }.to_owned());
         if let Err(why) = emptied {
             self.fail(Failure::safety("a data directory can be emptied", why));
@@ -177,7 +177,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_newest_frame_is_found_among_those_of_an_earlier_life() {
+    fn the_newest_frame_is_found_in_a_reused_segment() {
         let mut disk = SimDisk::default();
         disk.create("log", 20_000).unwrap();
         for (page, number) in [(4_096_u64, 7_u64), (8_192, 8), (12_288, 3)] {

@@ -15,14 +15,14 @@ use node::io::Input;
 const BACK_AT_ONCE_NS: u64 = 20 * MILLISECOND;
 /// How far behind its wall clock may then be, in milliseconds. This is within the offset that peers
 /// accept.
-const MOST_BEHIND_MS: i64 = 480;
+const MAX_BEHIND_MS: i64 = 480;
 
 /// A paused leader is isolated within this time, in nanoseconds: about as long as an election
 /// takes.
 const EARLY_NS: u64 = 500 * MILLISECOND;
 /// How long a candidate's frames are dropped after its voter crashes, in nanoseconds: several
 /// elections.
-const UNHEARD_NS: u64 = 1_500 * MILLISECOND;
+const MUTED_NS: u64 = 1_500 * MILLISECOND;
 
 /// The shapes that cut only some of the links.
 const PARTIAL: [Shape; 5] =
@@ -32,7 +32,7 @@ impl World {
     /// Draws the plan's next fault and puts it into the schedule.
     pub(crate) fn plan_next_fault(&mut self) {
         let Some(plan) = &mut self.plan else { return };
-        let left = &self.params.left;
+        let left = &self.params.limits;
         loop {
             let (calm_ns, fault) = plan.draw();
             match (left.calm_ns, &left.only_faults) {
@@ -51,7 +51,7 @@ impl World {
         }
         self.plan_next_fault();
         self.faults_due = fault.number;
-        if self.params.left.only_faults.as_ref().is_some_and(|only| !only.contains(&fault.number)) {
+        if self.params.limits.only_faults.as_ref().is_some_and(|only| !only.contains(&fault.number)) {
             return;
         }
         let victim = self.victim(fault.victim);
@@ -88,9 +88,9 @@ impl World {
                 let length_ns = (3 * fault.length_ns).min(10 * SECOND);
                 self.schedule.after(length_ns, Event::FaultEnds(Ending::Heals));
             }
-            Kind::Clog => self.trouble.clog(victim, now.after(fault.length_ns)),
-            Kind::HalfDead => self.trouble.swallow(victim, now.after(2 * fault.length_ns)),
-            Kind::LateVotes => self.trouble.delay_votes(now.after((4 * fault.length_ns).min(10 * SECOND))),
+            Kind::Clog => self.link_faults.clog(victim, now.after(fault.length_ns)),
+            Kind::HalfDead => self.link_faults.swallow(victim, now.after(2 * fault.length_ns)),
+            Kind::LateVotes => self.link_faults.delay_votes(now.after((4 * fault.length_ns).min(10 * SECOND))),
             Kind::ReplicaMoves => crate::faults::replica_moves::move_replica(self, fault.detail),
             Kind::VoterDies => {
                 // The leader restarts soon. It may then campaign in the same term as another
@@ -126,7 +126,7 @@ impl World {
                 self.machines[victim].disk_slowness = 5 + fault.detail % 100;
                 self.schedule.after(fault.length_ns, Event::FaultEnds(Ending::DiskRecovers(victim)));
             }
-            Kind::LostDisk | Kind::FlippedBits => self.hurt_disk(victim, fault.kind, fault.length_ns),
+            Kind::LostDisk | Kind::FlippedBits => self.damage_disk(victim, fault.kind, fault.length_ns),
             Kind::MisdirectedWrite => self.misdirect(victim, fault.length_ns),
             Kind::FailedSync => {
                 let machine = &mut self.machines[victim];
@@ -157,7 +157,7 @@ impl World {
                 // those that no other node has.
                 let at_once = (fault.detail / 2).is_multiple_of(2);
                 let length_ns = if at_once { BACK_AT_ONCE_NS } else { fault.length_ns };
-                self.machines[victim].dies_after_answer_ns = Some(length_ns);
+                self.machines[victim].dies_after_reply_ns = Some(length_ns);
                 if fault.detail.is_multiple_of(2) {
                     // Then no other node has the writes that it answered.
                     self.network.partition(Shape::Isolate, victim);
@@ -174,7 +174,7 @@ impl World {
                 let by_ms = 500 + (fault.detail % 30_000) as i64;
                 let clocks = &mut self.machines[victim].clocks;
                 clocks.jump_wall(by_ms - clocks.wall_offset_ms());
-                self.schedule.after(2 * fault.length_ns, Event::FaultEnds(Ending::ClockMended(victim)));
+                self.schedule.after(2 * fault.length_ns, Event::FaultEnds(Ending::ClockCorrected(victim)));
             }
             // Detecting a wrong clock takes a majority of correct ones.
             Kind::WallHoursOff if self.machines.iter().filter(|machine| !machine.is_outside).count() < 3 => {}
@@ -189,7 +189,7 @@ impl World {
                 // Some are brief. Others last longer than the nodes would take to follow a majority
                 // of wrong clocks.
                 let length_ns = fault.length_ns * (1 + (fault.detail >> 16) % 6);
-                self.schedule.after(length_ns, Event::FaultEnds(Ending::ClockMended(victim)));
+                self.schedule.after(length_ns, Event::FaultEnds(Ending::ClockCorrected(victim)));
             }
             Kind::ClockJump => {
                 // Up to five seconds back, or up to 400 ms ahead, which peers accept.
@@ -215,7 +215,7 @@ impl World {
             Ending::SlownessEnds => self.network.storm_slowness = 1,
             Ending::PowerFails(node) => self.crash_for(node, true, SECOND / 4),
             Ending::SpaceReturns(node) => self.machines[node].disk.capacity_bytes = None,
-            Ending::ClockMended(node) => self.machines[node].clocks.mend_wall(50),
+            Ending::ClockCorrected(node) => self.machines[node].clocks.correct_wall(50),
             Ending::DiskRecovers(node) => self.machines[node].disk_slowness = 1,
         }
         self.trace.add(self.schedule.now(), None, "over", &[], || format!("{ending:?}"));
@@ -228,10 +228,10 @@ impl World {
         if machine.process(number).is_none() {
             return;
         }
-        if let Some(length_ns) = machine.dies_after_answer_ns.take() {
-            if length_ns == BACK_AT_ONCE_NS && machine.clocks.wall_offset_ms() > -MOST_BEHIND_MS / 2 {
+        if let Some(length_ns) = machine.dies_after_reply_ns.take() {
+            if length_ns == BACK_AT_ONCE_NS && machine.clocks.wall_offset_ms() > -MAX_BEHIND_MS / 2 {
                 // A machine's clock loses a little while the power is off.
-                machine.clocks.jump_wall(-MOST_BEHIND_MS / 2);
+                machine.clocks.jump_wall(-MAX_BEHIND_MS / 2);
             }
             self.note(node, "dies", || "after replying".to_owned());
             self.crash_for(node, true, length_ns);
@@ -242,7 +242,7 @@ impl World {
     pub(crate) fn voter_dies(&mut self, node: usize, candidate: usize) {
         self.note(node, "dies", || "having voted".to_owned());
         // The candidate's frames are dropped for a while, so that other nodes campaign too.
-        self.trouble.mute(candidate, self.schedule.now().after(UNHEARD_NS));
+        self.link_faults.mute(candidate, self.schedule.now().after(MUTED_NS));
         let length_ns = self.random.between(1, 50) * MILLISECOND;
         self.crash_for(node, true, length_ns);
     }
@@ -274,12 +274,12 @@ impl World {
         let now = self.now();
         let machine = &mut self.machines[node];
         if self.params.lease && (detail >> 32).is_multiple_of(4) {
-            machine.pauses_before_look_ns = Some(length_ns);
+            machine.pauses_before_recheck_ns = Some(length_ns);
             return;
         }
         let serves = machine.process.as_ref().is_some_and(|process| process.core().is_some());
         if serves && machine.paused_until <= now && (detail >> 34).is_multiple_of(2) {
-            machine.looked_before_pause = Some(machine.clocks.now(now));
+            machine.clock_before_pause = Some(machine.clocks.now(now));
         }
         machine.paused_until = machine.paused_until.max(now.after(length_ns));
     }
@@ -306,7 +306,7 @@ impl World {
         self.update_links();
         for client in clients {
             self.workload.disconnected(client);
-            self.client_goes_on(client);
+            self.schedule_client(client);
         }
     }
 }

@@ -10,7 +10,7 @@
 //! Invariant: nodes join one at a time, so node number `n` (from 0) gets the id `n + 1`.
 
 use crate::world::cores::Node;
-use crate::coverage::Mishap;
+use crate::coverage::Incident;
 use crate::disasters::Disaster;
 use crate::world::bootstrap;
 use crate::params::Params;
@@ -42,9 +42,9 @@ impl MemberParams {
         if !may || !random.chance(1, 3) {
             return MemberParams::default();
         }
-        let founders = if random.chance(1, 2) { 1 } else { random.between(1, params.nodes as u64) as usize };
+        let initial_members = if random.chance(1, 2) { 1 } else { random.between(1, params.nodes as u64) as usize };
         let spare = params.nodes.saturating_sub(params.replicas);
-        MemberParams { newcomers: params.nodes - founders, leavers: random.between(0, spare as u64) as usize }
+        MemberParams { newcomers: params.nodes - initial_members, leavers: random.between(0, spare as u64) as usize }
     }
 }
 
@@ -68,7 +68,7 @@ pub(crate) struct Operator {
     /// How many nodes have yet to leave.
     leavers: usize,
     /// The node that is leaving.
-    going: Option<usize>,
+    leaving: Option<usize>,
 }
 
 impl Operator {
@@ -76,12 +76,12 @@ impl Operator {
     pub(crate) fn new(mut random: Random, params: &Params, now: Instant) -> Operator {
         let length_ns = params.safety_ns;
         let next = now.after(random.between(length_ns / 60, length_ns / 6));
-        Operator { random, next, length_ns, leavers: params.members.leavers, going: None }
+        Operator { random, next, length_ns, leavers: params.members.leavers, leaving: None }
     }
 
     /// The node whose removal is in progress.
     pub(crate) fn is_busy_with(&self) -> Option<usize> {
-        self.going
+        self.leaving
     }
 }
 
@@ -104,30 +104,30 @@ pub(crate) fn store_welcome(
 impl World {
     /// Begins the operator's work, if the world has some.
     pub(crate) fn begin_members(&mut self) {
-        let first = self.params.founders();
+        let first = self.params.initial_members();
         for machine in &mut self.machines[first..] {
             machine.is_outside = true;
         }
         if self.params.members != MemberParams::default() {
-            self.schedule.after(500 * MILLISECOND, Event::OperatorLooks);
+            self.schedule.after(500 * MILLISECOND, Event::OperatorPolls);
         }
     }
 
     /// Polls the cluster and takes the operator's next step.
-    pub(crate) fn operator_looks(&mut self) {
+    pub(crate) fn operator_polls(&mut self) {
         let span_ns = self.operator.random.between(300, 700) * MILLISECOND;
-        self.schedule.after(span_ns, Event::OperatorLooks);
+        self.schedule.after(span_ns, Event::OperatorPolls);
         let is_healed = self.plan.is_none();
         let now = self.now();
         let members: Vec<usize> = (0..self.nodes())
             .filter(|node| self.machines[*node].core().is_some_and(|core| core.is_ready()))
-            .filter(|node| Some(*node) != self.operator.going)
+            .filter(|node| Some(*node) != self.operator.leaving)
             .collect();
         let Some(asked) = (!members.is_empty()).then(|| *self.operator.random.pick(&members)) else { return };
         let (index, directory) = self.machines[asked].core().expect("it serves").first().directory_copy();
         let directory = directory.clone();
-        if let Some(node) = self.operator.going {
-            return self.goes(node, asked, &directory);
+        if let Some(node) = self.operator.leaving {
+            return self.continue_removal(node, asked, &directory);
         }
         if now < self.operator.next && !is_healed {
             return;
@@ -142,7 +142,7 @@ impl World {
     /// Adds a node: the metadata group admits it, and it receives its identity and the cluster
     /// metadata.
     fn joins(&mut self, node: usize, asked: usize, index: LogIndex, directory: &DirectoryState) {
-        let newcomer = bootstrap::founder(node);
+        let newcomer = bootstrap::initial_member(node);
         let Some(id) = directory.admitted(newcomer.id) else {
             return self.enqueue(asked, Input::Change { change: Change::Admit { newcomer } });
         };
@@ -154,15 +154,15 @@ impl World {
         let machine = &mut self.machines[node];
         store_welcome(&mut machine.disk, set, id, index, directory);
         machine.is_outside = false;
-        self.coverage.mishap(Mishap::NodeJoined);
+        self.coverage.incident(Incident::NodeJoined);
         self.note(node, "joins", String::new);
         self.start_after(node, MILLISECOND);
         self.waits();
     }
 
     fn waits(&mut self) {
-        let most_ns = self.operator.length_ns / 4;
-        let span_ns = self.operator.random.between(100 * MILLISECOND, most_ns);
+        let max_ns = self.operator.length_ns / 4;
+        let span_ns = self.operator.random.between(100 * MILLISECOND, max_ns);
         self.operator.next = self.now().after(span_ns);
     }
 
@@ -177,22 +177,22 @@ impl World {
             (0..self.nodes()).filter(|node| directory.members.contains_key(&id_of(*node))).collect();
         let node = *self.operator.random.pick(&candidates);
         let is_lost = self.operator.random.chance(1, 2);
-        if is_lost && !self.may_hurt(node) {
+        if is_lost && !self.may_damage(node) {
             return;
         }
         self.operator.leavers -= 1;
-        self.operator.going = Some(node);
+        self.operator.leaving = Some(node);
         if is_lost {
-            self.coverage.mishap(Mishap::NodeLost);
+            self.coverage.incident(Incident::NodeLost);
             self.note(node, "is lost", String::new);
             self.machines[node].is_lost = true;
-            self.machines[node].is_hurt = true;
+            self.machines[node].is_damaged = true;
             self.end_process(node, true);
         }
     }
 
     /// Takes the next step of removing a node.
-    fn goes(&mut self, node: usize, asked: usize, directory: &DirectoryState) {
+    fn continue_removal(&mut self, node: usize, asked: usize, directory: &DirectoryState) {
         let id = id_of(node);
         let is_lost = self.machines[node].is_lost;
         let is_member = directory.members.contains_key(&id);
@@ -202,13 +202,13 @@ impl World {
         let holds_nothing = self.machines[node].core().is_some_and(is_empty);
         if !is_member && (is_lost || holds_nothing) {
             if !is_lost {
-                self.coverage.mishap(Mishap::NodeLeft);
+                self.coverage.incident(Incident::NodeLeft);
                 self.note(node, "leaves", String::new);
                 self.machines[node].is_lost = true;
                 self.end_process(node, false);
             }
-            self.machines[node].is_hurt = false;
-            self.operator.going = None;
+            self.machines[node].is_damaged = false;
+            self.operator.leaving = None;
             return self.waits();
         }
         let change = if is_lost {
@@ -225,7 +225,7 @@ impl World {
 
     /// Whether every group is fully replicated according to the newest metadata. A growing cluster
     /// must not lose its only replica.
-    pub(crate) fn has_all_copies(&self) -> bool {
+    pub(crate) fn is_fully_replicated(&self) -> bool {
         let copies = self
             .machines
             .iter()

@@ -264,7 +264,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_minute_has_all_kinds_of_its_run_and_mostly_calm() {
+    fn a_plan_begins_with_every_kind_of_its_run() {
         for seed in 0..50 {
             let mut random = Random::new(seed);
             let params = FaultParams::draw(&mut random);

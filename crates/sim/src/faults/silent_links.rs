@@ -16,10 +16,10 @@ use bytes::Bytes;
 
 /// A request for a vote is late by up to this, in nanoseconds: about as long as the longest
 /// election timeout.
-const LATEST_VOTE_NS: u64 = 600 * MILLISECOND;
+const MAX_VOTE_DELAY_NS: u64 = 600 * MILLISECOND;
 
 /// The state of these faults. Nodes are numbered from 0.
-pub struct Trouble {
+pub struct SilentLinkFaults {
     nodes: usize,
     /// For each direction, until when frames are held up.
     clogged: Vec<Instant>,
@@ -33,11 +33,11 @@ pub struct Trouble {
     random: Random,
 }
 
-impl Trouble {
+impl SilentLinkFaults {
     /// No such fault.
-    pub fn new(nodes: usize, random: Random) -> Trouble {
+    pub fn new(nodes: usize, random: Random) -> SilentLinkFaults {
         let none = vec![Instant(0); nodes * nodes];
-        Trouble {
+        SilentLinkFaults {
             nodes,
             clogged: none.clone(),
             unclogged_at: Instant(0),
@@ -89,7 +89,7 @@ impl Trouble {
 
     /// Applies the active faults to a frame by changing its delivery delays. Returns the outcome if
     /// it was dropped or clogged.
-    pub fn meddle(
+    pub fn apply(
         &mut self,
         from: usize,
         to: usize,
@@ -104,7 +104,7 @@ impl Trouble {
         }
         if now < self.late_votes && describe::asks_for_votes(bytes) {
             for delay_ns in deliveries.iter_mut() {
-                *delay_ns += self.random.below(LATEST_VOTE_NS);
+                *delay_ns += self.random.below(MAX_VOTE_DELAY_NS);
             }
         }
         let until = self.clogged[direction];
@@ -127,24 +127,24 @@ mod tests {
     const FRAME: Bytes = Bytes::from_static(b"frame");
 
     #[test]
-    fn what_is_held_up_comes_in_a_burst_when_it_is_over() {
-        let mut trouble = Trouble::new(2, Random::new(1));
+    fn clogged_frames_arrive_in_a_burst_afterwards() {
+        let mut link_faults = SilentLinkFaults::new(2, Random::new(1));
         let mut hit = |now: u64| {
             let mut deliveries = vec![MILLISECOND];
             let fate = [(0, 1), (1, 0)].map(|(from, to)| {
                 let mut deliveries = vec![MILLISECOND];
-                let fate = trouble.meddle(from, to, Instant(now), &FRAME, &mut deliveries);
+                let fate = link_faults.apply(from, to, Instant(now), &FRAME, &mut deliveries);
                 (fate, deliveries[0])
             });
             deliveries.clear();
             fate
         };
         assert!(hit(5).iter().all(|(fate, delay)| fate.is_none() && *delay == MILLISECOND));
-        trouble.clog(0, Instant(100 * MILLISECOND));
+        link_faults.clog(0, Instant(100 * MILLISECOND));
         let mut hit = |now: u64| {
             [(0, 1), (1, 0)].map(|(from, to)| {
                 let mut deliveries = vec![MILLISECOND];
-                let fate = trouble.meddle(from, to, Instant(now), &FRAME, &mut deliveries);
+                let fate = link_faults.apply(from, to, Instant(now), &FRAME, &mut deliveries);
                 (fate, now + deliveries[0])
             })
         };
@@ -157,13 +157,13 @@ mod tests {
     }
 
     #[test]
-    fn what_is_swallowed_never_comes() {
-        let mut trouble = Trouble::new(3, Random::new(1));
-        trouble.swallow(1, Instant(50));
+    fn swallowed_frames_never_arrive() {
+        let mut link_faults = SilentLinkFaults::new(3, Random::new(1));
+        link_faults.swallow(1, Instant(50));
         let mut swallowed = 0;
         for (from, to) in [(0, 1), (1, 0), (2, 1), (1, 2), (0, 2), (2, 0)] {
             let mut deliveries = vec![MILLISECOND];
-            let fate = trouble.meddle(from, to, Instant(10), &FRAME, &mut deliveries);
+            let fate = link_faults.apply(from, to, Instant(10), &FRAME, &mut deliveries);
             assert_eq!(fate == Some(FrameFate::Swallowed), deliveries.is_empty());
             swallowed += usize::from(deliveries.is_empty());
             assert!(!deliveries.is_empty() || from == 1 || to == 1);

@@ -155,7 +155,7 @@ impl Aim {
                 params.replicas = if random.chance(1, 2) { params.nodes } else { 3 };
                 params.wall_offset_ms = params.wall_offset_ms.min(50);
                 params.wall_drift_ppm = 0;
-                params.workload.brief = true;
+                params.workload.checks_expiry = true;
                 params.faults.kinds.retain(|kind| !matches!(kind, Kind::ClockJump | Kind::WallFarAhead));
                 &[Kind::WallHoursOff, Kind::GracefulStop, Kind::Kill, Kind::Partition]
             }

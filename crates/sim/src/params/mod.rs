@@ -17,7 +17,7 @@ use crate::faults::{FaultParams, Kind};
 use crate::faults::membership::MemberParams;
 use crate::faults::replica_moves::MoveParams;
 use crate::world::network::NetworkParams;
-use crate::params::overrides::Left;
+use crate::params::overrides::Limits;
 use crate::world::random::Random;
 use crate::world::schedule::{MILLISECOND, SECOND};
 use crate::workload::tentative_mix::WeakParams;
@@ -61,10 +61,10 @@ pub struct WorkloadParams {
     /// How clients use the weak levels.
     pub weak: WeakParams,
     /// Whether key expiry is checked. At most one clock at a time may then be wrong.
-    pub brief: bool,
+    pub checks_expiry: bool,
     /// Whether these clients start after a disaster, with a new history. They then use different
     /// keys.
-    pub comes_later: bool,
+    pub starts_after_disaster: bool,
 }
 
 /// A whole run's parameters.
@@ -75,14 +75,14 @@ pub struct Params {
     /// Nodes of the cluster.
     pub nodes: usize,
     /// The maximum number of cores in a node. The actual number is drawn at each start.
-    pub most_cores: u8,
+    pub max_cores: u8,
     /// Shards.
     pub shards: u32,
     /// Replicas of each shard.
     pub replicas: usize,
     /// Whether the nodes bootstrap by exchanging messages. Otherwise they start with a prepared
     /// bootstrap set.
-    pub founding_by_messages: bool,
+    pub bootstraps_by_messages: bool,
     /// How long faults go on, in nanoseconds.
     pub safety_ns: u64,
     /// The network.
@@ -120,7 +120,7 @@ pub struct Params {
     /// The direction in which the world is aimed.
     pub aim: Aim,
     /// The limits that overrides set. A seed sets none.
-    pub left: Left,
+    pub limits: Limits,
 }
 
 impl Params {
@@ -165,10 +165,10 @@ impl Params {
         let mut params = Params {
             seed,
             nodes,
-            most_cores: *random.fork("cores", 0).pick(&[1, 1, 1, 1, 2, 4]),
+            max_cores: *random.fork("cores", 0).pick(&[1, 1, 1, 1, 2, 4]),
             shards: draw.between(1, 8) as u32,
             replicas,
-            founding_by_messages: draw.chance(1, 4),
+            bootstraps_by_messages: draw.chance(1, 4),
             safety_ns: draw.between(60, 75) * SECOND,
             network: NetworkParams {
                 latency_ns: *draw.pick(&[50, 100, 500, 1_000, 5_000, 20_000]) * 1_000,
@@ -208,11 +208,11 @@ impl Params {
                 // A separate random stream, so that this draw does not affect the others.
                 sequential_percent: *random.fork("levels", 0).pick(&[0, 20, 50, 80]),
                 weak,
-                brief: false,
-                comes_later: false,
+                checks_expiry: false,
+                starts_after_disaster: false,
             },
             aim: Aim::Nowhere,
-            left: Left::default(),
+            limits: Limits::default(),
         };
         if params.memory_limit_bytes.is_some() {
             // Small values would never fill the memory, and without deletions it would never be
@@ -248,15 +248,15 @@ impl Params {
     /// Draws the number of cores for one start of a node: usually several, if the world allows
     /// that.
     pub(crate) fn draw_cores(&self, random: &mut Random) -> u8 {
-        if self.most_cores == 1 || random.chance(1, 8) {
+        if self.max_cores == 1 || random.chance(1, 8) {
             1
         } else {
-            random.between(2, self.most_cores.into()) as u8
+            random.between(2, self.max_cores.into()) as u8
         }
     }
 
     /// The number of initial members.
-    pub fn founders(&self) -> usize {
+    pub fn initial_members(&self) -> usize {
         self.nodes - self.members.newcomers
     }
 }
@@ -270,7 +270,7 @@ impl fmt::Display for Params {
             self.nodes,
             self.shards,
             self.replicas,
-            if self.founding_by_messages { "by messages" } else { "ready" },
+            if self.bootstraps_by_messages { "by messages" } else { "ready" },
             self.safety_ns / SECOND,
             self.aim
         )?;
@@ -298,8 +298,8 @@ impl fmt::Display for Params {
         if let Some(limit) = self.memory_limit_bytes {
             write!(f, ", memory limit {} KiB", limit / 1_024)?;
         }
-        if self.most_cores > 1 {
-            write!(f, ", up to {} cores", self.most_cores)?;
+        if self.max_cores > 1 {
+            write!(f, ", up to {} cores", self.max_cores)?;
         }
         write!(f, "{}{}{}", self.moves, self.members, self.disasters)?;
         writeln!(f, "{}", if self.lease { ", leases" } else { "" })?;
@@ -347,7 +347,7 @@ mod tests {
     }
 
     #[test]
-    fn a_world_without_weak_operations_is_what_it_was_before_there_were_any() {
+    fn weak_operations_do_not_affect_the_other_parameters() {
         for seed in 0..100 {
             let drawn = |weak| Params::draw_aimed(seed, Some(weak), Some(Aim::Nowhere));
             let (with, without) = (drawn(50), drawn(0));

@@ -34,7 +34,7 @@ pub enum Without {
     /// A memory limit.
     Memory,
     /// Bootstrap by messages.
-    Founding,
+    Bootstrap,
     /// Steps that wait for more inputs.
     Batching,
     /// Slow disks.
@@ -59,7 +59,7 @@ impl Without {
         Without::Drift,
         Without::Skew,
         Without::Memory,
-        Without::Founding,
+        Without::Bootstrap,
         Without::Batching,
         Without::SlowDisks,
         Without::Snapshots,
@@ -77,7 +77,7 @@ impl Without {
             Without::Drift => "drift",
             Without::Skew => "skew",
             Without::Memory => "memory",
-            Without::Founding => "founding",
+            Without::Bootstrap => "founding",
             Without::Batching => "batching",
             Without::SlowDisks => "slow-disks",
             Without::Snapshots => "snapshots",
@@ -96,7 +96,7 @@ impl Without {
             Without::Drift => (params.drift_ppm, params.wall_drift_ppm) = (0, 0),
             Without::Skew => params.wall_offset_ms = 0,
             Without::Memory => params.memory_limit_bytes = None,
-            Without::Founding => params.founding_by_messages = false,
+            Without::Bootstrap => params.bootstraps_by_messages = false,
             Without::Batching => params.batch_ns = 0,
             Without::SlowDisks => {
                 (params.disk.sync_ns, params.disk.operation_ns) = (100_000, 10_000);
@@ -106,14 +106,14 @@ impl Without {
             }
             Without::Pipelines => params.workload.pipeline = 1,
             Without::LargeValues => params.workload.cold_value_bytes = 16,
-            Without::Cores => params.most_cores = 1,
+            Without::Cores => params.max_cores = 1,
         }
     }
 }
 
 /// The limits within which a run carries out its parameters.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Left {
+pub struct Limits {
     /// Only these faults of the plan happen, by their places in it from 1; `None`: all.
     pub only_faults: Option<BTreeSet<u64>>,
     /// The calm before each fault that happens, in nanoseconds, whatever the plan has.
@@ -121,7 +121,7 @@ pub struct Left {
     /// Only these clients send anything before the healing, from 0; `None`: all.
     pub only_clients: Option<BTreeSet<usize>>,
     /// At most so many operations begin before the healing.
-    pub most_operations: Option<u64>,
+    pub max_operations: Option<u64>,
     /// The variant of the world. 0 is the seed's own.
     pub variant: u64,
 }
@@ -130,7 +130,7 @@ pub struct Left {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Overrides {
     /// The limits of the run.
-    pub left: Left,
+    pub limits: Limits,
     /// When the faults end, in nanoseconds.
     pub until_ns: Option<u64>,
     /// The number of nodes.
@@ -182,11 +182,11 @@ pub(crate) struct OverrideArguments {
 impl From<OverrideArguments> for Overrides {
     fn from(arguments: OverrideArguments) -> Overrides {
         Overrides {
-            left: Left {
+            limits: Limits {
                 only_faults: arguments.only_faults,
                 calm_ns: arguments.calm,
                 only_clients: arguments.only_clients,
-                most_operations: arguments.operations,
+                max_operations: arguments.operations,
                 variant: arguments.variant,
             },
             until_ns: arguments.until,
@@ -257,7 +257,7 @@ impl Overrides {
             params.workload.hot_keys = hot_keys.clamp(1, params.workload.hot_keys);
         }
         self.without.iter().for_each(|without| without.take_from(params));
-        params.left = self.left.clone();
+        params.limits = self.limits.clone();
     }
 }
 
@@ -267,18 +267,18 @@ fn joined<T: fmt::Display>(all: impl IntoIterator<Item = T>) -> String {
 
 impl fmt::Display for Overrides {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let left = &self.left;
-        if let Some(only) = &left.only_faults {
+        let limits = &self.limits;
+        if let Some(only) = &limits.only_faults {
             let none = BTreeSet::from([0]);
             write!(f, " --only-faults {}", joined(if only.is_empty() { &none } else { only }))?;
         }
-        if let Some(calm_ns) = left.calm_ns {
+        if let Some(calm_ns) = limits.calm_ns {
             write!(f, " --calm {}ms", calm_ns / MILLISECOND)?;
         }
-        if let Some(only) = &left.only_clients {
+        if let Some(only) = &limits.only_clients {
             write!(f, " --only-clients {}", joined(only))?;
         }
-        if let Some(most) = left.most_operations {
+        if let Some(most) = limits.max_operations {
             write!(f, " --operations {most}")?;
         }
         if let Some(until_ns) = self.until_ns {
@@ -296,8 +296,8 @@ impl fmt::Display for Overrides {
         if !self.without.is_empty() {
             write!(f, " --no {}", joined(self.without.iter().map(|without| without.word())))?;
         }
-        if left.variant > 0 {
-            write!(f, " --variant {}", left.variant)?;
+        if limits.variant > 0 {
+            write!(f, " --variant {}", limits.variant)?;
         }
         Ok(())
     }
@@ -308,13 +308,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_written_is_understood() {
+    fn overrides_round_trip() {
         let written = Overrides {
-            left: Left {
+            limits: Limits {
                 only_faults: Some([3, 7].into()),
                 calm_ns: Some(SECOND),
                 only_clients: Some([1].into()),
-                most_operations: Some(40),
+                max_operations: Some(40),
                 variant: 2,
             },
             until_ns: Some(12_500 * MILLISECOND),
@@ -327,7 +327,7 @@ mod tests {
     }
 
     #[test]
-    fn what_makes_no_sense_is_refused() {
+    fn invalid_overrides_are_rejected() {
         for text in ["--only-faults x", "--until 12", "--no sense", "--until=-1s", "--nodes", "--threads 2"] {
             assert!(Overrides::parse(text).is_err(), "{text}");
         }

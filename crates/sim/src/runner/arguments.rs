@@ -156,7 +156,7 @@ impl Invocation {
                 with_shiviz: arguments.shiviz,
                 filter: Filter { node: arguments.node, group, from_ns, to_ns: arguments.to },
                 weak_percent: arguments.weak.map(|percent| percent.min(100)),
-                most_cores: arguments.cores.map(|cores| cores.clamp(1, proto::limits::MAX_CORES.into()) as u8),
+                max_cores: arguments.cores.map(|cores| cores.clamp(1, proto::limits::MAX_CORES.into()) as u8),
                 is_short: arguments.short,
                 aim: arguments.aim,
                 #[cfg(feature = "planted")]
@@ -249,8 +249,8 @@ mod tests {
         let line = format!("--seed 5 --weak 60 --cores 4 --short --aim stale-leaders{overrides} --trace");
         let invocation = parse(&line).unwrap();
         assert_eq!(invocation.overrides.to_string(), overrides);
-        let Options { weak_percent, most_cores, aim, is_short, with_lines, .. } = invocation.options;
-        assert_eq!((weak_percent, most_cores, aim), (Some(60), Some(4), Some(Aim::StaleLeaders)));
+        let Options { weak_percent, max_cores, aim, is_short, with_lines, .. } = invocation.options;
+        assert_eq!((weak_percent, max_cores, aim), (Some(60), Some(4), Some(Aim::StaleLeaders)));
         assert!(is_short && with_lines);
     }
 

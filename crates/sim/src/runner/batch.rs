@@ -5,7 +5,7 @@
 //! Not here: time. The caller decides when to stop.
 
 use crate::coverage::Coverage;
-use crate::runner::{Ended, Options, run};
+use crate::runner::{RunResult, Options, run};
 use crate::world::schedule::SECOND;
 use std::fmt;
 use std::sync::Mutex;
@@ -20,7 +20,7 @@ pub fn run_seeds(
     threads: usize,
     options: Options,
     stop: impl Fn(u64) -> bool + Send,
-    mut each: impl FnMut(Ended) -> bool,
+    mut each: impl FnMut(RunResult) -> bool,
 ) {
     let next = Mutex::new((0_u64, stop, false));
     let (results, inbox) = mpsc::sync_channel(threads);
@@ -44,8 +44,8 @@ pub fn run_seeds(
             });
         }
         drop(results);
-        for ended in inbox {
-            if !each(ended) {
+        for result in inbox {
+            if !each(result) {
                 next.lock().expect("no thread panics with the lock held").2 = true;
             }
         }
@@ -54,14 +54,14 @@ pub fn run_seeds(
 
 /// The summary of a batch.
 #[derive(Clone, Debug, Default)]
-pub struct Sum {
+pub struct Summary {
     /// How many runs there were.
     pub runs: u64,
     /// Operations that clients began.
     pub operations: u64,
     /// Substantial runs: at least a virtual minute, 2,000 operations with half of them
     /// acknowledged, and three kinds of faults.
-    pub worthy: u64,
+    pub substantial: u64,
     /// Virtual time, in nanoseconds.
     pub virtual_ns: u64,
     acknowledged: u64,
@@ -78,43 +78,43 @@ pub struct Sum {
     keys_by_none: u64,
     sequential_reads: u64,
     weak: u64,
-    weak_answers: u64,
+    weak_replies: u64,
     healing_ns: Vec<u64>,
     elections: Vec<u64>,
     /// The kinds of things that the runs have reached.
     pub coverage: Coverage,
 }
 
-impl Sum {
+impl Summary {
     /// Adds a run.
-    pub fn add(&mut self, ended: &Ended) {
-        let story = &ended.story;
+    pub fn add(&mut self, result: &RunResult) {
+        let stats = &result.stats;
         self.runs += 1;
-        self.virtual_ns += ended.virtual_ns;
-        self.operations += story.operations;
-        self.acknowledged += story.acknowledged;
-        self.failed += story.failed;
-        self.unknown += story.unknown;
-        self.repeats += story.repeats;
-        self.events += ended.events;
-        self.comparisons += ended.evidence.comparisons;
-        self.places += ended.evidence.places;
-        self.numbered += ended.evidence.numbered;
-        self.contents += ended.evidence.contents;
-        self.keys += ended.judged.keys;
-        self.keys_by_one += ended.judged.by_one;
-        self.keys_by_none += ended.judged.by_none;
-        self.sequential_reads += ended.judged.sequential_reads;
-        self.weak += story.weak;
-        self.weak_answers += ended.judged.weak_answers;
-        self.healing_ns.push(ended.healing_ns);
-        self.elections.push(ended.coverage.elections);
-        self.coverage.merge(&ended.coverage);
-        let worthy = ended.virtual_ns >= 60 * SECOND
-            && story.operations >= 2_000
-            && story.acknowledged * 2 >= story.operations
-            && ended.params.faults.kinds.len() >= 3;
-        self.worthy += u64::from(worthy);
+        self.virtual_ns += result.virtual_ns;
+        self.operations += stats.operations;
+        self.acknowledged += stats.acknowledged;
+        self.failed += stats.failed;
+        self.unknown += stats.unknown;
+        self.repeats += stats.repeats;
+        self.events += result.events;
+        self.comparisons += result.evidence.comparisons;
+        self.places += result.evidence.places;
+        self.numbered += result.evidence.numbered;
+        self.contents += result.evidence.contents;
+        self.keys += result.checked.keys;
+        self.keys_by_one += result.checked.by_one;
+        self.keys_by_none += result.checked.by_none;
+        self.sequential_reads += result.checked.sequential_reads;
+        self.weak += stats.weak;
+        self.weak_replies += result.checked.weak_replies;
+        self.healing_ns.push(result.healing_ns);
+        self.elections.push(result.coverage.elections);
+        self.coverage.merge(&result.coverage);
+        let substantial = result.virtual_ns >= 60 * SECOND
+            && stats.operations >= 2_000
+            && stats.acknowledged * 2 >= stats.operations
+            && result.params.faults.kinds.len() >= 3;
+        self.substantial += u64::from(substantial);
     }
 }
 
@@ -124,13 +124,13 @@ fn median(values: &[u64]) -> u64 {
     sorted.get(sorted.len() / 2).copied().unwrap_or_default()
 }
 
-impl fmt::Display for Sum {
+impl fmt::Display for Summary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(
             f,
             "  {} runs ({} substantial), {} virtual seconds, {} events",
             self.runs,
-            self.worthy,
+            self.substantial,
             self.virtual_ns / SECOND,
             self.events
         )?;
@@ -146,7 +146,7 @@ impl fmt::Display for Sum {
             self.keys_by_one,
             self.keys_by_none,
             self.sequential_reads,
-            self.weak_answers,
+            self.weak_replies,
             self.places,
             self.numbered,
             self.comparisons,

@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_time_that_other_nodes_refuse_is_a_lead() {
+    fn only_a_time_that_other_nodes_reject_is_a_lead() {
         assert_eq!(lead_ms(vec![unreplicated(17_000), unreplicated(0)]), Some(17_000));
         assert_eq!(lead_ms(vec![unreplicated(9_000), unreplicated(17_000), unreplicated(0)]), Some(17_000));
         assert_eq!(lead_ms(vec![unreplicated(MAX_CLOCK_OFFSET_MS), unreplicated(0)]), None);

@@ -28,13 +28,13 @@ pub mod write_gaps;
 use crate::params::aims::Aim;
 use crate::runner::catch_up::{Deadline, unshared_lead_ms};
 use crate::coverage::Coverage;
-use crate::checkers::{Evidence, Judged, as_far_as_known, judge_history};
+use crate::checkers::{Evidence, CheckedCounts, as_far_as_known, check_history};
 use crate::params::overrides::Overrides;
 use crate::params::Params;
 use crate::world::schedule::{Instant, MILLISECOND, SECOND};
 use crate::trace::{Filter, TraceParams};
 use crate::runner::verdict::Failure;
-use crate::workload::stats::WorkStory;
+use crate::workload::stats::WorkloadStats;
 use crate::world::World;
 use std::cell::RefCell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -44,13 +44,13 @@ use std::sync::Once;
 const LIVENESS_NS: u64 = 60 * SECOND;
 /// How long after the healing tentative writes that were acknowledged before it may stay
 /// unresolved.
-const DECISION_NS: u64 = 30 * SECOND;
+const RESOLUTION_TIMEOUT_NS: u64 = 30 * SECOND;
 /// How long the cluster must stay converged.
 const REST_NS: u64 = SECOND;
 
 /// The result of a run.
 #[derive(Clone, Debug)]
-pub struct Ended {
+pub struct RunResult {
     /// The parameters that it had.
     pub params: Params,
     /// Why it failed, if it did.
@@ -64,13 +64,13 @@ pub struct Ended {
     /// How much virtual time passed, in nanoseconds.
     pub virtual_ns: u64,
     /// Counts of the clients' operations.
-    pub story: WorkStory,
+    pub stats: WorkloadStats,
     /// Counts of what the run has reached.
     pub coverage: Coverage,
     /// How much the judges had to judge.
     pub evidence: Evidence,
     /// Counts of what was judged of the history.
-    pub judged: Judged,
+    pub checked: CheckedCounts,
     /// How long it took to come to rest after the healing, in nanoseconds.
     pub healing_ns: u64,
     /// The trace, if lines were wanted.
@@ -111,7 +111,7 @@ pub struct Options {
     /// Overrides the percentage of weak operations; 0 disables them.
     pub weak_percent: Option<u64>,
     /// Overrides the maximum number of cores in a node.
-    pub most_cores: Option<u8>,
+    pub max_cores: Option<u8>,
     /// Whether the worlds last for a few seconds only, with hardly any calm between their faults.
     pub is_short: bool,
     /// Overrides the aim.
@@ -130,21 +130,21 @@ impl Options {
         let is_planted = false;
         self.weak_percent.is_none()
             && self.aim.is_none()
-            && self.most_cores.is_none()
+            && self.max_cores.is_none()
             && !self.is_short
             && !is_planted
     }
 }
 
 /// Runs a seed.
-pub fn run(seed: u64, options: Options) -> Ended {
-    run_changed(seed, &Overrides::default(), options)
+pub fn run(seed: u64, options: Options) -> RunResult {
+    run_with_overrides(seed, &Overrides::default(), options)
 }
 
 /// Runs a seed with changes to its world.
-pub fn run_changed(seed: u64, overrides: &Overrides, options: Options) -> Ended {
+pub fn run_with_overrides(seed: u64, overrides: &Overrides, options: Options) -> RunResult {
     let mut params = Params::draw_aimed(seed, options.weak_percent, options.aim);
-    params.most_cores = options.most_cores.unwrap_or(params.most_cores);
+    params.max_cores = options.max_cores.unwrap_or(params.max_cores);
     if options.is_short {
         params.shorten();
     }
@@ -153,7 +153,7 @@ pub fn run_changed(seed: u64, overrides: &Overrides, options: Options) -> Ended 
 }
 
 /// Runs a world of these parameters.
-pub fn run_with(params: Params, options: Options) -> Ended {
+pub fn run_with(params: Params, options: Options) -> RunResult {
     listen_to_panics();
     PANICS.with(|panics| panics.borrow_mut().clear());
     LISTENS.with(|listens| *listens.borrow_mut() = true);
@@ -164,10 +164,10 @@ pub fn run_with(params: Params, options: Options) -> Ended {
     {
         world.planted = options.planted;
     }
-    let mut judged = Judged::default();
+    let mut checked = CheckedCounts::default();
     let mut healing_ns = 0;
     // After a panic only the trace and the counts of a world are read.
-    let unwound = catch_unwind(AssertUnwindSafe(|| healing_ns = phases(&mut world, &mut judged))).is_err();
+    let unwound = catch_unwind(AssertUnwindSafe(|| healing_ns = phases(&mut world, &mut checked))).is_err();
     LISTENS.with(|listens| *listens.borrow_mut() = false);
     let panics = PANICS.with(|panics| std::mem::take(&mut *panics.borrow_mut()));
     let mut failure = world.failure.take();
@@ -176,31 +176,31 @@ pub fn run_with(params: Params, options: Options) -> Ended {
     {
         failure = Some(Failure::crash(first.clone()));
     }
-    world.coverage.verdicts(world.judges.evidence().verdicts);
+    world.coverage.verdicts(world.checkers.evidence().verdicts);
     world.coverage.merge(&world.workload.coverage);
     world.coverage.take_marks();
     let (fingerprint, events) = (world.trace.fingerprint(), world.trace.events());
-    let (virtual_ns, evidence) = (world.now().0, world.judges.evidence());
+    let (virtual_ns, evidence) = (world.now().0, world.checkers.evidence());
     let (lines, shiviz) = world.trace.into_text();
-    Ended {
+    RunResult {
         params,
         failure,
         fingerprint,
         events,
         faults: world.faults_due,
         virtual_ns,
-        story: world.workload.story,
+        stats: world.workload.stats,
         coverage: world.coverage,
         evidence,
-        judged,
+        checked,
         healing_ns,
         lines,
         shiviz,
     }
 }
 
-fn phases(world: &mut World, judged: &mut Judged) -> u64 {
-    if world.params.left.only_clients.is_none() {
+fn phases(world: &mut World, checked: &mut CheckedCounts) -> u64 {
+    if world.params.limits.only_clients.is_none() {
         world.begin_transacting();
     }
     world.run_until(Instant(world.params.safety_ns));
@@ -208,15 +208,15 @@ fn phases(world: &mut World, judged: &mut Judged) -> u64 {
     if world.failure.is_none() {
         world.heal();
     }
-    come_to_rest(world, healed_at);
+    run_until_quiescent(world, healed_at);
     let healing_ns = world.now().0.saturating_sub(healed_at.0);
     if world.failure.is_none() && world.params.workload.weak.is_on() {
         world.settle();
         let settles_at = world.now();
-        come_to_rest(world, settles_at);
+        run_until_quiescent(world, settles_at);
     }
     if world.failure.is_none()
-        && let Err(failure) = world.judge_holdings()
+        && let Err(failure) = world.check_contents()
     {
         world.fail(failure);
     }
@@ -225,8 +225,8 @@ fn phases(world: &mut World, judged: &mut Judged) -> u64 {
         None => world.history(),
         Some(_) => as_far_as_known(world.history()),
     };
-    match judge_history(&history) {
-        Ok(found) => *judged = found,
+    match check_history(&history) {
+        Ok(found) => *checked = found,
         Err(failure) => {
             if world.failure.as_ref().is_none_or(|known| known.class == crate::runner::verdict::Class::Liveness) {
                 world.failure = Some(failure);
@@ -235,17 +235,17 @@ fn phases(world: &mut World, judged: &mut Judged) -> u64 {
     }
     if world.failure.is_none() {
         world.transacting = None;
-        crate::disasters::strike(world);
+        crate::disasters::run(world);
     }
     healing_ns
 }
 
 /// Runs the world until it is quiescent and stays so, or until it fails.
-fn come_to_rest(world: &mut World, since: Instant) {
+fn run_until_quiescent(world: &mut World, since: Instant) {
     let mut rests_since = None;
     let mut deadline = Deadline::new(since, LIVENESS_NS, world.params.drift_ppm);
     while world.failure.is_none() {
-        world.run_until(world.next_look().after(100 * MILLISECOND));
+        world.run_until(world.next_event_at().after(100 * MILLISECOND));
         match world.is_converged() {
             Ok(()) if rests_since.is_some_and(|since: u64| world.now().0 >= since + REST_NS) => break,
             Ok(()) => {
@@ -256,8 +256,8 @@ fn come_to_rest(world: &mut World, since: Instant) {
                 deadline.observe(world.now(), unshared_lead_ms(world));
                 if world.now() >= deadline.at() {
                     world.fail(failure);
-                } else if world.now() >= since.after(DECISION_NS)
-                    && let Err(failure) = world.is_decided()
+                } else if world.now() >= since.after(RESOLUTION_TIMEOUT_NS)
+                    && let Err(failure) = world.is_resolved()
                 {
                     world.fail(failure);
                 }
@@ -275,16 +275,16 @@ mod tests {
     #[test]
     fn liveness_waits_for_the_clocks_to_catch_up_with_an_unreplicated_shard() {
         let mut params = Params::draw_aimed(1, Some(50), Some(Aim::Nowhere));
-        (params.nodes, params.replicas, params.shards, params.most_cores) = (2, 1, 2, 1);
+        (params.nodes, params.replicas, params.shards, params.max_cores) = (2, 1, 2, 1);
         (params.members, params.disasters) = (MemberParams::default(), DisasterParams::NONE);
-        (params.network.loss_ppm, params.founding_by_messages) = (0, false);
-        (params.workload.clients, params.workload.brief) = (4, false);
+        (params.network.loss_ppm, params.bootstraps_by_messages) = (0, false);
+        (params.workload.clients, params.workload.checks_expiry) = (4, false);
         params.workload.weak.acks_percent = 0;
         let mut world = World::new(params, TraceParams::default());
         world.plan = None;
         world.run_until(Instant(3 * SECOND));
         world.heal();
-        come_to_rest(&mut world, Instant(3 * SECOND));
+        run_until_quiescent(&mut world, Instant(3 * SECOND));
 
         // The second node restarts alone, so nothing contradicts its clock. The lead is longer than
         // the timeout: a session that sees that time once cannot finish within it.
@@ -295,11 +295,11 @@ mod tests {
         world.heal();
         world.settle();
         let healed_at = world.now();
-        come_to_rest(&mut world, healed_at);
+        run_until_quiescent(&mut world, healed_at);
 
         assert!(world.failure.is_none(), "{:?}", world.failure);
         assert!(world.now() > healed_at.after(LIVENESS_NS + 2 * REST_NS), "the run did not need to wait");
-        world.judge_holdings().unwrap();
-        judge_history(&world.history()).unwrap();
+        world.check_contents().unwrap();
+        check_history(&world.history()).unwrap();
     }
 }

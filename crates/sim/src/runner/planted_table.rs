@@ -24,7 +24,7 @@ pub fn print<S: Fn() -> bool + Send>(
     mut begin: impl FnMut() -> S,
 ) {
     let starts = if starts.is_empty() { &STARTS[..] } else { starts };
-    say("| bug | seeds until caught | median | caught by |\n|---|---|---|---|\n");
+    write_row("| bug | seeds until caught | median | caught by |\n|---|---|---|---|\n");
     for &planted in bugs {
         let mut needed = Vec::new();
         let mut caught_by = std::collections::BTreeMap::<&'static str, u64>::new();
@@ -37,10 +37,10 @@ pub fn print<S: Fn() -> bool + Send>(
                 threads,
                 options,
                 move |handed_out| handed_out >= most || is_over(),
-                |ended| {
-                    let number = ended.params.seed - start + 1;
+                |result| {
+                    let number = result.params.seed - start + 1;
                     if let Some(failure) =
-                        ended.failure.filter(|_| found.is_none_or(|(known, _)| number < known))
+                        result.failure.filter(|_| found.is_none_or(|(known, _)| number < known))
                     {
                         found = Some((number, failure.invariant));
                     }
@@ -57,7 +57,7 @@ pub fn print<S: Fn() -> bool + Send>(
         let word = |needed: &Option<u64>| needed.map_or("–".to_owned(), |needed| needed.to_string());
         let all: Vec<String> = needed.iter().map(word).collect();
         let by: Vec<&str> = caught_by.into_keys().collect();
-        say(&format!(
+        write_row(&format!(
             "| `{planted:?}` | {} | {} | {} |\n",
             all.join(", "),
             word(&sorted[sorted.len() / 2]),
@@ -66,7 +66,7 @@ pub fn print<S: Fn() -> bool + Send>(
     }
 }
 
-fn say(text: &str) {
+fn write_row(text: &str) {
     let _ = stdout().write_all(text.as_bytes());
     let _ = stdout().flush();
 }

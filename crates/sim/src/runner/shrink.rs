@@ -10,9 +10,9 @@
 //! Invariant: the result fails with the same class and invariant as the original seed. Not here:
 //! clocks. The caller decides when to stop.
 
-use crate::params::overrides::{Left, Overrides, Without};
+use crate::params::overrides::{Limits, Overrides, Without};
 use crate::params::Params;
-use crate::runner::{Ended, Options, run_changed};
+use crate::runner::{RunResult, Options, run_with_overrides};
 use crate::world::schedule::{MILLISECOND, SECOND};
 use crate::runner::verdict::Failure;
 use std::collections::BTreeSet;
@@ -27,7 +27,7 @@ pub struct Smallest {
     /// The changes to the seed's world.
     pub overrides: Overrides,
     /// Its run.
-    pub ended: Ended,
+    pub result: RunResult,
     /// Runs that were tried.
     pub tries: u64,
 }
@@ -54,9 +54,9 @@ pub fn shrink(
     threads: usize,
     is_over: &dyn Fn() -> bool,
 ) -> Option<Smallest> {
-    let ended = run_changed(seed, &overrides, options);
-    let wanted = ended.failure.clone()?;
-    let best = Smallest { overrides, ended, tries: 1 };
+    let result = run_with_overrides(seed, &overrides, options);
+    let wanted = result.failure.clone()?;
+    let best = Smallest { overrides, result, tries: 1 };
     let mut shrinker = Shrinker { seed, options, wanted, threads: threads.max(1), is_over, best };
     shrinker.all();
     Some(shrinker.best)
@@ -75,7 +75,7 @@ impl Shrinker<'_> {
             self.cluster();
             self.operations();
             let without_variant = |overrides: &Overrides| Overrides {
-                left: Left { variant: 0, ..overrides.left.clone() },
+                limits: Limits { variant: 0, ..overrides.limits.clone() },
                 ..overrides.clone()
             };
             if (self.is_over)() || without_variant(&before) == without_variant(&self.best.overrides) {
@@ -89,30 +89,30 @@ impl Shrinker<'_> {
         if smaller == self.best.overrides || (self.is_over)() {
             return false;
         }
-        let present = smaller.left.variant;
+        let present = smaller.limits.variant;
         let mut variants: Vec<u64> = vec![present];
         variants.extend((0..=VARIANTS).filter(|variant| *variant != present).take(VARIANTS as usize));
         for some in variants.chunks(self.threads) {
             let worlds = some.iter().map(|variant| Overrides {
-                left: Left { variant: *variant, ..smaller.left.clone() },
+                limits: Limits { variant: *variant, ..smaller.limits.clone() },
                 ..smaller.clone()
             });
             let worlds: Vec<Overrides> = worlds.collect();
             let (seed, options) = (self.seed, self.options);
-            let ended: Vec<Ended> = thread::scope(|scope| {
+            let result: Vec<RunResult> = thread::scope(|scope| {
                 let runs: Vec<_> = worlds
                     .iter()
-                    .map(|world| scope.spawn(move || run_changed(seed, world, options)))
+                    .map(|world| scope.spawn(move || run_with_overrides(seed, world, options)))
                     .collect();
                 runs.into_iter().map(|run| run.join().expect("a run catches its panics")).collect()
             });
-            self.best.tries += ended.len() as u64;
+            self.best.tries += result.len() as u64;
             let found = worlds
                 .into_iter()
-                .zip(ended)
-                .find(|(_, ended)| is_like(ended.failure.as_ref(), &self.wanted));
-            if let Some((overrides, ended)) = found {
-                (self.best.overrides, self.best.ended) = (overrides, ended);
+                .zip(result)
+                .find(|(_, result)| is_like(result.failure.as_ref(), &self.wanted));
+            if let Some((overrides, result)) = found {
+                (self.best.overrides, self.best.result) = (overrides, result);
                 return true;
             }
         }
@@ -121,12 +121,12 @@ impl Shrinker<'_> {
 
     fn time(&mut self) {
         // A world that has not failed by then need not run on. This makes all later tries short.
-        let failed_ns = self.best.ended.virtual_ns + 10 * MILLISECOND;
-        if failed_ns < self.best.ended.params.safety_ns {
+        let failed_ns = self.best.result.virtual_ns + 10 * MILLISECOND;
+        if failed_ns < self.best.result.params.safety_ns {
             self.attempt(Overrides { until_ns: Some(failed_ns), ..self.best.overrides.clone() });
         }
         loop {
-            let until_ns = self.best.ended.params.safety_ns.min(self.best.ended.virtual_ns);
+            let until_ns = self.best.result.params.safety_ns.min(self.best.result.virtual_ns);
             let parts = [(1, 2), (3, 4)];
             let shorter = parts.into_iter().any(|(times, of)| {
                 let until_ns = (until_ns * times / of) / (100 * MILLISECOND) * (100 * MILLISECOND);
@@ -139,45 +139,45 @@ impl Shrinker<'_> {
         }
     }
 
-    fn with_left(&self, change: impl FnOnce(&mut Left)) -> Overrides {
+    fn with_limits(&self, change: impl FnOnce(&mut Limits)) -> Overrides {
         let mut overrides = self.best.overrides.clone();
-        change(&mut overrides.left);
+        change(&mut overrides.limits);
         overrides
     }
 
     fn faults(&mut self) {
         // All faults that can have begun: the plan numbers them from 1.
-        let all = || (1..=self.best.ended.faults).collect();
-        let present: BTreeSet<u64> = self.best.overrides.left.only_faults.clone().unwrap_or_else(all);
-        self.thin(present, |left, only| left.only_faults = Some(only));
+        let all = || (1..=self.best.result.faults).collect();
+        let present: BTreeSet<u64> = self.best.overrides.limits.only_faults.clone().unwrap_or_else(all);
+        self.thin(present, |limits, only| limits.only_faults = Some(only));
     }
 
     /// Shortens the calm interval before the remaining faults.
     fn calm(&mut self) {
-        if self.best.overrides.left.only_faults.is_some() {
+        if self.best.overrides.limits.only_faults.is_some() {
             [2 * SECOND, SECOND, SECOND / 4].into_iter().all(|calm_ns| {
-                let is_sooner = self.best.overrides.left.calm_ns.is_none_or(|calm| calm_ns < calm);
-                !is_sooner || self.attempt(self.with_left(|left| left.calm_ns = Some(calm_ns)))
+                let is_sooner = self.best.overrides.limits.calm_ns.is_none_or(|calm| calm_ns < calm);
+                !is_sooner || self.attempt(self.with_limits(|limits| limits.calm_ns = Some(calm_ns)))
             });
         }
     }
 
     fn clients(&mut self) {
-        let all = || (0..self.best.ended.params.workload.clients).collect();
-        let present: BTreeSet<usize> = self.best.overrides.left.only_clients.clone().unwrap_or_else(all);
-        self.thin(present, |left, only| left.only_clients = Some(only));
+        let all = || (0..self.best.result.params.workload.clients).collect();
+        let present: BTreeSet<usize> = self.best.overrides.limits.only_clients.clone().unwrap_or_else(all);
+        self.thin(present, |limits, only| limits.only_clients = Some(only));
     }
 
     /// Tries to take members out of a set: all of them, halves, quarters, and so on down to single
     /// ones.
-    fn thin<T: Ord + Copy>(&mut self, mut present: BTreeSet<T>, set: impl Fn(&mut Left, BTreeSet<T>)) {
+    fn thin<T: Ord + Copy>(&mut self, mut present: BTreeSet<T>, set: impl Fn(&mut Limits, BTreeSet<T>)) {
         let mut chunk = present.len();
         while chunk > 0 {
             let members: Vec<T> = present.iter().copied().collect();
             for some in members.chunks(chunk) {
                 let fewer: BTreeSet<T> = present.iter().copied().filter(|one| !some.contains(one)).collect();
                 if fewer.len() < present.len()
-                    && self.attempt(self.with_left(|left| set(left, fewer.clone())))
+                    && self.attempt(self.with_limits(|limits| set(limits, fewer.clone())))
                 {
                     present = fewer;
                 }
@@ -201,7 +201,7 @@ impl Shrinker<'_> {
     }
 
     fn cluster(&mut self) {
-        let Params { nodes, shards, workload, .. } = self.best.ended.params.clone();
+        let Params { nodes, shards, workload, .. } = self.best.result.params.clone();
         for fewer in (1..nodes).rev() {
             if !self.attempt(Overrides { nodes: Some(fewer), ..self.best.overrides.clone() }) {
                 break;
@@ -222,11 +222,11 @@ impl Shrinker<'_> {
 
     fn operations(&mut self) {
         loop {
-            let begun = self.best.ended.story.operations;
-            let most = self.best.overrides.left.most_operations.unwrap_or(begun).min(begun);
+            let begun = self.best.result.stats.operations;
+            let most = self.best.overrides.limits.max_operations.unwrap_or(begun).min(begun);
             let fewer = [most / 4, most / 2, most * 3 / 4, most * 9 / 10];
             let is_smaller = fewer.into_iter().any(|fewer| {
-                fewer < most && self.attempt(self.with_left(|left| left.most_operations = Some(fewer)))
+                fewer < most && self.attempt(self.with_limits(|limits| limits.max_operations = Some(fewer)))
             });
             if !is_smaller {
                 return;

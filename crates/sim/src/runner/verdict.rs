@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_gravest_of_several_failures_gives_the_exit_code() {
+    fn the_most_severe_failure_gives_the_exit_code() {
         let code = |classes: &[Class]| classes.iter().max().map(|class| class.exit_code());
         assert_eq!(code(&[Class::Liveness, Class::Safety, Class::Crash]), Some(11));
         assert_eq!(code(&[Class::Crash, Class::Liveness]), Some(10));

@@ -76,7 +76,7 @@ struct Writer {
     node: usize,
     key: Bytes,
     requests: u64,
-    under_way: bool,
+    in_flight: bool,
     ask_at: Instant,
     last: Instant,
     longest_ns: u64,
@@ -93,7 +93,7 @@ impl Writers {
     pub(crate) fn answered(&mut self, connection: ConnectionId, outcome: &Outcome, now: Instant) -> bool {
         let Some(index) = connection.0.checked_sub(FIRST_CONNECTION) else { return false };
         let writer = &mut self.writers[index as usize];
-        writer.under_way = false;
+        writer.in_flight = false;
         writer.ask_at = now.after(THINK_NS);
         if matches!(outcome, Outcome::Done { .. }) {
             writer.longest_ns = writer.longest_ns.max(now.0 - writer.last.0);
@@ -110,7 +110,7 @@ fn calm(seed: u64, nodes: usize, replicas: usize) -> Params {
     params.nodes = nodes;
     params.replicas = replicas;
     params.shards = 2;
-    params.founding_by_messages = false;
+    params.bootstraps_by_messages = false;
     params.network.latency_ns = MILLISECOND / 2;
     params.network.loss_ppm = 0;
     params.network.duplication_ppm = 0;
@@ -203,7 +203,7 @@ fn writers_of(world: &World) -> Vec<Writer> {
         node,
         key: Bytes::from(format!("{tag}-by-{}", node + 1)),
         requests: 0,
-        under_way: false,
+        in_flight: false,
         ask_at: world.now(),
         last: world.now(),
         longest_ns: 0,
@@ -218,10 +218,10 @@ impl World {
         let Some(writers) = &mut self.writers else { return };
         let mut asked = Vec::new();
         for (index, writer) in writers.writers.iter_mut().enumerate() {
-            if writer.under_way || writer.ask_at > now {
+            if writer.in_flight || writer.ask_at > now {
                 continue;
             }
-            writer.under_way = true;
+            writer.in_flight = true;
             writer.requests += 1;
             let write = Write::String(StringWrite::IncrBy { key: writer.key.clone(), delta: 1 });
             let body = Request::new(Command::Write { slot: slot_of(&writer.key), write });

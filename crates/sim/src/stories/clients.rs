@@ -8,7 +8,7 @@
 //! and the client does not learn the outcome.
 
 use super::cluster::Cluster;
-use super::{show, words};
+use super::{output, syntax};
 use crate::world::schedule::{MILLISECOND, SECOND};
 use bytes::Bytes;
 use node::io::Input;
@@ -23,23 +23,23 @@ use std::collections::BTreeMap;
 const DEADLINE_MS: u64 = 1_000;
 /// How much longer than its deadline a client waits before the story prints that there was no
 /// answer, in nanoseconds.
-const PATIENCE_NS: u64 = 5 * SECOND;
+const GRACE_NS: u64 = 5 * SECOND;
 
 /// A request under way.
 #[derive(Debug)]
-struct Asked {
+struct PendingRequest {
     node: usize,
     who: String,
     line: String,
     session: Option<String>,
     is_ladder: bool,
     later: bool,
-    shows: Shows,
+    shows: ReplyDetails,
 }
 
 /// The parts of an answer that are printed besides its reply.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Shows {
+pub(super) struct ReplyDetails {
     /// The node whose state answered.
     pub(super) who: bool,
     /// The version.
@@ -53,7 +53,7 @@ pub(super) struct Clients {
     connections: BTreeMap<String, (u64, ConnectionId, u64)>,
     next_connection: u64,
     tokens: BTreeMap<String, String>,
-    waiting: BTreeMap<(ConnectionId, RequestId), Asked>,
+    waiting: BTreeMap<(ConnectionId, RequestId), PendingRequest>,
     answered: BTreeMap<(ConnectionId, RequestId), String>,
     /// Versions in the order in which the story met them.
     versions: Vec<Timestamp>,
@@ -100,20 +100,20 @@ impl Cluster {
     /// Sends a client's request, and waits for the answer unless the line has the tag `later`.
     pub(super) fn ask(&mut self, who: &str, line: &[String], tags: &[&str]) -> Result<String, String> {
         if who == "all" {
-            let mut told = String::new();
+            let mut printed = String::new();
             for node in 0..self.machines.len() {
                 if self.machines[node].process.is_some() {
                     let answer = self.ask(&format!("{}.all", node + 1), line, tags)?;
-                    told += &format!("{}: {}", node + 1, answer);
+                    printed += &format!("{}: {}", node + 1, answer);
                 }
             }
-            return Ok(told);
+            return Ok(printed);
         }
         let argv: Vec<Bytes> = line.iter().map(|word| Bytes::from(word.clone())).collect();
         let text = line.join(" ");
         let body = match proto::commands::parse_request(&argv) {
             Ok(parsed) => parsed.request,
-            Err(reply) => return Ok(format!("{text} → {}\n", output::refusal(&reply))),
+            Err(reply) => return Ok(format!("{text} → {}\n", output::parse_error(&reply))),
         };
         let (session, node) = match who.split_once('@') {
             Some((name, node)) => (Some(name.to_owned()), node),
@@ -123,22 +123,22 @@ impl Cluster {
         let Some(life) = self.machines[node].process.as_ref().map(|process| process.number) else {
             return Ok(format!("{text} → no connection\n"));
         };
-        let patience_ns = body.deadline_ms.unwrap_or(DEADLINE_MS) * MILLISECOND + PATIENCE_NS;
+        let timeout_ns = body.deadline_ms.unwrap_or(DEADLINE_MS) * MILLISECOND + GRACE_NS;
         let later = tags.contains(&"later");
-        let asked = Asked {
+        let pending = PendingRequest {
             node,
             who: who.to_owned(),
             line: text.clone(),
             session,
             is_ladder: is_ladder(&body.ladder),
             later,
-            shows: Shows { who: tags.contains(&"who"), version: tags.contains(&"version") },
+            shows: ReplyDetails { who: tags.contains(&"who"), version: tags.contains(&"version") },
         };
-        let key = self.sends(asked, life, body);
+        let key = self.sends(pending, life, body);
         if later {
             return Ok(String::new());
         }
-        let until = self.schedule.now().after(patience_ns);
+        let until = self.schedule.now().after(timeout_ns);
         while self.clients.waiting.contains_key(&key) && self.schedule.now() < until {
             self.next_event()?;
         }
@@ -147,9 +147,9 @@ impl Cluster {
         Ok(format!("{text} → {answer}\n"))
     }
 
-    fn sends(&mut self, asked: Asked, life: u64, body: Request) -> (ConnectionId, RequestId) {
+    fn sends(&mut self, pending: PendingRequest, life: u64, body: Request) -> (ConnectionId, RequestId) {
         let clients = &mut self.clients;
-        let known = clients.connections.get(&asked.who).filter(|(of, _, _)| *of == life);
+        let known = clients.connections.get(&pending.who).filter(|(of, _, _)| *of == life);
         let (id, number) = match known {
             Some((_, id, number)) => (*id, *number),
             None => {
@@ -157,42 +157,42 @@ impl Cluster {
                 (ConnectionId(clients.next_connection), 1)
             }
         };
-        clients.connections.insert(asked.who.clone(), (life, id, number + 1));
-        let token = asked.session.as_ref().and_then(|name| clients.tokens.get(name));
+        clients.connections.insert(pending.who.clone(), (life, id, number + 1));
+        let token = pending.session.as_ref().and_then(|name| clients.tokens.get(name));
         let session = token.map(|token| InSession::Token(Bytes::from(token.clone())));
         let body = Request {
             session: session.unwrap_or(body.session),
-            wants_token: asked.session.is_some(),
+            wants_token: pending.session.is_some(),
             deadline_ms: body.deadline_ms.or(Some(DEADLINE_MS)),
             ..body
         };
-        let (node, key) = (asked.node, (id, RequestId(number)));
-        clients.waiting.insert(key, asked);
+        let (node, key) = (pending.node, (id, RequestId(number)));
+        clients.waiting.insert(key, pending);
         self.enqueue(node, Input::Request { connection: id, request: RequestId(number), body });
         key
     }
 
     /// Delivers an answer to its client.
-    pub(super) fn heard(&mut self, id: ConnectionId, request: RequestId, answer: (Outcome, Achieved)) {
-        let Some(asked) = self.clients.waiting.remove(&(id, request)) else { return };
+    pub(super) fn reply_arrives(&mut self, id: ConnectionId, request: RequestId, answer: (Outcome, Achieved)) {
+        let Some(pending) = self.clients.waiting.remove(&(id, request)) else { return };
         let (outcome, achieved) = answer;
-        if let (Some(name), Some(token)) = (&asked.session, &achieved.token) {
+        if let (Some(name), Some(token)) = (&pending.session, &achieved.token) {
             self.clients.tokens.insert(name.clone(), token.clone());
         }
         let version = match &outcome {
-            Outcome::Done { certificate, .. } if asked.shows.version => {
+            Outcome::Done { certificate, .. } if pending.shows.version => {
                 Some(self.clients.version(certificate.version))
             }
             _ => None,
         };
-        let level = asked.is_ladder.then_some(achieved.level);
-        let text = output::answer(&outcome, &achieved, level, version, asked.shows.who);
-        self.told(asked, (id, request), text);
+        let level = pending.is_ladder.then_some(achieved.level);
+        let text = output::answer(&outcome, &achieved, level, version, pending.shows.who);
+        self.deliver_reply(pending, (id, request), text);
     }
 
-    fn told(&mut self, asked: Asked, key: (ConnectionId, RequestId), text: String) {
-        if asked.later {
-            self.happened(&format!("{} receives {} → {text}", asked.who, asked.line));
+    fn deliver_reply(&mut self, pending: PendingRequest, key: (ConnectionId, RequestId), text: String) {
+        if pending.later {
+            self.happened(&format!("{} receives {} → {text}", pending.who, pending.line));
         } else {
             self.clients.answered.insert(key, text);
         }
@@ -200,9 +200,9 @@ impl Cluster {
 
     /// Ends the connections of a process that is gone.
     pub(super) fn connections_end(&mut self, node: usize) {
-        let of_node = self.clients.waiting.extract_if(.., |_, asked| asked.node == node);
-        for (key, asked) in of_node.collect::<Vec<_>>() {
-            self.told(asked, key, "the connection is lost".to_owned());
+        let of_node = self.clients.waiting.extract_if(.., |_, pending| pending.node == node);
+        for (key, pending) in of_node.collect::<Vec<_>>() {
+            self.deliver_reply(pending, key, "the connection is lost".to_owned());
         }
     }
 }

@@ -36,11 +36,11 @@ use storage::disk::{DiskError, DiskJob, DiskOp};
 /// How long a disk job takes, in nanoseconds, unless the story changes it.
 pub(super) const DISK_JOB_NS: u64 = MILLISECOND;
 /// How long a cluster may take to come up, in nanoseconds.
-const COMING_UP_NS: u64 = 20 * SECOND;
+const STARTUP_TIMEOUT_NS: u64 = 20 * SECOND;
 /// The size of log segments. It is small, so that a story can fill them.
 pub(super) const SEGMENT_BYTES: u64 = 64 * 1024;
 /// More events than this indicate a message storm.
-const MOST_EVENTS: u64 = 5_000_000;
+const MAX_EVENTS: u64 = 5_000_000;
 
 /// An event in the schedule.
 pub(super) enum Event {
@@ -58,16 +58,16 @@ pub(super) enum Event {
 
 /// The settings that a story has changed on one machine.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Said {
+pub(super) struct MachineControls {
     /// How long a disk job takes, in nanoseconds.
     pub(super) disk_job_ns: u64,
     /// Syncs fail.
     pub(super) sync_fails: bool,
     /// After the next flush with a reply or a lease read, the process pauses for this long, in
     /// nanoseconds, before it carries out the outputs.
-    pub(super) stops_before_answer_ns: Option<u64>,
+    pub(super) stops_before_reply_ns: Option<u64>,
     /// The process stopped right after it had read the clock. Its next step uses that reading.
-    pub(super) looked_before_pause: Option<Now>,
+    pub(super) clock_before_pause: Option<Now>,
     /// Monotonic drift of the next process, in parts per million.
     pub(super) drift_ppm: i64,
     /// The node whose addresses it uses, if not its own.
@@ -98,7 +98,7 @@ pub(super) struct Cluster {
     pub(super) schedule: Schedule<Event>,
     pub(super) set: FoundingSet,
     pub(super) machines: Vec<Machine>,
-    pub(super) said: Vec<Said>,
+    pub(super) controls: Vec<MachineControls>,
     pub(super) links: Links,
     pub(super) clients: Clients,
     /// For each group, the term that the story prints as the first.
@@ -111,10 +111,10 @@ pub(super) struct Cluster {
 
 impl Cluster {
     /// Creates the cluster that the arguments of `nodes` describe, with no node running.
-    pub(super) fn found(arguments: &[String]) -> Result<Cluster, String> {
+    pub(super) fn new(arguments: &[String]) -> Result<Cluster, String> {
         let (first, settings) = arguments.split_first().ok_or("missing number of nodes")?;
         let nodes: usize = first.parse().map_err(|_| format!("invalid number of nodes '{first}'"))?;
-        let mut told = Settings {
+        let mut parsed = Settings {
             lease: false,
             // Leadership moves by plan only if the story asks for it.
             settle: Duration::from_secs(3_600),
@@ -129,46 +129,46 @@ impl Cluster {
             let (key, value) = syntax::setting(word);
             let number = || value.parse::<u64>().map_err(|_| format!("invalid number '{value}'"));
             match key {
-                "shards" => told.shards = number()? as u32,
+                "shards" => parsed.shards = number()? as u32,
                 "replicas" => replicas = number()? as u32,
                 "spare" => machines += number()? as usize,
                 "cores" => {
                     let cores = value.parse().ok().filter(|cores| (1..=MAX_CORES).contains(cores));
-                    told.cores = cores.ok_or_else(|| format!("cores must be from 1 to {MAX_CORES}"))?;
+                    parsed.cores = cores.ok_or_else(|| format!("cores must be from 1 to {MAX_CORES}"))?;
                 }
-                "lease" => told.lease = value == "on",
-                "moves" => told.moves = value == "on",
-                "settle" => told.settle = Duration::from_nanos(syntax::span_ns(value)?),
-                "memory" => told.memory_limit_bytes = Some(number()?),
-                "snapshot" => told.snapshot_log_bytes = number()?,
+                "lease" => parsed.lease = value == "on",
+                "moves" => parsed.moves = value == "on",
+                "settle" => parsed.settle = Duration::from_nanos(syntax::span_ns(value)?),
+                "memory" => parsed.memory_limit_bytes = Some(number()?),
+                "snapshot" => parsed.snapshot_log_bytes = number()?,
                 _ => return Err(format!("unknown cluster setting '{key}'")),
             }
         }
         let set = FoundingSet {
             cluster: ClusterId([5; 16]),
             token_key: [7; 32],
-            members: (0..nodes).map(bootstrap::founder).collect(),
+            members: (0..nodes).map(bootstrap::initial_member).collect(),
             replicas,
-            shards: told.shards,
+            shards: parsed.shards,
         };
         let clocks = || Clocks::draw(&mut Random::new(0), 0, 0);
-        let said = Said {
+        let controls = MachineControls {
             disk_job_ns: DISK_JOB_NS,
             sync_fails: false,
-            stops_before_answer_ns: None,
-            looked_before_pause: None,
+            stops_before_reply_ns: None,
+            clock_before_pause: None,
             drift_ppm: 0,
             address_of: None,
-            memory_limit_bytes: told.memory_limit_bytes,
+            memory_limit_bytes: parsed.memory_limit_bytes,
         };
         Ok(Cluster {
-            settings: told,
+            settings: parsed,
             #[cfg(feature = "planted")]
             planted: node::planted::Planted::default(),
             schedule: Schedule::default(),
             set,
             machines: (0..machines).map(|_| Machine::new(clocks(), Random::new(0))).collect(),
-            said: vec![said; machines],
+            controls: vec![controls; machines],
             links: Links::new(machines),
             clients: Clients::default(),
             first_terms: BTreeMap::new(),
@@ -179,13 +179,13 @@ impl Cluster {
     }
 
     /// Starts every node but the spare ones, and waits until all serve.
-    pub(super) fn come_up(&mut self) -> Result<(), String> {
-        let founders = self.set.members.len();
-        for node in 0..founders {
+    pub(super) fn start_all(&mut self) -> Result<(), String> {
+        let initial_members = self.set.members.len();
+        for node in 0..initial_members {
             self.start(node)?;
         }
-        let until = self.schedule.now().after(COMING_UP_NS);
-        while !self.machines[..founders].iter().all(|machine| machine.core().is_some_and(Node::is_ready)) {
+        let until = self.schedule.now().after(STARTUP_TIMEOUT_NS);
+        while !self.machines[..initial_members].iter().all(|machine| machine.core().is_some_and(Node::is_ready)) {
             if self.schedule.now() > until {
                 return Err("the cluster did not become ready in time".to_owned());
             }
@@ -204,20 +204,20 @@ impl Cluster {
     /// Starts a node from the data on its disk.
     pub(super) fn start(&mut self, node: usize) -> Result<(), String> {
         let now = self.schedule.now();
-        let (machine, said) = (&mut self.machines[node], self.said[node]);
+        let (machine, controls) = (&mut self.machines[node], self.controls[node]);
         if machine.process.is_some() {
             return Err(format!("node {} is already running", node + 1));
         }
-        machine.clocks.begin_process_with_drift(now, said.drift_ppm);
+        machine.clocks.begin_process_with_drift(now, controls.drift_ppm);
         let (identity, set) = bootstrap::next_start(&mut machine.disk, node, Some(&self.set))?
             .ok_or("an initial member is missing from its bootstrap set")?;
-        let member = bootstrap::member(said.address_of.unwrap_or(node), identity.node, identity.incarnation);
+        let member = bootstrap::member(controls.address_of.unwrap_or(node), identity.node, identity.incarnation);
         let mut config = Config::new(identity, set, member, 11 ^ (node as u64) << 32);
         config.cores = self.settings.cores;
         config.lease = self.settings.lease;
         config.settle = self.settings.settle;
         config.moves_replicas = self.settings.moves;
-        config.memory_limit_bytes = said.memory_limit_bytes;
+        config.memory_limit_bytes = controls.memory_limit_bytes;
         config.segment_sizes.first_bytes = SEGMENT_BYTES;
         config.segment_sizes.largest_bytes = SEGMENT_BYTES;
         config.snapshot_min_log_bytes = self.settings.snapshot_log_bytes;
@@ -247,7 +247,7 @@ impl Cluster {
     }
 
     /// The notes since the last call.
-    pub(super) fn take_said(&mut self) -> String {
+    pub(super) fn take_output(&mut self) -> String {
         std::mem::take(&mut self.happened)
     }
 
@@ -265,7 +265,7 @@ impl Cluster {
     /// Lets the next event happen.
     pub(super) fn next_event(&mut self) -> Result<(), String> {
         self.events += 1;
-        if self.events > MOST_EVENTS {
+        if self.events > MAX_EVENTS {
             return Err("too many events; the nodes may be in a message storm".to_owned());
         }
         match self.schedule.take_next().ok_or("no event is scheduled")? {
@@ -314,7 +314,7 @@ impl Cluster {
         if paused_until > now {
             return self.step_at(node, paused_until);
         }
-        let clocks_now = self.said[node].looked_before_pause.take().unwrap_or(drained_at);
+        let clocks_now = self.controls[node].clock_before_pause.take().unwrap_or(drained_at);
         let inputs = std::mem::take(&mut process.inbox);
         let Program::Core(core) = &mut process.program else { return };
         let cores = &mut core.node.0;
@@ -328,7 +328,7 @@ impl Cluster {
         let deadline = core.next_deadline();
         let answers = core.needs_lease_recheck()
             || outputs.iter().any(|output| matches!(output, Output::Answer { .. }));
-        match self.said[node].stops_before_answer_ns.take_if(|_| answers) {
+        match self.controls[node].stops_before_reply_ns.take_if(|_| answers) {
             None => self.carry_out(node, outputs),
             Some(span_ns) => {
                 self.machines[node].paused_until = now.after(span_ns);
@@ -347,7 +347,7 @@ impl Cluster {
         for output in outputs {
             match output {
                 Output::Answer { connection, request, outcome, achieved } => {
-                    self.heard(connection, request, (outcome, achieved));
+                    self.reply_arrives(connection, request, (outcome, achieved));
                 }
                 Output::Send { to, frame } | Output::Relay { to, frame } => {
                     self.send(node, number_of(to), &frame)
@@ -389,12 +389,12 @@ impl Cluster {
         let Some(process) = &self.machines[node].process else { return };
         if !process.lanes[lane].is_empty() {
             let event = Event::DiskDone { node, life: process.number, lane };
-            self.schedule.after(self.said[node].disk_job_ns, event);
+            self.schedule.after(self.controls[node].disk_job_ns, event);
         }
     }
 
     fn disk_done(&mut self, node: usize, life: u64, lane: usize) {
-        let sync_fails = self.said[node].sync_fails;
+        let sync_fails = self.controls[node].sync_fails;
         let machine = &mut self.machines[node];
         let Some(process) = machine.process.as_mut().filter(|process| process.number == life) else { return };
         let Some(job) = process.lanes[lane].pop_front() else { return };
@@ -435,11 +435,11 @@ impl Cluster {
             Observation::GroupRefounded { group, .. } if *group != GroupId::DIRECTORY => {
                 format!("{node} has force-recovered its replica{}", self.of_shard(*group))
             }
-            Observation::ClockJudged { node: judged, is_wrong: true, .. } => {
-                format!("{node} finds the clock of {judged} wrong")
+            Observation::ClockJudged { node: peer, is_wrong: true, .. } => {
+                format!("{node} finds the clock of {peer} wrong")
             }
-            Observation::ClockJudged { node: judged, is_wrong: false, .. } => {
-                format!("{node} finds the clock of {judged} right again")
+            Observation::ClockJudged { node: peer, is_wrong: false, .. } => {
+                format!("{node} finds the clock of {peer} right again")
             }
             Observation::TimeStepped { by_ms } => format!("time at {node} steps by {} s", by_ms / 1_000),
             Observation::GroupPoisoned { group, why } => format!("{node} lost group {group}: {why}"),

@@ -4,8 +4,8 @@
 
 use super::cluster::Cluster;
 use super::cluster::Event;
-use super::links::{Fate, LATENCY_NS};
-use super::syntax::{self, Meant};
+use super::links::{RuleAction, LATENCY_NS};
+use super::syntax::{self, MessageFilter};
 use crate::world::id_of;
 use bytes::Bytes;
 use directory::state::Change;
@@ -25,13 +25,13 @@ impl Cluster {
     pub(super) fn command(&mut self, name: &str, words: &[String]) -> Result<String, String> {
         let nodes = self.machines.len();
         if words.first().is_some_and(|word| word == "all") && OF_ONE_NODE.contains(&name) {
-            let mut told = String::new();
+            let mut printed = String::new();
             for node in 1..=nodes {
                 let mut words = words.to_vec();
                 words[0] = node.to_string();
-                told += &self.command(name, &words)?;
+                printed += &self.command(name, &words)?;
             }
-            return Ok(told);
+            return Ok(printed);
         }
         let first = || words.first().ok_or_else(|| format!("'{name}' needs an argument"));
         let node = || syntax::node(first()?, nodes);
@@ -53,15 +53,15 @@ impl Cluster {
                 self.update_links(true);
                 self.run(LATENCY_NS)?;
             }
-            "hold" => self.links.rule(Meant::parse(words, nodes)?, Fate::Held),
-            "lose" => self.links.rule(Meant::parse(words, nodes)?, Fate::Lost),
-            "repeat" => self.links.rule(Meant::parse(words, nodes)?, Fate::Doubled),
+            "hold" => self.links.rule(MessageFilter::parse(words, nodes)?, RuleAction::Held),
+            "lose" => self.links.rule(MessageFilter::parse(words, nodes)?, RuleAction::Lost),
+            "repeat" => self.links.rule(MessageFilter::parse(words, nodes)?, RuleAction::Doubled),
             "deliver" => {
-                self.deliver(&Meant::parse(words, nodes)?);
+                self.deliver(&MessageFilter::parse(words, nodes)?);
                 self.run(3 * LATENCY_NS)?;
             }
             "overtake" => self.links.overtake(),
-            "forget" => self.forget(&Meant::parse(words, nodes)?),
+            "forget" => self.forget(&MessageFilter::parse(words, nodes)?),
             "held" => return Ok(self.links.holds()),
             // machines
             "crash" => self.crash(node()?, words.get(1).map_or("kill", String::as_str))?,
@@ -98,8 +98,8 @@ impl Cluster {
             // inspection
             "leaders" => return Ok(self.leaders()),
             "state" => {
-                let told: Result<String, String> = words.iter().map(|key| self.state(key)).collect();
-                return told;
+                let printed: Result<String, String> = words.iter().map(|key| self.state(key)).collect();
+                return printed;
             }
             "log" => {
                 let shard = words.get(1).map_or(Ok(0), |shard| shard.parse::<u32>());
@@ -113,8 +113,8 @@ impl Cluster {
             "equal" => return Ok(self.equality()),
             _ => return Err(format!("unknown command '{name}'")),
         }
-        let said = self.take_said();
-        Ok(said)
+        let description = self.take_output();
+        Ok(description)
     }
 
     /// `cut 1 2`: both directions; `cut 1 to 2`: one.
@@ -217,8 +217,8 @@ impl Cluster {
                 line.push(format!("filling:{key}"));
                 line.extend((name == "MSET").then(|| "x".repeat(bytes)));
             }
-            let told = self.ask(&format!("{who}.fill"), &line, &[])?;
-            if !told.ends_with("OK\n") && name == "MSET" {
+            let printed = self.ask(&format!("{who}.fill"), &line, &[])?;
+            if !printed.ends_with("OK\n") && name == "MSET" {
                 return Err("a write of 'fill' was rejected".to_owned());
             }
         }

@@ -45,8 +45,8 @@ impl Cluster {
     pub(super) fn end_process(&mut self, node: usize, slowly: bool) {
         self.machines[node].process = None;
         self.machines[node].paused_until = self.schedule.now();
-        self.said[node].stops_before_answer_ns = None;
-        self.said[node].looked_before_pause = None;
+        self.controls[node].stops_before_reply_ns = None;
+        self.controls[node].clock_before_pause = None;
         self.connections_end(node);
         self.update_links(slowly);
     }
@@ -64,14 +64,14 @@ impl Cluster {
         match &words[1..] {
             [] => self.machines[node].paused_until = self.schedule.now().after(span_ns),
             [before, replying] if before == "before" && replying == "replying" => {
-                self.said[node].stops_before_answer_ns = Some(span_ns);
+                self.controls[node].stops_before_reply_ns = Some(span_ns);
             }
             [after, reading] if after == "after" && reading == "clock-read" => {
                 if self.machines[node].process.is_none() {
                     return Err(format!("node {} is not running", node + 1));
                 }
                 let now = self.schedule.now();
-                self.said[node].looked_before_pause = Some(self.machines[node].clocks.now(now));
+                self.controls[node].clock_before_pause = Some(self.machines[node].clocks.now(now));
                 self.machines[node].paused_until = now.after(span_ns);
             }
             other => return Err(format!("unknown kind of pause '{}'", other.join(" "))),
@@ -82,11 +82,11 @@ impl Cluster {
     /// `disk 2 slow 300ms`, `disk 2 fails`, `disk 2 usual`, `disk 2 flip log`, `disk 2 lose`. The
     /// last removes everything except the node's identity files.
     pub(super) fn disk(&mut self, node: usize, words: &[String]) -> Result<(), String> {
-        let (machine, said) = (&mut self.machines[node], &mut self.said[node]);
+        let (machine, controls) = (&mut self.machines[node], &mut self.controls[node]);
         match words.iter().map(String::as_str).collect::<Vec<_>>()[..] {
-            ["slow", span] => said.disk_job_ns = syntax::span_ns(span)?,
-            ["fails"] => said.sync_fails = true,
-            ["usual"] => (said.disk_job_ns, said.sync_fails) = (DISK_JOB_NS, false),
+            ["slow", span] => controls.disk_job_ns = syntax::span_ns(span)?,
+            ["fails"] => controls.sync_fails = true,
+            ["usual"] => (controls.disk_job_ns, controls.sync_fails) = (DISK_JOB_NS, false),
             ["flip", what] => flip(&mut machine.disk, what)?,
             ["lose"] => disk::lose(&mut machine.disk).map_err(|error| error.to_string())?,
             _ => return Err(format!("unknown disk fault '{}'", words.join(" "))),
@@ -113,8 +113,8 @@ impl Cluster {
         match how.as_str() {
             "back" => self.machines[node].clocks.jump_wall(-by_ms()?),
             "ahead" => self.machines[node].clocks.jump_wall(by_ms()?),
-            "fast" => self.said[node].drift_ppm = 1_000 * per_mille()?,
-            "slow" => self.said[node].drift_ppm = -1_000 * per_mille()?,
+            "fast" => self.controls[node].drift_ppm = 1_000 * per_mille()?,
+            "slow" => self.controls[node].drift_ppm = -1_000 * per_mille()?,
             _ => return Err(format!("unknown clock fault '{how}'; use back, ahead, fast or slow")),
         }
         Ok(())

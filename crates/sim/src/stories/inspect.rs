@@ -26,7 +26,7 @@ impl Cluster {
 
     /// The nodes that believe that they lead, shard by shard.
     pub(super) fn leaders(&self) -> String {
-        let mut told = String::new();
+        let mut printed = String::new();
         for shard in self.shards() {
             let mut leads = Vec::new();
             for (node, core) in self.cores() {
@@ -42,9 +42,9 @@ impl Cluster {
             if leads.is_empty() {
                 leads.push(format!("no node leads{}", self.of_shard(shard)));
             }
-            told += &format!("{}\n", leads.join("; "));
+            printed += &format!("{}\n", leads.join("; "));
         }
-        told
+        printed
     }
 
     /// The contents of a key at each replica: the committed value and, if it differs, the value
@@ -82,8 +82,8 @@ impl Cluster {
     fn shown(&mut self, node: usize, key: &str) -> Result<String, String> {
         let who = format!("{}.look", node + 1);
         let ask = |cluster: &mut Cluster, line: &[String]| -> Result<String, String> {
-            let told = cluster.ask(&who, line, &[])?;
-            Ok(told.trim_end().split_once(" → ").map_or_else(String::new, |(_, answer)| answer.to_owned()))
+            let printed = cluster.ask(&who, line, &[])?;
+            Ok(printed.trim_end().split_once(" → ").map_or_else(String::new, |(_, answer)| answer.to_owned()))
         };
         let kind = ask(self, &["TYPE@eventual".to_owned(), key.to_owned()])?;
         let kind = kind.split(' ').next().unwrap_or_default().to_owned();
@@ -96,20 +96,20 @@ impl Cluster {
     /// The entries for a key in the conflict log of every replica.
     pub(super) fn conflicts(&mut self, key: &str) -> Result<String, String> {
         let line = ["CONFLICTS@eventual".to_owned(), key.to_owned()];
-        let mut told: Vec<(String, Vec<String>)> = Vec::new();
+        let mut printed: Vec<(String, Vec<String>)> = Vec::new();
         for node in 0..self.machines.len() {
             if self.decided(node, key).is_none() {
                 continue;
             }
-            let said = self.ask(&format!("{}.look", node + 1), &line, &[])?;
-            let said =
-                said.split_once(" → ").map_or(String::new(), |(_, said)| said.replace("[]", "no conflicts"));
-            match told.iter_mut().find(|(known, _)| *known == said) {
+            let description = self.ask(&format!("{}.look", node + 1), &line, &[])?;
+            let description =
+                description.split_once(" → ").map_or(String::new(), |(_, description)| description.replace("[]", "no conflicts"));
+            match printed.iter_mut().find(|(known, _)| *known == description) {
                 Some((_, nodes)) => nodes.push((node + 1).to_string()),
-                None => told.push((said, vec![(node + 1).to_string()])),
+                None => printed.push((description, vec![(node + 1).to_string()])),
             }
         }
-        Ok(told.into_iter().map(|(said, nodes)| format!("at {}: {said}", nodes.join(" "))).collect())
+        Ok(printed.into_iter().map(|(description, nodes)| format!("at {}: {description}", nodes.join(" "))).collect())
     }
 
     /// The log of a shard on a node's disk, whether or not the node runs.
@@ -126,23 +126,23 @@ impl Cluster {
         let view = self.machines[node].core().and_then(|core| core.views().find(|(id, _, _)| *id == shard));
         let stored = group.hard_state.map_or(LogIndex(0), |state| state.commit);
         let decided = view.map_or(stored, |(_, view, _)| view.decided);
-        let mut told = String::new();
+        let mut printed = String::new();
         if recovered.truncated_tail.is_some() {
-            told += "its end is torn\n";
+            printed += "its end is torn\n";
         }
         if group.mark.is_some() {
-            told += "a snapshot replaces the first entries\n";
+            printed += "a snapshot replaces the first entries\n";
         }
         for entry in &group.entries {
-            let Ok(said) = postcard::from_bytes::<LogEntry>(&entry.data) else { continue };
-            let Some(said) = output::entry(&said) else { continue };
+            let Ok(description) = postcard::from_bytes::<LogEntry>(&entry.data) else { continue };
+            let Some(description) = output::entry(&description) else { continue };
             let fate = if entry.index <= decided { "" } else { ", uncommitted" };
-            told += &format!("term {}: {said}{fate}\n", self.term(shard, entry.term));
+            printed += &format!("term {}: {description}{fate}\n", self.term(shard, entry.term));
         }
-        if told.is_empty() {
-            told += "an empty log\n";
+        if printed.is_empty() {
+            printed += "an empty log\n";
         }
-        Ok(told)
+        Ok(printed)
     }
 
     /// The shard of a key, and the nodes that have its replicas.
@@ -156,19 +156,19 @@ impl Cluster {
 
     /// Unresolved tentative writes and hints, node by node.
     pub(super) fn pending(&self) -> String {
-        let mut told = String::new();
+        let mut printed = String::new();
         for (node, core) in self.cores() {
             let now = self.machines[node - 1].clocks.now(self.schedule.now());
             let status = core.status(now);
             let (own, hints) = (status.undecided - status.hints, status.hints);
             if own > 0 {
-                told += &format!("{node} holds {own} unresolved\n");
+                printed += &format!("{node} holds {own} unresolved\n");
             }
             if hints > 0 {
-                told += &format!("{node} holds hints: {hints}\n");
+                printed += &format!("{node} holds hints: {hints}\n");
             }
         }
-        if told.is_empty() { "nothing is unresolved\n".to_owned() } else { told }
+        if printed.is_empty() { "nothing is unresolved\n".to_owned() } else { printed }
     }
 
     /// Whether the replicas of each shard are byte for byte the same.

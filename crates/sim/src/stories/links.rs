@@ -11,7 +11,7 @@
 //! Invariant: messages that match no rule keep their order.
 
 use super::cluster::{Cluster, Event};
-use super::syntax::Meant;
+use super::syntax::MessageFilter;
 use crate::world::machine::Program;
 use crate::world::schedule::MILLISECOND;
 use crate::world::{id_of, number_of};
@@ -30,7 +30,7 @@ const RECONNECT_NS: u64 = 20 * MILLISECOND;
 
 /// What a rule does to matching messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Fate {
+pub(super) enum RuleAction {
     /// They wait until the story delivers them.
     Held,
     /// They never arrive.
@@ -54,7 +54,7 @@ struct Held {
 pub(super) struct Links {
     nodes: usize,
     cut: Vec<bool>,
-    rules: Vec<(Meant, Fate)>,
+    rules: Vec<(MessageFilter, RuleAction)>,
     held: Vec<Held>,
 }
 
@@ -79,13 +79,13 @@ impl Links {
     }
 
     /// Adds a rule for matching messages.
-    pub(super) fn rule(&mut self, meant: Meant, fate: Fate) {
-        self.rules.push((meant, fate));
+    pub(super) fn rule(&mut self, filter: MessageFilter, fate: RuleAction) {
+        self.rules.push((filter, fate));
     }
 
     /// Ends the rules that hold messages. New messages then overtake those that are held.
     pub(super) fn overtake(&mut self) {
-        self.rules.retain(|(_, fate)| *fate != Fate::Held);
+        self.rules.retain(|(_, fate)| *fate != RuleAction::Held);
     }
 
     /// The held messages, by kind and direction. Their number would change with every timer.
@@ -112,12 +112,12 @@ impl Links {
         let mut pass = Vec::new();
         for message in std::mem::take(&mut frame.messages) {
             let kind = crate::coverage::message_name(&message);
-            let rule = self.rules.iter().find(|(meant, _)| meant.has(kind, from, destination));
+            let rule = self.rules.iter().find(|(filter, _)| filter.has(kind, from, destination));
             match rule.map(|(_, fate)| *fate) {
                 None => pass.push(message),
-                Some(Fate::Doubled) => pass.extend([message.clone(), message]),
-                Some(Fate::Lost) => {}
-                Some(Fate::Held) => {
+                Some(RuleAction::Doubled) => pass.extend([message.clone(), message]),
+                Some(RuleAction::Lost) => {}
+                Some(RuleAction::Held) => {
                     let frame = Frame { messages: vec![message], ..frame.clone() }.encode(0);
                     self.held.push(Held { kind: kind.to_owned(), from, to: destination, hop: to, frame });
                 }
@@ -139,20 +139,20 @@ impl Cluster {
 
     /// Delivers the held messages that match, and ends the rules with exactly the same words.
     /// Without words that is everything.
-    pub(super) fn deliver(&mut self, meant: &Meant) {
-        let all = *meant == Meant::default();
-        self.links.rules.retain(|(known, _)| !all && known != meant);
-        for held in self.links.held.extract_if(.., |held| meant.has(&held.kind, held.from, held.to)) {
+    pub(super) fn deliver(&mut self, filter: &MessageFilter) {
+        let all = *filter == MessageFilter::default();
+        self.links.rules.retain(|(known, _)| !all && known != filter);
+        for held in self.links.held.extract_if(.., |held| filter.has(&held.kind, held.from, held.to)) {
             let Held { from, hop, frame, .. } = held;
             self.schedule.after(LATENCY_NS, Event::Arrives { to: hop, from, bytes: frame });
         }
     }
 
     /// Drops the held messages that match, and ends the rules with exactly the same words.
-    pub(super) fn forget(&mut self, meant: &Meant) {
-        let all = *meant == Meant::default();
-        self.links.rules.retain(|(known, _)| !all && known != meant);
-        self.links.held.retain(|held| !meant.has(&held.kind, held.from, held.to));
+    pub(super) fn forget(&mut self, filter: &MessageFilter) {
+        let all = *filter == MessageFilter::default();
+        self.links.rules.retain(|(known, _)| !all && known != filter);
+        self.links.held.retain(|held| !filter.has(&held.kind, held.from, held.to));
     }
 
     /// The number of the peer's process to which `at` should have a link.
@@ -167,11 +167,11 @@ impl Cluster {
         for at in 0..self.machines.len() {
             for peer in 0..self.machines.len() {
                 let Some(process) = &self.machines[at].process else { continue };
-                let (told, wanted) = (process.links[peer], self.wanted_link(at, peer));
-                if told == wanted {
+                let (noticed, wanted) = (process.links[peer], self.wanted_link(at, peer));
+                if noticed == wanted {
                     continue;
                 }
-                let delay = match told {
+                let delay = match noticed {
                     None => RECONNECT_NS,
                     Some(_) if slowly => NOTICE_NS,
                     Some(_) => LATENCY_NS,

@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 
 /// How long the operator waits for anything, in nanoseconds. Far less than the default time until
 /// a node counts as lost.
-const PATIENCE_NS: u64 = 30 * SECOND;
+const WAIT_TIMEOUT_NS: u64 = 30 * SECOND;
 /// A cluster is settled when nothing is planned for so long, in nanoseconds.
 const QUIET_NS: u64 = 1_500 * MILLISECOND;
 
@@ -66,13 +66,13 @@ impl Cluster {
 
     /// Lets time pass until a condition holds. Returns whether it did in time.
     fn wait(&mut self, mut holds: impl FnMut(&mut Cluster) -> bool) -> Result<bool, String> {
-        let until = self.schedule.now().after(PATIENCE_NS);
+        let until = self.schedule.now().after(WAIT_TIMEOUT_NS);
         let mut is_met = holds(self);
         while !is_met && self.schedule.now() < until {
             self.run(MILLISECOND)?;
             is_met = holds(self);
         }
-        self.take_said();
+        self.take_output();
         Ok(is_met)
     }
 
@@ -100,14 +100,14 @@ impl Cluster {
             let (key, value) = syntax::setting(word);
             let number = || value.parse::<u64>().map_err(|_| format!("invalid number '{value}'"));
             match key {
-                "at" => self.said[node].address_of = Some(syntax::node(value, self.machines.len())?),
-                "memory" => self.said[node].memory_limit_bytes = Some(number()?),
+                "at" => self.controls[node].address_of = Some(syntax::node(value, self.machines.len())?),
+                "memory" => self.controls[node].memory_limit_bytes = Some(number()?),
                 "disk" => free_bytes = Some(number()?),
                 _ => return Err(format!("unknown setting '{key}' for 'add'")),
             }
         }
-        let id = bootstrap::founder(node).id;
-        let newcomer = Founder { id, ..bootstrap::founder(self.said[node].address_of.unwrap_or(node)) };
+        let id = bootstrap::initial_member(node).id;
+        let newcomer = Founder { id, ..bootstrap::initial_member(self.controls[node].address_of.unwrap_or(node)) };
         self.change(&Change::Admit { newcomer })?;
         let (index, directory) = self.asked()?.1.directory_copy();
         if directory.admitted(id) != Some(id_of(node)) {

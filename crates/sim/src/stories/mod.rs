@@ -62,15 +62,15 @@ impl Story {
     ///
     /// # Errors
     /// The line is invalid, or cannot be executed in the current state.
-    pub fn tell(&mut self, line: Line<'_>) -> Result<String, String> {
+    pub fn execute(&mut self, line: Line<'_>) -> Result<String, String> {
         let (name, arguments) = line.words.split_first().ok_or("missing command")?;
         if name == "nodes" {
-            let mut cluster = Cluster::found(arguments)?;
+            let mut cluster = Cluster::new(arguments)?;
             #[cfg(feature = "planted")]
             {
                 cluster.planted = self.planted;
             }
-            cluster.come_up()?;
+            cluster.start_all()?;
             self.cluster = Some(cluster);
             return Ok(String::new());
         }
@@ -78,8 +78,8 @@ impl Story {
         match line.who {
             Some(who) => cluster.ask(who, line.words, line.tags),
             None => {
-                let told = cluster.command(name, arguments)?;
-                Ok(cluster.take_said() + &told)
+                let printed = cluster.command(name, arguments)?;
+                Ok(cluster.take_output() + &printed)
             }
         }
     }

@@ -39,9 +39,9 @@ pub(super) fn reply(reply: &Reply) -> String {
 }
 
 /// The parser's error for an invalid command, up to the first semicolon.
-pub(super) fn refusal(reply: &Reply) -> String {
-    let said = self::reply(reply);
-    said.split(';').next().unwrap_or_default().to_owned()
+pub(super) fn parse_error(reply: &Reply) -> String {
+    let description = self::reply(reply);
+    description.split(';').next().unwrap_or_default().to_owned()
 }
 
 /// The outcome of a request, with the details that its tags select.
@@ -88,8 +88,8 @@ fn dot(dot: Dot) -> String {
 /// Names an origin by its node, and by its incarnation if that is not the first.
 fn origin(origin: Origin) -> String {
     let hint = if origin.is_hints() { " hint" } else { "" };
-    let folder = if origin.incarnation > 1 { format!(".{}", origin.incarnation) } else { String::new() };
-    format!("n{}{folder}{hint}", origin.node)
+    let incarnation = if origin.incarnation > 1 { format!(".{}", origin.incarnation) } else { String::new() };
+    format!("n{}{incarnation}{hint}", origin.node)
 }
 
 /// Describes a log entry. `None` for entries that stories do not show.
@@ -185,7 +185,7 @@ fn short(operation: &str) -> String {
     let (origin, number) = operation.split_once(':').unwrap_or((operation, ""));
     let parts: Vec<&str> = origin.split('.').collect();
     let hint = if parts.get(1) == Some(&"hints") { " hint" } else { "" };
-    let folder =
-        parts.get(2).filter(|folder| **folder != "1").map_or(String::new(), |folder| format!(".{folder}"));
-    format!("{}{folder}{hint}:{number}", parts[0])
+    let incarnation =
+        parts.get(2).filter(|incarnation| **incarnation != "1").map_or(String::new(), |incarnation| format!(".{incarnation}"));
+    format!("{}{incarnation}{hint}:{number}", parts[0])
 }

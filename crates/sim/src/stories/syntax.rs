@@ -28,27 +28,27 @@ pub(super) fn setting(word: &str) -> (&str, &str) {
 
 /// A message filter such as `append heartbeat from 1 to 2`. An omitted part matches anything.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Meant {
+pub(super) struct MessageFilter {
     kinds: Vec<String>,
     from: Option<usize>,
     to: Option<usize>,
 }
 
-impl Meant {
+impl MessageFilter {
     /// Reads the words.
-    pub(super) fn parse(words: &[String], nodes: usize) -> Result<Meant, String> {
-        let mut meant = Meant::default();
+    pub(super) fn parse(words: &[String], nodes: usize) -> Result<MessageFilter, String> {
+        let mut filter = MessageFilter::default();
         let mut words = words.iter();
         while let Some(word) = words.next() {
             let mut end = || node(words.next().ok_or("missing node number")?, nodes).map(Some);
             match word.as_str() {
-                "from" => meant.from = end()?,
-                "to" => meant.to = end()?,
+                "from" => filter.from = end()?,
+                "to" => filter.to = end()?,
                 ALL => {}
-                kind => meant.kinds.push(kind.to_owned()),
+                kind => filter.kinds.push(kind.to_owned()),
             }
         }
-        Ok(meant)
+        Ok(filter)
     }
 
     /// Whether a message matches.
@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn spans_and_nodes_are_read_or_refused() {
+    fn durations_and_nodes_are_parsed_or_rejected() {
         assert_eq!(span_ns("300ms"), Ok(300 * MILLISECOND));
         assert_eq!(span_ns("2s"), Ok(2 * SECOND));
         assert!(span_ns("2").is_err() && span_ns("s").is_err());
@@ -73,10 +73,10 @@ mod tests {
     }
 
     #[test]
-    fn what_is_left_out_means_any() {
+    fn an_omitted_part_matches_anything() {
         let words: Vec<String> = ["append", "from", "1"].map(str::to_owned).to_vec();
-        let meant = Meant::parse(&words, 3).expect("the filter is valid");
-        assert!(meant.has("append", 0, 2) && !meant.has("append", 1, 2) && !meant.has("heartbeat", 0, 2));
-        assert!(Meant::default().has("announce", 2, 1));
+        let filter = MessageFilter::parse(&words, 3).expect("the filter is valid");
+        assert!(filter.has("append", 0, 2) && !filter.has("append", 1, 2) && !filter.has("heartbeat", 0, 2));
+        assert!(MessageFilter::default().has("announce", 2, 1));
     }
 }

@@ -17,7 +17,7 @@ pub(crate) fn frame(bytes: &Bytes) -> String {
 }
 
 /// Whether a frame only shows that its sender lives: announcements, links, heartbeats.
-pub(crate) fn is_idle_talk(bytes: &Bytes) -> bool {
+pub(crate) fn is_keepalive(bytes: &Bytes) -> bool {
     let is_idle = |message: &Message| match message {
         Message::Announce(_) | Message::Links { .. } => true,
         Message::Consensus { message, .. } => {
@@ -39,7 +39,7 @@ pub(crate) fn gives_a_vote(bytes: &Bytes) -> bool {
 }
 
 fn has(bytes: &Bytes, kind: ConsensusKind) -> bool {
-    let is_it = |said: &Message| matches!(said, Message::Consensus { message, .. } if message.kind == kind && !message.reject);
+    let is_it = |inner: &Message| matches!(inner, Message::Consensus { message, .. } if message.kind == kind && !message.reject);
     Frame::decode(bytes).is_ok_and(|frame| frame.messages.iter().any(is_it))
 }
 
@@ -50,13 +50,13 @@ fn dots(operations: &[Operation]) -> String {
 fn message(message: &Message) -> String {
     let name = message_name(message);
     match message {
-        Message::Consensus { group, message: said, .. } => format!(
+        Message::Consensus { group, message: inner, .. } => format!(
             "g{group} {name} t{} i{} c{} n{}{}",
-            said.term,
-            said.index,
-            said.commit,
-            said.entries.len(),
-            if said.reject { " REJECT" } else { "" }
+            inner.term,
+            inner.index,
+            inner.commit,
+            inner.entries.len(),
+            if inner.reject { " REJECT" } else { "" }
         ),
         Message::ForwardWrite { group, forward } => format!("g{group} {name} {}", forward.position.number),
         Message::WriteReply { group, number, .. } => format!("g{group} {name} {number}"),
@@ -122,8 +122,8 @@ pub(crate) fn command(command: &Command) -> String {
         Command::Write { write, .. } => format!("{write:?}"),
         other => format!("{other:?}"),
     };
-    const MOST_CHARS: usize = 160;
-    match text.char_indices().nth(MOST_CHARS) {
+    const MAX_CHARS: usize = 160;
+    match text.char_indices().nth(MAX_CHARS) {
         Some((end, _)) => format!("{}…", &text[..end]),
         None => text,
     }

@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn a_filter_leaves_what_it_names_and_what_concerns_the_world() {
+    fn a_filter_keeps_matching_lines_and_world_events() {
         let filter = Filter { node: Some(1), group: Some(3), from_ns: Some(10), to_ns: Some(20) };
         let mut trace = Trace::new(2, TraceParams { lines: true, filter, ..TraceParams::default() });
         let mut add = |at, node, text: &str| trace.add(Instant(at), node, "x", &[], || text.to_owned());

@@ -23,11 +23,11 @@ pub(crate) mod transacting;
 
 use crate::coverage::Coverage;
 use crate::checkers::read_order::{self, ReadOrder};
-use crate::workload::operations::{Asked, Chooser, Meaning, Said};
+use crate::workload::operations::{ClientRequest, Chooser, ReplyMeaning, ClientReply};
 use crate::params::WorkloadParams;
 use crate::world::random::Random;
 use crate::world::schedule::{Instant, MILLISECOND};
-use crate::workload::stats::WorkStory;
+use crate::workload::stats::WorkloadStats;
 use bytes::Bytes;
 use checker::{Record, Status};
 use proto::command::{Command, InSession, Request};
@@ -40,11 +40,11 @@ use proto::tentative::Dot;
 use std::collections::{BTreeMap, VecDeque};
 
 /// How often a numbered write is sent before its client gives up on it, while faults are on.
-const MOST_ATTEMPTS: u32 = 12;
+const MAX_ATTEMPTS: u32 = 12;
 
 /// The ladder's last step: the weakest level that the reply may have.
 fn weakest(ladder: &Ladder) -> Level {
-    ladder.steps().last().map_or(Level::Linearizable, |rung| rung.level)
+    ladder.steps().last().map_or(Level::Linearizable, |step| step.level)
 }
 
 /// A client's open connection.
@@ -60,7 +60,7 @@ pub struct Connection {
 /// An operation that is under way, or waits to be sent again.
 #[derive(Debug)]
 struct Operation {
-    asked: Asked,
+    asked: ClientRequest,
     /// Places in the history, one for each judged key.
     records: Vec<usize>,
     number: Option<ClientRequestId>,
@@ -75,15 +75,15 @@ struct Operation {
 struct Client {
     lives: u64,
     connection: Option<Connection>,
-    under_way: BTreeMap<RequestId, Operation>,
+    in_flight: BTreeMap<RequestId, Operation>,
     read_order: ReadOrder,
     again: VecDeque<Operation>,
     pipeline: usize,
-    numbers_writes: bool,
+    uses_request_ids: bool,
     next_number: u64,
-    last_words: VecDeque<Asked>,
+    final_requests: VecDeque<ClientRequest>,
     /// Requests that it sends next, without a pause in between.
-    ahead: VecDeque<Asked>,
+    pipelined: VecDeque<ClientRequest>,
     /// It carries its session from connection to connection. The others begin a new one with each.
     carries_session: bool,
     /// Its newest token, and when it came, in nanoseconds.
@@ -111,7 +111,7 @@ pub struct Workload {
     nodes: usize,
     random: Random,
     levels: Random,
-    aheads: Random,
+    pipelining: Random,
     chooser: Chooser,
     clients: Vec<Client>,
     history: Vec<Record>,
@@ -121,11 +121,11 @@ pub struct Workload {
     closing: bool,
     settling: bool,
     /// At most so many operations begin before the healing.
-    most_operations: u64,
+    max_operations: u64,
     /// Counts of the operations that were answered from the state.
     pub coverage: Coverage,
     /// Counts of the clients' operations.
-    pub story: WorkStory,
+    pub stats: WorkloadStats,
 }
 
 impl Workload {
@@ -135,16 +135,16 @@ impl Workload {
             .map(|number| Client {
                 lives: 0,
                 connection: None,
-                under_way: BTreeMap::new(),
+                in_flight: BTreeMap::new(),
                 read_order: ReadOrder::default(),
                 again: VecDeque::new(),
                 // A client that carries a token uses the newest. It never pipelines, because
                 // several requests under way would bring several tokens.
                 pipeline: if number % 4 == 3 { params.pipeline } else { 1 },
-                numbers_writes: number % 2 == 1,
+                uses_request_ids: number % 2 == 1,
                 next_number: 1,
-                last_words: VecDeque::new(),
-                ahead: VecDeque::new(),
+                final_requests: VecDeque::new(),
+                pipelined: VecDeque::new(),
                 carries_session: number % 4 == 2,
                 token: None,
                 joins: Vec::new(),
@@ -156,7 +156,7 @@ impl Workload {
             params,
             nodes,
             levels: random.fork("levels", 0),
-            aheads: random.fork("aheads", 0),
+            pipelining: random.fork("aheads", 0),
             random,
             chooser,
             clients,
@@ -165,15 +165,15 @@ impl Workload {
             pushes: Vec::new(),
             closing: false,
             settling: false,
-            most_operations: u64::MAX,
+            max_operations: u64::MAX,
             coverage: Coverage::default(),
-            story: WorkStory::default(),
+            stats: WorkloadStats::default(),
         }
     }
 
     /// The clients begin no more operations than these before they close.
-    pub fn limit(&mut self, most_operations: Option<u64>) {
-        self.most_operations = most_operations.unwrap_or(u64::MAX);
+    pub fn limit(&mut self, max_operations: Option<u64>) {
+        self.max_operations = max_operations.unwrap_or(u64::MAX);
     }
 
     /// How many clients there are.
@@ -189,7 +189,7 @@ impl Workload {
     /// Notes that a client has a connection now.
     pub fn connected(&mut self, client: usize, node: usize, id: ConnectionId) {
         let client = &mut self.clients[client];
-        assert!(client.under_way.is_empty(), "the operations of the old connection are already marked unknown");
+        assert!(client.in_flight.is_empty(), "the operations of the old connection are already marked unknown");
         client.connection = Some(Connection { node, id, next_request: 1 });
         client.joins.clear();
     }
@@ -199,16 +199,16 @@ impl Workload {
     pub fn disconnected(&mut self, client: usize) {
         self.clients[client].connection = None;
         self.clients[client].read_order = ReadOrder::default();
-        let under_way = std::mem::take(&mut self.clients[client].under_way);
-        for operation in under_way.into_values() {
-            self.unanswered(client, operation);
+        let in_flight = std::mem::take(&mut self.clients[client].in_flight);
+        for operation in in_flight.into_values() {
+            self.no_reply(client, operation);
         }
     }
 
     /// The next request of a client with its id, if the client has one to send.
     pub fn ask(&mut self, client_index: usize, now: Instant) -> Option<(RequestId, Request)> {
         let client = &self.clients[client_index];
-        if client.connection.is_none() || client.under_way.len() >= client.pipeline {
+        if client.connection.is_none() || client.in_flight.len() >= client.pipeline {
             return None;
         }
         let mut operation = match self.clients[client_index].again.pop_front() {
@@ -216,7 +216,7 @@ impl Workload {
             None => self.begin(client_index, now)?,
         };
         operation.attempts += 1;
-        self.story.repeats += u64::from(operation.attempts > 1);
+        self.stats.repeats += u64::from(operation.attempts > 1);
         if operation.attempts > 1 && !self.clients[client_index].carries_session {
             // A retry may use another connection, so the order of its first session no longer
             // applies.
@@ -240,27 +240,27 @@ impl Workload {
             acks: operation.acks,
             ..Request::new(operation.asked.command.clone())
         };
-        client.under_way.insert(request, operation);
+        client.in_flight.insert(request, operation);
         Some((request, body))
     }
 
     fn begin(&mut self, index: usize, now: Instant) -> Option<Operation> {
-        if !self.closing && self.story.operations >= self.most_operations {
+        if !self.closing && self.stats.operations >= self.max_operations {
             return None;
         }
         let asked = match self.closing {
-            true => self.clients[index].last_words.pop_front()?,
+            true => self.clients[index].final_requests.pop_front()?,
             false => {
-                let ahead = self.sends_ahead(index, now).or_else(|| self.takes_over(index, now));
-                ahead.unwrap_or_else(|| self.chooser.choose(now))
+                let pipelined = self.next_pipelined(index, now).or_else(|| self.imports_token(index, now));
+                pipelined.unwrap_or_else(|| self.chooser.choose(now))
             }
         };
-        self.story.operations += 1;
+        self.stats.operations += 1;
         let client = &mut self.clients[index];
-        let number = (client.numbers_writes && asked.can_be_numbered()).then(|| {
+        let number = (client.uses_request_ids && asked.can_be_idempotent()).then(|| {
             let number = client.next_number;
             client.next_number += 1;
-            let name = if self.params.comes_later { "later-client" } else { "client" };
+            let name = if self.params.starts_after_disaster { "later-client" } else { "client" };
             ClientRequestId { client: Bytes::from(format!("{name}-{index}")), number }
         });
         let name = format!("{index}.{}", client.lives);
@@ -271,7 +271,7 @@ impl Workload {
         let joins = client.joins.clone();
         let (ladder, max_staleness_ms, acks) = self.level_of(&asked);
         if weakest(&ladder).is_weak() {
-            self.chooser.asked_weakly(&asked);
+            self.chooser.mark_weak(&asked);
         }
         let first = self.history.len();
         self.history.extend(asked.records(&name, now.0).map(|record| Record {
@@ -296,17 +296,17 @@ impl Workload {
 
     /// Occasionally a pipelining client sends alternating writes and reads of one counter without
     /// waiting for replies.
-    fn sends_ahead(&mut self, index: usize, now: Instant) -> Option<Asked> {
+    fn next_pipelined(&mut self, index: usize, now: Instant) -> Option<ClientRequest> {
         let client = &mut self.clients[index];
-        if client.pipeline > 1 && client.ahead.is_empty() && self.aheads.chance(1, 6) {
-            let (hot, count) = (self.aheads.below(self.params.hot_keys), self.aheads.between(3, 12));
-            client.ahead = self.chooser.by_turns(now, hot, count);
+        if client.pipeline > 1 && client.pipelined.is_empty() && self.pipelining.chance(1, 6) {
+            let (hot, count) = (self.pipelining.below(self.params.hot_keys), self.pipelining.between(3, 12));
+            client.pipelined = self.chooser.alternating(now, hot, count);
         }
-        client.ahead.pop_front()
+        client.pipelined.pop_front()
     }
 
     /// Occasionally a connection imports another client's session token.
-    fn takes_over(&mut self, index: usize, now: Instant) -> Option<Asked> {
+    fn imports_token(&mut self, index: usize, now: Instant) -> Option<ClientRequest> {
         let weak = self.params.weak;
         let client = &self.clients[index];
         if !weak.is_on() || client.carries_session || client.pipeline > 1 {
@@ -320,12 +320,12 @@ impl Workload {
         // The join counts for requests that are sent after the answer. Without an answer the client
         // leaves the connection.
         self.clients[index].joins.push((other.to_string(), at_ns.min(now.0)));
-        Some(Asked::resume(token))
+        Some(ClientRequest::resume(token))
     }
 
     /// Draws an operation's ladder, staleness bound and number of acks. The final requests show how
     /// the run ended, so they are linearizable unless they have a fixed level.
-    fn level_of(&mut self, asked: &Asked) -> (Ladder, Option<u64>, Option<u8>) {
+    fn level_of(&mut self, asked: &ClientRequest) -> (Ladder, Option<u64>, Option<u8>) {
         if let Some(level) = asked.level {
             return (Ladder::of(level), None, None);
         }
@@ -341,7 +341,7 @@ impl Workload {
         (ladder, max_staleness_ms, None)
     }
 
-    fn strong_level_of(&mut self, asked: &Asked) -> (Ladder, Option<u64>) {
+    fn strong_level_of(&mut self, asked: &ClientRequest) -> (Ladder, Option<u64>) {
         let percent = if asked.is_write() {
             self.params.sequential_percent / 2
         } else {
@@ -352,8 +352,8 @@ impl Workload {
         }
         let climbs = self.levels.chance(1, 4) && !asked.is_write();
         let ladder = if climbs {
-            let patience_ms = self.levels.between(5, 300);
-            Ladder::parse(format!("linearizable;{patience_ms}ms, sequential").as_bytes()).expect("the ladder is valid")
+            let timeout_ms = self.levels.between(5, 300);
+            Ladder::parse(format!("linearizable;{timeout_ms}ms, sequential").as_bytes()).expect("the ladder is valid")
         } else {
             Ladder::of(Level::Sequential)
         };
@@ -370,7 +370,7 @@ impl Workload {
         achieved: Achieved,
         now: Instant,
     ) -> Result<(), String> {
-        let Some(mut operation) = self.clients[client_index].under_way.remove(&request) else {
+        let Some(mut operation) = self.clients[client_index].in_flight.remove(&request) else {
             return Err(format!("client {client_index} received a duplicate or unexpected reply to request {request}"));
         };
         if let Some(token) = &achieved.token {
@@ -378,14 +378,14 @@ impl Workload {
         }
         match outcome {
             Outcome::Done { reply, certificate } => {
-                if !operation.ladder.steps().iter().any(|rung| rung.level == achieved.level) {
+                if !operation.ladder.steps().iter().any(|step| step.level == achieved.level) {
                     return Err(format!("requested at {}, but served at {}", operation.ladder, achieved.level));
                 }
                 let is_first = operation.attempts == 1;
-                if let Some((slot, did)) =
-                    read_order::did(&operation.asked.command, &operation.ladder, is_first)
+                if let Some((slot, access)) =
+                    read_order::access(&operation.asked.command, &operation.ladder, is_first)
                 {
-                    self.clients[client_index].read_order.stands(request, slot, certificate.as_of, did)?;
+                    self.clients[client_index].read_order.record(request, slot, certificate.as_of, access)?;
                 }
                 let records: Vec<&mut Record> = {
                     let (first, count) =
@@ -393,33 +393,33 @@ impl Workload {
                     self.history[first..first + count].iter_mut().collect()
                 };
                 let (achieved, is_repeated) = (&achieved, operation.may_have_been_applied);
-                let said = Said { reply, certificate, achieved, is_repeated };
-                match self.chooser.understand(&operation.asked, said, now.0, records)? {
-                    Meaning::Answered => {
+                let client_reply = ClientReply { reply, certificate, achieved, is_repeated };
+                match self.chooser.interpret(&operation.asked, client_reply, now.0, records)? {
+                    ReplyMeaning::Succeeded => {
                         self.coverage.answered(&operation.asked.command, achieved.level);
-                        self.story.acknowledged += 1;
-                        self.story.weak += u64::from(achieved.level.is_weak());
+                        self.stats.acknowledged += 1;
+                        self.stats.weak += u64::from(achieved.level.is_weak());
                         self.acknowledged.extend(achieved.dot);
                         self.pushes.extend(operation.asked.pushes());
                         if operation.may_have_been_applied && weakest(&operation.ladder).is_weak() {
-                            self.cannot_tell(&operation);
+                            self.mark_unknown(&operation);
                         }
                     }
-                    Meaning::Refused if operation.may_have_been_applied => self.story.unknown += 1,
-                    Meaning::Refused => self.failed(&operation),
+                    ReplyMeaning::Rejected if operation.may_have_been_applied => self.stats.unknown += 1,
+                    ReplyMeaning::Rejected => self.failed(&operation),
                 }
             }
             Outcome::Failed(failure) => {
                 if matches!(operation.asked.command, Command::SessionResume { .. }) {
                     self.clients[client_index].joins.pop();
                 }
-                self.story.invalid += u64::from(failure.kind == ErrorKind::Invalid);
-                self.story.out_of_memory +=
+                self.stats.invalid += u64::from(failure.kind == ErrorKind::Invalid);
+                self.stats.out_of_memory +=
                     u64::from(matches!(failure.kind, ErrorKind::OutOfMemory | ErrorKind::DiskFull));
                 match failure.kind {
-                    ErrorKind::Unknown | ErrorKind::Closed => self.unanswered(client_index, operation),
+                    ErrorKind::Unknown | ErrorKind::Closed => self.no_reply(client_index, operation),
                     ErrorKind::Expired => {
-                        self.story.unknown += 1;
+                        self.stats.unknown += 1;
                         self.clients[client_index].lives += 1;
                     }
                     ErrorKind::Invalid | ErrorKind::Level => {
@@ -433,11 +433,11 @@ impl Workload {
                         // Memory may stay full. Every other rejection is transient and must end in
                         // the liveness phase.
                         let passes = failure.kind != ErrorKind::OutOfMemory;
-                        let goes_on = if self.closing { passes } else { operation.attempts < MOST_ATTEMPTS };
-                        if goes_on && (operation.number.is_some() || self.closing) {
+                        let retries = if self.closing { passes } else { operation.attempts < MAX_ATTEMPTS };
+                        if retries && (operation.number.is_some() || self.closing) {
                             self.clients[client_index].again.push_back(operation);
                         } else if operation.may_have_been_applied {
-                            self.story.unknown += 1;
+                            self.stats.unknown += 1;
                         } else {
                             operation.attempts = 0;
                             self.failed(&operation);
@@ -451,7 +451,7 @@ impl Workload {
 
     /// Marks a retried idempotent weak write as unknown. Several nodes may have accepted it. It
     /// takes effect once, but nothing shows under which dot.
-    fn cannot_tell(&mut self, operation: &Operation) {
+    fn mark_unknown(&mut self, operation: &Operation) {
         for place in &operation.records {
             let record = &self.history[*place];
             let mut unknown = Record::invoked(&*record.client, record.op, &*record.key, record.invoke_ns);
@@ -463,26 +463,26 @@ impl Workload {
     }
 
     fn failed(&mut self, operation: &Operation) {
-        self.story.failed += 1;
+        self.stats.failed += 1;
         for record in &operation.records {
             self.history[*record].status = Status::Fail;
         }
     }
 
     /// Ends an attempt whose outcome the client will never learn.
-    fn unanswered(&mut self, client_index: usize, mut operation: Operation) {
+    fn no_reply(&mut self, client_index: usize, mut operation: Operation) {
         let client = &mut self.clients[client_index];
         client.lives += 1;
         operation.may_have_been_applied |= operation.asked.is_write();
-        if operation.number.is_some() && (operation.attempts < MOST_ATTEMPTS || self.closing) {
+        if operation.number.is_some() && (operation.attempts < MAX_ATTEMPTS || self.closing) {
             client.again.push_back(operation);
             return;
         }
-        self.story.unknown += 1;
+        self.stats.unknown += 1;
         if self.closing && !operation.asked.is_write() {
             // The client retries the read, because the liveness phase requires a reply to every
             // final request.
-            client.last_words.push_back(operation.asked);
+            client.final_requests.push_back(operation.asked);
         }
     }
 
@@ -490,7 +490,7 @@ impl Workload {
     pub fn next(&mut self, client_index: usize) -> Next {
         let done = self.closing
             && self.clients[client_index].again.is_empty()
-            && self.clients[client_index].last_words.is_empty();
+            && self.clients[client_index].final_requests.is_empty();
         let client = &self.clients[client_index];
         if client.connection.is_none() {
             return match (done, client.home) {
@@ -499,10 +499,10 @@ impl Workload {
                 (false, None) => Next::Connect(self.random.index(self.nodes)),
             };
         }
-        if done || client.under_way.len() >= client.pipeline {
+        if done || client.in_flight.len() >= client.pipeline {
             return Next::Waits;
         }
-        if !self.closing && !client.ahead.is_empty() {
+        if !self.closing && !client.pipelined.is_empty() {
             return Next::After(0);
         }
         let think_ns = match (self.settling, self.closing) {
@@ -527,7 +527,7 @@ impl Workload {
     /// Whether this request still waits for its answer on this connection.
     pub fn awaits(&self, client: usize, connection: ConnectionId, request: RequestId) -> bool {
         let client = &self.clients[client];
-        client.connection.is_some_and(|open| open.id == connection) && client.under_way.contains_key(&request)
+        client.connection.is_some_and(|open| open.id == connection) && client.in_flight.contains_key(&request)
     }
 
     /// Ends the phase of new operations. Numbered writes are repeated until their outcome is
@@ -535,8 +535,8 @@ impl Workload {
     pub fn close(&mut self) {
         self.closing = true;
         let clients = self.clients.len();
-        for (number, asked) in self.chooser.last_words(clients).into_iter().enumerate() {
-            self.clients[number % clients].last_words.push_back(asked);
+        for (number, asked) in self.chooser.final_requests(clients).into_iter().enumerate() {
+            self.clients[number % clients].final_requests.push_back(asked);
         }
     }
 
@@ -547,7 +547,7 @@ impl Workload {
         let asked = self.chooser.settled();
         for (client, node) in self.clients.iter_mut().zip(nodes) {
             client.home = Some(*node);
-            client.last_words = asked.iter().cloned().collect();
+            client.final_requests = asked.iter().cloned().collect();
         }
     }
 
@@ -570,7 +570,7 @@ impl Workload {
     pub fn is_done(&self) -> bool {
         self.closing
             && self.clients.iter().all(|client| {
-                client.under_way.is_empty() && client.again.is_empty() && client.last_words.is_empty()
+                client.in_flight.is_empty() && client.again.is_empty() && client.final_requests.is_empty()
             })
     }
 
@@ -579,9 +579,9 @@ impl Workload {
         let count = |of: fn(&Client) -> usize| self.clients.iter().map(of).sum::<usize>();
         format!(
             "{} requests in flight, {} idempotent writes to retry, {} final requests unsent",
-            count(|client| client.under_way.len()),
+            count(|client| client.in_flight.len()),
             count(|client| client.again.len()),
-            count(|client| client.last_words.len())
+            count(|client| client.final_requests.len())
         )
     }
 
@@ -610,10 +610,10 @@ mod tests {
         workload
     }
 
-    fn ask_numbered(workload: &mut Workload) -> (RequestId, Request) {
+    fn next_idempotent(workload: &mut Workload) -> (RequestId, Request) {
         loop {
             let (request, body) = workload.ask(1, Instant(5)).unwrap();
-            if body.client.is_some() && workload.clients[1].under_way[&request].records.len() == 1 {
+            if body.client.is_some() && workload.clients[1].in_flight[&request].records.len() == 1 {
                 return (request, body);
             }
             let nothing = Outcome::Failed(Failure::new(ErrorKind::NoQuorum, ""));
@@ -623,9 +623,9 @@ mod tests {
     }
 
     #[test]
-    fn a_numbered_write_is_repeated_under_its_number_until_it_is_known() {
+    fn an_idempotent_write_is_retried_until_its_outcome_is_known() {
         let mut workload = writers();
-        let (request, body) = ask_numbered(&mut workload);
+        let (request, body) = next_idempotent(&mut workload);
         workload
             .answered(1, request, Outcome::Failed(Failure::unknown()), Achieved::default(), Instant(9))
             .unwrap();
@@ -638,7 +638,7 @@ mod tests {
         workload.answered(1, again, no_quorum, Achieved::default(), Instant(30)).unwrap();
         let (last, _) = workload.ask(1, Instant(40)).unwrap();
         let certificate = Certificate { version: Timestamp(77), ..Certificate::default() };
-        let record = workload.clients[1].under_way[&last].records[0];
+        let record = workload.clients[1].in_flight[&last].records[0];
         let reply = match workload.history[record].op {
             checker::OpName::Incr | checker::OpName::Append | checker::OpName::Del => Reply::Int(1),
             _ => Reply::OK,
@@ -667,10 +667,10 @@ mod tests {
     }
 
     /// The next judged write of a client that may be taken at a weak level.
-    fn ask_weakly(workload: &mut Workload, client: usize) -> (RequestId, Request, usize) {
+    fn next_weak_write(workload: &mut Workload, client: usize) -> (RequestId, Request, usize) {
         loop {
             let (request, body) = workload.ask(client, Instant(5)).unwrap();
-            let operation = &workload.clients[client].under_way[&request];
+            let operation = &workload.clients[client].in_flight[&request];
             if let ([record], true) = (&operation.records[..], weakest(&body.ladder).is_weak()) {
                 return (request, body, *record);
             }
@@ -701,9 +701,9 @@ mod tests {
     }
 
     #[test]
-    fn a_tentative_write_is_written_down_with_its_dot_and_the_level_that_was_met() {
+    fn a_tentative_write_is_recorded_with_its_dot_and_level() {
         let mut workload = weak(100);
-        let (request, body, place) = ask_weakly(&mut workload, 0);
+        let (request, body, place) = next_weak_write(&mut workload, 0);
         assert!(body.ladder.steps().len() > 1, "{}", body.ladder);
         // Before the answer, the history has the weakest of the levels.
         assert_eq!(workload.history[place].level.as_deref(), Some("causal"));
@@ -723,11 +723,11 @@ mod tests {
         }
         assert_eq!(workload.history[place].validate(), Ok(()));
         assert_eq!(workload.acknowledged().collect::<Vec<_>>(), [dot(4)]);
-        assert_eq!(workload.story.weak, 1);
+        assert_eq!(workload.stats.weak, 1);
     }
 
     #[test]
-    fn answers_that_no_level_may_give_are_errors() {
+    fn replies_that_violate_their_level_are_errors() {
         for (achieved, why) in [
             (Achieved { dot: None, ..taken(1) }, "without its dot"),
             (Achieved { state: State::Committed, ..taken(1) }, "reported as committed"),
@@ -735,7 +735,7 @@ mod tests {
             (Achieved { level: Level::Sequential, ..taken(1) }, "requested at causal"),
         ] {
             let mut workload = weak(0);
-            let (request, _, place) = ask_weakly(&mut workload, 0);
+            let (request, _, place) = next_weak_write(&mut workload, 0);
             let outcome = done(&workload, place);
             let error = workload.answered(0, request, outcome, achieved, Instant(8)).unwrap_err();
             assert!(error.contains(why), "{error}");
@@ -743,10 +743,10 @@ mod tests {
     }
 
     #[test]
-    fn nobody_can_tell_under_which_dot_a_repeated_weak_write_takes_effect() {
+    fn a_retried_weak_write_is_recorded_as_unknown() {
         let mut workload = weak(0);
         let (request, body, place) = loop {
-            let (request, body, place) = ask_weakly(&mut workload, 1);
+            let (request, body, place) = next_weak_write(&mut workload, 1);
             if body.client.is_some() {
                 break (request, body, place);
             }
@@ -768,7 +768,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_that_is_taken_over_counts_for_what_is_asked_on_that_connection() {
+    fn an_imported_token_applies_only_to_its_connection() {
         let mut workload = weak(0);
         workload.params.weak.joins_one_in = 1;
         workload.clients[2].token = Some((Bytes::from_static(b"token"), 4));
@@ -786,7 +786,7 @@ mod tests {
             .answered(0, request, Outcome::Done { reply, certificate }, Achieved::default(), Instant(6))
             .unwrap();
         workload.params.weak.joins_one_in = 1_000_000;
-        let (_, _, place) = ask_weakly(&mut workload, 0);
+        let (_, _, place) = next_weak_write(&mut workload, 0);
         assert_eq!(workload.history[place].joins, [("2".to_owned(), 4)]);
         workload.disconnected(0);
         workload.connected(0, 1, ConnectionId(9));
@@ -794,19 +794,19 @@ mod tests {
     }
 
     #[test]
-    fn after_all_has_come_to_rest_every_node_is_asked_everything_at_every_level() {
+    fn after_quiescence_every_node_is_read_at_every_level() {
         let mut workload = weak(0);
-        let (request, _, place) = ask_weakly(&mut workload, 0);
+        let (request, _, place) = next_weak_write(&mut workload, 0);
         let outcome = done(&workload, place);
         workload.answered(0, request, outcome, taken(1), Instant(6)).unwrap();
         workload.close();
-        workload.clients.iter_mut().for_each(|client| client.last_words.clear());
+        workload.clients.iter_mut().for_each(|client| client.final_requests.clear());
         workload.settle(&[0, 1, 2]);
         let key = workload.history[place].key.clone();
         for client in 0..3 {
             assert_eq!(workload.home(client), Some(client));
             let asked: Vec<(Level, String)> = workload.clients[client]
-                .last_words
+                .final_requests
                 .iter()
                 .map(|asked| (asked.level.unwrap(), asked.keys().collect()))
                 .collect();
@@ -815,7 +815,7 @@ mod tests {
             }
         }
         let (request, body) = workload.ask(1, Instant(50)).unwrap();
-        assert!(workload.clients[1].under_way[&request].asked.settled);
+        assert!(workload.clients[1].in_flight[&request].asked.settled);
         assert_eq!(body.ladder.steps().len(), 1);
         assert!(workload.history.last().is_some_and(|record| record.settled));
     }
@@ -825,7 +825,7 @@ mod tests {
         let mut workload = writers();
         workload.connected(0, 0, ConnectionId(1));
         let (request, _) = workload.ask(0, Instant(5)).unwrap();
-        let records = workload.clients[0].under_way[&request].records.clone();
+        let records = workload.clients[0].in_flight[&request].records.clone();
         workload.disconnected(0);
         assert!(records.iter().all(|record| workload.history[*record].status == Status::Unknown));
         assert!(!workload.awaits(0, ConnectionId(1), request));

@@ -2,7 +2,7 @@
 
 /// Counts of the clients' operations, for the summary of a batch.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct WorkStory {
+pub struct WorkloadStats {
     /// Operations that clients began.
     pub operations: u64,
     /// Operations that were answered from the state.

@@ -113,10 +113,10 @@ mod tests {
         let mut random = Random::new(1);
         let shapes: BTreeSet<Vec<Level>> = (0..2_000)
             .map(|_| {
-                let rungs: Vec<Level> =
-                    weak.ladder(&mut random).steps().iter().map(|rung| rung.level).collect();
-                assert!(rungs.last().is_some_and(|level| level.is_weak()));
-                rungs
+                let levels: Vec<Level> =
+                    weak.ladder(&mut random).steps().iter().map(|step| step.level).collect();
+                assert!(levels.last().is_some_and(|level| level.is_weak()));
+                levels
             })
             .collect();
         // Above causal: nothing, one of two, or both. Above eventual: any of three, or none.

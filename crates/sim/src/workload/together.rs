@@ -25,7 +25,7 @@ use proto::stream_id::StreamId;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// How long a client waits at a queue.
-const PATIENCE_MS: u64 = 300;
+const BLOCK_TIMEOUT_MS: u64 = 300;
 
 /// How a request travels.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -118,7 +118,7 @@ impl Together {
         body: Request,
         shards: u32,
     ) -> Request {
-        let is_strong = body.ladder.steps().iter().all(|rung| rung.level == Level::Linearizable);
+        let is_strong = body.ladder.steps().iter().all(|step| step.level == Level::Linearizable);
         let number = body.client.as_ref().map_or(request.0, |client| client.number);
         let is_one = matches!(body.command, Command::Read { .. } | Command::Write { .. });
         if !is_strong || !is_one {
@@ -130,7 +130,7 @@ impl Together {
             self.wrapped.insert((connection, request), Way::AtQueue);
             let pop = take_from(beside(key, "queue"), shards, number.is_multiple_of(3));
             let tries = vec![(*slot, Step::Write(Write::List(pop)))];
-            let blocking = Blocking { tries, timeout_ms: Some(PATIENCE_MS) };
+            let blocking = Blocking { tries, timeout_ms: Some(BLOCK_TIMEOUT_MS) };
             return Request { command: Command::Blocking(Box::new(blocking)), ..body };
         }
         if number % 5 > 1 {

@@ -36,7 +36,7 @@ const FIRST_CONNECTION: u64 = 1 << 40;
 
 /// What a client has asked for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Asked {
+enum RequestKind {
     Raise,
     ReadAll,
     ReadOne,
@@ -51,7 +51,7 @@ struct Client {
     /// The number of its newest request. The answer of a node that sleeps comes by twice.
     request: RequestId,
     /// Its request, and the least that the answer may show.
-    awaits: Option<(Asked, i64)>,
+    awaits: Option<(RequestKind, i64)>,
     /// The most that its session has seen.
     seen: i64,
 }
@@ -87,7 +87,7 @@ fn number(reply: &Reply) -> Option<i64> {
 }
 
 impl Transacting {
-    fn draw(&mut self) -> (Asked, Request) {
+    fn draw(&mut self) -> (RequestKind, Request) {
         let transaction = |name: &str, more: Option<String>| {
             let lines = COUNTERS.iter().map(|key| format!("{name} {key}")).chain(more);
             Request::new(Command::Transaction {
@@ -99,15 +99,15 @@ impl Transacting {
         let script = |name: &str| request(&format!("EVAL {name} {} {}", declared.len(), declared.join(" ")));
         match self.random.below(8) {
             0 => (
-                Asked::Raise,
+                RequestKind::Raise,
                 transaction("INCR", Some(format!("RPUSH {} {}", self.random.pick(&QUEUES), self.count))),
             ),
-            1 => (Asked::Raise, script("raise")),
-            2 if self.random.chance(1, 2) => (Asked::ReadAll, transaction("GET", None)),
-            2 => (Asked::ReadAll, script("read")),
+            1 => (RequestKind::Raise, script("raise")),
+            2 if self.random.chance(1, 2) => (RequestKind::ReadAll, transaction("GET", None)),
+            2 => (RequestKind::ReadAll, script("read")),
             _ => {
                 let level = *self.random.pick(&["linearizable", "sequential", "causal"]);
-                (Asked::ReadOne, request(&format!("GET@{level} {}", self.random.pick(&COUNTERS))))
+                (RequestKind::ReadOne, request(&format!("GET@{level} {}", self.random.pick(&COUNTERS))))
             }
         }
     }
@@ -130,11 +130,11 @@ impl Transacting {
             Outcome::Done { reply: Reply::Array(replies), .. } => &replies[..],
             Outcome::Done { reply, .. } => std::slice::from_ref(reply),
             Outcome::Failed(failure) => {
-                self.possible -= i64::from(asked == Asked::Raise && failure.kind != ErrorKind::Unknown);
+                self.possible -= i64::from(asked == RequestKind::Raise && failure.kind != ErrorKind::Unknown);
                 return Ok(());
             }
         };
-        if asked == Asked::Element {
+        if asked == RequestKind::Element {
             return match replies {
                 [_, Reply::Bulk(element)] if self.handed_out.insert(element.clone()) => Ok(()),
                 _ => Err(Failure::safety("an element is delivered once", format!("{replies:?}"))),
@@ -145,7 +145,7 @@ impl Transacting {
             Some(&Some(value))
                 if values.len() == 1
                     && (least..=self.possible).contains(&value)
-                    && (asked != Asked::Raise || self.raised.insert(value)) =>
+                    && (asked != RequestKind::Raise || self.raised.insert(value)) =>
             {
                 client.seen = value;
                 Ok(())
@@ -188,7 +188,7 @@ impl World {
                 all.clients[at].take().filter(|client| serves(client.node) == Some(client.process));
             let (node, connection) =
                 (all.random.index(self.nodes()), ConnectionId(FIRST_CONNECTION + all.count));
-            let anew = serves(node).map(|process| Client {
+            let reconnected = serves(node).map(|process| Client {
                 node,
                 process,
                 connection,
@@ -196,15 +196,15 @@ impl World {
                 awaits: None,
                 seen: 0,
             });
-            let Some(mut client) = connected.or(anew) else { continue };
+            let Some(mut client) = connected.or(reconnected) else { continue };
             if client.awaits.is_none() {
                 let (asked, body) = if at < RAISERS {
                     all.draw()
                 } else {
-                    (Asked::Element, request(&format!("BLPOP {} 0", QUEUES.join(" "))))
+                    (RequestKind::Element, request(&format!("BLPOP {} 0", QUEUES.join(" "))))
                 };
-                all.possible += i64::from(asked == Asked::Raise);
-                let acknowledged = all.raised.last().filter(|_| asked != Asked::ReadOne);
+                all.possible += i64::from(asked == RequestKind::Raise);
+                let acknowledged = all.raised.last().filter(|_| asked != RequestKind::ReadOne);
                 client.request = RequestId(all.count);
                 client.awaits = Some((asked, client.seen.max(acknowledged.copied().unwrap_or(0))));
                 self.note(client.node, "asked", || {
@@ -280,11 +280,11 @@ mod tests {
     /// The judge sees an answer twice if its node is paused while the answer leaves. By the second
     /// time, the client has sent its next request.
     #[test]
-    fn a_repeated_answer_is_not_matched_to_the_next_request() {
+    fn a_repeated_reply_is_not_matched_to_the_next_request() {
         let connection = ConnectionId(FIRST_CONNECTION);
-        let awaits = Some((Asked::Raise, 0));
+        let awaits = Some((RequestKind::Raise, 0));
         let client = Client { node: 0, process: 1, connection, request: RequestId(1), awaits, seen: 0 };
-        let mut judge = Transacting {
+        let mut checker = Transacting {
             random: Random::new(0),
             clients: [Some(client), None, None, None],
             count: 2,
@@ -292,15 +292,15 @@ mod tests {
             raised: BTreeSet::new(),
             handed_out: BTreeSet::new(),
         };
-        let accepts = |judge: &mut Transacting, request, value| {
+        let accepts = |checker: &mut Transacting, request, value| {
             let reply = Reply::Array(vec![Reply::Int(value); COUNTERS.len()]);
             let outcome = Outcome::Done { reply, certificate: Certificate::default() };
-            judge.answered(RequestId(request), connection, &outcome).is_ok()
+            checker.answered(RequestId(request), connection, &outcome).is_ok()
         };
-        assert!(accepts(&mut judge, 1, 1));
-        let client = judge.clients[0].as_mut().expect("it is connected");
-        (client.request, client.awaits) = (RequestId(2), Some((Asked::Raise, 1)));
-        assert!(accepts(&mut judge, 1, 1), "the repeated reply is ignored");
-        assert!(!accepts(&mut judge, 2, 1), "the reply to the second request is still checked");
+        assert!(accepts(&mut checker, 1, 1));
+        let client = checker.clients[0].as_mut().expect("it is connected");
+        (client.request, client.awaits) = (RequestId(2), Some((RequestKind::Raise, 1)));
+        assert!(accepts(&mut checker, 1, 1), "the repeated reply is ignored");
+        assert!(!accepts(&mut checker, 2, 1), "the reply to the second request is still checked");
     }
 }

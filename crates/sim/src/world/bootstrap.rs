@@ -18,8 +18,8 @@ use storage::identity::Identity;
 
 /// The file in which an initial member stores the set that it has confirmed. File names determine
 /// the order of random draws in a crash, so changing this one changes every seed.
-const FOUNDING_FILE: &str = "founding";
-const FOUNDING_TEMPORARY_FILE: &str = "founding.tmp";
+const BOOTSTRAP_FILE: &str = "founding";
+const BOOTSTRAP_TEMPORARY_FILE: &str = "founding.tmp";
 
 /// The peer address of a node.
 pub fn peer_address(node: usize) -> Address {
@@ -32,7 +32,7 @@ pub fn node_at(address: &Address) -> Option<usize> {
 }
 
 /// A node as an initial member.
-pub fn founder(node: usize) -> Founder {
+pub fn initial_member(node: usize) -> Founder {
     Founder {
         id: 1_000 + node as u128,
         peer: peer_address(node),
@@ -46,7 +46,7 @@ pub fn ready_set(params: &Params) -> FoundingSet {
     FoundingSet {
         cluster: ClusterId(u128::from(params.seed).to_le_bytes()),
         token_key: [7; 32],
-        members: (0..params.founders()).map(founder).collect(),
+        members: (0..params.initial_members()).map(initial_member).collect(),
         replicas: params.replicas as u32,
         shards: params.shards,
     }
@@ -54,9 +54,9 @@ pub fn ready_set(params: &Params) -> FoundingSet {
 
 /// The bootstrap settings of an initial member: the addresses of all nodes, or only of the first.
 pub fn wanted(params: &Params, random: &mut Random) -> Wanted {
-    let known = if random.chance(1, 2) { params.founders() } else { 1 };
+    let known = if random.chance(1, 2) { params.initial_members() } else { 1 };
     Wanted {
-        expect: params.founders(),
+        expect: params.initial_members(),
         join: (0..known).map(peer_address).collect(),
         replicas: params.replicas as u32,
         shards: params.shards,
@@ -72,8 +72,8 @@ pub fn drawn(random: &mut Random) -> Drawn {
 
 /// The stored bootstrap record, if there is one.
 pub fn load_stored(disk: &mut dyn Disk) -> Option<StoredFounding> {
-    let length = disk.len_bytes(FOUNDING_FILE).expect("a simulated disk reads")?;
-    let bytes = disk.read(FOUNDING_FILE, 0, length).expect("a simulated disk reads");
+    let length = disk.len_bytes(BOOTSTRAP_FILE).expect("a simulated disk reads")?;
+    let bytes = disk.read(BOOTSTRAP_FILE, 0, length).expect("a simulated disk reads");
     Some(StoredFounding::decode(&bytes).expect("a renamed file is complete"))
 }
 
@@ -82,10 +82,10 @@ pub fn load_stored(disk: &mut dyn Disk) -> Option<StoredFounding> {
 /// # Errors
 /// The disk failed.
 pub fn store(disk: &mut dyn Disk, stored: &StoredFounding) -> Result<(), DiskError> {
-    disk.create(FOUNDING_TEMPORARY_FILE, 0)?;
-    disk.write(FOUNDING_TEMPORARY_FILE, 0, &stored.encode())?;
-    disk.sync(FOUNDING_TEMPORARY_FILE)?;
-    disk.rename(FOUNDING_TEMPORARY_FILE, FOUNDING_FILE)
+    disk.create(BOOTSTRAP_TEMPORARY_FILE, 0)?;
+    disk.write(BOOTSTRAP_TEMPORARY_FILE, 0, &stored.encode())?;
+    disk.sync(BOOTSTRAP_TEMPORARY_FILE)?;
+    disk.rename(BOOTSTRAP_TEMPORARY_FILE, BOOTSTRAP_FILE)
 }
 
 /// Increments and stores the identity of a bootstrapped node for its next start. `None` if the node
@@ -97,16 +97,16 @@ pub fn store(disk: &mut dyn Disk, stored: &StoredFounding) -> Result<(), DiskErr
 pub fn next_start(
     disk: &mut dyn Disk,
     node: usize,
-    founded: Option<&FoundingSet>,
+    ready: Option<&FoundingSet>,
 ) -> Result<Option<(Identity, FoundingSet)>, String> {
     let found = storage::identity::load(disk).map_err(|error| error.to_string())?;
-    let (mut identity, set) = match (found, founded) {
+    let (mut identity, set) = match (found, ready) {
         (Some(identity), _) => {
             let stored = StoredFounding::decode(&identity.founding).map_err(|error| error.to_string())?;
             (identity, stored.set)
         }
         (None, Some(set)) => {
-            let node = set.node_id_of(founder(node).id).ok_or("an initial member is missing from its bootstrap set")?;
+            let node = set.node_id_of(initial_member(node).id).ok_or("an initial member is missing from its bootstrap set")?;
             let founding = StoredFounding { set: set.clone(), founded: true }.encode();
             let fresh =
                 Identity { cluster: set.cluster, node, incarnation: Incarnation(0), cores: 1, founding };
@@ -121,6 +121,6 @@ pub fn next_start(
 
 /// A node's entry in the cluster metadata, for one incarnation.
 pub fn member(node: usize, id: NodeId, incarnation: Incarnation) -> Member {
-    let Founder { peer, resp, http, .. } = founder(node);
+    let Founder { peer, resp, http, .. } = initial_member(node);
     Member { node: id, incarnation, peer, resp, http }
 }

@@ -15,13 +15,13 @@ use node::io::Input;
 use proto::ids::{ConnectionId, RequestId};
 
 /// How much longer than its deadline a client waits, in nanoseconds.
-const PATIENCE_NS: u64 = 2 * SECOND;
+const GRACE_NS: u64 = 2 * SECOND;
 /// One way between a client and its node, in nanoseconds.
 const CLIENT_LATENCY_NS: u64 = 100_000;
 
 impl World {
     /// Plans a client's next move, unless one is planned already: a client has one plan at a time.
-    pub(crate) fn client_goes_on(&mut self, client: usize) {
+    pub(crate) fn schedule_client(&mut self, client: usize) {
         if self.client_plans[client] {
             return;
         }
@@ -39,7 +39,7 @@ impl World {
     pub(crate) fn client_connects(&mut self, client: usize, node: usize) {
         self.client_plans[client] = false;
         if self.workload.connection(client).is_some() {
-            self.client_goes_on(client);
+            self.schedule_client(client);
             return;
         }
         self.connections += 1;
@@ -48,7 +48,7 @@ impl World {
             Some(process) if process.core().is_some() && !process.stopping => {
                 process.connections.insert(id, client);
                 self.workload.connected(client, node, id);
-                self.client_goes_on(client);
+                self.schedule_client(client);
             }
             _ => {
                 let delay = self.random.span(100 * MILLISECOND);
@@ -65,7 +65,7 @@ impl World {
         let now = self.now();
         let asked = self.workload.ask(client, now);
         // A pipelining client sends its next request before the answer is there.
-        self.client_goes_on(client);
+        self.schedule_client(client);
         let Some(connection) = self.workload.connection(client) else { return };
         let Some((request, body)) = asked else { return };
         self.trace.add(now, Some(connection.node), "asked", &request.0.to_le_bytes(), || {
@@ -80,11 +80,11 @@ impl World {
         self.trace.received(Host::Node(connection.node), stamp, || format!("client {client} {}", text()));
         let body = self.together.wrap(connection.id, request, body, self.params.shards);
         self.enqueue(connection.node, Input::Request { connection: connection.id, request, body });
-        let patience_ns = self.params.workload.deadline_ms * MILLISECOND + PATIENCE_NS;
-        self.schedule.after(patience_ns, Event::GivesUp { client, connection: connection.id, request });
+        let timeout_ns = self.params.workload.deadline_ms * MILLISECOND + GRACE_NS;
+        self.schedule.after(timeout_ns, Event::GivesUp { client, connection: connection.id, request });
     }
 
-    pub(crate) fn answer_leaves(&mut self, node: usize, number: u64, answer: Answer) {
+    pub(crate) fn reply_leaves(&mut self, node: usize, number: u64, answer: Answer) {
         let now = self.now();
         if let Some(writers) = &mut self.writers
             && writers.answered(answer.connection, &answer.outcome, now)
@@ -103,20 +103,20 @@ impl World {
         let Some(process) = machine.process(number) else { return };
         if paused_until > now {
             let answer = Box::new(answer);
-            self.schedule.at(paused_until, Event::AnswerLeaves { node, process: number, answer });
+            self.schedule.at(paused_until, Event::ReplyLeaves { node, process: number, answer });
             return;
         }
         let Some(client) = process.connections.get(&answer.connection).copied() else { return };
-        if answer.achieved.dot.is_some() && self.machines[node].dies_after_answer_ns.is_some() {
+        if answer.achieved.dot.is_some() && self.machines[node].dies_after_reply_ns.is_some() {
             self.schedule.after(CLIENT_LATENCY_NS + 1, Event::OriginDies { node, process: number });
         }
         let text = || Some(format!("reply to client {client}: {:?}", answer.outcome));
         let stamp = self.trace.sent(Host::Node(node), text);
         let answer = Box::new(Answer { stamp, ..answer });
-        self.schedule.after(CLIENT_LATENCY_NS, Event::AnswerArrives { client, answer });
+        self.schedule.after(CLIENT_LATENCY_NS, Event::ReplyArrives { client, answer });
     }
 
-    pub(crate) fn answer_arrives(&mut self, client: usize, answer: Answer) {
+    pub(crate) fn reply_arrives(&mut self, client: usize, answer: Answer) {
         if !self.workload.awaits(client, answer.connection, answer.request) {
             return;
         }
@@ -139,13 +139,13 @@ impl World {
         if self.workload.hops(client) {
             self.hang_up(client, connection);
         }
-        self.client_goes_on(client);
+        self.schedule_client(client);
     }
 
     pub(crate) fn client_gives_up(&mut self, client: usize, connection: ConnectionId, request: RequestId) {
         if self.workload.awaits(client, connection, request) {
             self.hang_up(client, connection);
-            self.client_goes_on(client);
+            self.schedule_client(client);
         }
     }
 

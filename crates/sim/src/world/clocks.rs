@@ -37,8 +37,8 @@ impl Clocks {
     }
 
     /// Lets the wall clock run too fast or too slow by at most so much, counted from instant 0.
-    pub fn drift_wall(&mut self, random: &mut Random, most_ppm: u64) {
-        self.wall_drift_ppm = random.between(0, 2 * most_ppm) as i64 - most_ppm as i64;
+    pub fn drift_wall(&mut self, random: &mut Random, max_ppm: u64) {
+        self.wall_drift_ppm = random.between(0, 2 * max_ppm) as i64 - max_ppm as i64;
     }
 
     /// Starts a process on this machine. Its monotonic clock begins at a drawn number.
@@ -59,7 +59,7 @@ impl Clocks {
     }
 
     /// Sets the wall clock right, to within this many milliseconds.
-    pub fn mend_wall(&mut self, within_ms: i64) {
+    pub fn correct_wall(&mut self, within_ms: i64) {
         self.wall_drift_ppm = 0;
         self.wall_offset_ms = self.wall_offset_ms.clamp(-within_ms, within_ms);
     }

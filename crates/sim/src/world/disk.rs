@@ -142,7 +142,7 @@ impl File {
 
 /// Counts of what has happened to a disk.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct DiskStory {
+pub struct DiskStats {
     /// Syncs of files.
     pub syncs: u64,
     /// Bytes written.
@@ -150,12 +150,12 @@ pub struct DiskStory {
     /// Crashes that found at least one unsynced sector or name.
     pub crashes_with_loss: u64,
     /// The most bytes that all files together ever had.
-    pub most_bytes: u64,
+    pub max_bytes: u64,
 }
 
 /// A batch that was written to a wrong place.
 #[derive(Clone, Debug)]
-struct Astray {
+struct Misdirected {
     file: String,
     offset: u64,
     data: Bytes,
@@ -177,11 +177,11 @@ pub struct SimDisk {
     /// The next batch of the log goes to a wrong place.
     pub misdirects_next: bool,
     /// The newest batch of the log that went to a wrong place: where it should be, and its bytes.
-    astray: Option<Astray>,
+    misdirected: Option<Misdirected>,
     /// The next sync fails.
     pub fails_next_sync: bool,
     /// Counts of what has happened to it.
-    pub story: DiskStory,
+    pub stats: DiskStats,
 }
 
 impl SimDisk {
@@ -195,7 +195,7 @@ impl SimDisk {
     pub fn crash_with(&mut self, keeps: &mut dyn FnMut() -> bool) {
         let unsynced =
             self.names != self.durable_names || self.files.values().any(|file| !file.unsynced.is_empty());
-        self.story.crashes_with_loss += u64::from(unsynced);
+        self.stats.crashes_with_loss += u64::from(unsynced);
         let touched: BTreeSet<String> = self.names.keys().chain(self.durable_names.keys()).cloned().collect();
         for name in touched {
             let (seen, durable) = (self.names.get(&name).copied(), self.durable_names.get(&name).copied());
@@ -222,7 +222,7 @@ impl SimDisk {
     /// Recomputes the total size after names have changed.
     fn count_bytes(&mut self) {
         self.bytes = self.names.values().map(|file| self.files[file].seen.length).sum();
-        self.story.most_bytes = self.story.most_bytes.max(self.bytes);
+        self.stats.max_bytes = self.stats.max_bytes.max(self.bytes);
     }
 
     /// Runs a job that a crash interrupts: a drawn number of its operations.
@@ -239,13 +239,13 @@ impl SimDisk {
 
     /// Writes a batch of the log to a wrong place further on in its file, if that is wanted and
     /// there is room. Returns whether it did.
-    fn goes_astray(&mut self, file: &str, offset: u64, data: &[u8]) -> bool {
+    fn misdirect_write(&mut self, file: &str, offset: u64, data: &[u8]) -> bool {
         let is_batch = file.starts_with("log-") && offset > 0 && data.starts_with(b"QLFR");
         if !is_batch {
             return false;
         }
-        if let Some(astray) = &mut self.astray {
-            astray.is_followed = true;
+        if let Some(misdirected) = &mut self.misdirected {
+            misdirected.is_followed = true;
         }
         let elsewhere = offset + 2 * (data.len() as u64).next_multiple_of(PAGE_BYTES);
         let length = self.len_bytes(file).ok().flatten().unwrap_or(0);
@@ -254,7 +254,7 @@ impl SimDisk {
         }
         self.misdirects_next = false;
         let (name, data) = (file.to_owned(), Bytes::copy_from_slice(data));
-        self.astray = Some(Astray { file: name, offset, data: data.clone(), is_followed: false });
+        self.misdirected = Some(Misdirected { file: name, offset, data: data.clone(), is_followed: false });
         if let Ok(file) = self.file_mut(file) {
             file.seen.write(elsewhere, &data);
             file.written(elsewhere, data.len() as u64);
@@ -264,9 +264,9 @@ impl SimDisk {
 
     /// Moves the newest misdirected batch to its correct offset, unless a later batch is durable.
     /// Returns whether it did.
-    pub fn put_right(&mut self) -> bool {
+    pub fn undo_misdirection(&mut self) -> bool {
         self.misdirects_next = false;
-        let Some(Astray { file, offset, data, .. }) = self.astray.take() else { return false };
+        let Some(Misdirected { file, offset, data, .. }) = self.misdirected.take() else { return false };
         if let Ok(file) = self.file_mut(&file) {
             file.seen.write(offset, &data);
             file.durable.write(offset, &data);
@@ -355,8 +355,8 @@ impl Disk for SimDisk {
             let length = self.len_bytes(file)?.unwrap_or(0);
             self.take_space(file, (offset + data.len() as u64).saturating_sub(length))?;
         }
-        self.story.written_bytes += data.len() as u64;
-        if self.goes_astray(file, offset, data) {
+        self.stats.written_bytes += data.len() as u64;
+        if self.misdirect_write(file, offset, data) {
             return Ok(());
         }
         let file = self.file_mut(file)?;
@@ -369,15 +369,15 @@ impl Disk for SimDisk {
     }
 
     fn sync(&mut self, file: &str) -> Result<(), DiskError> {
-        self.story.syncs += 1;
+        self.stats.syncs += 1;
         if std::mem::take(&mut self.fails_next_sync) {
-            let mut draws = Random::new(self.story.syncs);
+            let mut draws = Random::new(self.stats.syncs);
             self.file_mut(file)?.fail_sync(|| draws.chance(1, 2));
             let (place, message) = (file.to_owned(), "simulated fsync failure".to_owned());
             return Err(DiskError { place, message, full: false, sync: true });
         }
         self.file_mut(file)?.sync();
-        self.astray.take_if(|astray| astray.is_followed);
+        self.misdirected.take_if(|misdirected| misdirected.is_followed);
         Ok(())
     }
 
@@ -412,7 +412,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_synced_survives_every_crash() {
+    fn synced_data_survives_every_crash() {
         for seed in 0..200 {
             let mut disk = SimDisk::default();
             disk.create("log", 8_192).unwrap();
@@ -443,7 +443,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_is_durable_only_after_the_folder_was_synced() {
+    fn a_name_is_durable_only_after_the_directory_was_synced() {
         let survived = |synced: bool| {
             (0..64).filter(move |seed| {
                 let mut disk = SimDisk::default();
@@ -494,7 +494,7 @@ mod tests {
     }
 
     #[test]
-    fn what_went_astray_is_damage_only_once_something_behind_it_is_durable() {
+    fn a_misdirected_batch_is_damage_only_once_a_later_one_is_durable() {
         let batch = |byte: u8| [&b"QLFR"[..], &[byte; 60]].concat();
         for is_followed in [false, true] {
             let mut disk = SimDisk { misdirects_next: true, ..SimDisk::default() };
@@ -506,7 +506,7 @@ mod tests {
             if is_followed {
                 disk.sync("log-0").unwrap();
             }
-            assert_eq!(disk.put_right(), !is_followed);
+            assert_eq!(disk.undo_misdirection(), !is_followed);
             let found = content(&mut disk, "log-0")[4_096..4_160] == batch(1);
             assert_eq!(found, !is_followed);
         }

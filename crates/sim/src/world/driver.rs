@@ -10,7 +10,7 @@
 
 use crate::world::cores::Cores;
 use crate::coverage::FrameFate;
-use crate::coverage::Mishap;
+use crate::coverage::Incident;
 use crate::trace::describe;
 use crate::world::bootstrap;
 use crate::world::machine::{Process, Program, lane_index};
@@ -33,9 +33,9 @@ use std::time::Duration;
 use storage::disk::DiskJob;
 
 /// The tick interval during bootstrap, in nanoseconds.
-const FOUNDING_TICK_NS: u64 = 100 * MILLISECOND;
+const BOOTSTRAP_TICK_NS: u64 = 100 * MILLISECOND;
 /// No disk job takes longer, in nanoseconds. Otherwise a slow disk could outlast the healing.
-const LONGEST_JOB_NS: u64 = 10_000 * MILLISECOND;
+const MAX_JOB_NS: u64 = 10_000 * MILLISECOND;
 
 impl World {
     /// Starts a machine's process. It runs a core if the data directory has an identity or a
@@ -56,9 +56,9 @@ impl World {
             Ok(None) => {
                 let stored = bootstrap::load_stored(&mut machine.disk);
                 let wanted = bootstrap::wanted(&self.params, &mut random);
-                let founding =
-                    Founding::new(bootstrap::founder(node), wanted, bootstrap::drawn(&mut random), stored);
-                self.begin_process(node, Program::Founding(Box::new(founding)));
+                let round =
+                    Founding::new(bootstrap::initial_member(node), wanted, bootstrap::drawn(&mut random), stored);
+                self.begin_process(node, Program::Bootstrapping(Box::new(round)));
             }
             Err(_) if self.machines[node].disk.capacity_bytes.is_some() => self.waits_for_space(node),
             Err(why) => self.fail(Failure::safety("the identity survives", why)),
@@ -98,12 +98,12 @@ impl World {
                 cores.iter_mut().for_each(|core| core.run_scripts_with(Box::new(Scripts)));
                 let cores = Cores::new(cores, random);
                 self.machines[node].is_misdirected = false;
-                self.judges.started(node, &cores.node);
+                self.checkers.started(node, &cores.node);
                 self.begin_process(node, Program::Core(Box::new(cores)));
             }
             Err(_) if self.machines[node].disk.capacity_bytes.is_some() => self.waits_for_space(node),
             // The error message asks for `quartet rebuild`, and the operator runs it.
-            Err(_) if self.machines[node].is_hurt => self.rebuild(node),
+            Err(_) if self.machines[node].is_damaged => self.rebuild(node),
             Err(error) => self.fail(Failure::safety(
                 "a node starts again after crashes",
                 format!("node {}, start {incarnation}: {error}", id_of(node)),
@@ -113,7 +113,7 @@ impl World {
 
     /// A node cannot start on a disk without space. It is started again and again until it can.
     fn waits_for_space(&mut self, node: usize) {
-        self.coverage.mishap(Mishap::NoSpaceToStart);
+        self.coverage.incident(Incident::NoSpaceToStart);
         self.start_after(node, 200 * MILLISECOND);
     }
 
@@ -168,7 +168,7 @@ impl World {
         }
         match &process.program {
             Program::Core(_) => self.core_steps(node),
-            Program::Founding(_) => self.founder_steps(node, FoundingInput::Tick),
+            Program::Bootstrapping(_) => self.bootstrap_steps(node, FoundingInput::Tick),
         }
     }
 
@@ -176,7 +176,7 @@ impl World {
         let now = self.now();
         let machine = &mut self.machines[node];
         let drained_at = machine.clocks.now(now);
-        let clocks_now = machine.looked_before_pause.take().unwrap_or(drained_at);
+        let clocks_now = machine.clock_before_pause.take().unwrap_or(drained_at);
         let Some(Process { program: Program::Core(core), inbox, .. }) = &mut machine.process else { return };
         let inputs = std::mem::take(inbox);
         if machine.reports_space {
@@ -197,7 +197,7 @@ impl World {
         }
         // The checkers also run before a crash, because some of what the core has applied may
         // already be in flight to other nodes.
-        self.look_at(node);
+        self.check_node(node);
         if let Some(power_lost) = dies {
             self.carry_out(node, outputs);
             self.crash(node, power_lost);
@@ -205,7 +205,7 @@ impl World {
         }
         self.carry_out(node, outputs);
         if reads_by_lease {
-            self.looks_again(node);
+            self.schedule_lease_recheck(node);
         } else {
             self.wake_at_mono(node, deadline);
         }
@@ -213,10 +213,10 @@ impl World {
 
     /// The core must read the clock again before it replies to lease reads. The process may be
     /// descheduled before that, briefly or for a long time.
-    fn looks_again(&mut self, node: usize) {
+    fn schedule_lease_recheck(&mut self, node: usize) {
         let now = self.now();
         let machine = &mut self.machines[node];
-        if let Some(span_ns) = machine.pauses_before_look_ns.take() {
+        if let Some(span_ns) = machine.pauses_before_recheck_ns.take() {
             machine.paused_until = machine.paused_until.max(now.after(span_ns));
         }
         let delay = machine.random.below(50_000);
@@ -242,7 +242,7 @@ impl World {
                     let stamp = Stamp::default();
                     let answer = Box::new(Answer { connection, request, outcome, achieved, stamp });
                     let delay = self.random.below(50_000);
-                    self.schedule.after(delay, Event::AnswerLeaves { node, process, answer });
+                    self.schedule.after(delay, Event::ReplyLeaves { node, process, answer });
                 }
                 Output::Send { to, frame } | Output::Relay { to, frame } => self.send_frame(node, to, frame),
                 Output::Disk(job) => self.begin_job(node, job),
@@ -258,8 +258,8 @@ impl World {
                     return;
                 }
                 // The disk is full or an fsync failed, so the node must exit.
-                Output::Fatal { .. } if self.machines[node].ends_itself => {
-                    self.coverage.mishap(Mishap::EndedItself);
+                Output::Fatal { .. } if self.machines[node].must_exit => {
+                    self.coverage.incident(Incident::ExitedOnDiskError);
                     self.crash(node, false);
                     return;
                 }
@@ -283,7 +283,7 @@ impl World {
         let linked = self.machines[node].process.as_ref().is_some_and(|process| process.links[to].is_some());
         let is_cut = self.network.is_cut(node, to);
         let mut deliveries = if linked { self.network.send(node, to, frame.len()) } else { Vec::new() };
-        let meddled = self.trouble.meddle(node, to, self.schedule.now(), &frame, &mut deliveries);
+        let meddled = self.link_faults.apply(node, to, self.schedule.now(), &frame, &mut deliveries);
         self.coverage.frame(meddled.unwrap_or(match deliveries.len() {
             0 if is_cut => FrameFate::Cut,
             0 => FrameFate::Lost,
@@ -300,7 +300,7 @@ impl World {
             format!("to {}{fate}: {}", to + 1, describe::frame(&frame))
         });
         let stamp = self.trace.sent(Host::Node(node), || {
-            (!describe::is_idle_talk(&frame)).then(|| format!("to {}: {}", to + 1, describe::frame(&frame)))
+            (!describe::is_keepalive(&frame)).then(|| format!("to {}: {}", to + 1, describe::frame(&frame)))
         });
         let is_voter_to_die = self.machines[node].dies_of_votes && describe::gives_a_vote(&frame);
         for delay in deliveries {
@@ -337,7 +337,7 @@ impl World {
         let Some(job) = process.lanes[lane].front() else { return };
         let syncs = job.ops.iter().filter(|op| is_sync(op)).count() as u64;
         let usual = syncs * disk.sync_ns + (job.ops.len() as u64 - syncs) * disk.operation_ns;
-        let delay = (machine.random.span(usual) * machine.disk_slowness).min(LONGEST_JOB_NS);
+        let delay = (machine.random.span(usual) * machine.disk_slowness).min(MAX_JOB_NS);
         self.schedule.after(delay, Event::DiskDone { node, process: process.number, lane });
     }
 
@@ -353,7 +353,7 @@ impl World {
         }
         let Some(job) = process.lanes[lane].pop_front() else { return };
         let result = storage::disk::run(&mut machine.disk, &job.ops);
-        machine.ends_itself |= result.as_ref().is_err_and(|error| error.sync || error.full);
+        machine.must_exit |= result.as_ref().is_err_and(|error| error.sync || error.full);
         self.trace.add(self.schedule.now(), Some(node), "disk", &job.id.0.to_le_bytes(), || {
             format!("job {} of {} operations", job.id.0, job.ops.len())
         });
@@ -375,53 +375,53 @@ impl World {
 
     // Bootstrap
 
-    pub(crate) fn founder_hears(&mut self, to: usize, message: FoundingMessage) {
+    pub(crate) fn bootstrap_arrives(&mut self, to: usize, message: FoundingMessage) {
         let Some(process) = &self.machines[to].process else { return };
-        if let Program::Founding(_) = process.program {
-            self.founder_steps(to, FoundingInput::Message(message));
-        } else if let Some(mut answering) = self.latecomers_founder(to) {
+        if let Program::Bootstrapping(_) = process.program {
+            self.bootstrap_steps(to, FoundingInput::Message(message));
+        } else if let Some(mut answering) = self.stored_bootstrap_round(to) {
             // A bootstrapped node still replies to initial members that start late.
             let mono = self.machines[to].clocks.now(self.now()).mono;
             answering.step(mono, FoundingInput::Message(message));
             while let Some(output) = answering.drain() {
                 if let FoundingOutput::Send { to: address, message } = output {
-                    self.send_founding(to, &address, message);
+                    self.send_bootstrap(to, &address, message);
                 }
             }
         }
     }
 
     /// The bootstrap state of a node that already serves, loaded from its disk.
-    fn latecomers_founder(&mut self, node: usize) -> Option<Founding> {
+    fn stored_bootstrap_round(&mut self, node: usize) -> Option<Founding> {
         let machine = &mut self.machines[node];
         let stored = bootstrap::load_stored(&mut machine.disk)?;
         let mut random = machine.random.fork("latecomers", 0);
         let wanted = bootstrap::wanted(&self.params, &mut random);
-        Some(Founding::new(bootstrap::founder(node), wanted, bootstrap::drawn(&mut random), Some(stored)))
+        Some(Founding::new(bootstrap::initial_member(node), wanted, bootstrap::drawn(&mut random), Some(stored)))
     }
 
-    fn founder_steps(&mut self, node: usize, input: FoundingInput) {
+    fn bootstrap_steps(&mut self, node: usize, input: FoundingInput) {
         let now = self.now();
         let machine = &mut self.machines[node];
         let mono = machine.clocks.now(now).mono;
-        let Some(Process { program: Program::Founding(founding), .. }) = &mut machine.process else { return };
-        founding.step(mono, input);
-        let mut said = Vec::new();
-        while let Some(output) = founding.drain() {
+        let Some(Process { program: Program::Bootstrapping(round), .. }) = &mut machine.process else { return };
+        round.step(mono, input);
+        let mut outputs = Vec::new();
+        while let Some(output) = round.drain() {
             if let FoundingOutput::Store(stored) = &output {
                 if let Err(error) = bootstrap::store(&mut machine.disk, stored) {
-                    said.push(FoundingOutput::Refused(error.to_string()));
+                    outputs.push(FoundingOutput::Refused(error.to_string()));
                     break;
                 }
-                founding.step(mono, FoundingInput::Stored);
+                round.step(mono, FoundingInput::Stored);
             } else {
-                said.push(output);
+                outputs.push(output);
             }
         }
-        for output in said {
+        for output in outputs {
             match output {
-                FoundingOutput::Send { to, message } => self.send_founding(node, &to, message),
-                FoundingOutput::Founded(set) => self.founded(node, set),
+                FoundingOutput::Send { to, message } => self.send_bootstrap(node, &to, message),
+                FoundingOutput::Founded(set) => self.bootstrapped(node, set),
                 FoundingOutput::Refused(why) => {
                     self.fail(Failure::safety("initial members with equal settings bootstrap a cluster", why));
                 }
@@ -432,20 +432,20 @@ impl World {
                 FoundingOutput::Waiting(_) | FoundingOutput::Store(_) => {}
             }
         }
-        self.step_at(node, now.after(FOUNDING_TICK_NS));
+        self.step_at(node, now.after(BOOTSTRAP_TICK_NS));
     }
 
-    fn send_founding(&mut self, node: usize, to: &directory::Address, message: FoundingMessage) {
+    fn send_bootstrap(&mut self, node: usize, to: &directory::Address, message: FoundingMessage) {
         let Some(to) = bootstrap::node_at(to) else { return };
         for delay in self.network.send(node, to, 200) {
             let message = Box::new(message.clone());
-            self.schedule.after(delay, Event::FounderHears { to, message });
+            self.schedule.after(delay, Event::BootstrapArrives { to, message });
         }
     }
 
-    fn founded(&mut self, node: usize, set: FoundingSet) {
+    fn bootstrapped(&mut self, node: usize, set: FoundingSet) {
         self.note(node, "founded", || set.cluster.to_string());
-        if let Err(failure) = self.judges.founded(&set) {
+        if let Err(failure) = self.checkers.bootstrapped(&set) {
             self.fail(failure);
             return;
         }

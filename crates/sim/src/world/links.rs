@@ -28,12 +28,12 @@ impl World {
         for at in 0..self.nodes() {
             for peer in 0..self.nodes() {
                 let Some(process) = &self.machines[at].process else { continue };
-                let told = process.links[peer];
+                let noticed = process.links[peer];
                 let wanted = self.wanted_link(at, peer);
-                if told == wanted || at == peer {
+                if noticed == wanted || at == peer {
                     continue;
                 }
-                let delay = match (told, wanted) {
+                let delay = match (noticed, wanted) {
                     (None, _) => self.network.reconnect_ns(),
                     (Some(_), Some(_)) => self.network.notice_process_ns(),
                     (Some(_), None) if self.network.is_whole(at, peer) => self.network.notice_process_ns(),
@@ -50,8 +50,8 @@ impl World {
         if !matches!(process.program, Program::Core(_)) || process.links[peer] == wanted {
             return;
         }
-        let told = std::mem::replace(&mut process.links[peer], wanted);
-        if told.is_some() {
+        let noticed = std::mem::replace(&mut process.links[peer], wanted);
+        if noticed.is_some() {
             self.note(at, "link-down", || id_of(peer).to_string());
             self.enqueue(at, Input::LinkDown { node: id_of(peer) });
         }

@@ -22,7 +22,7 @@ use storage::disk::{DiskJob, Lane};
 /// What a process runs: the bootstrap protocol or a core.
 pub enum Program {
     /// It is bootstrapping with the other initial members.
-    Founding(Box<Founding>),
+    Bootstrapping(Box<Founding>),
     /// It serves.
     Core(Box<Cores>),
 }
@@ -60,10 +60,10 @@ pub struct Machine {
     /// It takes no step before this.
     pub paused_until: Instant,
     /// It pauses for this long, in nanoseconds, between a lease read and the second clock reading.
-    pub pauses_before_look_ns: Option<u64>,
+    pub pauses_before_recheck_ns: Option<u64>,
     /// It paused right after reading the clock, and uses this stale reading for the inputs that
     /// arrive meanwhile.
-    pub looked_before_pause: Option<Now>,
+    pub clock_before_pause: Option<Now>,
     /// Its disk takes this many times as long; 1 usually.
     pub disk_slowness: u64,
     /// No disk job is complete before this.
@@ -77,12 +77,12 @@ pub struct Machine {
     pub dies_of_votes: bool,
     /// It loses power, for so many nanoseconds, right after a client has the answer to a tentative
     /// write.
-    pub dies_after_answer_ns: Option<u64>,
+    pub dies_after_reply_ns: Option<u64>,
     /// How long it stays down after a graceful stop, in nanoseconds.
     pub restart_after_stop_ns: u64,
     /// Its disk was corrupted or erased. Until all its replicas are rebuilt, it counts towards the
     /// limit on damaged machines.
-    pub is_hurt: bool,
+    pub is_damaged: bool,
     /// Its node has not joined the cluster yet.
     pub is_outside: bool,
     /// It is permanently lost.
@@ -90,7 +90,7 @@ pub struct Machine {
     /// A WAL batch was written to the wrong offset, and the process has not noticed.
     pub is_misdirected: bool,
     /// The running process hit a failed fsync or a full disk, and will exit.
-    pub ends_itself: bool,
+    pub must_exit: bool,
     /// It is down, and an event that starts it is in the schedule.
     pub start_planned: bool,
     /// The stream for its disk jobs and its losses.
@@ -124,7 +124,7 @@ impl Process {
     pub fn core(&self) -> Option<&Node> {
         match &self.program {
             Program::Core(cores) => Some(&cores.node),
-            Program::Founding(_) => None,
+            Program::Bootstrapping(_) => None,
         }
     }
 }
@@ -137,20 +137,20 @@ impl Machine {
             clocks,
             process: None,
             paused_until: Instant(0),
-            pauses_before_look_ns: None,
-            looked_before_pause: None,
+            pauses_before_recheck_ns: None,
+            clock_before_pause: None,
             disk_slowness: 1,
             stalled_until: Instant(0),
             reports_space: false,
             dies_among_outputs: None,
             dies_of_votes: false,
-            dies_after_answer_ns: None,
+            dies_after_reply_ns: None,
             restart_after_stop_ns: 0,
-            is_hurt: false,
+            is_damaged: false,
             is_outside: false,
             is_lost: false,
             is_misdirected: false,
-            ends_itself: false,
+            must_exit: false,
             start_planned: false,
             random,
         }
@@ -175,13 +175,13 @@ impl Machine {
                 self.disk.run_torn(&job.ops, &mut self.random);
             }
         }
-        self.ends_itself = false;
-        self.pauses_before_look_ns = None;
-        self.looked_before_pause = None;
+        self.must_exit = false;
+        self.pauses_before_recheck_ns = None;
+        self.clock_before_pause = None;
         self.disk.fails_next_sync = false;
         // With nothing durable after it, a misdirected batch would look like a torn one, so it is
         // moved to its correct offset.
-        if self.disk.put_right() {
+        if self.disk.undo_misdirection() {
             self.is_misdirected = false;
         }
         if power_lost {

@@ -29,14 +29,14 @@ use crate::world::clocks::Clocks;
 use crate::coverage::Coverage;
 use crate::disasters::Backups;
 use crate::faults::{Fault, Plan};
-use crate::checkers::Judges;
+use crate::checkers::Checkers;
 use crate::world::machine::Machine;
 use crate::faults::membership::Operator;
 use crate::world::network::Network;
 use crate::params::Params;
 use crate::world::random::Random;
 use crate::world::schedule::{Instant, MILLISECOND, SECOND, Schedule};
-use crate::faults::silent_links::Trouble;
+use crate::faults::silent_links::SilentLinkFaults;
 use crate::workload::together::Together;
 use crate::trace::{Trace, TraceParams};
 use crate::workload::transacting::Transacting;
@@ -52,14 +52,14 @@ use proto::tentative::Dot;
 
 /// More events than this in one virtual second indicate a message storm. A busy world has a few
 /// thousand.
-const MOST_EVENTS_A_SECOND: u64 = 200_000;
+const MAX_EVENTS_PER_SECOND: u64 = 200_000;
 
 /// An event in the schedule.
 pub(crate) enum Event {
     /// A frame reaches a machine.
     Arrives { to: usize, from: usize, bytes: Bytes, stamp: Stamp },
     /// A bootstrap message reaches a machine.
-    FounderHears { to: usize, message: Box<FoundingMessage> },
+    BootstrapArrives { to: usize, message: Box<FoundingMessage> },
     /// A process steps its core with the inputs that have come. Only valid while the step is still
     /// due at this instant.
     Steps { node: usize, process: u64 },
@@ -74,9 +74,9 @@ pub(crate) enum Event {
     /// A client tries to connect.
     Connects { client: usize, node: usize },
     /// An answer leaves its node.
-    AnswerLeaves { node: usize, process: u64, answer: Box<Answer> },
+    ReplyLeaves { node: usize, process: u64, answer: Box<Answer> },
     /// An answer reaches its client.
-    AnswerArrives { client: usize, answer: Box<Answer> },
+    ReplyArrives { client: usize, answer: Box<Answer> },
     /// A client gives up, if the request is still without an answer long after its deadline.
     GivesUp { client: usize, connection: ConnectionId, request: RequestId },
     /// A client received this process's reply to a tentative write, and the plan crashes its
@@ -87,7 +87,7 @@ pub(crate) enum Event {
     /// The clients of `transacting` may send.
     TransactingAsk,
     /// The operator polls the cluster for membership changes.
-    OperatorLooks,
+    OperatorPolls,
     /// A backup is started or polled.
     BacksUp,
     /// The next fault of the plan begins.
@@ -122,7 +122,7 @@ pub(crate) enum Ending {
     /// This paused machine is isolated for this long, in nanoseconds.
     CutOff { node: usize, length_ns: u64 },
     /// The operator sets this machine's wall clock right.
-    ClockMended(usize),
+    ClockCorrected(usize),
     /// This machine's disk is as fast as usual.
     DiskRecovers(usize),
     /// This machine loses power, so that a misplaced batch of its log shows.
@@ -137,7 +137,7 @@ pub struct World {
     pub(crate) schedule: Schedule<Event>,
     pub(crate) machines: Vec<Machine>,
     pub(crate) network: Network,
-    pub(crate) trouble: Trouble,
+    pub(crate) link_faults: SilentLinkFaults,
     pub(crate) workload: Workload,
     /// Requests that are sent as transactions.
     pub(crate) together: Together,
@@ -149,7 +149,7 @@ pub struct World {
     pub(crate) operator: Operator,
     /// How many of the plan's faults were due.
     pub(crate) faults_due: u64,
-    pub(crate) judges: Judges,
+    pub(crate) checkers: Checkers,
     pub(crate) coverage: Coverage,
     pub(crate) trace: Trace,
     pub(crate) random: Random,
@@ -176,7 +176,7 @@ impl World {
     /// The same, from this moment on.
     pub(crate) fn begin(params: Params, trace: TraceParams, now: Instant) -> World {
         let plan = Random::new(params.seed).fork("faults", 1);
-        let seed = match params.left.variant {
+        let seed = match params.limits.variant {
             0 => Random::new(params.seed),
             variant => Random::new(params.seed).fork("variant", variant),
         };
@@ -189,12 +189,12 @@ impl World {
                 Machine::new(clocks, seed.fork("machine", node as u64))
             })
             .collect();
-        let ready_set = (!params.founding_by_messages).then(|| crate::world::bootstrap::ready_set(&params));
+        let ready_set = (!params.bootstraps_by_messages).then(|| crate::world::bootstrap::ready_set(&params));
         let mut world = World {
             schedule: Schedule::beginning(now),
             machines,
             network: Network::new(nodes, params.network, seed.fork("network", 0)),
-            trouble: Trouble::new(nodes, seed.fork("trouble", 0)),
+            link_faults: SilentLinkFaults::new(nodes, seed.fork("trouble", 0)),
             workload: Workload::new(params.workload, nodes, seed.fork("workload", 0)),
             together: Together::default(),
             plan: Some(Plan::new(params.faults.clone(), nodes, plan)),
@@ -203,7 +203,7 @@ impl World {
             faults_due: 0,
             writers: None,
             transacting: None,
-            judges: Judges::new(),
+            checkers: Checkers::new(),
             coverage: Coverage::default(),
             trace: Trace::new(nodes, trace),
             random: seed.fork("world", 0),
@@ -218,10 +218,10 @@ impl World {
             #[cfg(feature = "planted")]
             planted: node::planted::Planted::default(),
         };
-        if world.params.workload.brief || world.params.most_cores > 1 {
-            world.judges.expect_times_by_shard();
+        if world.params.workload.checks_expiry || world.params.max_cores > 1 {
+            world.checkers.expect_times_by_shard();
         }
-        world.workload.limit(world.params.left.most_operations);
+        world.workload.limit(world.params.limits.max_operations);
         for node in 0..nodes {
             world.machines[node].start_planned = true;
             let delay = world.random.below(200 * MILLISECOND);
@@ -229,7 +229,7 @@ impl World {
         }
         for client in 0..world.workload.clients() {
             let delay = world.random.below(500 * MILLISECOND);
-            if world.params.left.only_clients.as_ref().is_none_or(|only| only.contains(&client)) {
+            if world.params.limits.only_clients.as_ref().is_none_or(|only| only.contains(&client)) {
                 world.schedule.after(delay, Event::Asks { client });
             } else {
                 world.client_plans[client] = false;
@@ -255,7 +255,7 @@ impl World {
     }
 
     /// The time of the next event. There always is one, because nodes tick.
-    pub(crate) fn next_look(&self) -> Instant {
+    pub(crate) fn next_event_at(&self) -> Instant {
         self.schedule.next_at().unwrap_or(self.schedule.now())
     }
 
@@ -273,7 +273,7 @@ impl World {
     fn keep_pace(&mut self) {
         let second = self.now().0 / SECOND;
         self.pace = if self.pace.0 == second { (second, self.pace.1 + 1) } else { (second, 1) };
-        if self.pace.1 > MOST_EVENTS_A_SECOND {
+        if self.pace.1 > MAX_EVENTS_PER_SECOND {
             let explanation = format!("{} events within second {second}", self.pace.1);
             self.fail(Failure::safety("there is no message storm", explanation));
         }
@@ -289,15 +289,15 @@ impl World {
     fn happen(&mut self, event: Event) {
         match event {
             Event::Arrives { to, from, bytes, stamp } => self.frame_arrives(to, from, bytes, stamp),
-            Event::FounderHears { to, message } => self.founder_hears(to, *message),
+            Event::BootstrapArrives { to, message } => self.bootstrap_arrives(to, *message),
             Event::Steps { node, process } => self.process_steps(node, process),
             Event::DiskDone { node, process, lane } => self.disk_done(node, process, lane),
             Event::LinkNotice { at, peer } => self.link_notice(at, peer),
             Event::Starts { node } => self.start(node),
             Event::Asks { client } => self.client_asks(client),
             Event::Connects { client, node } => self.client_connects(client, node),
-            Event::AnswerLeaves { node, process, answer } => self.answer_leaves(node, process, *answer),
-            Event::AnswerArrives { client, answer } => self.answer_arrives(client, *answer),
+            Event::ReplyLeaves { node, process, answer } => self.reply_leaves(node, process, *answer),
+            Event::ReplyArrives { client, answer } => self.reply_arrives(client, *answer),
             Event::GivesUp { client, connection, request } => {
                 self.client_gives_up(client, connection, request)
             }
@@ -305,7 +305,7 @@ impl World {
             Event::WritersAsk => self.writers_ask(),
             Event::TransactingAsk => self.transacting_ask(),
             Event::BacksUp => self.backs_up(),
-            Event::OperatorLooks => self.operator_looks(),
+            Event::OperatorPolls => self.operator_polls(),
             Event::FaultBegins(fault) => self.fault_begins(*fault),
             Event::FaultEnds(ending) => self.fault_ends(ending),
         }
@@ -320,13 +320,13 @@ impl World {
     pub fn heal(&mut self) {
         self.plan = None;
         self.network.calm();
-        self.trouble.calm();
+        self.link_faults.calm();
         let now = self.now();
         self.trace.add(now, None, "heal", &[], String::new);
         for node in 0..self.nodes() {
             let machine = &mut self.machines[node];
             machine.paused_until = now;
-            machine.pauses_before_look_ns = None;
+            machine.pauses_before_recheck_ns = None;
             machine.disk_slowness = 1;
             machine.stalled_until = now;
             machine.disk.capacity_bytes = None;
@@ -334,8 +334,8 @@ impl World {
             machine.disk.misdirects_next = false;
             machine.dies_among_outputs = None;
             machine.dies_of_votes = false;
-            machine.dies_after_answer_ns = None;
-            machine.clocks.mend_wall(50);
+            machine.dies_after_reply_ns = None;
+            machine.clocks.correct_wall(50);
             // This includes a machine whose restart is already scheduled, because the outage may
             // outlast the run.
             if machine.process.is_none() {
@@ -348,7 +348,7 @@ impl World {
         self.owed = self.workload.acknowledged().collect();
         self.workload.close();
         for client in 0..self.workload.clients() {
-            self.client_goes_on(client);
+            self.schedule_client(client);
         }
     }
 
@@ -364,15 +364,15 @@ impl World {
             {
                 self.hang_up(client, connection.id);
             }
-            self.client_goes_on(client);
+            self.schedule_client(client);
         }
     }
 
     /// Whether the tentative writes that were acknowledged before the healing are resolved by now.
     /// An error names those that are not.
-    pub fn is_decided(&self) -> Result<(), Failure> {
+    pub fn is_resolved(&self) -> Result<(), Failure> {
         let open: Vec<String> =
-            self.owed.iter().filter(|dot| !self.judges.knows(**dot)).map(Dot::to_string).collect();
+            self.owed.iter().filter(|dot| !self.checkers.knows(**dot)).map(Dot::to_string).collect();
         if open.is_empty() {
             return Ok(());
         }
@@ -402,10 +402,10 @@ mod tests {
     /// Three nodes without clients or faults, which have converged.
     fn idle_world() -> World {
         let mut params = Params::draw_aimed(1, Some(0), Some(Aim::Nowhere));
-        (params.nodes, params.replicas, params.shards, params.most_cores) = (3, 3, 1, 1);
+        (params.nodes, params.replicas, params.shards, params.max_cores) = (3, 3, 1, 1);
         (params.members, params.disasters) = (MemberParams::default(), DisasterParams::NONE);
-        (params.network.loss_ppm, params.founding_by_messages) = (0, false);
-        params.left.only_clients = Some(BTreeSet::new());
+        (params.network.loss_ppm, params.bootstraps_by_messages) = (0, false);
+        params.limits.only_clients = Some(BTreeSet::new());
         let mut world = World::new(params, TraceParams::default());
         world.heal();
         converge(&mut world);
@@ -417,7 +417,7 @@ mod tests {
         while let Err(failure) = world.is_converged() {
             assert!(world.failure.is_none(), "{:?}", world.failure);
             assert!(world.now() < limit, "the world does not converge: {failure}");
-            world.run_until(world.next_look().after(100 * MILLISECOND));
+            world.run_until(world.next_event_at().after(100 * MILLISECOND));
         }
     }
 
@@ -435,7 +435,7 @@ mod tests {
     fn a_world_does_not_converge_before_delayed_frames_arrive() {
         let mut world = idle_world();
         let arrival = world.now().after(2 * SECOND);
-        world.trouble.clog(0, arrival);
+        world.link_faults.clog(0, arrival);
         // Healing ends the clog, but frames that it has delayed keep their arrival time.
         world.heal();
         converge(&mut world);

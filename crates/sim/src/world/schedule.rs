@@ -115,7 +115,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn events_leave_by_time_and_equals_in_the_order_in_which_they_came() {
+    fn events_run_by_time_and_then_in_insertion_order() {
         let mut schedule = Schedule::default();
         for (at, event) in [(5, "c"), (1, "a"), (5, "d"), (2, "b")] {
             schedule.at(Instant(at), event);

@@ -7,9 +7,9 @@ use std::error::Error;
 
 /// Runs one story.
 #[derive(Default)]
-pub(crate) struct Teller(pub(crate) Story);
+pub(crate) struct StoryRunner(pub(crate) Story);
 
-impl goldenscript::Runner for Teller {
+impl goldenscript::Runner for StoryRunner {
     type Command = Command;
 
     fn run(&mut self, command: &Command, context: &Context) -> Result<String, Box<dyn Error>> {
@@ -21,6 +21,6 @@ impl goldenscript::Runner for Teller {
         let words: Vec<String> = std::iter::once(command.name.clone()).chain(words).collect();
         let tags: Vec<&str> = context.tags.iter().map(String::as_str).collect();
         let line = Line { who: context.prefix.as_deref(), words: &words, tags: &tags };
-        Ok(self.0.tell(line)?)
+        Ok(self.0.execute(line)?)
     }
 }

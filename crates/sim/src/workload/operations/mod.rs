@@ -23,7 +23,7 @@ mod ttl;
 use crate::params::WorkloadParams;
 use crate::world::random::Random;
 use crate::world::schedule::{Instant, SECOND};
-use ttl::{Brief, Lives};
+use ttl::{TtlCheck, TtlKeys};
 use bytes::Bytes;
 use checker::{Commitment, Dot, OpName, Record, Status};
 use proto::command::Command;
@@ -47,7 +47,7 @@ const SETTLED_KEYS: usize = 32;
 
 /// The part of an operation that concerns one key, in the words of the history.
 #[derive(Clone, Debug)]
-struct Judged {
+struct KeyOperation {
     key: String,
     op: OpName,
     value: Option<String>,
@@ -56,19 +56,19 @@ struct Judged {
 
 /// A command, with everything that the history needs of it.
 #[derive(Clone, Debug)]
-pub struct Asked {
+pub struct ClientRequest {
     /// The command.
     pub command: Command,
     /// The only level at which it is sent. `None`: the workload draws the levels.
     pub level: Option<Level>,
     /// Whether it is sent after everything has come to rest.
     pub settled: bool,
-    judged: Vec<Judged>,
-    brief: Option<Brief>,
+    checked: Vec<KeyOperation>,
+    ttl_check: Option<TtlCheck>,
 }
 
 /// The reply to an executed command.
-pub struct Said<'a> {
+pub struct ClientReply<'a> {
     /// The reply to the command.
     pub reply: Reply,
     /// The certificate of the answer (`docs/internals/protocol.md`, *Certificates*).
@@ -82,16 +82,16 @@ pub struct Said<'a> {
 
 /// The meaning of such a reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Meaning {
+pub enum ReplyMeaning {
     /// The command succeeded.
-    Answered,
+    Succeeded,
     /// The command returned an error and had no effect.
-    Refused,
+    Rejected,
 }
 
-impl Asked {
+impl ClientRequest {
     /// Whether it can have a request ID, which requires a write to one shard.
-    pub fn can_be_numbered(&self) -> bool {
+    pub fn can_be_idempotent(&self) -> bool {
         matches!(self.command, Command::Write { .. })
     }
 
@@ -114,7 +114,7 @@ impl Asked {
 
     /// The keys by which it is judged.
     pub fn keys(&self) -> impl Iterator<Item = &str> {
-        self.judged.iter().map(|judged| judged.key.as_str())
+        self.checked.iter().map(|checked| checked.key.as_str())
     }
 
     /// The values that it pushes to lists: key and value.
@@ -128,21 +128,21 @@ impl Asked {
     }
 
     /// The same request, for this level and no other.
-    fn at(self, level: Level) -> Asked {
-        Asked { level: Some(level), ..self }
+    fn at(self, level: Level) -> ClientRequest {
+        ClientRequest { level: Some(level), ..self }
     }
 
     /// A request that takes over another session.
-    pub fn resume(token: Bytes) -> Asked {
-        unjudged(Command::SessionResume { token }).at(Level::Linearizable)
+    pub fn resume(token: Bytes) -> ClientRequest {
+        unchecked(Command::SessionResume { token }).at(Level::Linearizable)
     }
 
     /// The records of its sending, one for each judged key.
     pub fn records(&self, client: &str, invoke_ns: u64) -> impl Iterator<Item = Record> {
-        self.judged.iter().map(move |judged| {
-            let mut record = Record::invoked(client, judged.op, judged.key.clone(), invoke_ns);
-            record.value = judged.value.clone();
-            record.expect = judged.expect.clone();
+        self.checked.iter().map(move |checked| {
+            let mut record = Record::invoked(client, checked.op, checked.key.clone(), invoke_ns);
+            record.value = checked.value.clone();
+            record.expect = checked.expect.clone();
             record.settled = self.settled;
             record
         })
@@ -157,13 +157,13 @@ pub struct Chooser {
     seen: BTreeMap<String, Option<String>>,
     used: BTreeSet<String>,
     used_weakly: BTreeSet<String>,
-    lives: Lives,
+    lives: TtlKeys,
 }
 
 impl Chooser {
     /// A chooser with a stream of its own.
     pub fn new(params: WorkloadParams, random: Random) -> Chooser {
-        let lives = Lives::new(random.fork("brief", 0));
+        let lives = TtlKeys::new(random.fork("brief", 0));
         Chooser {
             params,
             random,
@@ -176,8 +176,8 @@ impl Chooser {
     }
 
     /// Draws an operation.
-    pub fn choose(&mut self, now: Instant) -> Asked {
-        if self.params.brief && self.lives.has_a_turn() {
+    pub fn choose(&mut self, now: Instant) -> ClientRequest {
+        if self.params.checks_expiry && self.lives.has_a_turn() {
             return self.lives.choose(now);
         }
         let epoch = self.epoch(now);
@@ -186,14 +186,14 @@ impl Chooser {
         let family = self.random.below(100);
         if self.params.weak.is_on() && self.random.chance(1, 6) {
             return match self.random.below(12) {
-                which if which < 4 || self.params.comes_later => {
+                which if which < 4 || self.params.starts_after_disaster => {
                     self.on_mixed(format!("mixed-{epoch}-{hot}"), reads)
                 }
                 4 => self.on_odd(format!("odd-{hot}")),
                 _ => self.on_collection(hot, reads),
             };
         }
-        match if self.params.comes_later { family % LATER_FAMILIES } else { family } {
+        match if self.params.starts_after_disaster { family % LATER_FAMILIES } else { family } {
             0..40 => self.on_register(format!("register-{epoch}-{hot}"), reads),
             40..55 => self.on_counter(format!("counter-{epoch}-{hot}"), reads),
             55..65 => self.on_list(format!("list-{epoch}-{hot}"), reads),
@@ -206,21 +206,21 @@ impl Chooser {
             _ => {
                 let command =
                     if reads { Command::DbSize } else { Command::Keys { pattern: "counter-*".into() } };
-                unjudged(command)
+                unchecked(command)
             }
         }
     }
 
     /// The part of a hot key's name that changes.
     fn epoch(&self, now: Instant) -> String {
-        match self.params.comes_later {
+        match self.params.starts_after_disaster {
             true => "later".to_owned(),
             false => (now.0 / EPOCH_NS).to_string(),
         }
     }
 
     /// Alternating writes and reads of one counter, for a client to pipeline.
-    pub fn by_turns(&mut self, now: Instant, hot: u64, count: u64) -> VecDeque<Asked> {
+    pub fn alternating(&mut self, now: Instant, hot: u64, count: u64) -> VecDeque<ClientRequest> {
         let key = format!("counter-{}-{hot}", self.epoch(now));
         self.used.insert(key.clone());
         let turn = |n| if n % 2 == 0 { increment(key.clone(), 1) } else { get(key.clone()) };
@@ -229,25 +229,25 @@ impl Chooser {
 
     /// Notes that this operation is sent at a weak level: the contents of its keys are compared at
     /// the end.
-    pub fn asked_weakly(&mut self, asked: &Asked) {
+    pub fn mark_weak(&mut self, asked: &ClientRequest) {
         self.used_weakly.extend(asked.keys().map(str::to_owned));
     }
 
     /// The reads that every node gets after everything has come to rest: some of the keys that were
     /// written or read at weak levels, at every level.
-    pub fn settled(&mut self) -> Vec<Asked> {
+    pub fn settled(&mut self) -> Vec<ClientRequest> {
         let mut keys: Vec<String> = std::mem::take(&mut self.used_weakly).into_iter().collect();
         self.random.shuffle(&mut keys);
         keys.truncate(SETTLED_KEYS);
         let at_all =
-            |key: String| Level::ALL.map(|level| Asked { settled: true, ..get(key.clone()).at(level) });
+            |key: String| Level::ALL.map(|level| ClientRequest { settled: true, ..get(key.clone()).at(level) });
         keys.into_iter().flat_map(at_all).collect()
     }
 
     /// One more write for each client, and a read of every judged key that was ever used.
-    pub fn last_words(&mut self, clients: usize) -> Vec<Asked> {
-        let mut words: Vec<Asked> = Vec::new();
-        let name = if self.params.comes_later { "later" } else { "last" };
+    pub fn final_requests(&mut self, clients: usize) -> Vec<ClientRequest> {
+        let mut words: Vec<ClientRequest> = Vec::new();
+        let name = if self.params.starts_after_disaster { "later" } else { "last" };
         for number in 0..clients {
             let value = self.value(0);
             words.push(set(format!("{name}-{number}"), value));
@@ -275,7 +275,7 @@ impl Chooser {
         value
     }
 
-    fn on_register(&mut self, key: String, reads: bool) -> Asked {
+    fn on_register(&mut self, key: String, reads: bool) -> ClientRequest {
         self.used.insert(key.clone());
         if reads {
             return get(key);
@@ -294,14 +294,14 @@ impl Chooser {
                 let condition =
                     expect.clone().map_or(Condition::Absent, |text| Condition::Equals(text.into()));
                 let write = string_set(&key, &value, SetExpiry::Never, condition);
-                judged(write, key, OpName::Cas, Some(value), expect)
+                checked_write(write, key, OpName::Cas, Some(value), expect)
             }
             _ => delete(key),
         }
     }
 
     /// Assignments and effects on one key: numbers that are set, added to and deleted.
-    fn on_mixed(&mut self, key: String, reads: bool) -> Asked {
+    fn on_mixed(&mut self, key: String, reads: bool) -> ClientRequest {
         self.used.insert(key.clone());
         if reads {
             return get(key);
@@ -322,19 +322,19 @@ impl Chooser {
 
     /// A number that is sometimes a string. Increments of the string are rejected, some only when
     /// they are resolved. Only replica equality is checked.
-    fn on_odd(&mut self, key: String) -> Asked {
+    fn on_odd(&mut self, key: String) -> ClientRequest {
         let slot = slot_of(key.as_bytes());
         let write = match self.random.below(4) {
             0 => string_set(&key, "a text", SetExpiry::Never, Condition::Always),
             1 => string_set(&key, "7", SetExpiry::Never, Condition::Always),
             _ => Write::String(StringWrite::IncrBy { key: Bytes::from(key), delta: 1 }),
         };
-        unjudged(Command::Write { slot, write })
+        unchecked(Command::Write { slot, write })
     }
 
     /// Operations on collections. Their contents are checked (`checkers::contents`), but not their
     /// replies. For sorted sets only replica equality is checked.
-    fn on_collection(&mut self, hot: u64, reads: bool) -> Asked {
+    fn on_collection(&mut self, hot: u64, reads: bool) -> ClientRequest {
         // Sets are drawn twice as often, because later writes soon mask an error in a set.
         let family = *self.random.pick(&[0, 1, 1, 2, 3]);
         let key = Bytes::from(format!("collection-{family}-{hot}"));
@@ -349,7 +349,7 @@ impl Chooser {
                 3 => Read::List(ListRead::Range { key, start: 0, stop: -1 }),
                 _ => Read::SortedSet(SortedSetRead::Score { key, member: element }),
             };
-            return unjudged(Command::Read { slot, read });
+            return unchecked(Command::Read { slot, read });
         }
         let write = match (family, self.random.below(5)) {
             (1, 0) if self.random.chance(3, 4) => {
@@ -379,10 +379,10 @@ impl Chooser {
                 Write::SortedSet(SortedSetWrite::Add { key, options, members: vec![(score, element)] })
             }
         };
-        unjudged(Command::Write { slot, write })
+        unchecked(Command::Write { slot, write })
     }
 
-    fn on_counter(&mut self, key: String, reads: bool) -> Asked {
+    fn on_counter(&mut self, key: String, reads: bool) -> ClientRequest {
         self.used.insert(key.clone());
         if reads {
             return get(key);
@@ -391,7 +391,7 @@ impl Chooser {
         increment(key, delta)
     }
 
-    fn on_list(&mut self, key: String, reads: bool) -> Asked {
+    fn on_list(&mut self, key: String, reads: bool) -> ClientRequest {
         self.used.insert(key.clone());
         if reads {
             return get(key);
@@ -401,10 +401,10 @@ impl Chooser {
             key: Bytes::from(key.clone()),
             value: suffix.clone().into(),
         });
-        judged(write, key, OpName::Append, Some(suffix), None)
+        checked_write(write, key, OpName::Append, Some(suffix), None)
     }
 
-    fn on_cold(&mut self, key: String, reads: bool) -> Asked {
+    fn on_cold(&mut self, key: String, reads: bool) -> ClientRequest {
         self.used.insert(key.clone());
         if reads {
             return get(key);
@@ -417,43 +417,43 @@ impl Chooser {
         set(key, value)
     }
 
-    fn on_several(&mut self, epoch: &str, reads: bool) -> Asked {
+    fn on_several(&mut self, epoch: &str, reads: bool) -> ClientRequest {
         let mut numbers: Vec<u64> = (0..6).collect();
         self.random.shuffle(&mut numbers);
         numbers.truncate(self.random.between(1, 4) as usize);
         let keys: Vec<String> = numbers.iter().map(|number| format!("several-{epoch}-{number}")).collect();
         self.used.extend(keys.iter().cloned());
-        let mut judged = Vec::new();
+        let mut checked = Vec::new();
         let command = if reads {
-            judged.extend(keys.iter().map(|key| part(key, OpName::Get, None)));
+            checked.extend(keys.iter().map(|key| part(key, OpName::Get, None)));
             Command::MGet { keys: keys.into_iter().map(Bytes::from).collect() }
         } else {
             let values: Vec<String> = keys.iter().map(|_| self.value(0)).collect();
-            judged.extend(
+            checked.extend(
                 keys.iter().zip(&values).map(|(key, value)| part(key, OpName::Set, Some(value.clone()))),
             );
             Command::MSet {
                 pairs: keys.into_iter().map(Bytes::from).zip(values.into_iter().map(Bytes::from)).collect(),
             }
         };
-        Asked { judged, ..unjudged(command) }
+        ClientRequest { checked, ..unchecked(command) }
     }
 
     /// Reads an answer and completes the records of its request. An error describes an answer that
     /// no store could give.
-    pub fn understand(
+    pub fn interpret(
         &mut self,
-        asked: &Asked,
-        said: Said<'_>,
+        asked: &ClientRequest,
+        client_reply: ClientReply<'_>,
         now_ns: u64,
         mut records: Vec<&mut Record>,
-    ) -> Result<Meaning, String> {
-        let Said { reply, certificate, achieved, is_repeated } = said;
+    ) -> Result<ReplyMeaning, String> {
+        let ClientReply { reply, certificate, achieved, is_repeated } = client_reply;
         if reply.is_error() {
-            return Ok(Meaning::Refused);
+            return Ok(ReplyMeaning::Rejected);
         }
-        if let Some(brief) = asked.brief {
-            self.lives.answered(brief, asked.is_write(), &reply, now_ns)?;
+        if let Some(ttl_check) = asked.ttl_check {
+            self.lives.answered(ttl_check, asked.is_write(), &reply, now_ns)?;
         }
         for record in &mut records {
             record.status = Status::Ok;
@@ -461,7 +461,7 @@ impl Chooser {
             record.as_of = Some(certificate.as_of.0);
             record.level = Some(achieved.level.name().to_owned());
             record.node = Some(format!("n{}", certificate.served_by));
-            write_down_dots(record, achieved, is_repeated)?;
+            record_dots(record, achieved, is_repeated)?;
         }
         let several = matches!(asked.command, Command::MGet { .. } | Command::MSet { .. });
         if several {
@@ -474,34 +474,34 @@ impl Chooser {
                     ));
                 }
                 for (record, value) in records.iter_mut().zip(values) {
-                    record.value = text(value).ok_or_else(|| nonsense(asked, &reply))?;
+                    record.value = text(value).ok_or_else(|| unexpected_reply(asked, &reply))?;
                 }
             } else if !matches!(reply, Reply::Simple("OK")) {
-                return Err(nonsense(asked, &reply));
+                return Err(unexpected_reply(asked, &reply));
             }
-            return Ok(Meaning::Answered);
+            return Ok(ReplyMeaning::Succeeded);
         }
-        let Some(record) = records.first_mut() else { return Ok(Meaning::Answered) };
+        let Some(record) = records.first_mut() else { return Ok(ReplyMeaning::Succeeded) };
         record.version = Some(certificate.version.0);
         match (record.op, &reply) {
-            (OpName::Get, value) => record.value = text(value).ok_or_else(|| nonsense(asked, value))?,
+            (OpName::Get, value) => record.value = text(value).ok_or_else(|| unexpected_reply(asked, value))?,
             (OpName::Set, Reply::Simple("OK")) => {}
             (OpName::Cas, Reply::Simple("OK")) => record.swapped = Some(true),
             (OpName::Cas, Reply::Nil) => record.swapped = Some(false),
             (OpName::Del, Reply::Int(count @ 0..=1)) => record.swapped = Some(*count == 1),
             (OpName::Incr | OpName::Append, Reply::Int(result)) => record.result = Some(*result),
-            _ => return Err(nonsense(asked, &reply)),
+            _ => return Err(unexpected_reply(asked, &reply)),
         }
         if matches!(record.op, OpName::Get | OpName::Set) || record.swapped == Some(true) {
             self.seen.insert(record.key.clone(), record.value.clone());
         }
-        Ok(Meaning::Answered)
+        Ok(ReplyMeaning::Succeeded)
     }
 }
 
 /// Writes down the tentative writes that an answer rests on. An error describes an answer that its
 /// level does not allow.
-fn write_down_dots(record: &mut Record, achieved: &Achieved, is_repeated: bool) -> Result<(), String> {
+fn record_dots(record: &mut Record, achieved: &Achieved, is_repeated: bool) -> Result<(), String> {
     let level = achieved.level;
     match (level.is_weak(), achieved.state) {
         (false, State::Tentative) => return Err(format!("a reply at {level} shows tentative state")),
@@ -531,7 +531,7 @@ pub fn in_history(dot: proto::tentative::Dot) -> Dot {
     Dot { origin: dot.origin.to_string(), number: dot.number }
 }
 
-fn nonsense(asked: &Asked, reply: &Reply) -> String {
+fn unexpected_reply(asked: &ClientRequest, reply: &Reply) -> String {
     format!("{:?} received the unexpected reply {reply:?}", asked.command)
 }
 
@@ -544,27 +544,27 @@ fn text(reply: &Reply) -> Option<Option<String>> {
     }
 }
 
-fn part(key: &str, op: OpName, value: Option<String>) -> Judged {
-    Judged { key: key.to_owned(), op, value, expect: None }
+fn part(key: &str, op: OpName, value: Option<String>) -> KeyOperation {
+    KeyOperation { key: key.to_owned(), op, value, expect: None }
 }
 
-fn unjudged(command: Command) -> Asked {
-    Asked { command, level: None, settled: false, judged: Vec::new(), brief: None }
+fn unchecked(command: Command) -> ClientRequest {
+    ClientRequest { command, level: None, settled: false, checked: Vec::new(), ttl_check: None }
 }
 
-fn increment(key: String, delta: i64) -> Asked {
+fn increment(key: String, delta: i64) -> ClientRequest {
     let write = Write::String(StringWrite::IncrBy { key: Bytes::from(key.clone()), delta });
-    judged(write, key, OpName::Incr, Some(delta.to_string()), None)
+    checked_write(write, key, OpName::Incr, Some(delta.to_string()), None)
 }
 
-fn delete(key: String) -> Asked {
+fn delete(key: String) -> ClientRequest {
     let write = Write::Key(KeyWrite::Del { keys: vec![Bytes::from(key.clone())] });
-    judged(write, key, OpName::Del, None, None)
+    checked_write(write, key, OpName::Del, None, None)
 }
 
-fn judged(write: Write, key: String, op: OpName, value: Option<String>, expect: Option<String>) -> Asked {
+fn checked_write(write: Write, key: String, op: OpName, value: Option<String>, expect: Option<String>) -> ClientRequest {
     let command = Command::Write { slot: slot_of(key.as_bytes()), write };
-    Asked { judged: vec![Judged { key, op, value, expect }], ..unjudged(command) }
+    ClientRequest { checked: vec![KeyOperation { key, op, value, expect }], ..unchecked(command) }
 }
 
 fn string_set(key: &str, value: &str, expiry: SetExpiry, condition: Condition) -> Write {
@@ -578,15 +578,15 @@ fn string_set(key: &str, value: &str, expiry: SetExpiry, condition: Condition) -
     })
 }
 
-fn set(key: String, value: String) -> Asked {
+fn set(key: String, value: String) -> ClientRequest {
     let write = string_set(&key, &value, SetExpiry::Never, Condition::Always);
-    judged(write, key, OpName::Set, Some(value), None)
+    checked_write(write, key, OpName::Set, Some(value), None)
 }
 
-fn get(key: String) -> Asked {
+fn get(key: String) -> ClientRequest {
     let read = Read::String(StringRead::Get { key: Bytes::from(key.clone()) });
     let command = Command::Read { slot: slot_of(key.as_bytes()), read };
-    Asked { judged: vec![part(&key, OpName::Get, None)], ..unjudged(command) }
+    ClientRequest { checked: vec![part(&key, OpName::Get, None)], ..unchecked(command) }
 }
 
 #[cfg(test)]
@@ -603,25 +603,25 @@ mod tests {
         let mut families = BTreeSet::new();
         for at in 0..5_000 {
             let asked = chooser.choose(Instant(at * SECOND / 50));
-            for judged in &asked.judged {
-                families.insert(judged.key.split('-').next().unwrap().to_owned());
-                if let (Some(value), true) = (&judged.value, judged.op != OpName::Incr) {
+            for checked in &asked.checked {
+                families.insert(checked.key.split('-').next().unwrap().to_owned());
+                if let (Some(value), true) = (&checked.value, checked.op != OpName::Incr) {
                     assert!(values.insert(value.clone()), "{value} twice");
                 }
             }
         }
         assert_eq!(families.len(), 5);
-        assert!(chooser.last_words(3).len() > 50);
+        assert!(chooser.final_requests(3).len() > 50);
     }
 
     #[test]
-    fn an_answer_that_no_store_could_give_is_an_error() {
+    fn an_impossible_reply_is_an_error() {
         let mut chooser = Chooser::new(Params::draw(1).workload, Random::new(1));
         let asked = get("k".into());
         let mut record = Record::invoked("c", OpName::Get, "k", 1);
         let (reply, certificate, achieved) = (Reply::Int(5), Certificate::default(), &Achieved::default());
-        let said = Said { reply, certificate, achieved, is_repeated: false };
-        let answer = chooser.understand(&asked, said, 2, vec![&mut record]);
+        let client_reply = ClientReply { reply, certificate, achieved, is_repeated: false };
+        let answer = chooser.interpret(&asked, client_reply, 2, vec![&mut record]);
         assert!(answer.unwrap_err().contains("unexpected reply"));
     }
 }

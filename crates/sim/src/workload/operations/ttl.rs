@@ -6,7 +6,7 @@
 //!
 //! Not here: expiry at the other levels.
 
-use super::{Asked, Chooser, string_set, unjudged};
+use super::{ClientRequest, Chooser, string_set, unchecked};
 use crate::world::random::Random;
 use crate::world::schedule::{Instant, MILLISECOND, SECOND};
 use bytes::Bytes;
@@ -25,7 +25,7 @@ const TOLERANCE_NS: u64 = 1_500 * MILLISECOND;
 
 /// What is needed to check the reply to a request on such a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Brief {
+pub(super) struct TtlCheck {
     /// The key's number.
     key: usize,
     /// When it was first sent, in nanoseconds.
@@ -33,22 +33,22 @@ pub(super) struct Brief {
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Life {
+struct TtlKey {
     span_ns: u64,
     /// When its write was first sent, and when it was answered, if it was.
     written_ns: (u64, Option<u64>),
 }
 
 /// All such keys of a run.
-pub(super) struct Lives {
+pub(super) struct TtlKeys {
     random: Random,
-    keys: Vec<Life>,
+    keys: Vec<TtlKey>,
 }
 
-impl Lives {
+impl TtlKeys {
     /// None yet.
-    pub(super) fn new(random: Random) -> Lives {
-        Lives { random, keys: Vec::new() }
+    pub(super) fn new(random: Random) -> TtlKeys {
+        TtlKeys { random, keys: Vec::new() }
     }
 
     /// Whether the next operation is on such a key.
@@ -57,51 +57,51 @@ impl Lives {
     }
 
     /// Writes a new key, or reads one.
-    pub(super) fn choose(&mut self, now: Instant) -> Asked {
+    pub(super) fn choose(&mut self, now: Instant) -> ClientRequest {
         let asked_ns = now.0;
         if self.keys.is_empty() || self.random.chance(1, 4) {
             let span_ns = self.random.between(2_000, 20_000) * MILLISECOND;
-            self.keys.push(Life { span_ns, written_ns: (asked_ns, None) });
+            self.keys.push(TtlKey { span_ns, written_ns: (asked_ns, None) });
             let number = self.keys.len() - 1;
             let expiry = SetExpiry::AfterMs(span_ns / MILLISECOND);
             let write = string_set(&name(number), "lives", expiry, Condition::Always);
             let command = Command::Write { slot: slot_of(name(number).as_bytes()), write };
-            return asked(command, Brief { key: number, asked_ns });
+            return asked(command, TtlCheck { key: number, asked_ns });
         }
         let oldest = self.keys.len().saturating_sub(READ_KEYS);
         let number = self.random.between(oldest as u64, self.keys.len() as u64 - 1) as usize;
         let read = Read::String(StringRead::Get { key: Bytes::from(name(number)) });
         let command = Command::Read { slot: slot_of(name(number).as_bytes()), read };
-        asked(command, Brief { key: number, asked_ns })
+        asked(command, TtlCheck { key: number, asked_ns })
     }
 
     /// Checks a reply. Returns an error if the key expired too early or too late.
     pub(super) fn answered(
         &mut self,
-        brief: Brief,
+        ttl_check: TtlCheck,
         is_write: bool,
         reply: &Reply,
         now_ns: u64,
     ) -> Result<(), String> {
-        let life = &mut self.keys[brief.key];
+        let life = &mut self.keys[ttl_check.key];
         if is_write {
             life.written_ns.1 = Some(now_ns);
             return Ok(());
         }
         let (asked_ns, Some(written_ns)) = life.written_ns else { return Ok(()) };
-        if brief.asked_ns < written_ns {
+        if ttl_check.asked_ns < written_ns {
             return Ok(());
         }
-        let told = |what: &str, lived_ns: u64| {
+        let error = |what: &str, lived_ns: u64| {
             let (lived, span) = (lived_ns as f64 / SECOND as f64, life.span_ns as f64 / SECOND as f64);
-            Err(format!("brief-{} had a TTL of {span:.1} s but {what} after {lived:.1} s", brief.key))
+            Err(format!("brief-{} had a TTL of {span:.1} s but {what} after {lived:.1} s", ttl_check.key))
         };
         match reply {
             Reply::Nil if now_ns - asked_ns + TOLERANCE_NS < life.span_ns => {
-                told("is gone", now_ns - asked_ns)
+                error("is gone", now_ns - asked_ns)
             }
-            Reply::Bulk(_) if brief.asked_ns - written_ns > life.span_ns + TOLERANCE_NS => {
-                told("still exists", brief.asked_ns - written_ns)
+            Reply::Bulk(_) if ttl_check.asked_ns - written_ns > life.span_ns + TOLERANCE_NS => {
+                error("still exists", ttl_check.asked_ns - written_ns)
             }
             _ => Ok(()),
         }
@@ -112,14 +112,14 @@ fn name(number: usize) -> String {
     format!("brief-{number}")
 }
 
-fn asked(command: Command, brief: Brief) -> Asked {
-    Asked { brief: Some(brief), ..unjudged(command).at(Level::Linearizable) }
+fn asked(command: Command, ttl_check: TtlCheck) -> ClientRequest {
+    ClientRequest { ttl_check: Some(ttl_check), ..unchecked(command).at(Level::Linearizable) }
 }
 
 impl Chooser {
     /// Operations on keys whose expiry is not checked. Their TTLs change, and replicas must still
     /// agree on them.
-    pub(super) fn on_expiring(&mut self, key: String, reads: bool) -> Asked {
+    pub(super) fn on_expiring(&mut self, key: String, reads: bool) -> ClientRequest {
         let (slot, name) = (slot_of(key.as_bytes()), Bytes::from(key.clone()));
         let span_ms = self.random.between(1, 3_000);
         let command = if reads {
@@ -143,7 +143,7 @@ impl Chooser {
             };
             Command::Write { slot, write }
         };
-        unjudged(command)
+        unchecked(command)
     }
 }
 
@@ -152,12 +152,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_that_is_gone_early_or_there_late_is_noticed_and_others_are_not() {
-        let mut lives = Lives::new(Random::new(1));
-        lives.keys.push(Life { span_ns: 10 * SECOND, written_ns: (0, None) });
+    fn only_early_or_late_expiry_is_reported() {
+        let mut lives = TtlKeys::new(Random::new(1));
+        lives.keys.push(TtlKey { span_ns: 10 * SECOND, written_ns: (0, None) });
         let mut answer = |at_s: u64, is_write, reply: Reply| {
-            let brief = Brief { key: 0, asked_ns: at_s * SECOND };
-            lives.answered(brief, is_write, &reply, at_s * SECOND + MILLISECOND)
+            let ttl_check = TtlCheck { key: 0, asked_ns: at_s * SECOND };
+            lives.answered(ttl_check, is_write, &reply, at_s * SECOND + MILLISECOND)
         };
         assert_eq!(answer(1, false, Reply::Nil), Ok(()), "the write is not acknowledged yet");
         assert_eq!(answer(1, true, Reply::OK), Ok(()));
