@@ -55,7 +55,7 @@ use crate::search::SearchLimits;
 use crate::weak_reads;
 use crate::verdict::{LevelReport, Rule, Violation};
 
-/// Whether a history has operations for this judge.
+/// Whether a history has operations for this checker.
 pub(crate) fn applies_to(lines: Lines<'_>) -> bool {
     lines.records.iter().any(|(_, record)| {
         let level = record.valid_level();
@@ -64,10 +64,10 @@ pub(crate) fn applies_to(lines: Lines<'_>) -> bool {
     })
 }
 
-/// Judges valid records.
+/// Checks valid records.
 ///
 /// # Errors
-/// An answer of this level lacks its `version`.
+/// A reply of this level lacks its `version`.
 pub(crate) fn check(lines: Lines<'_>, limits: SearchLimits) -> Result<LevelReport, HistoryError> {
     let mut checker = Checker::new(lines)?;
     for (now_ns, what, index) in moments(
@@ -114,9 +114,9 @@ struct Checker<'a> {
     sessions: Sessions<'a>,
     /// The past of each operation when it was sent. `None` before that, and without a session.
     pasts: Vec<Option<Past>>,
-    /// By dot, the place of its write.
+    /// By dot, the index of its write.
     writers: BTreeMap<&'a Dot, usize>,
-    /// By key and version, the place of the committed write.
+    /// By key and version, the index of the committed write.
     versions: BTreeMap<&'a str, BTreeMap<u64, usize>>,
     /// By key, the strong deletions that found nothing, sorted by the version that they reported.
     /// Each entry has that version and the latest timestamp at which it or an earlier entry may be
@@ -135,17 +135,17 @@ struct Checker<'a> {
     without_fate: usize,
 }
 
-/// An answer about a key.
+/// A reply about a key.
 struct Reply<'a> {
     /// The version of the committed value, or of the one beneath a tentative one.
     version: u64,
-    /// The dots of the tentative writes that the answer shows, and of those that it depends on.
+    /// The dots of the tentative writes that the reply shows, and of those that it depends on.
     dots: &'a [Dot],
     /// Whether it shows a tentative write.
     tentative: bool,
     /// Whether that is an assignment, which hides the value beneath.
     assignment: bool,
-    /// The place of that assignment, if it is known.
+    /// The index of that assignment, if it is known.
     source: Option<usize>,
 }
 
@@ -220,7 +220,7 @@ impl<'a> Checker<'a> {
         &self.lines.records[index].1
     }
 
-    /// The answer of an operation about its key. `None` for a blind write.
+    /// The reply of an operation about its key. `None` for a blind write.
     fn reply(&self, index: usize) -> Result<Option<Reply<'a>>, HistoryError> {
         let (line, record) = &self.lines.records[index];
         let reads = !record.may_write();
@@ -309,8 +309,7 @@ impl<'a> Checker<'a> {
         }
     }
 
-    /// Whether an answer shows a tentative write that is not beneath, or an assignment that beats
-    /// it.
+    /// Whether a reply shows a tentative write that is not beneath, or an assignment that beats it.
     fn is_shown(&self, reply: &Reply<'a>, origin: &str, awaited: &Awaited, now_ns: Option<u64>) -> bool {
         let beats = |dot: &Dot| match self.fates.of(dot) {
             Some(fate) if fate.ending == Ending::Committed => fate.decided_version >= Some(awaited.version),
@@ -321,7 +320,7 @@ impl<'a> Checker<'a> {
         if let Some(source) = reply.source {
             return self.record(source).dots.first().is_some_and(beats);
         }
-        // If a replica had applied the write by then, the answer may leave its dot out.
+        // If a replica had applied the write by then, the reply may leave its dot out.
         let is_left_out = awaited.known_ns.is_some_and(|known_ns| now_ns >= Some(known_ns));
         let is_named = reply.dots.iter().any(|dot| dot.origin == origin && dot.number >= awaited.number);
         is_named || (reply.tentative && is_left_out) || (reply.assignment && reply.dots.iter().any(beats))
@@ -330,7 +329,7 @@ impl<'a> Checker<'a> {
     /// Checks that the write commits after every write that its past requires.
     fn check_write(&mut self, index: usize, requirement: &Requirement<'a>, version: u64) {
         let Some((newest, by)) = requirement.newest() else { return };
-        // The version that a strong write's own answer showed is that of the write itself.
+        // The version that a strong write's own reply showed is that of the write itself.
         if newest < version || by == index {
             return;
         }
@@ -363,7 +362,7 @@ impl<'a> Checker<'a> {
         self.report_violation(Rule::LosesToUnseen, explanation, [by, index]);
     }
 
-    /// Adds the writes that an answer shows to a past, and to the demand of the operation on its
+    /// Adds the writes that a reply shows to a past, and to the requirement of the operation on its
     /// key.
     fn join_shown(&mut self, index: usize, past: &mut Past, reply: &Reply<'a>, own: &mut Requirement<'a>) {
         let key = &*self.record(index).key;

@@ -37,7 +37,7 @@ pub(crate) fn by_both(operations: &[Operation], limits: SearchLimits) -> (Verdic
     (by_version, by_search)
 }
 
-/// The judgements about one key.
+/// The verdicts about one key.
 #[derive(Clone, Debug)]
 pub struct KeyReport {
     /// The key.
@@ -75,12 +75,12 @@ impl KeyReport {
         report
     }
 
-    /// The class of both judgements together.
+    /// The class of both verdicts together.
     pub fn class(&self) -> Class {
         class_of_both(&self.by_version, &self.by_search)
     }
 
-    /// The violation, from the judge that explains it best.
+    /// The violation, from the checker that explains it best.
     pub fn violation(&self) -> Option<&Violation> {
         self.by_version.violation().or(self.by_search.violation())
     }
@@ -91,7 +91,7 @@ impl KeyReport {
 pub struct Report {
     /// How many records were read.
     pub records: usize,
-    /// How many were answered.
+    /// How many completed.
     pub ok: usize,
     /// How many certainly failed.
     pub failed: usize,
@@ -113,7 +113,7 @@ pub fn check_file(text: &str, scope: impl Into<Scope>) -> Result<Report, History
     check_history(&parse_history(text)?, scope, SearchLimits::default())
 }
 
-/// Judges records without fates. Each comes with its line number, or its place in the list.
+/// Checks records without fates. Each comes with its line number, or its place in the list.
 ///
 /// # Errors
 /// As [`check_file`].
@@ -125,7 +125,7 @@ pub fn check_records(
     check(Lines { records, fates: &[] }, scope.into(), limits)
 }
 
-/// Judges a history.
+/// Checks a history.
 ///
 /// # Errors
 /// As [`check_file`].
@@ -186,7 +186,7 @@ fn check(lines: Lines<'_>, scope: Scope, limits: SearchLimits) -> Result<Report,
 }
 
 impl Report {
-    /// The worst class of any key and level. A level without a judged operation does not count,
+    /// The worst class of any key and level. A level without a checked operation does not count,
     /// unless there is nothing else.
     pub fn class(&self) -> Class {
         let levels =
@@ -195,7 +195,7 @@ impl Report {
         self.keys.iter().map(KeyReport::class).chain(levels).max().unwrap_or(Class::Undecided)
     }
 
-    /// The verdict on a level other than `linearizable`, if it was judged.
+    /// The verdict on a level other than `linearizable`, if it was checked.
     pub fn level(&self, level: Level) -> Option<&LevelReport> {
         self.levels.iter().find(|report| report.level == level)
     }

@@ -60,7 +60,7 @@ impl<'a> Fates<'a> {
     /// The outcome of a write that did not certainly fail.
     ///
     /// # Errors
-    /// A strong write was answered without its version.
+    /// A strong write completed without its version.
     pub(crate) fn commit_state(&self, line: usize, record: &Record) -> Result<CommitState, HistoryError> {
         if record.valid_level().is_weak() {
             let fate = record.dots.first().and_then(|dot| self.of(dot));

@@ -20,7 +20,7 @@ pub struct KeyVersion {
     pub version: u64,
 }
 
-/// The judge. It keeps the newest acknowledged version of each key.
+/// Tracks the newest acknowledged version of each key.
 #[derive(Clone, Debug, Default)]
 pub struct Durability {
     newest: BTreeMap<u64, u64>,

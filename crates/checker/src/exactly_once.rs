@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 
 use crate::verdict::{InvariantViolation, Rule};
 
-/// A replica applied one numbered operation, and it took effect.
+/// A replica applied one idempotent operation, and it took effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Application {
     /// The consensus group.
@@ -30,7 +30,7 @@ pub struct Application {
     pub log_index: u64,
 }
 
-/// The judge. It keeps where each numbered operation took effect, and how far each replica is.
+/// Tracks where each idempotent operation took effect, and each replica's applied index.
 #[derive(Clone, Debug, Default)]
 pub struct ExactlyOnce {
     /// By group, stream and number: the first report.
@@ -70,7 +70,7 @@ impl ExactlyOnce {
         ))
     }
 
-    /// How many numbered operations took effect. A run in which this stays 0 judged nothing.
+    /// How many idempotent operations took effect. A run in which this stays 0 checked nothing.
     pub fn operations(&self) -> usize {
         self.applied.len()
     }

@@ -22,7 +22,7 @@ use crate::fields::{Fields, pairs_to_json};
 pub struct Dot {
     /// The origin (node, core and incarnation) as the recorder spells it.
     pub origin: String,
-    /// The write's number. In an answer it also stands for the origin's earlier writes.
+    /// The write's number. In a reply it also stands for the origin's earlier writes.
     pub number: u64,
 }
 
@@ -81,12 +81,12 @@ pub struct Fate {
     /// floor, a closed origin).
     pub by: Option<u64>,
     /// How far the origin had applied the shard when it took the write. `None`: the `as_of` of the
-    /// answer counts.
+    /// reply counts.
     pub seen: Option<u64>,
     /// The write's own time. Of tentative assignments the newest by this time wins.
     pub time: Option<u64>,
-    /// When the first replica had applied it, in ns of the history's clock. From then on an answer
-    /// that shows the write may leave its dot out. `None`: no answer may.
+    /// When the first replica had applied it, in ns of the history's clock. From then on a reply
+    /// that shows the write may leave its dot out. `None`: no reply may.
     pub known_ns: Option<u64>,
     /// The replica that reported it.
     pub node: Option<String>,

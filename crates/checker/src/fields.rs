@@ -91,7 +91,7 @@ impl Fields {
         }
     }
 
-    /// Pairs of a name and a whole number, such as `[["n1",7]]`.
+    /// Pairs of a name and an integer, such as `[["n1",7]]`.
     pub(crate) fn pairs(&mut self, name: &str) -> Result<Vec<(String, u64)>, String> {
         let Some(value) = self.take(name) else { return Ok(Vec::new()) };
         let pair = |pair: &Value| -> Option<(String, u64)> {

@@ -34,7 +34,7 @@ pub(crate) struct Effort {
     pub(crate) complete: bool,
 }
 
-/// The steps ran out before there was an answer.
+/// The step budget ran out.
 #[derive(Debug)]
 pub(crate) struct OutOfEffort;
 
@@ -73,7 +73,7 @@ pub(crate) struct Chain {
     pub(crate) used: Used,
     /// The operation of this chain that began last. `None` for the empty chain.
     pub(crate) newest: Newest,
-    /// The place of the last operation; `None` for the empty chain.
+    /// The index of the last operation; `None` for the empty chain.
     pub(crate) last: Option<usize>,
 }
 
@@ -81,7 +81,7 @@ pub(crate) struct Chain {
 pub(crate) struct Window {
     /// The fewest operations: 1 if a new version must appear.
     pub(crate) shortest: u64,
-    /// The most operations: the number of free versions.
+    /// The maximum number of operations: the number of free versions.
     pub(crate) longest: u64,
     /// Every operation must have begun by then, because an operation ordered after the chain
     /// completed at that time.
@@ -119,7 +119,7 @@ struct Node {
 
 impl Hidden {
     /// Collects the operations of unknown outcome. `orphans` are the values that were read at
-    /// versions which no answered write made, with the first such version of each.
+    /// versions which no acknowledged write made, with the first such version of each.
     pub(crate) fn new(operations: &[Operation], orphans: &BTreeMap<Arc<str>, u64>) -> Hidden {
         let computed = |op: &&Operation| matches!(op.action, Action::Incr { .. } | Action::Append { .. });
         let never_computed = !operations.iter().any(|op| computed(&op));
@@ -255,7 +255,7 @@ impl Hidden {
         Ok(chains)
     }
 
-    /// All chains from `from` to states that fit, for answers that fit several states. A blind
+    /// All chains from `from` to states that fit, for replies that fit several states. A blind
     /// write can only be the first of a chain, because the operations that it overwrites need not
     /// have happened.
     pub(crate) fn chains_from(

@@ -23,7 +23,7 @@ use crate::level::Level;
 /// The operation that a client asked for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum OpName {
-    /// Read the value; `value` is the answer.
+    /// Read the value; `value` is the reply.
     Get,
     /// Write `value`, whatever the key holds.
     Set,
@@ -32,7 +32,7 @@ pub enum OpName {
     /// Write `value` if the key holds `expect` (null: if it is absent); `swapped` is whether it
     /// did.
     Cas,
-    /// Add the whole number `value`; `result` is the new number.
+    /// Add the integer `value`; `result` is the new number.
     Incr,
     /// Append `value`; `result` is the new length in bytes.
     Append,
@@ -63,7 +63,7 @@ pub enum Status {
     Ok,
     /// It certainly has no effect, at any time.
     Fail,
-    /// There was no answer. It may have taken effect once, at any time after it was sent, or never.
+    /// There was no reply. It may have taken effect once, at any time after it was sent, or never.
     Unknown,
 }
 
@@ -80,12 +80,12 @@ impl Status {
     }
 }
 
-/// Whether an answer shows committed state only.
+/// Whether a reply shows committed state only.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Commitment {
-    /// The answer shows committed state only.
+    /// The reply shows committed state only.
     Committed,
-    /// The answer is for a tentative write, or shows one.
+    /// The reply is for a tentative write, or shows one.
     Tentative,
 }
 
@@ -121,7 +121,7 @@ pub struct Record {
     pub result: Option<i64>,
     /// When the client sent it.
     pub invoke_ns: u64,
-    /// When the client had the answer. `None` if the outcome is unknown.
+    /// When the client had the reply. `None` if the outcome is unknown.
     pub return_ns: Option<u64>,
     /// How it ended.
     pub status: Status,
@@ -140,7 +140,7 @@ pub struct Record {
     /// Session tokens imported before this operation. Each covers all replies that the other
     /// session had received by that time (ns).
     pub joins: Vec<(String, u64)>,
-    /// Whether the answer shows committed state only. `None`: it does, except for a write at a weak
+    /// Whether the reply shows committed state only. `None`: it does, except for a write at a weak
     /// level.
     pub state: Option<Commitment>,
     /// For a tentative write, its own dot. For a tentative read, the dots returned with it.
@@ -214,7 +214,7 @@ fn object(line: &str) -> Result<Map<String, Value>, String> {
 }
 
 impl Record {
-    /// The record of an operation that was sent and has no answer yet. Its outcome is unknown until
+    /// The record of an operation that was sent and has no reply yet. Its outcome is unknown until
     /// the caller sets it.
     pub fn invoked(client: impl Into<String>, op: OpName, key: impl Into<String>, invoke_ns: u64) -> Record {
         Record {
@@ -365,8 +365,7 @@ impl Record {
         }
     }
 
-    /// The number that an incr adds. `None` for another operation, or if `value` is no whole
-    /// number.
+    /// The number that an incr adds. `None` for another operation, or if `value` is no integer.
     pub(crate) fn delta(&self) -> Option<i64> {
         if self.op != OpName::Incr {
             return None;

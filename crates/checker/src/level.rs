@@ -10,12 +10,12 @@ use std::str::FromStr;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Level {
     /// Each key behaves as if every operation took effect at one instant, after it was sent and
-    /// before it was answered.
+    /// before it completed.
     #[default]
     Linearizable,
     /// The whole cluster has one order that every session agrees with.
     Sequential,
-    /// No answer shows an effect without everything that it depends on.
+    /// No reply shows an effect without everything that it depends on.
     Causal,
     /// Replicas eventually converge.
     Eventual,
@@ -57,7 +57,7 @@ impl FromStr for Level {
     }
 }
 
-/// The levels that a history is judged at.
+/// The levels that a history is checked at.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Scope {
     /// Every level that occurs in the history.
@@ -68,7 +68,7 @@ pub enum Scope {
 }
 
 impl Scope {
-    /// Whether this level is to be judged.
+    /// Whether this level is to be checked.
     pub fn includes(self, level: Level) -> bool {
         self == Scope::All || self == Scope::Only(level)
     }

@@ -47,7 +47,7 @@ const KEPT_CANDIDATES: usize = 64;
 /// kind of unknown operation, so many kinds allow fewer explanations.
 const MAX_COUNTERS: usize = 32 * 1024;
 
-/// Judges the operations of one key that began absent.
+/// Checks the operations of one key that began absent.
 pub fn check(operations: &[Operation]) -> Verdict {
     let unversioned = operations.iter().find(|op| !op.is_unknown() && op.version.is_none());
     if let Some(op) = unversioned {
@@ -62,7 +62,7 @@ pub fn check(operations: &[Operation]) -> Verdict {
     }
 }
 
-/// The answered operations of one version.
+/// The completed operations of one version.
 struct Group {
     version: u64,
     writers: Vec<usize>,
@@ -81,7 +81,7 @@ struct Candidate {
     before_write: Newest,
     /// The operation that began last, of all so far.
     so_far: Newest,
-    /// The place of the last write, if there is one.
+    /// The index of the last write, if there is one.
     writer: Option<usize>,
 }
 
@@ -179,8 +179,8 @@ impl Walk<'_> {
         Ok(())
     }
 
-    /// Values that were read at versions which no answered write made, with the first such version
-    /// of each.
+    /// Values that were read at versions which no acknowledged write made, with the first such
+    /// version of each.
     fn orphans(&self) -> BTreeMap<Arc<str>, u64> {
         let mut orphans = BTreeMap::new();
         for group in self.groups.iter().filter(|group| group.writers.is_empty()) {
@@ -191,7 +191,7 @@ impl Walk<'_> {
         orphans
     }
 
-    /// The answer of a read of this version, if there was one.
+    /// The reply of a read of this version, if there was one.
     fn seen(&self, group: &Group) -> Option<&State> {
         group.observers.iter().find_map(|observer| match &self.operations[*observer].action {
             Action::Get { seen } => Some(seen),
@@ -256,8 +256,8 @@ impl Walk<'_> {
             let chains = hidden.chains_to(&candidate.state, &candidate.used, &None, &window(0, free), effort)?;
             chains.into_iter().for_each(|chain| push(chain, None));
         }
-        // No answered write made this version, and it has a value. So a hidden write made exactly
-        // this version.
+        // No acknowledged write made this version, and it has a value. So a hidden write made
+        // exactly this version.
         let chains = match self.seen(group) {
             Some(seen @ Some(_)) if fits(seen) => {
                 hidden.chains_to(&candidate.state, &candidate.used, seen, &window(1, free), effort)?
@@ -276,7 +276,7 @@ impl Walk<'_> {
         Ok(())
     }
 
-    /// The states that a write must have found, if its answer or a read of its version determines
+    /// The states that a write must have found, if its reply or a read of its version determines
     /// them.
     fn states_before(&self, action: &Action, group: &Group) -> Option<Vec<State>> {
         match action {
@@ -421,7 +421,7 @@ impl Walk<'_> {
         self.stop(Rule::Legality, explanation, indexes)
     }
 
-    /// An observer that cannot have given its answer in `state`.
+    /// An observer that cannot have given its reply in `state`.
     fn misfit(&self, group: &Group, state: &State) -> Option<usize> {
         group.observers.iter().copied().find(|&op| self.operations[op].action.check_reply(state).is_none())
     }

@@ -26,7 +26,7 @@ pub struct LogObservation {
     pub digest: u64,
 }
 
-/// The judge. It keeps the first report for each index of each log.
+/// Tracks the first report for each index of each log.
 #[derive(Clone, Debug, Default)]
 pub struct LogAgreement {
     /// By group and index.
@@ -58,7 +58,7 @@ impl LogAgreement {
         })
     }
 
-    /// How many indexes have an entry. A run in which this stays 0 judged nothing.
+    /// How many indexes have an entry. A run in which this stays 0 checked nothing.
     pub fn places(&self) -> usize {
         self.committed.len()
     }

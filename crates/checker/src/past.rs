@@ -20,7 +20,7 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-/// For each session, how many of its answered operations belong to the past.
+/// For each session, how many of its completed operations belong to the past.
 pub(crate) type Past = Rc<BTreeMap<usize, usize>>;
 
 /// Adds one past to another.
@@ -35,10 +35,10 @@ pub(crate) fn join(into: &mut Past, other: &Past) {
     }
 }
 
-/// The versions of a key that a past demands.
+/// The versions of a key that a past requires.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Requirement<'a> {
-    /// The newest committed version that was made or seen, and the place of the operation that did.
+    /// The newest committed version that was made or seen, and the index of the operation that did.
     pub(crate) committed: Option<(u64, usize)>,
     /// By origin, the last tentative write that was made or seen and has been committed.
     pub(crate) tentative: BTreeMap<&'a str, Awaited>,
@@ -50,7 +50,7 @@ pub(crate) struct Awaited {
     pub(crate) number: u64,
     /// The version at which it was committed.
     pub(crate) version: u64,
-    /// The place of the operation that made or saw it.
+    /// The index of the operation that made or saw it.
     pub(crate) by: usize,
     /// When the first replica had applied it.
     pub(crate) known_ns: Option<u64>,
@@ -73,22 +73,22 @@ impl<'a> Requirement<'a> {
         (known.version, known.by) = newest;
     }
 
-    /// The newest version that is demanded, and the place of the operation that demands it.
+    /// The newest version that is required, and the index of the operation that requires it.
     pub(crate) fn newest(&self) -> Option<(u64, usize)> {
         let tentative = self.tentative.values().map(|awaited| (awaited.version, awaited.by));
         tentative.chain(self.committed).max()
     }
 }
 
-/// One session, up to its newest answer.
+/// One session, up to its newest reply.
 #[derive(Debug, Default)]
 struct Session<'a> {
     completed: usize,
     /// The past of the session's next operation.
     past: Past,
-    /// `(ns, past)` after each answer.
+    /// `(ns, past)` after each reply.
     by_time: Vec<(u64, Past)>,
-    /// By key, the number of answers and the running demand after each.
+    /// By key, the number of replies and the running requirement after each.
     keys: BTreeMap<&'a str, Vec<(usize, Requirement<'a>)>>,
 }
 
@@ -150,7 +150,7 @@ impl<'a> Sessions<'a> {
         requirements.push((count, running));
     }
 
-    /// The versions of a key that a past demands.
+    /// The versions of a key that a past requires.
     pub(crate) fn requirement(&self, past: &Past, key: &str) -> Requirement<'a> {
         let mut all = Requirement::default();
         for (number, count) in past.iter() {

@@ -23,8 +23,8 @@ pub(crate) struct Step<'a> {
     pub(crate) time: Option<u64>,
 }
 
-/// The events of one instant, in this order: answers to earlier operations, sendings, answers that
-/// took no time.
+/// The events of one instant, in this order: replies to earlier operations, invocations, replies
+/// that took no time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Moment {
     Completed,
@@ -32,7 +32,7 @@ pub(crate) enum Moment {
     CompletedAtOnce,
 }
 
-/// All sendings and answers by time: `(ns, event, place of the step)`.
+/// All invocations and replies by time: `(ns, event, place of the step)`.
 pub(crate) fn moments(spans: impl Iterator<Item = (u64, Option<u64>)>) -> Vec<(u64, Moment, usize)> {
     let mut moments = Vec::new();
     for (index, (invoke_ns, return_ns)) in spans.enumerate() {
@@ -46,7 +46,7 @@ pub(crate) fn moments(spans: impl Iterator<Item = (u64, Option<u64>)>) -> Vec<(u
     moments
 }
 
-/// A timestamp, and the place of the step that set it.
+/// A timestamp, and the index of the step that set it.
 pub(crate) type Bound = Option<(u64, usize)>;
 
 /// For each step, the largest timestamp that its session had received before the step was sent.

@@ -17,12 +17,12 @@ use crate::history::{OpName, Record, Status};
 /// The state of a key: absent, or its text.
 pub type State = Option<Arc<str>>;
 
-/// An operation with its answer. If the outcome is unknown, the answers have no meaning.
+/// An operation with its reply. If the outcome is unknown, the replies have no meaning.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Action {
     /// Reads the key.
     Get {
-        /// The answer.
+        /// The reply.
         seen: State,
     },
     /// Writes, whatever the key holds.
@@ -32,7 +32,7 @@ pub enum Action {
     },
     /// Deletes the key.
     Del {
-        /// The answer: whether the key was there.
+        /// The reply: whether the key was there.
         found: bool,
     },
     /// Deletes the key at a weak level. It counts as a write even if the key is absent when the log
@@ -44,26 +44,26 @@ pub enum Action {
         expect: State,
         /// The new text.
         value: Arc<str>,
-        /// The answer: whether it wrote.
+        /// The reply: whether it wrote.
         swapped: bool,
     },
     /// Adds to the number that the key holds.
     Incr {
         /// The number to add.
         delta: i64,
-        /// The answer, if the client kept it: the new number.
+        /// The reply, if the client kept it: the new number.
         result: Option<i64>,
     },
     /// Appends to the text that the key holds.
     Append {
         /// The text to append.
         suffix: Arc<str>,
-        /// The answer, if the client kept it: the new length in bytes.
+        /// The reply, if the client kept it: the new length in bytes.
         result: Option<i64>,
     },
 }
 
-/// An operation that a judge has to place. It was answered, or its outcome is unknown and it may
+/// An operation that a checker has to place. It completed, or its outcome is unknown and it may
 /// have changed the key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Operation {
@@ -71,16 +71,16 @@ pub struct Operation {
     pub line: usize,
     /// The client.
     pub client: String,
-    /// The operation and its answer.
+    /// The operation and its reply.
     pub action: Action,
     /// When it was sent, in ns.
     pub invoke_ns: u64,
-    /// When it was answered, in ns. `None`: the outcome is unknown, so it may take effect at any
-    /// later time.
+    /// When it completed, in ns. `None`: the outcome is unknown, so it may take effect at any later
+    /// time.
     pub return_ns: Option<u64>,
-    /// The version in the answer. Of a tentative write the version at which it was committed.
+    /// The version in the reply. For a tentative write, the version at which it was committed.
     pub version: Option<u64>,
-    /// The time for which the answer is true, if the answer named one.
+    /// The `as_of` timestamp of the reply, if it had one.
     pub as_of: Option<u64>,
 }
 
@@ -112,7 +112,7 @@ impl Action {
         }
     }
 
-    /// The state after the operation if it could give its answer in `state`, else `None`.
+    /// The state after the operation if it could give its reply in `state`, else `None`.
     pub fn check_reply(&self, state: &State) -> Option<State> {
         if !self.writes() {
             let fits = match self {
@@ -131,7 +131,7 @@ impl Action {
         fits.then_some(after)
     }
 
-    /// Whether an answered operation changed the key, and so gave it a new version.
+    /// Whether a completed operation changed the key, and so gave it a new version.
     pub fn writes(&self) -> bool {
         match self {
             Action::Get { .. } | Action::Del { found: false } | Action::Cas { swapped: false, .. } => false,
@@ -146,8 +146,8 @@ impl Action {
 }
 
 impl Operation {
-    /// Makes an operation of a record. `None` for a failed operation and for a read without an
-    /// answer: these can neither prove nor change anything.
+    /// Makes an operation of a record. `None` for a failed operation and for a read without a
+    /// reply: these can neither prove nor change anything.
     pub fn from_record(line: usize, record: &Record) -> Option<Operation> {
         let unknown = record.status == Status::Unknown;
         if record.status == Status::Fail || (unknown && record.op == OpName::Get) {
@@ -175,11 +175,11 @@ impl Operation {
         })
     }
 
-    /// Makes an operation of a write at a weak level, for the judges of committed state. Its answer
-    /// was tentative and proves nothing there.
+    /// Makes an operation of a write at a weak level, for the checkers of committed state. Its
+    /// reply was tentative and proves nothing there.
     ///
-    /// It may be committed long after the answer: at `version`, or if that is `None`, at any
-    /// version or never.
+    /// It may be committed long after the reply: at `version`, or if that is `None`, at any version
+    /// or never.
     pub(crate) fn tentative(line: usize, record: &Record, version: Option<u64>) -> Option<Operation> {
         let as_unknown = Record { status: Status::Unknown, ..record.clone() };
         let mut operation = Operation::from_record(line, &as_unknown)?;
@@ -193,12 +193,12 @@ impl Operation {
         Some(operation)
     }
 
-    /// Whether the client had no answer.
+    /// Whether the client had no reply.
     pub fn is_unknown(&self) -> bool {
         self.return_ns.is_none()
     }
 
-    /// When it was answered, or the end of time if it never was.
+    /// When it completed, or the end of time if it never did.
     pub(crate) fn end_ns(&self) -> u64 {
         self.return_ns.unwrap_or(u64::MAX)
     }

@@ -22,7 +22,7 @@ pub struct ReplicaObservation {
     pub digest: u64,
 }
 
-/// The judge. It keeps the first report for each index of each group.
+/// Tracks the first report for each index of each group.
 #[derive(Clone, Debug, Default)]
 pub struct ReplicaEquality {
     /// By group and applied index: the digest, and the replica that reported it.
@@ -53,7 +53,7 @@ impl ReplicaEquality {
         })
     }
 
-    /// How often two replicas were compared and equal. A run in which this stays 0 judged nothing.
+    /// How often two replicas were compared and equal. A run in which this stays 0 checked nothing.
     pub fn comparisons(&self) -> u64 {
         self.comparisons
     }

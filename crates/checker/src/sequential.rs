@@ -45,7 +45,7 @@ use crate::search::SearchLimits;
 use crate::timeline::{Position, Timeline};
 use crate::verdict::{Class, LevelReport, Rule, Violation};
 
-/// Whether a history has operations for this judge.
+/// Whether a history has operations for this checker.
 pub(crate) fn applies_to(lines: Lines<'_>) -> bool {
     lines
         .records
@@ -53,17 +53,17 @@ pub(crate) fn applies_to(lines: Lines<'_>) -> bool {
         .any(|(_, record)| record.valid_level() == Level::Sequential && record.status != Status::Fail)
 }
 
-/// An operation with its place in the one order, and its record.
+/// An operation with its place in the total order, and its record.
 struct Placed<'a> {
     record: &'a Record,
     operation: Operation,
     place: Position,
 }
 
-/// Judges valid records.
+/// Checks valid records.
 ///
 /// # Errors
-/// A sequential read lacks `as_of` or `version`, or an answered strong write its `version`.
+/// A sequential read lacks `as_of` or `version`, or an acknowledged strong write its `version`.
 pub(crate) fn check(lines: Lines<'_>, limits: SearchLimits) -> Result<LevelReport, HistoryError> {
     let fates = Fates::new(lines);
     let mut report = LevelReport::new(Level::Sequential);
@@ -192,7 +192,7 @@ fn out_of_order(now: &Placed<'_>, before: &Placed<'_>) -> Violation {
     }
 }
 
-/// Describes what was judged, in a sentence.
+/// Describes what was checked, in a sentence.
 fn describe(placed: &[Option<Placed<'_>>], report: &mut LevelReport) {
     let mut sessions = std::collections::BTreeSet::new();
     let (mut writes, mut open, mut reads, mut free) = (0, 0, 0, 0);
@@ -238,7 +238,7 @@ fn check_keys<'a>(placed: impl Iterator<Item = Placed<'a>>, limits: SearchLimits
     }
 }
 
-/// Finds an answer that shows a version whose write was sent only later.
+/// Finds a reply that shows a version whose write was sent only later.
 pub(crate) fn seen_before_begun(key: &[(Operation, Position)]) -> Option<Violation> {
     let mut writers: BTreeMap<u64, &Operation> = BTreeMap::new();
     for (operation, place) in key {
@@ -253,7 +253,7 @@ pub(crate) fn seen_before_begun(key: &[(Operation, Position)]) -> Option<Violati
         .collect();
     key.iter().find_map(|(reader, place)| {
         let (Position::TrueFor { version, .. } | Position::Shows(version)) = place else { return None };
-        // The answer about an absent key may have the version of another key's deletion.
+        // The reply about an absent key may have the version of another key's deletion.
         if matches!(reader.action, Action::Get { seen: None } | Action::Del { .. }) {
             return None;
         }
@@ -290,7 +290,7 @@ fn can_leave(writer: &Operation, reader: &Operation) -> bool {
 }
 
 impl LevelReport {
-    /// Adds the judgement about one key.
+    /// Adds the verdict about one key.
     pub(crate) fn add(
         &mut self,
         key: &str,

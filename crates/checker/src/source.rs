@@ -13,10 +13,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::committed::{Fates, Lines};
 use crate::history::{OpName, Record, Status};
 
-/// The write behind a tentative answer.
+/// The write behind a tentative reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Source {
-    /// The tentative write at this place of the history. It has a dot.
+    /// The tentative write at this index of the history. It has a dot.
     Write(usize),
     /// No tentative write of the history made it.
     NoWrite,
@@ -63,7 +63,7 @@ impl<'a> Sources<'a> {
         makers
     }
 
-    /// The write that this tentative answer to a get shows.
+    /// The write that this tentative reply to a get shows.
     pub(crate) fn of(&self, reply: &Record, fates: &Fates<'_>) -> Source {
         if self.computed.contains(&*reply.key) {
             return Source::Ambiguous;

@@ -34,7 +34,7 @@ use crate::search::SearchLimits;
 use crate::weak_reads;
 use crate::verdict::{LevelReport, Rule, Violation};
 
-/// Whether a history has operations for this judge.
+/// Whether a history has operations for this checker.
 pub(crate) fn applies_to(lines: Lines<'_>) -> bool {
     let weak = |record: &Record| {
         record.valid_level() == Level::Eventual || (record.valid_level().is_weak() && record.may_write())
@@ -42,10 +42,10 @@ pub(crate) fn applies_to(lines: Lines<'_>) -> bool {
     lines.records.iter().any(|(_, record)| record.status != Status::Fail && (weak(record) || record.settled))
 }
 
-/// Judges valid records and fates.
+/// Checks valid records and fates.
 ///
 /// # Errors
-/// An acknowledged tentative write lacks its dot, or an answer its `version`.
+/// An acknowledged tentative write lacks its dot, or a reply its `version`.
 pub(crate) fn check(lines: Lines<'_>, limits: SearchLimits) -> Result<LevelReport, HistoryError> {
     let mut checker = Checker { lines, fates: Fates::new(lines), report: LevelReport::new(Level::Eventual) };
     let acknowledged = checker.exactly_once()?;
@@ -257,7 +257,7 @@ impl<'a> Checker<'a> {
             let winner =
                 keys.get(&*record.key).and_then(|writes| writes.iter().find(|write| write.version == by));
             let Some(winner) = winner else { continue };
-            // The answer does not prove what the write had not seen. So only `seen` of the fate
+            // The reply does not prove what the write had not seen. So only `seen` of the fate
             // counts here.
             if let (true, Some(seen)) = (winner.is_strong(), fate.seen)
                 && by <= seen
@@ -283,7 +283,7 @@ impl<'a> Checker<'a> {
         }
     }
 
-    /// Checks the answers from after everything came to rest. Returns how many there are.
+    /// Checks the replies from after quiescence. Returns how many there are.
     fn convergence(&mut self) -> Result<usize, HistoryError> {
         let mut newest: BTreeMap<&str, (u64, usize)> = BTreeMap::new();
         for (line, record) in self.lines.records {

@@ -33,18 +33,18 @@ pub(crate) enum Position {
     Committed(u64),
     /// A write that may have taken effect once, behind this time, or never.
     OpenBehind(u64),
-    /// An answer that is true at its version, and perhaps not later.
+    /// A reply that is valid at its version, and perhaps not later.
     Shows(u64),
-    /// An answer that is true from its version up to this time.
+    /// A reply that is valid from its version up to this time.
     TrueFor { version: u64, as_of: u64 },
 }
 
-/// The judgement of both judges about one key.
+/// The verdict of both checkers about one key.
 #[derive(Clone, Debug)]
 pub(crate) struct KeyVerdict {
     pub(crate) class: Class,
     pub(crate) violation: Option<Violation>,
-    /// Why neither judge could decide.
+    /// Why neither checker could decide.
     pub(crate) undecided: Option<String>,
 }
 
@@ -74,7 +74,7 @@ impl Timeline {
         self.write_tick(time) + 1
     }
 
-    /// Judges one key that began absent.
+    /// Checks one key that began absent.
     pub(crate) fn check(&self, key: &[(Operation, Position)], limits: SearchLimits) -> KeyVerdict {
         let made: BTreeSet<u64> = key
             .iter()

@@ -20,7 +20,7 @@ pub enum Rule {
     VersionsAreUnique,
     /// The order of versions contradicts real time.
     RealTime,
-    /// An answer does not fit the value that the key had at its version.
+    /// A reply does not fit the value that the key had at its version.
     Legality,
     /// There is no legal order at all. The search found that, so no single operation is to blame.
     NoLegalOrder,
@@ -28,17 +28,17 @@ pub enum Rule {
     LogAgreement,
     /// Two replicas of a group differ after they have applied the same entries.
     ReplicaEquality,
-    /// A numbered operation was applied twice, or an entry was applied twice to one state.
+    /// An idempotent operation was applied twice, or an entry was applied twice to one state.
     ExactlyOnce,
     /// A write that was acknowledged is gone.
     Durability,
-    /// The order by timestamps contradicts an answer.
+    /// The order by timestamps contradicts a reply.
     OneOrder,
     /// The order by timestamps contradicts the order of a session.
     SessionOrder,
     /// A reply's version is newer than its `as_of`.
     Certificate,
-    /// An answer shows a write that began only after it.
+    /// A reply shows a write that began only after it.
     SeenBeforeBegun,
     /// A session does not see its own write.
     ReadYourWrites,
@@ -50,7 +50,7 @@ pub enum Rule {
     WritesFollowReads,
     /// An effect is seen or committed without one that it depends on through another session.
     CausalOrder,
-    /// A write lost to one that it had seen, or to one that stands behind it in the log.
+    /// A write lost to one that it had seen, or to one that is ordered after it in the log.
     LosesToUnseen,
     /// A replica shows a write as tentative although it has applied the log entry that resolved it.
     ResolvedShownAsTentative,
@@ -58,7 +58,7 @@ pub enum Rule {
     StrongWins,
     /// A tentative assignment takes effect over a newer one.
     NewestWins,
-    /// Nodes disagree after everything has come to rest.
+    /// Nodes disagree after quiescence.
     Convergence,
 }
 
@@ -91,14 +91,14 @@ impl fmt::Display for Rule {
     }
 }
 
-/// A violation: no correct store could have given these answers.
+/// A violation: no correct store could have given these replies.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
     /// The broken rule.
     pub rule: Rule,
-    /// One or two sentences for people.
+    /// One or two sentences for display.
     pub explanation: String,
-    /// The operations that show it, as few as the judge could find, in the order of the history.
+    /// The operations that show it, as few as the checker could find, in the order of the history.
     pub operations: Vec<Operation>,
 }
 
@@ -112,14 +112,14 @@ impl fmt::Display for Violation {
     }
 }
 
-/// The judgement of one judge about one key.
+/// The verdict of one checker about one key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
     /// A legal order exists.
     Legal,
     /// No legal order exists.
     Violation(Box<Violation>),
-    /// The judge could not decide. The text has the reason.
+    /// The checker could not decide. The text has the reason.
     Undecided(String),
 }
 
@@ -129,7 +129,7 @@ impl Verdict {
         *self == Verdict::Legal
     }
 
-    /// The violation, if that is the judgement.
+    /// The violation, if that is the verdict.
     pub fn violation(&self) -> Option<&Violation> {
         match self {
             Verdict::Violation(violation) => Some(violation),
@@ -159,11 +159,11 @@ impl std::error::Error for InvariantViolation {}
 /// counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Class {
-    /// Every key was judged, and every key is legal.
+    /// Every key was checked, and every key is legal.
     Legal,
-    /// No violation was found, but some key could not be judged.
+    /// No violation was found, but some key could not be checked.
     Undecided,
-    /// The judges contradict each other. That is a bug in this crate and proves nothing about the
+    /// The checkers contradict each other. That is a bug in this crate and proves nothing about the
     /// store.
     CheckersDisagree,
     /// At least one rule is broken.
@@ -182,7 +182,7 @@ impl Class {
     }
 }
 
-/// The class of two judgements about one key. If they contradict each other, that is a bug in this
+/// The class of two verdicts about one key. If they contradict each other, that is a bug in this
 /// crate.
 pub(crate) fn class_of_both(one: &Verdict, other: &Verdict) -> Class {
     match (one, other) {
@@ -200,7 +200,7 @@ pub(crate) fn class_of_both(one: &Verdict, other: &Verdict) -> Class {
 pub struct LevelReport {
     /// The level.
     pub level: Level,
-    /// How many operations the judge has judged.
+    /// How many operations the checker has checked.
     pub operations: usize,
     /// The operations and the method, in a sentence.
     pub summary: String,
@@ -208,7 +208,7 @@ pub struct LevelReport {
     pub class: Class,
     /// The violations, the clearest first.
     pub violations: Vec<Violation>,
-    /// Remarks for the reader of the verdict: what was not judged, and why.
+    /// Remarks for the reader of the verdict: what was not checked, and why.
     pub notes: Vec<String>,
 }
 

@@ -29,10 +29,10 @@ use crate::sequential::seen_before_begun;
 use crate::timeline::{Position, Timeline};
 use crate::verdict::{Class, LevelReport, Rule, Violation};
 
-/// Judges the answers of one weak level.
+/// Checks the replies of one weak level.
 ///
 /// # Errors
-/// A committed answer lacks its `version`, or an answered strong write does.
+/// A committed reply lacks its `version`, or an acknowledged strong write does.
 pub(crate) fn check(
     lines: Lines<'_>,
     level: Level,
@@ -44,7 +44,7 @@ pub(crate) fn check(
     Ok(())
 }
 
-/// Whether the record is an answer of this level that shows committed state only.
+/// Whether the record is a reply of this level that shows committed state only.
 fn is_committed_read(record: &Record, level: Level) -> bool {
     record.status == Status::Ok
         && record.op == OpName::Get
@@ -156,8 +156,8 @@ fn tentative(lines: Lines<'_>, level: Level, report: &mut LevelReport) {
     }
 }
 
-/// The mistake in an answer that shows this assignment, if there is one. `newer` finds a strong
-/// write above the first time and not above the second.
+/// The mistake in a reply that shows this assignment, if there is one. `newer` finds a strong write
+/// above the first time and not above the second.
 fn wrongly_shown(
     (line, reply): &(usize, Record),
     (written_at, write): &(usize, Record),

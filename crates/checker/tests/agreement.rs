@@ -36,7 +36,7 @@ struct Tally {
     wrong_by_values: u32,
 }
 
-/// Gives one history to both judges. Panics if they contradict each other.
+/// Gives one history to both checkers. Panics if they contradict each other.
 fn check_both(seed: u64, records: &[(usize, Record)], tally: &mut Tally) -> bool {
     let operations = operations(records);
     let by_version = check_by_version(&operations);
@@ -58,7 +58,7 @@ fn check_both(seed: u64, records: &[(usize, Record)], tally: &mut Tally) -> bool
     by_version.is_legal()
 }
 
-/// Enough to find any planted change of a judge's rules. The soak goes on from there.
+/// Enough to find any planted change of a checker's rules. The soak continues from there.
 const CI_SEEDS: std::ops::Range<u64> = 0..4_000;
 const SOAK_SEEDS: std::ops::Range<u64> = 4_000..400_000;
 

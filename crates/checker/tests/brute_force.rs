@@ -1,8 +1,9 @@
-//! Compares the judges' verdicts with searches that use only the words of the contract (`brute`),
-//! on thousands of small histories, right and wrong. A difference is a bug on one of the two sides.
+//! Compares the checkers' verdicts with searches that follow the documented guarantees literally
+//! (`brute`), on thousands of small histories, right and wrong. A difference is a bug on one of the
+//! two sides.
 //!
-//! `cargo test` compares 20,000 histories a level. `a_larger_comparison` takes a million a level:
-//! `cargo test --workspace --test histories brute_force -- --ignored`.
+//! `cargo test` compares 20,000 histories per level. `a_larger_comparison` takes a million per
+//! level: `cargo test --workspace --test histories brute_force -- --ignored`.
 
 use crate::brute::generator::{GeneratorOptions, draw, corrupt, untie};
 use crate::brute::{causal, linearizable, sequential};
@@ -20,7 +21,7 @@ struct Tally {
     not_checked: u64,
 }
 
-/// Compares the judge's verdict with that of the search. Panics if they differ.
+/// Compares the checker's verdict with that of the search. Panics if they differ.
 fn compare(seed: u64, level: Level, history: &History, holds: impl Fn() -> bool, tally: &mut Tally) {
     for (_, record) in &history.records {
         if record.validate().is_err() {
@@ -119,7 +120,7 @@ fn of_causal(seeds: std::ops::Range<u64>) -> Tally {
     of_generator(seeds, Level::Causal, false, LEVELS, causal::holds)
 }
 
-/// Checks that most histories were judged, and that many were right and many wrong.
+/// Checks that most histories were checked, and that many were right and many wrong.
 #[track_caller]
 #[allow(clippy::print_stdout)] // the figures of docs/internals/testing.md
 fn assert_mixed(tally: &Tally, asked: u64) {

@@ -1,4 +1,4 @@
-//! Hand-made histories for the judge of `causal`, one rule each, in the language of `lines`.
+//! Fixed histories for the `causal` checker, one rule each, in the language of `lines`.
 
 use crate::lines::{assert_violates, history, check_level, assert_holds};
 use checker::Level::Causal;
@@ -217,12 +217,12 @@ fn a_strong_deletion_that_found_nothing_wipes_the_causes_of_the_one_before() {
                 decided n1.1 @20";
     assert_holds(Causal, text);
     assert_holds(Causal, &text.replace("@12 ^14", "@12"));
-    // The deletion's own session had the answer that nothing was there.
+    // The deletion's own session had the reply that nothing was there.
     assert_violates(Causal, Rule::CausalOrder, &[1, 5], "line 1", &text.replace("b lin get x", "c lin get x"));
     let assert_still_violates =
         |text: &str| assert_violates(Causal, Rule::CausalOrder, &[1, 5], "in its causal past through line 1", text);
-    // The deletion stood before the first one, or behind what was shown; or it was a read, or found
-    // something and was refused.
+    // The deletion was ordered before the first one, or after what was shown; or it was a read, or
+    // found something and was rejected.
     assert_still_violates(&text.replace("@12 ^14", "@10 ^11"));
     assert_still_violates(&text.replace("@12 ^14", "@17 ^17"));
     assert_still_violates(&text.replace("lin del! k 4..5 @12 ^14", "lin get k - 4..5 @12 ^14"));

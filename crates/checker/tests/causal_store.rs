@@ -202,7 +202,7 @@ impl Store {
         }
     }
 
-    /// Reads a key at a node and completes the record. Returns what the answer depends on.
+    /// Reads a key at a node and completes the record. Returns what the reply depends on.
     fn read(&mut self, node: usize, record: &mut Record, level: Level) -> (u64, BTreeSet<usize>) {
         let shard = record.key.len() % self.logs.len();
         let (safe, state) = &self.logs[shard][self.applied[node][shard]];
@@ -391,7 +391,7 @@ fn a_correct_store_always_passes() {
     }
 }
 
-/// The history as clients could record it. It has no fates. A tentative answer does not always name
+/// The history as clients could record it. It has no fates. A tentative reply does not always name
 /// the write that it shows, because a node leaves out the dots of writes that it has seen resolved.
 fn as_clients_see_it(random: &mut Random, mut history: History) -> History {
     history.fates.clear();
@@ -459,7 +459,7 @@ fn a_corrupted_reply_is_found() {
         let fates = history.fates.len();
         match random.below(4) {
             0 => history.records[*at].1.value = Some("never written".to_owned()),
-            // The answer shows the beginning, although its session had read the key at a version.
+            // The reply shows the beginning, although its session had read the key at a version.
             1 => {
                 let record = history.records[*at].1.clone();
                 let mut again =

@@ -125,8 +125,8 @@ fn a_search_that_hits_its_limit_reports_that() {
     assert!(example.to_string().contains("a smaller counterexample may exist"), "{example}");
 }
 
-/// Histories from stores with one spoilt answer. The part that stays is broken in the same way, and
-/// without any one of its operations it is not.
+/// Histories from stores with one corrupted reply. The part that stays is broken in the same way,
+/// and without any one of its operations it is not.
 #[test]
 fn no_operation_of_a_counterexample_can_be_left_out() {
     let mut random = Random(7);

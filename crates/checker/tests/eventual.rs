@@ -1,5 +1,5 @@
-//! Hand-made histories for the judge of `eventual`, one rule each: fates, arbitration and
-//! convergence. They are in the language of `lines`.
+//! Fixed histories for the `eventual` checker, one rule each: fates, arbitration and convergence.
+//! They are in the language of `lines`.
 
 use crate::lines::{assert_violates, history, check_level, assert_holds};
 use checker::Level::Eventual;
@@ -53,7 +53,7 @@ fn strong_wins_over_an_assignment_that_had_not_seen_it() {
     assert_holds(Eventual, text);
     let unseen = text.replace("seen=6", "seen=5");
     assert_violates(Eventual, Rule::StrongWins, &[1, 2], "over the strong write of line 2, version 6", &unseen);
-    // Without `seen` the `as_of` of the answer counts.
+    // Without `seen` the `as_of` of the reply counts.
     assert_violates(Eventual, Rule::StrongWins, &[1, 2], "up to 5", &text.replace(" seen=6", ""));
     assert_holds(Eventual, &text.replace(" seen=6", "").replace("^5", "^6"));
     // An effect is no assignment, and a superseded write did not win.

@@ -1,7 +1,7 @@
-//! Long histories with many operations of unknown outcome. The judges must decide them, and need
-//! seconds.
+//! Long histories with many operations of unknown outcome. The checkers must reach a verdict within
+//! their limits.
 //!
-//! No time is measured. A judge returns *undecided* beyond its bounds, and then the test fails.
+//! No time is measured. A checker returns *undecided* beyond its bounds, and then the test fails.
 
 use crate::register::{EVERYTHING, Random, Shape, TEXTS, history};
 use checker::{Class, Level, OpName, Record, SearchLimits, check_records};

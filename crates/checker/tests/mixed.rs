@@ -1,4 +1,4 @@
-//! Linearizability in histories that mix levels. The judges look at the operations at that level
+//! Linearizability in histories that mix levels. The checkers look at the operations at that level
 //! and at all committed strong writes. Tentative writes are operations that may take effect at any
 //! time. The histories are in the language of `lines`.
 
@@ -79,7 +79,7 @@ fn a_session_that_mixes_levels_is_checked_at_each_of_them() {
     let levels: Vec<Level> = report.levels.iter().map(|level| level.level).collect();
     assert_eq!(levels, [Level::Sequential, Level::Causal, Level::Eventual]);
 
-    // One wrong answer at one level does not change the verdicts on the others.
+    // One wrong reply at one level does not change the verdicts on the others.
     let wrong = text.replace("x 1 2..3 @10 ^10", "x - 2..3 @0 ^9");
     let report = check_history(&history(&wrong), Scope::All, SearchLimits::default()).unwrap();
     assert_eq!(report.class(), Class::Violation);

@@ -53,7 +53,7 @@ fn operations(text: &str) -> Vec<Operation> {
     lines.enumerate().filter_map(|(place, line)| Operation::from_record(place + 1, &record(line))).collect()
 }
 
-/// Both judges find a legal order.
+/// Both checkers find a legal order.
 #[track_caller]
 fn legal(text: &str) {
     let operations = operations(text);
@@ -61,8 +61,8 @@ fn legal(text: &str) {
     assert_eq!(check_by_search(&operations, SearchLimits::default()), Verdict::Legal);
 }
 
-/// Both judges object: judge A with this rule, these lines, and an explanation that contains this
-/// text.
+/// Both checkers find a violation: the version checker with this rule, these lines, and an
+/// explanation that contains this text.
 #[track_caller]
 fn wrong(rule: Rule, lines: &[usize], words: &str, text: &str) {
     let operations = operations(text);

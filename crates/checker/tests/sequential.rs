@@ -1,4 +1,4 @@
-//! Hand-made histories for the judge of `sequential`, one rule each, in the language of `lines`.
+//! Fixed histories for the `sequential` checker, one rule each, in the language of `lines`.
 
 use crate::lines::{assert_violates, history, check_level, assert_holds};
 use checker::Level::Sequential;

@@ -1,7 +1,7 @@
-//! The judge of `sequential` against a search by brute force that tries every total order. They
-//! must agree on thousands of small histories from a store that keeps the promise, spoilt or not.
-//! On larger ones the judge must accept the store's answers, and find each answer that was surely
-//! spoilt.
+//! Compares the `sequential` checker with a brute-force search that tries every total order. They
+//! must agree on thousands of small histories from a store that meets the guarantee, corrupted or
+//! not. On larger ones the checker must accept the store's replies, and find each reply that is
+//! certainly invalid.
 
 use crate::cluster::Cluster;
 use crate::lines::{check_level, text};
@@ -9,7 +9,8 @@ use crate::register::Random;
 use checker::{Class, History, Level, OpName, Record, Rule, SearchLimits, Status, check_history};
 use std::collections::BTreeMap;
 
-/// A place in the order: the timestamp, and whether it is a read, which stands behind the writes.
+/// A place in the order: the timestamp, and whether it is a read, which is ordered after the
+/// writes.
 type Position = (u64, bool);
 
 /// An operation that the search places.
@@ -30,7 +31,7 @@ fn writes(record: &Record) -> bool {
 }
 
 /// Whether there is a total order, sorted by timestamps, that every session agrees with and in
-/// which every answer is true.
+/// which every reply is true.
 fn brute_force(history: &History) -> bool {
     let mut fates = BTreeMap::new();
     for (_, fate) in &history.fates {
@@ -133,7 +134,7 @@ fn exists(
     false
 }
 
-/// The key after the operation, or `None` if its answer is wrong here.
+/// The key after the operation, or `None` if its reply is wrong here.
 fn step(items: &[&Item<'_>], item: &Item<'_>, (value, version): &Key) -> Option<Key> {
     let record = item.record;
     let (time, reads) = item.place.unwrap();
@@ -187,7 +188,7 @@ const CI_SEEDS: std::ops::Range<u64> = 0..6_000;
 const SOAK_SEEDS: std::ops::Range<u64> = 6_000..400_000;
 
 /// Spreads the timestamps. The search finds that nothing fits between two neighbouring ones. The
-/// judge counts only what fits between two versions of a key, so there it is more lenient. Real
+/// checker counts only what fits between two versions of a key, so there it is more lenient. Real
 /// clocks leave room.
 fn make_room(history: &mut History) {
     let spread = |time: &mut Option<u64>| *time = time.map(|time| 4 * time);
@@ -209,7 +210,7 @@ fn agree(seeds: std::ops::Range<u64>) {
             crate::cluster::corrupt(&mut random, &mut history);
         }
         make_room(&mut history);
-        // The judge refuses a history that has nothing for it.
+        // The checker rejects a history that has nothing for it.
         let Ok(report) = check_history(&history, Level::Sequential, SearchLimits::default()) else {
             continue;
         };
@@ -241,8 +242,8 @@ fn a_correct_store_always_passes() {
     }
 }
 
-/// Changes one answer so that no store can have given it. Returns the rules that may be reported,
-/// or `None` if no change fits.
+/// Changes one reply so that no store can have given it. Returns the rules that may be reported, or
+/// `None` if no change fits.
 fn surely_wrong(random: &mut Random, history: &mut History) -> Option<&'static [Rule]> {
     let versions_of = |history: &History, key: &str| -> Vec<u64> {
         let strong = history.records.iter().filter(|(_, record)| {

@@ -1,4 +1,4 @@
-//! Seeds that once exposed a bug in the node, the simulator or a judge.
+//! Seeds that once exposed a bug in the node, the simulator or a checker.
 //!
 //! Any change of timing gives a seed a different run, so these seeds may no longer reach their
 //! bugs. They run only in the soak. Each comment names the deterministic test that guards the bug;
@@ -46,7 +46,7 @@ fn healing_ends_an_outage_of_any_length() {
     passes(717);
 }
 
-/// The causal judge treated a strong deletion of an absent key as a read. It then required later
+/// The causal checker treated a strong deletion of an absent key as a read. It then required later
 /// readers to see the dependencies of an earlier deletion, which the strong one had cleared.
 ///
 /// Guarded by `a_strong_deletion_that_found_nothing_wipes_the_causes_of_the_one_before` in

@@ -34,12 +34,12 @@ use picture::Picture;
 /// The limits of the search for a counterexample.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ShrinkLimits {
-    /// The most judgements.
+    /// The maximum number of checks.
     pub checks: usize,
-    /// The most operations, summed over all judgements.
+    /// The maximum number of operations, summed over all checks.
     pub operations: usize,
-    /// The most violations of a level that are tried. The one with the smallest counterexample is
-    /// shown.
+    /// The maximum number of violations of a level that are tried. The one with the smallest
+    /// counterexample is shown.
     pub violations: usize,
 }
 
@@ -54,7 +54,7 @@ impl Default for ShrinkLimits {
 pub struct Counterexample {
     /// The broken level.
     pub level: Level,
-    /// The violation, as the judge explains it.
+    /// The violation, as the checker explains it.
     pub violation: Violation,
     /// The operations, with the lines that they had in the whole history, and their fates.
     pub history: History,

@@ -21,7 +21,7 @@ use crate::level::Level;
 use crate::register::{Action, Operation};
 use crate::verdict::Rule;
 
-/// The most operations that are drawn.
+/// The maximum number of operations that are drawn.
 const MAX_BARS: usize = 40;
 
 /// One operation.
@@ -34,7 +34,7 @@ pub(super) struct Bar {
     pub(super) row: usize,
     pub(super) from_ns: u64,
     pub(super) to_ns: Option<u64>,
-    /// The operation and its answer.
+    /// The operation and its reply.
     pub(super) label: String,
     /// All other facts about it.
     pub(super) detail: String,

@@ -93,7 +93,7 @@ impl Trial<'_> {
         self.checks == 0 || self.operations == 0
     }
 
-    /// The first of a few likely parts, from small to large, in which the judge finds the same
+    /// The first of a few likely parts, from small to large, in which the checker finds the same
     /// violation.
     fn start(&mut self, support: &Support, culprits: &BTreeSet<usize>) -> Option<Vec<usize>> {
         let records = &self.whole.records;

@@ -20,7 +20,7 @@ use crate::history::{History, OpName, Record, Status};
 pub(super) struct Support(Vec<Vec<usize>>);
 
 impl Support {
-    /// Finds the support of each record. `by_search`: the judge takes no order from versions.
+    /// Finds the support of each record. `by_search`: the checker takes no order from versions.
     pub(super) fn new(history: &History, by_search: bool) -> Support {
         let fates = Fates::new(Lines::from(history));
         let mut by_version: BTreeMap<(&str, u64), usize> = BTreeMap::new();

@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 use crate::register::{Action, Operation, State};
 
-/// The states that the next answers could use.
+/// The states that the next replies could use.
 #[derive(Debug, Default)]
 pub(super) struct Wanted {
     /// Any value, if it is another one.
@@ -25,7 +25,7 @@ pub(super) struct Wanted {
 }
 
 impl Wanted {
-    /// Adds the states that an answered operation could use.
+    /// Adds the states that a completed operation could use.
     pub(super) fn by(&mut self, action: &Action) {
         let mut state = |state: &State| match state {
             Some(value) => drop(self.values.insert(value.clone())),
@@ -52,7 +52,7 @@ struct Kind {
     /// When its members began, oldest first.
     begun_ns: Vec<u64>,
     used: usize,
-    /// Whether an answer depends on exactly the value that it leaves.
+    /// Whether a reply depends on exactly the value that it leaves.
     is_asked_for: bool,
 }
 
@@ -159,7 +159,7 @@ impl Guesses {
         kind.begun_ns.get(kind.used).filter(|begun_ns| **begun_ns <= until_ns).map(|_| &kind.action)
     }
 
-    /// The order in which kinds are used up. A value that no answer depends on goes first. So does
+    /// The order in which kinds are used up. A value that no reply depends on goes first. So does
     /// an operation that has an effect in one state only, before one that fits all states.
     pub(super) fn missed(&self, kind: usize) -> (bool, bool) {
         let kind = &self.kinds[kind];

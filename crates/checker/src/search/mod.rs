@@ -31,11 +31,11 @@ use walk::Budget;
 /// The limits of one search.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SearchLimits {
-    /// The most operations of one key.
+    /// The maximum number of operations of one key.
     pub operations: usize,
-    /// The most steps.
+    /// The maximum number of steps.
     pub steps: u64,
-    /// The most memory for states that the search has already tried, in bytes (roughly).
+    /// The maximum memory for states that the search has already tried, in bytes (roughly).
     pub cache_bytes: u64,
 }
 
@@ -45,7 +45,7 @@ impl Default for SearchLimits {
     }
 }
 
-/// Judges the operations of one key that began absent.
+/// Checks the operations of one key that began absent.
 pub fn check(operations: &[Operation], limits: SearchLimits) -> Verdict {
     match exists_legal_order(operations, limits) {
         Ok(true) => Verdict::Legal,
@@ -54,13 +54,13 @@ pub fn check(operations: &[Operation], limits: SearchLimits) -> Verdict {
     }
 }
 
-/// Judges by the values alone, as if no answer had a version. The order that it finds need not be
+/// Checks by the values alone, as if no reply had a version. The order that it finds need not be
 /// the one that the store promises.
 pub fn check_values(operations: &[Operation], limits: SearchLimits) -> Verdict {
     check(&without_versions(operations), limits)
 }
 
-/// The operations without the versions of their answers.
+/// The operations without the versions of their replies.
 pub(crate) fn without_versions(operations: &[Operation]) -> Vec<Operation> {
     operations.iter().map(|op| Operation { version: None, ..op.clone() }).collect()
 }
@@ -96,7 +96,7 @@ fn exists_legal_order(operations: &[Operation], limits: SearchLimits) -> Result<
     })
 }
 
-/// The history up to and including the answer at `last_end_ns`. An operation that was not answered
+/// The history up to and including the reply at `last_end_ns`. An operation that had not completed
 /// by then has an unknown outcome.
 fn beginning(operations: &[Operation], last_end_ns: u64) -> Vec<Operation> {
     let begun = operations.iter().filter(|op| op.invoke_ns <= last_end_ns).cloned();

@@ -27,7 +27,7 @@ impl Order {
         self.next.len() - 1
     }
 
-    /// The first place of the list.
+    /// The first index of the list.
     pub(super) fn first(&self) -> Option<usize> {
         self.after(self.end())
     }

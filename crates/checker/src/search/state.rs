@@ -1,7 +1,7 @@
 //! A key during the search: its value, and the bounds of its version.
 //!
 //! The version of a write of unknown outcome is only known to be larger than all before. The state
-//! keeps the least possible one, and an answer that shows the value fixes it.
+//! keeps the least possible one, and a reply that shows the value fixes it.
 
 use crate::register::State;
 
@@ -15,7 +15,7 @@ pub(super) struct VersionedState {
     /// Whether it is `least` exactly.
     exact: bool,
     /// The next write's version must be above this: the last write's version, and the versions that
-    /// answers about the absent key have had since.
+    /// replies about the absent key have had since.
     floor: u64,
 }
 
@@ -44,7 +44,7 @@ impl VersionedState {
         (at >= least).then(|| VersionedState { state, least: at, exact: version.is_some(), floor: at })
     }
 
-    /// The state behind an answer that changed nothing, or `None` if its version does not fit.
+    /// The state after a reply that changed nothing, or `None` if its version does not fit.
     pub(super) fn observed(&self, version: Option<u64>) -> Option<VersionedState> {
         let Some(version) = version else { return Some(self.clone()) };
         if version < self.least || (self.state.is_some() && self.exact && version != self.least) {

@@ -41,7 +41,7 @@ pub(super) fn exists_legal_order(operations: &[Operation], budget: &mut Budget) 
 
 #[derive(Clone, Copy)]
 enum Placed {
-    /// An answered operation, by its place.
+    /// A completed operation, by its place.
     Completed(usize),
     /// An operation of unknown outcome, by its kind.
     Guessed(usize),
@@ -69,11 +69,11 @@ struct Fork {
 struct Walk<'a> {
     completed: Vec<&'a Operation>,
     guesses: Guesses,
-    /// All answered operations, by the time of their answers.
+    /// All completed operations, by the time of their replies.
     by_end: Order,
     /// Writes with a version, by that version.
     writes: Order,
-    /// Answers with a version that changed nothing, by that version.
+    /// Replies with a version that changed nothing, by that version.
     versions_seen: Order,
     /// All operations but `writes`, by the time at which they began.
     others: Order,
@@ -166,7 +166,7 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// The earliest answer of those still to be placed. An operation that began later cannot come
+    /// The earliest reply of those still to be placed. An operation that began later cannot come
     /// next.
     fn until_ns(&self) -> u64 {
         self.by_end.first().map_or(u64::MAX, |place| self.completed[place].end_ns())
@@ -204,8 +204,8 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// The answered operations that may come next. An answer that fixes a version is likelier than
-    /// a write.
+    /// The completed operations that may come next. A reply that fixes a version is likelier than a
+    /// write.
     fn replies(&self, now: &Now) -> Vec<(Placed, Now)> {
         let mut writes = Vec::new();
         let mut seen = Vec::new();
@@ -310,7 +310,8 @@ impl<'a> Walk<'a> {
     /// Records that the search failed from this state.
     fn remember(&mut self, now: &Now, budget: &mut Budget) -> Option<()> {
         const BYTES: u64 = 200;
-        /// The most entries for one point. Comparing with more costs more than it saves.
+        /// The maximum number of entries for one point. Comparing with more costs more than it
+        /// saves.
         const MAX_ENTRIES: usize = 32;
         let used = self.guesses.used();
         let point = self.point(now);

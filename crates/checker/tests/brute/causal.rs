@@ -1,17 +1,18 @@
-//! The promises of `causal` (`docs/guide/consistency.md`), checked by trying every replica state. They
-//! are read your writes, monotonic reads, monotonic writes, writes follow reads, and causal order
-//! between sessions, through reads or a token. Writes that were superseded or lost are excused.
+//! The guarantees of `causal` (`docs/guide/consistency.md`), checked by trying every replica state.
+//! They are read your writes, monotonic reads, monotonic writes, writes follow reads, and causal
+//! order between sessions, through reads or a token. Writes that were superseded or lost are
+//! exempt.
 //!
 //! *Happened before* is a matrix. It begins with each session's order, with tokens, and with each
-//! write before the answers that show it. It is closed by repeating until nothing changes.
+//! write before the replies that show it. It is closed by repeating until nothing changes.
 //!
-//! *An answer* is right if some replica could have given it. That replica has applied the key's
-//! committed writes up to the version in the answer, and holds some set of tentative writes. It
-//! lacks nothing that happened before the answer, and shows what the answer shows. All sets are
+//! *A reply* is right if some replica could have given it. That replica has applied the key's
+//! committed writes up to the version in the reply, and holds some set of tentative writes. It
+//! lacks nothing that happened before the reply, and shows what the reply shows. All sets are
 //! tried.
 //!
-//! *A write* is committed behind the writes of its key that happened before it, and does not lose
-//! to a strong one among them.
+//! *A write* is committed after the writes of its key that happened before it, and does not lose to
+//! a strong one among them.
 
 use checker::{Commitment, Ending, History, Level, Record, Status};
 
@@ -20,7 +21,7 @@ use super::{closed, fate, is_write, level, session_order};
 struct Past<'a> {
     history: &'a History,
     records: Vec<&'a Record>,
-    /// `order[a][b]`: a stands before b in a session's order, or through tokens.
+    /// `order[a][b]`: a is ordered before b in a session's order, or through tokens.
     order: Vec<Vec<bool>>,
     /// `before[a][b]`: a happened before b.
     before: Vec<Vec<bool>>,
@@ -41,8 +42,8 @@ impl<'a> Past<'a> {
         level(self.records[at]) != Level::Eventual && self.records[at].status == Status::Ok
     }
 
-    /// The write that an answer shows. A committed answer shows that of its version, a tentative
-    /// one that of its value, which is written only once.
+    /// The write that a reply shows. A committed reply shows that of its version, a tentative one
+    /// that of its value, which is written only once.
     fn shown(&self, at: usize) -> Option<usize> {
         let record = self.records[at];
         if record.state != Some(Commitment::Tentative) {
@@ -68,7 +69,7 @@ impl<'a> Past<'a> {
             let (completed_ns, strong) =
                 (self.records[at].return_ns, level(self.records[at]) != Level::Causal);
             let begun = |write: &usize| !strong || Some(self.records[*write].invoke_ns) < completed_ns;
-            // An answer also depends on the writes that it names by a dot.
+            // A reply also depends on the writes that it names by a dot.
             let named = (0..self.records.len()).filter(|other| {
                 let (write, reply) = (self.records[*other], self.records[at]);
                 is_write(write)
@@ -110,9 +111,9 @@ impl<'a> Past<'a> {
         }
     }
 
-    /// The operations on its key that happened before it, without those that its own answer brings.
-    /// The same answer need not show these (`docs/internals/protocol.md`, *Sessions*, rule 3, waives it for
-    /// plain registers).
+    /// The operations on its key that happened before it, without those that its own reply brings.
+    /// The same reply need not show these (`docs/internals/protocol.md`, *Sessions*, rule 3, waives
+    /// it for plain registers).
     fn past_of_key(&self, at: usize) -> Vec<usize> {
         let same_key = |other: &usize| self.records[*other].key == self.records[at].key;
         let session = self.records[at].session.is_some();
@@ -170,7 +171,7 @@ impl<'a> Past<'a> {
         let weak: Vec<usize> =
             writes.iter().copied().filter(|other| level(self.records[*other]).is_weak()).collect();
         if level(record) != Level::Causal {
-            // This answer shows committed state only. Its value is left to other promises.
+            // This reply shows committed state only. Its value is left to other checks.
             return needed.iter().all(|write| self.committed(*write).is_none_or(|version| version <= applied));
         }
         (0..1_usize << weak.len()).any(|set| {
@@ -183,7 +184,7 @@ impl<'a> Past<'a> {
         })
     }
 
-    /// Whether a replica with this committed state and these tentative writes gives this answer.
+    /// Whether a replica with this committed state and these tentative writes gives this reply.
     fn shows(&self, at: usize, applied: u64, held: &[usize]) -> bool {
         let record = self.records[at];
         let begun = |write: usize| self.records[write].invoke_ns <= record.return_ns.unwrap();
@@ -234,8 +235,8 @@ impl<'a> Past<'a> {
                 && strong.status != Status::Fail
                 && strong.version.is_some_and(|version| seen < version && version <= as_of)
         });
-        // Of the held writes the one that is committed last lies on top. One that lost in the end
-        // is excused.
+        // Of the held writes the one that is committed last is on top. One that lost in the end is
+        // exempt.
         let on_top = held.iter().all(|other| {
             self.committed(*other).is_none_or(|version| {
                 version <= applied || self.committed(shown).is_none_or(|shown| version <= shown)

@@ -37,11 +37,11 @@ struct Replica {
 /// The choices for a run.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct GeneratorOptions {
-    /// The most operations.
+    /// The maximum number of operations.
     pub(crate) operations: u64,
-    /// One answer in so many is given without waiting.
+    /// One reply in this many is given without waiting.
     pub(crate) careless_one_in: u64,
-    /// One strong write in so many has an unknown outcome. 0: none has.
+    /// One strong write in this many has an unknown outcome. 0: none has.
     pub(crate) unknown_one_in: u64,
     /// The levels to draw from.
     pub(crate) levels: &'static [Level],
@@ -224,7 +224,7 @@ impl World {
     }
 }
 
-/// Changes one thing. Often no store may give the answers that result.
+/// Changes one thing. Often no store may give the replies that result.
 pub(crate) fn corrupt(random: &mut Random, history: &mut History) {
     let count = history.records.len() as u64;
     let place = random.below(count) as usize;
@@ -268,7 +268,7 @@ pub(crate) fn corrupt(random: &mut Random, history: &mut History) {
             }
         }
         _ if record.op == OpName::Get && record.state.is_none() => {
-            // The session goes on as if this answer had come from the beginning.
+            // The session continues as if this reply had come from the beginning.
             (record.value, record.version, record.as_of) = (None, Some(0), record.as_of.map(|_| 0));
         }
         _ => {}

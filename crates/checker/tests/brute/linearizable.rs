@@ -1,6 +1,6 @@
 //! Linearizability of one key, checked by the crate `todc-utils`. Each operation of unknown outcome
-//! is tried both as one that happened and as one that did not. One that happened is answered last
-//! of all.
+//! is tried both as one that happened and as one that did not. One that happened completes last of
+//! all.
 //!
 //! The order must be that of the versions. A write's version is larger than all before. A read has
 //! that of the last write. An absent key has that of its slot's newest deletion, which is not
@@ -12,7 +12,7 @@ use todc_utils::{Action as Event, History as Events, Specification, WGLChecker};
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Key {
     value: Option<String>,
-    /// The version of the last write, if an answer had it.
+    /// The version of the last write, if a reply had it.
     version: Option<u64>,
     /// The least version that the last write can have.
     least: u64,
@@ -108,7 +108,7 @@ pub(crate) fn holds(records: &[(usize, Record)]) -> bool {
         for at in (0..all.len()).filter(|at| !left_out(at)) {
             let record = all[at];
             let end_ns = record.return_ns.filter(|_| record.status == Status::Ok).unwrap_or(u64::MAX);
-            // Times that only touch are concurrent, so sendings come first.
+            // Times that only touch are concurrent, so invocations come first.
             events.push((record.invoke_ns, 0, at, Event::Call(record.clone())));
             events.push((end_ns, 1, at, Event::Response(record.clone())));
         }

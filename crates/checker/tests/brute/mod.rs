@@ -28,15 +28,15 @@ fn is_write(record: &Record) -> bool {
     record.op == OpName::Set
 }
 
-/// The fate of a tentative write. In these histories all sightings agree.
+/// The fate of a tentative write. In these histories all observations agree.
 fn fate<'a>(history: &'a History, record: &Record) -> Option<&'a Fate> {
     let dot = record.dots.first()?;
     history.fates.iter().map(|(_, fate)| fate).find(|fate| fate.dot == *dot)
 }
 
-/// Whether the first operation was answered before the second was sent, in the same session or in
-/// one whose token it took over. An operation that took no time is concurrent with those that were
-/// sent at its instant.
+/// Whether the first operation completed before the second was sent, in the same session or in one
+/// whose token it imported. An operation that took no time is concurrent with those that were sent
+/// at its instant.
 fn is_directly_before(first: &Record, second: &Record) -> bool {
     let (Some(end_ns), Status::Ok) = (first.return_ns, first.status) else { return false };
     let at_once = first.invoke_ns == end_ns && end_ns == second.invoke_ns;
@@ -50,8 +50,8 @@ fn is_directly_before(first: &Record, second: &Record) -> bool {
             .any(|(session, at_ns)| first.session.as_ref() == Some(session) && end_ns <= *at_ns)
 }
 
-/// `[a][b]`: a stands before b, directly or through others. Only operations that touch a session
-/// have an order.
+/// `[a][b]`: a is ordered before b, directly or through others. Only operations that touch a
+/// session have an order.
 fn session_order(records: &[&Record]) -> Vec<Vec<bool>> {
     let touches = |record: &Record| level(record) != Level::Eventual && record.status != Status::Fail;
     let before = |a: &Record, b: &Record| touches(a) && touches(b) && is_directly_before(a, b);

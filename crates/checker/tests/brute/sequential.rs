@@ -1,8 +1,8 @@
-//! The promise of `sequential` (`docs/guide/consistency.md`), checked by trying every order.
+//! The guarantee of `sequential` (`docs/guide/consistency.md`), checked by trying every order.
 //!
 //! All committed writes and all sequential reads of the cluster have one legal total order. Every
-//! session's strong writes and sequential reads stand in the session's order. The order by
-//! timestamps is such an order. An unknown write stands after what its session did before it, and a
+//! session's strong writes and sequential reads are in the session's order. The order by timestamps
+//! is such an order. An unknown write is ordered after what its session did before it, and a
 //! tentative write where it was committed.
 
 use checker::{Ending, History, Level, Record, Status};
@@ -87,7 +87,7 @@ fn any_order(items: &[Item<'_>], before: &[Vec<bool>], placed: &mut Vec<usize>) 
 
 fn may_follow(items: &[Item<'_>], before: &[Vec<bool>], placed: &[usize], next: usize) -> bool {
     let item = &items[next];
-    // The order is by timestamps. At one time writes stand before reads.
+    // The order is by timestamps. At one time writes are ordered before reads.
     let rank = |item: &Item<'_>| (item.time, !is_write(item.record));
     if placed.last().is_some_and(|last| rank(&items[*last]) > rank(item)) {
         return false;

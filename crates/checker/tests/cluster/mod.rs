@@ -130,7 +130,7 @@ impl Cluster {
     }
 
     /// Applies a strong write and completes its record. Returns `false` if the write certainly has
-    /// no effect and its answer is not about the key.
+    /// no effect and its reply is not about the key.
     fn apply_strong(&mut self, time: u64, record: &mut Record) -> bool {
         let key = record.key.clone();
         let before = self.newest(&key);
@@ -275,7 +275,7 @@ impl Cluster {
             return false;
         }
         if record.swapped == Some(false) {
-            // A refused write is an entry all the same.
+            // A rejected write is an entry all the same.
             let entry = Entry { time, key: String::new(), after: Key::default() };
             self.shards[shard].log.push(entry);
         }
@@ -339,7 +339,7 @@ impl Cluster {
     }
 }
 
-/// Changes one thing in a history. Often, but not always, no store can have given the answers that
+/// Changes one thing in a history. Often, but not always, no store can have given the replies that
 /// result.
 pub(crate) fn corrupt(random: &mut Random, history: &mut History) {
     if history.records.is_empty() {

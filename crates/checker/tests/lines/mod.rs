@@ -1,12 +1,12 @@
-//! A small language for hand-made histories of several keys and levels. Each line has the form
-//! `session level op key text from..to @version ^as_of`, without the parts that do not apply:
+//! A small language for fixed histories of several keys and levels. Each line has the form `session
+//! level op key text from..to @version ^as_of`, without the parts that do not apply:
 //!
 //! * the levels are `lin`, `seq`, `cau` and `eve`; a session that begins with `-` is none;
-//! * `-` is an absent key, `a>b` a CAS, `5=7` an increment by 5 that answered 7;
+//! * `-` is an absent key, `a>b` a CAS, `5=7` an increment by 5 that returned 7;
 //! * `op!` changed nothing, `op?` has an unknown outcome, `op#` certainly failed;
-//! * `!n1.7` is the dot (n1, 7), and `~` marks a tentative answer;
-//! * `<s.40` takes over the token that session s had at 40;
-//! * `*` marks an operation that was asked after everything came to rest;
+//! * `!n1.7` is the dot (n1, 7), and `~` marks a tentative reply;
+//! * `<s.40` imports the token that session s had at 40;
+//! * `*` marks an operation that was sent after quiescence;
 //! * `%n2` names the node.
 //!
 //! A line `decided n1.7 @90 seen=40 time=50`, `superseded n1.7 @90 by=77` or `lost n1.7` is a fate.

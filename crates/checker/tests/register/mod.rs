@@ -1,5 +1,5 @@
-//! A simulated key, the histories that its clients record, and ways to spoil them. One seed decides
-//! all.
+//! A simulated key, the histories that its clients record, and ways to corrupt them. One seed
+//! determines everything.
 
 use checker::{OpName, Record, Status};
 
@@ -30,13 +30,14 @@ impl Random {
 pub(crate) struct Shape {
     pub(crate) clients: u64,
     pub(crate) operations: u64,
-    /// One operation in so many has an unknown outcome.
+    /// One operation in this many has an unknown outcome.
     pub(crate) unknown_one_in: u64,
     /// How many different texts are written. With few there are many explanations.
     pub(crate) texts: u64,
     /// The operations to draw from.
     pub(crate) mix: &'static [OpName],
-    /// A bug of the store: one operation in so many is answered wrongly, or takes effect wrongly.
+    /// A bug of the store: one operation in this many returns a wrong result, or takes effect
+    /// wrongly.
     pub(crate) bug_one_in: Option<u64>,
 }
 
@@ -197,7 +198,7 @@ fn take_effect(
     *key = Key { value: after, version: clock };
 }
 
-/// Changes one thing in a history. Often, but not always, no store can have given the answers that
+/// Changes one thing in a history. Often, but not always, no store can have given the replies that
 /// result.
 pub(crate) fn corrupt(random: &mut Random, records: &mut [(usize, Record)]) {
     let place = random.below(records.len() as u64) as usize;

@@ -173,7 +173,7 @@ impl Collection {
         self.content.as_ref().is_some_and(|content| !content.is_empty())
     }
 
-    /// Takes in a strong write that took effect at this time.
+    /// Records a strong write that took effect at this time.
     fn apply_strong(&mut self, at: Timestamp, change: &Change<'_>) {
         let was_there = self.is_there();
         match change {
@@ -224,7 +224,7 @@ impl Collection {
         }
     }
 
-    /// Takes in a tentative write that was resolved at this time. An error explains why the verdict
+    /// Records a tentative write that was resolved at this time. An error explains why the verdict
     /// cannot be right.
     fn apply_tentative(
         &mut self,
@@ -390,7 +390,7 @@ fn may_win(operation: &Operation, strong: Timestamp, newest: Option<(Timestamp, 
 }
 
 impl Collections {
-    /// Takes in a strong write that took effect at this time.
+    /// Records a strong write that took effect at this time.
     pub(super) fn strong(&mut self, at: Timestamp, client: Option<&ClientRequestId>, write: &Write) {
         if let Some(client) = client {
             self.is_repeated(client);
@@ -405,7 +405,7 @@ impl Collections {
         };
         let Some((_, change)) = change_of(write) else { return };
         for key in keys {
-            // As far as the judge can see, this key never was a collection.
+            // As far as the checker can see, this key never was a collection.
             if matches!(change, Change::Deletes) && !self.keys.contains_key(key) {
                 continue;
             }
@@ -415,7 +415,7 @@ impl Collections {
         }
     }
 
-    /// Takes in a tentative write that was resolved at this time.
+    /// Records a tentative write that was resolved at this time.
     pub(super) fn tentative(
         &mut self,
         at: Timestamp,

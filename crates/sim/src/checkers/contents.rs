@@ -52,7 +52,7 @@ impl Shard {
     }
 }
 
-/// The judge.
+/// The model of every shard.
 #[derive(Default)]
 pub(super) struct Contents {
     shards: BTreeMap<GroupId, Shard>,
@@ -76,7 +76,7 @@ fn is_of_queue(write: &Write) -> bool {
 }
 
 impl Contents {
-    /// Takes in an entry that a replica has applied.
+    /// Records an entry that a replica has applied.
     pub(super) fn applied(&mut self, entry: &AppliedEntry) -> Result<(), Failure> {
         let Some(data) = entry.data.as_ref().filter(|_| !self.began_before) else { return Ok(()) };
         let shard = match self.shards.get_mut(&entry.group) {
@@ -166,7 +166,7 @@ impl Contents {
         Ok(())
     }
 
-    /// After everything has come to rest: each push that was acknowledged took effect once.
+    /// After quiescence: each push that was acknowledged took effect once.
     pub(super) fn acknowledged(&self, pushes: &[(Bytes, Bytes)]) -> Result<(), Failure> {
         if self.shards.values().any(|shard| shard.is_lost) {
             return Ok(());

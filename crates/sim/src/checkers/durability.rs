@@ -1,5 +1,5 @@
-//! No acknowledged write is lost: after everything has come to rest, every replica holds each key
-//! at the newest acknowledged version, or a newer one (`checker::Durability`).
+//! No acknowledged write is lost: after quiescence, every replica holds each key at the newest
+//! acknowledged version, or a newer one (`checker::Durability`).
 
 use crate::runner::verdict::Failure;
 use crate::world::World;
@@ -25,7 +25,7 @@ pub(super) fn check(world: &World) -> Result<(), Failure> {
     for record in world.workload.history() {
         let next = names.len() as u64;
         let key = *names.entry(&record.key).or_insert(next);
-        // The answer to a weak write carries the version of the value beneath. The write's own
+        // The reply to a weak write carries the version of the value beneath. The write's own
         // version is in its fate.
         let made = match record.level.as_deref().map(str::parse) {
             Some(Ok(Level::Causal | Level::Eventual)) => resolved.get(&record.dots).copied(),

@@ -7,25 +7,25 @@ use checker::{Class, History, Level, SearchLimits, check_history};
 /// checks thousands of keys.
 const LIMITS: SearchLimits = SearchLimits { operations: 600, steps: 100_000, cache_bytes: 16 << 20 };
 
-/// Counts of what was judged.
+/// Counts of what was checked.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct CheckedCounts {
     /// Keys of the history.
     pub keys: u64,
-    /// Keys on which only one judge reached a verdict.
+    /// Keys on which only one checker reached a verdict.
     pub by_one: u64,
-    /// Keys on which no judge reached a verdict.
+    /// Keys on which no checker reached a verdict.
     pub by_none: u64,
-    /// Sequential reads that have their place in the one order of the cluster.
+    /// Sequential reads that have their place in the total order of the cluster.
     pub sequential_reads: u64,
-    /// Answers at weak levels that agree with their pasts and with the fates of tentative writes.
+    /// Replies at weak levels that agree with their pasts and with the fates of tentative writes.
     pub weak_replies: u64,
 }
 
 pub(super) fn check(history: &History) -> Result<CheckedCounts, Failure> {
     let Ok(report) = check_history(history, Level::Linearizable, LIMITS) else {
-        // No operation was answered, so there is nothing to judge here. The liveness phase finds
-        // such a run.
+        // No operation completed, so there is nothing to check here. The liveness phase finds such
+        // a run.
         return Ok(CheckedCounts::default());
     };
     let mut checked = CheckedCounts { keys: report.keys.len() as u64, ..CheckedCounts::default() };

@@ -47,11 +47,11 @@ pub use linearizability::CheckedCounts;
 const DIGEST_EVERY: u64 = 16;
 /// More pending events than this indicate a message storm.
 const MAX_EVENTS: usize = 200_000;
-/// The limit for one node's folder. A group at rest may keep the log's oldest segment until the log
-/// is 128 MiB long, and the data is far less than the rest.
+/// The limit for one node's data directory. A group at rest may keep the log's oldest segment until
+/// the log is 128 MiB long, and the data is far less than the rest.
 const MAX_DISK_BYTES: u64 = 192 << 20;
 
-/// All judges.
+/// All checkers.
 pub struct Checkers {
     one_cluster: one_cluster::OneCluster,
     one_leader: one_leader::OneLeader,
@@ -69,7 +69,7 @@ pub struct Evidence {
     pub comparisons: u64,
     /// Places in logs that were compared.
     pub places: u64,
-    /// Numbered writes that took effect.
+    /// Idempotent writes that took effect.
     pub numbered: u64,
     /// Collections that were compared with the contents that follow from the log.
     pub contents: u64,
@@ -79,7 +79,7 @@ pub struct Evidence {
 
 #[allow(clippy::new_without_default)] // nothing needs a `Default`
 impl Checkers {
-    /// Judges without any observation.
+    /// Checkers without any observation.
     pub fn new() -> Checkers {
         Checkers {
             one_cluster: one_cluster::OneCluster::default(),
@@ -101,7 +101,7 @@ impl Checkers {
         checkers
     }
 
-    /// Prepares the judges for a world in which a wall clock may be hours off, or nodes have
+    /// Prepares the checkers for a world in which a wall clock may be hours off, or nodes have
     /// several cores.
     pub(crate) fn expect_times_by_shard(&mut self) {
         self.fates.rise_by_shard = true;
@@ -112,7 +112,7 @@ impl Checkers {
         self.contents.may_be_outcome(group, index)
     }
 
-    /// Notes that a core has recovered from its disk.
+    /// Records that a core has recovered from its disk.
     pub(crate) fn started(&mut self, node: usize, core: &Node) {
         self.progress.restarted(node);
         for (group, _, applied) in core.views() {
@@ -125,7 +125,7 @@ impl Checkers {
         self.one_cluster.bootstrapped(set)
     }
 
-    /// How much was judged.
+    /// How much was checked.
     pub fn evidence(&self) -> Evidence {
         Evidence {
             comparisons: self.replicas.comparisons(),
@@ -166,7 +166,7 @@ impl Checkers {
 }
 
 impl World {
-    /// Judges a node that has just stepped.
+    /// Checks a node that has just stepped.
     pub(crate) fn check_node(&mut self, node: usize) {
         let now = self.now();
         let machine = &mut self.machines[node];
@@ -190,13 +190,13 @@ impl World {
         }
     }
 
-    /// Whether everything has come to rest after the healing. An error names what is missing.
+    /// Whether the cluster is quiescent after healing. An error names what is missing.
     pub fn is_converged(&self) -> Result<(), Failure> {
         convergence::check(self)?;
         self.is_transacted()
     }
 
-    /// Judges the contents of the nodes after everything has come to rest.
+    /// Checks the contents of the nodes after quiescence.
     pub fn check_contents(&self) -> Result<(), Failure> {
         durability::check(self)?;
         self.checkers.contents.acknowledged(self.workload.pushes())
@@ -216,8 +216,8 @@ impl World {
     }
 }
 
-/// The same history for a run in which not everything has come to rest: acknowledged writes without
-/// a fate may take effect later, or never.
+/// The same history for a run that did not reach quiescence: acknowledged writes without a fate may
+/// take effect later, or never.
 pub fn as_far_as_known(mut history: History) -> History {
     let known: BTreeSet<_> = history.fates.iter().map(|(_, fate)| fate.dot.clone()).collect();
     for (_, record) in &mut history.records {
@@ -229,10 +229,10 @@ pub fn as_far_as_known(mut history: History) -> History {
     history
 }
 
-/// Judges the clients' history.
+/// Checks the clients' history.
 ///
 /// # Errors
-/// A level's promise is broken.
+/// The history violates a consistency level.
 pub fn check_history(history: &History) -> Result<CheckedCounts, Failure> {
     let mut checked = linearizability::check(history)?;
     let history = sequentiality::without_several(history);

@@ -42,8 +42,8 @@ pub(crate) struct ReadOrder {
 }
 
 impl ReadOrder {
-    /// Takes in a linearizable read that was answered from the state of the shard's log at `as_of`,
-    /// or a strong write that was committed then.
+    /// Records a linearizable read that was served from the shard's log at `as_of`, or a strong
+    /// write that was committed then.
     pub(crate) fn record(
         &mut self,
         request: RequestId,

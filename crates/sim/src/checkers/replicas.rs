@@ -4,7 +4,7 @@ use crate::runner::verdict::Failure;
 use checker::{ReplicaEquality, ReplicaObservation};
 use proto::ids::{GroupId, LogIndex};
 
-/// The judge, as the simulator uses it.
+/// Adapts the checker to the simulator.
 #[derive(Default)]
 pub(super) struct Replicas {
     checker: ReplicaEquality,

@@ -10,7 +10,7 @@ use checker::{Class, History, Level, Record, SearchLimits, Status, check_history
 /// The search limits. They are low, because the search is only a cross-check and runs often.
 const LIMITS: SearchLimits = SearchLimits { operations: 200, steps: 20_000, cache_bytes: 4 << 20 };
 
-/// The part of a history whose answers have a certificate for each key.
+/// The part of a history whose replies have a certificate for each key.
 pub(super) fn without_several(history: &History) -> History {
     let is_single = |(_, record): &&(usize, Record)| !record.key.starts_with("several-");
     History {
@@ -19,7 +19,7 @@ pub(super) fn without_several(history: &History) -> History {
     }
 }
 
-/// Returns how many sequential reads were judged, in a history [`without_several`].
+/// Returns how many sequential reads were checked, in a history [`without_several`].
 pub(super) fn check(checked: &History) -> Result<u64, Failure> {
     let is_read = |record: &Record| {
         record.level.as_deref() == Some(Level::Sequential.as_str())

@@ -9,8 +9,8 @@ use checker::{Class, History, Level, Record, SearchLimits, Status, check_history
 /// The search limits. They are low, because the search is only a cross-check and runs often.
 const LIMITS: SearchLimits = SearchLimits { operations: 200, steps: 20_000, cache_bytes: 4 << 20 };
 
-/// Returns how many answers at weak levels were judged, in a history without keys that are read and
-/// written several at a time.
+/// Returns how many replies at weak levels were checked, in a history without keys that are read
+/// and written several at a time.
 pub(super) fn check(history: &History) -> Result<u64, Failure> {
     let is_weak = |record: &Record| {
         record

@@ -5,13 +5,13 @@
 
 use super::Family;
 
-/// A batch of so many seeds must have reached all kinds that are not listed here. The soak runs as
-/// many.
+/// A batch of this many seeds must have reached all kinds that are not listed here. The soak runs
+/// as many.
 pub(super) const COMMON_SEEDS: u64 = 150;
-/// A batch of so many seeds must have reached the rare kinds too.
+/// A batch of this many seeds must have reached the rare kinds too.
 const SOAK_SEEDS: u64 = 2_000;
-/// A batch of so many seeds must have reached even the rarest: branches that only repair the damage
-/// of two or three losses in a row.
+/// A batch of this many seeds must have reached even the rarest: branches that only repair the
+/// damage of two or three losses in a row.
 const LONG_SOAK_SEEDS: u64 = 20_000;
 
 /// Kinds that a batch of 2,461 seeds did not reach.
@@ -210,7 +210,7 @@ fn is_asked(name: &str) -> bool {
         "read of a selection" | "write of a selection" => false,
         "flushdb" | "watch" | "publish" | "items" | "command over several shards" => false,
         "del of several" | "exists" | "scan" | "randomkey" | "flushall" | "session token" | "wait" => false,
-        // A session is taken over at one level only: the others would mean nothing.
+        // A session is imported at one level only: the others would mean nothing.
         "session resume" => level == "linearizable",
         "mget" | "mset" | "dbsize" | "keys" => is_strong,
         _ => true,

@@ -13,12 +13,12 @@ use proto::ops::{Read, Write};
 use proto::outcome::{Achieved, Outcome, State};
 use proto::peer::Message;
 
-/// The word for a fault in traces and tables.
+/// The name of a fault in traces and tables.
 pub fn fault_name(kind: faults::Kind) -> &'static str {
     FaultKind::of(&kind).text()
 }
 
-/// The word for a message in traces and tables.
+/// The name of a message in traces and tables.
 pub fn message_name(message: &Message) -> &'static str {
     MessageKind::of(message).text()
 }
@@ -148,7 +148,7 @@ kinds! {
     }
 }
 
-/// The pattern of an answer with this level and state.
+/// The pattern of a reply with this level and state.
 macro_rules! done {
     ($level:ident, $state:ident, $dot:pat) => {
         (Outcome::Done { .. }, Achieved { level: Level::$level, state: State::$state, dot: $dot, .. })
@@ -163,7 +163,7 @@ macro_rules! failed {
 }
 
 kinds! {
-    /// Answers that clients receive.
+    /// Replies that clients receive.
     ReplyKind of (&Outcome, &Achieved) {
         Linearizable "done, linearizable" = (Outcome::Done { .. }, Achieved { level: Level::Linearizable, .. }),
         Sequential "done, sequential" = (Outcome::Done { .. }, Achieved { level: Level::Sequential, .. }),

@@ -41,9 +41,9 @@ pub enum Family {
     Messages,
     /// Events that cores have reported.
     Events,
-    /// Answers that clients have received.
+    /// Replies that clients have received.
     Replies,
-    /// Operations that were answered from the state, by kind and by the level that was achieved.
+    /// Operations that were executed, by kind and by the level that was achieved.
     Operations,
     /// Verdicts of the state machines on tentative writes.
     Verdicts,
@@ -148,12 +148,12 @@ impl Coverage {
         self.elections += u64::from(matches!(observation, Observation::LeaderElected { .. }));
     }
 
-    /// Counts an answer that a client has received.
+    /// Counts a reply that a client has received.
     pub fn outcome(&mut self, outcome: &Outcome, achieved: &Achieved) {
         self.count(Family::Replies, ReplyKind::of(&(outcome, achieved)) as usize, 1);
     }
 
-    /// Counts an operation that was answered from the state.
+    /// Counts an operation that was executed.
     pub fn answered(&mut self, command: &Command, level: Level) {
         let at = Level::ALL.iter().position(|known| *known == level).unwrap_or_default();
         self.count(Family::Operations, CommandKind::of(command) as usize * Level::ALL.len() + at, 1);

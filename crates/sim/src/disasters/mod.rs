@@ -26,7 +26,7 @@ const WORK_NS: u64 = 4 * SECOND;
 /// How long a cluster may take until it serves again, in nanoseconds.
 const TIMEOUT_NS: u64 = 60 * SECOND;
 
-/// What happens when a run is over and everything has come to rest.
+/// What happens when a run is over and the cluster is quiescent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Disaster {
     /// Nothing.
@@ -50,7 +50,7 @@ impl DisasterParams {
     /// No backups and no disaster.
     pub const NONE: DisasterParams = DisasterParams { has_backups: false, at_end: Disaster::None };
 
-    /// Draws them for a cluster of so many nodes.
+    /// Draws them for a cluster of this many nodes.
     pub fn draw(random: &mut Random, nodes: usize) -> DisasterParams {
         let has_backups = random.chance(1, 4);
         let at_end = match random.below(8) {
@@ -94,7 +94,7 @@ fn until(world: &mut World, invariant: &'static str, mut is_true: impl FnMut(&mu
     }
 }
 
-/// Lets new clients write for a while, and judges what they saw.
+/// Lets new clients write for a while, and checks their history.
 fn work(world: &mut World, random: &Random) {
     for client in 0..world.workload.clients() {
         if let Some(connection) = world.workload.connection(client) {

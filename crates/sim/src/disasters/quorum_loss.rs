@@ -16,7 +16,7 @@ use node::io::Input;
 use proto::ids::{GroupId, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// After so long every leader has noticed that its followers are gone, in nanoseconds.
+/// After this long every leader has noticed that its followers are gone, in nanoseconds.
 const NOTICED_AFTER_NS: u64 = 3 * SECOND;
 /// A recovery request without visible effect is repeated after this long, in nanoseconds.
 const RETRY_INTERVAL_NS: u64 = 10 * SECOND;

@@ -31,7 +31,7 @@ use storage::identity::Identity;
 pub struct MemberParams {
     /// How many nodes join later. The others bootstrap the cluster.
     pub newcomers: usize,
-    /// So many leave, or are lost.
+    /// This many leave, or are lost.
     pub leavers: usize,
 }
 

@@ -64,9 +64,10 @@ pub enum Kind {
     FullDisk,
     /// A disk takes seconds for every job.
     Stall,
-    /// Frames from one node to some others, or from them to it, are held up and come in a burst.
+    /// Frames from one node to some others, or from them to it, are delayed and come in a burst.
     Clog,
-    /// Frames from one node to some others, or from them to it, vanish though the links are up.
+    /// Frames from one node to some others, or from them to it, are dropped though the links are
+    /// up.
     HalfDead,
     /// A partition that cuts only some of the links, for long.
     PartialPartition,
@@ -83,7 +84,7 @@ pub enum Kind {
     /// A leader pauses for longer than an election takes, and is isolated when it resumes.
     WakesCutOff,
     /// Nodes lose power right after they have granted a vote, and are back at once. The candidate's
-    /// frames vanish for a while.
+    /// frames are dropped for a while.
     VoterDies,
     /// Requests for votes come late.
     LateVotes,
@@ -140,7 +141,7 @@ impl Kind {
         Kind::LateVotes,
     ];
 
-    /// The word for it in traces and coverage.
+    /// Its name in traces and coverage.
     pub fn name(self) -> &'static str {
         crate::coverage::fault_name(self)
     }

@@ -18,7 +18,7 @@ use std::fmt;
 pub struct MoveParams {
     /// Whether replicas move at all.
     pub is_on: bool,
-    /// After so long the replicas of a silent node are replaced, in nanoseconds.
+    /// After this long the replicas of a silent node are replaced, in nanoseconds.
     pub replace_after_ns: u64,
 }
 

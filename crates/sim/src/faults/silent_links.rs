@@ -21,12 +21,12 @@ const MAX_VOTE_DELAY_NS: u64 = 600 * MILLISECOND;
 /// The state of these faults. Nodes are numbered from 0.
 pub struct SilentLinkFaults {
     nodes: usize,
-    /// For each direction, until when frames are held up.
+    /// For each direction, until when frames are delayed.
     clogged: Vec<Instant>,
     /// When the last clog releases its frames. Healing does not change the arrival time of frames
     /// in flight.
     pub unclogged_at: Instant,
-    /// For each direction, until when frames vanish.
+    /// For each direction, until when frames are dropped.
     swallowed: Vec<Instant>,
     /// Until when requests for votes come late.
     late_votes: Instant,

@@ -37,26 +37,26 @@ pub struct DiskParams {
 pub struct WorkloadParams {
     /// Clients, each with one connection at a time.
     pub clients: usize,
-    /// How many requests a pipelining client keeps under way. Every fourth client pipelines.
+    /// How many requests a pipelining client keeps in flight. Every fourth client pipelines.
     pub pipeline: usize,
-    /// A usual time between an answer and the next request, in nanoseconds.
+    /// A usual time between a reply and the next request, in nanoseconds.
     pub think_ns: u64,
     /// Reads among a hundred operations.
     pub reads_percent: u64,
-    /// Judged keys of each kind.
+    /// Checked keys of each kind.
     pub hot_keys: u64,
     /// Keys that are written now and then to give the state some size.
     pub cold_keys: u64,
     /// The longest cold value, in bytes.
     pub cold_value_bytes: u64,
-    /// Of a hundred writes to cold keys, so many are deletions.
+    /// The percentage of writes to cold keys that are deletions.
     pub cold_deletes_percent: u64,
     /// The deadline of a request, in milliseconds.
     pub deadline_ms: u64,
-    /// After one in so many answers, a client that carries no session goes to another node.
+    /// After one in this many replies, a client that carries no session goes to another node.
     pub moves_one_in: u64,
-    /// Of a hundred reads, so many may be answered as `sequential`. Of a hundred writes, half as
-    /// many are sent at that level.
+    /// The percentage of reads that may be served at `sequential`. Half that percentage of writes
+    /// uses that level.
     pub sequential_percent: u64,
     /// How clients use the weak levels.
     pub weak: WeakParams,
@@ -83,7 +83,7 @@ pub struct Params {
     /// Whether the nodes bootstrap by exchanging messages. Otherwise they start with a prepared
     /// bootstrap set.
     pub bootstraps_by_messages: bool,
-    /// How long faults go on, in nanoseconds.
+    /// How long faults continue, in nanoseconds.
     pub safety_ns: u64,
     /// The network.
     pub network: NetworkParams,
@@ -103,7 +103,7 @@ pub struct Params {
     pub segment_bytes: u64,
     /// Log bytes of a group after which it is snapshotted.
     pub snapshot_log_bytes: u64,
-    /// Whether linearizable reads may rest on a leader's lease.
+    /// Whether linearizable reads may use a leader's lease.
     pub lease: bool,
     /// The memory limit in bytes, if the run has one.
     pub memory_limit_bytes: Option<u64>,
@@ -129,7 +129,7 @@ impl Params {
         Params::draw_with(seed, None)
     }
 
-    /// The parameters of a seed. With `weak_percent`, so many of a hundred operations are weak,
+    /// The parameters of a seed. With `weak_percent`, that percentage of operations is weak,
     /// whatever the seed has drawn.
     pub fn draw_with(seed: u64, weak_percent: Option<u64>) -> Params {
         Params::draw_aimed(seed, weak_percent, None)

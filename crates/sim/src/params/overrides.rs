@@ -41,7 +41,7 @@ pub enum Without {
     SlowDisks,
     /// Snapshots and log truncation.
     Snapshots,
-    /// Clients with several requests under way.
+    /// Clients with several requests in flight.
     Pipelines,
     /// Large values.
     LargeValues,
@@ -118,9 +118,9 @@ pub struct Limits {
     pub only_faults: Option<BTreeSet<u64>>,
     /// The calm before each fault that happens, in nanoseconds, whatever the plan has.
     pub calm_ns: Option<u64>,
-    /// Only these clients send anything before the healing, from 0; `None`: all.
+    /// Only these clients send anything before healing, from 0; `None`: all.
     pub only_clients: Option<BTreeSet<usize>>,
-    /// At most so many operations begin before the healing.
+    /// At most this many operations begin before healing.
     pub max_operations: Option<u64>,
     /// The variant of the world. 0 is the seed's own.
     pub variant: u64,
@@ -137,7 +137,7 @@ pub struct Overrides {
     pub nodes: Option<usize>,
     /// The number of shards.
     pub shards: Option<u32>,
-    /// The number of judged keys of each kind.
+    /// The number of checked keys of each kind.
     pub hot_keys: Option<u64>,
     /// The kinds of trouble that are switched off.
     pub without: BTreeSet<Without>,

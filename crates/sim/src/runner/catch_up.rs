@@ -1,9 +1,10 @@
-//! The one case in which the liveness phase waits for clocks (`docs/guide/consistency.md`, "Clocks").
+//! The one case in which the liveness phase waits for clocks (`docs/guide/consistency.md`,
+//! "Clocks").
 //!
 //! A shard with one replica may have been written by a clock that was ahead. Other nodes do not
 //! follow the time of a single node, so sessions that have seen it get `BEHIND` or `UNKNOWN` at
-//! their shards. This outlasts the healing: the time of a log never goes back, and runs only a
-//! tenth slower until the clocks have caught up.
+//! their shards. This outlasts healing: the time of a log never goes back, and runs only a tenth
+//! slower until the clocks have caught up.
 //!
 //! The liveness timeout starts when that state ends, or when it should have ended if that is
 //! earlier. So a cluster that never catches up still fails.
@@ -28,7 +29,7 @@ struct NodeTimes {
 }
 
 /// How far a shard with one replica is ahead of the clocks, in milliseconds. `None` unless it is at
-/// a time that no other node has reached and that some node must refuse.
+/// a time that no other node has reached and that some node must reject.
 pub(crate) fn unshared_lead_ms(world: &World) -> Option<u64> {
     let nodes = world.machines.iter().filter_map(|machine| {
         let now = machine.clocks.now(world.now());

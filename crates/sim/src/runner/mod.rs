@@ -40,10 +40,9 @@ use std::cell::RefCell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Once;
 
-/// How long the cluster has to finish and converge after the healing.
+/// How long the cluster has to finish and converge after healing.
 const LIVENESS_NS: u64 = 60 * SECOND;
-/// How long after the healing tentative writes that were acknowledged before it may stay
-/// unresolved.
+/// How long after healing tentative writes that were acknowledged before it may stay unresolved.
 const RESOLUTION_TIMEOUT_NS: u64 = 30 * SECOND;
 /// How long the cluster must stay converged.
 const REST_NS: u64 = SECOND;
@@ -67,11 +66,11 @@ pub struct RunResult {
     pub stats: WorkloadStats,
     /// Counts of what the run has reached.
     pub coverage: Coverage,
-    /// How much the judges had to judge.
+    /// How much the checkers had to check.
     pub evidence: Evidence,
-    /// Counts of what was judged of the history.
+    /// Counts of what was checked of the history.
     pub checked: CheckedCounts,
-    /// How long it took to come to rest after the healing, in nanoseconds.
+    /// How long it took to become quiescent after healing, in nanoseconds.
     pub healing_ns: u64,
     /// The trace, if lines were wanted.
     pub lines: String,

@@ -18,7 +18,7 @@ use crate::runner::verdict::Failure;
 use std::collections::BTreeSet;
 use std::thread;
 
-/// Each smaller world is tried in so many variants besides the present one.
+/// Each smaller world is tried in this many variants besides the present one.
 const VARIANTS: u64 = 5;
 
 /// The smallest world found so far.

@@ -12,7 +12,7 @@ use std::fmt;
 pub enum Class {
     /// Something did not happen that must happen.
     Liveness,
-    /// A panic, or a node that ended itself.
+    /// A panic, or a node that exited.
     Crash,
     /// Something happened that must never happen.
     Safety,
@@ -41,7 +41,7 @@ pub struct Failure {
 }
 
 impl Failure {
-    /// Something panicked, or a node ended itself.
+    /// Something panicked, or a node exited.
     pub fn crash(explanation: impl Into<String>) -> Failure {
         Failure { class: Class::Crash, invariant: "nothing panics", explanation: explanation.into() }
     }

@@ -89,7 +89,7 @@ pub(crate) struct Writers {
 }
 
 impl Writers {
-    /// Takes in an answer if it is for one of the writers. Returns whether it was.
+    /// Records a reply if it is for one of the writers. Returns whether it was.
     pub(crate) fn answered(&mut self, connection: ConnectionId, outcome: &Outcome, now: Instant) -> bool {
         let Some(index) = connection.0.checked_sub(FIRST_CONNECTION) else { return false };
         let writer = &mut self.writers[index as usize];

@@ -22,10 +22,10 @@ use std::collections::BTreeMap;
 /// The deadline of a request that names none, in milliseconds.
 const DEADLINE_MS: u64 = 1_000;
 /// How much longer than its deadline a client waits before the story prints that there was no
-/// answer, in nanoseconds.
+/// reply, in nanoseconds.
 const GRACE_NS: u64 = 5 * SECOND;
 
-/// A request under way.
+/// A request in flight.
 #[derive(Debug)]
 struct PendingRequest {
     node: usize,
@@ -37,7 +37,7 @@ struct PendingRequest {
     shows: ReplyDetails,
 }
 
-/// The parts of an answer that are printed besides its reply.
+/// The metadata that is printed with a reply.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ReplyDetails {
     /// The node whose state answered.
@@ -97,7 +97,7 @@ impl Clients {
 }
 
 impl Cluster {
-    /// Sends a client's request, and waits for the answer unless the line has the tag `later`.
+    /// Sends a client's request, and waits for the reply unless the line has the tag `later`.
     pub(super) fn ask(&mut self, who: &str, line: &[String], tags: &[&str]) -> Result<String, String> {
         if who == "all" {
             let mut printed = String::new();
@@ -172,7 +172,7 @@ impl Cluster {
         key
     }
 
-    /// Delivers an answer to its client.
+    /// Delivers a reply to its client.
     pub(super) fn reply_arrives(&mut self, id: ConnectionId, request: RequestId, answer: (Outcome, Achieved)) {
         let Some(pending) = self.clients.waiting.remove(&(id, request)) else { return };
         let (outcome, achieved) = answer;

@@ -59,7 +59,7 @@ pub(super) struct Links {
 }
 
 impl Links {
-    /// Whole links between so many nodes.
+    /// Working links between this many nodes.
     pub(super) fn new(nodes: usize) -> Links {
         Links { nodes, cut: vec![false; nodes * nodes], ..Links::default() }
     }
@@ -69,7 +69,7 @@ impl Links {
         self.cut[from * self.nodes + to] = from != to;
     }
 
-    /// Mends every direction.
+    /// Heals every direction.
     pub(super) fn heal(&mut self) {
         self.cut.fill(false);
     }

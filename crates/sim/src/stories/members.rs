@@ -19,7 +19,7 @@ use std::collections::BTreeMap;
 /// How long the operator waits for anything, in nanoseconds. Far less than the default time until
 /// a node counts as lost.
 const WAIT_TIMEOUT_NS: u64 = 30 * SECOND;
-/// A cluster is settled when nothing is planned for so long, in nanoseconds.
+/// A cluster is settled when nothing is planned for this long, in nanoseconds.
 const QUIET_NS: u64 = 1_500 * MILLISECOND;
 
 impl Cluster {

@@ -39,7 +39,7 @@ pub struct Line<'a> {
     pub who: Option<&'a str>,
     /// The command and its arguments.
     pub words: &'a [String],
-    /// The words in brackets: how the answer is printed.
+    /// The words in brackets: how the reply is printed.
     pub tags: &'a [&'a str],
 }
 

@@ -1,4 +1,4 @@
-//! The text of a story's output: answers, values, log entries, conflicts.
+//! The text of a story's output: replies, values, log entries, conflicts.
 //!
 //! Invariant: no times, indexes or absolute terms. They would change with every unrelated change.
 

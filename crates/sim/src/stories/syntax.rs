@@ -2,7 +2,7 @@
 
 use crate::world::schedule::{MILLISECOND, SECOND};
 
-/// The word for messages of all kinds.
+/// The keyword that matches all kinds of messages.
 const ALL: &str = "all";
 
 /// Parses a 1-based node number into an index from 0.

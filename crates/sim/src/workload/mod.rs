@@ -39,7 +39,7 @@ use proto::outcome::{Achieved, Outcome};
 use proto::tentative::Dot;
 use std::collections::{BTreeMap, VecDeque};
 
-/// How often a numbered write is sent before its client gives up on it, while faults are on.
+/// How often an idempotent write is sent before its client gives up on it, while faults are on.
 const MAX_ATTEMPTS: u32 = 12;
 
 /// The ladder's last step: the weakest level that the reply may have.
@@ -57,11 +57,11 @@ pub struct Connection {
     next_request: u64,
 }
 
-/// An operation that is under way, or waits to be sent again.
+/// An operation that is in flight, or waits to be sent again.
 #[derive(Debug)]
 struct Operation {
     asked: ClientRequest,
-    /// Places in the history, one for each judged key.
+    /// Places in the history, one for each checked key.
     records: Vec<usize>,
     number: Option<ClientRequestId>,
     ladder: Ladder,
@@ -90,7 +90,7 @@ struct Client {
     token: Option<(Bytes, u64)>,
     /// The sessions whose tokens its connection has imported, with the times of those tokens.
     joins: Vec<(String, u64)>,
-    /// The only node to which it connects, after everything has come to rest.
+    /// The only node to which it connects, after quiescence.
     home: Option<usize>,
 }
 
@@ -101,7 +101,7 @@ pub enum Next {
     After(u64),
     /// Open a connection to this node first.
     Connect(usize),
-    /// Nothing: the client waits for answers, or is done.
+    /// Nothing: the client waits for replies, or is done.
     Waits,
 }
 
@@ -120,9 +120,9 @@ pub struct Workload {
     pushes: Vec<(Bytes, Bytes)>,
     closing: bool,
     settling: bool,
-    /// At most so many operations begin before the healing.
+    /// At most this many operations begin before healing.
     max_operations: u64,
-    /// Counts of the operations that were answered from the state.
+    /// Counts of the operations that were executed.
     pub coverage: Coverage,
     /// Counts of the clients' operations.
     pub stats: WorkloadStats,
@@ -139,7 +139,7 @@ impl Workload {
                 read_order: ReadOrder::default(),
                 again: VecDeque::new(),
                 // A client that carries a token uses the newest. It never pipelines, because
-                // several requests under way would bring several tokens.
+                // several requests in flight would bring several tokens.
                 pipeline: if number % 4 == 3 { params.pipeline } else { 1 },
                 uses_request_ids: number % 2 == 1,
                 next_number: 1,
@@ -186,7 +186,7 @@ impl Workload {
         self.clients[client].connection
     }
 
-    /// Notes that a client has a connection now.
+    /// Records that a client has a connection now.
     pub fn connected(&mut self, client: usize, node: usize, id: ConnectionId) {
         let client = &mut self.clients[client];
         assert!(client.in_flight.is_empty(), "the operations of the old connection are already marked unknown");
@@ -194,7 +194,7 @@ impl Workload {
         client.joins.clear();
     }
 
-    /// Notes that a client's connection is gone. Requests under way are unknown, and numbered
+    /// Records that a client's connection is gone. Requests in flight are unknown, and idempotent
     /// writes will be sent again.
     pub fn disconnected(&mut self, client: usize) {
         self.clients[client].connection = None;
@@ -317,7 +317,7 @@ impl Workload {
         }
         let other = self.levels.index(self.clients.len());
         let (token, at_ns) = self.clients[other].token.clone().filter(|_| other != index)?;
-        // The join counts for requests that are sent after the answer. Without an answer the client
+        // The join counts for requests that are sent after the reply. Without a reply the client
         // leaves the connection.
         self.clients[index].joins.push((other.to_string(), at_ns.min(now.0)));
         Some(ClientRequest::resume(token))
@@ -361,7 +361,7 @@ impl Workload {
         (ladder, is_bounded.then(|| self.levels.between(20, 2_000)))
     }
 
-    /// Takes in an answer. An error describes an answer that no store could give.
+    /// Records a reply. An error describes a reply that no store could give.
     pub fn answered(
         &mut self,
         client_index: usize,
@@ -524,13 +524,13 @@ impl Workload {
         !self.closing && self.random.chance(1, one_in)
     }
 
-    /// Whether this request still waits for its answer on this connection.
+    /// Whether this request still waits for its reply on this connection.
     pub fn awaits(&self, client: usize, connection: ConnectionId, request: RequestId) -> bool {
         let client = &self.clients[client];
         client.connection.is_some_and(|open| open.id == connection) && client.in_flight.contains_key(&request)
     }
 
-    /// Ends the phase of new operations. Numbered writes are repeated until their outcome is
+    /// Ends the phase of new operations. Idempotent writes are repeated until their outcome is
     /// certain, and every key is read once. The clients share these reads.
     pub fn close(&mut self) {
         self.closing = true;
@@ -540,8 +540,8 @@ impl Workload {
         }
     }
 
-    /// After everything has come to rest: asks every node for its contents, at every level, each by
-    /// a client of its own.
+    /// After quiescence: asks every node for its contents, at every level, each by a client of its
+    /// own.
     pub fn settle(&mut self, nodes: &[usize]) {
         self.settling = true;
         let asked = self.chooser.settled();
@@ -566,7 +566,7 @@ impl Workload {
         &self.pushes
     }
 
-    /// Whether every client has all its answers.
+    /// Whether every client has all its replies.
     pub fn is_done(&self) -> bool {
         self.closing
             && self.clients.iter().all(|client| {
@@ -666,7 +666,7 @@ mod tests {
         workload
     }
 
-    /// The next judged write of a client that may be taken at a weak level.
+    /// The next checked write of a client that may be taken at a weak level.
     fn next_weak_write(workload: &mut Workload, client: usize) -> (RequestId, Request, usize) {
         loop {
             let (request, body) = workload.ask(client, Instant(5)).unwrap();
@@ -689,7 +689,7 @@ mod tests {
         Achieved { level, state, dot: Some(dot(number)), ..Achieved::default() }
     }
 
-    /// The answer to a write of this kind.
+    /// The reply to a write of this kind.
     fn done(workload: &Workload, record: usize) -> Outcome {
         let reply = match workload.history[record].op {
             checker::OpName::Incr | checker::OpName::Append | checker::OpName::Del => Reply::Int(1),
@@ -705,7 +705,7 @@ mod tests {
         let mut workload = weak(100);
         let (request, body, place) = next_weak_write(&mut workload, 0);
         assert!(body.ladder.steps().len() > 1, "{}", body.ladder);
-        // Before the answer, the history has the weakest of the levels.
+        // Before the reply, the history has the weakest of the levels.
         assert_eq!(workload.history[place].level.as_deref(), Some("causal"));
         let outcome = done(&workload, place);
         workload.answered(0, request, outcome, taken(4), Instant(8)).unwrap();

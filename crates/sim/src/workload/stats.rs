@@ -5,18 +5,18 @@
 pub struct WorkloadStats {
     /// Operations that clients began.
     pub operations: u64,
-    /// Operations that were answered from the state.
+    /// Operations that were executed.
     pub acknowledged: u64,
-    /// Of these, the ones that were answered at a weak level.
+    /// Of these, the ones that completed at a weak level.
     pub weak: u64,
     /// Operations that certainly had no effect.
     pub failed: u64,
     /// Operations whose outcome their clients never learned.
     pub unknown: u64,
-    /// Times that a numbered write was sent again.
+    /// Times that an idempotent write was sent again.
     pub repeats: u64,
     /// Requests that the core called invalid. The simulator sends none.
     pub invalid: u64,
-    /// Requests that were refused because the memory limit was reached or a disk was full.
+    /// Requests that were rejected because the memory limit was reached or a disk was full.
     pub out_of_memory: u64,
 }

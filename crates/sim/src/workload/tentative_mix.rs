@@ -19,17 +19,17 @@ pub struct WeakParams {
     /// The percentage of eligible operations that use a weak level, or a ladder that ends in one. 0
     /// disables everything here.
     pub percent: u64,
-    /// Of a hundred weak operations, so many are eventual.
+    /// The percentage of weak operations that are eventual.
     pub eventual_percent: u64,
-    /// Of a hundred weak operations, so many try something stronger first.
+    /// The percentage of weak operations that try something stronger first.
     pub ladder_percent: u64,
-    /// Of a hundred writes to registers, so many are deletions.
+    /// The percentage of writes to registers that are deletions.
     pub deletes_percent: u64,
-    /// Of a hundred weak writes, so many must be durable on two nodes before the answer.
+    /// The percentage of weak writes that must be durable on two nodes before the reply.
     pub acks_percent: u64,
-    /// A client that carries its session leaves its node after one in so many answers.
+    /// A client that carries its session leaves its node after one in this many replies.
     pub hops_one_in: u64,
-    /// One in so many operations of a client takes over another client's session.
+    /// One in this many operations of a client imports another client's session.
     pub joins_one_in: u64,
     /// There is only one hot key of each kind.
     pub is_focused: bool,

@@ -34,7 +34,7 @@ enum Way {
     AtQueue,
 }
 
-/// The requests that are under way in another form than their clients asked for.
+/// The requests that are in flight in another form than their clients asked for.
 #[derive(Debug, Default)]
 pub(crate) struct Together {
     wrapped: BTreeMap<(ConnectionId, RequestId), Way>,
@@ -109,8 +109,8 @@ fn take_from(queue: Bytes, shards: u32, moves: bool) -> ListWrite {
 }
 
 impl Together {
-    /// The request as it is sent. Of a numbered write every attempt is sent alike, because any of
-    /// them may be answered with the first one's answer.
+    /// The request as it is sent. Every attempt of an idempotent write is wrapped the same way,
+    /// because any of them may receive the first one's reply.
     pub(crate) fn wrap(
         &mut self,
         connection: ConnectionId,
@@ -157,7 +157,7 @@ impl Together {
         Request { command: Command::Transaction { watches: Vec::new(), commands }, ..body }
     }
 
-    /// The answer as the plain command would have it.
+    /// The reply as the plain command would have it.
     ///
     /// # Errors
     /// What is wrong with it.

@@ -48,11 +48,11 @@ struct Client {
     node: usize,
     process: u64,
     connection: ConnectionId,
-    /// The number of its newest request. The answer of a node that sleeps comes by twice.
+    /// The number of its newest request. A reply from a paused node is seen twice.
     request: RequestId,
-    /// Its request, and the least that the answer may show.
+    /// Its request, and the least that the reply may show.
     awaits: Option<(RequestKind, i64)>,
-    /// The most that its session has seen.
+    /// The maximum counter value that its session has seen.
     seen: i64,
 }
 
@@ -62,7 +62,7 @@ pub(crate) struct Transacting {
     clients: [Option<Client>; RAISERS + WORKERS],
     /// Numbers connections, requests and elements.
     count: u64,
-    /// Raises that were sent and not refused.
+    /// Raises that were sent and not rejected.
     possible: i64,
     /// The values to which acknowledged raises have led.
     raised: BTreeSet<i64>,
@@ -112,7 +112,7 @@ impl Transacting {
         }
     }
 
-    /// Judges an answer, if it is for one of these clients.
+    /// Checks a reply, if it is for one of these clients.
     pub(crate) fn answered(
         &mut self,
         request: RequestId,
@@ -172,7 +172,7 @@ impl World {
         self.transacting_ask();
     }
 
-    /// Each of them that waits for nothing sends a request. After the healing only workers do.
+    /// Each of them that waits for nothing sends a request. After healing only workers do.
     pub(crate) fn transacting_ask(&mut self) {
         let Some(mut all) = self.transacting.take() else { return };
         let first = if self.plan.is_some() { 0 } else { RAISERS };
@@ -277,7 +277,7 @@ mod tests {
     use super::*;
     use proto::outcome::Certificate;
 
-    /// The judge sees an answer twice if its node is paused while the answer leaves. By the second
+    /// The checker sees a reply twice if its node is paused while the reply leaves. By the second
     /// time, the client has sent its next request.
     #[test]
     fn a_repeated_reply_is_not_matched_to_the_next_request() {

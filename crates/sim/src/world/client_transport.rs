@@ -64,7 +64,7 @@ impl World {
         self.client_plans[client] = false;
         let now = self.now();
         let asked = self.workload.ask(client, now);
-        // A pipelining client sends its next request before the answer is there.
+        // A pipelining client sends its next request before the reply is there.
         self.schedule_client(client);
         let Some(connection) = self.workload.connection(client) else { return };
         let Some((request, body)) = asked else { return };

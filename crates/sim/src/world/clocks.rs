@@ -36,7 +36,7 @@ impl Clocks {
         Clocks { drift_ppm, wall_offset_ms, wall_drift_ppm, process_began, mono_at_begin }
     }
 
-    /// Lets the wall clock run too fast or too slow by at most so much, counted from instant 0.
+    /// Lets the wall clock run too fast or too slow by at most this much, counted from instant 0.
     pub fn drift_wall(&mut self, random: &mut Random, max_ppm: u64) {
         self.wall_drift_ppm = random.between(0, 2 * max_ppm) as i64 - max_ppm as i64;
     }
@@ -47,7 +47,7 @@ impl Clocks {
         self.mono_at_begin = random.between(1, 1_000_000) * MILLISECOND;
     }
 
-    /// Starts a process whose monotonic clock begins at a fixed number and runs so much too fast,
+    /// Starts a process whose monotonic clock begins at a fixed number and runs this much too fast,
     /// in parts per million.
     pub fn begin_process_with_drift(&mut self, at: Instant, drift_ppm: i64) {
         (self.process_began, self.mono_at_begin, self.drift_ppm) = (at, 1_000 * MILLISECOND, drift_ppm);

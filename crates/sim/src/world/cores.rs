@@ -17,7 +17,7 @@ use proto::time::{Mono, Now};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// All cores of a node, as the judges see them.
+/// All cores of a node, as the checkers see them.
 pub type Node = WholeNode<Core>;
 
 /// The cores of one process, with their simulated scheduling.

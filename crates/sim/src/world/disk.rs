@@ -149,7 +149,7 @@ pub struct DiskStats {
     pub written_bytes: u64,
     /// Crashes that found at least one unsynced sector or name.
     pub crashes_with_loss: u64,
-    /// The most bytes that all files together ever had.
+    /// The maximum number of bytes that all files together ever had.
     pub max_bytes: u64,
 }
 

@@ -34,7 +34,7 @@ use storage::disk::DiskJob;
 
 /// The tick interval during bootstrap, in nanoseconds.
 const BOOTSTRAP_TICK_NS: u64 = 100 * MILLISECOND;
-/// No disk job takes longer, in nanoseconds. Otherwise a slow disk could outlast the healing.
+/// No disk job takes longer, in nanoseconds. Otherwise a slow disk could outlast healing.
 const MAX_JOB_NS: u64 = 10_000 * MILLISECOND;
 
 impl World {

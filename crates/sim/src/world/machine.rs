@@ -38,7 +38,7 @@ pub struct Process {
     pub inbox: Vec<Input>,
     /// When the next step is due.
     pub step_at: Option<Instant>,
-    /// Disk jobs by lane; the first of each is under way.
+    /// Disk jobs by lane; the first of each is in flight.
     pub lanes: [VecDeque<DiskJob>; 2],
     /// For each peer, the number of the process to which there is a link, as far as this process
     /// has noticed.
@@ -75,7 +75,7 @@ pub struct Machine {
     pub dies_among_outputs: Option<bool>,
     /// It loses power right after it has granted a vote.
     pub dies_of_votes: bool,
-    /// It loses power, for so many nanoseconds, right after a client has the answer to a tentative
+    /// It loses power, for this many nanoseconds, right after a client has the reply to a tentative
     /// write.
     pub dies_after_reply_ns: Option<u64>,
     /// How long it stays down after a graceful stop, in nanoseconds.

@@ -73,11 +73,11 @@ pub(crate) enum Event {
     Asks { client: usize },
     /// A client tries to connect.
     Connects { client: usize, node: usize },
-    /// An answer leaves its node.
+    /// A reply leaves its node.
     ReplyLeaves { node: usize, process: u64, answer: Box<Answer> },
-    /// An answer reaches its client.
+    /// A reply reaches its client.
     ReplyArrives { client: usize, answer: Box<Answer> },
-    /// A client gives up, if the request is still without an answer long after its deadline.
+    /// A client gives up, if the request is still without a reply long after its deadline.
     GivesUp { client: usize, connection: ConnectionId, request: RequestId },
     /// A client received this process's reply to a tentative write, and the plan crashes its
     /// machine now.
@@ -96,7 +96,7 @@ pub(crate) enum Event {
     FaultEnds(Ending),
 }
 
-/// An answer on its way.
+/// A reply on its way.
 pub(crate) struct Answer {
     /// The client's connection.
     pub connection: ConnectionId,
@@ -160,7 +160,7 @@ pub struct World {
     pub(crate) connections: u64,
     /// The present virtual second, and how many events it has had.
     pace: (u64, u64),
-    /// The tentative writes that had been acknowledged before the healing.
+    /// The tentative writes that had been acknowledged before healing.
     pub(crate) owed: Vec<Dot>,
     pub(crate) failure: Option<Failure>,
     #[cfg(feature = "planted")]
@@ -279,7 +279,7 @@ impl World {
         }
     }
 
-    /// Notes that the run has failed. The first failure counts.
+    /// Records that the run has failed. The first failure counts.
     pub(crate) fn fail(&mut self, failure: Failure) {
         let line = failure.to_string();
         self.trace.add(self.schedule.now(), None, "FAILS", &[], || line);
@@ -316,7 +316,7 @@ impl World {
         self.trace.add(self.schedule.now(), Some(node), what, &[], line);
     }
 
-    /// Ends the safety phase: mends everything, starts all nodes, and lets clients finish.
+    /// Ends the safety phase: heals everything, starts all nodes, and lets clients finish.
     pub fn heal(&mut self) {
         self.plan = None;
         self.network.calm();
@@ -352,8 +352,7 @@ impl World {
         }
     }
 
-    /// After everything has come to rest: asks every node once more for its contents, at every
-    /// level.
+    /// After quiescence: asks every node once more for its contents, at every level.
     pub fn settle(&mut self) {
         let nodes: Vec<usize> = (0..self.nodes()).filter(|node| !self.machines[*node].is_lost).collect();
         self.workload.settle(&nodes);
@@ -368,8 +367,8 @@ impl World {
         }
     }
 
-    /// Whether the tentative writes that were acknowledged before the healing are resolved by now.
-    /// An error names those that are not.
+    /// Whether the tentative writes that were acknowledged before healing are resolved by now. An
+    /// error names those that are not.
     pub fn is_resolved(&self) -> Result<(), Failure> {
         let open: Vec<String> =
             self.owed.iter().filter(|dot| !self.checkers.knows(**dot)).map(Dot::to_string).collect();

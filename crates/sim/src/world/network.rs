@@ -24,7 +24,7 @@ pub struct NetworkParams {
     pub loss_ppm: u32,
     /// Frames delivered twice, in parts per million.
     pub duplication_ppm: u32,
-    /// Frames held back so long that later ones overtake them, in parts per million.
+    /// Frames delayed so long that later ones overtake them, in parts per million.
     pub reordering_ppm: u32,
     /// How long an end takes to notice that a direction is cut, in nanoseconds.
     pub notice_ns: u64,
@@ -76,7 +76,7 @@ impl Shape {
 }
 
 /// The delays in nanoseconds after which one frame arrives: none if it is lost, two if it is
-/// doubled.
+/// duplicated.
 pub type Deliveries = Vec<u64>;
 
 /// The state of all links. Nodes are numbered from 0 here.
@@ -107,7 +107,7 @@ impl Network {
         Network { params, nodes, random, cut, base_ns, storm_loss_ppm: 0, storm_slowness: 1 }
     }
 
-    /// Whether frames of this direction vanish.
+    /// Whether frames of this direction are dropped.
     pub fn is_cut(&self, from: usize, to: usize) -> bool {
         self.cut[from * self.nodes + to]
     }
@@ -117,7 +117,7 @@ impl Network {
         !self.is_cut(a, b) && !self.is_cut(b, a)
     }
 
-    /// Mends every direction.
+    /// Heals every direction.
     pub fn heal(&mut self) {
         self.cut.fill(false);
     }

@@ -61,7 +61,7 @@ pub struct ClientRequest {
     pub command: Command,
     /// The only level at which it is sent. `None`: the workload draws the levels.
     pub level: Option<Level>,
-    /// Whether it is sent after everything has come to rest.
+    /// Whether it is sent after quiescence.
     pub settled: bool,
     checked: Vec<KeyOperation>,
     ttl_check: Option<TtlCheck>,
@@ -71,12 +71,11 @@ pub struct ClientRequest {
 pub struct ClientReply<'a> {
     /// The reply to the command.
     pub reply: Reply,
-    /// The certificate of the answer (`docs/internals/protocol.md`, *Certificates*).
+    /// The certificate of the reply (`docs/internals/protocol.md`, *Certificates*).
     pub certificate: Certificate,
-    /// The level that was met, and the tentative writes that the answer rests on.
+    /// The level that was met, and the tentative writes that the reply depends on.
     pub achieved: &'a Achieved,
-    /// Whether the write had been sent before. Then this may be the answer to its first
-    /// application.
+    /// Whether the write had been sent before. Then this may be the reply to its first application.
     pub is_repeated: bool,
 }
 
@@ -112,7 +111,7 @@ impl ClientRequest {
         }
     }
 
-    /// The keys by which it is judged.
+    /// The keys by which it is checked.
     pub fn keys(&self) -> impl Iterator<Item = &str> {
         self.checked.iter().map(|checked| checked.key.as_str())
     }
@@ -132,12 +131,12 @@ impl ClientRequest {
         ClientRequest { level: Some(level), ..self }
     }
 
-    /// A request that takes over another session.
+    /// A request that imports another session.
     pub fn resume(token: Bytes) -> ClientRequest {
         unchecked(Command::SessionResume { token }).at(Level::Linearizable)
     }
 
-    /// The records of its sending, one for each judged key.
+    /// Its initial history records, one for each checked key.
     pub fn records(&self, client: &str, invoke_ns: u64) -> impl Iterator<Item = Record> {
         self.checked.iter().map(move |checked| {
             let mut record = Record::invoked(client, checked.op, checked.key.clone(), invoke_ns);
@@ -149,7 +148,7 @@ impl ClientRequest {
     }
 }
 
-/// Draws operations and reads answers.
+/// Draws operations and reads replies.
 pub struct Chooser {
     params: WorkloadParams,
     random: Random,
@@ -227,14 +226,14 @@ impl Chooser {
         (0..count).map(|n| turn(n).at(Level::Linearizable)).collect()
     }
 
-    /// Notes that this operation is sent at a weak level: the contents of its keys are compared at
-    /// the end.
+    /// Records that this operation is sent at a weak level: the contents of its keys are compared
+    /// at the end.
     pub fn mark_weak(&mut self, asked: &ClientRequest) {
         self.used_weakly.extend(asked.keys().map(str::to_owned));
     }
 
-    /// The reads that every node gets after everything has come to rest: some of the keys that were
-    /// written or read at weak levels, at every level.
+    /// The reads that every node gets after quiescence: some of the keys that were written or read
+    /// at weak levels, at every level.
     pub fn settled(&mut self) -> Vec<ClientRequest> {
         let mut keys: Vec<String> = std::mem::take(&mut self.used_weakly).into_iter().collect();
         self.random.shuffle(&mut keys);
@@ -244,7 +243,7 @@ impl Chooser {
         keys.into_iter().flat_map(at_all).collect()
     }
 
-    /// One more write for each client, and a read of every judged key that was ever used.
+    /// One more write for each client, and a read of every checked key that was ever used.
     pub fn final_requests(&mut self, clients: usize) -> Vec<ClientRequest> {
         let mut words: Vec<ClientRequest> = Vec::new();
         let name = if self.params.starts_after_disaster { "later" } else { "last" };
@@ -439,8 +438,8 @@ impl Chooser {
         ClientRequest { checked, ..unchecked(command) }
     }
 
-    /// Reads an answer and completes the records of its request. An error describes an answer that
-    /// no store could give.
+    /// Reads a reply and completes the records of its request. An error describes a reply that no
+    /// store could give.
     pub fn interpret(
         &mut self,
         asked: &ClientRequest,
@@ -499,8 +498,8 @@ impl Chooser {
     }
 }
 
-/// Writes down the tentative writes that an answer rests on. An error describes an answer that its
-/// level does not allow.
+/// Records the tentative writes that a reply depends on. An error describes a reply that its level
+/// does not allow.
 fn record_dots(record: &mut Record, achieved: &Achieved, is_repeated: bool) -> Result<(), String> {
     let level = achieved.level;
     match (level.is_weak(), achieved.state) {

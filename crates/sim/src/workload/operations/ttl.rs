@@ -35,7 +35,7 @@ pub(super) struct TtlCheck {
 #[derive(Clone, Copy, Debug)]
 struct TtlKey {
     span_ns: u64,
-    /// When its write was first sent, and when it was answered, if it was.
+    /// When its write was first sent, and when it completed, if it did.
     written_ns: (u64, Option<u64>),
 }
 
