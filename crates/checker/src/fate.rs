@@ -22,7 +22,7 @@ use crate::fields::{Fields, pairs_to_json};
 pub struct Dot {
     /// The origin (node, core and incarnation) as the recorder spells it.
     pub origin: String,
-    /// The write's number. In a reply it also stands for the origin's earlier writes.
+    /// The write's sequence number. In a reply it also covers the origin's earlier writes.
     pub number: u64,
 }
 
@@ -120,10 +120,10 @@ impl Fate {
         Ok(fate)
     }
 
-    /// Checks that the fate has all that its ending needs.
+    /// Checks that the fate has the fields that its ending requires.
     ///
     /// # Errors
-    /// A sentence that names what is missing.
+    /// A required field is missing.
     pub fn validate(&self) -> Result<(), String> {
         if self.ending == Ending::Committed && self.decided_version.is_none() {
             return Err("fate `decided` needs `decided_version`, the timestamp of its log entry".into());

@@ -145,7 +145,7 @@ pub struct Record {
     pub state: Option<Commitment>,
     /// For a tentative write, its own dot. For a tentative read, the dots returned with it.
     pub dots: Vec<Dot>,
-    /// The node that answered.
+    /// The node that served the request.
     pub node: Option<String>,
     /// Whether it was sent after the last write, once the network had healed and the cluster was
     /// quiescent.
@@ -159,7 +159,7 @@ pub struct Record {
 pub struct HistoryError {
     /// The line number in the file, from 1. 0 if the mistake is not in one line.
     pub line: usize,
-    /// The mistake, and what to write instead.
+    /// The error and how to fix it.
     pub message: String,
 }
 
@@ -184,10 +184,10 @@ pub struct History {
     pub fates: Vec<(usize, Fate)>,
 }
 
-/// Parses a history: one JSON object a line. Empty lines are skipped.
+/// Parses a history with one JSON object per line. Empty lines are skipped.
 ///
 /// # Errors
-/// The first line that is neither a record nor a fate, with what to write instead.
+/// The first line that is neither a record nor a fate.
 pub fn parse_history(text: &str) -> Result<History, HistoryError> {
     let mut history = History::default();
     for (index, line) in text.lines().enumerate() {
@@ -244,7 +244,7 @@ impl Record {
     /// Parses one line.
     ///
     /// # Errors
-    /// A sentence that names the field and what to write instead.
+    /// A field is missing or invalid.
     pub fn from_line(line: &str) -> Result<Record, String> {
         Record::from_fields(object(line)?)
     }
@@ -282,10 +282,10 @@ impl Record {
         Ok(record)
     }
 
-    /// Checks that the record has all that its operation and status need.
+    /// Checks that the record has the fields that its operation and status require.
     ///
     /// # Errors
-    /// A sentence that names what is missing.
+    /// A required field is missing or invalid.
     pub fn validate(&self) -> Result<(), String> {
         let name = self.op.as_str();
         if matches!(self.op, OpName::Set | OpName::Cas | OpName::Append) && self.value.is_none() {

@@ -163,7 +163,7 @@ fn is_bound(placed: &Placed<'_>) -> bool {
     !placed.record.valid_level().is_weak()
 }
 
-/// The time of a place, if it has one.
+/// The timestamp of a position, if it has one.
 fn time_of(place: Position) -> Option<u64> {
     match place {
         Position::Committed(time) | Position::Shows(time) | Position::TrueFor { as_of: time, .. } => Some(time),
@@ -278,7 +278,7 @@ pub(crate) fn seen_before_begun(key: &[(Operation, Position)]) -> Option<Violati
     })
 }
 
-/// Whether a write can leave the value that a get answered.
+/// Whether a write can produce the value that a get returned.
 fn can_leave(writer: &Operation, reader: &Operation) -> bool {
     let Action::Get { seen: Some(seen) } = &reader.action else { return false };
     match &writer.action {

@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::committed::{Fates, Lines};
 use crate::history::{OpName, Record, Status};
 
-/// The write behind a tentative reply.
+/// The write that a tentative reply shows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Source {
     /// The tentative write at this index of the history. It has a dot.

@@ -238,7 +238,7 @@ impl<'a> Checker<'a> {
         }
     }
 
-    /// Checks that each superseded write lost to one that stood before it, and for a reason.
+    /// Checks that each superseded write lost to an earlier log entry, by the arbitration rules.
     fn losers(&mut self, keys: &BTreeMap<&str, Vec<Write<'a>>>) {
         for (line, record) in self.lines.records {
             let Some(fate) =

@@ -26,12 +26,12 @@ use crate::register::{Action, Operation};
 use crate::search::SearchLimits;
 use crate::verdict::{Class, Verdict, Rule, Violation, class_of_both};
 
-/// The place of an operation by its timestamps.
+/// The position of an operation in timestamp order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Position {
     /// A committed write at its version.
     Committed(u64),
-    /// A write that may have taken effect once, behind this time, or never.
+    /// A write that may have taken effect once, after this time, or never.
     OpenBehind(u64),
     /// A reply that is valid at its version, and perhaps not later.
     Shows(u64),

@@ -202,7 +202,7 @@ pub struct LevelReport {
     pub level: Level,
     /// How many operations the checker has checked.
     pub operations: usize,
-    /// The operations and the method, in a sentence.
+    /// A one-line description of what was checked, and how.
     pub summary: String,
     /// The verdict.
     pub class: Class,

@@ -273,8 +273,8 @@ fn a_tentative_reply_lists_the_dot_of_its_assignment() {
     assert_violates(Causal, Rule::SeenBeforeBegun, &[1, 2], "before that write began", &text.replace("4..5", "0..1"));
     let unnamed = text.replace("~ !n1.1", "~ !n2.7");
     assert_violates(Causal, Rule::Legality, &[1, 2], "but does not list its dot", &unnamed);
-    // Dots stand for prefixes and come with others. They are left out once a replica has applied
-    // their writes.
+    // Dots cover prefixes and may be listed with others. They are omitted once a replica has
+    // applied their writes.
     assert_holds(Causal, &text.replace("~ !n1.1", "~ !n1.6 !n2.7"));
     assert_holds(Causal, &unnamed.replace("@20", "@20 known=5"));
     assert_violates(Causal, Rule::Legality, &[1, 2], "does not list its dot", &unnamed.replace("@20", "@20 known=6"));

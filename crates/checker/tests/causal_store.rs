@@ -61,7 +61,7 @@ struct Store {
     history: History,
     line: usize,
     now_ns: u64,
-    /// By shard, `(time, state behind it)`.
+    /// By shard, `(time, resulting state)`.
     logs: Vec<Vec<(u64, BTreeMap<String, Key>)>>,
     /// By node and shard, how much of the log is applied.
     applied: Vec<Vec<usize>>,
@@ -149,7 +149,7 @@ impl Store {
 
     fn resolve(&mut self, at: usize) {
         let write = self.operations[at].clone();
-        // An origin's writes enter the log in their order, and behind all that it held.
+        // An origin's writes enter the log in order, and after all writes that it held.
         let earlier = self.unresolved().into_iter().filter(|other| {
             let other = &self.operations[*other];
             other.dot.origin == write.dot.origin

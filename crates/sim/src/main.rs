@@ -19,7 +19,7 @@ use std::time::{Duration, Instant};
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// The exit code of a batch that did not reach what it should have.
+/// The exit code of a batch that missed the expected coverage.
 const UNREACHED: u8 = 14;
 
 fn main() -> ExitCode {

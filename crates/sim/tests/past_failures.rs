@@ -118,7 +118,7 @@ fn a_removed_node_does_not_block_a_protocol_upgrade() {
     passes_in(103_870, Options { aim: Some(Aim::Members), ..Options::default() });
 }
 
-/// The transaction judge saw the answer of a paused node twice, and matched it to the client's next
+/// The transaction checker saw the reply of a paused node twice, and matched it to the client's next
 /// request the second time.
 ///
 /// Guarded by `a_repeated_reply_is_not_matched_to_the_next_request` in
@@ -129,7 +129,7 @@ fn a_reply_is_checked_once() {
     passes_in(105_333, Options { aim: Some(Aim::Members), ..Options::default() });
 }
 
-/// A shard with one replica was 17 s ahead of the clocks, and the liveness check demanded answers
+/// A shard with one replica was 17 s ahead of the clocks, and the liveness check required replies
 /// before the clocks had caught up.
 ///
 /// Guarded by `liveness_waits_for_the_clocks_to_catch_up_with_an_unreplicated_shard` in

@@ -54,8 +54,8 @@ pub fn check(operations: &[Operation], limits: SearchLimits) -> Verdict {
     }
 }
 
-/// Checks by the values alone, as if no reply had a version. The order that it finds need not be
-/// the one that the store promises.
+/// Checks values only, ignoring versions. The order that it finds need not be the version order
+/// that the store guarantees.
 pub fn check_values(operations: &[Operation], limits: SearchLimits) -> Verdict {
     check(&without_versions(operations), limits)
 }

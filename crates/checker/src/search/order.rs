@@ -32,7 +32,7 @@ impl Order {
         self.after(self.end())
     }
 
-    /// The place behind another one of the list.
+    /// The index that follows `index` in the list.
     pub(super) fn after(&self, index: usize) -> Option<usize> {
         let next = self.next[index];
         (next != self.end()).then_some(next)

@@ -37,7 +37,7 @@ impl VersionedState {
         VersionedState { state: None, least: 0, exact: true, floor: 0 }
     }
 
-    /// The state behind a write, or `None` if its version is too small.
+    /// The state after a write, or `None` if its version is too small.
     pub(super) fn written(&self, state: State, version: Option<u64>) -> Option<VersionedState> {
         let least = self.floor.checked_add(1)?;
         let at = version.unwrap_or(least);

@@ -84,7 +84,7 @@ struct Walk<'a> {
     failed: BTreeMap<Point, Vec<Failed>>,
 }
 
-/// The placed operations, and the key's state behind them.
+/// The placed operations, and the key's state after them.
 type Point = (u128, State, Option<u64>, bool);
 
 /// A state from which the search failed.

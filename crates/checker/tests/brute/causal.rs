@@ -27,7 +27,7 @@ struct Past<'a> {
     before: Vec<Vec<bool>>,
 }
 
-/// Whether the promise holds.
+/// Whether the guarantees hold.
 pub(crate) fn holds(history: &History) -> bool {
     let records: Vec<&Record> = history.records.iter().map(|(_, record)| record).collect();
     let n = records.len();
@@ -65,7 +65,7 @@ impl<'a> Past<'a> {
         let mut before = self.order.clone();
         let replies = (0..self.records.len()).filter(|at| !is_write(self.records[*at]) && self.counts(*at));
         for at in replies {
-            // Whether a strong read shows a write that began later is left to other promises.
+            // Other checks cover a strong read that shows a write that began later.
             let (completed_ns, strong) =
                 (self.records[at].return_ns, level(self.records[at]) != Level::Causal);
             let begun = |write: &usize| !strong || Some(self.records[*write].invoke_ns) < completed_ns;
@@ -189,7 +189,7 @@ impl<'a> Past<'a> {
         let record = self.records[at];
         let begun = |write: usize| self.records[write].invoke_ns <= record.return_ns.unwrap();
         if record.state != Some(Commitment::Tentative) {
-            // No tentative write lies on top: all that are held are beneath, or were superseded or
+            // No tentative write is on top: all that are held are committed beneath, superseded or
             // lost.
             let settled =
                 held.iter().all(|write| self.committed(*write).is_none_or(|version| version <= applied));

@@ -158,7 +158,7 @@ impl World {
         } else if strong > write.seen || self.winner(&write.key, self.log.len()) > write.time {
             fate.ending = Ending::Superseded;
             fate.by = Some(if strong > write.seen { strong } else { newest });
-            // It has a place of its own in the log, although nothing is written there.
+            // It has its own log entry, although it writes nothing.
             self.log.push(Entry { version, key: "none".to_owned(), value: None, strong: false, time: 0 });
         } else {
             let entry =

@@ -481,8 +481,8 @@ impl Collections {
         touched.into_iter().filter_map(read).collect()
     }
 
-    /// The difference between a key's contents and the reply of a replica at this very place of the
-    /// log.
+    /// The difference between a key's expected contents and a replica's reply at the same log
+    /// index.
     pub(super) fn differs(&self, key: &Bytes, reply: &Reply) -> Option<String> {
         self.keys.get(key).filter(|collection| !collection.is_unsure)?.differs(reply)
     }

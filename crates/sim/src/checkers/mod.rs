@@ -47,8 +47,8 @@ pub use linearizability::CheckedCounts;
 const DIGEST_EVERY: u64 = 16;
 /// More pending events than this indicate a message storm.
 const MAX_EVENTS: usize = 200_000;
-/// The limit for one node's data directory. A group at rest may keep the log's oldest segment until
-/// the log is 128 MiB long, and the data is far less than the rest.
+/// The size limit for one data directory. An idle group may keep the oldest WAL segment until the
+/// WAL is 128 MiB long, and the data is far smaller than the remainder.
 const MAX_DISK_BYTES: u64 = 192 << 20;
 
 /// All checkers.

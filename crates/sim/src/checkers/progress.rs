@@ -7,7 +7,7 @@ use node::consensus::View;
 use proto::ids::{GroupId, LogIndex};
 use std::collections::BTreeMap;
 
-/// How far each replica was at the last look.
+/// Each replica's progress at the last check.
 #[derive(Default)]
 pub(super) struct Progress {
     seen: BTreeMap<(usize, GroupId), (View, LogIndex)>,

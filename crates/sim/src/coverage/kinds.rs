@@ -79,14 +79,14 @@ kinds! {
 }
 
 kinds! {
-    /// Fates of frames.
-    FrameFate of FrameFate {
-        Delivered "delivered" = FrameFate::Delivered,
-        Doubled "doubled" = FrameFate::Doubled,
-        Lost "lost" = FrameFate::Lost,
-        Cut "cut" = FrameFate::Cut,
-        HeldUp "held up" = FrameFate::HeldUp,
-        Swallowed "swallowed" = FrameFate::Swallowed,
+    /// Outcomes of frames.
+    FrameOutcome of FrameOutcome {
+        Delivered "delivered" = FrameOutcome::Delivered,
+        Doubled "doubled" = FrameOutcome::Doubled,
+        Lost "lost" = FrameOutcome::Lost,
+        Cut "cut" = FrameOutcome::Cut,
+        HeldUp "held up" = FrameOutcome::HeldUp,
+        Swallowed "swallowed" = FrameOutcome::Swallowed,
     }
 }
 

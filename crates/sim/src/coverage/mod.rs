@@ -24,7 +24,7 @@ use proto::level::Level;
 use proto::outcome::{Achieved, Outcome};
 use std::fmt;
 
-pub use kinds::{FrameFate, Incident, fault_name, message_name};
+pub use kinds::{FrameOutcome, Incident, fault_name, message_name};
 
 /// A family of kinds, which are counted and printed together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -35,7 +35,7 @@ pub enum Family {
     Partitions,
     /// Consequences of disk faults, and operator actions.
     Incidents,
-    /// Fates of frames.
+    /// Outcomes of frames.
     Frames,
     /// Messages from peers that cores have read.
     Messages,
@@ -91,7 +91,7 @@ impl Family {
             Family::Faults => own(FaultKind::ALL.iter().map(|kind| kind.text())),
             Family::Partitions => own(ShapeKind::ALL.iter().map(|kind| kind.text())),
             Family::Incidents => own(Incident::ALL.iter().map(|incident| incident.text())),
-            Family::Frames => own(FrameFate::ALL.iter().map(|fate| fate.text())),
+            Family::Frames => own(FrameOutcome::ALL.iter().map(|fate| fate.text())),
             Family::Messages => own(MessageKind::ALL.iter().map(|kind| kind.text())),
             Family::Events => own(EventKind::ALL.iter().map(|kind| kind.text())),
             Family::Replies => own(ReplyKind::ALL.iter().map(|kind| kind.text())),
@@ -137,8 +137,8 @@ impl Coverage {
         self.count(Family::Partitions, ShapeKind::of(&shape) as usize, 1);
     }
 
-    /// Counts the fate of a frame that was sent.
-    pub fn frame(&mut self, fate: FrameFate) {
+    /// Counts the outcome of a frame that was sent.
+    pub fn frame(&mut self, fate: FrameOutcome) {
         self.count(Family::Frames, fate as usize, 1);
     }
 

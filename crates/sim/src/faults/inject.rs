@@ -153,13 +153,13 @@ impl World {
                 self.schedule.after(length_ns, Event::FaultEnds(Ending::Heals));
             }
             Kind::OriginDies => {
-                // Half of the time the node is back at once. Then its next writes come close behind
-                // those that no other node has.
+                // Half of the time the node restarts at once, so its next writes closely follow its
+                // unreplicated ones.
                 let at_once = (fault.detail / 2).is_multiple_of(2);
                 let length_ns = if at_once { BACK_AT_ONCE_NS } else { fault.length_ns };
                 self.machines[victim].dies_after_reply_ns = Some(length_ns);
                 if fault.detail.is_multiple_of(2) {
-                    // Then no other node has the writes that it answered.
+                    // Isolation ensures that no other node has the writes that it acknowledged.
                     self.network.partition(Shape::Isolate, victim);
                     self.update_links();
                     self.schedule.after(fault.length_ns, Event::FaultEnds(Ending::Heals));

@@ -57,7 +57,7 @@ impl fmt::Display for MemberParams {
     }
 }
 
-/// What the operator has planned.
+/// The simulated operator's plan.
 #[derive(Debug)]
 pub(crate) struct Operator {
     random: Random,

@@ -32,7 +32,7 @@ pub enum Kind {
     PowerLossOfAll,
     /// A partition of some shape.
     Partition,
-    /// Links break and come back, though the network is whole.
+    /// Links break and reconnect, although the network is healthy.
     LinkFlap,
     /// Many frames are lost.
     LossStorm,
@@ -48,7 +48,7 @@ pub enum Kind {
     ClockJump,
     /// A node is isolated for a long time while its clients keep sending requests.
     CutOff,
-    /// A node loses power right after it has answered a write that perhaps no other node has.
+    /// A node loses power right after acknowledging a write that may not be replicated yet.
     OriginDies,
     /// A node's disk is so slow that its replicas apply far behind the others.
     LateReplica,
@@ -86,7 +86,7 @@ pub enum Kind {
     /// Nodes lose power right after they have granted a vote, and are back at once. The candidate's
     /// frames are dropped for a while.
     VoterDies,
-    /// Requests for votes come late.
+    /// Vote requests are delayed.
     LateVotes,
     /// The metadata group is asked to move a replica to another node, regardless of the planner.
     ReplicaMoves,
@@ -230,8 +230,8 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// The plan of a run. Its first faults go once through all of the run's kinds, so that a seed
-    /// has what its parameters name.
+    /// Creates the plan of a run. It starts with one fault of each of the run's kinds, so that
+    /// every listed kind occurs.
     pub fn new(params: FaultParams, nodes: usize, mut random: Random) -> Plan {
         let mut first = params.kinds.clone();
         random.shuffle(&mut first);

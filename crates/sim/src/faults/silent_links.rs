@@ -7,7 +7,7 @@
 //! Invariant: delayed frames arrive right after the fault ends. Not here: the choice of node and
 //! duration (`inject`).
 
-use crate::coverage::FrameFate;
+use crate::coverage::FrameOutcome;
 use crate::trace::describe;
 use crate::world::network::Deliveries;
 use crate::world::random::Random;
@@ -96,11 +96,11 @@ impl SilentLinkFaults {
         now: Instant,
         bytes: &Bytes,
         deliveries: &mut Deliveries,
-    ) -> Option<FrameFate> {
+    ) -> Option<FrameOutcome> {
         let direction = from * self.nodes + to;
         if now < self.swallowed[direction] && !deliveries.is_empty() {
             deliveries.clear();
-            return Some(FrameFate::Swallowed);
+            return Some(FrameOutcome::Swallowed);
         }
         if now < self.late_votes && describe::asks_for_votes(bytes) {
             for delay_ns in deliveries.iter_mut() {
@@ -114,7 +114,7 @@ impl SilentLinkFaults {
             for delay_ns in deliveries.iter_mut() {
                 *delay_ns = wait_ns + *delay_ns / 64;
             }
-            return Some(FrameFate::HeldUp);
+            return Some(FrameOutcome::HeldUp);
         }
         None
     }
@@ -150,7 +150,7 @@ mod tests {
         };
         let (early, late) = (hit(10 * MILLISECOND), hit(90 * MILLISECOND));
         let held =
-            early.iter().position(|(fate, _)| *fate == Some(FrameFate::HeldUp)).expect("one way is clogged");
+            early.iter().position(|(fate, _)| *fate == Some(FrameOutcome::HeldUp)).expect("one way is clogged");
         assert!(early[1 - held].0.is_none(), "and only one");
         assert!(late[held].1 - early[held].1 < MILLISECOND && late[held].1 >= 100 * MILLISECOND);
         assert!(hit(100 * MILLISECOND).iter().all(|(fate, _)| fate.is_none()));
@@ -164,7 +164,7 @@ mod tests {
         for (from, to) in [(0, 1), (1, 0), (2, 1), (1, 2), (0, 2), (2, 0)] {
             let mut deliveries = vec![MILLISECOND];
             let fate = link_faults.apply(from, to, Instant(10), &FRAME, &mut deliveries);
-            assert_eq!(fate == Some(FrameFate::Swallowed), deliveries.is_empty());
+            assert_eq!(fate == Some(FrameOutcome::Swallowed), deliveries.is_empty());
             swallowed += usize::from(deliveries.is_empty());
             assert!(!deliveries.is_empty() || from == 1 || to == 1);
         }

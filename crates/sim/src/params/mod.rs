@@ -89,8 +89,7 @@ pub struct Params {
     pub network: NetworkParams,
     /// The disks.
     pub disk: DiskParams,
-    /// A node steps its inputs at most this long after they have come, in nanoseconds: the batch of
-    /// a busy driver.
+    /// The maximum time for which the driver batches inputs before a step, in nanoseconds.
     pub batch_ns: u64,
     /// The monotonic clocks are off by up to this, in parts per million.
     pub drift_ppm: u64,
@@ -129,13 +128,12 @@ impl Params {
         Params::draw_with(seed, None)
     }
 
-    /// The parameters of a seed. With `weak_percent`, that percentage of operations is weak,
-    /// whatever the seed has drawn.
+    /// The parameters of a seed. `weak_percent` overrides the percentage of weak operations.
     pub fn draw_with(seed: u64, weak_percent: Option<u64>) -> Params {
         Params::draw_aimed(seed, weak_percent, None)
     }
 
-    /// The same. With `aim`, the world is aimed there, whatever the seed has drawn.
+    /// Like [`Params::draw_with`]. `aim` overrides the seed's aim.
     pub fn draw_aimed(seed: u64, weak_percent: Option<u64>, aim: Option<Aim>) -> Params {
         let random = Random::new(seed).fork("params", 0);
         let mut draw = random.clone();
@@ -229,7 +227,7 @@ impl Params {
             params.workload.weak.acks_percent = 0;
         }
         if weak.is_on() {
-            // At the end every node is asked for its contents, each by a client of its own.
+            // At the end a separate client reads from each node.
             params.workload.clients = params.workload.clients.max(nodes);
         }
         if weak.is_focused {

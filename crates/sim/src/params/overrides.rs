@@ -21,7 +21,7 @@ use std::fmt;
 pub enum Without {
     /// Random frame loss.
     Loss,
-    /// Frames that come twice.
+    /// Duplicated frames.
     Duplication,
     /// Frames that overtake each other.
     Reordering,
@@ -116,7 +116,7 @@ impl Without {
 pub struct Limits {
     /// Only these faults of the plan happen, by their places in it from 1; `None`: all.
     pub only_faults: Option<BTreeSet<u64>>,
-    /// The calm before each fault that happens, in nanoseconds, whatever the plan has.
+    /// Overrides the calm interval before each fault, in nanoseconds.
     pub calm_ns: Option<u64>,
     /// Only these clients send anything before healing, from 0; `None`: all.
     pub only_clients: Option<BTreeSet<usize>>,
@@ -139,7 +139,7 @@ pub struct Overrides {
     pub shards: Option<u32>,
     /// The number of checked keys of each kind.
     pub hot_keys: Option<u64>,
-    /// The kinds of trouble that are switched off.
+    /// The sources of disturbance that are disabled.
     pub without: BTreeSet<Without>,
 }
 

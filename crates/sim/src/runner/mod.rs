@@ -103,9 +103,9 @@ fn listen_to_panics() {
 pub struct Options {
     /// Whether trace lines are wanted.
     pub with_lines: bool,
-    /// Whether a diagram is wanted.
+    /// Whether to write a ShiViz log.
     pub with_shiviz: bool,
-    /// The part of the run that lines and diagram show.
+    /// The part of the run that the trace and the ShiViz log show.
     pub filter: Filter,
     /// Overrides the percentage of weak operations; 0 disables them.
     pub weak_percent: Option<u64>,

@@ -32,7 +32,7 @@ pub struct Smallest {
     pub tries: u64,
 }
 
-/// Whether two runs failed alike.
+/// Whether two runs failed in the same way.
 fn is_like(failure: Option<&Failure>, wanted: &Failure) -> bool {
     failure.is_some_and(|failure| (failure.class, failure.invariant) == (wanted.class, wanted.invariant))
 }
@@ -84,7 +84,7 @@ impl Shrinker<'_> {
         }
     }
 
-    /// Tries a smaller world; keeps it if one of its variants fails alike.
+    /// Tries a smaller world, and keeps it if one of its variants fails in the same way.
     fn attempt(&mut self, smaller: Overrides) -> bool {
         if smaller == self.best.overrides || (self.is_over)() {
             return false;

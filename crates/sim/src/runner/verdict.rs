@@ -34,7 +34,7 @@ impl Class {
 pub struct Failure {
     /// Its kind.
     pub class: Class,
-    /// The invariant, as a sentence that should have been true.
+    /// The violated invariant.
     pub invariant: &'static str,
     /// The observation that breaks the invariant.
     pub explanation: String,
@@ -51,7 +51,7 @@ impl Failure {
         Failure { class: Class::Safety, invariant, explanation: explanation.into() }
     }
 
-    /// After everything was healed, this did not come true in time.
+    /// A condition did not hold in time after healing.
     pub fn liveness(invariant: &'static str, explanation: impl Into<String>) -> Failure {
         Failure { class: Class::Liveness, invariant, explanation: explanation.into() }
     }

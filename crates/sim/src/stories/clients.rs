@@ -40,7 +40,7 @@ struct PendingRequest {
 /// The metadata that is printed with a reply.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ReplyDetails {
-    /// The node whose state answered.
+    /// The node that served the request.
     pub(super) who: bool,
     /// The version.
     pub(super) version: bool,

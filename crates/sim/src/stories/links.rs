@@ -137,8 +137,8 @@ impl Cluster {
         }
     }
 
-    /// Delivers the held messages that match, and ends the rules with exactly the same words.
-    /// Without words that is everything.
+    /// Delivers the held messages that match, and removes the rules with the same filter. An empty
+    /// filter applies to all.
     pub(super) fn deliver(&mut self, filter: &MessageFilter) {
         let all = *filter == MessageFilter::default();
         self.links.rules.retain(|(known, _)| !all && known != filter);
@@ -148,7 +148,7 @@ impl Cluster {
         }
     }
 
-    /// Drops the held messages that match, and ends the rules with exactly the same words.
+    /// Drops the held messages that match, and removes the rules with the same filter.
     pub(super) fn forget(&mut self, filter: &MessageFilter) {
         let all = *filter == MessageFilter::default();
         self.links.rules.retain(|(known, _)| !all && known != filter);

@@ -35,7 +35,7 @@ pub(super) struct MessageFilter {
 }
 
 impl MessageFilter {
-    /// Reads the words.
+    /// Parses a filter.
     pub(super) fn parse(words: &[String], nodes: usize) -> Result<MessageFilter, String> {
         let mut filter = MessageFilter::default();
         let mut words = words.iter();

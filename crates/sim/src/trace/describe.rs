@@ -115,7 +115,7 @@ fn message(message: &Message) -> String {
     }
 }
 
-/// A request: the operation and its keys. Long texts are cut.
+/// Describes a request's operation and keys, truncated if long.
 pub(crate) fn command(command: &Command) -> String {
     let text = match command {
         Command::Read { read, .. } => format!("{read:?}"),

@@ -67,7 +67,7 @@ fn is_about(text: &str, group: u32) -> bool {
 pub struct TraceParams {
     /// Lines.
     pub lines: bool,
-    /// A diagram.
+    /// The ShiViz log.
     pub shiviz: bool,
     /// The part of the run that they show.
     pub filter: Filter,
@@ -131,7 +131,7 @@ impl Trace {
         self.shiviz.as_mut().filter(|_| self.filter.shows(self.now, node))
     }
 
-    /// For the diagram: records that something happens at a host.
+    /// Records a local event in the ShiViz log.
     pub fn happened(&mut self, host: Host, what: impl FnOnce() -> String) {
         let filter = self.filter;
         if let Some(diagram) = self.diagram(host)
@@ -141,7 +141,7 @@ impl Trace {
         }
     }
 
-    /// For the diagram: records that something is sent, unless `what` returns nothing.
+    /// Records a send event in the ShiViz log, unless `what` returns `None`.
     pub fn sent(&mut self, host: Host, what: impl FnOnce() -> Option<String>) -> Stamp {
         let filter = self.filter;
         let Some(diagram) = self.diagram(host) else { return Stamp::default() };
@@ -150,7 +150,7 @@ impl Trace {
             .map_or(Stamp::default(), |what| diagram.sent(host, &what))
     }
 
-    /// For the diagram: records that it arrives.
+    /// Records a receive event in the ShiViz log.
     pub fn received(&mut self, host: Host, stamp: Stamp, what: impl FnOnce() -> String) {
         let filter = self.filter;
         if stamp != Stamp::default()
@@ -171,8 +171,8 @@ impl Trace {
         self.events
     }
 
-    /// The lines, under a heading with the nodes' numbers, and the diagram; empty where they were
-    /// not wanted.
+    /// The trace under a heading with the node numbers, and the ShiViz log. Each is empty unless it
+    /// was enabled.
     pub fn into_text(mut self) -> (String, String) {
         let diagram = self.shiviz.take().map(ShiViz::into_log).unwrap_or_default();
         (self.into_lines(), diagram)

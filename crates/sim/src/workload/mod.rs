@@ -540,8 +540,7 @@ impl Workload {
         }
     }
 
-    /// After quiescence: asks every node for its contents, at every level, each by a client of its
-    /// own.
+    /// After quiescence, reads from every node at every level, with one client per node.
     pub fn settle(&mut self, nodes: &[usize]) {
         self.settling = true;
         let asked = self.chooser.settled();

@@ -159,7 +159,7 @@ struct Misdirected {
     file: String,
     offset: u64,
     data: Bytes,
-    /// Another batch was written behind it. Once that one is durable, it proves the damage.
+    /// Another batch was written after it. Once that one is durable, the damage is detectable.
     is_followed: bool,
 }
 
@@ -174,7 +174,7 @@ pub struct SimDisk {
     bytes: u64,
     /// Files together may not take more than this.
     pub capacity_bytes: Option<u64>,
-    /// The next batch of the log goes to a wrong place.
+    /// The next WAL batch is written to the wrong offset.
     pub misdirects_next: bool,
     /// The newest batch of the log that went to a wrong place: where it should be, and its bytes.
     misdirected: Option<Misdirected>,

@@ -9,7 +9,7 @@
 //! process's disk job. A frame, however, may reach a later process than the one it was sent to.
 
 use crate::world::cores::Cores;
-use crate::coverage::FrameFate;
+use crate::coverage::FrameOutcome;
 use crate::coverage::Incident;
 use crate::trace::describe;
 use crate::world::bootstrap;
@@ -285,10 +285,10 @@ impl World {
         let mut deliveries = if linked { self.network.send(node, to, frame.len()) } else { Vec::new() };
         let meddled = self.link_faults.apply(node, to, self.schedule.now(), &frame, &mut deliveries);
         self.coverage.frame(meddled.unwrap_or(match deliveries.len() {
-            0 if is_cut => FrameFate::Cut,
-            0 => FrameFate::Lost,
-            1 => FrameFate::Delivered,
-            _ => FrameFate::Doubled,
+            0 if is_cut => FrameOutcome::Cut,
+            0 => FrameOutcome::Lost,
+            1 => FrameOutcome::Delivered,
+            _ => FrameOutcome::Doubled,
         }));
         let fate = [deliveries.len() as u8];
         self.trace.add(self.schedule.now(), Some(node), "sends", &fate, || {

@@ -106,7 +106,7 @@ pub(crate) struct Answer {
     pub outcome: Outcome,
     /// The level that was met, with the dots and the token of the session.
     pub achieved: Achieved,
-    /// The event at which it left, for the diagram.
+    /// Its send event in the ShiViz log.
     pub stamp: Stamp,
 }
 
@@ -352,7 +352,7 @@ impl World {
         }
     }
 
-    /// After quiescence: asks every node once more for its contents, at every level.
+    /// After quiescence, reads once more from every node at every level.
     pub fn settle(&mut self) {
         let nodes: Vec<usize> = (0..self.nodes()).filter(|node| !self.machines[*node].is_lost).collect();
         self.workload.settle(&nodes);

@@ -245,7 +245,7 @@ impl Network {
         }
     }
 
-    /// Decides the fate of a frame that is sent now.
+    /// Draws the deliveries of a frame that is sent now.
     pub fn send(&mut self, from: usize, to: usize, bytes: usize) -> Deliveries {
         if self.is_cut(from, to) || self.random.chance_ppm(self.params.loss_ppm + self.storm_loss_ppm) {
             return Vec::new();

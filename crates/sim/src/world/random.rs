@@ -28,7 +28,8 @@ impl Random {
         Random { state: std::array::from_fn(|_| split_mix(&mut filler)) }
     }
 
-    /// A stream of its own for the component of this name and number. Draws nothing from this one.
+    /// Derives an independent stream for the component with this name and number, without advancing
+    /// this one.
     pub fn fork(&self, name: &str, number: u64) -> Random {
         let mut seed =
             self.state[0] ^ self.state[2].rotate_left(17) ^ number.wrapping_mul(0xD605_1F95_43AD_0B6B);
@@ -91,8 +92,8 @@ impl Random {
         }
     }
 
-    /// A span around `usual`: most draws lie between a half and three halves of it, one in sixteen
-    /// is up to eight times as long.
+    /// A duration around `usual`: mostly between 0.5 and 1.5 times that, and one in sixteen up to
+    /// eight times longer.
     pub fn span(&mut self, usual: u64) -> u64 {
         let span = usual / 2 + self.below(usual.max(1));
         if self.chance(1, 16) { span.saturating_mul(self.between(2, 8)) } else { span }

@@ -45,7 +45,7 @@ const LATER_FAMILIES: u64 = 65;
 /// How many keys every node is asked for at the end.
 const SETTLED_KEYS: usize = 32;
 
-/// The part of an operation that concerns one key, in the words of the history.
+/// The part of an operation that concerns one key, as the history records it.
 #[derive(Clone, Debug)]
 struct KeyOperation {
     key: String,
@@ -160,7 +160,7 @@ pub struct Chooser {
 }
 
 impl Chooser {
-    /// A chooser with a stream of its own.
+    /// A chooser with its own random stream.
     pub fn new(params: WorkloadParams, random: Random) -> Chooser {
         let lives = TtlKeys::new(random.fork("brief", 0));
         Chooser {
