@@ -153,7 +153,7 @@ pub(crate) struct OverrideArguments {
     /// Wait this long before each fault, such as 1s
     #[arg(long, value_name = "TIME", value_parser = parse_span)]
     calm: Option<u64>,
-    /// Run only these clients, numbered from 0
+    /// Run only these clients, numbered from 0, or "none"
     #[arg(long, value_name = "LIST", value_parser = numbers::<usize>)]
     only_clients: Option<BTreeSet<usize>>,
     /// Start at most this many operations before healing
@@ -223,8 +223,11 @@ pub fn parse_span(text: &str) -> Result<u64, String> {
     Ok((number * unit_ns as f64) as u64)
 }
 
-/// Parses a comma-separated list.
+/// Parses a comma-separated list, or `none` for the empty list.
 fn numbers<T: std::str::FromStr + Ord>(text: &str) -> Result<BTreeSet<T>, String> {
+    if text == "none" {
+        return Ok(BTreeSet::new());
+    }
     let one = |word: &str| word.parse().map_err(|_| "expected comma-separated numbers".to_owned());
     text.split(',').map(one).collect()
 }
@@ -276,7 +279,7 @@ impl fmt::Display for Overrides {
             write!(f, " --calm {}ms", calm_ns / MILLISECOND)?;
         }
         if let Some(only) = &limits.only_clients {
-            write!(f, " --only-clients {}", joined(only))?;
+            write!(f, " --only-clients {}", if only.is_empty() { "none".to_owned() } else { joined(only) })?;
         }
         if let Some(most) = limits.max_operations {
             write!(f, " --operations {most}")?;
@@ -324,6 +327,9 @@ mod tests {
             without: Without::ALL.into(),
         };
         assert_eq!(Overrides::parse(&written.to_string()).unwrap(), written);
+        let limits = Limits { only_clients: Some(BTreeSet::new()), ..Limits::default() };
+        let no_clients = Overrides { limits, ..Overrides::default() };
+        assert_eq!(Overrides::parse(&no_clients.to_string()).unwrap(), no_clients);
     }
 
     #[test]
