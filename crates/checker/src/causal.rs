@@ -47,13 +47,13 @@ use crate::committed::{CommitState, Fates, Lines};
 use crate::fate::{Dot, Ending};
 use crate::history::{Commitment, HistoryError, OpName, Record, Status};
 use crate::level::Level;
-use crate::source::{Source, Sources};
-use crate::past::{Awaited, Requirement, Past, Sessions, join};
+use crate::past::{Awaited, Past, Requirement, Sessions, join};
 use crate::program_order::{Moment, moments};
 use crate::register::Operation;
 use crate::search::SearchLimits;
-use crate::weak_reads;
+use crate::source::{Source, Sources};
 use crate::verdict::{LevelReport, Rule, Violation};
+use crate::weak_reads;
 
 /// Whether a history has operations for this checker.
 pub(crate) fn applies_to(lines: Lines<'_>) -> bool {
@@ -95,7 +95,10 @@ pub(crate) fn check(lines: Lines<'_>, limits: SearchLimits) -> Result<LevelRepor
         checker.checked, checker.values
     );
     if checker.without_session > 0 {
-        report.notes.push(format!("{} of them have no session and therefore no causal past", checker.without_session));
+        report.notes.push(format!(
+            "{} of them have no session and therefore no causal past",
+            checker.without_session
+        ));
     }
     if checker.without_fate > 0 {
         report.notes.push(format!(
@@ -350,7 +353,8 @@ impl<'a> Checker<'a> {
         let Some(winner) = fate.and_then(|fate| fate.by) else { return };
         let writer = self.versions.get(&*record.key).and_then(|versions| versions.get(&winner)).copied();
         let strong = writer.is_some_and(|writer| !self.record(writer).valid_level().is_weak());
-        let Some((newest, by)) = requirement.committed.filter(|(newest, _)| strong && winner <= *newest) else {
+        let Some((newest, by)) = requirement.committed.filter(|(newest, _)| strong && winner <= *newest)
+        else {
             return;
         };
         let explanation = format!(

@@ -24,7 +24,7 @@ use crate::register::Operation;
 use crate::search::{self, SearchLimits};
 use crate::sequential;
 use crate::tentative;
-use crate::verdict::{Class, Verdict, LevelReport, Violation, class_of_both};
+use crate::verdict::{Class, LevelReport, Verdict, Violation, class_of_both};
 
 /// Returns the verdicts by version and by search. If the first explains a violation, the search
 /// skips its own explanation.
@@ -70,7 +70,8 @@ impl KeyReport {
         let versioned = operations.iter().any(|op| op.version.is_some());
         if versioned && report.violation().is_some() {
             let limits = SearchLimits { steps: limits.steps.min(STEPS_FOR_VALUES), ..limits };
-            report.by_values = Some(search::check_without_explanation(&search::without_versions(operations), limits));
+            report.by_values =
+                Some(search::check_without_explanation(&search::without_versions(operations), limits));
         }
         report
     }
@@ -154,8 +155,7 @@ fn check(lines: Lines<'_>, scope: Scope, limits: SearchLimits) -> Result<Report,
         levels: Vec::new(),
     };
     if report.ok == 0 {
-        let message =
-            format!("nothing to check: none of the {} operations has status `ok`", report.records);
+        let message = format!("nothing to check: none of the {} operations has status `ok`", report.records);
         return Err(HistoryError { line: 0, message });
     }
     let asked = |level| scope == Scope::Only(level);
@@ -230,11 +230,9 @@ impl Report {
             self.keys.iter().map(|key| key.operations).sum::<usize>(),
             self.keys.len()
         )?;
-        let by_search_alone =
-            self.keys.iter().filter(|key| matches!(key.by_version, Verdict::Undecided(_)));
+        let by_search_alone = self.keys.iter().filter(|key| matches!(key.by_version, Verdict::Undecided(_)));
         self.list(f, by_search_alone, "not checked by version", |key| &key.by_version)?;
-        let by_version_alone =
-            self.keys.iter().filter(|key| matches!(key.by_search, Verdict::Undecided(_)));
+        let by_version_alone = self.keys.iter().filter(|key| matches!(key.by_search, Verdict::Undecided(_)));
         self.list(f, by_version_alone, "not checked by search", |key| &key.by_search)?;
 
         let wrong: Vec<&KeyReport> = self.keys.iter().filter(|key| key.violation().is_some()).collect();

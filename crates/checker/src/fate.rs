@@ -103,7 +103,10 @@ impl Fate {
         let ending = fields.one_of("fate", &Ending::ALL, Ending::as_str)?;
         let mut dots = fields.pairs("dots")?;
         let (Some(dot), true) = (dots.pop(), dots.is_empty()) else {
-            return Err("a fate needs `dots` with exactly one dot that identifies the write, such as [[\"n1\",7]]".into());
+            return Err(
+                "a fate needs `dots` with exactly one dot that identifies the write, such as [[\"n1\",7]]"
+                    .into(),
+            );
         };
         let fate = Fate {
             dot: dot.into(),

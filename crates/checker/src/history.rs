@@ -253,9 +253,9 @@ impl Record {
         let mut fields = Fields(fields);
         let op = fields.one_of("op", &OpName::ALL, OpName::as_str)?;
         let record = Record {
-            client: fields
-                .name("client")?
-                .ok_or("field `client` is missing; expected a string or a number that identifies the client")?,
+            client: fields.name("client")?.ok_or(
+                "field `client` is missing; expected a string or a number that identifies the client",
+            )?,
             op,
             key: fields.text("key")?.ok_or("field `key` is missing; expected a string")?,
             value: fields.text("value")?,
@@ -292,9 +292,7 @@ impl Record {
             return Err(format!("`{name}` needs `value`, the string that it writes"));
         }
         if self.op == OpName::Incr && self.delta().is_none() {
-            return Err(
-                "`incr` needs `value`, the integer that it adds, as a string such as \"1\"".into()
-            );
+            return Err("`incr` needs `value`, the integer that it adds, as a string such as \"1\"".into());
         }
         if let Some(end) = self.return_ns
             && end < self.invoke_ns
@@ -323,14 +321,17 @@ impl Record {
             ));
         }
         if !level.is_weak() && self.state == Some(Commitment::Tentative) {
-            return Err(format!("`state` cannot be tentative at level {level}, which returns only committed state; correct `state` or `level`"));
+            return Err(format!(
+                "`state` cannot be tentative at level {level}, which returns only committed state; correct `state` or `level`"
+            ));
         }
         if level.is_weak() && self.op != OpName::Get && self.dots.len() > 1 {
             return Err("a tentative write cannot have several dots; list only its own in `dots`".into());
         }
         if self.return_ns.is_none() {
             return Err(
-                "status is ok but `return` is missing; add the time of the reply or set `status` to unknown".into(),
+                "status is ok but `return` is missing; add the time of the reply or set `status` to unknown"
+                    .into(),
             );
         }
         if matches!(self.op, OpName::Cas | OpName::Del) && self.swapped.is_none() {

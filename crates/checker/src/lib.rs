@@ -29,8 +29,8 @@
 
 mod causal;
 mod check;
-mod counterexample;
 mod committed;
+mod counterexample;
 mod durability;
 mod exactly_once;
 mod fate;
@@ -40,7 +40,6 @@ mod history;
 mod level;
 mod linearizable;
 mod log_agreement;
-mod source;
 mod past;
 mod program_order;
 mod register;
@@ -48,10 +47,11 @@ mod replica_equality;
 mod search;
 mod sequential;
 pub mod shiviz;
-mod weak_reads;
+mod source;
 mod tentative;
 mod timeline;
 mod verdict;
+mod weak_reads;
 
 pub use check::{KeyReport, Report, check_file, check_history, check_records};
 pub use counterexample::{Counterexample, ShrinkLimits, counterexamples, to_svg};
@@ -65,4 +65,4 @@ pub use log_agreement::{LogAgreement, LogObservation};
 pub use register::{Action, Operation, State, operations_by_key};
 pub use replica_equality::{ReplicaEquality, ReplicaObservation};
 pub use search::{SearchLimits, check as check_by_search, check_values as check_by_search_of_values};
-pub use verdict::{InvariantViolation, Class, Verdict, LevelReport, Rule, Violation};
+pub use verdict::{Class, InvariantViolation, LevelReport, Rule, Verdict, Violation};

@@ -34,8 +34,8 @@ use std::sync::Arc;
 use crate::hidden::{
     Chain, Effort, Hidden, Newest, OutOfEffort, Used, Window, exact_states_of_number, exact_states_of_text,
 };
-use crate::register::{Action, Operation, DisplayValue, State, number};
-use crate::verdict::{Verdict, Rule, Violation};
+use crate::register::{Action, DisplayValue, Operation, State, number};
+use crate::verdict::{Rule, Verdict, Violation};
 
 /// The maximum number of explanations tracked in parallel.
 const MAX_CANDIDATES: usize = 512;
@@ -135,14 +135,27 @@ impl Walk<'_> {
         self.check_versions_of_writes()?;
         let hidden = Hidden::new(self.operations, &self.orphans());
         let mut effort = Effort::new(self.operations.len());
-        let mut candidates =
-            vec![Candidate { state: None, used: hidden.unused(), before_write: None, so_far: None, writer: None }];
+        let mut candidates = vec![Candidate {
+            state: None,
+            used: hidden.unused(),
+            before_write: None,
+            so_far: None,
+            writer: None,
+        }];
         let mut previous_version = 0;
         for group in &self.groups {
             let mut next = Vec::new();
             let mut too_late = None;
             for candidate in &candidates {
-                self.step(group, previous_version, candidate, &hidden, &mut effort, &mut next, &mut too_late)?;
+                self.step(
+                    group,
+                    previous_version,
+                    candidate,
+                    &hidden,
+                    &mut effort,
+                    &mut next,
+                    &mut too_late,
+                )?;
             }
             if next.is_empty() {
                 return Err(match effort.complete {
@@ -151,10 +164,12 @@ impl Walk<'_> {
                 });
             }
             candidates = without_worse(next);
-            let most = (MAX_COUNTERS / candidates[0].used.len().max(1)).clamp(KEPT_CANDIDATES, MAX_CANDIDATES);
+            let most =
+                (MAX_COUNTERS / candidates[0].used.len().max(1)).clamp(KEPT_CANDIDATES, MAX_CANDIDATES);
             if candidates.len() > most {
                 effort.complete = false;
-                candidates.sort_by_cached_key(|candidate| (candidate.used.iter().sum::<u32>(), candidate.so_far));
+                candidates
+                    .sort_by_cached_key(|candidate| (candidate.used.iter().sum::<u32>(), candidate.so_far));
                 candidates.truncate(KEPT_CANDIDATES);
             }
             previous_version = group.version;
@@ -227,15 +242,22 @@ impl Walk<'_> {
 
         if let Some(&writer) = group.writers.first() {
             let action = &self.operations[writer].action;
-            let fits =
-                |state: &State| action.check_reply(state).is_some_and(|after| self.all_replies_fit(group, &after));
+            let fits = |state: &State| {
+                action.check_reply(state).is_some_and(|after| self.all_replies_fit(group, &after))
+            };
             // The version itself is the writer's. Only those between are free.
             let between = window(0, free - 1);
             let chains = match self.states_before(action, group) {
                 Some(targets) => {
                     let mut chains = Vec::new();
                     for target in targets.iter().filter(|target| fits(target)) {
-                        chains.extend(hidden.chains_to(&candidate.state, &candidate.used, target, &between, effort)?);
+                        chains.extend(hidden.chains_to(
+                            &candidate.state,
+                            &candidate.used,
+                            target,
+                            &between,
+                            effort,
+                        )?);
                     }
                     chains
                 }
@@ -243,7 +265,13 @@ impl Walk<'_> {
                 // is enough.
                 None if matches!(action, Action::Set { .. } | Action::Del { .. } | Action::Erase) => {
                     let longest = if fits(&candidate.state) { 0 } else { 1.min(free - 1) };
-                    hidden.chains_from(&candidate.state, &candidate.used, fits, &window(0, longest), effort)?
+                    hidden.chains_from(
+                        &candidate.state,
+                        &candidate.used,
+                        fits,
+                        &window(0, longest),
+                        effort,
+                    )?
                 }
                 None => hidden.chains_from(&candidate.state, &candidate.used, fits, &between, effort)?,
             };
@@ -253,7 +281,8 @@ impl Walk<'_> {
 
         let fits = |state: &State| self.all_replies_fit(group, state);
         if fits(&None) {
-            let chains = hidden.chains_to(&candidate.state, &candidate.used, &None, &window(0, free), effort)?;
+            let chains =
+                hidden.chains_to(&candidate.state, &candidate.used, &None, &window(0, free), effort)?;
             chains.into_iter().for_each(|chain| push(chain, None));
         }
         // No acknowledged write made this version, and it has a value. So a hidden write made
@@ -302,7 +331,13 @@ impl Walk<'_> {
     }
 
     /// Returns the explanation after this group, if real time allows it.
-    fn follow(&self, group: &Group, candidate: &Candidate, chain: Chain, writer: Option<usize>) -> Result<Candidate, TooLate> {
+    fn follow(
+        &self,
+        group: &Group,
+        candidate: &Candidate,
+        chain: Chain,
+        writer: Option<usize>,
+    ) -> Result<Candidate, TooLate> {
         let mut after = Candidate {
             state: chain.after,
             used: chain.used,
@@ -318,7 +353,8 @@ impl Walk<'_> {
         if let Some(writer) = writer {
             self.check_time(writer, after.so_far)?;
             let op = &self.operations[writer];
-            after.state = op.action.check_reply(&after.state).expect("the chain was chosen to fit the writer");
+            after.state =
+                op.action.check_reply(&after.state).expect("the chain was chosen to fit the writer");
             after.so_far = after.so_far.max(Some((op.invoke_ns, writer)));
             after.before_write = after.so_far;
             after.writer = Some(writer);
@@ -440,7 +476,12 @@ fn without_worse(candidates: Vec<Candidate>) -> Vec<Candidate> {
     let paired = candidates.len() <= MAX_PAIRED;
     let mut seen = BTreeSet::new();
     for candidate in candidates {
-        if !seen.insert((candidate.state.clone(), candidate.used.clone(), begun(candidate.before_write), begun(candidate.so_far))) {
+        if !seen.insert((
+            candidate.state.clone(),
+            candidate.used.clone(),
+            begun(candidate.before_write),
+            begun(candidate.so_far),
+        )) {
             continue;
         }
         let better = |a: &Candidate, b: &Candidate| {

@@ -155,7 +155,9 @@ impl<'a> Sessions<'a> {
         let mut all = Requirement::default();
         for (number, count) in past.iter() {
             let Some(requirements) = self.sessions[*number].keys.get(key) else { continue };
-            if let Some(last) = requirements.partition_point(|(completed, _)| completed <= count).checked_sub(1) {
+            if let Some(last) =
+                requirements.partition_point(|(completed, _)| completed <= count).checked_sub(1)
+            {
                 all.add(&requirements[last].1);
             }
         }

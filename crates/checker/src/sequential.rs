@@ -166,7 +166,9 @@ fn is_bound(placed: &Placed<'_>) -> bool {
 /// The timestamp of a position, if it has one.
 fn time_of(place: Position) -> Option<u64> {
     match place {
-        Position::Committed(time) | Position::Shows(time) | Position::TrueFor { as_of: time, .. } => Some(time),
+        Position::Committed(time) | Position::Shows(time) | Position::TrueFor { as_of: time, .. } => {
+            Some(time)
+        }
         Position::OpenBehind(_) => None,
     }
 }

@@ -56,7 +56,8 @@ impl ShiViz {
         let parts: Vec<String> = clock.iter().map(|(host, count)| format!("\"{host}\":{count}")).collect();
         let what = what.replace('\n', " ");
         let what = escape(&what);
-        writeln!(self.log, "{host} {{{}}}\n{what}", parts.join(",")).expect("writing to a string cannot fail");
+        writeln!(self.log, "{host} {{{}}}\n{what}", parts.join(","))
+            .expect("writing to a string cannot fail");
     }
 
     /// Records that a host sends something.

@@ -90,7 +90,8 @@ impl<'a> Sources<'a> {
     /// Whether a deletion had begun and was still unresolved on the replica that replied.
     fn may_be_shown(&self, index: usize, reply: &Record, fates: &Fates<'_>) -> bool {
         let write = &self.lines.records[index].1;
-        let committed = write.dots.first().and_then(|dot| fates.of(dot)).and_then(|fate| fate.decided_version);
+        let committed =
+            write.dots.first().and_then(|dot| fates.of(dot)).and_then(|fate| fate.decided_version);
         reply.return_ns >= Some(write.invoke_ns)
             && committed.is_none_or(|at| reply.as_of.is_none_or(|as_of| at > as_of))
     }

@@ -31,8 +31,8 @@ use crate::history::{Commitment, HistoryError, OpName, Record, Status};
 use crate::level::Level;
 use crate::register::Operation;
 use crate::search::SearchLimits;
-use crate::weak_reads;
 use crate::verdict::{LevelReport, Rule, Violation};
+use crate::weak_reads;
 
 /// Whether a history has operations for this checker.
 pub(crate) fn applies_to(lines: Lines<'_>) -> bool {
@@ -320,9 +320,8 @@ impl<'a> Checker<'a> {
             } else if let Some((version, writer)) =
                 newest.filter(|(version, _)| record.version.is_some_and(|shown| shown < *version))
             {
-                let text = format!(
-                    "line {line} does not show version {version} of line {writer} after quiescence"
-                );
+                let text =
+                    format!("line {line} does not show version {version} of line {writer} after quiescence");
                 self.report_violation(Rule::Convergence, text, &[writer, *line]);
             }
         }

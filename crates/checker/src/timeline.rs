@@ -24,7 +24,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::check::by_both;
 use crate::register::{Action, Operation};
 use crate::search::SearchLimits;
-use crate::verdict::{Class, Verdict, Rule, Violation, class_of_both};
+use crate::verdict::{Class, Rule, Verdict, Violation, class_of_both};
 
 /// The position of an operation in timestamp order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,7 +59,9 @@ impl Timeline {
         let mut times = BTreeSet::from([0]);
         for place in places {
             match place {
-                Position::Committed(time) | Position::OpenBehind(time) | Position::Shows(time) => times.extend([time]),
+                Position::Committed(time) | Position::OpenBehind(time) | Position::Shows(time) => {
+                    times.extend([time])
+                }
                 Position::TrueFor { version, as_of } => times.extend([version, as_of]),
             }
         }

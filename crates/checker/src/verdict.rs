@@ -259,13 +259,11 @@ impl fmt::Display for LevelReport {
             Class::Undecided if self.operations == 0 => {
                 writeln!(f, "{}: not checked, no operations to check", self.level)
             }
-            Class::Undecided => writeln!(f, "{}: UNDECIDED, some operations could not be checked", self.level),
+            Class::Undecided => {
+                writeln!(f, "{}: UNDECIDED, some operations could not be checked", self.level)
+            }
             Class::CheckersDisagree => {
-                writeln!(
-                    f,
-                    "{}: UNDECIDED, the checkers disagree; please report this history",
-                    self.level
-                )
+                writeln!(f, "{}: UNDECIDED, the checkers disagree; please report this history", self.level)
             }
         }
     }

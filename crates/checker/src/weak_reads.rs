@@ -22,10 +22,10 @@ use crate::committed::{CommitState, Fates, Lines};
 use crate::fate::Dot;
 use crate::history::{Commitment, HistoryError, OpName, Record, Status};
 use crate::level::Level;
-use crate::source::{Source, Sources};
 use crate::register::Operation;
 use crate::search::SearchLimits;
 use crate::sequential::seen_before_begun;
+use crate::source::{Source, Sources};
 use crate::timeline::{Position, Timeline};
 use crate::verdict::{Class, LevelReport, Rule, Violation};
 
@@ -139,7 +139,10 @@ fn tentative(lines: Lines<'_>, level: Level, report: &mut LevelReport) {
             )),
             (None, Source::NoWrite, _) => Some((
                 Rule::Legality,
-                format!("line {} shows a tentative value that no tentative write of its key produced", reply.0),
+                format!(
+                    "line {} shows a tentative value that no tentative write of its key produced",
+                    reply.0
+                ),
                 None,
             )),
             (None, _, Some(write)) => wrongly_shown(reply, write, &fates, newer)
@@ -178,7 +181,8 @@ fn wrongly_shown(
         return Some((Rule::ResolvedShownAsTentative, text));
     }
     if fate.is_some() && !is_named && !is_known {
-        let text = format!("line {line} shows the write of line {written_at} but does not list its dot {dot}");
+        let text =
+            format!("line {line} shows the write of line {written_at} but does not list its dot {dot}");
         return Some((Rule::Legality, text));
     }
     let seen = fate.and_then(|fate| fate.seen).or(write.as_of)?;

@@ -2,9 +2,9 @@
 //! correct, buggy and corrupted. Few distinct values and many unknown outcomes maximize the number
 //! of explanations.
 
-use crate::register::{EVERYTHING, NUMBERS, Random, Shape, TEXTS, history, corrupt};
+use crate::register::{EVERYTHING, NUMBERS, Random, Shape, TEXTS, corrupt, history};
 use checker::{
-    Verdict, Operation, Record, SearchLimits, check_by_search, check_by_search_of_values, check_by_version,
+    Operation, Record, SearchLimits, Verdict, check_by_search, check_by_search_of_values, check_by_version,
 };
 
 fn operations(records: &[(usize, Record)]) -> Vec<Operation> {
@@ -68,7 +68,11 @@ fn correct_store(seeds: std::ops::Range<u64>) {
         let mut random = Random(seed);
         let shape = shape(&mut random, None);
         let records = history(&mut random, shape);
-        assert!(check_both(seed, &records, &mut tally), "seed {seed} was wrongly rejected:\n{}", text(&records));
+        assert!(
+            check_both(seed, &records, &mut tally),
+            "seed {seed} was wrongly rejected:\n{}",
+            text(&records)
+        );
     }
     assert_eq!(tally.wrong, 0);
 }

@@ -5,7 +5,7 @@
 //! `cargo test` compares 20,000 histories per level. `a_larger_comparison` takes a million per
 //! level: `cargo test --workspace --test histories brute_force -- --ignored`.
 
-use crate::brute::generator::{GeneratorOptions, draw, corrupt, untie};
+use crate::brute::generator::{GeneratorOptions, corrupt, draw, untie};
 use crate::brute::{causal, linearizable, sequential};
 use crate::lines::text;
 use crate::register::{EVERYTHING, NUMBERS, Random, Shape, TEXTS};

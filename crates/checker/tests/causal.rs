@@ -1,6 +1,6 @@
 //! Fixed histories for the `causal` checker, one rule each, in the language of `lines`.
 
-use crate::lines::{assert_violates, history, check_level, assert_holds};
+use crate::lines::{assert_holds, assert_violates, check_level, history};
 use checker::Level::Causal;
 use checker::{Class, Rule, Scope, check_file};
 
@@ -44,7 +44,9 @@ fn superseded_lost_and_unresolved_writes_are_exempt() {
     assert_holds(Causal, &text.replace("superseded n1.1 @10 by=9", "lost n1.1"));
     let without_fate = text.replace("superseded n1.1 @10 by=9", "");
     assert_holds(Causal, &without_fate);
-    assert!(check_level(&history(&without_fate), Causal).to_string().contains("1 tentative writes have no fate"));
+    assert!(
+        check_level(&history(&without_fate), Causal).to_string().contains("1 tentative writes have no fate")
+    );
 }
 
 #[test]
@@ -55,11 +57,23 @@ fn a_session_never_sees_less_than_it_saw() {
                 a cau get x 2 6..7 @20 ^20";
     assert_holds(Causal, text);
     let older = text.replace("2 6..7 @20 ^20", "1 6..7 @10 ^20");
-    assert_violates(Causal, Rule::MonotonicReads, &[3, 4], "version 20, which was in its causal past through line 3", &older);
+    assert_violates(
+        Causal,
+        Rule::MonotonicReads,
+        &[3, 4],
+        "version 20, which was in its causal past through line 3",
+        &older,
+    );
     assert_holds(Causal, &older.replace("a cau get x 1", "b cau get x 1"));
     assert_holds(Causal, &older.replace("a cau get x 1", "a eve get x 1"));
     assert_holds(Causal, &older.replace("6..7", "4..7"));
-    assert_violates(Causal, Rule::MonotonicReads, &[3, 4], "line 4", &older.replace("a cau get x 2", "a lin get x 2"));
+    assert_violates(
+        Causal,
+        Rule::MonotonicReads,
+        &[3, 4],
+        "line 4",
+        &older.replace("a cau get x 2", "a lin get x 2"),
+    );
 }
 
 #[test]
@@ -200,7 +214,13 @@ fn a_counter_carries_the_causes_of_all_its_effects() {
                 decided n1.2 @12
                 decided n2.1 @14";
     assert_holds(Causal, text);
-    assert_violates(Causal, Rule::CausalOrder, &[1, 5], "line 1", &text.replace("x 1 8..9 @10", "x - 8..9 @0"));
+    assert_violates(
+        Causal,
+        Rule::CausalOrder,
+        &[1, 5],
+        "line 1",
+        &text.replace("x 1 8..9 @10", "x - 8..9 @0"),
+    );
     // A blind write wipes the causes away with the values.
     let blind = text.replace("b cau incr n 1", "b cau set n 2").replace("x 1 8..9 @10", "x - 8..9 @0");
     assert_holds(Causal, &blind);
@@ -218,9 +238,16 @@ fn a_strong_deletion_that_found_nothing_wipes_the_causes_of_the_one_before() {
     assert_holds(Causal, text);
     assert_holds(Causal, &text.replace("@12 ^14", "@12"));
     // The deletion's own session had the reply that nothing was there.
-    assert_violates(Causal, Rule::CausalOrder, &[1, 5], "line 1", &text.replace("b lin get x", "c lin get x"));
-    let assert_still_violates =
-        |text: &str| assert_violates(Causal, Rule::CausalOrder, &[1, 5], "in its causal past through line 1", text);
+    assert_violates(
+        Causal,
+        Rule::CausalOrder,
+        &[1, 5],
+        "line 1",
+        &text.replace("b lin get x", "c lin get x"),
+    );
+    let assert_still_violates = |text: &str| {
+        assert_violates(Causal, Rule::CausalOrder, &[1, 5], "in its causal past through line 1", text)
+    };
     // The deletion was ordered before the first one, or after what was shown; or it was a read, or
     // found something and was rejected.
     assert_still_violates(&text.replace("@12 ^14", "@10 ^11"));
@@ -246,7 +273,13 @@ fn a_committed_reply_shows_the_value_of_its_version() {
                 c cau get x 1 4..5 @10 ^20
                 decided n1.1 @20";
     assert_holds(Causal, text);
-    assert_violates(Causal, Rule::Legality, &[1, 2, 3], "line 3 has an impossible result", &text.replace("x 2 4..5", "x 1 4..5"));
+    assert_violates(
+        Causal,
+        Rule::Legality,
+        &[1, 2, 3],
+        "line 3 has an impossible result",
+        &text.replace("x 2 4..5", "x 1 4..5"),
+    );
     assert_violates(
         Causal,
         Rule::Legality,
@@ -270,14 +303,26 @@ fn a_tentative_reply_lists_the_dot_of_its_assignment() {
         &text.replace("x 2 4", "x 3 4"),
     );
     assert_violates(Causal, Rule::Legality, &[2], "of its key", &text.replace("get x", "get y"));
-    assert_violates(Causal, Rule::SeenBeforeBegun, &[1, 2], "before that write began", &text.replace("4..5", "0..1"));
+    assert_violates(
+        Causal,
+        Rule::SeenBeforeBegun,
+        &[1, 2],
+        "before that write began",
+        &text.replace("4..5", "0..1"),
+    );
     let unnamed = text.replace("~ !n1.1", "~ !n2.7");
     assert_violates(Causal, Rule::Legality, &[1, 2], "but does not list its dot", &unnamed);
     // Dots cover prefixes and may be listed with others. They are omitted once a replica has
     // applied their writes.
     assert_holds(Causal, &text.replace("~ !n1.1", "~ !n1.6 !n2.7"));
     assert_holds(Causal, &unnamed.replace("@20", "@20 known=5"));
-    assert_violates(Causal, Rule::Legality, &[1, 2], "does not list its dot", &unnamed.replace("@20", "@20 known=6"));
+    assert_violates(
+        Causal,
+        Rule::Legality,
+        &[1, 2],
+        "does not list its dot",
+        &unnamed.replace("@20", "@20 known=6"),
+    );
 }
 
 #[test]
@@ -288,7 +333,13 @@ fn the_dot_of_an_effect_known_to_be_committed_may_be_omitted() {
                 decided n1.1 @10 known=5
                 decided n2.1 @20";
     assert_holds(Causal, text);
-    assert_violates(Causal, Rule::ReadYourWrites, &[1, 3], "instead of version 10", &text.replace("known=5", "known=6"));
+    assert_violates(
+        Causal,
+        Rule::ReadYourWrites,
+        &[1, 3],
+        "instead of version 10",
+        &text.replace("known=5", "known=6"),
+    );
 }
 
 #[test]
@@ -297,7 +348,13 @@ fn a_resolved_write_is_not_shown_as_tentative() {
                 b cau get x 2 4..5 @0 ^19 ~ !n1.1
                 superseded n1.1 @20 by=19";
     assert_holds(Causal, text);
-    assert_violates(Causal, Rule::ResolvedShownAsTentative, &[1, 2], "where the write was superseded", &text.replace("^19", "^20"));
+    assert_violates(
+        Causal,
+        Rule::ResolvedShownAsTentative,
+        &[1, 2],
+        "where the write was superseded",
+        &text.replace("^19", "^20"),
+    );
 }
 
 #[test]
@@ -355,7 +412,13 @@ fn a_tentative_reply_needs_a_matching_tentative_write() {
     assert_holds(Causal, text);
     let line = "b cau get x 1 4..5 @10 ^10";
     assert_violates(Causal, Rule::Legality, &[2], words, &text.replace(line, "b cau get x 1 4..5 @10 ^10 ~"));
-    assert_violates(Causal, Rule::Legality, &[2], words, &text.replace(line, "b cau get x - 4..5 @10 ^10 ~ !n1.1"));
+    assert_violates(
+        Causal,
+        Rule::Legality,
+        &[2],
+        words,
+        &text.replace(line, "b cau get x - 4..5 @10 ^10 ~ !n1.1"),
+    );
     assert_holds(Causal, &text.replace(line, "b cau get y - 6..7 @0 ^10 ~ !n1.1"));
 }
 
@@ -367,5 +430,11 @@ fn an_origins_out_of_order_commits_hide_no_requirement() {
                 decided n1.1 @4
                 decided n1.2 @5";
     assert_holds(Causal, text);
-    assert_violates(Causal, Rule::MonotonicWrites, &[1, 3], "version 9 was in its causal past", &text.replace("@4", "@9"));
+    assert_violates(
+        Causal,
+        Rule::MonotonicWrites,
+        &[1, 3],
+        "version 9 was in its causal past",
+        &text.replace("@4", "@9"),
+    );
 }

@@ -107,7 +107,9 @@ fn causal_order_between_sessions_keeps_the_session_in_between() {
     assert_eq!(example.violation.rule, Rule::CausalOrder, "{example}");
     assert_eq!(lines_of(&example), [1, 3, 4, 5, 7], "{example}");
     assert_eq!(example.history.fates.len(), 2, "one observation of each fate is enough: {example}");
-    for words in ["B has the dot of A, which was still tentative", "later committed at version 5", "session b"] {
+    for words in
+        ["B has the dot of A, which was still tentative", "later committed at version 5", "session b"]
+    {
         assert!(example.to_string().contains(words), "{example}");
     }
 }

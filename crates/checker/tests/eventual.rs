@@ -1,7 +1,7 @@
 //! Fixed histories for the `eventual` checker, one rule each: fates, arbitration and convergence.
 //! They are in the language of `lines`.
 
-use crate::lines::{assert_violates, history, check_level, assert_holds};
+use crate::lines::{assert_holds, assert_violates, check_level, history};
 use checker::Level::Eventual;
 use checker::{Class, Rule, Scope, check_file};
 
@@ -34,7 +34,13 @@ fn all_observations_of_a_fate_must_agree() {
 
 #[test]
 fn two_writes_never_share_a_dot() {
-    assert_violates(Eventual, Rule::ExactlyOnce, &[1, 2], "the same dot, (n1, 1)", &TWO.replace("n2.1", "n1.1"));
+    assert_violates(
+        Eventual,
+        Rule::ExactlyOnce,
+        &[1, 2],
+        "the same dot, (n1, 1)",
+        &TWO.replace("n2.1", "n1.1"),
+    );
 }
 
 #[test]
@@ -52,7 +58,13 @@ fn strong_wins_over_an_assignment_that_had_not_seen_it() {
                 decided n1.1 @10 seen=6";
     assert_holds(Eventual, text);
     let unseen = text.replace("seen=6", "seen=5");
-    assert_violates(Eventual, Rule::StrongWins, &[1, 2], "over the strong write of line 2, version 6", &unseen);
+    assert_violates(
+        Eventual,
+        Rule::StrongWins,
+        &[1, 2],
+        "over the strong write of line 2, version 6",
+        &unseen,
+    );
     // Without `seen` the `as_of` of the reply counts.
     assert_violates(Eventual, Rule::StrongWins, &[1, 2], "up to 5", &text.replace(" seen=6", ""));
     assert_holds(Eventual, &text.replace(" seen=6", "").replace("^5", "^6"));
@@ -91,7 +103,13 @@ fn a_write_loses_only_by_the_arbitration_rules() {
                 b lin set x 2 2..3 @6
                 superseded n1.1 @10 by=6 seen=5";
     assert_holds(Eventual, text);
-    assert_violates(Eventual, Rule::LosesToUnseen, &[1, 2], "which it had seen", &text.replace("seen=5", "seen=6"));
+    assert_violates(
+        Eventual,
+        Rule::LosesToUnseen,
+        &[1, 2],
+        "which it had seen",
+        &text.replace("seen=5", "seen=6"),
+    );
     assert_violates(Eventual, Rule::LosesToUnseen, &[1], "does not precede it", &text.replace("@10", "@6"));
     let newest = TWO.replace("decided n1.1 @10 seen=5 time=7", "superseded n1.1 @13 by=12 seen=5 time=7");
     assert_holds(Eventual, &newest);
@@ -135,7 +153,13 @@ fn nodes_agree_after_quiescence() {
 fn eventual_reads_may_be_stale_but_must_show_written_values() {
     let text = format!("{TWO}\n r eve get x 2 20..21 @12 ^30\n r eve get x 1 22..23 @10 ^11");
     assert_holds(Eventual, &text);
-    assert_violates(Eventual, Rule::Legality, &[1, 6], "line 6 has an impossible result", &text.replace("x 1 22", "x 2 22"));
+    assert_violates(
+        Eventual,
+        Rule::Legality,
+        &[1, 6],
+        "line 6 has an impossible result",
+        &text.replace("x 1 22", "x 2 22"),
+    );
     assert_violates(
         Eventual,
         Rule::ResolvedShownAsTentative,

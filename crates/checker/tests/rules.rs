@@ -5,7 +5,7 @@
 //! * `op!` changed nothing, `op?` has an unknown outcome, `op#` certainly failed.
 
 use checker::{
-    Verdict, OpName, Operation, Record, Rule, SearchLimits, Status, check_by_search,
+    OpName, Operation, Record, Rule, SearchLimits, Status, Verdict, check_by_search,
     check_by_search_of_values, check_by_version,
 };
 

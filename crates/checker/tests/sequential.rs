@@ -1,6 +1,6 @@
 //! Fixed histories for the `sequential` checker, one rule each, in the language of `lines`.
 
-use crate::lines::{assert_violates, history, check_level, assert_holds};
+use crate::lines::{assert_holds, assert_violates, check_level, history};
 use checker::Level::Sequential;
 use checker::{Class, Rule, Scope, check_file};
 
@@ -27,7 +27,13 @@ fn the_order_is_one_for_all_shards() {
                 c seq get y - 12..13 @0 ^10
                 d seq get y 1 10..11 @20 ^20
                 d seq get x - 12..13 @0 ^20";
-    assert_violates(Sequential, Rule::OneOrder, &[1, 6], "reads as of 20, but shows version 0 of the key", text);
+    assert_violates(
+        Sequential,
+        Rule::OneOrder,
+        &[1, 6],
+        "reads as of 20, but shows version 0 of the key",
+        text,
+    );
     assert_holds(Sequential, &text.replace("^20\n                d seq get x - 12..13 @0 ^20", "^20"));
 }
 
@@ -53,7 +59,13 @@ fn an_observed_unknown_write_is_visible_at_every_later_time() {
                 c seq get x 2 4..5 @20 ^20
                 d seq get x 1 6..7 @10 ^19";
     assert_holds(Sequential, text);
-    assert_violates(Sequential, Rule::OneOrder, &[3, 4], "line 4 reads as of 20", &text.replace("^19", "^20"));
+    assert_violates(
+        Sequential,
+        Rule::OneOrder,
+        &[3, 4],
+        "line 4 reads as of 20",
+        &text.replace("^19", "^20"),
+    );
 }
 
 #[test]
@@ -62,7 +74,13 @@ fn a_read_returns_the_value_of_the_write_whose_version_it_reports() {
                 b seq set x 2 2..3 @20
                 c seq get x 2 4..5 @20 ^20";
     assert_holds(Sequential, text);
-    assert_violates(Sequential, Rule::Legality, &[1, 2, 3], "line 3 has an impossible result", &text.replace("x 2 4", "x 1 4"));
+    assert_violates(
+        Sequential,
+        Rule::Legality,
+        &[1, 2, 3],
+        "line 3 has an impossible result",
+        &text.replace("x 2 4", "x 1 4"),
+    );
 }
 
 #[test]
@@ -234,7 +252,13 @@ fn the_result_of_a_write_must_match_its_position() {
         "line 3 has an impossible result",
         &text.replace("5=7", "5=8"),
     );
-    assert_violates(Sequential, Rule::Legality, &[2, 3, 4], "line 4 has an impossible result", &text.replace("9>0", "7>0"));
+    assert_violates(
+        Sequential,
+        Rule::Legality,
+        &[2, 3, 4],
+        "line 4 has an impossible result",
+        &text.replace("9>0", "7>0"),
+    );
 }
 
 #[test]
@@ -265,7 +289,13 @@ fn tentative_writes_are_ordered_where_they_committed() {
     // Without a fate it may be the write that was seen; if it was superseded, it may not.
     assert_holds(Sequential, &text.replace("decided n1.1 @40", ""));
     let superseded = text.replace("decided", "superseded");
-    assert_violates(Sequential, Rule::Legality, &[3], "no acknowledged write created this version", &superseded);
+    assert_violates(
+        Sequential,
+        Rule::Legality,
+        &[3],
+        "no acknowledged write created this version",
+        &superseded,
+    );
     // The log may commit a deletion at a weak level although the key is absent.
     assert_holds(Sequential, &text.replace("set y 1", "del y").replace("1 4..5", "- 4..5"));
 }
@@ -331,6 +361,12 @@ fn an_eventual_operation_touches_no_session_so_it_brings_no_token() {
     let text = "a seq set x 1 0..1 @10
                 b cau get x 1 2..3 @10 ^10 <a.1
                 b seq get x - 4..5 @0 ^9";
-    assert_violates(Sequential, Rule::SessionOrder, &[1, 3], "reads as of 9 after line 1 wrote version 10", text);
+    assert_violates(
+        Sequential,
+        Rule::SessionOrder,
+        &[1, 3],
+        "reads as of 9 after line 1 wrote version 10",
+        text,
+    );
     assert_holds(Sequential, &text.replace("b cau", "b eve"));
 }

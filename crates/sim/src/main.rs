@@ -4,13 +4,13 @@
 //! This is the only file in the crate that reads the real time, to measure speed and enforce time
 //! limits. Real time never affects a run.
 
+use sim::params::overrides::Overrides;
 use sim::runner::arguments::Invocation;
 use sim::runner::batch::{Summary, run_seeds};
-use sim::params::overrides::Overrides;
-use sim::runner::{RunResult, Options, run_with_overrides};
-use sim::world::schedule::SECOND;
 use sim::runner::shrink::shrink;
 use sim::runner::verdict::Class;
+use sim::runner::{Options, RunResult, run_with_overrides};
+use sim::world::schedule::SECOND;
 use std::io::{Write, stderr, stdout};
 use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
@@ -70,8 +70,12 @@ fn one(seed: u64, invocation: &Invocation) -> u8 {
     if result.failure.is_some() {
         return report(&result, &invocation.overrides, options);
     }
-    if !options.with_lines && run_with_overrides(seed, &invocation.overrides, options).fingerprint != result.fingerprint {
-        print_error(&format!("seed {seed}: two runs differ, so the core or the simulator is not deterministic\n"));
+    if !options.with_lines
+        && run_with_overrides(seed, &invocation.overrides, options).fingerprint != result.fingerprint
+    {
+        print_error(&format!(
+            "seed {seed}: two runs differ, so the core or the simulator is not deterministic\n"
+        ));
         return 13;
     }
     0
@@ -138,7 +142,10 @@ fn many(invocation: &Invocation) -> u8 {
         gravest.is_none() || invocation.keep_going
     });
     let seconds = began.elapsed().as_secs_f64();
-    print(&format!("sim: seeds from {}, {seconds:.1} s on {} threads\n{summary}", invocation.from, invocation.threads));
+    print(&format!(
+        "sim: seeds from {}, {seconds:.1} s on {} threads\n{summary}",
+        invocation.from, invocation.threads
+    ));
     print(&format!(
         "  speed: {:.0} seeds a minute, {:.0} virtual seconds and {:.0} operations a second\n",
         summary.runs as f64 * 60.0 / seconds,

@@ -15,9 +15,9 @@
 use node::planted::Planted;
 use sim::params::aims::Aim;
 use sim::params::overrides::Overrides;
-use sim::runner::{Options, run, run_with_overrides};
 use sim::runner::shrink::shrink;
 use sim::runner::verdict::Failure;
+use sim::runner::{Options, run, run_with_overrides};
 
 /// How many seeds a bug may need, from its noted one on.
 const SEEDS: u64 = 25;

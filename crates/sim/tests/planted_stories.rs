@@ -15,8 +15,9 @@ use sim::stories::Story;
 fn ends_as_recorded(planted: Planted, name: &str) -> bool {
     let file = format!("{}/tests/stories/{name}.story", env!("CARGO_MANIFEST_DIR"));
     let recorded = std::fs::read_to_string(file).expect("the story exists");
-    let generated =
-        std::panic::catch_unwind(|| goldenscript::generate(&mut StoryRunner(Story::with(planted)), &recorded));
+    let generated = std::panic::catch_unwind(|| {
+        goldenscript::generate(&mut StoryRunner(Story::with(planted)), &recorded)
+    });
     matches!(generated, Ok(Ok(generated)) if generated == recorded)
 }
 
@@ -115,7 +116,10 @@ caught! {
 /// This story catches a second bug.
 #[test]
 fn a_read_that_does_not_join_its_dots_is_caught_too() {
-    assert!(!ends_as_recorded(Planted::ReadDoesNotJoinDots, "sessions/a_reader_depends_on_the_write_that_it_read"));
+    assert!(!ends_as_recorded(
+        Planted::ReadDoesNotJoinDots,
+        "sessions/a_reader_depends_on_the_write_that_it_read"
+    ));
 }
 
 /// This story also catches a node that drops its outbox together with its replica.

@@ -49,7 +49,9 @@ fn vector_clocks_cover_their_senders_and_count_by_one() {
         of_host.push(event);
         assert_eq!(event.clock[&event.host], of_host.len() as u64, "{}", event.what);
         for (other, count) in &event.clock {
-            let known = by_host[other.as_str()].get(*count as usize - 1).expect("a clock refers only to earlier events");
+            let known = by_host[other.as_str()]
+                .get(*count as usize - 1)
+                .expect("a clock refers only to earlier events");
             let is_known = known.clock.iter().all(|(host, count)| event.clock.get(host) >= Some(count));
             assert!(
                 is_known,

@@ -253,10 +253,14 @@ impl Picture {
             }
             match record.version {
                 Some(0) if record.state != Some(Commitment::Tentative) => {
-                    self.notes.push(format!("{reader} shows version 0, which means that the key was never written"));
+                    self.notes.push(format!(
+                        "{reader} shows version 0, which means that the key was never written"
+                    ));
                 }
                 Some(version) if beneath.is_none() && version > 0 => {
-                    self.notes.push(format!("{reader} shows version {version}, which none of these writes created"));
+                    self.notes.push(format!(
+                        "{reader} shows version {version}, which none of these writes created"
+                    ));
                 }
                 _ => {}
             }

@@ -25,7 +25,7 @@ mod state;
 mod walk;
 
 use crate::register::Operation;
-use crate::verdict::{Verdict, Rule, Violation};
+use crate::verdict::{Rule, Verdict, Violation};
 use walk::Budget;
 
 /// The limits of one search.

@@ -172,7 +172,9 @@ impl<'a> Past<'a> {
             writes.iter().copied().filter(|other| level(self.records[*other]).is_weak()).collect();
         if level(record) != Level::Causal {
             // This reply shows committed state only. Its value is left to other checks.
-            return needed.iter().all(|write| self.committed(*write).is_none_or(|version| version <= applied));
+            return needed
+                .iter()
+                .all(|write| self.committed(*write).is_none_or(|version| version <= applied));
         }
         (0..1_usize << weak.len()).any(|set| {
             let held: Vec<usize> =

@@ -13,9 +13,9 @@
 //! repeated values.
 
 pub(crate) mod causal;
+pub(crate) mod generator;
 pub(crate) mod linearizable;
 pub(crate) mod sequential;
-pub(crate) mod generator;
 
 use checker::{Fate, History, Level, OpName, Record, Status};
 

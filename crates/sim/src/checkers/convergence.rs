@@ -5,8 +5,8 @@
 //! *Balanced* means that no leader's node leads two shards more than the node of another replica of
 //! that shard, so no leadership transfer would improve the balance.
 
-use crate::world::cores::Node;
 use crate::runner::verdict::Failure;
+use crate::world::cores::Node;
 use crate::world::{World, id_of, number_of};
 use node::core::inspect::report::Probe;
 use proto::ids::GroupId;
@@ -86,7 +86,10 @@ fn settled(node: usize, core: &Node) -> Result<(), Failure> {
     let wrong = |what: String| Err(Failure::liveness("replica changes complete", what));
     for (group, placement) in &core.first().directory().membership.groups {
         if let Some(next) = &placement.next {
-            return wrong(format!("group {group} is still changing to {next:?} according to node {}", id_of(node)));
+            return wrong(format!(
+                "group {group} is still changing to {next:?} according to node {}",
+                id_of(node)
+            ));
         }
         let is_here = core.views().any(|(id, _, _)| id == *group);
         if is_here != placement.now.on(id_of(node)).is_some() {

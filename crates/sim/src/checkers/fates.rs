@@ -9,10 +9,10 @@
 //! Not here: whether a write was right to win or lose (`checker`), and whether every acknowledged
 //! write has a fate (`weak`, `world`).
 
-use crate::workload::operations::in_history;
-use crate::world::schedule::Instant;
 use crate::runner::verdict::Failure;
+use crate::workload::operations::in_history;
 use crate::world::id_of;
+use crate::world::schedule::Instant;
 use checker::{Ending, Fate};
 use node::group::applied_entry::{AppliedEntry, Decision};
 use node::state_machine::arbitration::Verdict;

@@ -28,9 +28,9 @@ mod sequentiality;
 mod sessions;
 mod weak;
 
+use crate::runner::verdict::Failure;
 use crate::world::cores::Node;
 use crate::world::schedule::Instant;
-use crate::runner::verdict::Failure;
 use crate::world::{World, id_of};
 use checker::{Fate, History, OpName, Status};
 use directory::founding::FoundingSet;

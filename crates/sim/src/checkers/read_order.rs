@@ -27,7 +27,9 @@ pub(crate) enum Access {
 /// A retried write is excluded, because it may have been applied for another connection.
 pub(crate) fn access(command: &Command, ladder: &Ladder, is_first: bool) -> Option<(Slot, Access)> {
     match (command, ladder.steps()) {
-        (Command::Read { slot, .. }, [step]) if step.level == Level::Linearizable => Some((*slot, Access::Read)),
+        (Command::Read { slot, .. }, [step]) if step.level == Level::Linearizable => {
+            Some((*slot, Access::Read))
+        }
         (Command::Write { slot, .. }, [step]) if !step.level.is_weak() && is_first => {
             Some((*slot, Access::Write))
         }
@@ -81,8 +83,9 @@ mod tests {
     #[test]
     fn reordered_reads_are_found_whichever_reply_arrives_first() {
         let mut line = ReadOrder::default();
-        let mut read =
-            |slot, request, as_of| line.record(RequestId(request), Slot(slot), Timestamp(as_of), Access::Read);
+        let mut read = |slot, request, as_of| {
+            line.record(RequestId(request), Slot(slot), Timestamp(as_of), Access::Read)
+        };
         assert!(read(1, 1, 5).is_ok() && read(1, 3, 5).is_ok() && read(1, 4, 9).is_ok());
         assert!(read(1, 2, 6).is_err(), "more than a later one showed");
         assert!(read(1, 5, 8).is_err(), "less than an earlier one showed");

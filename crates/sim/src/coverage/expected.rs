@@ -74,11 +74,7 @@ const RARE: &[(Family, &str, &str)] = &[
     ),
     (Family::Branches, "a received snapshot was not needed any more", "entries must overtake a snapshot"),
     (Family::Branches, "a snapshot was offered to who needed none", "an offer must be late"),
-    (
-        Family::Messages,
-        "directory-wanted",
-        "a node must have lost its metadata replica with its disk",
-    ),
+    (Family::Messages, "directory-wanted", "a node must have lost its metadata replica with its disk"),
     (Family::Messages, "directory-copy", "as directory-wanted"),
     (
         Family::Incidents,
@@ -128,7 +124,11 @@ const UNREACHABLE: &[(Family, &str, &str)] = &[
     (Family::Events, "state differs", "a failure of the run; `node/tests/quarantine.rs` has it"),
     (Family::Events, "quarantined", "as state differs"),
     (Family::Messages, "subscribers", "no client subscribes; `node/tests/blocking.rs` has it"),
-    (Family::Messages, "changed-keys", "no client uses client-side caching; `node/tests/changed_keys.rs` has it"),
+    (
+        Family::Messages,
+        "changed-keys",
+        "no client uses client-side caching; `node/tests/changed_keys.rs` has it",
+    ),
     (Family::Messages, "admin", "only the server sends it; `cli/tests/e2e/one_address.rs` has it"),
     (Family::Messages, "usage", "random worlds do not report capacity; the stories in `members` do"),
     (Family::Replies, "Invalid", "the workload sends no invalid request"),

@@ -12,10 +12,10 @@
 mod expected;
 mod kinds;
 
-use crate::faults;
 use crate::checkers::{VERDICTS, Verdicts};
+use crate::faults;
 use crate::world::network::Shape;
-use kinds::{ReplyKind, CommandKind, EventKind, FaultKind, ShapeKind};
+use kinds::{CommandKind, EventKind, FaultKind, ReplyKind, ShapeKind};
 use node::event::Event as Observation;
 use node::kinds::MessageKind;
 use node::marks::Mark;

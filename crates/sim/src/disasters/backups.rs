@@ -8,9 +8,9 @@
 //! Not here: backup files and their transfer (`server::backup`, the command `backup`).
 
 use crate::coverage::Incident;
+use crate::runner::verdict::Failure;
 use crate::world::random::Random;
 use crate::world::schedule::{Instant, MILLISECOND, SECOND};
-use crate::runner::verdict::Failure;
 use crate::world::{Event, World, id_of};
 use bytes::Bytes;
 use checker::{Level, OpName, Record, Status};

@@ -12,11 +12,11 @@ mod quorum_loss;
 mod restored;
 
 use crate::checkers::check_history;
-use crate::world::random::Random;
-use crate::world::schedule::{MILLISECOND, SECOND};
 use crate::runner::verdict::Failure;
 use crate::workload::Workload;
 use crate::world::World;
+use crate::world::random::Random;
+use crate::world::schedule::{MILLISECOND, SECOND};
 use std::fmt;
 
 pub(crate) use backups::Backups;

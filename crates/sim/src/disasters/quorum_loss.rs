@@ -5,11 +5,11 @@
 //! surviving replica.
 
 use super::{until, work};
-use crate::world::cores::Node;
 use crate::coverage::Incident;
+use crate::runner::verdict::Failure;
+use crate::world::cores::Node;
 use crate::world::random::Random;
 use crate::world::schedule::{Instant, SECOND};
-use crate::runner::verdict::Failure;
 use crate::world::{World, id_of};
 use directory::state::Change;
 use node::io::Input;

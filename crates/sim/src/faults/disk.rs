@@ -11,10 +11,10 @@
 
 use crate::coverage::Incident;
 use crate::faults::Kind;
+use crate::runner::verdict::Failure;
+use crate::world::disk::SimDisk;
 use crate::world::random::Random;
 use crate::world::schedule::{MILLISECOND, SECOND};
-use crate::world::disk::SimDisk;
-use crate::runner::verdict::Failure;
 use crate::world::{Ending, Event, World};
 use storage::disk::Disk;
 use storage::folder::{self, Folder, Phase};

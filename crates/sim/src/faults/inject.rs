@@ -90,7 +90,9 @@ impl World {
             }
             Kind::Clog => self.link_faults.clog(victim, now.after(fault.length_ns)),
             Kind::HalfDead => self.link_faults.swallow(victim, now.after(2 * fault.length_ns)),
-            Kind::LateVotes => self.link_faults.delay_votes(now.after((4 * fault.length_ns).min(10 * SECOND))),
+            Kind::LateVotes => {
+                self.link_faults.delay_votes(now.after((4 * fault.length_ns).min(10 * SECOND)))
+            }
             Kind::ReplicaMoves => crate::faults::replica_moves::move_replica(self, fault.detail),
             Kind::VoterDies => {
                 // The leader restarts soon. It may then campaign in the same term as another

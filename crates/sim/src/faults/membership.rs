@@ -9,15 +9,15 @@
 //!
 //! Invariant: nodes join one at a time, so node number `n` (from 0) gets the id `n + 1`.
 
-use crate::world::cores::Node;
 use crate::coverage::Incident;
 use crate::disasters::Disaster;
-use crate::world::bootstrap;
 use crate::params::Params;
+use crate::runner::verdict::Failure;
+use crate::world::bootstrap;
+use crate::world::cores::Node;
+use crate::world::disk::SimDisk;
 use crate::world::random::Random;
 use crate::world::schedule::{Instant, MILLISECOND};
-use crate::world::disk::SimDisk;
-use crate::runner::verdict::Failure;
 use crate::world::{Event, World, id_of};
 use directory::founding::{FoundingSet, StoredFounding};
 use directory::state::{Change, DirectoryState};
@@ -42,9 +42,13 @@ impl MemberParams {
         if !may || !random.chance(1, 3) {
             return MemberParams::default();
         }
-        let initial_members = if random.chance(1, 2) { 1 } else { random.between(1, params.nodes as u64) as usize };
+        let initial_members =
+            if random.chance(1, 2) { 1 } else { random.between(1, params.nodes as u64) as usize };
         let spare = params.nodes.saturating_sub(params.replicas);
-        MemberParams { newcomers: params.nodes - initial_members, leavers: random.between(0, spare as u64) as usize }
+        MemberParams {
+            newcomers: params.nodes - initial_members,
+            leavers: random.between(0, spare as u64) as usize,
+        }
     }
 }
 

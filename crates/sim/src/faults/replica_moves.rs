@@ -4,9 +4,9 @@
 //! move a replica to another node, possibly one that had it before. Not here: how the cores carry
 //! out a move (`node::group::membership`).
 
+use crate::world::World;
 use crate::world::random::Random;
 use crate::world::schedule::SECOND;
-use crate::world::World;
 use directory::placement::{Placement, Seat};
 use directory::state::Change;
 use node::io::Input;

@@ -149,8 +149,10 @@ mod tests {
             })
         };
         let (early, late) = (hit(10 * MILLISECOND), hit(90 * MILLISECOND));
-        let held =
-            early.iter().position(|(fate, _)| *fate == Some(FrameOutcome::HeldUp)).expect("one way is clogged");
+        let held = early
+            .iter()
+            .position(|(fate, _)| *fate == Some(FrameOutcome::HeldUp))
+            .expect("one way is clogged");
         assert!(early[1 - held].0.is_none(), "and only one");
         assert!(late[held].1 - early[held].1 < MILLISECOND && late[held].1 >= 100 * MILLISECOND);
         assert!(hit(100 * MILLISECOND).iter().all(|(fate, _)| fate.is_none()));

@@ -11,16 +11,16 @@
 pub mod aims;
 pub mod overrides;
 
-use crate::params::aims::Aim;
 use crate::disasters::DisasterParams;
-use crate::faults::{FaultParams, Kind};
 use crate::faults::membership::MemberParams;
 use crate::faults::replica_moves::MoveParams;
-use crate::world::network::NetworkParams;
+use crate::faults::{FaultParams, Kind};
+use crate::params::aims::Aim;
 use crate::params::overrides::Limits;
+use crate::workload::tentative_mix::WeakParams;
+use crate::world::network::NetworkParams;
 use crate::world::random::Random;
 use crate::world::schedule::{MILLISECOND, SECOND};
-use crate::workload::tentative_mix::WeakParams;
 use std::fmt;
 
 /// How a disk behaves.

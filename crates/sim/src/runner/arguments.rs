@@ -215,7 +215,11 @@ fn planted(name: &str) -> Result<Planted, String> {
 
 #[cfg(feature = "planted")]
 fn planted_list(text: &str) -> Result<Box<[Planted]>, String> {
-    if text == "all" { Ok(Planted::ALL.iter().copied().collect()) } else { text.split(',').map(planted).collect() }
+    if text == "all" {
+        Ok(Planted::ALL.iter().copied().collect())
+    } else {
+        text.split(',').map(planted).collect()
+    }
 }
 
 #[cfg(test)]

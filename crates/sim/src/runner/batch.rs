@@ -5,7 +5,7 @@
 //! Not here: time. The caller decides when to stop.
 
 use crate::coverage::Coverage;
-use crate::runner::{RunResult, Options, run};
+use crate::runner::{Options, RunResult, run};
 use crate::world::schedule::SECOND;
 use std::fmt;
 use std::sync::Mutex;

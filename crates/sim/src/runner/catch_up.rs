@@ -9,8 +9,8 @@
 //! The liveness timeout starts when that state ends, or when it should have ended if that is
 //! earlier. So a cluster that never catches up still fails.
 
-use crate::world::schedule::{Instant, MILLISECOND, SECOND};
 use crate::world::World;
+use crate::world::schedule::{Instant, MILLISECOND, SECOND};
 use proto::limits::MAX_CLOCK_OFFSET_MS;
 
 /// How long a node waits before it reacts to clocks that differ from its time.

@@ -25,17 +25,17 @@ pub mod shrink;
 pub mod verdict;
 pub mod write_gaps;
 
-use crate::params::aims::Aim;
-use crate::runner::catch_up::{Deadline, unshared_lead_ms};
+use crate::checkers::{CheckedCounts, Evidence, as_far_as_known, check_history};
 use crate::coverage::Coverage;
-use crate::checkers::{Evidence, CheckedCounts, as_far_as_known, check_history};
-use crate::params::overrides::Overrides;
 use crate::params::Params;
-use crate::world::schedule::{Instant, MILLISECOND, SECOND};
-use crate::trace::{Filter, TraceParams};
+use crate::params::aims::Aim;
+use crate::params::overrides::Overrides;
+use crate::runner::catch_up::{Deadline, unshared_lead_ms};
 use crate::runner::verdict::Failure;
+use crate::trace::{Filter, TraceParams};
 use crate::workload::stats::WorkloadStats;
 use crate::world::World;
+use crate::world::schedule::{Instant, MILLISECOND, SECOND};
 use std::cell::RefCell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Once;
@@ -171,7 +171,7 @@ pub fn run_with(params: Params, options: Options) -> RunResult {
     let panics = PANICS.with(|panics| std::mem::take(&mut *panics.borrow_mut()));
     let mut failure = world.failure.take();
     if let Some(first) = panics.first()
-        && failure.as_ref().is_none_or(|failure| unwound || failure.class == crate::runner::verdict::Class::Liveness)
+        && failure.as_ref().is_none_or(|failure| unwound || failure.class == verdict::Class::Liveness)
     {
         failure = Some(Failure::crash(first.clone()));
     }
@@ -227,7 +227,7 @@ fn phases(world: &mut World, checked: &mut CheckedCounts) -> u64 {
     match check_history(&history) {
         Ok(found) => *checked = found,
         Err(failure) => {
-            if world.failure.as_ref().is_none_or(|known| known.class == crate::runner::verdict::Class::Liveness) {
+            if world.failure.as_ref().is_none_or(|known| known.class == verdict::Class::Liveness) {
                 world.failure = Some(failure);
             }
         }

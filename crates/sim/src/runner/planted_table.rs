@@ -7,8 +7,8 @@
 //!
 //! Not here: time. For each search the caller provides a function that returns whether time is up.
 
-use crate::runner::batch::run_seeds;
 use crate::runner::Options;
+use crate::runner::batch::run_seeds;
 use node::planted::Planted;
 use std::io::{Write, stdout};
 

@@ -10,11 +10,11 @@
 //! Invariant: the result fails with the same class and invariant as the original seed. Not here:
 //! clocks. The caller decides when to stop.
 
-use crate::params::overrides::{Limits, Overrides, Without};
 use crate::params::Params;
-use crate::runner::{RunResult, Options, run_with_overrides};
-use crate::world::schedule::{MILLISECOND, SECOND};
+use crate::params::overrides::{Limits, Overrides, Without};
 use crate::runner::verdict::Failure;
+use crate::runner::{Options, RunResult, run_with_overrides};
+use crate::world::schedule::{MILLISECOND, SECOND};
 use std::collections::BTreeSet;
 use std::thread;
 

@@ -9,11 +9,11 @@
 //! Histories are not checked here. The seed still determines latencies, start times, the nodes'
 //! roles in the partition, and the parameters that `calm` does not set.
 
-use crate::world::network::Shape;
 use crate::params::Params;
-use crate::world::schedule::{Instant, MILLISECOND, SECOND};
-use crate::workload::tentative_mix::WeakParams;
 use crate::trace::TraceParams;
+use crate::workload::tentative_mix::WeakParams;
+use crate::world::network::Shape;
+use crate::world::schedule::{Instant, MILLISECOND, SECOND};
 use crate::world::{Event, World, id_of};
 use bytes::Bytes;
 use node::io::Input;

@@ -173,7 +173,12 @@ impl Cluster {
     }
 
     /// Delivers a reply to its client.
-    pub(super) fn reply_arrives(&mut self, id: ConnectionId, request: RequestId, answer: (Outcome, Achieved)) {
+    pub(super) fn reply_arrives(
+        &mut self,
+        id: ConnectionId,
+        request: RequestId,
+        answer: (Outcome, Achieved),
+    ) {
         let Some(pending) = self.clients.waiting.remove(&(id, request)) else { return };
         let (outcome, achieved) = answer;
         if let (Some(name), Some(token)) = (&pending.session, &achieved.token) {

@@ -13,9 +13,9 @@
 use super::clients::Clients;
 use super::links::Links;
 use super::syntax;
+use crate::world::bootstrap;
 use crate::world::clocks::Clocks;
 use crate::world::cores::{Cores, Node};
-use crate::world::bootstrap;
 use crate::world::machine::{Machine, Process, Program, lane_index};
 use crate::world::random::Random;
 use crate::world::schedule::{Instant, MILLISECOND, SECOND, Schedule};
@@ -185,7 +185,10 @@ impl Cluster {
             self.start(node)?;
         }
         let until = self.schedule.now().after(STARTUP_TIMEOUT_NS);
-        while !self.machines[..initial_members].iter().all(|machine| machine.core().is_some_and(Node::is_ready)) {
+        while !self.machines[..initial_members]
+            .iter()
+            .all(|machine| machine.core().is_some_and(Node::is_ready))
+        {
             if self.schedule.now() > until {
                 return Err("the cluster did not become ready in time".to_owned());
             }
@@ -211,7 +214,8 @@ impl Cluster {
         machine.clocks.begin_process_with_drift(now, controls.drift_ppm);
         let (identity, set) = bootstrap::next_start(&mut machine.disk, node, Some(&self.set))?
             .ok_or("an initial member is missing from its bootstrap set")?;
-        let member = bootstrap::member(controls.address_of.unwrap_or(node), identity.node, identity.incarnation);
+        let member =
+            bootstrap::member(controls.address_of.unwrap_or(node), identity.node, identity.incarnation);
         let mut config = Config::new(identity, set, member, 11 ^ (node as u64) << 32);
         config.cores = self.settings.cores;
         config.lease = self.settings.lease;

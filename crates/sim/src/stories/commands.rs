@@ -4,7 +4,7 @@
 
 use super::cluster::Cluster;
 use super::cluster::Event;
-use super::links::{RuleAction, LATENCY_NS};
+use super::links::{LATENCY_NS, RuleAction};
 use super::syntax::{self, MessageFilter};
 use crate::world::id_of;
 use bytes::Bytes;
@@ -156,7 +156,9 @@ impl Cluster {
     fn elect(&mut self, node: usize, shard: Option<&String>) -> Result<(), String> {
         let shard = match shard.map(|word| syntax::setting(word)) {
             None => 0,
-            Some(("shard", number)) => number.parse::<u32>().map_err(|_| "invalid shard number".to_owned())?,
+            Some(("shard", number)) => {
+                number.parse::<u32>().map_err(|_| "invalid shard number".to_owned())?
+            }
             Some((other, _)) => return Err(format!("unknown setting '{other}' for 'elect'")),
         };
         let group = GroupId(shard + 1);
@@ -191,10 +193,13 @@ impl Cluster {
         };
         let group = GroupId(u32::try_from(shard).unwrap_or_default() + 1);
         let (from, to) = (id_of(syntax::node(from, nodes)?), id_of(syntax::node(to, nodes)?));
-        let at = self.machines.iter().position(|machine| machine.core().is_some()).ok_or("no node is running")?;
+        let at =
+            self.machines.iter().position(|machine| machine.core().is_some()).ok_or("no node is running")?;
         let directory = self.machines[at].core().ok_or("no node is running")?.first().directory();
         let placement = directory.membership.groups.get(&group).ok_or("no such shard")?;
-        let change = crate::faults::replica_moves::exchange(group, placement, from, to).ok_or("cannot move the replica: the source has none, the target has one, or a move is in progress")?;
+        let change = crate::faults::replica_moves::exchange(group, placement, from, to).ok_or(
+            "cannot move the replica: the source has none, the target has one, or a move is in progress",
+        )?;
         self.enqueue(at, Input::Change { change });
         self.run(LATENCY_NS)
     }

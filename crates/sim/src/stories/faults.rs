@@ -9,8 +9,8 @@
 use super::cluster::{Cluster, DISK_JOB_NS};
 use super::syntax;
 use crate::faults::disk;
-use crate::world::schedule::MILLISECOND;
 use crate::world::disk::SimDisk;
+use crate::world::schedule::MILLISECOND;
 use node::io::Input;
 use storage::disk::{Disk, DiskOp};
 
@@ -107,7 +107,9 @@ impl Cluster {
     /// `slow 50` are for the monotonic clock of the process that starts next, in parts per
     /// thousand.
     pub(super) fn clock(&mut self, node: usize, words: &[String]) -> Result<(), String> {
-        let [how, much] = words else { return Err("usage: clock NODE back|ahead|fast|slow AMOUNT".to_owned()) };
+        let [how, much] = words else {
+            return Err("usage: clock NODE back|ahead|fast|slow AMOUNT".to_owned());
+        };
         let by_ms = || syntax::span_ns(much).map(|ns| (ns / MILLISECOND) as i64);
         let per_mille = || much.parse::<i64>().map_err(|_| format!("invalid number '{much}'"));
         match how.as_str() {

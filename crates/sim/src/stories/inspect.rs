@@ -102,14 +102,18 @@ impl Cluster {
                 continue;
             }
             let description = self.ask(&format!("{}.look", node + 1), &line, &[])?;
-            let description =
-                description.split_once(" → ").map_or(String::new(), |(_, description)| description.replace("[]", "no conflicts"));
+            let description = description
+                .split_once(" → ")
+                .map_or(String::new(), |(_, description)| description.replace("[]", "no conflicts"));
             match printed.iter_mut().find(|(known, _)| *known == description) {
                 Some((_, nodes)) => nodes.push((node + 1).to_string()),
                 None => printed.push((description, vec![(node + 1).to_string()])),
             }
         }
-        Ok(printed.into_iter().map(|(description, nodes)| format!("at {}: {description}", nodes.join(" "))).collect())
+        Ok(printed
+            .into_iter()
+            .map(|(description, nodes)| format!("at {}: {description}", nodes.join(" ")))
+            .collect())
     }
 
     /// The log of a shard on a node's disk, whether or not the node runs.

@@ -4,10 +4,10 @@
 
 use super::cluster::Cluster;
 use super::syntax;
-use crate::world::bootstrap;
 use crate::faults::membership::store_welcome;
-use crate::world::schedule::{MILLISECOND, SECOND};
+use crate::world::bootstrap;
 use crate::world::id_of;
+use crate::world::schedule::{MILLISECOND, SECOND};
 use directory::founding::Founder;
 use directory::moves::obstacles;
 use directory::placement::Placement;
@@ -107,7 +107,8 @@ impl Cluster {
             }
         }
         let id = bootstrap::initial_member(node).id;
-        let newcomer = Founder { id, ..bootstrap::initial_member(self.controls[node].address_of.unwrap_or(node)) };
+        let newcomer =
+            Founder { id, ..bootstrap::initial_member(self.controls[node].address_of.unwrap_or(node)) };
         self.change(&Change::Admit { newcomer })?;
         let (index, directory) = self.asked()?.1.directory_copy();
         if directory.admitted(id) != Some(id_of(node)) {

@@ -124,9 +124,7 @@ pub(super) fn entry(entry: &LogEntry) -> Option<String> {
         LogEntry::Decided { committed: Some(_), .. } => Some("applies the prepared writes".to_owned()),
         LogEntry::Decided { committed: None, .. } => Some("drops the prepared writes".to_owned()),
         LogEntry::Finished { .. } => None,
-        LogEntry::Write { action: EntryAction::Run(_), .. } => {
-            Some("an unexecuted script".to_owned())
-        }
+        LogEntry::Write { action: EntryAction::Run(_), .. } => Some("an unexecuted script".to_owned()),
         LogEntry::Write { action: EntryAction::Read(_), .. } => None,
         LogEntry::Write { action: EntryAction::RejectOutOfMemory, .. } => {
             Some("an out-of-memory rejection".to_owned())
@@ -185,7 +183,9 @@ fn short(operation: &str) -> String {
     let (origin, number) = operation.split_once(':').unwrap_or((operation, ""));
     let parts: Vec<&str> = origin.split('.').collect();
     let hint = if parts.get(1) == Some(&"hints") { " hint" } else { "" };
-    let incarnation =
-        parts.get(2).filter(|incarnation| **incarnation != "1").map_or(String::new(), |incarnation| format!(".{incarnation}"));
+    let incarnation = parts
+        .get(2)
+        .filter(|incarnation| **incarnation != "1")
+        .map_or(String::new(), |incarnation| format!(".{incarnation}"));
     format!("{}{incarnation}{hint}:{number}", parts[0])
 }

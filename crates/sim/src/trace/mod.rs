@@ -182,7 +182,8 @@ impl Trace {
         let Some(lines) = self.lines else { return String::new() };
         let mut heading = format!("{:>10} {:<COLUMN_CHARS$}", "time", "world");
         for node in 1..=self.nodes {
-            write!(heading, "{:<COLUMN_CHARS$}", format!("node {node}")).expect("writing to a string cannot fail");
+            write!(heading, "{:<COLUMN_CHARS$}", format!("node {node}"))
+                .expect("writing to a string cannot fail");
         }
         format!("{}\n{lines}", heading.trim_end())
     }

@@ -21,13 +21,13 @@ pub mod tentative_mix;
 pub(crate) mod together;
 pub(crate) mod transacting;
 
-use crate::coverage::Coverage;
 use crate::checkers::read_order::{self, ReadOrder};
-use crate::workload::operations::{ClientRequest, Chooser, ReplyMeaning, ClientReply};
+use crate::coverage::Coverage;
 use crate::params::WorkloadParams;
+use crate::workload::operations::{Chooser, ClientReply, ClientRequest, ReplyMeaning};
+use crate::workload::stats::WorkloadStats;
 use crate::world::random::Random;
 use crate::world::schedule::{Instant, MILLISECOND};
-use crate::workload::stats::WorkloadStats;
 use bytes::Bytes;
 use checker::{Record, Status};
 use proto::command::{Command, InSession, Request};
@@ -189,7 +189,10 @@ impl Workload {
     /// Records that a client has a connection now.
     pub fn connected(&mut self, client: usize, node: usize, id: ConnectionId) {
         let client = &mut self.clients[client];
-        assert!(client.in_flight.is_empty(), "the operations of the old connection are already marked unknown");
+        assert!(
+            client.in_flight.is_empty(),
+            "the operations of the old connection are already marked unknown"
+        );
         client.connection = Some(Connection { node, id, next_request: 1 });
         client.joins.clear();
     }
@@ -353,7 +356,8 @@ impl Workload {
         let climbs = self.levels.chance(1, 4) && !asked.is_write();
         let ladder = if climbs {
             let timeout_ms = self.levels.between(5, 300);
-            Ladder::parse(format!("linearizable;{timeout_ms}ms, sequential").as_bytes()).expect("the ladder is valid")
+            Ladder::parse(format!("linearizable;{timeout_ms}ms, sequential").as_bytes())
+                .expect("the ladder is valid")
         } else {
             Ladder::of(Level::Sequential)
         };
@@ -371,7 +375,9 @@ impl Workload {
         now: Instant,
     ) -> Result<(), String> {
         let Some(mut operation) = self.clients[client_index].in_flight.remove(&request) else {
-            return Err(format!("client {client_index} received a duplicate or unexpected reply to request {request}"));
+            return Err(format!(
+                "client {client_index} received a duplicate or unexpected reply to request {request}"
+            ));
         };
         if let Some(token) = &achieved.token {
             self.clients[client_index].token = Some((Bytes::from(token.clone()), now.0));
@@ -379,7 +385,10 @@ impl Workload {
         match outcome {
             Outcome::Done { reply, certificate } => {
                 if !operation.ladder.steps().iter().any(|step| step.level == achieved.level) {
-                    return Err(format!("requested at {}, but served at {}", operation.ladder, achieved.level));
+                    return Err(format!(
+                        "requested at {}, but served at {}",
+                        operation.ladder, achieved.level
+                    ));
                 }
                 let is_first = operation.attempts == 1;
                 if let Some((slot, access)) =

@@ -11,9 +11,9 @@
 //!
 //! Not here: plain commands wrapped in transactions (`together`).
 
+use crate::runner::verdict::Failure;
 use crate::world::random::Random;
 use crate::world::schedule::MILLISECOND;
-use crate::runner::verdict::Failure;
 use crate::world::{Event, World};
 use bytes::Bytes;
 use node::io::Input;
@@ -247,7 +247,10 @@ impl World {
         let possible = all.raised.last().copied().unwrap_or(0)..=all.possible;
         match &everywhere("GET", &COUNTERS)[..] {
             [value] if possible.contains(value) => Ok(()),
-            values => Err(Failure::liveness("transactions complete on all shards", format!("{values:?} of {possible:?}"))),
+            values => Err(Failure::liveness(
+                "transactions complete on all shards",
+                format!("{values:?} of {possible:?}"),
+            )),
         }
     }
 }

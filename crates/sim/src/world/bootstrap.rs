@@ -106,7 +106,9 @@ pub fn next_start(
             (identity, stored.set)
         }
         (None, Some(set)) => {
-            let node = set.node_id_of(initial_member(node).id).ok_or("an initial member is missing from its bootstrap set")?;
+            let node = set
+                .node_id_of(initial_member(node).id)
+                .ok_or("an initial member is missing from its bootstrap set")?;
             let founding = StoredFounding { set: set.clone(), founded: true }.encode();
             let fresh =
                 Identity { cluster: set.cluster, node, incarnation: Incarnation(0), cores: 1, founding };

@@ -5,10 +5,10 @@
 //!
 //! Invariant: a reply that arrives after its client gave up is dropped, as on a closed socket.
 
-use crate::trace::describe;
-use crate::world::schedule::{MILLISECOND, SECOND};
 use crate::runner::verdict::Failure;
+use crate::trace::describe;
 use crate::workload::Next;
+use crate::world::schedule::{MILLISECOND, SECOND};
 use crate::world::{Answer, Event, World};
 use checker::shiviz::Host;
 use node::io::Input;
@@ -75,7 +75,8 @@ impl World {
                 describe::command(&body.command)
             )
         });
-        let text = || format!("request to node {}: {}", connection.node + 1, describe::command(&body.command));
+        let text =
+            || format!("request to node {}: {}", connection.node + 1, describe::command(&body.command));
         let stamp = self.trace.sent(Host::Client(client), || Some(text()));
         self.trace.received(Host::Node(connection.node), stamp, || format!("client {client} {}", text()));
         let body = self.together.wrap(connection.id, request, body, self.params.shards);

@@ -8,15 +8,15 @@
 //! Invariant: a core sees only its own machine's clocks, and never the result of an earlier
 //! process's disk job. A frame, however, may reach a later process than the one it was sent to.
 
-use crate::world::cores::Cores;
 use crate::coverage::FrameOutcome;
 use crate::coverage::Incident;
+use crate::runner::verdict::Failure;
 use crate::trace::describe;
+use crate::workload::transacting::Scripts;
 use crate::world::bootstrap;
+use crate::world::cores::Cores;
 use crate::world::machine::{Process, Program, lane_index};
 use crate::world::schedule::{Instant, MILLISECOND};
-use crate::workload::transacting::Scripts;
-use crate::runner::verdict::Failure;
 use crate::world::{Answer, Event, World, id_of, number_of};
 use bytes::Bytes;
 use checker::shiviz::{Host, Stamp};
@@ -56,8 +56,12 @@ impl World {
             Ok(None) => {
                 let stored = bootstrap::load_stored(&mut machine.disk);
                 let wanted = bootstrap::wanted(&self.params, &mut random);
-                let round =
-                    Founding::new(bootstrap::initial_member(node), wanted, bootstrap::drawn(&mut random), stored);
+                let round = Founding::new(
+                    bootstrap::initial_member(node),
+                    wanted,
+                    bootstrap::drawn(&mut random),
+                    stored,
+                );
                 self.begin_process(node, Program::Bootstrapping(Box::new(round)));
             }
             Err(_) if self.machines[node].disk.capacity_bytes.is_some() => self.waits_for_space(node),
@@ -397,14 +401,21 @@ impl World {
         let stored = bootstrap::load_stored(&mut machine.disk)?;
         let mut random = machine.random.fork("latecomers", 0);
         let wanted = bootstrap::wanted(&self.params, &mut random);
-        Some(Founding::new(bootstrap::initial_member(node), wanted, bootstrap::drawn(&mut random), Some(stored)))
+        Some(Founding::new(
+            bootstrap::initial_member(node),
+            wanted,
+            bootstrap::drawn(&mut random),
+            Some(stored),
+        ))
     }
 
     fn bootstrap_steps(&mut self, node: usize, input: FoundingInput) {
         let now = self.now();
         let machine = &mut self.machines[node];
         let mono = machine.clocks.now(now).mono;
-        let Some(Process { program: Program::Bootstrapping(round), .. }) = &mut machine.process else { return };
+        let Some(Process { program: Program::Bootstrapping(round), .. }) = &mut machine.process else {
+            return;
+        };
         round.step(mono, input);
         let mut outputs = Vec::new();
         while let Some(output) = round.drain() {
@@ -423,11 +434,17 @@ impl World {
                 FoundingOutput::Send { to, message } => self.send_bootstrap(node, &to, message),
                 FoundingOutput::Founded(set) => self.bootstrapped(node, set),
                 FoundingOutput::Refused(why) => {
-                    self.fail(Failure::safety("initial members with equal settings bootstrap a cluster", why));
+                    self.fail(Failure::safety(
+                        "initial members with equal settings bootstrap a cluster",
+                        why,
+                    ));
                 }
                 FoundingOutput::Join(_) => {
                     let why = format!("node {} was left out", id_of(node));
-                    self.fail(Failure::safety("initial members with equal settings bootstrap a cluster", why));
+                    self.fail(Failure::safety(
+                        "initial members with equal settings bootstrap a cluster",
+                        why,
+                    ));
                 }
                 FoundingOutput::Waiting(_) | FoundingOutput::Store(_) => {}
             }

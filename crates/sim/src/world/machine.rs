@@ -9,9 +9,9 @@
 
 use crate::world::clocks::Clocks;
 use crate::world::cores::{Cores, Node};
+use crate::world::disk::SimDisk;
 use crate::world::random::Random;
 use crate::world::schedule::Instant;
-use crate::world::disk::SimDisk;
 use directory::founding::Founding;
 use node::io::Input;
 use proto::ids::ConnectionId;

@@ -25,24 +25,24 @@ pub mod network;
 pub mod random;
 pub mod schedule;
 
-use crate::world::clocks::Clocks;
+use crate::checkers::Checkers;
 use crate::coverage::Coverage;
 use crate::disasters::Backups;
-use crate::faults::{Fault, Plan};
-use crate::checkers::Checkers;
-use crate::world::machine::Machine;
 use crate::faults::membership::Operator;
-use crate::world::network::Network;
+use crate::faults::silent_links::SilentLinkFaults;
+use crate::faults::{Fault, Plan};
 use crate::params::Params;
+use crate::runner::verdict::Failure;
+use crate::runner::write_gaps::Writers;
+use crate::trace::{Trace, TraceParams};
+use crate::workload::Workload;
+use crate::workload::together::Together;
+use crate::workload::transacting::Transacting;
+use crate::world::clocks::Clocks;
+use crate::world::machine::Machine;
+use crate::world::network::Network;
 use crate::world::random::Random;
 use crate::world::schedule::{Instant, MILLISECOND, SECOND, Schedule};
-use crate::faults::silent_links::SilentLinkFaults;
-use crate::workload::together::Together;
-use crate::trace::{Trace, TraceParams};
-use crate::workload::transacting::Transacting;
-use crate::runner::verdict::Failure;
-use crate::workload::Workload;
-use crate::runner::write_gaps::Writers;
 use bytes::Bytes;
 use checker::shiviz::Stamp;
 use directory::founding::{FoundingMessage, FoundingSet};
@@ -189,7 +189,7 @@ impl World {
                 Machine::new(clocks, seed.fork("machine", node as u64))
             })
             .collect();
-        let ready_set = (!params.bootstraps_by_messages).then(|| crate::world::bootstrap::ready_set(&params));
+        let ready_set = (!params.bootstraps_by_messages).then(|| bootstrap::ready_set(&params));
         let mut world = World {
             schedule: Schedule::beginning(now),
             machines,
@@ -393,9 +393,9 @@ pub(crate) fn id_of(node: usize) -> NodeId {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::params::aims::Aim;
     use crate::disasters::DisasterParams;
     use crate::faults::membership::MemberParams;
+    use crate::params::aims::Aim;
     use std::collections::BTreeSet;
 
     /// Three nodes without clients or faults, which have converged.

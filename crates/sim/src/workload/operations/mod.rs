@@ -23,7 +23,6 @@ mod ttl;
 use crate::params::WorkloadParams;
 use crate::world::random::Random;
 use crate::world::schedule::{Instant, SECOND};
-use ttl::{TtlCheck, TtlKeys};
 use bytes::Bytes;
 use checker::{Commitment, Dot, OpName, Record, Status};
 use proto::command::Command;
@@ -37,6 +36,7 @@ use proto::reply::Reply;
 use proto::score::Score;
 use proto::slots::slot_of;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use ttl::{TtlCheck, TtlKeys};
 
 const EPOCH_NS: u64 = 20 * SECOND;
 /// The percentage of operations on keys whose names change. Clients that start after a disaster use
@@ -238,8 +238,9 @@ impl Chooser {
         let mut keys: Vec<String> = std::mem::take(&mut self.used_weakly).into_iter().collect();
         self.random.shuffle(&mut keys);
         keys.truncate(SETTLED_KEYS);
-        let at_all =
-            |key: String| Level::ALL.map(|level| ClientRequest { settled: true, ..get(key.clone()).at(level) });
+        let at_all = |key: String| {
+            Level::ALL.map(|level| ClientRequest { settled: true, ..get(key.clone()).at(level) })
+        };
         keys.into_iter().flat_map(at_all).collect()
     }
 
@@ -483,7 +484,9 @@ impl Chooser {
         let Some(record) = records.first_mut() else { return Ok(ReplyMeaning::Succeeded) };
         record.version = Some(certificate.version.0);
         match (record.op, &reply) {
-            (OpName::Get, value) => record.value = text(value).ok_or_else(|| unexpected_reply(asked, value))?,
+            (OpName::Get, value) => {
+                record.value = text(value).ok_or_else(|| unexpected_reply(asked, value))?
+            }
             (OpName::Set, Reply::Simple("OK")) => {}
             (OpName::Cas, Reply::Simple("OK")) => record.swapped = Some(true),
             (OpName::Cas, Reply::Nil) => record.swapped = Some(false),
@@ -561,7 +564,13 @@ fn delete(key: String) -> ClientRequest {
     checked_write(write, key, OpName::Del, None, None)
 }
 
-fn checked_write(write: Write, key: String, op: OpName, value: Option<String>, expect: Option<String>) -> ClientRequest {
+fn checked_write(
+    write: Write,
+    key: String,
+    op: OpName,
+    value: Option<String>,
+    expect: Option<String>,
+) -> ClientRequest {
     let command = Command::Write { slot: slot_of(key.as_bytes()), write };
     ClientRequest { checked: vec![KeyOperation { key, op, value, expect }], ..unchecked(command) }
 }

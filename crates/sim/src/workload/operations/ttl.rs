@@ -6,7 +6,7 @@
 //!
 //! Not here: expiry at the other levels.
 
-use super::{ClientRequest, Chooser, string_set, unchecked};
+use super::{Chooser, ClientRequest, string_set, unchecked};
 use crate::world::random::Random;
 use crate::world::schedule::{Instant, MILLISECOND, SECOND};
 use bytes::Bytes;
