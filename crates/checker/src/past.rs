@@ -127,8 +127,8 @@ impl<'a> Sessions<'a> {
         past
     }
 
-    /// Records a reply. The session's past now includes the operation and its past. `requirement` is the
-    /// operation's requirement on its key.
+    /// Records a reply. The session's past now includes the operation and its past. `requirement`
+    /// is what the operation requires of its key.
     pub(crate) fn completed(
         &mut self,
         name: &'a str,

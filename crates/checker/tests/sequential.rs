@@ -283,7 +283,7 @@ fn tentative_writes_are_ordered_where_they_committed() {
         Sequential,
         Rule::OneOrder,
         &[2, 3],
-        "and not version 44",
+        "instead of version 44",
         &text.replace("n1.1 @40", "n1.1 @44").replace("1 4..5 @40", "- 4..5 @0"),
     );
     // Without a fate it may be the write that was seen; if it was superseded, it may not.

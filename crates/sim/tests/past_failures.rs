@@ -118,8 +118,8 @@ fn a_removed_node_does_not_block_a_protocol_upgrade() {
     passes_in(103_870, Options { aim: Some(Aim::Members), ..Options::default() });
 }
 
-/// The transaction checker saw the reply of a paused node twice, and matched it to the client's next
-/// request the second time.
+/// The transaction checker saw the reply of a paused node twice, and matched it to the client's
+/// next request the second time.
 ///
 /// Guarded by `a_repeated_reply_is_not_matched_to_the_next_request` in
 /// `crates/sim/src/workload/transacting.rs`.
