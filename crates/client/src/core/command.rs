@@ -13,7 +13,7 @@ use crate::error::Error;
 use crate::terms::Terms;
 use bytes::Bytes;
 use proto::command::Command as Parsed;
-use proto::commands::{Family, StoredCall, parse_request, resolve};
+use proto::commands::{ConnectionCommand, Family, StoredCall, parse_request, resolve};
 use proto::ids::Slot;
 use proto::level::{Ladder, Level};
 use proto::limits::{MAX_COMMAND_BYTES, MAX_DEADLINE_MS, MAX_KEY_BYTES, MAX_VALUE_BYTES};
@@ -97,24 +97,26 @@ impl Command {
             None => parse_request(&words),
         };
         let parsed = match row.family {
-            Family::Connection if !matches!(row.name, "ping" | "echo") => {
+            Family::Connection(command)
+                if !matches!(command, ConnectionCommand::Ping | ConnectionCommand::Echo) =>
+            {
                 return Err(Error::invalid(format!(
                     "{} is about one connection, and this client has many: set it in the options",
                     row.name.to_ascii_uppercase()
                 )));
             }
-            Family::Transaction | Family::Subscription => {
+            Family::Transaction(_) | Family::Subscription(_) => {
                 return Err(Error::invalid(format!(
                     "{} is about one connection, and this client has many: open a Connection of its own for that",
                     row.name.to_ascii_uppercase()
                 )));
             }
-            Family::Payload => {
+            Family::Payload(_) => {
                 let access = if row.is_write() { Access::Bare } else { Access::Read };
                 return Command::without_key(words, access);
             }
-            Family::Scripts if stored_call.is_none() => return Command::without_key(words, Access::Bare),
-            Family::Connection | Family::Server | Family::Cluster => {
+            Family::Scripts(_) if stored_call.is_none() => return Command::without_key(words, Access::Bare),
+            Family::Connection(_) | Family::Server(_) | Family::Cluster(_) => {
                 let is_write = row.is_write() || CHANGES_NODES.contains(&row.name);
                 let access = if is_write { Access::Bare } else { Access::Read };
                 return Command::without_key(words, access);
@@ -132,7 +134,7 @@ impl Command {
                     }
                 }));
             }
-            Family::Data(_) | Family::Wrapper | Family::Scripts => parse(),
+            Family::Data(_) | Family::Wrapper | Family::Scripts(_) => parse(),
         };
         let Ok(parsed) = parsed else { return Command::without_key(words, Access::Bare) };
         if matches!(row.family, Family::Wrapper) {

@@ -7,7 +7,7 @@
 
 use super::arguments::{is, syntax};
 use super::number::parse_u64;
-use super::{Family, Row};
+use super::{ConnectionCommand, Family, Row};
 use crate::command::{Command, Request};
 use crate::level::Ladder;
 use crate::limits::{MAX_DEADLINE_MS, MAX_REPLICAS};
@@ -16,15 +16,20 @@ use crate::span::DurationFormat;
 use bytes::Bytes;
 
 pub(super) const ROWS: &[Row] = &[
-    Row::new("consistency", -1, &["noscript", "loading", "stale", "fast"], Family::Connection)
-        .docs("quartet", "quartet", "Gets or sets this connection's default consistency level.")
-        .syntax("[ladder] [MAXSTALE milliseconds] [DEADLINE milliseconds] [ACKS nodes]"),
-    Row::new("session", -2, &[], Family::Connection).docs(
+    Row::new(
+        "consistency",
+        -1,
+        &["noscript", "loading", "stale", "fast"],
+        Family::Connection(ConnectionCommand::Consistency),
+    )
+    .docs("quartet", "quartet", "Gets or sets this connection's default consistency level.")
+    .syntax("[ladder] [MAXSTALE milliseconds] [DEADLINE milliseconds] [ACKS nodes]"),
+    Row::new("session", -2, &[], Family::Connection(ConnectionCommand::Help)).docs(
         "quartet",
         "quartet",
         "Exports and resumes sessions.",
     ),
-    Row::new("session|help", 2, &["loading", "stale"], Family::Connection).docs(
+    Row::new("session|help", 2, &["loading", "stale"], Family::Connection(ConnectionCommand::Help)).docs(
         "quartet",
         "quartet",
         "Lists the subcommands.",

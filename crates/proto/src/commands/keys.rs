@@ -3,7 +3,7 @@
 use super::arguments::{integer, invalid_expire, is, of_keys, one_slot, read, syntax, write};
 use super::number::parse_u64;
 use super::strings::LAST_WALL_MS;
-use super::{Family, Levels, Row};
+use super::{Family, Levels, PayloadCommand, Row, ServerCommand};
 use crate::command::Command;
 use crate::database::Database;
 use crate::ids::Slot;
@@ -41,7 +41,7 @@ pub(super) const ROWS: &[Row] = &[
         .syntax("key...")
         .keys(1, -1, 1, &["RM delete"])
         .levels(Levels::All),
-    Row::new("dump", 2, &["readonly"], Family::Payload)
+    Row::new("dump", 2, &["readonly"], Family::Payload(PayloadCommand::Dump))
         .docs("generic", "2.6.0", "Serializes a value in RDB format.")
         .syntax("key")
         .keys(1, 1, 1, &["RO access"]),
@@ -82,7 +82,11 @@ pub(super) const ROWS: &[Row] = &[
         .syntax("key [SAMPLES count]")
         .keys(2, 2, 1, &["RO"])
         .levels(Levels::All),
-    Row::new("object", -2, &[], Family::Server).docs("generic", "2.2.3", "Inspects how a value is stored."),
+    Row::new("object", -2, &[], Family::Server(ServerCommand::Help)).docs(
+        "generic",
+        "2.2.3",
+        "Inspects how a value is stored.",
+    ),
     Row::new("object|encoding", 3, &["readonly"], Family::Data(object))
         .docs("generic", "2.2.3", "Returns the name of a value's encoding.")
         .syntax("key")
@@ -93,7 +97,7 @@ pub(super) const ROWS: &[Row] = &[
         .syntax("key")
         .keys(2, 2, 1, &["RO"])
         .levels(Levels::All),
-    Row::new("object|help", 2, &["loading", "stale"], Family::Server).docs(
+    Row::new("object|help", 2, &["loading", "stale"], Family::Server(ServerCommand::Help)).docs(
         "generic",
         "6.2.0",
         "Lists the subcommands.",
@@ -146,7 +150,7 @@ pub(super) const ROWS: &[Row] = &[
         .syntax("key newkey")
         .keys(1, 2, 1, &["RW access delete", "OW insert"])
         .levels(Levels::Strong),
-    Row::new("restore", -4, &["write", "denyoom"], Family::Payload)
+    Row::new("restore", -4, &["write", "denyoom"], Family::Payload(PayloadCommand::Restore))
         .docs("generic", "2.6.0", "Writes a value serialized by DUMP.")
         .syntax("key ttl value [REPLACE | ABSTTL | IDLETIME seconds | FREQ frequency]...")
         .keys(1, 1, 1, &["RW update"]),

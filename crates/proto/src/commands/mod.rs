@@ -9,6 +9,7 @@
 //!   `scripts`, `pubsub`, `wait`: data commands, parsed into [`Command`]s with Redis's error texts.
 //! * `consistency`, `with`: the level and other options of a connection or a request.
 //! * `connection`, `transactions`, `server`, `cluster`: commands that the frontend executes.
+//! * `family`: the enums on which the frontend dispatches.
 //! * `unsupported`: Redis commands that Quartet lacks.
 //! * `levels`, `syntax`, `key_specs`, `key_positions`: interpret the fields of a row.
 //! * `describe`, `help`: the replies to `COMMAND` and `HELP`.
@@ -23,6 +24,7 @@ mod cluster;
 mod connection;
 pub mod consistency;
 mod describe;
+mod family;
 mod field_expiries;
 mod geo;
 mod hashes;
@@ -53,6 +55,10 @@ mod with;
 
 pub use describe::{
     command_count, command_docs, command_getkeys, command_getkeysandflags, command_info, command_list,
+};
+pub use family::{
+    ClusterCommand, ConnectionCommand, Family, FunctionCommand, PayloadCommand, ScriptCommand, ServerCommand,
+    SubscriptionCommand, TrackingCommand, TransactionCommand,
 };
 pub use help::help;
 pub use levels::Levels;
@@ -98,29 +104,6 @@ pub struct Row {
     pub summary: &'static str,
     /// The component that executes it.
     pub family: Family,
-}
-
-/// The component that executes a command.
-#[derive(Clone, Copy, Debug)]
-pub enum Family {
-    /// The frontend, from the connection's state.
-    Connection,
-    /// The frontend, from the node's state.
-    Server,
-    /// The frontend, from the shard map.
-    Cluster,
-    /// The core, on the shards.
-    Data(Parser),
-    /// `WITH`: the core, after the frontend has parsed the options.
-    Wrapper,
-    /// MULTI, EXEC and related commands: the frontend queues the commands in between.
-    Transaction,
-    /// Stored scripts and functions: the frontend has them cached, or fetches them from the core.
-    Scripts,
-    /// DUMP and RESTORE: the frontend converts the value, and the core reads or writes it.
-    Payload,
-    /// SUBSCRIBE and related commands: the frontend and the core track the subscribers.
-    Subscription,
 }
 
 /// The positions of the keys among the arguments, as `COMMAND` reports them.

@@ -1,7 +1,7 @@
 //! Rows of the Pub/Sub commands, and the parsers of PUBLISH and PUBSUB. The frontend tracks each
 //! client's subscriptions.
 
-use super::{Family, Row};
+use super::{Family, Row, ServerCommand, SubscriptionCommand};
 use crate::command::Command;
 use crate::reply::Reply;
 use crate::subscribers::{Publication, ToSubscribers};
@@ -10,17 +10,26 @@ use bytes::Bytes;
 type ParseResult = Result<Command, Reply>;
 
 pub(super) const ROWS: &[Row] = &[
-    Row::new("psubscribe", -2, &["pubsub", "noscript", "loading", "stale"], Family::Subscription)
-        .docs("pubsub", "2.0.0", "Subscribes to channels that match glob patterns.")
-        .syntax("pattern..."),
+    Row::new(
+        "psubscribe",
+        -2,
+        &["pubsub", "noscript", "loading", "stale"],
+        Family::Subscription(SubscriptionCommand::PSubscribe),
+    )
+    .docs("pubsub", "2.0.0", "Subscribes to channels that match glob patterns.")
+    .syntax("pattern..."),
     Row::new("publish", 3, &["pubsub", "loading", "stale", "fast"], Family::Data(publish))
         .docs("pubsub", "2.0.0", "Sends a message to a channel's subscribers on all nodes.")
         .syntax("channel message"),
-    Row::new("pubsub", -2, &[], Family::Server).docs("pubsub", "2.8.0", "Inspects Pub/Sub subscriptions."),
+    Row::new("pubsub", -2, &[], Family::Server(ServerCommand::Help)).docs(
+        "pubsub",
+        "2.8.0",
+        "Inspects Pub/Sub subscriptions.",
+    ),
     Row::new("pubsub|channels", -2, &["pubsub", "loading", "stale"], Family::Data(pubsub))
         .docs("pubsub", "2.8.0", "Lists the channels that have subscribers.")
         .syntax("[pattern]"),
-    Row::new("pubsub|help", 2, &["loading", "stale"], Family::Server).docs(
+    Row::new("pubsub|help", 2, &["loading", "stale"], Family::Server(ServerCommand::Help)).docs(
         "pubsub",
         "6.2.0",
         "Lists the subcommands.",
@@ -39,27 +48,52 @@ pub(super) const ROWS: &[Row] = &[
     Row::new("pubsub|shardnumsub", -2, &["pubsub", "loading", "stale"], Family::Data(pubsub))
         .docs("pubsub", "7.0.0", "Counts the subscribers of each given shard channel.")
         .syntax("[shardchannel...]"),
-    Row::new("punsubscribe", -1, &["pubsub", "noscript", "loading", "stale"], Family::Subscription)
-        .docs("pubsub", "2.0.0", "Unsubscribes from patterns.")
-        .syntax("[pattern...]"),
+    Row::new(
+        "punsubscribe",
+        -1,
+        &["pubsub", "noscript", "loading", "stale"],
+        Family::Subscription(SubscriptionCommand::PUnsubscribe),
+    )
+    .docs("pubsub", "2.0.0", "Unsubscribes from patterns.")
+    .syntax("[pattern...]"),
     Row::new("spublish", 3, &["pubsub", "loading", "stale", "fast"], Family::Data(publish))
         .docs("pubsub", "7.0.0", "Sends a message to a shard channel's subscribers on all nodes.")
         .syntax("shardchannel message")
         .keys(1, 1, 1, &["RO access"]),
-    Row::new("ssubscribe", -2, &["pubsub", "noscript", "loading", "stale"], Family::Subscription)
-        .docs("pubsub", "7.0.0", "Subscribes to shard channels.")
-        .syntax("shardchannel...")
-        .keys(1, -1, 1, &["RO access"]),
-    Row::new("subscribe", -2, &["pubsub", "noscript", "loading", "stale"], Family::Subscription)
-        .docs("pubsub", "2.0.0", "Subscribes to channels.")
-        .syntax("channel..."),
-    Row::new("sunsubscribe", -1, &["pubsub", "noscript", "loading", "stale"], Family::Subscription)
-        .docs("pubsub", "7.0.0", "Unsubscribes from shard channels.")
-        .syntax("[shardchannel...]")
-        .keys(1, -1, 1, &["RO access"]),
-    Row::new("unsubscribe", -1, &["pubsub", "noscript", "loading", "stale"], Family::Subscription)
-        .docs("pubsub", "2.0.0", "Unsubscribes from channels.")
-        .syntax("[channel...]"),
+    Row::new(
+        "ssubscribe",
+        -2,
+        &["pubsub", "noscript", "loading", "stale"],
+        Family::Subscription(SubscriptionCommand::SSubscribe),
+    )
+    .docs("pubsub", "7.0.0", "Subscribes to shard channels.")
+    .syntax("shardchannel...")
+    .keys(1, -1, 1, &["RO access"]),
+    Row::new(
+        "subscribe",
+        -2,
+        &["pubsub", "noscript", "loading", "stale"],
+        Family::Subscription(SubscriptionCommand::Subscribe),
+    )
+    .docs("pubsub", "2.0.0", "Subscribes to channels.")
+    .syntax("channel..."),
+    Row::new(
+        "sunsubscribe",
+        -1,
+        &["pubsub", "noscript", "loading", "stale"],
+        Family::Subscription(SubscriptionCommand::SUnsubscribe),
+    )
+    .docs("pubsub", "7.0.0", "Unsubscribes from shard channels.")
+    .syntax("[shardchannel...]")
+    .keys(1, -1, 1, &["RO access"]),
+    Row::new(
+        "unsubscribe",
+        -1,
+        &["pubsub", "noscript", "loading", "stale"],
+        Family::Subscription(SubscriptionCommand::Unsubscribe),
+    )
+    .docs("pubsub", "2.0.0", "Unsubscribes from channels.")
+    .syntax("[channel...]"),
 ];
 
 fn publish(row: &Row, argv: &[Bytes]) -> ParseResult {

@@ -4,7 +4,7 @@
 //! EVAL or EVAL_RO, so they accept the same levels and the same `WITH` options.
 
 use super::arguments::integer;
-use super::{Family, Levels, Row, consistency, lookup, with};
+use super::{Family, FunctionCommand, Levels, Row, ScriptCommand, consistency, lookup, with};
 use crate::command::Command;
 use crate::database::{Database, plain};
 use crate::reply::Reply;
@@ -37,7 +37,7 @@ pub(super) const ROWS: &[Row] = &[
         "evalsha",
         -3,
         &["noscript", "stale", "skip_monitor", "no_mandatory_keys", "movablekeys"],
-        Family::Scripts,
+        Family::Scripts(ScriptCommand::Call),
     )
     .docs("scripting", "2.6.0", "Runs a stored Lua script by its SHA-1.")
     .syntax("sha1 numkeys [key...] [arg...]")
@@ -47,7 +47,7 @@ pub(super) const ROWS: &[Row] = &[
         "evalsha_ro",
         -3,
         &["readonly", "noscript", "stale", "skip_monitor", "no_mandatory_keys", "movablekeys"],
-        Family::Scripts,
+        Family::Scripts(ScriptCommand::Call),
     )
     .docs("scripting", "7.0.0", "Runs a stored read-only Lua script by its SHA-1.")
     .syntax("sha1 numkeys [key...] [arg...]")
@@ -57,7 +57,7 @@ pub(super) const ROWS: &[Row] = &[
         "fcall",
         -3,
         &["noscript", "stale", "skip_monitor", "no_mandatory_keys", "movablekeys"],
-        Family::Scripts,
+        Family::Scripts(ScriptCommand::Call),
     )
     .docs("scripting", "7.0.0", "Calls a function of a loaded library.")
     .syntax("function numkeys [key...] [arg...]")
@@ -67,58 +67,92 @@ pub(super) const ROWS: &[Row] = &[
         "fcall_ro",
         -3,
         &["readonly", "noscript", "stale", "skip_monitor", "no_mandatory_keys", "movablekeys"],
-        Family::Scripts,
+        Family::Scripts(ScriptCommand::Call),
     )
     .docs("scripting", "7.0.0", "Calls a read-only function of a loaded library.")
     .syntax("function numkeys [key...] [arg...]")
     .movable_keys(&["RO access"])
     .levels(Levels::Strong),
-    Row::new("function", -2, &[], Family::Scripts).docs("scripting", "7.0.0", "Manages function libraries."),
-    Row::new("function|delete", 3, &["write", "noscript"], Family::Scripts)
-        .docs("scripting", "7.0.0", "Unloads a function library.")
-        .syntax("library"),
-    Row::new("function|flush", -2, &["write", "noscript"], Family::Scripts)
-        .docs("scripting", "7.0.0", "Unloads all function libraries.")
-        .syntax("[ASYNC | SYNC]"),
-    Row::new("function|help", 2, &["loading", "stale"], Family::Scripts).docs(
+    Row::new("function", -2, &[], Family::Scripts(ScriptCommand::Function(FunctionCommand::Help))).docs(
         "scripting",
         "7.0.0",
-        "Lists the subcommands.",
+        "Manages function libraries.",
     ),
-    Row::new("function|kill", 2, &["noscript", "allow_busy"], Family::Scripts).docs(
+    Row::new(
+        "function|delete",
+        3,
+        &["write", "noscript"],
+        Family::Scripts(ScriptCommand::Function(FunctionCommand::Delete)),
+    )
+    .docs("scripting", "7.0.0", "Unloads a function library.")
+    .syntax("library"),
+    Row::new(
+        "function|flush",
+        -2,
+        &["write", "noscript"],
+        Family::Scripts(ScriptCommand::Function(FunctionCommand::Flush)),
+    )
+    .docs("scripting", "7.0.0", "Unloads all function libraries.")
+    .syntax("[ASYNC | SYNC]"),
+    Row::new(
+        "function|help",
+        2,
+        &["loading", "stale"],
+        Family::Scripts(ScriptCommand::Function(FunctionCommand::Help)),
+    )
+    .docs("scripting", "7.0.0", "Lists the subcommands."),
+    Row::new(
+        "function|kill",
+        2,
+        &["noscript", "allow_busy"],
+        Family::Scripts(ScriptCommand::Function(FunctionCommand::Kill)),
+    )
+    .docs("scripting", "7.0.0", "Has no effect: the script budget ends long functions."),
+    Row::new(
+        "function|list",
+        -2,
+        &["noscript"],
+        Family::Scripts(ScriptCommand::Function(FunctionCommand::List)),
+    )
+    .docs("scripting", "7.0.0", "Lists the libraries and their functions.")
+    .syntax("[LIBRARYNAME pattern] [WITHCODE]"),
+    Row::new(
+        "function|load",
+        -3,
+        &["write", "denyoom", "noscript"],
+        Family::Scripts(ScriptCommand::Function(FunctionCommand::Load)),
+    )
+    .docs("scripting", "7.0.0", "Loads a function library for the whole cluster.")
+    .syntax("[REPLACE] text"),
+    Row::new(
+        "function|stats",
+        2,
+        &["noscript", "allow_busy"],
+        Family::Scripts(ScriptCommand::Function(FunctionCommand::Stats)),
+    )
+    .docs("scripting", "7.0.0", "Counts the libraries and functions."),
+    Row::new("script", -2, &[], Family::Scripts(ScriptCommand::Help)).docs(
         "scripting",
-        "7.0.0",
-        "Has no effect: the script budget ends long functions.",
+        "2.6.0",
+        "Manages stored Lua scripts.",
     ),
-    Row::new("function|list", -2, &["noscript"], Family::Scripts)
-        .docs("scripting", "7.0.0", "Lists the libraries and their functions.")
-        .syntax("[LIBRARYNAME pattern] [WITHCODE]"),
-    Row::new("function|load", -3, &["write", "denyoom", "noscript"], Family::Scripts)
-        .docs("scripting", "7.0.0", "Loads a function library for the whole cluster.")
-        .syntax("[REPLACE] text"),
-    Row::new("function|stats", 2, &["noscript", "allow_busy"], Family::Scripts).docs(
-        "scripting",
-        "7.0.0",
-        "Counts the libraries and functions.",
-    ),
-    Row::new("script", -2, &[], Family::Scripts).docs("scripting", "2.6.0", "Manages stored Lua scripts."),
-    Row::new("script|exists", -3, &["noscript"], Family::Scripts)
+    Row::new("script|exists", -3, &["noscript"], Family::Scripts(ScriptCommand::Exists))
         .docs("scripting", "2.6.0", "Checks which SHA-1 digests belong to stored scripts.")
         .syntax("sha1..."),
-    Row::new("script|flush", -2, &["noscript"], Family::Scripts)
+    Row::new("script|flush", -2, &["noscript"], Family::Scripts(ScriptCommand::Flush))
         .docs("scripting", "2.6.0", "Deletes all stored scripts.")
         .syntax("[ASYNC | SYNC]"),
-    Row::new("script|help", 2, &["loading", "stale"], Family::Scripts).docs(
+    Row::new("script|help", 2, &["loading", "stale"], Family::Scripts(ScriptCommand::Help)).docs(
         "scripting",
         "5.0.0",
         "Lists the subcommands.",
     ),
-    Row::new("script|kill", 2, &["noscript", "allow_busy"], Family::Scripts).docs(
+    Row::new("script|kill", 2, &["noscript", "allow_busy"], Family::Scripts(ScriptCommand::Kill)).docs(
         "scripting",
         "2.6.0",
         "Has no effect: the script budget ends long scripts.",
     ),
-    Row::new("script|load", 3, &["noscript", "stale"], Family::Scripts)
+    Row::new("script|load", 3, &["noscript", "stale"], Family::Scripts(ScriptCommand::Load))
         .docs("scripting", "2.6.0", "Stores a script for the whole cluster and returns its SHA-1.")
         .syntax("script"),
 ];
@@ -150,8 +184,7 @@ fn eval(row: &Row, argv: &[Bytes]) -> Result<Command, Reply> {
 impl Row {
     /// Whether it is EVALSHA, FCALL, or one of their read-only variants.
     pub fn calls_stored_script(&self) -> bool {
-        matches!(self.family, Family::Scripts)
-            && matches!(self.name, "evalsha" | "evalsha_ro" | "fcall" | "fcall_ro")
+        matches!(self.family, Family::Scripts(ScriptCommand::Call))
     }
 }
 

@@ -1,120 +1,161 @@
 //! Rows of the server commands, which the frontend executes.
 
-use super::{Family, Row};
+use super::{Family, Row, ServerCommand};
 
 pub(super) const ROWS: &[Row] = &[
-    Row::new("command", -1, &["loading", "stale"], Family::Server).docs(
+    Row::new("command", -1, &["loading", "stale"], Family::Server(ServerCommand::Command)).docs(
         "server",
         "2.8.13",
         "Describes all commands.",
     ),
-    Row::new("command|count", 2, &["loading", "stale"], Family::Server).docs(
+    Row::new("command|count", 2, &["loading", "stale"], Family::Server(ServerCommand::CommandCount)).docs(
         "server",
         "2.8.13",
         "Counts the commands.",
     ),
-    Row::new("command|docs", -2, &["loading", "stale"], Family::Server)
+    Row::new("command|docs", -2, &["loading", "stale"], Family::Server(ServerCommand::CommandDocs))
         .docs("server", "7.0.0", "Returns the summary and arguments of commands.")
         .syntax("[command-name...]"),
-    Row::new("command|getkeys", -3, &["loading", "stale"], Family::Server)
+    Row::new("command|getkeys", -3, &["loading", "stale"], Family::Server(ServerCommand::CommandGetKeys))
         .docs("server", "2.8.13", "Lists the keys in a command line.")
         .syntax("command [argument...]"),
-    Row::new("command|getkeysandflags", -3, &["loading", "stale"], Family::Server)
-        .docs("server", "7.0.0", "Lists the keys in a command line with their access flags.")
-        .syntax("command [argument...]"),
-    Row::new("command|help", 2, &["loading", "stale"], Family::Server).docs(
+    Row::new(
+        "command|getkeysandflags",
+        -3,
+        &["loading", "stale"],
+        Family::Server(ServerCommand::CommandGetKeysAndFlags),
+    )
+    .docs("server", "7.0.0", "Lists the keys in a command line with their access flags.")
+    .syntax("command [argument...]"),
+    Row::new("command|help", 2, &["loading", "stale"], Family::Server(ServerCommand::Help)).docs(
         "server",
         "5.0.0",
         "Lists the subcommands.",
     ),
-    Row::new("command|info", -2, &["loading", "stale"], Family::Server)
+    Row::new("command|info", -2, &["loading", "stale"], Family::Server(ServerCommand::CommandInfo))
         .docs("server", "2.8.13", "Returns the arity, flags and key positions of commands.")
         .syntax("[command-name...]"),
-    Row::new("command|list", -2, &["loading", "stale"], Family::Server)
+    Row::new("command|list", -2, &["loading", "stale"], Family::Server(ServerCommand::CommandList))
         .docs("server", "7.0.0", "Lists command names, optionally filtered.")
         .syntax("[FILTERBY (MODULE module-name | ACLCAT category | PATTERN pattern)]"),
-    Row::new("config", -2, &[], Family::Server).docs("server", "2.0.0", "Reads and changes settings."),
-    Row::new("config|get", -3, &["admin", "noscript", "loading", "stale"], Family::Server)
-        .docs("server", "2.0.0", "Returns the settings that match glob patterns.")
-        .syntax("parameter..."),
-    Row::new("config|help", 2, &["admin", "noscript", "loading", "stale"], Family::Server).docs(
-        "server",
-        "5.0.0",
-        "Lists the subcommands.",
-    ),
-    Row::new("config|resetstat", 2, &["admin", "noscript", "loading", "stale"], Family::Server).docs(
+    Row::new("config", -2, &[], Family::Server(ServerCommand::Help)).docs(
         "server",
         "2.0.0",
-        "Resets this node's statistics.",
+        "Reads and changes settings.",
     ),
-    Row::new("config|set", -4, &["admin", "noscript", "loading", "stale"], Family::Server)
-        .docs("server", "2.0.0", "Changes settings; ignores Redis's tuning parameters.")
-        .syntax("(parameter value)..."),
-    Row::new("info", -1, &["loading", "stale"], Family::Server)
+    Row::new(
+        "config|get",
+        -3,
+        &["admin", "noscript", "loading", "stale"],
+        Family::Server(ServerCommand::ConfigGet),
+    )
+    .docs("server", "2.0.0", "Returns the settings that match glob patterns.")
+    .syntax("parameter..."),
+    Row::new(
+        "config|help",
+        2,
+        &["admin", "noscript", "loading", "stale"],
+        Family::Server(ServerCommand::Help),
+    )
+    .docs("server", "5.0.0", "Lists the subcommands."),
+    Row::new(
+        "config|resetstat",
+        2,
+        &["admin", "noscript", "loading", "stale"],
+        Family::Server(ServerCommand::ConfigResetStat),
+    )
+    .docs("server", "2.0.0", "Resets this node's statistics."),
+    Row::new(
+        "config|set",
+        -4,
+        &["admin", "noscript", "loading", "stale"],
+        Family::Server(ServerCommand::ConfigSet),
+    )
+    .docs("server", "2.0.0", "Changes settings; ignores Redis's tuning parameters.")
+    .syntax("(parameter value)..."),
+    Row::new("info", -1, &["loading", "stale"], Family::Server(ServerCommand::Info))
         .docs("server", "1.0.0", "Reports this node's state and statistics.")
         .syntax("[section...]"),
-    Row::new("latency", -2, &[], Family::Server).docs(
+    Row::new("latency", -2, &[], Family::Server(ServerCommand::Help)).docs(
         "server",
         "2.8.13",
         "Inspects this node's latency monitor.",
     ),
-    Row::new("latency|doctor", 2, &["admin", "noscript", "loading", "stale"], Family::Server).docs(
-        "server",
-        "2.8.13",
-        "Summarizes latency spikes as text.",
-    ),
-    Row::new("latency|help", 2, &["loading", "stale"], Family::Server).docs(
+    Row::new(
+        "latency|doctor",
+        2,
+        &["admin", "noscript", "loading", "stale"],
+        Family::Server(ServerCommand::LatencyDoctor),
+    )
+    .docs("server", "2.8.13", "Summarizes latency spikes as text."),
+    Row::new("latency|help", 2, &["loading", "stale"], Family::Server(ServerCommand::Help)).docs(
         "server",
         "2.8.13",
         "Lists the subcommands.",
     ),
-    Row::new("latency|history", 3, &["admin", "noscript", "loading", "stale"], Family::Server)
-        .docs("server", "2.8.13", "Lists the latency spikes of an event.")
-        .syntax("event"),
-    Row::new("latency|latest", 2, &["admin", "noscript", "loading", "stale"], Family::Server).docs(
+    Row::new(
+        "latency|history",
+        3,
+        &["admin", "noscript", "loading", "stale"],
+        Family::Server(ServerCommand::LatencyHistory),
+    )
+    .docs("server", "2.8.13", "Lists the latency spikes of an event.")
+    .syntax("event"),
+    Row::new(
+        "latency|latest",
+        2,
+        &["admin", "noscript", "loading", "stale"],
+        Family::Server(ServerCommand::LatencyLatest),
+    )
+    .docs("server", "2.8.13", "Returns the most recent latency spike of each event."),
+    Row::new(
+        "latency|reset",
+        -2,
+        &["admin", "noscript", "loading", "stale"],
+        Family::Server(ServerCommand::LatencyReset),
+    )
+    .docs("server", "2.8.13", "Clears the recorded latency spikes.")
+    .syntax("[event...]"),
+    Row::new("memory", -2, &[], Family::Server(ServerCommand::Help)).docs(
         "server",
-        "2.8.13",
-        "Returns the most recent latency spike of each event.",
+        "4.0.0",
+        "Inspects memory usage.",
     ),
-    Row::new("latency|reset", -2, &["admin", "noscript", "loading", "stale"], Family::Server)
-        .docs("server", "2.8.13", "Clears the recorded latency spikes.")
-        .syntax("[event...]"),
-    Row::new("memory", -2, &[], Family::Server).docs("server", "4.0.0", "Inspects memory usage."),
-    Row::new("memory|help", 2, &["loading", "stale"], Family::Server).docs(
+    Row::new("memory|help", 2, &["loading", "stale"], Family::Server(ServerCommand::Help)).docs(
         "server",
         "4.0.0",
         "Lists the subcommands.",
     ),
-    Row::new("monitor", 1, &["admin", "noscript", "loading", "stale"], Family::Server).docs(
-        "server",
-        "1.0.0",
-        "Streams every command that this node receives.",
-    ),
-    Row::new("role", 1, &["noscript", "loading", "stale", "fast"], Family::Server).docs(
+    Row::new(
+        "monitor",
+        1,
+        &["admin", "noscript", "loading", "stale"],
+        Family::Server(ServerCommand::Monitor),
+    )
+    .docs("server", "1.0.0", "Streams every command that this node receives."),
+    Row::new("role", 1, &["noscript", "loading", "stale", "fast"], Family::Server(ServerCommand::Role)).docs(
         "server",
         "2.8.12",
         "Returns `master`: every node accepts writes.",
     ),
-    Row::new("slowlog", -2, &[], Family::Server).docs("server", "2.2.12", "Inspects this node's slow log."),
-    Row::new("slowlog|get", -2, &["admin", "loading", "stale"], Family::Server)
+    Row::new("slowlog", -2, &[], Family::Server(ServerCommand::Help)).docs(
+        "server",
+        "2.2.12",
+        "Inspects this node's slow log.",
+    ),
+    Row::new("slowlog|get", -2, &["admin", "loading", "stale"], Family::Server(ServerCommand::SlowlogGet))
         .docs("server", "2.2.12", "Returns the newest entries of this node's slow log.")
         .syntax("[count]"),
-    Row::new("slowlog|help", 2, &["loading", "stale"], Family::Server).docs(
+    Row::new("slowlog|help", 2, &["loading", "stale"], Family::Server(ServerCommand::Help)).docs(
         "server",
         "6.2.0",
         "Lists the subcommands.",
     ),
-    Row::new("slowlog|len", 2, &["admin", "loading", "stale"], Family::Server).docs(
-        "server",
-        "2.2.12",
-        "Counts the entries of this node's slow log.",
-    ),
-    Row::new("slowlog|reset", 2, &["admin", "loading", "stale"], Family::Server).docs(
-        "server",
-        "2.2.12",
-        "Clears this node's slow log.",
-    ),
-    Row::new("time", 1, &["loading", "stale", "fast"], Family::Server).docs(
+    Row::new("slowlog|len", 2, &["admin", "loading", "stale"], Family::Server(ServerCommand::SlowlogLen))
+        .docs("server", "2.2.12", "Counts the entries of this node's slow log."),
+    Row::new("slowlog|reset", 2, &["admin", "loading", "stale"], Family::Server(ServerCommand::SlowlogReset))
+        .docs("server", "2.2.12", "Clears this node's slow log."),
+    Row::new("time", 1, &["loading", "stale", "fast"], Family::Server(ServerCommand::Time)).docs(
         "server",
         "2.6.0",
         "Returns this node's wall-clock time.",

@@ -2,7 +2,7 @@
 
 use super::arguments::{integer, is, read, subcommand_syntax, syntax, write};
 use super::streams::{ReadOptions, count, first, id, last, place};
-use super::{Family, Levels, Row, number};
+use super::{Family, Levels, Row, ServerCommand, number};
 use crate::command::Command;
 use crate::limits::MAX_KEY_BYTES;
 use crate::ops::{ClaimOptions, Delivered, Read, Step, StreamRead, StreamWrite, Write};
@@ -31,7 +31,11 @@ pub(super) const ROWS: &[Row] = &[
         )
         .keys(1, 1, 1, &["RW update"])
         .levels(Levels::Strong),
-    Row::new("xgroup", -2, &[], Family::Server).docs("stream", "5.0.0", "Manages consumer groups."),
+    Row::new("xgroup", -2, &[], Family::Server(ServerCommand::Help)).docs(
+        "stream",
+        "5.0.0",
+        "Manages consumer groups.",
+    ),
     Row::new("xgroup|create", -5, &["write", "denyoom"], Family::Data(create))
         .docs("stream", "5.0.0", "Adds a consumer group to a stream.")
         .syntax("key group id [MKSTREAM] [ENTRIESREAD entries-read]")
@@ -52,7 +56,7 @@ pub(super) const ROWS: &[Row] = &[
         .syntax("key group")
         .keys(2, 2, 1, &["RW delete"])
         .levels(Levels::Strong),
-    Row::new("xgroup|help", 2, &["loading", "stale"], Family::Server).docs(
+    Row::new("xgroup|help", 2, &["loading", "stale"], Family::Server(ServerCommand::Help)).docs(
         "stream",
         "5.0.0",
         "Lists the subcommands.",
@@ -62,7 +66,7 @@ pub(super) const ROWS: &[Row] = &[
         .syntax("key group id [ENTRIESREAD entries-read]")
         .keys(2, 2, 1, &["RW update"])
         .levels(Levels::Strong),
-    Row::new("xinfo", -2, &[], Family::Server).docs(
+    Row::new("xinfo", -2, &[], Family::Server(ServerCommand::Help)).docs(
         "stream",
         "5.0.0",
         "Inspects streams and consumer groups.",
@@ -77,7 +81,7 @@ pub(super) const ROWS: &[Row] = &[
         .syntax("key")
         .keys(2, 2, 1, &["RO access"])
         .levels(Levels::All),
-    Row::new("xinfo|help", 2, &["loading", "stale"], Family::Server).docs(
+    Row::new("xinfo|help", 2, &["loading", "stale"], Family::Server(ServerCommand::Help)).docs(
         "stream",
         "5.0.0",
         "Lists the subcommands.",

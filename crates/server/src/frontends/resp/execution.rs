@@ -3,9 +3,7 @@
 
 use super::Sibling;
 use super::commands::transactions::Queued;
-use super::commands::{
-    cluster, connection_commands, faults, keyspace_notifications, pubsub, server_commands,
-};
+use super::commands::{cluster, connection_commands, keyspace_notifications, pubsub, server_commands};
 use super::connection::dispatch::{CommandMeta, Dispatch, upgrade_required};
 use super::connection::pipeline::{Pending, ReplyTransform};
 use super::connection::rejected::Setting;
@@ -18,7 +16,10 @@ use node::core::Core;
 use node::io::Input;
 use observe::metrics::OutcomeClass;
 use proto::command::{Command, Request};
-use proto::commands::{Family, ParsedRequest, Row, StoredCall, parse_request_in, resolve, table};
+use proto::commands::{
+    ConnectionCommand, Family, ParsedRequest, Row, ServerCommand, StoredCall, TransactionCommand,
+    parse_request_in, resolve, table,
+};
 use proto::ids::RequestId;
 use proto::reply::Reply;
 use proto::time::Now;
@@ -138,7 +139,7 @@ impl RespFrontend {
             && let Some(rejection) = upgrade_required(core)
         {
             // Commands pipelined after a rejected MULTI must not run outside a transaction.
-            connection.session.transaction.begin(connection.session.database, row.name == "multi");
+            connection.session.transaction.begin(connection.session.database, is_multi(row));
             connection.session.transaction.abort();
             return Dispatch::Reply(rejection);
         }
@@ -169,34 +170,31 @@ impl RespFrontend {
                 connection.keep_arguments(head.argv, &dispatch);
                 dispatch
             }
-            Family::Transaction => {
-                let dispatch = self.transaction(connection, row, meta, core, others, now);
+            Family::Transaction(command) => {
+                let dispatch = self.transaction(connection, command, meta, core, others, now);
                 connection.keep_arguments(head.argv, &dispatch);
                 dispatch
             }
-            Family::Scripts if row.name.starts_with("function") => {
-                self.function_command(connection, row, argv, meta, core, now)
-            }
-            Family::Scripts => self.script_command(connection, row, argv, meta, core, now),
-            Family::Payload => self.payload_command(connection, row, argv, meta, core, now),
-            Family::Subscription => self.subscribe(connection, row, argv, core, now),
-            Family::Server if row.name == faults::NAME => {
+            Family::Scripts(command) => self.script_command(connection, command, argv, meta, core, now),
+            Family::Payload(command) => self.payload_command(connection, command, argv, meta, core, now),
+            Family::Subscription(command) => self.subscribe(connection, command, row, argv, core, now),
+            Family::Server(ServerCommand::QuartetFault) => {
                 self.fault(connection, argv, meta, now).map_or(Dispatch::NoReply, Dispatch::Reply)
             }
-            Family::Server if super::commands::admin::is_for_admin(row) => {
+            Family::Server(ServerCommand::QuartetDoctor | ServerCommand::QuartetRelay) => {
                 self.submit_admin(connection, argv, meta, now)
             }
-            Family::Server if row.name == "config|set" && keyspace_notifications::is_named(argv) => {
+            Family::Server(ServerCommand::ConfigSet) if keyspace_notifications::is_named(argv) => {
                 self.set_events(connection, argv, meta, core, now)
             }
-            Family::Connection if row.name == "client|kill" => {
+            Family::Server(ServerCommand::Monitor) => Dispatch::Reply(self.monitor(connection)),
+            Family::Connection(ConnectionCommand::ClientKill) => {
                 self.client_kill(connection, argv, core, others, now)
             }
-            Family::Connection if row.name == "client|unblock" => {
+            Family::Connection(ConnectionCommand::ClientUnblock) => {
                 self.client_unblock(argv, core, others, now)
             }
-            Family::Server if row.name == "monitor" => Dispatch::Reply(self.monitor(connection)),
-            Family::Connection | Family::Server | Family::Cluster => {
+            Family::Connection(_) | Family::Server(_) | Family::Cluster(_) => {
                 self.run_local(connection, row, argv, core, others, now)
             }
         }
@@ -212,17 +210,18 @@ impl RespFrontend {
         others: &[Sibling<'_>],
         now: Now,
     ) -> Dispatch {
-        if let Some(reply) = self.tracking_command(connection, row, argv, others) {
-            return Dispatch::Reply(reply);
-        }
-        if row.name == "reset" {
-            self.stop_tracking(connection.id);
+        match row.family {
+            Family::Connection(ConnectionCommand::Tracking(command)) => {
+                return Dispatch::Reply(self.tracking_command(connection, command, argv, others));
+            }
+            Family::Connection(ConnectionCommand::Reset) => self.stop_tracking(connection.id),
+            _ => {}
         }
         let mut context =
             Context { now, core, connections: &self.connections, siblings: others, shared: &mut self.shared };
         match row.family {
-            Family::Connection => connection_commands::run(connection, row, argv, &context),
-            Family::Cluster => Dispatch::Reply(cluster::run(row, argv, &context, self.me)),
+            Family::Connection(command) => connection_commands::run(connection, command, row, argv, &context),
+            Family::Cluster(command) => Dispatch::Reply(cluster::run(command, argv, &context, self.me)),
             _ => Dispatch::Reply(server_commands::run(row, argv, &mut context)),
         }
     }
@@ -385,5 +384,9 @@ impl Connection {
 /// Whether a command that reaches the core later, or never, needs a feature that earlier versions
 /// lack. EXEC and DISCARD do not: their reply depends on the result of MULTI.
 fn is_new(row: &Row) -> bool {
-    row.name == "multi" || matches!(row.family, Family::Scripts | Family::Subscription)
+    is_multi(row) || matches!(row.family, Family::Scripts(_) | Family::Subscription(_))
+}
+
+fn is_multi(row: &Row) -> bool {
+    matches!(row.family, Family::Transaction(TransactionCommand::Multi))
 }

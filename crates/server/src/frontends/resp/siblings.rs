@@ -10,7 +10,9 @@ use super::{INDEX_BITS, RespFrontend, ScriptCache, index_of};
 use bytes::Bytes;
 use mio::Registry;
 use node::core::Core;
-use proto::commands::{Family, Row};
+use proto::commands::{
+    ClusterCommand, ConnectionCommand, Family, Row, ServerCommand, TrackingCommand, TransactionCommand,
+};
 use proto::ids::{ConnectionId, CoreId};
 use proto::limits::MAX_NODE_REPLY_BYTES;
 use proto::reply::Reply;
@@ -61,13 +63,28 @@ impl SiblingMessage {
 /// Whether a command reads or changes the state of other workers.
 pub(super) fn needs_other_workers(row: &Row) -> bool {
     match row.family {
-        Family::Server => {
-            !row.name.starts_with("command") && !matches!(row.name, "time" | "role" | "config|get")
-        }
-        Family::Connection => {
-            matches!(row.name, "client|list" | "client|kill" | "client|unblock" | "client|tracking")
-        }
-        Family::Cluster => row.name == "cluster|info",
+        Family::Server(command) => !matches!(
+            command,
+            ServerCommand::Command
+                | ServerCommand::CommandCount
+                | ServerCommand::CommandDocs
+                | ServerCommand::CommandGetKeys
+                | ServerCommand::CommandGetKeysAndFlags
+                | ServerCommand::CommandInfo
+                | ServerCommand::CommandList
+                | ServerCommand::ConfigGet
+                | ServerCommand::Help
+                | ServerCommand::Role
+                | ServerCommand::Time
+        ),
+        Family::Connection(command) => matches!(
+            command,
+            ConnectionCommand::ClientKill
+                | ConnectionCommand::ClientList
+                | ConnectionCommand::ClientUnblock
+                | ConnectionCommand::Tracking(TrackingCommand::Tracking)
+        ),
+        Family::Cluster(command) => command == ClusterCommand::Info,
         _ => false,
     }
 }
@@ -115,7 +132,10 @@ impl RespFrontend {
         !self.layout.is_alone()
             && connection.session.is_authenticated
             && match transaction.is_open() {
-                true => row.name == "exec" && transaction.has_own(needs_other_workers),
+                true => {
+                    matches!(row.family, Family::Transaction(TransactionCommand::Exec))
+                        && transaction.has_own(needs_other_workers)
+                }
                 false => needs_other_workers(row),
             }
     }

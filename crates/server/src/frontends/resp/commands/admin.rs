@@ -16,13 +16,8 @@ use proto::outcome::{Achieved, Certificate, Outcome};
 use proto::reply::Reply;
 use proto::time::{Mono, Now};
 
-/// Whether `crate::admin` handles this command.
-pub(crate) fn is_for_admin(row: &Row) -> bool {
-    matches!(row.name, "quartet|relay" | "quartet|doctor")
-}
-
 impl RespFrontend {
-    /// Queues such a command from an authenticated client.
+    /// Queues QUARTET RELAY or QUARTET DOCTOR from an authenticated client.
     pub(crate) fn submit_admin(
         &mut self,
         connection: &mut Connection,

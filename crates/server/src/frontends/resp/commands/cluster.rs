@@ -9,7 +9,7 @@ use bytes::Bytes;
 use directory::Member;
 use directory::routing::SlotRange;
 use node::core::Core;
-use proto::commands::{Row, help};
+use proto::commands::{ClusterCommand, help};
 use proto::ids::{ClusterId, NodeId};
 use proto::limits::SLOT_COUNT;
 use proto::reply::Reply;
@@ -18,16 +18,16 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 
 /// Runs a command of [`proto::commands::Family::Cluster`].
-pub(crate) fn run(row: &Row, argv: &[Bytes], context: &Context<'_>, me: NodeId) -> Reply {
+pub(crate) fn run(command: ClusterCommand, argv: &[Bytes], context: &Context<'_>, me: NodeId) -> Reply {
     let core = context.core;
-    match row.name {
-        "cluster|slots" => slots(core),
-        "cluster|shards" => shards(core),
-        "cluster|nodes" => Reply::Verbatim("txt", nodes(core, me)),
-        "cluster|info" => Reply::Verbatim("txt", info(context)),
-        "cluster|myid" => Reply::bulk(id_of(core.directory().cluster, me)),
-        "cluster|keyslot" => Reply::Int(i64::from(slot_of(&argv[2]).0)),
-        _ => help("cluster"),
+    match command {
+        ClusterCommand::Slots => slots(core),
+        ClusterCommand::Shards => shards(core),
+        ClusterCommand::Nodes => Reply::Verbatim("txt", nodes(core, me)),
+        ClusterCommand::Info => Reply::Verbatim("txt", info(context)),
+        ClusterCommand::MyId => Reply::bulk(id_of(core.directory().cluster, me)),
+        ClusterCommand::KeySlot => Reply::Int(i64::from(slot_of(&argv[2]).0)),
+        ClusterCommand::Help => help("cluster"),
     }
 }
 

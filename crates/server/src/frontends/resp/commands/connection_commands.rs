@@ -4,13 +4,13 @@
 //! the connection: the new session starts when all earlier commands have completed.
 
 use super::pubsub;
-use crate::frontends::resp::connection::dispatch::{Dispatch, upgrade_required};
+use crate::frontends::resp::connection::dispatch::{Dispatch, misrouted, upgrade_required};
 use crate::frontends::resp::connection::{Connection, ReplyMode, Session};
 use crate::frontends::resp::state::context::Context;
 use bytes::Bytes;
 use proto::commands::consistency::Consistency;
 use proto::commands::number::parse_i64;
-use proto::commands::{Row, help};
+use proto::commands::{ConnectionCommand, Row, help};
 use proto::database::Database;
 use proto::reply::Reply;
 use proto::resp::{RequestDecoder, Version};
@@ -20,14 +20,20 @@ use proto::resp::{RequestDecoder, Version};
 pub(crate) const REDIS_VERSION: &str = proto::versions::REDIS_VERSION;
 
 /// Runs a command of [`proto::commands::Family::Connection`].
-pub(crate) fn run(connection: &mut Connection, row: &Row, argv: &[Bytes], context: &Context<'_>) -> Dispatch {
-    Dispatch::Reply(match row.name {
-        "auth" => auth(connection, argv, context),
-        "hello" => hello(connection, argv, context),
-        "ping" => pubsub::ping(connection, argv).unwrap_or_else(|| ping(argv)),
-        "echo" => Reply::Bulk(copy(&argv[1])),
-        "quit" => return Dispatch::ReplyAndClose(Reply::OK),
-        "reset" => {
+pub(crate) fn run(
+    connection: &mut Connection,
+    command: ConnectionCommand,
+    row: &Row,
+    argv: &[Bytes],
+    context: &Context<'_>,
+) -> Dispatch {
+    Dispatch::Reply(match command {
+        ConnectionCommand::Auth => auth(connection, argv, context),
+        ConnectionCommand::Hello => hello(connection, argv, context),
+        ConnectionCommand::Ping => pubsub::ping(connection, argv).unwrap_or_else(|| ping(argv)),
+        ConnectionCommand::Echo => Reply::Bulk(copy(&argv[1])),
+        ConnectionCommand::Quit => return Dispatch::ReplyAndClose(Reply::OK),
+        ConnectionCommand::Reset => {
             connection.session = Session {
                 is_authenticated: context.shared.password.is_none(),
                 consistency: connection.port_consistency,
@@ -39,29 +45,27 @@ pub(crate) fn run(connection: &mut Connection, row: &Row, argv: &[Bytes], contex
             }
             Reply::Simple("RESET")
         }
-        "select" => select(connection, &argv[1], context),
-        "asking" | "readonly" | "readwrite" => Reply::OK,
-        "consistency" => consistency(connection, &argv[1..]),
-        "session" | "session|help" => help("session"),
-        "client" | "client|help" => help("client"),
-        "client|id" => Reply::Int(i64::try_from(connection.id.0).unwrap_or(i64::MAX)),
-        "client|getname" => {
+        ConnectionCommand::Select => select(connection, &argv[1], context),
+        ConnectionCommand::Asking | ConnectionCommand::ReadOnly | ConnectionCommand::ReadWrite => Reply::OK,
+        ConnectionCommand::Consistency => consistency(connection, &argv[1..]),
+        ConnectionCommand::Help => help(row.container().unwrap_or(row.name)),
+        ConnectionCommand::ClientId => Reply::Int(i64::try_from(connection.id.0).unwrap_or(i64::MAX)),
+        ConnectionCommand::ClientGetName => {
             if connection.session.name.is_empty() {
                 Reply::Nil
             } else {
                 Reply::Bulk(connection.session.name.clone())
             }
         }
-        "client|setname" => set_name(connection, &argv[2]),
-        "client|setinfo" => set_info(connection, &argv[2], &argv[3]),
-        "client|info" => Reply::Verbatim("txt", connection.describe(context.now.mono) + "\n"),
-        "client|list" => client_list(connection, argv, context),
-        "client|no-evict" | "client|no-touch" => without_effect(&argv[2]),
-        "client|reply" => return client_reply(connection, &argv[2]),
-        _ => Reply::error(format!(
-            "ERR not supported yet: {} (see docs/guide/redis-compatibility.md)",
-            row.name.replace('|', " ")
-        )),
+        ConnectionCommand::ClientSetName => set_name(connection, &argv[2]),
+        ConnectionCommand::ClientSetInfo => set_info(connection, &argv[2], &argv[3]),
+        ConnectionCommand::ClientInfo => Reply::Verbatim("txt", connection.describe(context.now.mono) + "\n"),
+        ConnectionCommand::ClientList => client_list(connection, argv, context),
+        ConnectionCommand::ClientNoEvict | ConnectionCommand::ClientNoTouch => without_effect(&argv[2]),
+        ConnectionCommand::ClientReply => return client_reply(connection, &argv[2]),
+        ConnectionCommand::ClientKill | ConnectionCommand::ClientUnblock | ConnectionCommand::Tracking(_) => {
+            misrouted(row)
+        }
     })
 }
 

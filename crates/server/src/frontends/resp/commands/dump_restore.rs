@@ -13,7 +13,7 @@ use bytes::Bytes;
 use node::core::Core;
 use proto::command::Command;
 use proto::commands::number::{parse_i64, parse_u64};
-use proto::commands::{Row, parse_in};
+use proto::commands::{PayloadCommand, parse_in};
 use proto::database::Database;
 use proto::hlc::Timestamp;
 use proto::limits::{MAX_COPIED_BYTES, MAX_FIELD_EXPIRY_MS, MAX_VALUE_BYTES};
@@ -350,7 +350,7 @@ impl RespFrontend {
     pub(crate) fn payload_command(
         &mut self,
         connection: &mut Connection,
-        row: &Row,
+        command: PayloadCommand,
         argv: &[Bytes],
         meta: CommandMeta,
         core: &mut Core,
@@ -360,7 +360,7 @@ impl RespFrontend {
             return Dispatch::Reply(rejection);
         }
         let database = connection.session.database;
-        let planned = if row.name == "dump" {
+        let planned = if command == PayloadCommand::Dump {
             let keys = vec![database.stored(&argv[1])];
             Ok((Command::Items { keys, part: ItemPart::Whole }, ReplyTransform::Dumped))
         } else {

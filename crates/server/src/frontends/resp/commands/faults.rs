@@ -12,9 +12,6 @@ use proto::reply::Reply;
 use proto::time::{Mono, Now};
 use std::sync::Arc;
 
-/// The name of its row in the command table.
-pub(crate) const NAME: &str = "quartet|fault";
-
 /// A command for `crate::faults::PendingFaults`.
 pub(crate) type FaultRequest = (ConnectionId, RequestId, FaultCommand);
 

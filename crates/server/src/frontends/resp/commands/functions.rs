@@ -13,7 +13,7 @@ use bytes::Bytes;
 use node::core::Core;
 use node::state_machine::types::glob;
 use proto::command::Command;
-use proto::commands::{Row, StoredCall, help};
+use proto::commands::{FunctionCommand, StoredCall, help};
 use proto::database::Database;
 use proto::ops::{HashRead, Read};
 use proto::outcome::Outcome;
@@ -215,7 +215,7 @@ impl RespFrontend {
     pub(crate) fn function_command(
         &mut self,
         connection: &mut Connection,
-        row: &Row,
+        command: FunctionCommand,
         argv: &[Bytes],
         meta: CommandMeta,
         core: &mut Core,
@@ -228,20 +228,22 @@ impl RespFrontend {
                 ReplyTransform::Unchanged,
             ))
         };
-        let planned = match row.name {
-            "function|load" => load(argv).map(|command| (command, ReplyTransform::Unchanged)),
-            "function|delete" => change(&[b"delete", &argv[2]]),
-            "function|flush" => match &argv[2..] {
+        let planned = match command {
+            FunctionCommand::Load => load(argv).map(|command| (command, ReplyTransform::Unchanged)),
+            FunctionCommand::Delete => change(&[b"delete", &argv[2]]),
+            FunctionCommand::Flush => match &argv[2..] {
                 [] => change(&[b"flush"]),
                 [word] if word.eq_ignore_ascii_case(b"sync") || word.eq_ignore_ascii_case(b"async") => {
                     change(&[b"flush"])
                 }
                 _ => Err(Reply::error("ERR FUNCTION FLUSH only supports SYNC|ASYNC option")),
             },
-            "function|list" => list(&argv[2..]).map(|listing| (all(), ReplyTransform::Listing(listing))),
-            "function|stats" => Ok((all(), ReplyTransform::Listing(Listing::Statistics))),
-            "function|kill" => Err(Reply::error("NOTBUSY No scripts in execution right now.")),
-            _ => Err(help("function")),
+            FunctionCommand::List => {
+                list(&argv[2..]).map(|listing| (all(), ReplyTransform::Listing(listing)))
+            }
+            FunctionCommand::Stats => Ok((all(), ReplyTransform::Listing(Listing::Statistics))),
+            FunctionCommand::Kill => Err(Reply::error("NOTBUSY No scripts in execution right now.")),
+            FunctionCommand::Help => Err(help("function")),
         };
         self.submit_planned(connection, planned, meta, core, now)
     }

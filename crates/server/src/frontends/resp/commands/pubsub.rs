@@ -10,7 +10,7 @@ use crate::frontends::resp::{RespFrontend, index_of};
 use bytes::Bytes;
 use node::core::Core;
 use node::io::Input;
-use proto::commands::Row;
+use proto::commands::{ConnectionCommand, Family, Row, SubscriptionCommand};
 use proto::ids::ConnectionId;
 use proto::limits::{MAX_NODE_REPLY_BYTES, MAX_SUBSCRIBER_UNREAD_BYTES, MAX_SUBSCRIPTIONS};
 use proto::reply::Reply;
@@ -28,17 +28,20 @@ impl RespFrontend {
     pub(crate) fn subscribe(
         &mut self,
         connection: &mut Connection,
+        command: SubscriptionCommand,
         row: &Row,
         argv: &[Bytes],
         core: &mut Core,
         now: Now,
     ) -> Dispatch {
-        let kind: fn(Bytes) -> Subscription = match row.name {
-            "psubscribe" | "punsubscribe" => Subscription::Pattern,
-            "ssubscribe" | "sunsubscribe" => Subscription::ShardChannel,
-            _ => Subscription::Channel,
+        let (kind, is_on): (fn(Bytes) -> Subscription, bool) = match command {
+            SubscriptionCommand::Subscribe => (Subscription::Channel, true),
+            SubscriptionCommand::Unsubscribe => (Subscription::Channel, false),
+            SubscriptionCommand::PSubscribe => (Subscription::Pattern, true),
+            SubscriptionCommand::PUnsubscribe => (Subscription::Pattern, false),
+            SubscriptionCommand::SSubscribe => (Subscription::ShardChannel, true),
+            SubscriptionCommand::SUnsubscribe => (Subscription::ShardChannel, false),
         };
-        let is_on = matches!(row.name, "subscribe" | "psubscribe" | "ssubscribe");
         // A copy: a slice would keep the whole read buffer in memory.
         let mut named: Vec<Subscription> =
             argv[1..].iter().map(|name| kind(Bytes::copy_from_slice(name))).collect();
@@ -150,7 +153,10 @@ impl RespFrontend {
 /// `[kind, channel, subscriptions]`
 fn confirmation(connection: &Connection, row: &Row, name: Reply) -> Reply {
     let is_shard = |subscription: &Subscription| matches!(subscription, Subscription::ShardChannel(_));
-    let counts_shards = matches!(row.name, "ssubscribe" | "sunsubscribe");
+    let counts_shards = matches!(
+        row.family,
+        Family::Subscription(SubscriptionCommand::SSubscribe | SubscriptionCommand::SUnsubscribe)
+    );
     let own = connection.session.subscriptions.iter();
     let count = own.filter(|subscription| is_shard(subscription) == counts_shards).count();
     Reply::Push(vec![Reply::bulk(row.name), name, Reply::Int(count as i64)])
@@ -164,7 +170,13 @@ fn name(subscription: Subscription) -> Bytes {
 
 /// The error for a command that a RESP2 subscriber may not send.
 pub(crate) fn restriction_error(connection: &Connection, row: &Row) -> Option<Reply> {
-    let is_allowed = row.name.ends_with("subscribe") || matches!(row.name, "ping" | "quit" | "reset");
+    let is_allowed = matches!(
+        row.family,
+        Family::Subscription(_)
+            | Family::Connection(
+                ConnectionCommand::Ping | ConnectionCommand::Quit | ConnectionCommand::Reset
+            )
+    );
     let is_bound =
         connection.session.version == Version::Resp2 && !connection.session.subscriptions.is_empty();
     (is_bound && !is_allowed).then(|| {

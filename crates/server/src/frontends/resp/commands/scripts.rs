@@ -15,7 +15,7 @@ use crate::frontends::resp::{RespFrontend, SiblingMessage, row_number};
 use bytes::Bytes;
 use node::core::Core;
 use proto::command::{Command, Request};
-use proto::commands::{ParsedRequest, Row, StoredCall, help, lookup, parse_request, resolve};
+use proto::commands::{ParsedRequest, ScriptCommand, StoredCall, help, lookup, parse_request, resolve};
 use proto::database::Database;
 use proto::limits::MAX_KNOWN_SCRIPT_BYTES;
 use proto::ops::{Condition, Read, SetExpiry, StringRead, StringWrite, Write};
@@ -171,18 +171,18 @@ impl RespFrontend {
         }
     }
 
-    /// SCRIPT.
+    /// SCRIPT and FUNCTION.
     pub(crate) fn script_command(
         &mut self,
         connection: &mut Connection,
-        row: &Row,
+        command: ScriptCommand,
         argv: &[Bytes],
         meta: CommandMeta,
         core: &mut Core,
         now: Now,
     ) -> Dispatch {
-        let (command, transform) = match row.name {
-            "script|load" => {
+        let (command, transform) = match command {
+            ScriptCommand::Load => {
                 let name = scripts::sha1_hex(&argv[2]);
                 self.keep_script(&argv[2]);
                 let set = StringWrite::Set {
@@ -195,12 +195,12 @@ impl RespFrontend {
                 };
                 (on_scripts(Write::String(set)), ReplyTransform::Replace(Reply::bulk(name)))
             }
-            "script|flush" => {
+            ScriptCommand::Flush => {
                 self.shared.scripts = ScriptCache::default();
                 self.send_to_siblings(|| SiblingMessage::ForgetScripts);
                 (functions::on_scripts(FORGET, Vec::new()), ReplyTransform::Unchanged)
             }
-            "script|exists" => {
+            ScriptCommand::Exists => {
                 let names = &argv[2..];
                 let known =
                     names.iter().map(|name| self.shared.scripts.find(&name.to_ascii_lowercase()).is_some());
@@ -210,10 +210,14 @@ impl RespFrontend {
                 let read = Read::String(StringRead::MGet { keys });
                 (Command::Read { slot, read }, ReplyTransform::ScriptExists(known))
             }
-            "script|kill" => {
+            ScriptCommand::Kill => {
                 return Dispatch::Reply(Reply::error("NOTBUSY No scripts in execution right now."));
             }
-            _ => return Dispatch::Reply(help("script")),
+            ScriptCommand::Function(command) => {
+                return self.function_command(connection, command, argv, meta, core, now);
+            }
+            // `call_stored` handles calls.
+            ScriptCommand::Help | ScriptCommand::Call => return Dispatch::Reply(help("script")),
         };
         self.submit_planned(connection, Ok((command, transform)), meta, core, now)
     }

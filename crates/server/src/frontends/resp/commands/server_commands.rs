@@ -4,12 +4,13 @@
 use super::{backup, info, keyspace_notifications, members, recovery};
 use crate::clock;
 use crate::faults::StatusWithFaults;
+use crate::frontends::resp::connection::dispatch::misrouted;
 use crate::frontends::resp::state::context::Context;
 use bytes::Bytes;
 use node::state_machine::types::glob;
 use proto::commands::{
-    Row, command_count, command_docs, command_getkeys, command_getkeysandflags, command_info, command_list,
-    help,
+    Family, Row, ServerCommand, command_count, command_docs, command_getkeys, command_getkeysandflags,
+    command_info, command_list, help,
 };
 use proto::reply::Reply;
 use std::time::Duration;
@@ -17,62 +18,65 @@ use std::time::Duration;
 /// Runs a command of [`proto::commands::Family::Server`].
 pub(crate) fn run(row: &Row, argv: &[Bytes], context: &mut Context<'_>) -> Reply {
     let rest = argv.get(2..).unwrap_or_default();
-    match row.name {
-        "command" => command_info(&[]),
-        "command|info" => command_info(rest),
-        "command|count" => command_count(),
-        "command|docs" => command_docs(rest),
-        "command|list" => command_list(rest, glob::matches),
-        "command|getkeys" => command_getkeys(rest),
-        "command|getkeysandflags" => command_getkeysandflags(rest),
-        "config|get" => {
+    // WITH is the only other command that a transaction queues for the frontend.
+    let Family::Server(command) = row.family else { return help(row.name) };
+    match command {
+        ServerCommand::Command => command_info(&[]),
+        ServerCommand::CommandInfo => command_info(rest),
+        ServerCommand::CommandCount => command_count(),
+        ServerCommand::CommandDocs => command_docs(rest),
+        ServerCommand::CommandList => command_list(rest, glob::matches),
+        ServerCommand::CommandGetKeys => command_getkeys(rest),
+        ServerCommand::CommandGetKeysAndFlags => command_getkeysandflags(rest),
+        ServerCommand::ConfigGet => {
             context.shared.settings.set_keyspace_events(keyspace_notifications::current(context.core));
             context.shared.settings.get(rest)
         }
-        "config|set" => context.shared.set(rest),
-        "config|resetstat" => {
+        ServerCommand::ConfigSet => context.shared.set(rest),
+        ServerCommand::ConfigResetStat => {
             context.shared.figures_before = context.node().figures(context.now);
             context.shared.counts_before = context.counts();
             Reply::OK
         }
-        "info" => Reply::Verbatim("txt", info::text(&argv[1..], context)),
-        "monitor" => Reply::error("ERR MONITOR inside MULTI is not allowed"),
-        "latency|doctor" => context.shared.latency.doctor(),
-        "latency|history" => context.shared.latency.history(&argv[2]),
-        "latency|latest" => context.shared.latency.latest(),
-        "latency|reset" => context.shared.latency.reset(rest),
-        "slowlog|get" => context.shared.slow_log.get(argv.get(2)),
-        "slowlog|len" => context.shared.slow_log.len(),
-        "slowlog|reset" => context.shared.slow_log.reset(),
-        "role" => Reply::Array(vec![Reply::bulk("master"), Reply::Int(0), Reply::Array(Vec::new())]),
-        "time" => time(clock::wall_us()),
-        "quartet|status" => {
+        ServerCommand::Info => Reply::Verbatim("txt", info::text(&argv[1..], context)),
+        ServerCommand::Monitor => Reply::error("ERR MONITOR inside MULTI is not allowed"),
+        ServerCommand::LatencyDoctor => context.shared.latency.doctor(),
+        ServerCommand::LatencyHistory => context.shared.latency.history(&argv[2]),
+        ServerCommand::LatencyLatest => context.shared.latency.latest(),
+        ServerCommand::LatencyReset => context.shared.latency.reset(rest),
+        ServerCommand::SlowlogGet => context.shared.slow_log.get(argv.get(2)),
+        ServerCommand::SlowlogLen => context.shared.slow_log.len(),
+        ServerCommand::SlowlogReset => context.shared.slow_log.reset(),
+        ServerCommand::Role => {
+            Reply::Array(vec![Reply::bulk("master"), Reply::Int(0), Reply::Array(Vec::new())])
+        }
+        ServerCommand::Time => time(clock::wall_us()),
+        ServerCommand::QuartetStatus => {
             let (status, faults) = (context.node().status(context.now), &*context.shared.faults);
             json(&StatusWithFaults { status: &status, faults })
         }
-        "quartet|plan" if argv.len() == 2 => json(&members::plan(context.node().first())),
-        "quartet|backup" => backup::run(argv, context),
-        "quartet|trace" => trace(argv, context),
-        "quartet|settings" if argv.len() == 2 => json(&members::settings(context.node().first())),
-        "quartet|member" | "quartet|plan" | "quartet|settings" => members::change(argv, context),
-        "quartet|recover" => match recovery::parse_and_check(argv, context) {
+        ServerCommand::QuartetPlan if argv.len() == 2 => json(&members::plan(context.node().first())),
+        ServerCommand::QuartetBackup => backup::run(argv, context),
+        ServerCommand::QuartetTrace => trace(argv, context),
+        ServerCommand::QuartetSettings if argv.len() == 2 => json(&members::settings(context.node().first())),
+        ServerCommand::QuartetMember | ServerCommand::QuartetPlan | ServerCommand::QuartetSettings => {
+            members::change(argv, context)
+        }
+        ServerCommand::QuartetRecover => match recovery::parse_and_check(argv, context) {
             Ok(input) => {
                 context.shared.core_inputs.push(input);
                 Reply::OK
             }
             Err(rejection) => rejection,
         },
-        "quartet|where" => match argv.get(2) {
+        ServerCommand::QuartetWhere => match argv.get(2) {
             Some(key) => json(&context.node().where_key(key)),
             None => Reply::error("ERR wrong number of arguments for 'quartet|where' command"),
         },
-        name => match name.split_once('|').map_or((name, "help"), |(container, sub)| (container, sub)) {
-            (container, "help") => help(container),
-            _ => Reply::error(format!(
-                "ERR not supported yet: {} (see docs/guide/redis-compatibility.md)",
-                name.replace('|', " ")
-            )),
-        },
+        ServerCommand::Help => help(row.container().unwrap_or(row.name)),
+        ServerCommand::QuartetDoctor | ServerCommand::QuartetFault | ServerCommand::QuartetRelay => {
+            misrouted(row)
+        }
     }
 }
 

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use node::core::Core;
 use node::io::Input;
 use proto::changed_keys::Change;
-use proto::commands::Row;
+use proto::commands::TrackingCommand;
 use proto::commands::number::parse_i64;
 use proto::ids::ConnectionId;
 use proto::limits::MAX_TRACKED_KEYS;
@@ -26,23 +26,23 @@ const CHANNEL: &str = "__redis__:invalidate";
 pub(crate) const MAX_KEYS_SETTING: &str = "tracking-table-max-keys";
 
 impl RespFrontend {
-    /// Runs a tracking command. Returns `None` for any other command.
+    /// Runs a tracking command.
     pub(crate) fn tracking_command(
         &mut self,
         connection: &Connection,
-        row: &Row,
+        command: TrackingCommand,
         argv: &[Bytes],
         others: &[Sibling<'_>],
-    ) -> Option<Reply> {
+    ) -> Reply {
         let id = connection.id;
         let client_caches = &mut self.shared.client_caches;
-        Some(match row.name {
-            "client|tracking" => self.track(connection, argv, others).unwrap_or_else(Reply::error),
-            "client|caching" => {
+        match command {
+            TrackingCommand::Tracking => self.track(connection, argv, others).unwrap_or_else(Reply::error),
+            TrackingCommand::Caching => {
                 let is_on = match &argv[2].to_ascii_lowercase()[..] {
                     b"yes" => true,
                     b"no" => false,
-                    _ => return Some(Reply::error("ERR syntax error")),
+                    _ => return Reply::error("ERR syntax error"),
                 };
                 let rejection = match client_caches.mode(id) {
                     Some(mode) if mode.is_opt_in && !is_on => {
@@ -53,7 +53,7 @@ impl RespFrontend {
                     }
                     Some(mode) if mode.is_opt_in || mode.is_opt_out => {
                         client_caches.set_caching(id, is_on);
-                        return Some(Reply::OK);
+                        return Reply::OK;
                     }
                     _ => {
                         "ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled"
@@ -61,10 +61,9 @@ impl RespFrontend {
                 };
                 Reply::error(rejection)
             }
-            "client|getredir" => Reply::Int(self.redirected(id)),
-            "client|trackinginfo" => self.tracking_info(id),
-            _ => return None,
-        })
+            TrackingCommand::GetRedir => Reply::Int(self.redirected(id)),
+            TrackingCommand::Info => self.tracking_info(id),
+        }
     }
 
     /// The ID of a client's REDIRECT target: -1 if tracking is off, 0 if it is not redirected.

@@ -11,7 +11,7 @@ use crate::frontends::resp::{RespFrontend, Sibling};
 use bytes::Bytes;
 use node::core::Core;
 use proto::command::{Command, Request};
-use proto::commands::{Family, ParsedRequest, Row};
+use proto::commands::{ConnectionCommand, Family, ParsedRequest, Row, TransactionCommand};
 use proto::database::Database;
 use proto::hlc::Timestamp;
 use proto::limits::{MAX_COMMAND_BYTES, MAX_TRANSACTION_COMMANDS};
@@ -60,8 +60,12 @@ impl Transaction {
 
     /// Whether this command must be queued for EXEC.
     pub(crate) fn must_queue(&self, row: &Row) -> bool {
-        let is_kept =
-            !matches!(row.family, Family::Transaction) && !matches!(row.name, "watch" | "quit" | "reset");
+        let is_kept = match row.family {
+            Family::Transaction(_)
+            | Family::Connection(ConnectionCommand::Quit | ConnectionCommand::Reset) => false,
+            Family::Data(_) => row.name != "watch",
+            _ => true,
+        };
         self.queue.is_some() && is_kept
     }
 
@@ -114,7 +118,10 @@ impl Transaction {
             }
             Queued::Own(row, _)
                 if row.flags.contains(&"admin")
-                    || matches!(row.family, Family::Scripts | Family::Subscription | Family::Payload) =>
+                    || matches!(
+                        row.family,
+                        Family::Scripts(_) | Family::Subscription(_) | Family::Payload(_)
+                    ) =>
             {
                 Some("ERR Command not allowed inside a transaction".to_owned())
             }
@@ -129,7 +136,8 @@ impl Transaction {
             queue.is_broken = true;
             return Reply::error(rejection);
         }
-        if let Queued::Own(Row { name: "select", .. }, argv) = &queued {
+        if let Queued::Own(Row { family: Family::Connection(ConnectionCommand::Select), .. }, argv) = &queued
+        {
             let number = proto::commands::number::parse_i64(&argv[1]);
             queue.database = number.and_then(Database::selected).unwrap_or(queue.database);
         }
@@ -172,7 +180,7 @@ impl RespFrontend {
     pub(crate) fn transaction(
         &mut self,
         connection: &mut Connection,
-        row: &Row,
+        command: TransactionCommand,
         meta: CommandMeta,
         core: &mut Core,
         others: &[Sibling<'_>],
@@ -180,23 +188,24 @@ impl RespFrontend {
     ) -> Dispatch {
         let database = connection.session.database;
         let transaction = &mut connection.session.transaction;
-        Dispatch::Reply(match (row.name, transaction.is_open()) {
-            ("multi", true) => Reply::error("ERR MULTI calls can not be nested"),
-            ("multi", false) => {
+        Dispatch::Reply(match (command, transaction.is_open()) {
+            (TransactionCommand::Multi, true) => Reply::error("ERR MULTI calls can not be nested"),
+            (TransactionCommand::Multi, false) => {
                 transaction.begin(database, true);
                 Reply::OK
             }
-            ("unwatch", true) => transaction.queue(Queued::Known(Reply::OK), &[]),
-            ("unwatch", false) => {
+            (TransactionCommand::Unwatch, true) => transaction.queue(Queued::Known(Reply::OK), &[]),
+            (TransactionCommand::Unwatch, false) => {
                 transaction.unwatch();
                 Reply::OK
             }
-            ("discard", true) => {
+            (TransactionCommand::Discard, true) => {
                 *transaction = Transaction::default();
                 Reply::OK
             }
-            ("exec", true) => return self.exec(connection, meta, core, others, now),
-            (name, _) => Reply::error(format!("ERR {} without MULTI", name.to_ascii_uppercase())),
+            (TransactionCommand::Exec, true) => return self.exec(connection, meta, core, others, now),
+            (TransactionCommand::Discard, false) => Reply::error("ERR DISCARD without MULTI"),
+            (TransactionCommand::Exec, false) => Reply::error("ERR EXEC without MULTI"),
         })
     }
 

@@ -1,6 +1,7 @@
-//! The input and result types of command handlers, and the version check that several share.
+//! The input and result types of command handlers, and errors that several share.
 
 use node::core::Core;
+use proto::commands::Row;
 use proto::reply::Reply;
 use proto::time::Mono;
 use proto::versions::Versions;
@@ -38,4 +39,9 @@ pub(crate) fn upgrade_required(core: &Core) -> Option<Reply> {
             "TRYAGAIN this command is unavailable: a node runs an earlier version or has been unreachable since the upgrade; upgrade all nodes (`quartet status` shows their versions)",
         )
     })
+}
+
+/// The error for a command that `execution` routes to another handler. Only a routing bug causes it.
+pub(crate) fn misrouted(row: &Row) -> Reply {
+    Reply::error(format!("ERR internal error: '{}' reached the wrong handler", row.name))
 }

@@ -126,12 +126,12 @@ impl Rejections {
 fn is_on_keys(row: &Row) -> bool {
     match row.family {
         Family::Data(_) => !row.is_connection_scoped() || row.name == "watch",
-        Family::Wrapper | Family::Scripts | Family::Payload => true,
-        Family::Connection
-        | Family::Server
-        | Family::Cluster
-        | Family::Transaction
-        | Family::Subscription => false,
+        Family::Wrapper | Family::Scripts(_) | Family::Payload(_) => true,
+        Family::Connection(_)
+        | Family::Server(_)
+        | Family::Cluster(_)
+        | Family::Transaction(_)
+        | Family::Subscription(_) => false,
     }
 }
 

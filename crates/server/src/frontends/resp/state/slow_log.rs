@@ -9,8 +9,8 @@ use super::settings::Settings;
 use crate::clock;
 use crate::frontends::resp::connection::Connection;
 use bytes::Bytes;
-use proto::commands::Row;
 use proto::commands::number::parse_i64;
+use proto::commands::{Family, Row, ServerCommand};
 use proto::limits::MAX_SLOW_COMMANDS;
 use proto::reply::Reply;
 use std::collections::VecDeque;
@@ -86,7 +86,7 @@ impl SlowLog {
         if self.slower_than.is_none_or(|least| took < least) || words.is_empty() {
             return;
         }
-        if row.flags.contains(&"no_auth") || row.name == "config|set" {
+        if row.flags.contains(&"no_auth") || matches!(row.family, Family::Server(ServerCommand::ConfigSet)) {
             return;
         }
         let oldest = if self.entries.len() >= self.max_len { self.entries.pop_back() } else { None };
