@@ -5,7 +5,8 @@
 //! fault its duration, or to show that something does not happen.
 //!
 //! `cargo test` runs a few of them. The others are marked as ignored with the tier that runs them
-//! (`docs/internals/testing.md`). A test fails if it is run without the rights or tools that it needs.
+//! (`docs/internals/testing.md`). A test fails if it is run without the rights or tools that it
+//! needs.
 
 #![allow(clippy::print_stderr)] // a failed test prints the last log lines of its nodes
 

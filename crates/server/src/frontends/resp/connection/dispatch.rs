@@ -41,7 +41,8 @@ pub(crate) fn upgrade_required(core: &Core) -> Option<Reply> {
     })
 }
 
-/// The error for a command that `execution` routes to another handler. Only a routing bug causes it.
+/// The error for a command that `execution` routes to another handler. Only a routing bug causes
+/// it.
 pub(crate) fn misrouted(row: &Row) -> Reply {
     Reply::error(format!("ERR internal error: '{}' reached the wrong handler", row.name))
 }
