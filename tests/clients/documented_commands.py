@@ -58,4 +58,4 @@ def test_no_other_command_of_redis_is_half_there(cluster):
     with Wire(cluster.resp(0)) as wire:
         wire.raw(b"".join(encode([name, "a", "b", "c"]) for name in names))
         for name in names:
-            same(wire.reply(), Error(f"ERR not supported yet: {name} (see docs/reference/redis-protocol.md)"))
+            same(wire.reply(), Error(f"ERR not supported yet: {name} (see docs/guide/redis-compatibility.md)"))

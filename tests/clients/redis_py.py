@@ -1,4 +1,4 @@
-"""redis-py, one node at a time: every command of docs/reference/redis-protocol.md that it has a method for, with the types that it makes of the replies."""
+"""redis-py, one node at a time: every command of docs/reference/commands.md that it has a method for, with the types that it makes of the replies."""
 
 import threading
 import time

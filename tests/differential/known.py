@@ -10,7 +10,7 @@ narrow, and delete one when its cause is fixed: the report lists those that a ru
 * `@avoided`: returns a variant of the command to send to Redis, which does what Quartet is known to do.
 
 Commands that Quartet lacks, and server commands inside scripts and transactions, are not generated and so
-not listed; docs/reference/redis-protocol.md has them.
+not listed; docs/guide/redis-compatibility.md has them.
 """
 
 import math

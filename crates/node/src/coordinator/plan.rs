@@ -1,7 +1,7 @@
 //! Splits a command by shard and combines the replies of the parts.
 //!
 //! These functions are pure. An operation is at most one log entry of one shard, so the parts of a
-//! command are atomic only if they go through `transactions` (`docs/reference/redis-protocol.md`).
+//! command are atomic only if they go through `transactions` (`docs/guide/redis-compatibility.md`).
 
 use crate::coordinator::{invalid, plain, scanning, stream_reads, transactions};
 use bytes::Bytes;

@@ -65,10 +65,10 @@ fn unknown_commands_get_the_errors_of_redis() {
     assert_eq!(error_of("foo"), "ERR unknown command 'foo', with args beginning with: ");
     assert_eq!(error_of("object|help"), "ERR unknown command 'object|help', with args beginning with: ");
     assert_eq!(error_of("object nosuch k"), "ERR unknown subcommand 'nosuch'. Try OBJECT HELP.");
-    assert_eq!(error_of("VADD s 1 v"), "ERR not supported yet: VADD (see docs/reference/redis-protocol.md)");
+    assert_eq!(error_of("VADD s 1 v"), "ERR not supported yet: VADD (see docs/guide/redis-compatibility.md)");
     assert_eq!(
         error_of("client pause 1"),
-        "ERR not supported yet: CLIENT PAUSE (see docs/reference/redis-protocol.md)"
+        "ERR not supported yet: CLIENT PAUSE (see docs/guide/redis-compatibility.md)"
     );
     assert!(error_of("cluster meet a 1").starts_with("ERR not supported yet: CLUSTER MEET;"));
     assert!(error_of("get@strong k").starts_with("LEVEL unknown consistency level 'strong'"));

@@ -2,7 +2,7 @@
 //! commands.
 //!
 //! An unsupported command is rejected by name, with a reference to
-//! `docs/reference/redis-protocol.md`, so that users do not mistake the error for a typo.
+//! `docs/guide/redis-compatibility.md`, so that users do not mistake the error for a typo.
 
 use crate::reply::Reply;
 use bytes::Bytes;
@@ -33,7 +33,7 @@ fn is_unsupported(name: &[u8]) -> bool {
 
 fn not_yet(name: &str) -> Reply {
     Reply::error(format!(
-        "ERR not supported yet: {} (see docs/reference/redis-protocol.md)",
+        "ERR not supported yet: {} (see docs/guide/redis-compatibility.md)",
         name.to_ascii_uppercase()
     ))
 }
@@ -68,7 +68,7 @@ pub(super) fn unknown_subcommand(container: &Row, subcommand: &Bytes) -> Reply {
         if container == "cluster" {
             let upper = subcommand.to_ascii_uppercase();
             return Reply::error(format!(
-                "ERR not supported yet: CLUSTER {upper}; the cluster manages its own topology, see `quartet status` (docs/reference/redis-protocol.md)"
+                "ERR not supported yet: CLUSTER {upper}; the cluster manages its own topology, see `quartet status` (docs/guide/redis-compatibility.md)"
             ));
         }
         return not_yet(&format!("{container} {subcommand}"));
