@@ -1,8 +1,8 @@
-//! A network address as people write it: a host name or IP address, and a port.
+//! A network address: a host name or IP address, and a port.
 //!
-//! Names are not resolved here. The driver resolves them each time it connects, so that a name may
-//! move. Addresses order by host, then by port as a number. So nodes on one host get their ids in
-//! the order of their ports.
+//! Names are not resolved here. The driver resolves them on every connection attempt, so DNS
+//! records may change. Addresses sort by host, then numerically by port, so nodes on one host get
+//! their ids in port order.
 
 use proto::limits::MAX_HOST_BYTES;
 use serde::{Deserialize, Serialize};
@@ -18,7 +18,7 @@ pub struct Address {
     pub port: u16,
 }
 
-/// Why a text is no address, and what to write instead.
+/// An invalid address. The message includes the expected format.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AddressError(String);
 
@@ -31,12 +31,12 @@ impl fmt::Display for AddressError {
 impl std::error::Error for AddressError {}
 
 impl Address {
-    /// Puts an address together. It checks nothing: [`Address::check`] does.
+    /// Creates an address without validating it; see [`Address::check`].
     pub fn new(host: impl Into<String>, port: u16) -> Address {
         Address { host: host.into(), port }
     }
 
-    /// Refuses a host or port that cannot be one. Decoders call it on addresses from outside.
+    /// Validates the host and port. Decoders call this on untrusted input.
     pub fn check(&self) -> Result<(), AddressError> {
         let host = &self.host;
         if host.is_empty() {
@@ -54,12 +54,12 @@ impl Address {
             host.chars().find(|&c| !(c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_' | ':' | '%')))
         {
             return Err(AddressError(format!(
-                "{odd:?} cannot stand in a host name; write HOST:PORT, for example 10.0.0.7:7201"
+                "{odd:?} is not allowed in a host name; write HOST:PORT, for example 10.0.0.7:7201"
             )));
         }
         if self.port == 0 {
             return Err(AddressError(format!(
-                "port 0 of {host} cannot be connected to; write a port from 1 to 65535"
+                "cannot connect to port 0 of {host}; use a port from 1 to 65535"
             )));
         }
         Ok(())
@@ -85,7 +85,7 @@ impl FromStr for Address {
         let (host, port) = if let Some(rest) = text.strip_prefix('[') {
             let (host, rest) = rest
                 .split_once(']')
-                .ok_or_else(|| AddressError(format!("{shown:?} lacks the closing ]; {hint}")))?;
+                .ok_or_else(|| AddressError(format!("{shown:?} is missing the closing ]; {hint}")))?;
             let port = rest
                 .strip_prefix(':')
                 .ok_or_else(|| AddressError(format!("{shown:?} has no port; {hint}")))?;
@@ -95,7 +95,7 @@ impl FromStr for Address {
                 .rsplit_once(':')
                 .ok_or_else(|| AddressError(format!("{shown:?} has no port; {hint}")))?;
             if host.contains(':') {
-                return Err(AddressError(format!("{shown:?}: an IPv6 address stands in brackets; {hint}")));
+                return Err(AddressError(format!("{shown:?}: an IPv6 address must be in brackets; {hint}")));
             }
             (host, port)
         };
@@ -138,7 +138,7 @@ mod tests {
             ("[::1", "closing ]"),
             ("[::1]7201", "no port"),
             ("[]:7201", "host is missing"),
-            ("a b:7201", "cannot stand in a host name"),
+            ("a b:7201", "is not allowed in a host name"),
             ("http://a:7201", "brackets"),
         ] {
             let error = text.parse::<Address>().unwrap_err().to_string();

@@ -1,9 +1,8 @@
-//! Whether a replica fits on a node, by the node's memory limit and free disk space.
+//! Checks whether a replica fits a node's memory limit and free disk space.
 //!
-//! The memory that a node needs is the sum of the sizes of the shards that the directory gives it.
-//! So a replica counts from the moment it is planned, and not only when the node reports its data.
-//!
-//! Not here: which node gets a replica (`moves`).
+//! A node's memory need is the total size of the shards that the metadata assigns to it. A replica
+//! therefore counts as soon as it is planned, before the node reports its data. `moves` chooses the
+//! nodes.
 
 use crate::placement::Seats;
 use crate::state::DirectoryState;
@@ -36,9 +35,9 @@ pub struct Capacities {
 /// The memory and disk space that the replicas of a plan take on each node.
 pub(crate) struct Budget<'a> {
     capacities: &'a Capacities,
-    /// The sizes of the shards that a node has or is to get.
+    /// Total size of the shards that each node has or will get.
     memory_bytes: BTreeMap<NodeId, u128>,
-    /// The sizes of those that it is to get.
+    /// Total size of the shards that each node will get.
     incoming_bytes: BTreeMap<NodeId, u128>,
 }
 

@@ -1,8 +1,7 @@
-//! The changes that the directory's log carries, and what becomes of each.
+//! The changes in the metadata group's Raft log, and their outcomes.
 //!
-//! Every change is idempotent: whoever wants one proposes it until the directory shows it. A
-//! refusal is an outcome that every replica reaches alike. Not here: the state that they change
-//! (`state`).
+//! Every change is idempotent: the proposer retries until the metadata reflects it. Rejection is
+//! deterministic, so every replica reaches the same outcome. `state` applies the changes.
 
 use crate::founding::Founder;
 use crate::placement::{Seat, Seats};
@@ -18,7 +17,7 @@ use std::fmt;
 /// The first byte of an encoded change.
 const CHANGE_VERSION: u8 = 1;
 
-/// One change of the directory, as its log carries it. Idempotent: proposing it twice does no harm.
+/// One change to the cluster metadata. Applying it twice has the same effect as applying it once.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Change {
     /// A node started: its newest incarnation and its addresses.
@@ -33,69 +32,69 @@ pub enum Change {
         /// Its new value.
         value: String,
     },
-    /// A new node asks to join. It gets an id, the same one however often it asks.
+    /// A new node requests to join. Repeated requests get the same node id.
     Admit {
-        /// The newcomer, by the id of its data folder, with its addresses.
+        /// The new node's data directory id and addresses.
         newcomer: Founder,
     },
-    /// The zone in which a node stands: a machine, a rack, a building. Empty for none.
+    /// Sets a node's zone: a machine, rack or building. An empty name removes it.
     Zone {
         /// The node.
         node: NodeId,
         /// The name of its zone.
         zone: String,
     },
-    /// A group is to get another configuration.
+    /// Starts a configuration change of a group.
     Move {
         /// The group.
         group: GroupId,
-        /// The configuration from which this starts. If the group has another one, nothing changes.
+        /// The expected current configuration. The change is rejected if the group has another.
         from: Seats,
-        /// The voters that it is to have.
+        /// The target voters.
         voters: Vec<Seat>,
-        /// The learners that it is to have.
+        /// The target learners.
         learners: Vec<Seat>,
     },
-    /// A wish for a configuration is given up.
+    /// Cancels a pending configuration change.
     GiveUp {
         /// The group.
         group: GroupId,
-        /// The configuration that was wanted.
+        /// The target configuration to cancel.
         next: Seats,
     },
-    /// The leader of a group reports the configuration that is in force.
+    /// A group's leader reports the configuration in effect.
     Configured {
         /// The group.
         group: GroupId,
-        /// Up to where that leader has applied the group's log.
+        /// That leader's applied index.
         at: LogIndex,
         /// The configuration.
         seats: Seats,
     },
-    /// A node is to get no replicas, and to hand over those that it has. Or no longer.
+    /// Starts or stops draining a node. A draining node gets no replicas and hands over its own.
     Drain {
         /// The node.
         node: NodeId,
-        /// Whether it is to be drained.
+        /// True to start, false to stop.
         drains: bool,
     },
-    /// A node leaves the cluster for good.
+    /// Removes a node permanently.
     Remove {
         /// The node.
         node: NodeId,
-        /// Whether it leaves although it has replicas. The others replace them.
+        /// Remove it even if it has replicas. Other nodes replace them.
         force: bool,
     },
-    /// A majority of a shard's replicas is lost for good. One new replica takes their place.
+    /// Forced recovery of a shard after permanent quorum loss: one new replica replaces all others.
     Recover {
         /// The shard's group.
         group: GroupId,
-        /// The configuration that is lost. If the group has another one, nothing changes.
+        /// The lost configuration. The change is rejected if the group has another.
         from: Seats,
         /// The node of the new replica.
         node: NodeId,
     },
-    /// The directory's own majority was lost. Its new log goes on with this state.
+    /// Forced recovery of the metadata group itself: its new log starts from this state.
     Restore {
         /// The encoded state.
         state: Bytes,
@@ -105,49 +104,48 @@ pub enum Change {
 /// The effect of a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ChangeOutcome {
-    /// The state is now different.
+    /// The state changed.
     Applied,
-    /// The state was already so.
+    /// The state already reflected the change.
     Unchanged,
-    /// Nothing changed, for this reason.
+    /// The change was rejected and had no effect.
     Refused(Refusal),
 }
 
-/// Why a change was refused.
+/// Why a change was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Refusal {
     /// The cluster has no such node.
     UnknownNode(NodeId),
-    /// The directory has a newer start of that node on record. This one is left over, or comes from
-    /// an old copy of its data folder.
+    /// The metadata has a newer incarnation of the node. The change is stale, or comes from an old
+    /// copy of its data directory.
     OldIncarnation {
         /// The node.
         node: NodeId,
-        /// The newest start on record.
+        /// The newest known incarnation.
         known: Incarnation,
     },
-    /// The same start of that node was seen at other addresses: its data folder runs twice.
+    /// The same incarnation was seen at other addresses: the data directory was cloned.
     TwoPlaces(NodeId),
-    /// An address that cannot be one.
+    /// An invalid address.
     BadAddress(NodeId),
     /// A setting's name or value is too long, its name is empty, or there are too many settings.
     SettingTooLarge,
-    /// The cluster has as many nodes as it can.
+    /// The cluster has `MAX_NODES` members.
     Full,
     /// The name of a zone is too long.
     ZoneTooLong,
     /// There is no such group.
     UnknownGroup(GroupId),
-    /// The group has another configuration than the one from which the change starts, or another
-    /// change is under way.
+    /// The group's configuration is not the expected one, or another change is in progress.
     Overtaken(GroupId),
-    /// No group may have this configuration.
+    /// The configuration is invalid.
     BadSeats(GroupId),
     /// The node has replicas.
     HasReplicas(NodeId),
     /// The node is the only one.
     LastNode(NodeId),
-    /// A state of the directory that cannot be read.
+    /// The encoded metadata cannot be decoded.
     Unreadable,
     /// The number of replicas is out of range.
     BadReplicas,
@@ -160,34 +158,34 @@ impl fmt::Display for Refusal {
             Refusal::OldIncarnation { node, known } => {
                 write!(
                     f,
-                    "node {node} has already been seen in a newer start ({known}); is this an old copy of its data folder?"
+                    "node {node} has already started with a newer incarnation ({known}); start it from its current data directory, not from an old copy"
                 )
             }
             Refusal::TwoPlaces(node) => {
                 write!(
                     f,
-                    "node {node} runs at two addresses in the same start; stop one of the two, its data folder is a copy"
+                    "node {node} is running at two addresses with a cloned data directory; stop one of the two processes"
                 )
             }
-            Refusal::BadAddress(node) => write!(f, "node {node} gave an address that cannot be one"),
+            Refusal::BadAddress(node) => write!(f, "node {node} sent an invalid address"),
             Refusal::SettingTooLarge => write!(
                 f,
-                "a setting has a name of 1 to {MAX_SETTING_NAME_BYTES} bytes and a value of at most {MAX_SETTING_VALUE_BYTES}; {MAX_SETTINGS} settings are kept"
+                "setting exceeds the limits: names have 1 to {MAX_SETTING_NAME_BYTES} bytes, values at most {MAX_SETTING_VALUE_BYTES} bytes, and there are at most {MAX_SETTINGS} settings"
             ),
             Refusal::Full => {
                 write!(
                     f,
-                    "the cluster has {MAX_NODES} nodes, and takes no more; remove one that is not needed"
+                    "the cluster has reached its limit of {MAX_NODES} nodes; remove a node first"
                 )
             }
-            Refusal::ZoneTooLong => write!(f, "the name of a zone has at most {MAX_ZONE_BYTES} bytes"),
+            Refusal::ZoneTooLong => write!(f, "zone name is too long; the limit is {MAX_ZONE_BYTES} bytes"),
             Refusal::UnknownGroup(group) => write!(f, "there is no group {group}"),
             Refusal::Overtaken(group) => {
-                write!(f, "the replicas of group {group} have changed meanwhile, or are changing")
+                write!(f, "the replicas of group {group} have changed or are changing; try again")
             }
             Refusal::BadSeats(group) => write!(
                 f,
-                "group {group} can have 1 to {MAX_REPLICAS} voting replicas and cannot grow to 2, each on a node of its own"
+                "invalid configuration for group {group}: it needs 1 to {MAX_REPLICAS} voters on different nodes, and cannot grow to 2"
             ),
             Refusal::HasReplicas(node) => {
                 write!(
@@ -195,8 +193,8 @@ impl fmt::Display for Refusal {
                     "node {node} still has replicas; drain it first, or remove it by force if it is lost"
                 )
             }
-            Refusal::LastNode(node) => write!(f, "node {node} is the only one that can hold the data"),
-            Refusal::Unreadable => f.write_str("this state of the directory cannot be read"),
+            Refusal::LastNode(node) => write!(f, "node {node} is the only node that can hold the data; add a node first"),
+            Refusal::Unreadable => f.write_str("cannot decode the cluster metadata"),
             Refusal::BadReplicas => write!(f, "replicas must be a number from 1 to {MAX_REPLICAS}"),
         }
     }
@@ -208,7 +206,7 @@ impl Change {
         encode(CHANGE_VERSION, self)
     }
 
-    /// The change from its bytes. Never panics, whatever the bytes.
+    /// Decodes a change. Never panics.
     pub fn decode(bytes: &[u8]) -> Result<Change, DecodeError> {
         decode(CHANGE_VERSION, bytes)
     }

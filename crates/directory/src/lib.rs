@@ -1,12 +1,12 @@
-//! The members of the cluster, the nodes of each shard, and the nodes that should lead them.
+//! Cluster metadata: the members, the replicas of each shard, and their preferred leaders.
 //!
-//! The directory is a small replicated state machine of its own (group 0): members, shard map,
-//! settings. It is on no request's path; every node keeps a copy. This crate has its state and
-//! changes, the routing table that is made from it, and the planner that spreads leadership. It
-//! also has the founding round, by which N nodes that have only some addresses become one cluster.
+//! The metadata group (group 0) is a small replicated state machine with the members, the shard map
+//! and the settings. It is not on any request's path, because every node caches its state. This
+//! crate has that state and its changes, the routing table derived from it, the planners for
+//! leadership and replicas, and cluster bootstrap.
 //!
-//! Invariant: everything here is pure and deterministic; time, randomness and durability are handed
-//! in. It replicates nothing: consensus belongs to `node`, links and files to `server`.
+//! Invariant: everything here is pure and deterministic; the caller provides time, randomness and
+//! durability. Consensus belongs to `node`, links and files to `server`.
 
 pub mod address;
 pub mod capacity;

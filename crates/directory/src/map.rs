@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 /// One shard: a range of slots and the nodes that replicate it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ShardPlacement {
-    /// Its number, equal to its place in the map.
+    /// Its number, equal to its index in the map.
     pub shard: ShardId,
     /// The first slot that it holds.
     pub first_slot: Slot,
@@ -26,12 +26,12 @@ pub struct ShardPlacement {
 }
 
 impl ShardPlacement {
-    /// Whether the slot lies in this shard's range.
+    /// Whether the slot is in this shard's range.
     pub fn holds(&self, slot: Slot) -> bool {
         self.first_slot <= slot && slot <= self.last_slot
     }
 
-    /// Takes over the nodes of a new configuration. Those that stay keep their places, so that the
+    /// Adopts the nodes of a new configuration. Remaining nodes keep their order, so that the
     /// planner moves few leaders.
     pub(crate) fn set_replicas(&mut self, nodes: &[NodeId]) {
         self.replicas.retain(|node| nodes.contains(node));
@@ -45,17 +45,17 @@ impl ShardPlacement {
 /// The placement of all slots.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ShardMap {
-    /// Rises with every change of placement. From 1.
+    /// Increases with every placement change. Starts at 1.
     pub epoch: u64,
     /// How many replicas a shard should have. In a cluster with fewer nodes it has fewer for now.
     pub replication_factor: u32,
-    /// In the order of their slots; shard `n` stands at place `n`.
+    /// In slot order; shard `n` is at index `n`.
     pub shards: Vec<ShardPlacement>,
 }
 
 impl ShardMap {
-    /// The first map of a cluster: `shard_count` ranges, as even as possible, with replicas dealt
-    /// out round robin.
+    /// The initial map: `shard_count` ranges, as even as possible, with replicas assigned round
+    /// robin.
     ///
     /// # Panics
     /// If there is no node, a node is named twice, or a number is outside its limits.
@@ -63,7 +63,7 @@ impl ShardMap {
         assert!(!nodes.is_empty(), "a shard map needs a node");
         assert!(
             (1..=MAX_SHARDS).contains(&shard_count),
-            "{shard_count} shards; 1 to {MAX_SHARDS} are possible"
+            "{shard_count} shards; expected 1 to {MAX_SHARDS}"
         );
         let copies = nodes.len().min(replication_factor as usize);
         let bound = |shard: u32| shard * u32::from(SLOT_COUNT) / shard_count;
@@ -77,7 +77,7 @@ impl ShardMap {
             })
             .collect();
         let map = ShardMap { epoch: 1, replication_factor, shards };
-        map.check().unwrap_or_else(|why| panic!("a new shard map is broken: {why}"));
+        map.check().unwrap_or_else(|why| panic!("a new shard map is invalid: {why}"));
         map
     }
 
@@ -88,25 +88,25 @@ impl ShardMap {
         }
         if !(1..=MAX_REPLICAS).contains(&(self.replication_factor as usize)) {
             return Err(format!(
-                "a replication factor of {}; 1 to {MAX_REPLICAS} are possible",
+                "a replication factor of {}; expected 1 to {MAX_REPLICAS}",
                 self.replication_factor
             ));
         }
         if self.shards.is_empty() || self.shards.len() > MAX_SHARDS as usize {
-            return Err(format!("{} shards; 1 to {MAX_SHARDS} are possible", self.shards.len()));
+            return Err(format!("{} shards; expected 1 to {MAX_SHARDS}", self.shards.len()));
         }
         let mut next_slot = 0;
         for (number, placement) in self.shards.iter().enumerate() {
             let shard = placement.shard;
             if shard.0 as usize != number {
-                return Err(format!("shard {shard} stands at place {number}"));
+                return Err(format!("shard {shard} is at index {number}"));
             }
             if placement.first_slot.0 != next_slot
                 || placement.last_slot.0 < next_slot
                 || placement.last_slot.0 >= SLOT_COUNT
             {
                 return Err(format!(
-                    "shard {shard} holds slots {} to {} where slot {next_slot} comes next",
+                    "shard {shard} holds slots {} to {}, but the next slot is {next_slot}",
                     placement.first_slot, placement.last_slot
                 ));
             }
@@ -120,7 +120,7 @@ impl ShardMap {
                 .enumerate()
                 .any(|(at, node)| node.0 == 0 || placement.replicas[..at].contains(node))
             {
-                return Err(format!("shard {shard} names a node twice, or none"));
+                return Err(format!("shard {shard} lists a node twice, or node 0"));
             }
         }
         if next_slot != SLOT_COUNT {
@@ -218,7 +218,7 @@ mod tests {
         for (number, break_it) in breaks.iter().enumerate() {
             let mut map = whole.clone();
             break_it(&mut map);
-            assert!(map.check().is_err(), "break {number} went unseen");
+            assert!(map.check().is_err(), "corruption {number} was not detected");
         }
     }
 }

@@ -1,6 +1,6 @@
-//! How the directory's state changes when nodes and replicas come and go.
+//! Applies changes that add or remove nodes and replicas.
 //!
-//! Invariant: a change that does not fit the state is refused and leaves no trace.
+//! Invariant: a rejected change leaves the state untouched.
 
 use crate::change::{ChangeOutcome, Refusal};
 use crate::founding::Founder;
@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 use ChangeOutcome::{Applied, Refused, Unchanged};
 
 impl DirectoryState {
-    /// Gives a newcomer its id.
+    /// Assigns a node id to a joining node.
     pub(crate) fn admit(&mut self, newcomer: &Founder) -> ChangeOutcome {
         if self.admitted(newcomer.id).is_some() {
             return Unchanged;
@@ -33,7 +33,7 @@ impl DirectoryState {
         Applied
     }
 
-    /// The id of the node that has joined with the data folder of this id.
+    /// The id of the node that joined with this data directory id.
     pub fn admitted(&self, folder: u128) -> Option<NodeId> {
         self.membership.newcomers.iter().find(|(_, id)| **id == folder).map(|(node, _)| *node)
     }
@@ -113,13 +113,13 @@ impl DirectoryState {
         self.membership.groups.entry(group).or_default()
     }
 
-    /// Gives up a wish for a configuration.
+    /// Cancels a pending configuration change.
     pub(crate) fn give_up(&mut self, group: GroupId, next: &Seats) -> ChangeOutcome {
         match self.membership.groups.get_mut(&group) {
             None => Refused(Refusal::UnknownGroup(group)),
             Some(placement) if placement.next.as_ref() == Some(next) => {
                 placement.next = None;
-                // Earlier versions did not, and all replicas must do the same.
+                // Earlier versions skip this step, and all replicas must behave the same.
                 if self.protocol() >= Versions::COMPLETED {
                     self.forget_removed();
                 }
@@ -129,11 +129,10 @@ impl DirectoryState {
         }
     }
 
-    /// The leader of a group reports its configuration. The newest report counts.
+    /// Records the configuration that a group's leader reports. The newest report wins.
     pub(crate) fn configured(&mut self, group: GroupId, at: LogIndex, seats: &Seats) -> ChangeOutcome {
-        // A leader may have begun a change when the wish for it was given up. So a group may have a
-        // replica on a node that has left meanwhile. Earlier versions do not take that for
-        // possible.
+        // A leader may have started a change before it was cancelled. So a group may have a replica
+        // on a node that has since been removed. Earlier versions reject such a report.
         let may_have_left = self.protocol() >= Versions::COMPLETED;
         let is_known = |replica: ReplicaId| {
             let node = replica.node();
@@ -147,7 +146,7 @@ impl DirectoryState {
             return Refused(Refusal::BadSeats(group));
         }
         let placement = self.placement(group);
-        // The first report of a group that was refounded ends that, whatever it says.
+        // The first report after a forced recovery completes it, even if the replicas are the same.
         if at <= placement.at || placement.now == *seats && placement.refounded().is_none() {
             return Unchanged;
         }
@@ -161,7 +160,7 @@ impl DirectoryState {
         Applied
     }
 
-    /// Notes in the shard map which nodes have a replica of a group, if it is a shard's.
+    /// Records a group's nodes in the shard map, if the group is a shard.
     pub(crate) fn place_shard(&mut self, group: GroupId, nodes: &[NodeId]) {
         let at = group.shard().and_then(|shard| usize::try_from(shard.0).ok());
         if let Some(place) = at.and_then(|at| self.map.shards.get_mut(at)) {
@@ -201,7 +200,7 @@ impl DirectoryState {
         self.members.keys().filter(|node| !self.is_replaced(**node)).count()
     }
 
-    /// Marks a node as one that is to be drained, or no longer.
+    /// Starts or stops draining a node.
     pub(crate) fn drain(&mut self, node: NodeId, drains: bool) -> ChangeOutcome {
         if !self.members.contains_key(&node) {
             return Refused(Refusal::UnknownNode(node));
@@ -214,7 +213,8 @@ impl DirectoryState {
         if is_news { Applied } else { Unchanged }
     }
 
-    /// Removes a node for good: at once if it has no replicas, else when they are replaced.
+    /// Removes a node permanently: immediately if it has no replicas, otherwise once they are
+    /// replaced.
     pub(crate) fn remove(&mut self, node: NodeId, force: bool) -> ChangeOutcome {
         if self.is_former(node) || self.membership.removed.contains(&node) {
             return Unchanged;

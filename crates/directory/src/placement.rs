@@ -1,12 +1,11 @@
-//! Which replicas each group has, which it is to have next, and the changes from one to the other.
+//! The current and target replicas of each group.
 //!
-//! The leader of a group decides alone how its configuration changes, one safe step after the other
-//! (`node::group::membership`). The directory only says what the configuration is to become, and
-//! keeps what leaders have reported. So a copy of the directory may be old: the group goes by its
-//! own log, and a leader does nothing for a wish that does not fit it.
+//! A group's leader alone changes its configuration, in safe steps (`node::group::membership`). The
+//! metadata only holds the target and the configuration that the leader last reported. So stale
+//! metadata is harmless: the group follows its own log, and a leader ignores a target that does not
+//! match it.
 //!
-//! Invariants: no number of a replica is given out twice. A group has one seat on each node at
-//! most.
+//! Invariants: replica numbers are never reused. A group has at most one replica on each node.
 
 use proto::ids::{LogIndex, NodeId, ReplicaId, ReplicaNumber};
 use serde::{Deserialize, Serialize};
@@ -14,9 +13,9 @@ use serde::{Deserialize, Serialize};
 /// The replicas of a group.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Seats {
-    /// Those that vote, in ascending order.
+    /// The voters, in ascending order.
     pub voters: Vec<ReplicaId>,
-    /// Those that follow without a vote, in ascending order.
+    /// The learners, in ascending order.
     pub learners: Vec<ReplicaId>,
 }
 
@@ -28,7 +27,7 @@ impl Seats {
         Seats { voters, learners }
     }
 
-    /// All replicas: those that vote first.
+    /// All replicas, voters first.
     pub fn iter(&self) -> impl Iterator<Item = ReplicaId> + '_ {
         self.voters.iter().chain(&self.learners).copied()
     }
@@ -38,13 +37,13 @@ impl Seats {
         self.iter().any(|known| known == replica)
     }
 
-    /// How many of these voters must answer before a group may change to them. One more than a
-    /// majority, so that the group can then lose one; all, if there are no more than three.
+    /// How many of these voters must be reachable before a group may change to them: one more than
+    /// a majority, so that the group can then lose one, or all if there are at most three.
     pub fn needed(&self) -> usize {
         Seats::needed_of(self.voters.len())
     }
 
-    /// The same for any configuration with so many voters.
+    /// The same for any configuration with this many voters.
     pub(crate) fn needed_of(voters: usize) -> usize {
         (voters / 2 + 2).min(voters)
     }
@@ -55,26 +54,26 @@ impl Seats {
     }
 }
 
-/// The replicas of one group, as the directory knows them.
+/// The replicas of one group, as recorded in the metadata.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Placement {
     /// The configuration that the group's leader reported last.
     pub now: Seats,
-    /// Up to where that leader had applied the group's log. A later report counts.
+    /// That leader's applied index. Only reports with a higher index are accepted.
     pub at: LogIndex,
-    /// The configuration that the group is to get. `None` while nothing is to change.
+    /// The target configuration. `None` if no change is pending.
     pub next: Option<Seats>,
 }
 
 impl Placement {
-    /// The placement of a group that the founding has made.
+    /// The initial placement of a group.
     pub fn founded(voters: impl Iterator<Item = ReplicaId>) -> Placement {
         Placement { now: Seats::new(voters.collect(), Vec::new()), ..Placement::default() }
     }
 
-    /// The one replica that the group was given because a majority of the others is lost
-    /// (`recovery`), until that replica has reported itself. Any other replica with a number came
-    /// by a report, and stands at its place in the log.
+    /// The single replica that a forced recovery assigned (`recovery`), until it has reported its
+    /// configuration. Every other replica with a non-initial number comes from a report, which has
+    /// a log index above 0.
     pub fn refounded(&self) -> Option<ReplicaId> {
         let is_new = |replica: &&ReplicaId| replica.number() != ReplicaNumber::INITIAL;
         match &self.now.voters[..] {
@@ -83,24 +82,24 @@ impl Placement {
         }
     }
 
-    /// The replica that a node has, or is to get.
+    /// The replica that a node has or will get.
     pub fn on(&self, node: NodeId) -> Option<ReplicaId> {
         let next = self.next.as_ref().and_then(|next| next.on(node));
         next.or_else(|| self.now.on(node))
     }
 
-    /// Whether the group has this replica, or is to get it.
+    /// Whether the group has or will get this replica.
     pub fn has(&self, replica: ReplicaId) -> bool {
         self.now.has(replica) || self.next.as_ref().is_some_and(|next| next.has(replica))
     }
 }
 
-/// A replica in a wish for a new configuration.
+/// A replica in a proposed configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Seat {
-    /// One that the group has.
+    /// An existing replica.
     Kept(ReplicaId),
-    /// A new one on this node. The directory gives it a number.
+    /// A new replica on this node. The metadata group assigns its number.
     New(NodeId),
 }
 

@@ -1,18 +1,17 @@
-//! Plans which node should lead each shard: evenly spread, stable, and explained.
+//! Plans the preferred leader of each shard, so that leadership is balanced and stable.
 //!
-//! The plan is a pure function of the map and the eligible nodes. So every node with the same map
-//! and the same eligible nodes computes the same plan, and a node that leaves and returns finds the
-//! plan as it was.
+//! The plan is a pure function of the map and the eligible nodes. So all nodes with the same inputs
+//! compute the same plan, and a node that leaves and returns gets the same shards back.
 //!
 //! 1. Leadership is spread evenly as if all replicas were eligible. That gives each shard its
 //!    *home*.
 //! 2. A shard whose home is not eligible goes to the least loaded of its other replicas.
-//! 3. Only if the spread is then still uneven do further shards move.
+//! 3. Further shards move only if the spread is still uneven.
 //!
 //! The spread is as even as the placement allows: no chain of moves could bring two nodes closer
 //! together (an optimal semi-matching; Harvey, Ladner, Lovász and Tamir 2003).
 //!
-//! It moves no replicas and sends no orders: `node` hands leadership over when it suits.
+//! This module only plans. `node` performs the leadership transfers.
 
 use crate::map::ShardMap;
 use proto::ids::NodeId;
@@ -37,13 +36,13 @@ pub fn preferred_leaders(map: &ShardMap, eligible: &BTreeSet<NodeId>) -> Vec<Opt
     plan.leaders
 }
 
-/// The preferred leader of the directory group: its first eligible replica.
+/// The preferred leader of the metadata group: its first eligible replica.
 pub fn preferred_directory_leader(replicas: &[NodeId], eligible: &BTreeSet<NodeId>) -> Option<NodeId> {
     replicas.iter().copied().find(|node| eligible.contains(node))
 }
 
-/// The plan in sentences: which shards each node should lead, and why some are not led by the first
-/// of their replicas.
+/// Describes the plan: which shards each node should lead, and why some are not led by their first
+/// replica.
 pub fn explain(map: &ShardMap, eligible: &BTreeSet<NodeId>) -> Vec<String> {
     let plan = preferred_leaders(map, eligible);
     let homes = homes(map);
@@ -54,7 +53,7 @@ pub fn explain(map: &ShardMap, eligible: &BTreeSet<NodeId>) -> Vec<String> {
         |wanted: &dyn Fn(usize) -> bool| -> Vec<usize> { (0..plan.len()).filter(|&at| wanted(at)).collect() };
     for &node in &members {
         if !eligible.contains(&node) {
-            said.push(format!("Node {node} is not eligible, so it should lead nothing."));
+            said.push(format!("Node {node} is not eligible, so it should lead no shards."));
             continue;
         }
         let leads = shards_where(&|at| plan[at] == Some(node));
@@ -68,7 +67,7 @@ pub fn explain(map: &ShardMap, eligible: &BTreeSet<NodeId>) -> Vec<String> {
             shards_where(&|at| plan[at] == Some(node) && homes[at] != node && !eligible.contains(&homes[at]));
         if !taken_over.is_empty() {
             said.push(format!(
-                "Node {node} stands in for nodes that are not eligible on {}.",
+                "Node {node} takes over {} from nodes that are not eligible.",
                 runs(&taken_over)
             ));
         }
@@ -78,12 +77,12 @@ pub fn explain(map: &ShardMap, eligible: &BTreeSet<NodeId>) -> Vec<String> {
                 && (homes[at] == node || eligible.contains(&homes[at]))
         });
         if !levelled.is_empty() {
-            said.push(format!("Node {node} leads {} although other replicas come first there, so that leadership is spread evenly.", runs(&levelled)));
+            said.push(format!("Node {node} leads {} instead of the first replica, to balance leadership.", runs(&levelled)));
         }
     }
     let headless = shards_where(&|at| plan[at].is_none());
     if !headless.is_empty() {
-        said.push(format!("No eligible node replicates {}: nobody can lead there.", runs(&headless)));
+        said.push(format!("No leader is possible for {}: no eligible node has a replica.", runs(&headless)));
     }
     said
 }
@@ -251,7 +250,7 @@ mod tests {
         }
     }
 
-    /// A map whose replicas lie anywhere.
+    /// A map with randomly placed replicas.
     fn scattered(random: &mut Random) -> ShardMap {
         let node_count = 1 + random.below(9);
         let mut map = even(node_count, 1 + random.below(5) as u32, 1 + random.below(64) as u32);
@@ -308,7 +307,7 @@ mod tests {
                         if factor as u64 >= node_count {
                             assert_eq!(
                                 moved, orphans,
-                                "everybody holds everything, so only the orphans move"
+                                "every node has every shard, so only the orphans move"
                             );
                         }
                         if shards >= node_count as u32 {
@@ -390,15 +389,15 @@ mod tests {
         assert!(all[0].starts_with("Node 1 should lead 11 of the 32 shards: shards 0, 3, 6"), "{all:?}");
         let without = explain(&map, &BTreeSet::from([NodeId(1), NodeId(2)]));
         assert!(
-            without.iter().any(|said| said == "Node 3 is not eligible, so it should lead nothing."),
+            without.iter().any(|said| said == "Node 3 is not eligible, so it should lead no shards."),
             "{without:?}"
         );
-        assert!(without.iter().any(|said| said.starts_with("Node 1 stands in for")), "{without:?}");
+        assert!(without.iter().any(|said| said.starts_with("Node 1 takes over")), "{without:?}");
         let nobody = explain(&even(2, 1, 4), &BTreeSet::from([NodeId(1)]));
         assert!(
             nobody
                 .iter()
-                .any(|said| said == "No eligible node replicates shards 1 and 3: nobody can lead there."),
+                .any(|said| said == "No leader is possible for shards 1 and 3: no eligible node has a replica."),
             "{nobody:?}"
         );
     }

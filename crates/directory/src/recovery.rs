@@ -1,27 +1,25 @@
-//! What becomes of the directory when a majority of a group's replicas is lost for good.
+//! Forced recovery: the metadata changes after a group has permanently lost its quorum.
 //!
-//! A person says so (`quartet recover --force`). The group then gets one new replica, on a node
-//! that is left. That node starts again and makes the replica from what it has of the group
-//! (`node::core::members::forced_recovery`). Whatever only the lost ones had is gone. Afterwards the group grows
-//! by ordinary moves.
+//! An operator starts it with `quartet recover --force`. The group gets one new replica on a
+//! surviving node. That node restarts and builds the replica from its local data of the group. Data
+//! that only the lost nodes had is gone. Afterwards the group grows through ordinary moves.
 //!
-//! If the directory itself has lost its majority, no change of it can be agreed on. Then one node
-//! changes its own copy, and the new directory begins with that. Numbers that the lost majority may
-//! have given out last are skipped.
+//! If the metadata group itself has lost its quorum, it cannot commit changes. One node then
+//! changes its cached metadata, and the new metadata group starts from that. It skips the ids and
+//! numbers that the lost majority may have assigned.
 
 use crate::change::{ChangeOutcome, Refusal};
 use crate::placement::{Placement, Seats};
 use crate::state::DirectoryState;
 use proto::ids::{GroupId, NodeId, ReplicaId, ReplicaNumber};
 
-/// So many ids of nodes are skipped: the lost majority may have admitted nodes that nobody here
-/// knows.
+/// Node ids to skip, because the lost majority may have admitted nodes that this node has not seen.
 const SKIPPED_NODES: u64 = 1_000;
-/// So many numbers of replicas are skipped, for the same reason.
+/// Replica numbers to skip, for the same reason.
 const SKIPPED_REPLICAS: u64 = 1_000_000;
 
 impl DirectoryState {
-    /// Gives a shard that has lost its majority to one new replica on this node.
+    /// Assigns a shard that has lost its quorum to one new replica on this node.
     pub(crate) fn recover(&mut self, group: GroupId, from: &Seats, node: NodeId) -> ChangeOutcome {
         let Some(placement) = self.membership.groups.get(&group) else {
             return ChangeOutcome::Refused(Refusal::UnknownGroup(group));
@@ -36,8 +34,7 @@ impl DirectoryState {
         ChangeOutcome::Applied
     }
 
-    /// Gives the directory itself to one new replica on this node, and removes the nodes that are
-    /// lost.
+    /// Assigns the metadata group to one new replica on this node, and removes the lost nodes.
     pub fn recover_directory(&mut self, node: NodeId, lost: &[NodeId]) {
         self.next_node_id = NodeId(self.next_node_id.0 + SKIPPED_NODES);
         let next = &mut self.membership.next_replica;
@@ -56,7 +53,7 @@ impl DirectoryState {
         self.forget_removed();
     }
 
-    /// Takes over the state with which a new directory begins.
+    /// Adopts the initial state of a recovered metadata group.
     pub(crate) fn restore(&mut self, state: &[u8]) -> ChangeOutcome {
         match DirectoryState::decode(state) {
             Ok(state) if state == *self => ChangeOutcome::Unchanged,

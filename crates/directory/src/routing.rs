@@ -1,8 +1,8 @@
 //! The routing table: from a slot to its shard, and to the node that probably leads it.
 //!
-//! A leader hint may be wrong. The node that gets a request then refuses it, and the coordinator
-//! sends it again when it has a better hint. So a wrong hint costs time and nothing else. Hints
-//! come from the leaders' own announcements and from this node's replicas.
+//! A leader hint may be wrong. The receiving node then rejects the request, and the coordinator
+//! resends it when it has a better hint. So a wrong hint only costs time. Hints come from the
+//! leaders' own announcements and from this node's replicas.
 //!
 //! Invariant: a hint for a group is only ever replaced by one of a newer term.
 
@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 #[derive(Clone, Debug)]
 pub struct Routing {
     map: ShardMap,
-    /// The same map with voting replicas alone.
+    /// The same map with voters only.
     voting: ShardMap,
     members: BTreeMap<NodeId, Member>,
     next_node_id: NodeId,
@@ -36,7 +36,7 @@ pub struct SlotRange {
 }
 
 impl Routing {
-    /// A table for a copy of the directory, without leader hints.
+    /// A table for this metadata, without leader hints.
     pub fn new(state: &DirectoryState) -> Routing {
         Routing {
             map: state.map.clone(),
@@ -49,7 +49,7 @@ impl Routing {
         }
     }
 
-    /// Takes over a newer copy of the directory. A hint stays if its node is still a member.
+    /// Adopts newer metadata. A hint stays if its node is still a member.
     pub fn update(&mut self, state: &DirectoryState) {
         self.map = state.map.clone();
         self.voting = state.voting_map();
@@ -75,7 +75,7 @@ impl Routing {
         &self.voting
     }
 
-    /// Whether this node was a member and is none any more.
+    /// Whether this node was a member and has been removed.
     pub fn is_former(&self, node: NodeId) -> bool {
         node.0 > 0 && node < self.next_node_id && !self.members.contains_key(&node)
     }
@@ -113,9 +113,9 @@ impl Routing {
         self.leaders.get(&group).copied()
     }
 
-    /// A node leads a group in a term. The table keeps that if the term is newer than the one on
-    /// record and the node is a member. It need not be among the replicas: the map may be older
-    /// than the group's last change. Returns whether it did.
+    /// Records a group's leader if the term is newer than the recorded one and the node is a
+    /// member. The node need not be a listed replica, because the map may predate the group's last
+    /// change. Returns whether the hint was updated.
     pub fn learn_leader(&mut self, group: GroupId, term: Term, node: NodeId) -> bool {
         let is_news = self.leaders.get(&group).is_none_or(|(known, _)| *known < term)
             && self.members.contains_key(&node)
@@ -126,9 +126,9 @@ impl Routing {
         is_news
     }
 
-    /// All slots in runs of one primary each. While a shard elects, its last leader stays listed.
-    /// If there has been none yet, its first replica is listed, because every node takes every key
-    /// and clients want each slot covered.
+    /// All slots, in runs with one primary each. During an election a shard's last leader stays
+    /// listed. If it has had none, its first replica is listed, because every node accepts every
+    /// key and clients require full slot coverage.
     pub fn cluster_slots(&self) -> Vec<SlotRange> {
         let mut ranges: Vec<SlotRange> = Vec::new();
         for placement in &self.map.shards {
@@ -184,7 +184,7 @@ mod tests {
         assert!(!routing.learn_leader(group, Term(3), NodeId(3)));
         assert!(!routing.learn_leader(group, Term(2), NodeId(1)));
         assert_eq!(routing.group_leader(group), Some((Term(3), NodeId(2))));
-        assert!(!routing.learn_leader(group, Term(9), NodeId(5)), "node 5 is no member");
+        assert!(!routing.learn_leader(group, Term(9), NodeId(5)), "node 5 is not a member");
         assert!(!routing.learn_leader(GroupId(77), Term(9), NodeId(1)));
         assert!(routing.learn_leader(GroupId::DIRECTORY, Term(1), NodeId(4)));
         assert!(routing.learn_leader(group, Term(4), NodeId(1)));

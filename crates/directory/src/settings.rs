@@ -25,7 +25,7 @@ const SPANS: DurationFormat = DurationFormat {
 /// The change that sets `name` to `value`, as an operator writes them.
 ///
 /// # Errors
-/// A sentence about an unknown name or an invalid value.
+/// The name is unknown or the value is invalid.
 pub fn change(name: &str, value: &str) -> Result<Change, String> {
     let value = match name {
         REPLICAS => replicas(value).ok_or_else(|| Refusal::BadReplicas.to_string())?.to_string(),

@@ -1,11 +1,11 @@
-//! The directory's replicated state: members, shard map, settings, and the replicas of each group.
+//! The metadata group's replicated state: members, shard map, settings and each group's replicas.
 //!
-//! `apply` is infallible and deterministic: a refusal is an outcome that every replica reaches
-//! alike. The first state is computed from the founding set. So every founder starts from the same
-//! bytes, and nothing has to be sent around first.
+//! `apply` is infallible and deterministic: every replica rejects the same changes. The initial
+//! state is computed from the bootstrap set, so all initial members start from the same bytes
+//! without a transfer.
 //!
-//! As long as no member and no replica has come or gone, the state is written as version 1. Only
-//! then do [`Membership`]'s bytes follow, and it is version 2.
+//! The state is encoded as version 1 until the first membership change. From then on it is version
+//! 2, which appends [`Membership`].
 
 use crate::address::Address;
 use crate::founding::FoundingSet;
@@ -24,9 +24,9 @@ use std::fmt;
 
 pub use crate::change::{Change, ChangeOutcome, Refusal};
 
-/// The first byte of a state in which nobody has come or gone.
+/// The first byte of a state that still has its initial membership.
 const FOUNDED_VERSION: u8 = 1;
-/// The first byte of any other state. A build refuses numbers above this.
+/// The first byte of any other state. Higher versions are rejected.
 const STATE_VERSION: u8 = 2;
 
 /// The setting with the version of the protocol that the cluster uses.
@@ -35,9 +35,9 @@ pub const PROTOCOL_SETTING: &str = "protocol";
 /// A node of the cluster, as it last started.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {
-    /// Its id, for ever.
+    /// Its permanent id.
     pub node: NodeId,
-    /// Its newest start that the directory has on record; 0 before the first.
+    /// Its newest recorded incarnation; 0 before the first start is recorded.
     pub incarnation: Incarnation,
     /// The address for its peers.
     pub peer: Address,
@@ -47,10 +47,10 @@ pub struct Member {
     pub http: Address,
 }
 
-/// The state that the directory group replicates.
+/// The state that the metadata group replicates.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DirectoryState {
-    /// The cluster's id, for ever.
+    /// The cluster's permanent id.
     pub cluster: ClusterId,
     /// The key that signs session tokens. Secret: never printed.
     pub token_key: [u8; 32],
@@ -62,30 +62,30 @@ pub struct DirectoryState {
     pub settings: BTreeMap<String, String>,
     /// The id that the next node gets; ids are never reused.
     pub next_node_id: NodeId,
-    /// Who has come and gone since the founding, and which replicas each group has.
+    /// Membership changes since bootstrap, and the replicas of each group.
     #[serde(skip)]
     pub membership: Membership,
 }
 
-/// The part of the directory that changes when nodes and replicas come and go.
+/// The part of the metadata that changes when nodes and replicas are added or removed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Membership {
-    /// The replicas of each group, the directory's own included.
+    /// The replicas of each group, the metadata group included.
     pub groups: BTreeMap<GroupId, Placement>,
     /// The number that the next new replica gets; numbers are never reused.
     pub next_replica: ReplicaNumber,
-    /// The data folders of the nodes that have joined, by the ids that they drew.
+    /// The data directory ids of the nodes that joined after bootstrap.
     pub newcomers: BTreeMap<NodeId, u128>,
     /// The zone of each node that has one.
     pub zones: BTreeMap<NodeId, String>,
-    /// Nodes that are to get no replicas and hand over those that they have.
+    /// Nodes that get no new replicas and are handing over their own.
     pub draining: BTreeSet<NodeId>,
     /// Nodes that are removed and whose replicas are still being replaced.
     pub removed: BTreeSet<NodeId>,
 }
 
 impl Membership {
-    /// What follows from the founding, before anybody comes or goes.
+    /// The membership right after bootstrap.
     fn founded(members: &BTreeMap<NodeId, Member>, map: &ShardMap) -> Membership {
         let founder = |node: &NodeId| ReplicaId::of(ReplicaNumber::INITIAL, *node);
         let directory = members.keys().take(MAX_REPLICAS).map(founder);
@@ -97,7 +97,7 @@ impl Membership {
         Membership { groups, next_replica: ReplicaNumber(1), ..Membership::default() }
     }
 
-    /// Whether a group has a replica on this node, or is to get one.
+    /// Whether a group has or will get a replica on this node.
     pub fn has_replicas(&self, node: NodeId) -> bool {
         self.groups.values().any(|placement| placement.on(node).is_some() || placement.now.on(node).is_some())
     }
@@ -108,11 +108,11 @@ impl Membership {
 pub enum DecodeError {
     /// Longer than the limit for this kind.
     TooLong,
-    /// Made by a newer build.
+    /// Written by a newer build.
     Version(u8),
     /// The bytes do not decode.
     Damaged,
-    /// They decode into something that breaks an invariant.
+    /// The decoded value violates an invariant.
     Broken(String),
 }
 
@@ -123,7 +123,7 @@ impl fmt::Display for DecodeError {
             DecodeError::Version(version) => {
                 write!(f, "format version {version} is newer than this build; upgrade this node")
             }
-            DecodeError::Damaged => f.write_str("the bytes are damaged"),
+            DecodeError::Damaged => f.write_str("the data is damaged"),
             DecodeError::Broken(why) => f.write_str(why),
         }
     }
@@ -138,13 +138,13 @@ impl Member {
 }
 
 impl DirectoryState {
-    /// The first state, which every founder computes alike: node ids from 1 in the order of peer
-    /// addresses, shards dealt out round robin, epoch 1.
+    /// The initial state, which is the same on every initial member: node ids from 1 in peer
+    /// address order, shards assigned round robin, epoch 1.
     ///
     /// # Panics
     /// If the set breaks its invariants ([`FoundingSet::check`]).
     pub fn genesis(set: &FoundingSet) -> DirectoryState {
-        set.check().unwrap_or_else(|why| panic!("a cluster is founded by a broken set: {why}"));
+        set.check().unwrap_or_else(|why| panic!("invalid bootstrap set: {why}"));
         let members: BTreeMap<NodeId, Member> = set
             .members
             .iter()
@@ -174,20 +174,20 @@ impl DirectoryState {
         }
     }
 
-    /// The version of the protocol between nodes that the cluster uses. It only rises.
+    /// The peer protocol version that the cluster uses. It never decreases.
     pub fn protocol(&self) -> u8 {
         let known = self.settings.get(PROTOCOL_SETTING).and_then(|version| version.parse().ok());
         known.unwrap_or(Versions::FIRST)
     }
 
-    /// The nodes that replicate the directory itself. The founding chooses the first seven at most:
-    /// more would slow its elections and make nothing safer.
+    /// The nodes that replicate the metadata group. Bootstrap chooses at most the first seven: more
+    /// would slow its elections without adding safety.
     pub fn directory_replicas(&self) -> Vec<NodeId> {
         let placement = self.membership.groups.get(&GroupId::DIRECTORY);
         placement.into_iter().flat_map(|placement| placement.now.iter().map(ReplicaId::node)).collect()
     }
 
-    /// The shard map with voting replicas alone.
+    /// The shard map with voters only.
     pub fn voting_map(&self) -> ShardMap {
         let mut map = self.map.clone();
         for placement in &mut map.shards {
@@ -198,7 +198,7 @@ impl DirectoryState {
         map
     }
 
-    /// Whether this node was a member and is none any more.
+    /// Whether this node was a member and has been removed.
     pub fn is_former(&self, node: NodeId) -> bool {
         node.0 > 0 && node < self.next_node_id && !self.members.contains_key(&node)
     }
@@ -260,7 +260,7 @@ impl DirectoryState {
             return ChangeOutcome::Refused(Refusal::SettingTooLarge);
         }
         let former = self.settings.insert(name.to_owned(), value.to_owned());
-        // Earlier versions may have left some.
+        // Earlier versions may have left removed nodes in the member list.
         if self.protocol() >= Versions::LEAVES_ITSELF {
             self.forget_removed();
         }
@@ -277,7 +277,7 @@ impl DirectoryState {
         all.expect("writing to memory cannot fail").into()
     }
 
-    /// The state from its bytes, with its invariants checked. Never panics, whatever the bytes.
+    /// Decodes a state and checks its invariants. Never panics.
     pub fn decode(bytes: &[u8]) -> Result<DirectoryState, DecodeError> {
         let (version, payload) = versioned(STATE_VERSION, bytes)?;
         let Ok((mut state, rest)) = postcard::take_from_bytes::<DirectoryState>(payload) else {
@@ -297,21 +297,21 @@ impl DirectoryState {
     fn check(&self) -> Result<(), String> {
         self.map.check()?;
         if self.members.is_empty() || self.members.len() > MAX_NODES {
-            return Err(format!("{} members; 1 to {MAX_NODES} are possible", self.members.len()));
+            return Err(format!("{} members; expected 1 to {MAX_NODES}", self.members.len()));
         }
         for (&node, member) in &self.members {
             if member.node != node || node.0 == 0 || node >= self.next_node_id {
-                return Err(format!("member {} stands under id {node}", member.node));
+                return Err(format!("member {} is listed under id {node}", member.node));
             }
             for address in member.addresses() {
                 address.check().map_err(|why| format!("node {node}: {why}"))?;
             }
         }
-        // A node may have left just before its shard's leader reported the change that gave it a
-        // copy.
+        // A node may have been removed just before a shard's leader reported the change that gave
+        // it a replica.
         let is_stranger = |node: &&NodeId| !self.members.contains_key(node) && !self.is_former(**node);
         if let Some(stranger) = self.map.shards.iter().flat_map(|shard| &shard.replicas).find(is_stranger) {
-            return Err(format!("the shard map names node {stranger}, which never was a member"));
+            return Err(format!("the shard map lists node {stranger}, which was never a member"));
         }
         let long = |(name, value): (&String, &String)| {
             name.is_empty()
@@ -329,7 +329,7 @@ impl DirectoryState {
         let Membership { groups, next_replica, newcomers, zones, draining, removed } = &self.membership;
         let shards = self.map.shards.iter().map(|placement| placement.shard.group());
         if !groups.keys().copied().eq(std::iter::once(GroupId::DIRECTORY).chain(shards)) {
-            return Err("the replicas of another set of groups are listed".to_owned());
+            return Err("the listed groups do not match the shard map".to_owned());
         }
         for (group, placement) in groups {
             for seats in [Some(&placement.now), placement.next.as_ref()].into_iter().flatten() {
@@ -339,13 +339,13 @@ impl DirectoryState {
                     is_known && replica.number() < *next_replica
                 };
                 if !are_possible(seats) || !seats.iter().all(is_sound) {
-                    return Err(format!("group {group} has replicas that cannot be"));
+                    return Err(format!("group {group} has an invalid configuration"));
                 }
             }
         }
         let mut named = newcomers.keys().chain(zones.keys()).chain(draining).chain(removed);
         match named.find(|node| !self.members.contains_key(node)) {
-            Some(node) => Err(format!("node {node} is no member")),
+            Some(node) => Err(format!("node {node} is not a member")),
             None if zones.values().any(|zone| zone.len() > MAX_ZONE_BYTES) => {
                 Err(Refusal::ZoneTooLong.to_string())
             }
@@ -354,7 +354,7 @@ impl DirectoryState {
     }
 }
 
-/// Whether a group can have these replicas: each on a node of its own.
+/// Whether a configuration is valid: 1 to `MAX_REPLICAS` voters, and each replica on its own node.
 pub(crate) fn are_possible(seats: &Seats) -> bool {
     let nodes: BTreeSet<NodeId> = seats.iter().map(ReplicaId::node).collect();
     let count = seats.voters.len() + seats.learners.len();
@@ -363,7 +363,7 @@ pub(crate) fn are_possible(seats: &Seats) -> bool {
 
 impl fmt::Debug for DirectoryState {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("DirectoryState")
+        f.debug_struct("MetadataState")
             .field("cluster", &self.cluster)
             .field("members", &self.members)
             .field("map", &self.map)
@@ -386,7 +386,7 @@ pub(crate) fn decode<'a, T: Deserialize<'a>>(version: u8, bytes: &'a [u8]) -> Re
     }
 }
 
-/// The version in front of bytes, and the rest of them.
+/// Splits encoded bytes into the version and the payload.
 fn versioned(newest: u8, bytes: &[u8]) -> Result<(u8, &[u8]), DecodeError> {
     if bytes.len() > MAX_DIRECTORY_BYTES {
         return Err(DecodeError::TooLong);

@@ -1,4 +1,4 @@
-//! The integration tests of the directory crate. They are one program, which links faster than
+//! The integration tests of the `metadata` crate. They are one program, which links faster than
 //! many.
 
 mod orders;

@@ -1,4 +1,4 @@
-//! The predicted cost of an operator's orders: which are rejected, and which only warn.
+//! The predicted impact of operator commands: which are rejected, and which only warn.
 
 use crate::planner::{cluster, in_zones, settle, silent, sized, upgraded};
 use directory::moves::impact::{Impact, assess};
@@ -70,7 +70,7 @@ fn an_order_that_loses_a_quorum_or_data_is_rejected() {
     assert_rejected(&assess(&state, &silent(&[3]), &drain(2)), "no quorum");
     assert_rejected(&assess(&state, &silent(&[3]), &remove(2, true)), "no quorum");
     let with_spare = upgraded(cluster(3, 1, 8));
-    assert_rejected(&assess(&with_spare, &silent(&[4]), &drain(2)), "no answer from node 4");
+    assert_rejected(&assess(&with_spare, &silent(&[4]), &drain(2)), "no reply from node 4");
     assert_rejected(&assess(&with_spare, &silent(&[4]), &remove(4, false)), "may hold");
 
     let mut after_one = state;

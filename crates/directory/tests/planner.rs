@@ -1,5 +1,5 @@
-//! The plan for replicas, carried out to its end: what comes out, and how many replicas had to be
-//! filled for it, next to the best of all possible placements.
+//! Runs replica plans to completion. Checks the resulting placement, and compares the number of
+//! replicas created with the optimum.
 
 use directory::address::Address;
 use directory::capacity::{Capacities, Capacity};
@@ -19,7 +19,7 @@ fn founder(number: u16) -> Founder {
     Founder { id: u128::from(number), peer: at(number), resp: at(number + 1_000), http: at(number + 2_000) }
 }
 
-/// A cluster that so many nodes have founded, and so many have joined.
+/// A cluster with the given numbers of initial and joined members.
 pub(crate) fn cluster(founders: u16, newcomers: u16, shards: u32) -> DirectoryState {
     let set = FoundingSet {
         cluster: ClusterId([1; 16]),
@@ -36,7 +36,7 @@ pub(crate) fn cluster(founders: u16, newcomers: u16, shards: u32) -> DirectorySt
     state
 }
 
-/// Carries out the plan until there is none; returns how many replicas were filled for it.
+/// Applies the plan until it is empty. Returns the number of shard replicas created.
 pub(crate) fn settle(state: &mut DirectoryState, situation: &Situation) -> usize {
     let mut filled = 0;
     for _ in 0..10_000 {
@@ -53,15 +53,15 @@ pub(crate) fn settle(state: &mut DirectoryState, situation: &Situation) -> usize
                     filled += voters.iter().chain(&learners).filter(is_new).count();
                 }
                 let placement = state.membership.groups[&group].clone();
-                let (at, seats) = (LogIndex(placement.at.0 + 1), placement.next.expect("it was wanted"));
+                let (at, seats) = (LogIndex(placement.at.0 + 1), placement.next.expect("a move is pending"));
                 assert_eq!(state.apply(&Change::Configured { group, at, seats }), ChangeOutcome::Applied);
             }
         }
     }
-    panic!("the plan has no end");
+    panic!("the plan does not terminate");
 }
 
-/// The nodes whose replicas of each shard vote.
+/// The voters of each shard.
 fn votes(state: &DirectoryState) -> Vec<BTreeSet<NodeId>> {
     let shards = state.membership.groups.iter().filter(|(group, _)| group.shard().is_some());
     shards.map(|(_, placement)| placement.now.voters.iter().map(|replica| replica.node()).collect()).collect()
@@ -73,8 +73,8 @@ fn loads(state: &DirectoryState) -> BTreeMap<NodeId, usize> {
     loads
 }
 
-/// The fewest replicas to fill on the way to a placement in which no node has two replicas more
-/// than another: all placements are tried.
+/// The fewest new replicas needed to reach a placement in which loads differ by at most one. It
+/// tries all placements.
 fn fewest(before: &[BTreeSet<NodeId>], nodes: u16, copies: usize) -> usize {
     fn search(
         before: &[BTreeSet<NodeId>],
@@ -120,7 +120,7 @@ fn growth_ends_evenly_and_fills_no_more_replicas_than_the_best_placement_needs()
                 let (before, nodes) = (votes(&state), founders + newcomers);
                 let copies = if nodes >= 3 { 3 } else { 1 };
                 if nodes == 2 {
-                    continue; // one replica votes, and one follows
+                    continue; // one voter and one learner
                 }
                 let filled = settle(&mut state, &Situation::default());
                 assert!(votes(&state).iter().all(|votes| votes.len() == copies), "{:?}", votes(&state));
@@ -155,12 +155,12 @@ fn a_lost_node_is_replaced_a_silent_one_gets_nothing_and_a_drained_one_keeps_not
     assert_eq!(state.apply(&Change::Drain { node: NodeId(1), drains: true }), ChangeOutcome::Applied);
     settle(&mut state, &Situation::default());
     assert!(votes(&state).iter().all(|votes| votes.len() == 3 && !votes.contains(&NodeId(1))));
-    assert!(!state.membership.has_replicas(NodeId(1)), "the directory's own replica goes too");
+    assert!(!state.membership.has_replicas(NodeId(1)), "the metadata replica moves too");
     assert_eq!(state.apply(&Change::Remove { node: NodeId(1), force: false }), ChangeOutcome::Applied);
     assert!(!state.members.contains_key(&NodeId(1)) && state.is_former(NodeId(1)));
 }
 
-/// A shard's replica moves from one living node to another when a third one is lost.
+/// A third node is lost while a shard's replica moves between two live nodes.
 #[test]
 fn a_move_that_a_lost_node_holds_up_gives_way_to_the_repair() {
     for is_removed in [false, true] {
@@ -189,7 +189,7 @@ fn a_move_that_a_lost_node_holds_up_gives_way_to_the_repair() {
     }
 }
 
-/// The same cluster, when all nodes speak the newest version.
+/// The same cluster after an upgrade to the newest protocol version.
 pub(crate) fn upgraded(mut state: DirectoryState) -> DirectoryState {
     for version in Versions::FIRST + 1..=Versions::OURS.newest {
         let (name, value) = (PROTOCOL_SETTING.to_owned(), version.to_string());
@@ -198,7 +198,7 @@ pub(crate) fn upgraded(mut state: DirectoryState) -> DirectoryState {
     state
 }
 
-/// A wish is given up, but the shard's leader had begun the change. Meanwhile the node has left.
+/// A move is cancelled after the shard's leader has started it, and the target node is removed.
 #[test]
 fn a_replica_that_came_to_a_node_that_has_left_is_replaced() {
     let mut state = upgraded(cluster(3, 2, 1));
@@ -207,14 +207,14 @@ fn a_replica_that_came_to_a_node_that_has_left_is_replaced() {
     let voters = vec![Seat::Kept(from.voters[0]), Seat::Kept(from.voters[1]), Seat::New(node)];
     let change = Change::Move { group, from, voters, learners: Vec::new() };
     assert_eq!(state.apply(&change), ChangeOutcome::Applied);
-    let next = state.membership.groups[&group].next.clone().expect("it was wanted");
+    let next = state.membership.groups[&group].next.clone().expect("a move is pending");
     let seats = next.clone();
     assert_eq!(state.apply(&Change::GiveUp { group, next }), ChangeOutcome::Applied);
     assert_eq!(state.apply(&Change::Remove { node, force: false }), ChangeOutcome::Applied);
     assert!(!state.members.contains_key(&node));
     let reported = Change::Configured { group, at: LogIndex(9), seats };
     assert_eq!(state.apply(&reported), ChangeOutcome::Applied);
-    assert_eq!(DirectoryState::decode(&state.encode()).expect("it is sound"), state);
+    assert_eq!(DirectoryState::decode(&state.encode()).expect("the state is valid"), state);
     assert!(Routing::new(&state).cluster_slots().iter().all(|range| range.leader.node != node));
     settle(&mut state, &Situation::default());
     assert!(votes(&state).iter().all(|votes| votes.len() == 3 && !votes.contains(&node)));

@@ -1,5 +1,5 @@
-//! The bytes that the directory keeps on disks, one example of each kind, as version 1 writes them.
-//! A recorded line never changes: stored bytes must mean the same for ever.
+//! One example of each stored form of the cluster metadata, as version 1 writes it. A recorded line
+//! must never change, because existing files must stay readable.
 
 use directory::founding::{Founder, FoundingSet, StoredFounding};
 use directory::placement::{Seat, Seats};
@@ -42,7 +42,7 @@ fn changes() -> [Change; 2] {
 
 fn hex(bytes: &[u8]) -> String {
     bytes.iter().fold(String::new(), |mut text, byte| {
-        write!(text, "{byte:02x}").expect("it is memory");
+        write!(text, "{byte:02x}").expect("writing to a string cannot fail");
         text
     })
 }
@@ -58,7 +58,7 @@ fn unhex(text: &str) -> Vec<u8> {
 fn recorded(name: &str, written: &[u8]) -> Vec<u8> {
     let line = RECORDED.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(": "));
     let line = line.unwrap_or_else(|| panic!("not recorded yet:\n{name}: {}", hex(written)));
-    assert_eq!(hex(written), line, "{name} is written otherwise than version 1 does");
+    assert_eq!(hex(written), line, "{name} differs from its version 1 encoding");
     unhex(line)
 }
 

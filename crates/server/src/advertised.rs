@@ -1,19 +1,19 @@
-//! Finds the address at which others reach a node that listens on all addresses of its machine and
-//! has no `--advertise`: `--listen 0.0.0.0` alone, as in a container.
+//! Chooses the advertised address of a node that listens on all interfaces and has no
+//! `--advertise`, such as `--listen 0.0.0.0` in a container.
 //!
-//! A node alone advertises its first address that is not loopback. It chooses anew at each start,
-//! because a container's address may change. Members of a cluster keep each other's addresses, so
-//! there nothing is guessed twice: the address stays with which the folder was founded. A machine
-//! with several addresses needs `--advertise` before it founds a cluster.
+//! A single node advertises its first non-loopback address. It chooses again at each start, because
+//! a container's address may change. Cluster members store each other's addresses, so an initial
+//! member keeps the address that it bootstrapped with. A machine with several addresses needs
+//! `--advertise` to bootstrap a cluster with other nodes.
 //!
-//! Not here: addresses that the operator named (`config`).
+//! `config` handles explicit addresses.
 
 use crate::config::{Config, is_unspecified};
 use crate::refusal::Refusal;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-/// Fills in `advertise` if the operator named none, and logs the choice. `before` is the address
-/// with which the folder was founded together with other nodes.
+/// Sets `advertise` if the operator did not, and logs the choice. `before` is the host with which
+/// this node bootstrapped a cluster of several nodes.
 pub(crate) fn settle(config: &mut Config, before: Option<&str>) -> Result<(), Refusal> {
     let ports = [&config.advertise_peer, &config.advertise_resp, &config.advertise_http];
     let is_named = config.advertise.is_some() || ports.iter().all(|named| named.is_some());
@@ -29,11 +29,11 @@ pub(crate) fn settle(config: &mut Config, before: Option<&str>) -> Result<(), Re
     };
     if host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback()) {
         tracing::warn!(
-            "this machine has no address but loopback, so nobody elsewhere reaches this node; it tells clients {host} (--advertise names another address)"
+            "this machine has only a loopback address, so other machines cannot reach this node; advertising {host} (override with --advertise)"
         );
     } else {
         tracing::info!(
-            "listens on {} and tells clients and peers to reach it at {host} (--advertise names another address)",
+            "listening on {}, advertising {host} to clients and peers (override with --advertise)",
             config.listen
         );
     }
@@ -69,7 +69,7 @@ fn choose(listen: &str, addresses: &[IpAddr], is_alone: bool) -> Result<IpAddr, 
     if !is_alone && found.len() > 1 {
         let all: Vec<String> = found.iter().map(IpAddr::to_string).collect();
         return Err(Refusal::new(format!(
-            "this machine has several addresses ({}), and the other nodes will remember one of them: say with --advertise at which they reach it",
+            "cannot choose an address to advertise: this machine has several ({}); set --advertise to the one that the other nodes can reach",
             all.join(", ")
         )));
     }

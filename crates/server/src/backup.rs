@@ -1,10 +1,10 @@
-//! Backups on disk: what a folder has, whether it is whole, and how it becomes a cluster again.
+//! Backups on disk: their manifest, verification and restore.
 //!
-//! A backup has a snapshot file for each shard (`docs/internals/formats/snapshot.md`), as of one time, and
-//! `manifest.json`, which is written last. [`restore`] makes the data folder of one node from it.
-//! That node is a cluster of its own, with a new id, and others join it.
+//! A backup has one snapshot file per shard (`docs/internals/formats/snapshot.md`), all of the same
+//! point in time, and `manifest.json`, which is written last. [`restore`] creates one node's data
+//! directory from it. That node is a new cluster with a new id, which other nodes then join.
 //!
-//! [`Files`] says where the files are. Not here: how they are fetched (the command `backup`).
+//! [`Files`] locates the files. The `backup` command fetches them from the nodes.
 
 use crate::disk::FolderDisk;
 use crate::founding;
@@ -30,27 +30,28 @@ use storage::disk::{Disk, DiskError};
 use storage::log::SegmentSizes;
 use storage::snapshot::{self, SnapshotError};
 
-/// The name of the file that says what a backup has.
+/// The name of the manifest file.
 pub const MANIFEST: &str = "manifest.json";
 /// The version of that file.
 pub const FORMAT: u32 = 1;
 /// The field of that file with the checksum of all others. Earlier versions do not write it.
 const CHECKSUM_FIELD: &str = "checksum";
-/// Bytes that are read at once.
+/// The size of one read.
 const PIECE_BYTES: usize = 1024 * 1024;
 
-/// What a backup has.
+/// The description of a backup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Manifest {
     /// The version of this file.
     pub format: u32,
     /// The cluster from which it was made.
     pub cluster: String,
-    /// The time of the state, as the cluster's clocks have it.
+    /// The point in time of the backup, in cluster time.
     pub at: u64,
-    /// Wanted copies of each shard.
+    /// The configured number of replicas per shard.
     pub replicas: u32,
-    /// Writes at `causal` and `eventual` that were not resolved at that time, and so are not in it.
+    /// The number of `causal` and `eventual` writes that were unresolved at that time, and so are
+    /// not included.
     pub undecided: u64,
     /// The cluster's settings, without the protocol version. Earlier versions do not write them.
     #[serde(default)]
@@ -94,7 +95,7 @@ impl ShardFile {
     /// of this shard. It does not load the data into memory.
     ///
     /// # Errors
-    /// What is wrong with the file.
+    /// The file is missing or damaged.
     pub fn check(&self, folder: &Path) -> Result<(), String> {
         self.compare_checksum(folder)?;
         self.check_blocks(folder)
@@ -103,7 +104,7 @@ impl ShardFile {
     /// Like [`ShardFile::check`], for a file whose checksum has just been computed.
     ///
     /// # Errors
-    /// What is wrong with the file.
+    /// The file is missing or damaged.
     pub fn check_blocks(&self, folder: &Path) -> Result<(), String> {
         snapshot::check_blocks(&mut ReadOnly(folder), self.group(), LogIndex(self.index)).map_err(described)
     }
@@ -123,31 +124,31 @@ fn described(error: SnapshotError) -> String {
     }
 }
 
-/// Where the files of one backup are.
+/// Access to the files of one backup.
 pub trait Files {
-    /// What the backup has.
+    /// Reads the manifest.
     ///
     /// # Errors
-    /// A sentence: there is none, or it cannot be used.
+    /// The manifest is missing or invalid.
     fn manifest(&mut self) -> Result<Manifest, Refusal>;
 
-    /// The folder in which a file can be read until another one is asked for.
+    /// A local directory that contains the file until the next call.
     ///
     /// # Errors
-    /// A sentence: it could not be brought there.
+    /// The file could not be fetched.
     fn folder_with(&mut self, file: &ShardFile) -> Result<PathBuf, Refusal>;
 
-    /// What people call the place of a file.
+    /// The file's path or URL, for messages.
     fn place(&self, file: &ShardFile) -> String;
 }
 
-/// A backup in a folder.
+/// A backup in a local directory.
 impl Files for PathBuf {
     fn manifest(&mut self) -> Result<Manifest, Refusal> {
         let path = self.join(MANIFEST);
         let bytes = std::fs::read(&path).map_err(|error| {
             let name = path.display();
-            Refusal::new(format!("{name}: {error}; name a folder that `quartet backup` has made"))
+            Refusal::new(format!("cannot read {name}: {error}; specify a directory created by `quartet backup`"))
         })?;
         Manifest::parse(&bytes, &path.display().to_string())
     }
@@ -165,14 +166,14 @@ impl Manifest {
     /// Reads the manifest of a backup. `place` is where it was found.
     ///
     /// # Errors
-    /// A sentence: it cannot be used.
+    /// The manifest is damaged or has a newer format.
     pub fn parse(bytes: &[u8], place: &str) -> Result<Manifest, Refusal> {
         let refused = |why: String| Refusal::new(format!("{place}: {why}"));
         let damaged = |error| refused(format!("it is damaged: {error}"));
         let manifest: Manifest = serde_json::from_slice(bytes).map_err(damaged)?;
         if manifest.format > FORMAT {
             return Err(refused(format!(
-                "it has format {}, newer than this Quartet reads; use a newer one",
+                "format {} is newer than this version supports; upgrade Quartet",
                 manifest.format
             )));
         }
@@ -199,7 +200,7 @@ impl Manifest {
         if is_of_map {
             Ok(manifest)
         } else {
-            Err(refused("it does not name all shards of a cluster".to_owned()))
+            Err(refused("it does not list all shards of a cluster".to_owned()))
         }
     }
 
@@ -214,7 +215,7 @@ impl Manifest {
         serde_json::to_value(self)
             .map(content_checksum)
             .and_then(|checksum| serde_json::to_string_pretty(&Checked { content: self, checksum }))
-            .expect("texts and numbers are valid JSON")
+            .expect("the manifest serializes to JSON")
     }
 }
 
@@ -224,18 +225,18 @@ fn content_checksum(mut content: Value) -> String {
     format!("{:032x}", xxhash_rust::xxh3::xxh3_128(content.to_string().as_bytes()))
 }
 
-/// The newest backup in a folder, or the folder itself if it is one. Those that somebody has
-/// renamed count where there are no others.
+/// The newest backup in a directory, or the directory itself if it is a backup. Renamed backups are
+/// considered only if there are no others.
 ///
 /// # Errors
-/// A sentence: there is none.
+/// The directory contains no backup.
 pub fn newest(folder: &Path) -> Result<PathBuf, Refusal> {
     if folder.join(MANIFEST).is_file() {
         return Ok(folder.to_owned());
     }
     all(folder).pop().or_else(|| with_manifest(folder).pop()).ok_or_else(|| {
         Refusal::new(format!(
-            "{} has no backup: name a folder that `quartet backup` has made",
+            "{} has no backup: specify a directory created by `quartet backup`",
             folder.display()
         ))
     })
@@ -249,8 +250,8 @@ pub fn is_name(name: &str) -> bool {
     name.len() == FORM.len() && name.chars().zip(FORM.chars()).all(fits)
 }
 
-/// All whole backups in a folder, the oldest first. Other folders with a manifest are not ours, and
-/// one that somebody has named differently is left to them.
+/// All complete backups in a directory, oldest first. Subdirectories that are not named by a time
+/// are skipped, because they were renamed or belong to another program.
 pub fn all(folder: &Path) -> Vec<PathBuf> {
     let is_ours = |path: &PathBuf| path.file_name().and_then(|name| name.to_str()).is_some_and(is_name);
     with_manifest(folder).into_iter().filter(is_ours).collect()
@@ -267,7 +268,7 @@ fn with_manifest(folder: &Path) -> Vec<PathBuf> {
 /// XXH3 of a file, as manifests have it, and its length.
 ///
 /// # Errors
-/// Those of the disk.
+/// The file cannot be read.
 pub fn checksum(path: &Path) -> std::io::Result<(String, u64)> {
     let (mut file, mut hash) = (File::open(path)?, xxhash_rust::xxh3::Xxh3::new());
     let (mut piece, mut bytes) = (vec![0; PIECE_BYTES], 0);
@@ -285,7 +286,7 @@ pub fn checksum(path: &Path) -> std::io::Result<(String, u64)> {
 /// Reads all of a backup. `each` is called before each file.
 ///
 /// # Errors
-/// A sentence that names the first file that is not what was written.
+/// A file is missing or damaged. The error names the first such file.
 pub fn verify(from: &mut dyn Files, mut each: impl FnMut(&ShardFile)) -> Result<Manifest, Refusal> {
     let manifest = from.manifest()?;
     setting_changes(&manifest, &founding_set(0, &manifest, Options::default()))?;
@@ -301,7 +302,7 @@ fn read(from: &mut dyn Files, file: &ShardFile) -> Result<snapshot::Snapshot, Re
     let folder = from.folder_with(file)?;
     let place = from.place(file);
     let refused = |why: String| {
-        Refusal::new(format!("{place}: {why}; nothing was taken from this backup, use another one"))
+        Refusal::new(format!("{place}: {why}; nothing was restored, use another backup"))
     };
     file.compare_checksum(&folder).map_err(refused)?;
     snapshot::read(&mut ReadOnly(&folder), file.group(), LogIndex(file.index))
@@ -350,7 +351,7 @@ pub fn restore(
     Ok(manifest)
 }
 
-/// The changes that give a new cluster the backup's settings, and its directory after them.
+/// The changes that give a new cluster the backup's settings, and the resulting metadata.
 fn setting_changes(manifest: &Manifest, set: &FoundingSet) -> Result<(Vec<Change>, DirectoryState), Refusal> {
     let (mut changes, mut directory) = (Vec::new(), DirectoryState::genesis(set));
     for (name, value) in manifest.settings.iter().filter(|(name, _)| *name != PROTOCOL_SETTING) {
@@ -367,7 +368,7 @@ fn setting_changes(manifest: &Manifest, set: &FoundingSet) -> Result<(Vec<Change
 struct OldShards<'a> {
     from: &'a mut dyn Files,
     files: &'a [ShardFile],
-    /// The shard that was read last, and its place in the list.
+    /// The shard that was read last, and its index in the list.
     read: Option<(usize, StateMachine)>,
 }
 
@@ -401,13 +402,13 @@ fn machine(from: &mut dyn Files, file: &ShardFile) -> Result<StateMachine, Refus
     let slots = found.slots.into_iter().map(|(slot, state)| (slot, Arc::new(state))).collect();
     match machine.restore(slots, &found.tables) {
         true => Ok(machine),
-        false => Err(Refusal::new(format!("{}: its tables make no sense", from.place(file)))),
+        false => Err(Refusal::new(format!("{}: its tables are invalid; use another backup", from.place(file)))),
     }
 }
 
-/// What a new cluster's only node has founded.
+/// The bootstrap set of the new one-node cluster.
 fn founding_set(founder: u128, manifest: &Manifest, options: Options) -> FoundingSet {
-    // The first start says where the node listens. Nobody is at these ports until then.
+    // Placeholder addresses, which the first start replaces. No process listens on these ports.
     let at = |port| Address::new("127.0.0.1", port);
     let count = u32::try_from(manifest.shards.len()).expect("as many as a map has");
     FoundingSet {
@@ -419,12 +420,12 @@ fn founding_set(founder: u128, manifest: &Manifest, options: Options) -> Foundin
     }
 }
 
-/// A folder of which nothing is changed.
+/// A read-only `Disk` over a directory.
 struct ReadOnly<'a>(&'a Path);
 
 impl ReadOnly<'_> {
     fn refused(&self) -> DiskError {
-        let (place, message) = (self.0.display().to_string(), "a backup is only read".to_owned());
+        let (place, message) = (self.0.display().to_string(), "a backup is read-only".to_owned());
         DiskError { place, message, full: false, sync: false }
     }
 

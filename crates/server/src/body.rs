@@ -1,8 +1,7 @@
-//! The parts of the driver that a node has before it has a core: sockets, the poll, the signals,
-//! the clock.
+//! The resources that a node needs before it has a core: sockets, the poll, signals and the clock.
 //!
-//! Every port is bound here, before the node stores an identity or founds a cluster. So a port in
-//! use refuses the start, and nothing else has happened yet.
+//! Every port is bound here, before the node stores an identity or bootstraps a cluster. So a port
+//! that is in use fails the start without side effects.
 
 use crate::clock::Clock;
 use crate::config::Config;
@@ -32,14 +31,13 @@ pub(crate) const WAKER: usize = 0;
 pub(crate) const SIGNALS: usize = 1;
 pub(crate) const LINKS: usize = 2;
 pub(crate) const RESP: usize = LINKS + Links::TOKENS;
-/// Connections that the operating system has made and the node has not accepted yet. As many as
-/// with Redis, because all clients may connect at once after a failover. Linux allows fewer if
-/// `net.core.somaxconn` does.
+/// The listen backlog. It equals Redis's, because all clients may connect at once after a failover.
+/// Linux caps it at `net.core.somaxconn`.
 const BACKLOG: i32 = 511;
 pub(crate) const EVENTS_PER_POLL: usize = 1024;
 pub(crate) const SCRATCH_BYTES: usize = 256 * 1024;
 
-/// The parts that outlive the founding round.
+/// The resources that a node uses from startup to shutdown.
 pub(crate) struct Body {
     pub poll: Poll,
     pub events: Events,
@@ -56,9 +54,9 @@ pub(crate) struct Body {
     pub calls: Calls,
     pub metrics: Arc<Metrics>,
     pub watchdog: Arc<Watchdog>,
-    /// Open client connections of all fronts.
+    /// Open client connections of all frontends.
     pub open: Arc<AtomicUsize>,
-    /// How many there may be.
+    /// The limit for `open`.
     pub max_clients: usize,
     pub password: Option<Password>,
     /// The buffer for reads: one for all sockets, because they are read one after the other.
@@ -87,7 +85,7 @@ impl Body {
             let peer_address = address(&peer_std)?;
             if config.secret.is_none() && !is_loopback(&peer_address) {
                 tracing::warn!(
-                    "there is no cluster secret: only peers on this machine are accepted; give all nodes the same one (--cluster-secret-file or QUARTET_CLUSTER_SECRET)"
+                    "no cluster secret is set, so only peers on this machine are accepted; set the same secret on all nodes (--cluster-secret-file or QUARTET_CLUSTER_SECRET)"
                 );
             }
             if config.password.is_none() && !is_loopback(&resp_address) {
@@ -98,7 +96,7 @@ impl Body {
             }
             if config.allow_faults {
                 tracing::warn!(
-                    "--allow-faults: every client of this node can cut its links and halt it (`quartet fault`); that is for trying things out, never for data that anyone needs"
+                    "--allow-faults is set: any client can partition or pause this node (`quartet fault`); do not use it in production"
                 );
             }
             let secret = config.secret.clone().map(Secret::new);
@@ -146,14 +144,14 @@ impl Body {
                 scratch: vec![0; SCRATCH_BYTES],
             })
         };
-        make().map_err(|error| Refusal::new(format!("the node cannot start: {error}")))
+        make().map_err(|error| Refusal::new(format!("cannot start the node: {error}")))
     }
 
-    /// Waits until something happens, for `at_most` at the longest.
+    /// Waits for events, for at most `at_most`.
     pub(crate) fn wait(&mut self, at_most: Duration) -> Result<(), Refusal> {
         let waited = self.waiting.wait(&mut self.poll, &mut self.events, at_most);
         self.signals.tell_ignored();
-        waited.map_err(|error| Refusal::new(format!("waiting for the network failed: {error}")))
+        waited.map_err(|error| Refusal::new(format!("cannot poll for network events: {error}")))
     }
 }
 
@@ -162,20 +160,20 @@ fn bind(config: &Config, port: u16, option: &str) -> Result<std::net::TcpListene
     let found = (config.listen.as_str(), port).to_socket_addrs().ok().and_then(|mut found| found.next());
     let Some(address) = found else {
         return Err(Refusal::new(format!(
-            "cannot listen on {shown}: {} is no address of this machine",
+            "cannot listen on {shown}: {} is not an address of this machine; change --listen",
             config.listen
         )));
     };
     listen(address).map_err(|error| {
         Refusal::new(match error.kind() {
             ErrorKind::AddrInUse => format!(
-                "{shown} is in use by another process; stop it, or choose another port with {option} (is this node running already?)"
+                "cannot listen on {shown}: the port is in use by another process, possibly this node; stop that process or change {option}"
             ),
             ErrorKind::AddrNotAvailable => {
-                format!("cannot listen on {shown}: {} is no address of this machine; choose another with --listen", config.listen)
+                format!("cannot listen on {shown}: {} is not an address of this machine; change --listen", config.listen)
             }
             ErrorKind::PermissionDenied => {
-                format!("this user may not listen on {shown}; choose a port from 1024 on with {option}")
+                format!("cannot listen on {shown}: permission denied; set {option} to 1024 or higher")
             }
             _ => format!("cannot listen on {shown}: {error}"),
         })

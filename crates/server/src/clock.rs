@@ -1,11 +1,11 @@
-//! The two clocks of this process, and the only source of time for the core and for all that the
-//! loop does. `waiting`, `disk_threads` and the HTTP thread measure spans of their own besides.
+//! The monotonic and wall clocks: the only source of time for the core and the event loop.
+//! `poller`, the disk threads and the HTTP thread also measure durations of their own.
 //!
-//! Monotonic time counts from the start of the process. So it fits into a `u64`, and it begins at
-//! zero on every machine. It goes on while the operating system is suspended, because a leader that
-//! wakes up must not take its lease for valid. Therefore it is `CLOCK_BOOTTIME` and not
-//! `CLOCK_MONOTONIC`. Two cases are not covered: a hypervisor that halts the whole machine may halt
-//! this clock too, and systems other than Linux may have no such clock.
+//! Monotonic time counts from process start, so it fits a `u64` and starts at zero on every
+//! machine. It uses `CLOCK_BOOTTIME` instead of `CLOCK_MONOTONIC`, because it must advance during a
+//! system suspend: otherwise a resumed leader would consider its lease valid. Two cases are not
+//! covered: a hypervisor that pauses the whole machine may pause this clock too, and systems other
+//! than Linux may have no such clock.
 //!
 //! Wall time before the Unix epoch reads as zero.
 

@@ -1,4 +1,4 @@
-//! The options of `quartet start`, and the check that refuses impossible ones.
+//! The options of `quartet start` and their validation.
 
 use crate::refusal::Refusal;
 use directory::Address;
@@ -14,12 +14,12 @@ use std::time::Duration;
 /// One node's settings. They do not change while it runs.
 #[derive(Clone)]
 pub struct Config {
-    /// The data folder; made if it is missing.
+    /// The data directory; created if it is missing.
     pub data: PathBuf,
     /// The host or IP address to listen on.
     pub listen: String,
     /// The host or IP address at which others reach this node. If it is not given, it is `listen`,
-    /// or one of this machine's addresses if `listen` stands for all of them.
+    /// or one of this machine's addresses if `listen` is a wildcard address.
     pub advertise: Option<String>,
     /// Where Redis clients reach this node, if that is not `advertise` with the port listened on.
     pub advertise_resp: Option<Address>,
@@ -37,30 +37,30 @@ pub struct Config {
     pub http_level: Ladder,
     /// The port for peers.
     pub peer_port: u16,
-    /// Peer addresses of some nodes to found a cluster with; may name this node too.
+    /// Peer addresses of nodes to bootstrap with or join; may include this node.
     pub join: Vec<Address>,
-    /// How many nodes found the cluster, this one included. If it is `None` and `join` is empty,
-    /// the node founds a cluster alone.
+    /// The number of initial members, this node included. If it is `None` and `join` is empty, the
+    /// node bootstraps a one-node cluster.
     pub bootstrap_expect: Option<usize>,
-    /// Replicas of each shard; 3 unless given. Counts when the cluster is founded.
+    /// Replicas of each shard; 3 by default. Used only at bootstrap.
     pub replicas: Option<u32>,
-    /// Number of shards; 32 unless given. Counts when the cluster is founded.
+    /// Number of shards; 32 by default. Used only at bootstrap.
     pub shards: Option<u32>,
-    /// How many cores serve; see [`Config::wanted_cores`].
+    /// The number of workers; see [`Config::wanted_cores`].
     pub cores: Option<u8>,
     /// The password of all clients.
     pub password: Option<Vec<u8>>,
     /// The secret that peers prove to each other.
     pub secret: Option<Vec<u8>>,
-    /// The machine, rack or building in which this node stands.
+    /// This node's failure domain: a machine, rack or building.
     pub zone: Option<String>,
-    /// Above this limit, writes that grow the data are refused.
+    /// Above this limit, writes that grow the data are rejected.
     pub memory_limit_bytes: Option<u64>,
     /// The work units of a script, until `CONFIG SET script-budget` changes them.
     pub script_budget: u64,
-    /// Whether this node obeys orders to cut links and to pause (`QUARTET FAULT`).
+    /// Whether this node accepts fault injection (`QUARTET FAULT`).
     pub allow_faults: bool,
-    /// How long the node goes on serving after SIGTERM, while it reports that it is not ready.
+    /// How long the node keeps serving after SIGTERM, while it reports that it is not ready.
     pub stop_delay: Duration,
     /// Whether a node that has left its cluster waits instead of exiting when it is started again.
     pub wait_if_left: bool,
@@ -97,12 +97,12 @@ impl Config {
         }
     }
 
-    /// How many nodes found the cluster; `None` if the options do not determine it.
+    /// The number of initial members; `None` if the options do not determine it.
     pub fn expected_nodes(&self) -> Option<usize> {
         self.bootstrap_expect.or(if self.join.is_empty() { Some(1) } else { None })
     }
 
-    /// Whether the operator named neither other nodes nor their number.
+    /// Whether neither `--join` nor `--bootstrap-expect` is set.
     pub(crate) fn is_left_to_itself(&self) -> bool {
         self.bootstrap_expect.is_none() && self.join.is_empty()
     }
@@ -124,25 +124,25 @@ impl Config {
         ]
     }
 
-    /// Replicas of each shard in a cluster that this node founds.
+    /// Replicas of each shard if this node bootstraps a cluster.
     pub fn wanted_replicas(&self) -> u32 {
         self.replicas.unwrap_or(3)
     }
 
-    /// Shards of a cluster that this node founds.
+    /// The number of shards if this node bootstraps a cluster.
     pub fn wanted_shards(&self) -> u32 {
         self.shards.unwrap_or(32)
     }
 
-    /// The cores of this start. Unless they are given, there is one for each processor that the
-    /// process may use but one, which is left to the disk threads and the kernel. More than one for
-    /// each shard would have little to do.
+    /// The number of workers. The default is the number of usable CPUs minus one, which is left to
+    /// the disk threads and the kernel. It is at most the number of shards, because further workers
+    /// would be mostly idle.
     pub fn wanted_cores(&self, shards: u32) -> u8 {
         let processors = std::thread::available_parallelism().map_or(1, usize::from);
         self.cores.unwrap_or((processors - 1).min(shards as usize).clamp(1, MAX_CORES.into()) as u8)
     }
 
-    /// Refuses settings that cannot work, with a sentence that names the remedy.
+    /// Validates the settings. The error explains how to fix them.
     pub fn check(&self) -> Result<(), Refusal> {
         let refuse = |sentence: String| Err(Refusal::new(sentence));
         check_host("--listen", &self.listen)?;
@@ -150,7 +150,7 @@ impl Config {
             check_host("--advertise", host)?;
             if is_unspecified(host) {
                 return refuse(format!(
-                    "--advertise {host}: that is no address that others can connect to; write the one at which they reach this node, or leave the option out"
+                    "--advertise {host}: clients and peers cannot connect to a wildcard address; use this node's reachable address, or omit the option"
                 ));
             }
         }
@@ -162,7 +162,7 @@ impl Config {
             let Some(address) = address else { continue };
             address.check().map_err(|why| Refusal::new(format!("{option}: {why}")))?;
             if is_unspecified(&address.host) {
-                return refuse(format!("{option} {address}: that is no address that others can connect to"));
+                return refuse(format!("{option} {address}: cannot connect to a wildcard address; use this node's reachable address"));
             }
         }
         let host = self.advertised_host();
@@ -188,33 +188,33 @@ impl Config {
                 .map_err(|why| Refusal::new(format!("--level-port {ladder}={port}: {why}")))?;
             if taken.contains(port) {
                 return refuse(format!(
-                    "--level-port {ladder}={port}: this node has another use for port {port}; choose one of its own"
+                    "--level-port {ladder}={port}: port {port} is already used by another option; choose a different port"
                 ));
             }
             taken.push(*port);
         }
         if self.level_ports.len() > MAX_LEVEL_PORTS {
-            return refuse(format!("--level-port: at most {MAX_LEVEL_PORTS} of them"));
+            return refuse(format!("--level-port can be given at most {MAX_LEVEL_PORTS} times"));
         }
         let (replicas, shards) = (self.wanted_replicas(), self.wanted_shards());
         if !(1..=MAX_REPLICAS).contains(&(replicas as usize)) {
-            return refuse(format!("--replicas {replicas}: choose 1 to {MAX_REPLICAS}"));
+            return refuse(format!("--replicas {replicas}: must be between 1 and {MAX_REPLICAS}"));
         }
         if !(1..=MAX_SHARDS).contains(&shards) {
-            return refuse(format!("--shards {shards}: choose 1 to {MAX_SHARDS}"));
+            return refuse(format!("--shards {shards}: must be between 1 and {MAX_SHARDS}"));
         }
         if let Some(cores) = self.cores.filter(|cores| !(1..=MAX_CORES).contains(cores)) {
-            return refuse(format!("--cores {cores}: choose 1 to {MAX_CORES}"));
+            return refuse(format!("--cores {cores}: must be between 1 and {MAX_CORES}"));
         }
         if !(MIN_SCRIPT_BUDGET..=MAX_SCRIPT_BUDGET).contains(&self.script_budget) {
             return refuse(format!(
-                "--script-budget {}: choose {MIN_SCRIPT_BUDGET} to {MAX_SCRIPT_BUDGET}",
+                "--script-budget {}: must be between {MIN_SCRIPT_BUDGET} and {MAX_SCRIPT_BUDGET}",
                 self.script_budget
             ));
         }
         if let Some(expect) = self.bootstrap_expect {
             if !(1..=MAX_NODES).contains(&expect) {
-                return refuse(format!("--bootstrap-expect {expect}: choose 1 to {MAX_NODES}"));
+                return refuse(format!("--bootstrap-expect {expect}: must be between 1 and {MAX_NODES}"));
             }
             if expect > 1 && self.join.is_empty() {
                 return refuse(format!(
@@ -223,12 +223,12 @@ impl Config {
             }
         }
         if self.zone.as_ref().is_some_and(|zone| zone.len() > MAX_ZONE_BYTES) {
-            return refuse(format!("--zone: a name has at most {MAX_ZONE_BYTES} bytes"));
+            return refuse(format!("--zone: the name is too long; the limit is {MAX_ZONE_BYTES} bytes"));
         }
         for (what, bytes) in [("password", &self.password), ("cluster secret", &self.secret)] {
             if bytes.as_ref().is_some_and(Vec::is_empty) {
                 return refuse(format!(
-                    "the {what} is empty; write one into its file, or leave the option out"
+                    "the {what} is empty; set a value, or omit the option"
                 ));
             }
         }
@@ -236,13 +236,13 @@ impl Config {
     }
 }
 
-/// Whether a host stands for all addresses of a machine.
+/// Whether a host is a wildcard address.
 pub(crate) fn is_unspecified(host: &str) -> bool {
     host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified())
 }
 
-/// `--listen` and `--advertise` take a host alone, because ports have options of their own. Common
-/// mistakes are named here, before a data folder keeps them.
+/// `--listen` and `--advertise` take a host without a port. This reports common mistakes before the
+/// value is stored in a data directory.
 fn check_host(option: &str, host: &str) -> Result<(), Refusal> {
     let refuse = |why: &str| {
         let shown: String = host.chars().take(80).collect();
@@ -252,16 +252,16 @@ fn check_host(option: &str, host: &str) -> Result<(), Refusal> {
         return refuse("the host is missing; write a name or an IP address, for example 10.0.0.7");
     }
     if host.contains("://") || host.contains('/') {
-        return refuse("this is no web address; write the host alone, for example 10.0.0.7");
+        return refuse("expected a host, not a URL or network; write only the host, for example 10.0.0.7");
     }
     if let Some(inner) = host.strip_prefix('[') {
         let inner = inner.split(']').next().unwrap_or_default();
-        return refuse(&format!("an IPv6 address stands here without brackets and without a port: {inner}"));
+        return refuse(&format!("write an IPv6 address without brackets and without a port: {inner}"));
     }
     let is_ipv6 = host.split('%').next().is_some_and(|address| address.parse::<Ipv6Addr>().is_ok());
     if let (false, Some((name, _))) = (is_ipv6, host.split_once(':')) {
         return refuse(&format!(
-            "the host stands here without a port, as {option} {name}; ports have options of their own: --resp-port, --http-port and --peer-port"
+            "expected a host without a port, as in {option} {name}; set ports with --resp-port, --http-port and --peer-port"
         ));
     }
     // Any port will do: only the host is checked.
@@ -282,25 +282,25 @@ mod tests {
         let mut config = Config::new("data".into());
         assert_eq!(config.check(), Ok(()));
         change(&mut config);
-        config.check().expect_err("refused").to_string()
+        config.check().expect_err("invalid options").to_string()
     }
 
     #[test]
     fn what_cannot_work_is_refused_with_a_way_out() {
         assert!(refusal(|c| c.advertise = Some("::".into())).contains("--advertise"));
         assert!(refusal(|c| c.http_port = c.resp_port).contains("three different ports"));
-        assert!(refusal(|c| c.level_ports = vec![(Ladder::default(), c.http_port)]).contains("another use"));
-        assert!(refusal(|c| c.level_ports = vec![(Ladder::default(), 7011); 2]).contains("another use"));
+        assert!(refusal(|c| c.level_ports = vec![(Ladder::default(), c.http_port)]).contains("already used"));
+        assert!(refusal(|c| c.level_ports = vec![(Ladder::default(), 7011); 2]).contains("already used"));
         assert!(
             refusal(|c| c.level_ports = vec![(Ladder::default(), 0)]).contains("--level-port linearizable=0")
         );
         assert!(refusal(|c| c.peer_port = 0).contains("--peer-port"));
         assert!(refusal(|c| c.bootstrap_expect = Some(3)).contains("--join"));
-        assert!(refusal(|c| c.replicas = Some(8)).contains("1 to 7"));
+        assert!(refusal(|c| c.replicas = Some(8)).contains("between 1 and 7"));
         assert!(refusal(|c| c.password = Some(vec![])).contains("password"));
     }
-    /// People have written each of these in the place of a host. A node that took one would have
-    /// sent it to its peers, which keep it for ever.
+    /// Each of these is a common mistake. A node that accepted one would send it to its peers,
+    /// which store it permanently.
     #[test]
     fn a_host_is_a_name_or_an_address_and_nothing_else() {
         for (host, part) in [
@@ -309,9 +309,9 @@ mod tests {
             ("node-1.example:7201", "--advertise node-1.example;"),
             ("[::1]", "without brackets and without a port: ::1"),
             ("[fd00::7]:7201", "without a port: fd00::7"),
-            ("http://10.0.0.7", "no web address"),
-            ("10.0.0.7/24", "no web address"),
-            ("two words", "' ' cannot stand in a host name; write a name or an IP address"),
+            ("http://10.0.0.7", "not a URL"),
+            ("10.0.0.7/24", "not a URL"),
+            ("two words", "' ' is not allowed in a host name; write a name or an IP address"),
         ] {
             let error = refusal(|config| config.advertise = Some(host.into()));
             assert!(error.starts_with("--advertise '") && error.contains(part), "{host:?} gives {error:?}");

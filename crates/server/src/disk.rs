@@ -1,22 +1,22 @@
-//! The real data folder: `storage::disk::Disk` over the operating system's files.
+//! The data directory. This file implements `storage::disk::Disk` on the file system.
 //!
-//! * `create` really writes zeros. A file made by `ftruncate` alone has holes. The first sync after
-//!   a write into a hole must also change the file's block map. That is slow, and it needs free
-//!   space, which may be gone by then.
-//! * `sync` is `fdatasync`. On macOS the standard library turns it into `F_FULLFSYNC`, because
-//!   `fsync` there stops at the drive's cache.
-//! * `rename` and `sync_folder` sync the folder itself. Without that a power cut may undo a rename
-//!   although the file is safe.
+//! * `create` writes real zeros. A file made by `ftruncate` alone has holes, and the first fsync
+//!   after a write into a hole must also update the block map. That is slow, and needs free space
+//!   that may be gone by then.
+//! * `sync` is `fdatasync`. On macOS the standard library uses `F_FULLFSYNC`, because `fsync` there
+//!   stops at the drive's cache.
+//! * `rename` also fsyncs the directory. Otherwise a power failure may undo the rename although the
+//!   file is durable.
 //!
-//! Files stay open between calls, so a log batch costs one call of the system: on Linux a write may
-//! return only when it is durable. Each disk thread has its own view of the folder, and one may
-//! rename or replace a file that the other has open. So the views count together how often a name
-//! has changed, and after a change each opens its files again.
+//! Files stay open between calls, so a WAL batch costs one system call: on Linux a write can block
+//! until it is durable. Each disk thread has its own view of the directory, and one may rename or
+//! replace a file that the other has open. So a shared counter tracks name changes, and each view
+//! reopens its files after one.
 //!
-//! It retries no write and no sync: an interrupted write is an error, and after a failed sync the
-//! caller stops the node. It does wait for a file descriptor. A lack of descriptors is no fault of
-//! the disk, and nothing was written, so the disk threads try again. The core sees a disk that
-//! stalls, and hands leadership over.
+//! Writes and fsyncs are never retried: an interrupted write is an error, and the caller stops the
+//! node after a failed fsync. Disk threads do retry when the process is out of file descriptors,
+//! because that is not a disk fault and nothing was written. The core then sees a stalled disk and
+//! transfers leadership.
 
 use crate::lock::LOCK_FILE;
 use bytes::Bytes;
@@ -30,20 +30,19 @@ use std::time::Duration;
 use storage::disk::{Disk, DiskError};
 
 const ZEROS: &[u8] = &[0; 256 * 1024];
-/// A sync of the log waits for all that the device has been given. So zeros go there in small
-/// parts.
+/// A WAL fsync waits for all data queued on the device, so zeros are fsynced in small parts.
 const UNSYNCED_ZEROS_BYTES: u64 = 1024 * 1024;
-/// Of one view.
+/// The limit for each view.
 pub(crate) const MAX_OPEN_FILES: usize = 64;
-/// How often a thread without a descriptor tries again, and after how many tries it logs a line.
+/// The retry interval when descriptors run out, and the number of retries between log lines.
 const BETWEEN_TRIES: Duration = Duration::from_millis(50);
 const TRIES_BETWEEN_LINES: u32 = 100;
 
-/// How often this process has created, renamed or removed a file, through whatever view. A process
-/// has one data folder, and its names change rarely.
+/// How often this process has created, renamed or removed a file, through any view. A process has
+/// one data directory, and its file names rarely change.
 static NAME_CHANGES: AtomicU64 = AtomicU64::new(0);
 
-/// One data folder of this machine.
+/// A view of a data directory.
 #[derive(Debug)]
 pub(crate) struct FolderDisk {
     folder: PathBuf,
@@ -57,25 +56,25 @@ pub(crate) struct FolderDisk {
 #[derive(Debug)]
 struct Opened {
     file: File,
-    /// Whether something was written to it that may not be on the disk yet.
+    /// Whether it may have writes that are not durable yet.
     is_dirty: bool,
 }
 
 impl FolderDisk {
-    /// A view of the folder, which must exist. There may be several, as long as they work on
-    /// different files at a time.
+    /// A view of the directory, which must exist. Several views may coexist if they do not work on
+    /// the same file at the same time.
     pub(crate) fn new(folder: &Path) -> FolderDisk {
         FolderDisk { folder: folder.to_owned(), open: HashMap::new(), opened_at: 0, is_patient: false }
     }
 
-    /// The same for a thread that may wait: it waits as long as no file descriptor is free.
+    /// A view for a thread that may block. It waits while no file descriptor is free.
     pub(crate) fn patient(folder: &Path) -> FolderDisk {
         FolderDisk { is_patient: true, ..FolderDisk::new(folder) }
     }
 
     fn path(&self, file: &str) -> PathBuf {
         // Names come from our own code. A separator in one is a bug, and must not reach outside of
-        // the folder.
+        // the directory.
         assert!(
             !file.is_empty() && !file.contains('/') && file != ".." && file != ".",
             "not a plain file name: {file:?}"
@@ -97,7 +96,7 @@ impl FolderDisk {
         Ok(self.open.get_mut(file).expect("just opened"))
     }
 
-    /// Opens something. A patient view waits while no descriptor is free.
+    /// Runs `open`. A blocking view retries while no descriptor is free.
     fn open_with<T>(&self, mut open: impl FnMut() -> io::Result<T>) -> io::Result<T> {
         let mut tries = 0_u32;
         loop {
@@ -105,7 +104,7 @@ impl FolderDisk {
                 Err(error) if self.is_patient && is_without_descriptors(&error) => {
                     if tries.is_multiple_of(TRIES_BETWEEN_LINES) {
                         tracing::warn!(
-                            "the data folder waits, because no file descriptor is free ({error}); raise the limit (`ulimit -n`, LimitNOFILE=, fs.file-max), or close connections"
+                            "disk I/O is blocked because no file descriptor is free ({error}); raise the limit (`ulimit -n`, LimitNOFILE=, fs.file-max), or close connections"
                         );
                     }
                     tries = tries.saturating_add(1);
@@ -124,12 +123,12 @@ impl FolderDisk {
         if self.open.len() >= MAX_OPEN_FILES {
             self.open.clear();
         }
-        // What an earlier view has written to it is not known.
+        // It may have unsynced writes from an earlier handle.
         self.open.insert(name.to_owned(), Opened { file, is_dirty: true });
     }
 }
 
-/// A name leads elsewhere from now on.
+/// Invalidates the open files of all views.
 fn name_changed() {
     NAME_CHANGES.fetch_add(1, Ordering::Release);
 }
@@ -158,8 +157,7 @@ fn write_through(_: &File, _: u64, _: &[u8]) -> io::Result<()> {
     Err(ErrorKind::Unsupported.into())
 }
 
-/// How many bytes this process may still use on the folder's file system; `None` if the system does
-/// not return it.
+/// The bytes available to this process on the directory's file system; `None` if unknown.
 pub(crate) fn free_bytes(folder: &Path) -> Option<u64> {
     let found = rustix::fs::statvfs(folder).ok()?;
     Some(found.f_bavail.saturating_mul(found.f_frsize))
@@ -177,7 +175,7 @@ fn is_without_descriptors(error: &io::Error) -> bool {
     error.raw_os_error().is_some_and(|code| out.contains(&code))
 }
 
-/// Syncs a folder, so that the names in it survive a power cut.
+/// Fsyncs a directory, so that its entries survive a power failure.
 pub(crate) fn sync_folder(folder: &Path) -> io::Result<()> {
     File::open(folder)?.sync_all()
 }
@@ -190,7 +188,7 @@ impl Disk for FolderDisk {
         for entry in entries.map_err(|error| failed(place(), false, &error))? {
             let entry = entry.map_err(|error| failed(place(), false, &error))?;
             let is_file = entry.file_type().map_err(|error| failed(place(), false, &error))?.is_file();
-            // A name that is no UTF-8 is not ours.
+            // Quartet's file names are always UTF-8.
             if let (true, Ok(name)) = (is_file, entry.file_name().into_string())
                 && name != LOCK_FILE
             {
@@ -378,14 +376,14 @@ mod tests {
                 tries += 1;
                 if tries < 3 { Err(io::Error::from_raw_os_error(code)) } else { Ok(tries) }
             });
-            assert_eq!(opened.expect("there is one in the end"), 3);
+            assert_eq!(opened.expect("a descriptor becomes free"), 3);
             let refused = FolderDisk::new(folder.path())
                 .open_with(|| -> io::Result<()> { Err(io::Error::from_raw_os_error(code)) });
             assert!(refused.is_err());
         }
         let broken = FolderDisk::patient(folder.path())
             .open_with(|| -> io::Result<()> { Err(io::Error::from_raw_os_error(5)) });
-        assert!(broken.is_err(), "that one is the disk's");
+        assert!(broken.is_err(), "other errors are not retried");
     }
 
     #[test]

@@ -1,9 +1,8 @@
-//! The two threads that wait for the disk, so that the loop never does.
+//! The two disk threads, which keep blocking I/O off the event loop.
 //!
-//! Each thread serves one lane. It runs the lane's jobs one after the other, in the order in which
-//! the loop submitted them; the lanes do not wait for each other. A result goes back over a
-//! channel, and the waker ends the loop's sleep. The core bounds how many jobs wait: it has at most
-//! a few in flight.
+//! Each thread serves one lane and runs its jobs in submission order; the lanes are independent.
+//! Results return over a channel, and the waker wakes the loop. The queues are bounded by the core,
+//! which has only a few jobs in flight.
 
 use crate::disk::{FolderDisk, free_bytes};
 use mio::Waker;
@@ -17,26 +16,26 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 use storage::disk::{DiskJob, DiskOp, JobId, JobResult, Lane};
 
-/// How often the bulk thread looks how much space is free.
+/// How often the bulk thread checks the free space.
 const BETWEEN_LOOKS: Duration = Duration::from_millis(250);
-/// Stands for: the system does not return it.
+/// Marks the free space as unknown.
 const UNKNOWN_BYTES: u64 = u64::MAX;
 
-/// Both lanes of one data folder.
+/// Both lanes of one data directory.
 #[derive(Debug)]
 pub(crate) struct DiskThreads {
     log: Option<Sender<DiskJob>>,
     bulk: Option<Sender<DiskJob>>,
     done: Receiver<(JobId, JobResult)>,
-    /// Bytes that were free on the folder's file system at the last look, or `UNKNOWN_BYTES`.
+    /// The file system's free bytes at the last check, or `UNKNOWN_BYTES`.
     free_bytes: Arc<AtomicU64>,
-    /// Each with the files that it writes, in words.
+    /// Each thread with a description of the files that it writes.
     threads: Vec<(&'static str, JoinHandle<()>)>,
 }
 
 impl DiskThreads {
     /// Starts both threads.
-    #[allow(clippy::disallowed_methods)] // the core bounds its jobs; bounded channels both ways could lock loop and thread up
+    #[allow(clippy::disallowed_methods)] // the core bounds its jobs; bounded channels both ways could deadlock
     pub(crate) fn start(
         folder: &Path,
         waker: &Arc<Waker>,
@@ -52,8 +51,8 @@ impl DiskThreads {
                 finished: finished.clone(),
                 waker: waker.clone(),
                 metrics: counted.then(|| metrics.clone()),
-                // Only the bulk thread looks: no client waits for it, and asking a file system may
-                // take as long as writing to it.
+                // Only the bulk thread checks: no client waits for it, and querying a file system
+                // may take as long as writing to it.
                 looks: (!counted).then(|| (folder.to_owned(), free_bytes.clone())),
             };
             let thread =
@@ -75,12 +74,12 @@ impl DiskThreads {
         // If the channel is closed, the thread has panicked. Its message is on stderr, and the job
         // is not durable.
         lane.as_ref()
-            .expect("no job after the end")
+            .expect("no jobs are submitted after close")
             .send(job)
             .expect("the disk thread of this lane has died");
     }
 
-    /// Bytes that were free on the folder's file system at the last look.
+    /// The file system's free bytes at the last check.
     pub(crate) fn free_bytes(&self) -> Option<u64> {
         Some(self.free_bytes.load(Ordering::Relaxed)).filter(|bytes| *bytes != UNKNOWN_BYTES)
     }
@@ -90,13 +89,13 @@ impl DiskThreads {
         self.done.try_recv().ok()
     }
 
-    /// No more jobs come: both threads end when they have finished theirs.
+    /// Closes the queues. Both threads exit after their remaining jobs.
     pub(crate) fn close(&mut self) {
         self.log = None;
         self.bulk = None;
     }
 
-    /// What the threads still write; `None` when both have ended.
+    /// Describes the files still being written; `None` when both threads have exited.
     pub(crate) fn unfinished(&self) -> Option<String> {
         let busy = self.threads.iter().filter(|(_, thread)| !thread.is_finished());
         let writes: Vec<&str> = busy.map(|(writes, _)| *writes).collect();
@@ -109,7 +108,7 @@ struct Worker {
     finished: Sender<(JobId, JobResult)>,
     waker: Arc<Waker>,
     metrics: Option<Arc<Metrics>>,
-    /// The folder whose file system the thread looks at from time to time, and where it stores the
+    /// The directory whose free space the thread checks periodically, and where it stores the
     /// result.
     looks: Option<(PathBuf, Arc<AtomicU64>)>,
 }
@@ -174,7 +173,7 @@ mod tests {
             ops: vec![DiskOp::Sync { file: "missing".into() }],
         });
         for id in 1..=4 {
-            let (job, result) = lanes.done.recv().expect("an answer");
+            let (job, result) = lanes.done.recv().expect("a result");
             assert_eq!(job, JobId(id));
             assert_eq!(result.is_ok(), id < 4);
             if let Ok(reads) = result {

@@ -1,21 +1,20 @@
-//! The loop: read every socket that is ready, step the core with all of it, drain it once, hand its
-//! disk jobs to the disk threads, write every socket.
+//! The event loop of the first worker. Each turn reads all ready sockets, steps the core with the
+//! input, flushes the core once, submits its disk jobs, and writes all sockets.
 //!
-//! While a sync is in flight the loop goes on with the next batch: nothing here waits for a disk.
-//! The core decides when; this file only moves bytes and reads the clock.
+//! The loop never waits for the disk: it processes the next batch while an fsync is in flight. The
+//! core makes all decisions; the driver only moves bytes and reads the clock. The other workers
+//! have their own threads (`workers`).
 //!
-//! It is the loop of the first core. Further cores have threads of their own (`cores`).
+//! After a stop signal the node reports that it is not ready, and keeps serving for `--stop-delay`.
+//! Then it shuts down in steps:
 //!
-//! After a signal the node reports that it is not ready, and goes on serving for `--stop-delay`.
-//! Then a graceful stop goes in steps:
-//!
-//! 1. The driver accepts no new connections.
-//! 2. The core hands its leaderships over while requests are still served.
-//! 3. Requests in flight are answered, and the answers are written.
+//! 1. The driver stops accepting connections.
+//! 2. The core transfers its leaderships while it still serves requests.
+//! 3. Requests in flight complete, and their replies are written.
 //! 4. The disk threads finish.
 //!
-//! Steps 2 to 4 have a time limit each, and a second signal ends the process at once. Whatever was
-//! answered is durable by then: an unfinished disk job costs no answered write.
+//! Steps 2 to 4 each have a timeout, and a second signal exits immediately. Every acknowledged
+//! write is already durable, so an unfinished disk job loses none.
 
 use crate::admin::Admin;
 use crate::body::{Body, LINKS, RESP, SIGNALS};
@@ -36,29 +35,29 @@ use proto::ids::NodeId;
 use proto::time::{Mono, Now};
 use std::time::Duration;
 
-/// How long the core may take to hand its leaderships over and to sync.
+/// How long the core may take to transfer its leaderships and fsync.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long connections may take to get their last answers.
+/// How long connections may take to receive their last replies.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 const FOUNDING_TICK: Duration = Duration::from_millis(500);
 const LONGEST_SLEEP: Duration = Duration::from_secs(1);
 /// How long the disk threads may take to finish. All limits together are shorter than the time that
 /// `packaging/quartet.service` gives a stop.
 const DISK_TIMEOUT: Duration = Duration::from_secs(30);
-/// After so long a log line names what the disk has not finished.
+/// After this long, the driver logs which disk writes are unfinished.
 const DISK_PATIENCE: Duration = Duration::from_secs(1);
-/// So long at most does a node that has just started leave clients waiting while its cluster goes
-/// on to the version of the protocol that all members speak. A new cluster has done so in a moment,
-/// and would refuse transactions until then.
+/// How long a node that has just started may hold back clients while the cluster upgrades to the
+/// newest protocol version that all members support. A new cluster upgrades almost immediately, and
+/// would reject transactions until then.
 const LONGEST_SETTLING: Duration = Duration::from_secs(2);
-/// How often a node that waits for its disk looks whether that has finished.
+/// How often a stopping node checks whether the disk threads have finished.
 const DISK_GLANCE: Duration = Duration::from_millis(2);
-/// How often a node looks whether its clients have their last answers.
+/// How often a stopping node checks whether its clients have their last replies.
 const DRAIN_GLANCE: Duration = Duration::from_millis(20);
-/// How often a paused node looks for a signal that stops it.
+/// How often a paused node checks for a stop signal.
 const PAUSE_GLANCE: Duration = Duration::from_millis(20);
 
-/// How far a stop has come.
+/// The progress of a shutdown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
     Serving,
@@ -66,11 +65,11 @@ enum Phase {
     Delaying {
         until: Mono,
     },
-    /// The core hands its leaderships over.
+    /// The core transfers its leaderships.
     Stopping {
         until: Mono,
     },
-    /// The connections get their last answers.
+    /// The connections receive their last replies.
     Draining {
         until: Mono,
     },
@@ -81,7 +80,7 @@ pub(crate) struct Driver {
     body: Body,
     seat: Seat,
     others: OtherCores,
-    /// The founding round, if this node took part in it.
+    /// The bootstrap state machine, if this node is an initial member.
     founding: Option<Box<Founding>>,
     greeter: Greeter,
     me: NodeId,
@@ -94,17 +93,17 @@ pub(crate) struct Driver {
     link_events: Vec<LinkEvent>,
     /// Fault commands in flight.
     desk: PendingFaults,
-    /// Those that clients of other cores have just given.
+    /// New fault commands from clients of other workers.
     asked_elsewhere: Vec<FaultRequest>,
     /// Relayed commands and health checks in flight.
     admin: Admin,
     unready: Unready,
-    /// Until then clients may be left waiting; `None` once the node has been ready.
+    /// Clients may be held back until this time; `None` once the node has been ready.
     settles_until: Option<Mono>,
 }
 
 impl Driver {
-    /// Puts the parts together. Links to all members are made from now on.
+    /// Creates the driver and starts connecting to all members.
     pub(crate) fn new(
         mut body: Body,
         (seat, others): (Seat, OtherCores),
@@ -158,7 +157,7 @@ impl Driver {
             self.drain()?;
             self.speak_for_all_cores()?;
             if self.seat.mailbox.is_any_full() {
-                // A thread lends its seat when it has worked its queue off.
+                // A thread lends its worker only after emptying its queue, so this waits for that.
                 self.with_all(|_, _| ());
             }
             self.founding(now.mono)?;
@@ -177,8 +176,7 @@ impl Driver {
             if self.is_over(now) {
                 break;
             }
-            // Only after the answers have left, so that the client that ordered the pause has its
-            // own.
+            // Pause only after writing the replies, so that the requesting client gets its own.
             if let Some(span) = self.body.links.faults().take_pause()
                 && !self.stand_still(span)
             {
@@ -214,12 +212,12 @@ impl Driver {
         first.into_iter().fold(now + LONGEST_SLEEP, Mono::min) - now
     }
 
-    /// Whether clients wait until the cluster uses the version of the protocol that all speak.
+    /// Whether clients are held back until the cluster has upgraded its protocol version.
     fn is_settling(&self, now: Mono) -> bool {
         self.settles_until.is_some_and(|until| now < until) && self.seat.core.may_go_on()
     }
 
-    /// Hands each event to its part; returns how many signals came.
+    /// Dispatches the poll events. Returns the number of stop signals received.
     fn take_events(&mut self) -> usize {
         let mut signals = 0;
         for event in &self.body.events {
@@ -240,7 +238,7 @@ impl Driver {
         let is_settling = self.is_settling(now.mono);
         let Body { links, poll, scratch, calls, .. } = &mut self.body;
         links.turn(poll.registry(), now.mono, scratch, &mut self.link_events);
-        // After the sockets: what a sibling did before these bytes were sent comes before them.
+        // After the sockets, so that a sibling's earlier actions are handled before these bytes.
         self.seat.take_posts(now);
         for event in self.link_events.drain(..) {
             match event {
@@ -274,7 +272,7 @@ impl Driver {
                 },
                 LinkEvent::Outdated(sentence) => return Err(Refusal::new(sentence)),
                 LinkEvent::Removed(sentence) => return Err(Refusal::removed(sentence, self.was_member)),
-                LinkEvent::Expected { .. } => {} // only before the founding
+                LinkEvent::Expected { .. } => {} // only before bootstrap
                 LinkEvent::FaultAnswer { from, number, answer } => {
                     self.desk.answered(from, number, answer, now.mono)
                 }
@@ -298,8 +296,8 @@ impl Driver {
         Ok(())
     }
 
-    /// Drains the core and carries out its outputs. Repeats this as long as answers under a lease
-    /// need a later look at the clock.
+    /// Flushes the core and handles its outputs. Repeats while replies under a lease need another
+    /// clock reading.
     fn drain(&mut self) -> Result<(), Refusal> {
         self.carry_out()?;
         while self.seat.core.needs_lease_recheck() {
@@ -308,8 +306,8 @@ impl Driver {
         Ok(())
     }
 
-    /// One drain. It reads the clock after everything that was read in this turn, because the
-    /// process may have slept since the turn began.
+    /// One flush. It reads the clock after all input of this turn, because the process may have
+    /// slept since the turn began.
     fn carry_out(&mut self) -> Result<(), Refusal> {
         let clock = self.body.clock;
         let now = clock.now();
@@ -356,16 +354,16 @@ impl Driver {
         Ok(())
     }
 
-    /// Runs `body` on the seats of all cores, while their threads wait.
-    fn with_all<R>(&mut self, body: impl FnOnce(&mut [&mut Seat], Now) -> R) -> R {
+    /// Runs `action` on all workers while their threads wait.
+    fn with_all<R>(&mut self, action: impl FnOnce(&mut [&mut Seat], Now) -> R) -> R {
         let mut lent = self.others.borrow(&self.seat);
         let mut seats: Vec<&mut Seat> = [&mut self.seat].into_iter().chain(&mut lent).collect();
-        let result = body(&mut seats, self.body.clock.now());
+        let result = action(&mut seats, self.body.clock.now());
         self.others.give_back(lent);
         result
     }
 
-    /// Answers the commands and calls that are about the whole node.
+    /// Runs the commands and HTTP calls that need the whole node.
     fn speak_for_all_cores(&mut self) -> Result<(), Refusal> {
         let is_wanted = self.seat.is_wanted || self.admin.wants_a_turn(self.body.clock.mono());
         if !(is_wanted || self.seat.resp.needs_all_workers() || self.body.calls.needs_all_workers()) {
@@ -379,7 +377,7 @@ impl Driver {
         self.admin.turn(&mut seats, self.body.calls.admin_requests(), now);
         seats.iter_mut().for_each(|seat| seat.resp.add_to_metrics());
         self.body.calls.report(&whole(&seats), now);
-        // What a command has set holds on every core before its client goes on.
+        // A command's effects reach every worker before its client continues.
         self.exchange_mail(&mut lent)?;
         self.exchange_mail(&mut lent)?;
         self.asked_elsewhere.extend(lent.iter_mut().flat_map(|seat| seat.resp.fault_commands()));
@@ -388,7 +386,7 @@ impl Driver {
         Ok(())
     }
 
-    /// Each core takes its mail and sends some, the first one last.
+    /// Lets each worker receive and send messages, the first worker last.
     fn exchange_mail(&mut self, lent: &mut [Seat]) -> Result<(), Refusal> {
         for seat in lent {
             seat.take_posts(self.body.clock.now());
@@ -398,7 +396,7 @@ impl Driver {
         self.drain()
     }
 
-    /// Goes on answering nodes that come late to the founding round.
+    /// Keeps replying to initial members that have not completed bootstrap.
     fn founding(&mut self, now: Mono) -> Result<(), Refusal> {
         if now < self.next_founding_tick {
             return self.answer_founders(now);
@@ -418,7 +416,7 @@ impl Driver {
             match output {
                 FoundingOutput::Send { to, message } => self.body.links.send_founding(&to, &message, now),
                 FoundingOutput::Refused(sentence) => return Err(Refusal::new(sentence)),
-                // The founding file has this already, and so has the identity file.
+                // The bootstrap file and the identity file already contain this.
                 FoundingOutput::Store(_) => founding.step(now, FoundingInput::Stored),
                 FoundingOutput::Founded(_) | FoundingOutput::Join(_) | FoundingOutput::Waiting(_) => {}
             }
@@ -426,7 +424,7 @@ impl Driver {
         Ok(())
     }
 
-    /// Sends fault commands to the nodes, and their results to the clients that asked.
+    /// Sends fault commands to the nodes, and their results to the clients.
     fn faults(&mut self, now: Mono) {
         let mut asked = self.seat.resp.fault_commands();
         asked.append(&mut self.asked_elsewhere);
@@ -442,7 +440,7 @@ impl Driver {
         }
         self.desk.tick(now);
         while let Some((node, number, order)) = self.desk.next_order() {
-            // Only this node itself answers at once.
+            // Only the local node replies immediately.
             if let Some(answer) = links.order(node, number, &order, now) {
                 self.desk.answered(node, number, answer, now);
             }
@@ -467,12 +465,11 @@ impl Driver {
         }
     }
 
-    /// Takes no step and answers nothing for `span`, like a process that was stopped with SIGSTOP.
-    /// The operating system goes on accepting connections and bytes, and time passes. The disk
-    /// threads finish the jobs that they have. A signal ends the pause. Returns false if the
-    /// process must end at once.
+    /// Pauses the node for `span`, like SIGSTOP. The operating system keeps accepting connections
+    /// and bytes, time passes, and the disk threads finish their jobs. A signal ends the pause.
+    /// Returns false if the process must exit immediately.
     fn stand_still(&mut self, span: Duration) -> bool {
-        tracing::warn!("fault: this node stands still for {} ms", span.as_millis());
+        tracing::warn!("fault: pausing this node for {} ms", span.as_millis());
         let begun = self.body.clock.mono();
         let seats = self.others.borrow(&self.seat);
         let _still = self.body.http.pause();
@@ -482,14 +479,14 @@ impl Driver {
             signals = self.body.signals.take();
         }
         self.others.give_back(seats);
-        tracing::warn!("fault: this node goes on");
+        tracing::warn!("fault: this node has resumed");
         signals == 0 || self.begin_stop(self.body.clock.now(), signals)
     }
 
-    /// A signal came. Returns false if the process must end at once.
+    /// Handles a stop signal. Returns false if the process must exit immediately.
     fn begin_stop(&mut self, now: Now, signals: usize) -> bool {
         if self.phase != Phase::Serving || signals > 1 {
-            tracing::warn!("stopping at once; what was not answered is unknown to its clients");
+            tracing::warn!("stopping immediately; requests in flight have an unknown outcome");
             return false;
         }
         self.body.calls.report_stopping();
@@ -504,7 +501,7 @@ impl Driver {
     }
 
     fn hand_over(&mut self, now: Now) {
-        tracing::info!("stopping: handing leadership over and finishing what is under way");
+        tracing::info!("stopping: transferring leadership and finishing requests in flight");
         self.phase = Phase::Stopping { until: now.mono + STOP_TIMEOUT };
         self.seat.resp.stop_accepting(self.body.poll.registry());
         self.body.http.stop_accepting();
@@ -517,13 +514,13 @@ impl Driver {
         }
     }
 
-    /// Whether the stop has come to its end.
+    /// Whether the shutdown is complete.
     fn is_over(&mut self, now: Now) -> bool {
         match self.phase {
             Phase::Serving | Phase::Delaying { .. } => false,
             Phase::Stopping { until } => {
                 if now.mono >= until {
-                    tracing::warn!("leadership was not handed over in time; stopping anyway");
+                    tracing::warn!("leadership transfer timed out; stopping anyway");
                     self.begin_drain(now);
                 }
                 false
@@ -543,8 +540,8 @@ fn whole<'a>(seats: &'a [&mut Seat]) -> WholeNode<&'a Core> {
     WholeNode(seats.iter().map(|seat| &*seat.core).collect())
 }
 
-/// Waits until the disk threads have finished their jobs. Returns false if a signal came first, or
-/// the time is over: then the process must end at once.
+/// Waits for the disk threads to finish their jobs. Returns false after a signal or a timeout, in
+/// which case the process must exit immediately.
 fn finish(mut lanes: DiskThreads, body: &mut Body) -> bool {
     lanes.close();
     let begun = body.clock.mono();
@@ -553,14 +550,14 @@ fn finish(mut lanes: DiskThreads, body: &mut Body) -> bool {
         let waited = body.clock.mono() - begun;
         if body.signals.take() > 0 || waited >= DISK_TIMEOUT {
             tracing::warn!(
-                "stopping at once: the disk has not finished writing {writes}; nothing that was answered is lost"
+                "stopping immediately: the disk has not finished writing {writes}; no acknowledged write is lost"
             );
             return false;
         }
         if waited >= DISK_PATIENCE && !has_told {
             has_told = true;
             tracing::warn!(
-                "stopping: waiting for the disk, which is still writing {writes}; another signal ends the node at once, and nothing that was answered is lost"
+                "stopping: waiting for the disk to finish writing {writes}; send another signal to exit immediately, which loses no acknowledged write"
             );
         }
         std::thread::sleep(DISK_GLANCE);

@@ -1,10 +1,9 @@
-//! The loop that runs before the node is a member. It drives the founding round, or knocks at a
-//! cluster that exists, and keeps the small files of both.
+//! The event loop before the node is a member. It bootstraps or joins a cluster, and stores the
+//! small files of both steps.
 //!
-//! `founder` contains the id that was drawn for this folder, `founding` the one set that it
-//! confirmed. `directory::founding` decides; this file makes the decisions durable and carries the
-//! messages. Meanwhile the node answers Redis clients with `-LOADING`, and HTTP requests for data
-//! with 503.
+//! `ID_FILE` contains the data directory's random id, and `BOOTSTRAP_FILE` the one set that it
+//! confirmed. `metadata::bootstrap` makes the decisions; this module persists them and sends the
+//! messages. Meanwhile Redis clients get `-LOADING`, and HTTP data requests get 503.
 
 use crate::body::{Body, LINKS, RESP};
 use crate::config::Config;
@@ -23,19 +22,19 @@ use proto::time::Mono;
 use std::time::Duration;
 use storage::disk::{Disk, DiskError};
 
-/// The file with this folder's founder id.
-const FOUNDER_FILE: &str = "founder";
+/// The file with this data directory's id.
+pub(crate) const ID_FILE: &str = "founder";
 /// The file with the set that this node confirmed.
 const FOUNDING_FILE: &str = "founding";
 const TICK: Duration = Duration::from_millis(100);
-/// How long a node listens before it begins a cluster alone. Peers try a lost member once a second.
+/// How long a node listens before it bootstraps alone. Peers retry a lost member once a second.
 const ALONE_AFTER: Duration = Duration::from_millis(1100);
 
 fn unreadable(file: &str, why: impl std::fmt::Display) -> Refusal {
-    Refusal::new(format!("the file `{file}` in the data folder cannot be used: {why}"))
+    Refusal::new(format!("cannot use the file `{file}` in the data directory: {why}"))
 }
 
-/// Replaces a small file as a whole, durably.
+/// Replaces a small file atomically and durably.
 pub(crate) fn replace(disk: &mut FolderDisk, file: &str, bytes: &[u8]) -> Result<(), DiskError> {
     let temporary = format!("{file}.tmp");
     disk.create(&temporary, 0)?;
@@ -54,20 +53,20 @@ fn whole(disk: &mut FolderDisk, file: &str) -> Result<Option<bytes::Bytes>, Refu
     result.map_err(|error| unreadable(file, error))
 }
 
-/// This folder's founder id; drawn and stored at the first start.
+/// This data directory's id, which is generated and stored at the first start.
 pub(crate) fn founder_id(disk: &mut FolderDisk) -> Result<u128, Refusal> {
-    if let Some(bytes) = whole(disk, FOUNDER_FILE)? {
+    if let Some(bytes) = whole(disk, ID_FILE)? {
         let text = std::str::from_utf8(&bytes).ok().map(str::trim);
         return match text.and_then(|text| u128::from_str_radix(text, 16).ok()) {
             Some(id) if text.is_some_and(|text| text.len() == 32) => Ok(id),
             _ => {
-                Err(unreadable(FOUNDER_FILE, "it is damaged; restore the folder, or start with an empty one"))
+                Err(unreadable(ID_FILE, "it is damaged; restore the data directory, or start with an empty one"))
             }
         };
     }
     let id = u128::from_le_bytes(crate::random::bytes());
-    replace(disk, FOUNDER_FILE, format!("{id:032x}\n").as_bytes())
-        .map_err(|error| unreadable(FOUNDER_FILE, error))?;
+    replace(disk, ID_FILE, format!("{id:032x}\n").as_bytes())
+        .map_err(|error| unreadable(ID_FILE, error))?;
     Ok(id)
 }
 
@@ -93,9 +92,9 @@ pub(crate) fn founder(config: &Config, id: u128) -> Founder {
     Founder { id, peer, resp, http }
 }
 
-/// How the founding round ended.
+/// The result of bootstrap.
 pub(crate) enum Bootstrap {
-    /// This node has founded the cluster. The `Founding` goes on answering the other founders.
+    /// This node is an initial member. The state machine keeps replying to the other ones.
     Founded(FoundingSet, Box<Founding>),
     /// The cluster exists without this node, which can join it at these addresses.
     Exists(Vec<Address>),
@@ -122,7 +121,7 @@ pub(crate) fn run(
     if config.is_left_to_itself() && is_new {
         wait_for_others(body)?;
     }
-    let end = before_serving(body, "the cluster is not founded yet", false, |_, now, message| {
+    let end = before_serving(body, "the cluster is not bootstrapped yet", false, |_, now, message| {
         founding.step(now, message.map_or(Input::Tick, Input::Message));
         let mut deeds = Vec::new();
         while let Some(output) = founding.drain() {
@@ -145,17 +144,16 @@ pub(crate) fn run(
     Ok(end.map_or_else(Bootstrap::Exists, |set| Bootstrap::Founded(set, Box::new(founding))))
 }
 
-/// A node that was told nothing founds a cluster alone. But first it listens for a moment: where a
-/// volume is not mounted, an empty folder stands in its place, and the cluster of the missing one
-/// knocks.
+/// A node without `--join` bootstraps alone, but listens briefly first. If its volume is not
+/// mounted, the data directory only appears empty, and the peers of its real cluster will connect.
 fn wait_for_others(body: &mut Body) -> Result<(), Refusal> {
     let end = body.clock.mono() + ALONE_AFTER;
-    before_serving(body, "this node is about to begin a cluster", true, |_, now, _| {
+    before_serving(body, "this node is about to bootstrap a cluster", true, |_, now, _| {
         Ok(if now >= end { vec![EntryAction::End(())] } else { Vec::new() })
     })
 }
 
-/// Runs until a cluster that exists has taken this node in.
+/// Runs until an existing cluster has admitted this node.
 pub(crate) fn join(
     body: &mut Body,
     config: &Config,
@@ -173,20 +171,20 @@ pub(crate) fn join(
     })
 }
 
-/// What a node does before it serves.
-#[allow(clippy::large_enum_variant)] // a few a second pass by
+/// An action of a node that is not serving yet.
+#[allow(clippy::large_enum_variant)] // there are only a few each second
 pub(crate) enum EntryAction<T> {
-    /// It sends a message.
+    /// Send a message.
     Send(Address, FoundingMessage),
-    /// It tells people why it waits.
+    /// Log why the node is waiting, and return that text to clients.
     Wait(String),
-    /// It has what it waited for.
+    /// End the loop with this result.
     End(T),
 }
 
-/// The loop of a node that does not serve yet. `step` takes the messages as they come, and time.
-/// The loop ends with the first [`EntryAction::End`]. A node that would found a cluster alone (`is_alone`)
-/// gives up if it is expected elsewhere.
+/// The event loop of a node that is not serving yet. It calls `step` for each message and tick,
+/// until the first [`EntryAction::End`]. With `is_alone` it fails if an existing cluster expects a member
+/// at this address.
 pub(crate) fn before_serving<T>(
     body: &mut Body,
     waiting: &str,
@@ -195,7 +193,7 @@ pub(crate) fn before_serving<T>(
 ) -> Result<T, Refusal> {
     if let Some(listener) = &mut body.resp_listener {
         let registered = body.poll.registry().register(listener, Token(RESP), Interest::READABLE);
-        registered.map_err(|error| Refusal::new(format!("the node cannot start: {error}")))?;
+        registered.map_err(|error| Refusal::new(format!("cannot start the node: {error}")))?;
     }
     let mut next_tick = Mono::default();
     let mut waiting = waiting.to_owned();
@@ -212,12 +210,12 @@ pub(crate) fn before_serving<T>(
                 }
                 LinkEvent::Expected { cluster, node } if is_alone => {
                     return Err(Refusal::new(format!(
-                        "cluster {cluster} expects its node {node} at this address, and the data folder is empty: is its volume mounted? To join that cluster as a new node, name a member with --join"
+                        "cannot bootstrap: cluster {cluster} expects its node {node} at this address, but the data directory is empty; check that its volume is mounted, or use --join to join that cluster as a new node"
                     )));
                 }
                 LinkEvent::Expected { .. } => {}
                 LinkEvent::Up(_) | LinkEvent::Down(_) | LinkEvent::Frame { .. } => {}
-                // No client can order faults before there is a cluster.
+                // No client can inject faults before there is a cluster.
                 LinkEvent::FaultAnswer { .. } | LinkEvent::NobodyThere(_) | LinkEvent::Busy(_) => {}
             }
         }
@@ -234,7 +232,7 @@ pub(crate) fn before_serving<T>(
                 }
                 EntryAction::End(result) => {
                     if let Some(listener) = &mut body.resp_listener {
-                        let _ = body.poll.registry().deregister(listener); // the Redis front registers it again
+                        let _ = body.poll.registry().deregister(listener); // the Redis frontend registers it again
                     }
                     return Ok(result);
                 }
@@ -254,8 +252,8 @@ pub(crate) fn before_serving<T>(
                 body.links.ready(token, event.into());
             }
         }
-        // The ports for levels are not registered with the poll yet. A client that connects there
-        // is answered in the next turn.
+        // The level ports are not registered with the poll yet. A client that connects to one gets
+        // its reply in the next turn.
         let doors =
             body.resp_listener.iter().chain(body.level_listeners.iter().map(|(_, listener)| listener));
         early.turn(doors, &waiting, now, &mut body.scratch);
@@ -272,9 +270,9 @@ mod tests {
     fn a_folder_keeps_its_founder_id() {
         let folder = tempfile::tempdir().expect("a folder");
         let mut disk = FolderDisk::new(folder.path());
-        let id = founder_id(&mut disk).expect("drawn");
+        let id = founder_id(&mut disk).expect("generated");
         assert_eq!(founder_id(&mut disk), Ok(id));
-        std::fs::write(folder.path().join(FOUNDER_FILE), "nonsense").expect("written");
+        std::fs::write(folder.path().join(ID_FILE), "nonsense").expect("written");
         assert!(founder_id(&mut disk).expect_err("damaged").to_string().contains("damaged"));
     }
 }

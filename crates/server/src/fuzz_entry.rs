@@ -7,7 +7,7 @@ use crate::frontends::http;
 use crate::links::handshake as shaking;
 use bytes::{Bytes, BytesMut};
 
-/// A request to the HTTP front as its handlers get it: path and query, headers, body.
+/// An HTTP request as the handlers receive it: path and query, headers, body.
 pub fn http_request(bytes: &[u8]) {
     http::read_all(bytes);
 }

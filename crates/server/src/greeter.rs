@@ -1,13 +1,12 @@
-//! Greets nodes that want to join, and knocks at the addresses of `--join` after a start.
+//! Handles join requests, and searches for peers at the `--join` addresses after a start.
 //!
-//! A newcomer shows the id of its data folder. This node has the directory admit it, and answers
-//! with its id once its own copy of the directory shows that.
+//! A join request carries the id of the new node's data directory. This node proposes its admission
+//! to the metadata group, and replies with its node id once the local metadata contains it.
 //!
-//! A member whose address has changed finds the others at the addresses that it remembers, and they
-//! learn the new one from its handshake. If all addresses have changed at once, `--join` names one
-//! of the new ones. So this node connects there as long as it does not hear a majority.
-//!
-//! Not here: how links learn addresses (`links`).
+//! A member with a new address connects to the addresses that it has stored, and its peers learn
+//! the new one from the handshake (`links`). If all addresses have changed at once, `--join`
+//! provides one of the new ones. So this node keeps connecting there while it cannot reach a
+//! majority.
 
 use crate::links::Links;
 use directory::Address;
@@ -19,14 +18,14 @@ use proto::ids::NodeId;
 use proto::time::{Mono, Now};
 use std::time::Duration;
 
-/// How often a node knocks that does not hear a majority.
+/// Interval between connection attempts while no majority is reachable.
 const KNOCK: Duration = Duration::from_secs(1);
 
-/// What this node says of itself, and where it knocks.
+/// This node's identity, zone and `--join` addresses.
 pub(crate) struct Greeter {
     me: Founder,
     join: Vec<Address>,
-    /// The zone that the operator has named.
+    /// The value of `--zone`.
     zone: Option<String>,
     next_knock: Mono,
 }
@@ -37,7 +36,7 @@ impl Greeter {
         Greeter { me, join, zone, next_knock: Mono(0) }
     }
 
-    /// Answers a newcomer, or lets the directory admit it first.
+    /// Replies to a join request, or first proposes the node's admission.
     pub(crate) fn greet(&self, newcomer: &Founder, core: &mut Core, links: &mut Links, now: Now) {
         let (index, directory) = core.directory_copy();
         let stage = match directory.admitted(newcomer.id) {
@@ -56,13 +55,13 @@ impl Greeter {
         links.send_founding(&newcomer.peer, &message, now.mono);
     }
 
-    /// Tells a node that is trying to bootstrap a cluster that this one exists.
+    /// Notifies a bootstrapping node that this cluster exists.
     pub(crate) fn announce_cluster(&self, to: &Address, core: &Core, links: &mut Links, now: Mono) {
         let message = FoundingMessage::cluster_exists(self.me.clone(), to.clone(), core.founding());
         links.send_founding(to, &message, now);
     }
 
-    /// Tells the directory the zone of this node, if that is news there.
+    /// Proposes this node's zone if the metadata has a different one.
     pub(crate) fn tell_zone(&self, node: NodeId, core: &mut Core, now: Now) {
         let Some(zone) = &self.zone else { return };
         let known = core.directory().membership.zones.get(&node).map_or("", String::as_str);
@@ -71,7 +70,7 @@ impl Greeter {
         }
     }
 
-    /// Knocks where the operator has said, if this node is alone.
+    /// Contacts the `--join` addresses if this node cannot reach a majority.
     pub(crate) fn knock(&mut self, core: &Core, links: &mut Links, now: Mono) {
         if self.join.is_empty() || now < self.next_knock {
             return;

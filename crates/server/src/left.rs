@@ -1,6 +1,6 @@
-//! What a node does when it is no longer a member of its cluster.
+//! Handles a node's removal from its cluster.
 //!
-//! It records that in the file `left`. So a later start never serves the outdated data, even if no
+//! The node creates the file `left`, so that a later start never serves stale data, even if no
 //! member can be reached.
 
 use crate::body::Body;

@@ -1,21 +1,21 @@
-//! The driver of a node in the real world: it feeds the deterministic core and carries out its
-//! outputs.
+//! The production driver of a node: it feeds the deterministic core and executes its outputs.
 //!
-//! One thread (`driver`) runs the core with `mio`. It reads Redis connections (`frontends::resp`) and
-//! peer links (`links`), steps the core, drains it, and writes. Two threads wait for the disk
-//! (`disk_threads`, `disk`), one runs HTTP (`frontends::http`), one resolves names, and the
-//! `watchdog` notices slow turns. `run` puts a node together. `founding` runs until the node has a
-//! cluster. `preflight` and `left` keep a node from serving when it must not. `rebuild` empties a
-//! damaged folder.
-//! `admin` relays administrative commands between members, and `doctor` has the health checks.
+//! * `startup` assembles a node, bootstraps or joins a cluster, and runs the preflight checks.
+//! * `driver` is the first worker's `mio` event loop. It reads Redis connections and peer `links`,
+//!   steps and flushes the core, and writes. `workers` has the other worker threads.
+//! * `disk` has the data directory and its two threads. `os` wraps clocks, signals and polling.
+//! * `admin` relays administrative commands between members, `doctor` has the health checks, and
+//!   `faults` injects faults for testing.
+//!
+//! Further threads serve HTTP, resolve host names and watch for slow turns.
 //!
 //! Invariants:
 //!
-//! * No operation of the loop blocks on a disk, a name or a peer.
-//! * Everything from outside is bounded (`proto::limits`).
-//! * The core gets its time from `clock` and its random seed from `random`.
+//! * The event loop never blocks on a disk, a name lookup or a peer.
+//! * All external input is bounded (`proto::limits`).
+//! * The core gets its time from `os::clock` and its random seed from `os::random`.
 //!
-//! It decides nothing about data: the core decides which answer may leave, and when.
+//! The driver makes no decisions about data: the core decides which reply may be sent, and when.
 
 mod admin;
 mod advertised;

@@ -1,8 +1,8 @@
-//! The lock that keeps two processes out of one data folder.
+//! The lock that keeps two processes from using one data directory.
 //!
-//! It is an advisory lock of the operating system (`flock`) on a file named `lock`. It ends with
-//! the process, however the process ends, so nothing is left to clean up after a crash. The file
-//! contains the id of the process that holds the lock, for people only: no decision rests on it.
+//! It is an advisory lock (`flock`) on a file named `lock`. The operating system releases it when
+//! the process exits, so a crash needs no cleanup. The file contains the holder's process id, which
+//! is only informational.
 
 use crate::disk::sync_folder;
 use crate::refusal::Refusal;
@@ -13,22 +13,22 @@ use std::time::Duration;
 
 /// The name of the file. `FolderDisk` leaves it out of its listing.
 pub(crate) const LOCK_FILE: &str = "lock";
-/// How often, and after how long, a start tries again while [`holder`] looks at the lock.
+/// The number and interval of retries while [`holder`] briefly shares the lock.
 const TRIES: u32 = 500;
 const BETWEEN_TRIES: Duration = Duration::from_millis(2);
 
-/// Held for as long as the process uses the folder.
+/// Held for as long as the process uses the directory.
 #[derive(Debug)]
 pub(crate) struct FolderLock {
     _file: File,
 }
 
 impl FolderLock {
-    /// Makes the folder if it is missing, and locks it.
+    /// Creates the directory if it is missing, and locks it.
     pub(crate) fn take(folder: &Path) -> Result<FolderLock, Refusal> {
         make_folder(folder).map_err(|error| {
             Refusal::new(format!(
-                "cannot make the data folder {}: {error}; choose another with --data",
+                "cannot create data directory {}: {error}; choose another with --data",
                 folder.display()
             ))
         })?;
@@ -39,18 +39,18 @@ impl FolderLock {
         let mut file =
             options.create(true).truncate(false).read(true).write(true).open(&path).map_err(|error| {
                 Refusal::new(format!(
-                    "cannot open {}: {error}; does this user own the data folder?",
+                    "cannot open {}: {error}; check that this user owns the data directory",
                     path.display()
                 ))
             })?;
         match lock(&file) {
             Ok(()) => {
-                // A disk without room for this number is no reason to refuse the start.
+                // Failing to write the process id, for example on a full disk, is not fatal.
                 let _untold = file.set_len(0).and_then(|()| writeln!(file, "{}", std::process::id()));
                 Ok(FolderLock { _file: file })
             }
             Err(TryLockError::WouldBlock) => Err(Refusal::new(format!(
-                "another node is using the data folder {}{}; stop it first, or choose another folder with --data",
+                "cannot open data directory {}: another node is using it{}; stop that node or use another --data",
                 folder.display(),
                 written_process(folder).map(|process| format!(" (process {process})")).unwrap_or_default()
             ))),
@@ -61,8 +61,8 @@ impl FolderLock {
     }
 }
 
-/// Locks the file for this process alone. [`holder`] shares the lock for a moment: then this waits
-/// and tries again. A node never shares it, and is not waited for.
+/// Takes the exclusive lock. Retries while [`holder`] has a shared lock, but fails immediately if a
+/// node has the exclusive one.
 fn lock(file: &File) -> Result<(), TryLockError> {
     for _ in 0..TRIES {
         match file.try_lock() {
@@ -76,33 +76,34 @@ fn lock(file: &File) -> Result<(), TryLockError> {
     Err(TryLockError::WouldBlock)
 }
 
-/// Makes a folder with all its parents, and syncs the parents. If a power cut lost the folder, the
-/// node would start as a new one.
+/// Creates a directory with its parents, and fsyncs the parents. If a power failure lost the
+/// directory, the node would start as a new one.
 fn make_folder(folder: &Path) -> io::Result<()> {
     let folder = std::path::absolute(folder)?;
     let missing: Vec<PathBuf> =
         folder.ancestors().take_while(|ancestor| !ancestor.exists()).map(Path::to_owned).collect();
     crate::private::ensure_dir(&folder)?;
     missing.iter().filter_map(|made| made.parent()).try_for_each(|parent| match sync_folder(parent) {
-        // This user may make folders there, but not list them.
+        // This user may create directories there, but not list them.
         Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Ok(()),
         synced => synced,
     })
 }
 
-/// The process that uses a data folder.
+/// The process that uses a data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Holder {
     /// The id of the process, if it is in the file.
     pub process: Option<u32>,
 }
 
-/// The process that uses a data folder, if there is one.
+/// The process that uses a data directory, if there is one.
 pub fn holder(folder: &Path) -> Option<Holder> {
     let file = File::open(folder.join(LOCK_FILE)).ok()?;
     match file.try_lock_shared() {
         Err(TryLockError::WouldBlock) => Some(Holder { process: written_process(folder) }),
-        // The folder is free, and this call's own lock ends with it. Or the lock cannot be read.
+        // The directory is unlocked (this call's own lock is released on return), or the lock
+        // cannot be read.
         _ => None,
     }
 }
@@ -118,8 +119,8 @@ mod tests {
     #[test]
     fn a_folder_belongs_to_one_node_at_a_time() {
         let folder = tempfile::tempdir().expect("a folder");
-        let first = FolderLock::take(folder.path()).expect("the folder is free");
-        let second = FolderLock::take(folder.path()).expect_err("the folder is taken");
+        let first = FolderLock::take(folder.path()).expect("the directory is unlocked");
+        let second = FolderLock::take(folder.path()).expect_err("the directory is locked");
         let process = format!("(process {})", std::process::id());
         assert!(
             second.to_string().contains("another node is using") && second.to_string().contains(&process)
@@ -133,15 +134,15 @@ mod tests {
     #[test]
     fn a_start_waits_while_somebody_only_looks_at_the_lock() {
         let folder = tempfile::tempdir().expect("a folder");
-        drop(FolderLock::take(folder.path()).expect("the folder is free"));
+        drop(FolderLock::take(folder.path()).expect("the directory is unlocked"));
         // The same as `holder` does, only slower.
         let looks = File::open(folder.path().join(LOCK_FILE)).expect("it is there");
-        looks.try_lock_shared().expect("nobody has it");
+        looks.try_lock_shared().expect("the directory is unlocked");
         let looking = std::thread::spawn(move || {
             std::thread::sleep(Duration::from_millis(50));
             drop(looks);
         });
-        let lock = FolderLock::take(folder.path()).expect("no node uses the folder");
+        let lock = FolderLock::take(folder.path()).expect("no node uses the directory");
         looking.join().expect("it ends");
         assert!(holder(folder.path()).is_some());
         drop(lock);

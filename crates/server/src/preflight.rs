@@ -1,7 +1,7 @@
 //! Checks that keep a data directory from serving as a second cluster. They run before the start is
 //! recorded in it.
 //!
-//! * A restored node checks the nodes of `--join` (`directory::founding` decides).
+//! * A restored node checks the nodes of `--join` (`metadata::bootstrap` decides).
 //! * A member whose peer address has changed checks that its original is not running at the old
 //!   one. The other members reject a single copy, but copies of all members accept each other.
 
@@ -27,7 +27,7 @@ pub(crate) fn restored(
     identity: &Identity,
     set: &FoundingSet,
 ) -> Result<(), Refusal> {
-    let failed = |error: DiskError| Refusal::new(format!("the node cannot start: {error}"));
+    let failed = |error: DiskError| Refusal::new(format!("cannot start the node: {error}"));
     let had_conflict = disk.len_bytes(CONFLICT_FILE).map_err(failed)?.is_some();
     // Other restored nodes must see in the handshake that this one has data.
     let (cluster, start) = (Some(identity.cluster), crate::random::number());
@@ -55,7 +55,7 @@ pub(crate) fn restored(
     disk.remove(CONFLICT_FILE).map_err(failed)
 }
 
-/// Fails if this member has a new peer address and still answers at the old one.
+/// Fails if this member has a new peer address and is still reachable at the old one.
 pub(crate) fn moved(
     body: &mut Body,
     config: &Config,

@@ -7,7 +7,7 @@
 /// If the operating system has none, which no supported system does after it has started.
 pub(crate) fn bytes<const N: usize>() -> [u8; N] {
     let mut bytes = [0; N];
-    getrandom::fill(&mut bytes).expect("the operating system gives random bytes");
+    getrandom::fill(&mut bytes).expect("cannot get random bytes from the operating system");
     bytes
 }
 

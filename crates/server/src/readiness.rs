@@ -1,14 +1,13 @@
-//! How a readiness event of a socket is read.
+//! Interprets a socket's readiness events.
 //!
-//! Sockets are watched edge by edge: one event comes for each change. So a socket counts as
-//! readable until a read has emptied it. A read that fills less than its buffer has emptied it:
-//! later bytes are a change, and a new event.
+//! Sockets are edge-triggered, so a socket counts as readable until a read has emptied it. A read
+//! that does not fill its buffer has emptied it: later bytes cause a new event.
 //!
-//! There are two exceptions, which `is_hung_up` keeps:
+//! `is_hung_up` covers two exceptions:
 //!
-//! * The end of a stream is no further change if it was announced together with the last bytes.
-//! * Urgent data (telnet sends some at Ctrl-C) ends a read early, with more behind it. Linux
-//!   announces it to sockets that are registered with `Interest::PRIORITY`.
+//! * The end of a stream causes no further event if it arrived together with the last bytes.
+//! * Urgent data (telnet sends some at Ctrl-C) ends a read early, with more data behind it. Linux
+//!   reports it to sockets that are registered with `Interest::PRIORITY`.
 
 use mio::event::Event;
 
@@ -17,7 +16,7 @@ use mio::event::Event;
 pub(crate) struct Readiness {
     /// There may be bytes, an end, or an error to read.
     pub is_readable: bool,
-    /// The other side has closed, the socket is broken, or there is urgent data. Reading must go on
+    /// The other side has closed, the socket is broken, or there is urgent data. Reading must continue
     /// until the socket has no more.
     pub is_hung_up: bool,
     /// The other side has closed its sending direction, or the socket is broken. Data that it sent

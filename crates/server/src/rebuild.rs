@@ -1,11 +1,11 @@
-//! Empties a data folder, so that the node's peers can fill it at the next start. `quartet rebuild`
-//! does that, and a node whose folder has forgotten what the node had promised.
+//! Empties a data directory, so that the node is rebuilt from its peers at the next start. `quartet
+//! rebuild` uses this, and so does a node that finds that it has lost acknowledged state.
 //!
-//! It moves the files into a folder inside the data folder and deletes none. The small files with
-//! the node's identity stay (`storage::folder`). A crash at any point is safe: the folder is first
-//! marked as being emptied, and the next start moves the rest before anything else.
+//! The files move to a subdirectory; none is deleted. The small identity files stay. A crash at any
+//! point is safe: the directory is first marked, and the next start moves the remaining files
+//! before anything else.
 //!
-//! Not here: how the replicas are rebuilt (`node::group::rebuild`).
+//! `node::group::rebuild` rebuilds the replicas.
 
 use crate::disk::FolderDisk;
 use crate::lock::FolderLock;
@@ -16,26 +16,25 @@ use storage::disk::Disk;
 use storage::folder::{self, Folder, Phase};
 use storage::identity;
 
-/// The result of emptying a folder.
+/// The result of emptying a data directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Emptied {
     /// The node's id.
     pub node: u64,
     /// How many files were set aside.
     pub files: usize,
-    /// The folder that has them now.
+    /// The subdirectory that now contains them.
     pub aside: PathBuf,
 }
 
-/// Empties the data folder of a node that does not run.
+/// Empties the data directory of a stopped node.
 ///
 /// # Errors
-/// A sentence: the folder is no node's, a node runs on it, its identity is missing, or the disk
-/// failed.
+/// The directory is in use or has no identity file, or the disk failed.
 pub fn empty(data: &Path) -> Result<Emptied, Refusal> {
     if !data.join(identity::IDENTITY_FILE).is_file() {
         return Err(Refusal::new(format!(
-            "{} is not the data folder of a node: it has no file `{}`. Without that file nothing says which node this is, and it cannot be rebuilt; restore the file from a copy of the folder that was made after the node's last start (an older one would give numbers out twice)",
+            "cannot rebuild {}: it is not the data directory of a node, because the file `{}` is missing; restore that file from a copy made after the node's last start (an older copy would reuse incarnation numbers)",
             data.display(),
             identity::IDENTITY_FILE
         )));
@@ -43,17 +42,17 @@ pub fn empty(data: &Path) -> Result<Emptied, Refusal> {
     let _lock = FolderLock::take(data)?;
     mark(data)?;
     let done = finish(data)?;
-    done.ok_or_else(|| Refusal::new("the file `folder` has just changed"))
+    done.ok_or_else(|| Refusal::new("the data directory changed during the rebuild; run the command again"))
 }
 
-/// Marks the folder as one that is to be emptied. From then on no node starts on it as it is.
+/// Marks the directory to be emptied. From then on no node starts on its current contents.
 pub(crate) fn mark(data: &Path) -> Result<(), Refusal> {
     let mut disk = FolderDisk::new(data);
     let known = folder::load(&mut disk).map_err(sentence)?.unwrap_or(Folder::FIRST);
     folder::store(&mut disk, &known.emptied(crate::random::number())).map_err(sentence)
 }
 
-/// Empties a folder that is marked. Returns `None` if it is not.
+/// Empties a marked directory. Returns `None` if it is not marked.
 pub(crate) fn finish(data: &Path) -> Result<Option<Emptied>, Refusal> {
     let mut disk = FolderDisk::new(data);
     let Some(marked) = folder::load(&mut disk).map_err(sentence)? else { return Ok(None) };
@@ -62,13 +61,13 @@ pub(crate) fn finish(data: &Path) -> Result<Option<Emptied>, Refusal> {
     }
     let identity = identity::load(&mut disk)
         .map_err(sentence)?
-        .ok_or_else(|| Refusal::new("the file `identity` is missing from the data folder; restore it"))?;
+        .ok_or_else(|| Refusal::new("the file `identity` is missing from the data directory; restore it"))?;
     let files = folder::to_set_aside(&mut disk).map_err(sentence)?;
     let aside = make_aside(data)?;
     for file in &files {
         std::fs::rename(data.join(file), aside.join(file)).map_err(|error| {
             Refusal::new(format!(
-                "{file} cannot be moved to {}: {error}; mend that and run the command again",
+                "cannot move {file} to {}: {error}; fix that and run the command again",
                 aside.display()
             ))
         })?;
@@ -83,9 +82,9 @@ fn sentence(error: impl std::fmt::Display) -> Refusal {
     Refusal::new(error.to_string())
 }
 
-/// A new folder for the files, named after the present second.
+/// Creates a subdirectory for the files, named after the current Unix time.
 fn make_aside(data: &Path) -> Result<PathBuf, Refusal> {
-    #[allow(clippy::disallowed_methods)] // a name for people, and no decision rests on it
+    #[allow(clippy::disallowed_methods)] // the time is only used in a name
     let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs());
     let names = std::iter::once(format!("damaged-{now}")).chain((2..).map(|n| format!("damaged-{now}-{n}")));
     for name in names.take(100) {
@@ -94,16 +93,17 @@ fn make_aside(data: &Path) -> Result<PathBuf, Refusal> {
             Ok(()) => return Ok(aside),
             Err(error) if error.kind() == std::io::ErrorKind::AlreadyExists => {}
             Err(error) => {
-                return Err(Refusal::new(format!("cannot make the folder {}: {error}", aside.display())));
+                return Err(Refusal::new(format!("cannot create directory {}: {error}", aside.display())));
             }
         }
     }
-    Err(Refusal::new(format!("cannot find a name for a new folder in {}", data.display())))
+    Err(Refusal::new(format!("cannot find an unused name for a subdirectory of {}", data.display())))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::founding::ID_FILE;
     use proto::ids::{ClusterId, Incarnation, NodeId};
     use storage::identity::Identity;
 
@@ -118,7 +118,7 @@ mod tests {
         let mut disk = FolderDisk::new(data);
         identity::store(&mut disk, &identity).expect("stored");
         folder::store(&mut disk, &Folder { phase: Phase::Begun, ..Folder::FIRST }).expect("stored");
-        std::fs::write(data.join("founder"), "f").expect("written");
+        std::fs::write(data.join(ID_FILE), "f").expect("written");
         std::fs::write(data.join("log-0-00000000000000000001.seg"), "log").expect("written");
     }
 
@@ -133,9 +133,9 @@ mod tests {
         let mut disk = FolderDisk::new(folder.path());
         let now = folder::load(&mut disk).expect("whole").expect("there");
         assert!(now.number == 2 && now.nonce != 0 && now.phase == Phase::Empty);
-        assert_eq!(disk.list().expect("listed"), ["folder", "founder", "identity"]);
-        // A second time: it counts as yet another folder, and the first set of files is not in the
-        // way.
+        assert_eq!(disk.list().expect("listed"), [storage::folder::FOLDER_FILE, ID_FILE, "identity"]);
+        // A second rebuild increments the number again, and does not collide with the first set of
+        // files.
         assert_eq!(empty(folder.path()).expect("emptied").files, 0);
         assert_eq!(folder::load(&mut disk).expect("whole").expect("there").number, 3);
     }
@@ -144,7 +144,7 @@ mod tests {
     fn a_folder_that_is_no_nodes_or_is_in_use_is_left_alone() {
         let folder = tempfile::tempdir().expect("a folder");
         let error = empty(folder.path()).expect_err("it has no identity");
-        assert!(error.to_string().contains("not the data folder of a node"), "{error}");
+        assert!(error.to_string().contains("not the data directory of a node"), "{error}");
         assert!(!folder.path().join("lock").exists());
         folder_of_node_3(folder.path());
         let _running = FolderLock::take(folder.path()).expect("locked");

@@ -1,18 +1,18 @@
-//! Why a node does not start, or does not go on: one sentence with the reason and the remedy.
+//! The error with which a node fails to start or stops: a message with the cause and the remedy.
 //!
-//! It is no enum, because no program decides anything by it: a person reads it on stderr, and the
-//! exit code is the same for all.
+//! It is not an enum, because no program branches on it: an operator reads it on stderr, and the
+//! exit code is always the same.
 
 use std::fmt;
 
-/// One sentence for the operator who started the node.
+/// An error message for the operator.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refusal {
     sentence: String,
     next: Next,
 }
 
-/// What becomes of the node after its process has ended.
+/// What happens to the node after the error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Next {
     Nothing,
@@ -25,17 +25,17 @@ enum Next {
 }
 
 impl Refusal {
-    /// From a sentence without a full stop.
+    /// Creates an error from a message without a final period.
     pub fn new(sentence: impl Into<String>) -> Refusal {
         Refusal { sentence: sentence.into(), next: Next::Nothing }
     }
 
-    /// The same, but the node goes on if it is started again at once.
+    /// An error that an immediate restart resolves.
     pub(crate) fn until_next_start(sentence: impl Into<String>) -> Refusal {
         Refusal { sentence: sentence.into(), next: Next::StartsAgain }
     }
 
-    /// The same, but its data folder must be emptied first.
+    /// An error that a restart resolves after the data directory has been emptied.
     pub(crate) fn until_emptied(sentence: impl Into<String>) -> Refusal {
         Refusal { sentence: sentence.into(), next: Next::StartsAgainEmptied }
     }
@@ -50,12 +50,12 @@ impl Refusal {
         if let Next::Removed { was_member } = self.next { Some(was_member) } else { None }
     }
 
-    /// Whether the data folder must be emptied before the next start.
+    /// Whether the data directory must be emptied before the next start.
     pub(crate) fn empties_folder(&self) -> bool {
         self.next == Next::StartsAgainEmptied
     }
 
-    /// Whether to start the node again at once, as a new process.
+    /// Whether to restart the node immediately, as a new process.
     pub fn starts_again(&self) -> bool {
         matches!(self.next, Next::StartsAgain | Next::StartsAgainEmptied)
     }

@@ -12,6 +12,7 @@ use crate::disk::sync_folder;
 use crate::lock::{FolderLock, LOCK_FILE};
 use crate::private;
 use crate::refusal::Refusal;
+use crate::founding::ID_FILE;
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::{MetadataExt, lchown};
 use std::path::{Path, PathBuf};
@@ -107,7 +108,7 @@ impl Drop for Target {
 /// Whether a restore writes a file of this name for the node.
 fn is_data(name: &str) -> bool {
     let stem = name.strip_suffix(".tmp").unwrap_or(name);
-    [IDENTITY_FILE, FOLDER_FILE, "founder"].contains(&stem)
+    [IDENTITY_FILE, FOLDER_FILE, ID_FILE].contains(&stem)
         || name.starts_with("snapshot-")
         || name.starts_with("log-")
 }
@@ -186,7 +187,7 @@ mod tests {
     #[test]
     fn an_interrupted_restore_blocks_a_start_and_is_cleared_by_the_next() {
         let directory =
-            directory_with(&[MARKER_FILE, "founder", "snapshot-1-2.qs", "identity.tmp", ".profile"]);
+            directory_with(&[MARKER_FILE, ID_FILE, "snapshot-1-2.qs", "identity.tmp", ".profile"]);
         let path = directory.path();
         assert!(check_finished(path).unwrap_err().to_string().contains("interrupted"));
         let target = Target::begin(path).unwrap();

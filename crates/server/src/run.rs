@@ -1,5 +1,5 @@
-//! One node from start to end: lock the folder, bind the ports, load the identity, or found a
-//! cluster or join one, recover, serve.
+//! Node startup: lock the data directory, bind the ports, load the identity or bootstrap or join a
+//! cluster, recover, and serve.
 
 use crate::advertised;
 use crate::body::{Body, RESP};
@@ -33,29 +33,29 @@ use std::sync::Arc;
 use storage::directory_copy;
 use storage::identity::{self, Identity};
 
-/// The logs of a data folder. All cores share one.
+/// The number of write-ahead logs in a data directory. All workers share one.
 const LOGS: u16 = 1;
 
 /// Runs a node until a signal stops it or it leaves its cluster; both count as success. Once the
-/// node serves, `/readyz` answers 200 and a log line names its addresses.
+/// node serves, `/readyz` returns 200 and a log line names its addresses.
 ///
 /// # Errors
-/// A sentence for the operator: why the node does not start, or cannot go on.
+/// The node cannot start, or had to stop.
 pub fn run(mut config: Config) -> Result<(), Refusal> {
     config.check()?;
-    // The operating system unlocks the folder when the last thread of this process has ended. A
+    // The operating system releases the lock when the last thread of this process has exited. A
     // disk thread may still be writing when this function returns.
     let _lock = ManuallyDrop::new(FolderLock::take(&config.data)?);
     crate::restore_target::check_finished(&config.data)?;
     if let Some(done) = rebuild::finish(&config.data)? {
         tracing::warn!(
-            "the data folder was emptied, and the other nodes fill it again; its {} files are in {}",
+            "the data directory was emptied and will be rebuilt from the other nodes; its {} old files are in {}",
             done.files,
             done.aside.display()
         );
     }
     let mut disk = FolderDisk::new(&config.data);
-    // Before anything else is written or bound: a folder that cannot be used is refused first.
+    // Reject an unusable data directory before anything else is written or bound.
     let known = identity::load(&mut disk).map_err(|error| Refusal::new(error.to_string()))?;
     let mut body = Body::new(&config)?;
     let has_served = known.as_ref().is_some_and(|identity| identity.incarnation > Incarnation(0));
@@ -119,13 +119,13 @@ pub fn run(mut config: Config) -> Result<(), Refusal> {
 }
 
 fn cannot_start(error: impl std::fmt::Display) -> Refusal {
-    Refusal::new(format!("the node cannot start: {error}"))
+    Refusal::new(format!("cannot start the node: {error}"))
 }
 
-/// The founding round goes on answering latecomers, if this node took part in it.
+/// A node's identity and bootstrap set. An initial member also keeps its bootstrap state machine.
 type Known = (Identity, FoundingSet, Option<Box<Founding>>);
 
-/// The first start in a cluster that has taken this node in.
+/// Joins an existing cluster and stores the new identity.
 fn joined(
     body: &mut Body,
     config: &Config,
@@ -133,7 +133,7 @@ fn joined(
     at: Vec<Address>,
 ) -> Result<Known, Refusal> {
     let Welcome { set, node, index, directory } = founding::join(body, config, disk, at)?;
-    // The copy comes first: with an identity and without members the node would find nobody.
+    // Store the metadata first: with an identity but no member list, the node could not find peers.
     storage::disk::run(disk, &directory_copy::store_ops(index, &directory)).map_err(cannot_start)?;
     let identity = store_first(disk, &set, node)?;
     Ok((identity, set, None))
@@ -152,16 +152,16 @@ fn store_first(disk: &mut FolderDisk, set: &FoundingSet, node: NodeId) -> Result
     Ok(identity)
 }
 
-/// The first start in a cluster that has just been founded.
+/// Stores the identity of an initial member after bootstrap.
 fn first(disk: &mut FolderDisk, set: FoundingSet, founding: Box<Founding>) -> Result<Known, Refusal> {
     let founder = founding::founder_id(disk)?;
     let node =
-        set.node_id_of(founder).ok_or_else(|| Refusal::new("the cluster was founded without this node"))?;
+        set.node_id_of(founder).ok_or_else(|| Refusal::new("the cluster was bootstrapped without this node"))?;
     let identity = store_first(disk, &set, node)?;
     Ok((identity, set, Some(founding)))
 }
 
-/// Another start of a node whose folder has an identity.
+/// Starts a node whose data directory already has an identity.
 fn again(
     body: &mut Body,
     config: &mut Config,
@@ -170,19 +170,19 @@ fn again(
 ) -> Result<Known, Refusal> {
     if identity.cores != LOGS {
         return Err(Refusal::new(format!(
-            "the data folder has {} logs, and this Quartet keeps {LOGS}; start the version that made it",
+            "unsupported data directory: it has {} write-ahead logs, and this version supports {LOGS}; use the version that created it",
             identity.cores
         )));
     }
     let mut stored = StoredFounding::decode(&identity.founding)
-        .map_err(|why| Refusal::new(format!("the file `identity` in the data folder is damaged: {why}")))?;
+        .map_err(|why| Refusal::new(format!("the file `identity` in the data directory is damaged: {why}")))?;
     left::check(body, config, disk, identity.node)?;
     let id = founding::founder_id(disk)?;
     let known = stored.set.member(id).filter(|_| stored.set.members.len() > 1);
     advertised::settle(config, known.map(|member| member.peer.host.as_str()))?;
     if identity.incarnation == Incarnation(0) {
-        // A backup has made this folder. Where the node listens is said by its first start, before
-        // anybody can ask it.
+        // The directory was restored from a backup. The first start fills in the node's addresses,
+        // before any peer can request them.
         stored.set.members = vec![founding::founder(config, id)];
         identity.founding = stored.encode();
         preflight::restored(body, config, disk, &identity, &stored.set)?;
@@ -215,13 +215,13 @@ fn start_cores(
     Core::start_all(&settings, disk, body.clock.now()).map_err(|error| Refusal::new(error.to_string()))
 }
 
-/// Gives each core its Redis front and its interpreter. The front of the first has the ports.
+/// Gives each core its Redis frontend and script interpreter. The first frontend owns the ports.
 fn with_fronts(
     mut cores: Vec<Core>,
     config: &Config,
     body: &mut Body,
 ) -> std::io::Result<Vec<(Core, RespFrontend)>> {
-    let listener = body.resp_listener.take().expect("the front is made once");
+    let listener = body.resp_listener.take().expect("the frontends are created once");
     let run_id: [u8; 20] = crate::random::bytes();
     let settings = Settings::new(
         config.listen.clone(),

@@ -115,11 +115,11 @@ mod tests {
             ignored(&config, &cluster(1), true).expect("three machines, each started alone before");
         assert!(sentence.contains("a cluster of 1 node with"), "{sentence}");
         assert!(sentence.contains("--join and --bootstrap-expect 3 have no effect"), "{sentence}");
-        assert_eq!(ignored(&config, &cluster(3), true), None, "the same words as at its founding");
+        assert_eq!(ignored(&config, &cluster(3), true), None, "the same options as at bootstrap");
         assert_eq!(ignored(&config, &cluster(5), true), None, "the cluster has grown");
         assert_eq!(ignored(&config, &cluster(1), false), None, "a restored node that others will join");
         config.shards = Some(64);
-        let sentence = ignored(&config, &cluster(3), true).expect("the number of shards is settled");
+        let sentence = ignored(&config, &cluster(3), true).expect("the number of shards is fixed");
         assert!(
             sentence.contains("of 3 nodes with 32 shards") && sentence.contains("--shards 64 has no effect")
         );

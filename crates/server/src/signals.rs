@@ -1,15 +1,13 @@
-//! Signals of the operating system, turned into bytes that the loop can read.
+//! Delivers Unix signals to the event loop through a pipe.
 //!
-//! SIGTERM and SIGINT ask for a graceful stop; a second one during the stop ends the process at
-//! once. While the loop does not run, because the node is still starting, nobody reads those bytes,
-//! and the disk may hang. So the signal handler itself ends the process then. SIGXFSZ has a handler
-//! that does nothing more, so that a write beyond the file-size limit is an error (a full disk) and
-//! does not kill the process. Rust itself ignores SIGPIPE.
+//! SIGTERM and SIGINT request a graceful shutdown; a second one exits immediately. During startup
+//! the loop does not read the pipe and the disk may hang, so the handler itself exits the process.
+//! SIGXFSZ has an empty handler, so that a write beyond the file size limit returns an error (a
+//! full disk) instead of killing the process. Rust itself ignores SIGPIPE.
 //!
-//! SIGHUP, SIGUSR1 and SIGUSR2 end a process that has no handler for them, without a message, and
-//! supervisors take that for an end in good order. People send them to reload settings or to reopen
-//! logs, and a terminal that closes sends SIGHUP. So the node goes on, and logs that the signal
-//! changes nothing.
+//! By default SIGHUP, SIGUSR1 and SIGUSR2 end a process without a message, which supervisors treat
+//! as a clean exit. Operators send them to reload settings or reopen logs, and a closing terminal
+//! sends SIGHUP. So the node logs and ignores them.
 
 use mio::net::UnixStream;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM, SIGUSR1, SIGUSR2, SIGXFSZ};
@@ -17,23 +15,23 @@ use std::io::{self, Read};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// Signals that change nothing.
+/// Signals that are logged and ignored.
 const IGNORED: [(i32, &str); 3] = [(SIGHUP, "SIGHUP"), (SIGUSR1, "SIGUSR1"), (SIGUSR2, "SIGUSR2")];
 
 /// The reading end of the pipe that the signal handlers write to.
 #[derive(Debug)]
 pub(crate) struct Signals {
-    /// Readable after a signal that asks for a stop.
+    /// Readable after a stop signal.
     pub pipe: UnixStream,
-    /// A signal that asks for a stop ends the process at once.
+    /// Whether a stop signal exits the process immediately.
     ends_at_once: Arc<AtomicBool>,
-    /// For each ignored signal, whether it came since the last look.
+    /// For each ignored signal, whether it has arrived since it was last logged.
     ignored: [Arc<AtomicBool>; IGNORED.len()],
 }
 
 impl Signals {
-    /// Installs the handlers, for the whole process. At first a signal that asks for a stop ends it
-    /// at once ([`Signals::end_at_once`]).
+    /// Installs the process-wide handlers. Initially a stop signal exits immediately
+    /// ([`Signals::end_at_once`]).
     pub(crate) fn install() -> io::Result<Signals> {
         let (read, write) = std::os::unix::net::UnixStream::pair()?;
         read.set_nonblocking(true)?;
@@ -51,13 +49,13 @@ impl Signals {
         Ok(Signals { pipe: UnixStream::from_std(read), ends_at_once, ignored })
     }
 
-    /// Whether a signal that asks for a stop ends the process at once, with success. It may do so
-    /// as long as no client waits for an answer: the data folder survives any end.
+    /// Sets whether a stop signal exits the process immediately, with status 0. That is safe while
+    /// no client is waiting for a reply, because the data directory is crash-safe.
     pub(crate) fn end_at_once(&self, ends: bool) {
         self.ends_at_once.store(ends, Ordering::SeqCst);
     }
 
-    /// How many signals that ask for a stop have arrived since the last call.
+    /// The number of stop signals since the last call.
     pub(crate) fn take(&mut self) -> usize {
         let mut buffer = [0; 16];
         let mut count = 0;
@@ -67,13 +65,13 @@ impl Signals {
         count
     }
 
-    /// Logs the ignored signals that came. It is cheap, because the loop calls it in every turn; a
-    /// signal ends the loop's sleep.
+    /// Logs the ignored signals that have arrived. It must be cheap, because the loop calls it in
+    /// every turn; a signal wakes the loop.
     pub(crate) fn tell_ignored(&self) {
         for ((_, name), came) in IGNORED.iter().zip(&self.ignored) {
             if came.load(Ordering::Relaxed) && came.swap(false, Ordering::Relaxed) {
                 tracing::info!(
-                    "{name} changes nothing: settings are read at the start, and logs go to stderr; SIGTERM stops the node"
+                    "ignoring {name}: settings are only read at startup, and logs go to stderr; use SIGTERM to stop the node"
                 );
             }
         }

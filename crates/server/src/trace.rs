@@ -1,8 +1,8 @@
-//! What this node sends, receives and notices while somebody traces the cluster (`quartet trace`).
+//! Records this node's messages and events during `quartet trace`.
 //!
-//! The command line asks every node for its records and draws them. It connects a receipt with its
-//! sending by the name of the frame, which both ends read off the header. Announcements, heartbeats
-//! and other regular messages are left out: they would hide the rest.
+//! The command collects the records of all nodes and draws them. It matches a received frame with
+//! its sending by the frame's name, which both ends derive from the header. Announcements,
+//! heartbeats and other periodic messages are left out, because they would hide the rest.
 
 use bytes::Bytes;
 use node::event::Event;
@@ -19,7 +19,7 @@ use serde::Serialize;
 use std::fmt::Write as _;
 use std::time::Duration;
 
-/// Something that happened here.
+/// One traced event.
 #[derive(Debug, Serialize)]
 pub(crate) struct Record {
     /// When, by this node's wall clock.
@@ -31,11 +31,11 @@ pub(crate) struct Record {
     frame: Option<String>,
     /// Whether the frame came from another node.
     came: bool,
-    /// What happened, in words.
+    /// A description of the event.
     text: String,
 }
 
-/// The answer to QUARTET TRACE.
+/// The reply to QUARTET TRACE.
 #[derive(Debug, Default, Serialize)]
 pub(crate) struct Records {
     node: u64,
@@ -53,7 +53,7 @@ pub(crate) struct Trace {
 }
 
 impl Trace {
-    /// Begins anew, for so long.
+    /// Starts a new trace of the given duration.
     pub(crate) fn begin(&mut self, me: NodeId, now: Now, span: Duration) {
         *self =
             Trace { until: Some(now.mono + span), now, kept: Records { node: me.0, ..Records::default() } };
@@ -79,7 +79,7 @@ impl Trace {
         (self.until, self.kept.node) = (other.until, other.kept.node);
     }
 
-    /// The time at which whatever comes next happens.
+    /// Sets the time of the records that follow.
     pub(crate) fn set_now(&mut self, now: Now) {
         if self.until.is_some_and(|until| until <= now.mono) {
             self.until = None;
@@ -87,48 +87,48 @@ impl Trace {
         self.now = now;
     }
 
-    /// Notes what this node has noticed or done.
+    /// Records a local event.
     pub(crate) fn happened(&mut self, what: impl FnOnce() -> String) {
         if self.until.is_some() {
             self.note(None, false, what());
         }
     }
 
-    /// Notes a client's command: its name and first key. Values are nobody's business.
+    /// Records a client's command: its name and first key. Values may be sensitive and are omitted.
     pub(crate) fn asked(&mut self, client: u64, argv: &[Bytes]) {
         self.happened(|| {
-            // `WITH key … DO` may stand in front.
+            // Skip a `WITH key … DO` prefix.
             let is = |word: &Bytes, name: &[u8]| word.eq_ignore_ascii_case(name);
             let end_of_options = || argv.iter().skip(3).position(|word| is(word, b"do")).map(|at| at + 4);
             let start = if is(&argv[0], b"with") { end_of_options().unwrap_or(0) } else { 0 };
             let words = argv[start..].iter().take(2);
             let words =
                 words.map(|word| String::from_utf8_lossy(&word[..word.len().min(MAX_TRACE_TEXT_BYTES)]));
-            format!("client {client} asks: {}", words.collect::<Vec<_>>().join(" "))
+            format!("client {client} sends: {}", words.collect::<Vec<_>>().join(" "))
         });
     }
 
-    /// Notes how a client's command has ended.
+    /// Records the outcome of a client's command.
     pub(crate) fn answered(&mut self, client: u64, outcome: &Outcome) {
         self.happened(|| match outcome {
-            Outcome::Done { .. } => format!("client {client} is answered"),
-            Outcome::Failed(failure) => format!("client {client} is refused: {:?}", failure.kind),
+            Outcome::Done { .. } => format!("client {client} gets a reply"),
+            Outcome::Failed(failure) => format!("client {client} gets an error: {:?}", failure.kind),
         });
     }
 
-    /// Notes an event of the core, unless it is one of the regular ones.
+    /// Records an event of the core, unless it is a periodic one.
     pub(crate) fn noticed(&mut self, event: &Event) {
         if !matches!(event, Event::LogSynced { .. } | Event::Relayed { .. }) {
             self.happened(|| describe(event).1);
         }
     }
 
-    /// Notes a frame that leaves.
+    /// Records a sent frame.
     pub(crate) fn sent(&mut self, frame: &Bytes) {
         self.frame(frame, false);
     }
 
-    /// Notes a frame that has arrived.
+    /// Records a received frame.
     pub(crate) fn received(&mut self, frame: &Bytes) {
         self.frame(frame, true);
     }
@@ -138,7 +138,7 @@ impl Trace {
             return;
         }
         let Ok(frame) = Frame::decode(bytes) else { return };
-        // One that is passed on is an event of its source and of its destination.
+        // A relayed frame is recorded only by its source and its destination.
         let is_own = self.kept.node == if came { frame.destination.0 } else { frame.source.0 };
         let what = words(&frame.messages);
         if is_own && !what.is_empty() {
@@ -162,7 +162,7 @@ impl Trace {
     }
 }
 
-/// The kinds of messages, each once, with its number if there are more. Empty if all are regular.
+/// Lists the message kinds with their counts. Empty if all are periodic.
 fn words(messages: &[Message]) -> String {
     let kinds = messages.iter().map(MessageKind::of).filter(|kind| !is_regular(*kind));
     let mut counts: Vec<(MessageKind, usize)> = Vec::new();
@@ -176,7 +176,7 @@ fn words(messages: &[Message]) -> String {
     for (kind, count) in counts {
         let comma = if text.is_empty() { "" } else { ", " };
         let times = if count > 1 { format!(" ×{count}") } else { String::new() };
-        write!(text, "{comma}{}{times}", kind.text()).expect("a string takes everything");
+        write!(text, "{comma}{}{times}", kind.text()).expect("writing to a string cannot fail");
     }
     text
 }
@@ -224,7 +224,7 @@ mod tests {
         }
         let texts: Vec<String> = trace.end().records.into_iter().map(|record| record.text).collect();
         let expected = [r"GET a\x1b[31m\x0d\xe2\x80\xae", "SET do", "SET do"];
-        assert_eq!(texts, expected.map(|command| format!("client 7 asks: {command}")));
+        assert_eq!(texts, expected.map(|command| format!("client 7 sends: {command}")));
     }
 
     #[test]

@@ -1,21 +1,21 @@
-//! Log lines of a node that is not ready: they name the nodes and shards that it waits for. Without
-//! them, a start that waits for other nodes looks like one that hangs.
+//! Logs which nodes and shards a node is waiting for while it is not ready. Otherwise a start that
+//! waits for peers would look like a hang.
 //!
-//! The first line comes after four seconds, because elections take a moment too. Then one comes
-//! every ten seconds: often enough to stand near the end of the log, and too seldom to fill a disk.
+//! The first line is logged after four seconds, to allow for elections. Then one follows every ten
+//! seconds: often enough to be near the end of the log, but not enough to fill a disk.
 
 use node::core::Core;
 use node::resources::status::Status;
 use proto::time::{Mono, Now};
 use std::time::Duration;
 
-/// How often the state is looked at.
+/// How often readiness is checked.
 const GLANCE: Duration = Duration::from_secs(1);
 /// How long a node may be not ready before the first line.
 const PATIENCE: Duration = Duration::from_secs(4);
 /// From one line to the next.
 const BETWEEN_LINES: Duration = Duration::from_secs(10);
-/// At most so many nodes are named in a line.
+/// The maximum number of nodes listed in a line.
 const NAMED_NODES: usize = 7;
 
 /// Since when a node is not ready, and whether that was logged.
@@ -33,7 +33,7 @@ impl Unready {
         Unready { next_glance: now + GLANCE, next_line: Some(now + PATIENCE), has_told: false }
     }
 
-    /// Looks once a second. Returns whether it is time to [`tell`] what the node waits for.
+    /// Checks readiness once a second. Returns whether it is time to call [`log_reasons`].
     pub(crate) fn look(&mut self, core: &Core, now: Now) -> bool {
         if now.mono < self.next_glance {
             return false;
@@ -41,7 +41,7 @@ impl Unready {
         self.next_glance = now.mono + GLANCE;
         let word = self.judge(core.is_ready(), now.mono);
         if word == Word::Ready {
-            tracing::info!("ready again: every shard has a leader that this node hears");
+            tracing::info!("ready again: every shard has a reachable leader");
         }
         word == Word::Waits
     }
@@ -71,9 +71,9 @@ pub(crate) fn tell(status: &Status) {
     tracing::warn!("{}", waits_for(status));
 }
 
-/// Why a node that must still vote in so many groups is not ready.
+/// Why a node that is not yet a voter in this many groups is not ready.
 pub(crate) fn taking_over(groups: usize) -> String {
-    format!("it does not vote yet in {groups} of the groups that it takes over (see `quartet plan`)")
+    format!("it is not yet a voter in {groups} of the groups that it is taking over (see `quartet plan`)")
 }
 
 /// Why a node is not ready, as far as its status shows it.
@@ -90,22 +90,22 @@ fn waits_for(status: &Status) -> String {
         let more = unheard.len().saturating_sub(NAMED_NODES);
         let more = if more > 0 { format!(" and {more} more") } else { String::new() };
         let named = &unheard[..unheard.len().min(NAMED_NODES)];
-        reasons.push(format!("it does not hear {}{more}", named.join(", ")));
+        reasons.push(format!("it cannot reach {}{more}", named.join(", ")));
     }
     if leaderless > 0 {
-        reasons.push(format!("it knows no leader of {leaderless} of {} shards", status.shards.len()));
+        reasons.push(format!("it sees no leader for {leaderless} of {} shards", status.shards.len()));
     }
     if status.rebuilding > 0 {
-        reasons.push(format!("{} of its replicas are being filled from the others", status.rebuilding));
+        reasons.push(format!("{} of its replicas are being rebuilt from snapshots", status.rebuilding));
     }
     if status.taking_over > 0 {
         reasons.push(taking_over(status.taking_over));
     }
     if reasons.is_empty() {
-        reasons.push("its shards are being led anew".to_owned());
+        reasons.push("a failover is in progress".to_owned());
     }
     let advice =
-        if unheard.is_empty() { "" } else { "; start them, or look whether the nodes reach each other" };
+        if unheard.is_empty() { "" } else { "; start those nodes, or check the network" };
     format!("this node is not ready: {}{advice}", reasons.join("; "))
 }
 
@@ -121,7 +121,7 @@ mod tests {
             (from..to).filter(|second| unready.judge(is_ready, at(*second)) != Word::Nothing).collect()
         };
         assert_eq!(words(1, 30, false), [4, 14, 24]);
-        assert_eq!(words(30, 40, true), [30], "once, that it is over");
+        assert_eq!(words(30, 40, true), [30], "recovery is logged once");
         assert_eq!(words(40, 43, false), [0; 0], "an election");
         assert_eq!(words(43, 60, true), [0; 0]);
         assert_eq!(words(60, 70, false), [64], "it waits again");

@@ -1,13 +1,13 @@
-//! How the loop waits: awake for a moment while it is busy, asleep otherwise.
+//! Waits for events: spins briefly while the loop is busy, and sleeps otherwise.
 //!
-//! To sleep and be woken takes longer than many a wait: a few microseconds on a quiet machine, far
-//! more on a virtual one, which has to get its processor back first. So while events come quickly,
-//! the loop keeps polling for the next one and yields the processor between two polls. It falls
-//! asleep when none has come for 100 µs. An idle node sleeps: its events are ticks apart
+//! Sleeping and waking often takes longer than the wait itself: a few microseconds on an idle
+//! machine, and far more on a virtual one, which must first get its CPU back. So while events
+//! arrive quickly, the loop keeps polling and yields the CPU between polls. It sleeps after 100 µs
+//! without an event. An idle node sleeps, because its events are ticks apart
 //! (`docs/internals/decisions/0025`).
 //!
-//! On Linux a wait ends to the microsecond and not to the millisecond: a log batch that is due must
-//! not be late by several times its wait.
+//! On Linux, timeouts have microsecond instead of millisecond precision, so that a WAL batch is not
+//! late by several times its wait.
 
 use mio::{Events, Poll};
 #[cfg(target_os = "linux")]
@@ -15,17 +15,17 @@ use rustix::event::{PollFd, PollFlags, Timespec};
 use std::io::{self, ErrorKind};
 use std::time::{Duration, Instant};
 
-/// How long a busy loop stays awake without an event.
+/// How long a busy loop spins without an event.
 const LONGEST_AWAKE: Duration = Duration::from_micros(100);
 
-/// Keeps how the last wait went.
+/// Remembers whether the last wait was short.
 #[derive(Debug, Default)]
 pub(crate) struct Waiting {
     is_busy: bool,
 }
 
 impl Waiting {
-    /// Waits until something happens, for `at_most` at the longest.
+    /// Waits for events, for at most `at_most`.
     pub(crate) fn wait(&mut self, poll: &mut Poll, events: &mut Events, at_most: Duration) -> io::Result<()> {
         let begun = Instant::now();
         if self.is_busy {

@@ -17,7 +17,7 @@ use std::time::Duration;
 
 /// A worker's first notice leaves after one to two of these, well before an election timeout.
 const LOOK_EVERY: Duration = Duration::from_millis(40);
-/// Looks are counted and not timed, so that a suspended process does not wake up as stuck.
+/// Checks are counted and not timed, so that a suspended process does not wake up as stuck.
 const LOOKS_UNTIL_STUCK: u64 = MAX_BUSY_MS / LOOK_EVERY.as_millis() as u64;
 
 /// What the watchdog and one worker share. It has a cache line of its own.
@@ -55,7 +55,7 @@ impl Watchdog {
         self.is_stuck.load(Ordering::Relaxed)
     }
 
-    /// Looks at all workers once. Returns whether the peers must get a busy notice.
+    /// Checks all workers once. Returns whether the peers must get a busy notice.
     fn look(
         &self,
         sightings: &mut [Sighting],
@@ -88,11 +88,11 @@ impl Watchdog {
     }
 }
 
-/// What the watchdog has last seen of one worker.
+/// The watchdog's last sample of one worker.
 #[derive(Clone, Copy, Debug, Default)]
 struct Sighting {
     turn: u64,
-    /// Looks that have found it still in that turn.
+    /// Checks that have found it still in that turn.
     looks: u64,
     cpu_ticks: u64,
 }
@@ -137,7 +137,7 @@ pub(crate) struct Watched {
 }
 
 impl Watched {
-    /// That of this core's worker.
+    /// The handle of this core's worker.
     pub(crate) fn new(watchdog: Arc<Watchdog>, core: CoreId) -> Watched {
         Watched { watchdog, core, turns: 0, seen_sum: 0, seen: [0; MAX_CORES as usize] }
     }
@@ -146,7 +146,7 @@ impl Watched {
         &self.watchdog.slots[self.core.index()]
     }
 
-    /// The calling thread is the worker.
+    /// Registers the calling thread as the worker.
     pub(crate) fn attach(&self) {
         if let Ok(thread) = std::fs::read_link("/proc/thread-self") {
             let _ = self.slot().stat.set(Path::new("/proc").join(thread).join("stat"));

@@ -1,11 +1,11 @@
-//! How a new node joins a cluster that exists: it knocks at the addresses that it has, until a
-//! member answers with everything that it needs.
+//! Joining an existing cluster: the new node sends join requests to its known addresses until a
+//! member replies with a [`Welcome`].
 //!
-//! The newcomer shows the id of its data folder. A member has the directory admit it, and the
-//! directory gives it one node id, however often it asks. So lost and repeated messages do no harm.
-//! The newcomer stores the answer before it speaks as that node.
+//! A request carries the id of the node's data directory. The metadata group assigns one node id
+//! per data directory, however often it is requested, so lost and duplicated messages are harmless.
+//! The new node persists the reply before it uses that id.
 //!
-//! Not here: who may join. The driver has checked the cluster's secret.
+//! The driver authenticates peers with the cluster secret.
 
 use super::message::{FoundingMessage, Stage};
 use super::set::{Founder, FoundingSet};
@@ -15,27 +15,27 @@ use proto::ids::{LogIndex, NodeId};
 use proto::time::Mono;
 use std::time::Duration;
 
-/// How often the newcomer knocks.
+/// Interval between join requests.
 const KNOCK: Duration = Duration::from_millis(200);
-/// A sentence for people stands for at least so long.
+/// Minimum interval between status messages.
 const SENTENCE: Duration = Duration::from_secs(1);
 
-/// What a member tells a newcomer.
+/// A member's reply to a successful join request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Welcome {
-    /// The set that founded the cluster.
+    /// The cluster's bootstrap set.
     pub set: FoundingSet,
-    /// The newcomer's id.
+    /// The id assigned to the new node.
     pub node: NodeId,
-    /// The place in the directory's log for which the copy stands.
+    /// The metadata group's log index at which the metadata was read.
     pub index: LogIndex,
-    /// A copy of the directory, encoded. It names the newcomer.
+    /// The encoded cluster metadata. It includes the new node.
     pub directory: Bytes,
 }
 
-/// An output of a newcomer. The driver carries them out in order.
+/// An output of [`Joining`]. The driver handles outputs in order.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[allow(clippy::large_enum_variant)] // a few a second pass by
+#[allow(clippy::large_enum_variant)] // there are only a few each second
 pub enum Joined {
     /// Send this; it may be lost.
     Send {
@@ -44,20 +44,20 @@ pub enum Joined {
         /// The message.
         message: FoundingMessage,
     },
-    /// The cluster takes the node in.
+    /// The cluster admitted the node.
     Welcome(Welcome),
-    /// Why it waits, in a sentence for people. At most once a second, and only when it changed.
+    /// A status message that explains the wait. At most one a second, and only if it changed.
     Waiting(String),
 }
 
-/// A node that wants to join.
+/// The state machine of a joining node.
 #[derive(Debug)]
 pub struct Joining {
     me: Founder,
     /// Addresses of members.
     join: Vec<Address>,
     next_knock: Option<Mono>,
-    /// What was last heard from somebody who did not take the node in.
+    /// The reason given by the last peer that did not admit this node.
     heard: Option<String>,
     sentence: String,
     sentence_at: Mono,
@@ -65,13 +65,13 @@ pub struct Joining {
 }
 
 impl Joining {
-    /// Begins. The first outputs come with the first step.
+    /// Creates the state machine. The first step produces the first outputs.
     pub fn new(me: Founder, join: Vec<Address>) -> Joining {
         let (heard, sentence) = (None, String::new());
         Joining { me, join, next_knock: None, heard, sentence, sentence_at: Mono(0), is_over: false }
     }
 
-    /// Lets time pass, and takes a message if one has come.
+    /// Advances time and handles an optional message.
     pub fn step(&mut self, now: Mono, message: Option<FoundingMessage>) -> Vec<Joined> {
         let mut out = Vec::new();
         if let Some(message) = message.filter(|_| !self.is_over) {
@@ -81,14 +81,14 @@ impl Joining {
                     self.is_over = true;
                     out.push(Joined::Welcome(Welcome { set, node, index, directory }));
                 }
-                Stage::TurnedAway { why } => self.heard = Some(format!("{peer} does not take it in: {why}.")),
-                Stage::Joining => self.heard = Some(format!("{peer} is waiting to join, too.")),
+                Stage::TurnedAway { why } => self.heard = Some(format!("{peer} rejected the request: {why}.")),
+                Stage::Joining => self.heard = Some(format!("{peer} is also waiting to join.")),
                 Stage::Seeking { .. } | Stage::Confirmed { .. } => {
                     self.heard = Some(format!(
-                        "{peer} has no cluster yet: it waits for the nodes that found one (--bootstrap-expect)."
+                        "{peer} is not in a cluster yet: it is waiting for the initial members (--bootstrap-expect)."
                     ));
                 }
-                // The member asks the directory.
+                // The member is waiting for the metadata group to admit this node.
                 Stage::Founded { .. } | Stage::Elsewhere { .. } | Stage::Looking => {}
             }
         }
@@ -119,7 +119,7 @@ impl Joining {
         match &self.heard {
             Some(heard) => format!("{waits} {heard}"),
             None => format!(
-                "{waits} No answer yet: check that a member runs there, and that this is its peer address (--peer-port)."
+                "{waits} No reply yet: check that a member is running there, and that this is its peer address (--peer-port)."
             ),
         }
     }
@@ -149,8 +149,8 @@ mod tests {
         let first = joining.step(second(1), None);
         assert!(matches!(&first[..], [Joined::Send { to, message }]
             if *to == member && message.stage == Stage::Joining && message.founder.id == 200));
-        assert!(joining.step(second(1), None).is_empty(), "not at once again");
-        assert!(said(&joining.step(second(3), None)).unwrap().contains("No answer yet"));
+        assert!(joining.step(second(1), None).is_empty(), "no immediate retry");
+        assert!(said(&joining.step(second(3), None)).unwrap().contains("No reply yet"));
         let turned = Stage::TurnedAway { why: "the cluster is full".to_owned() };
         let message = FoundingMessage::about_joining(founder(100), member, turned);
         assert!(said(&joining.step(second(5), Some(message))).unwrap().contains("the cluster is full"));
@@ -167,6 +167,6 @@ mod tests {
         assert_eq!(FoundingMessage::decode(&message.encode()), Ok(message.clone()));
         let welcome = Welcome { set, node: NodeId(2), index, directory };
         assert_eq!(joining.step(second(6), Some(message)), [Joined::Welcome(welcome)]);
-        assert!(joining.step(second(9), None).is_empty(), "it is over");
+        assert!(joining.step(second(9), None).is_empty(), "no output after the welcome");
     }
 }

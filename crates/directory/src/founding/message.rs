@@ -1,4 +1,4 @@
-//! The message between founders, and its bytes.
+//! The bootstrap message and its wire format.
 //!
 //! ```text
 //! byte  0        4      5          8           12        16
@@ -7,9 +7,9 @@
 //! ```
 //!
 //! The checksum covers the first 12 bytes and the payload, which is `postcard` of
-//! [`FoundingMessage`]. The magic distinguishes a founding message from a peer frame on the same
-//! port. One kind of message is enough: each founder repeats its whole view, so loss, doubling and
-//! reordering cost time only.
+//! [`FoundingMessage`]. The magic distinguishes a bootstrap message from a peer frame on the same
+//! port. One message type is enough: each node repeats its whole view, so loss, duplication and
+//! reordering only cause delay.
 
 use super::set::{Founder, FoundingSet};
 use crate::address::Address;
@@ -19,47 +19,46 @@ use proto::limits::{MAX_BOOTSTRAP_ADDRESSES, MAX_BOOTSTRAP_MESSAGE_BYTES, MAX_NO
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// The version of founding messages in this build.
+/// The bootstrap message version of this build.
 pub const FOUNDING_VERSION: u8 = 1;
 /// Bytes before the payload.
 pub const HEADER_BYTES: usize = 16;
 const MAGIC: &[u8; 4] = b"QTB1";
 
-/// A founder's view, sent to one address.
+/// A node's view of the bootstrap, sent to one address.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FoundingMessage {
     /// The sender.
     pub founder: Founder,
-    /// With how many nodes it wants to found, itself included.
+    /// Its `--bootstrap-expect`: the number of initial members, itself included.
     pub expect: u32,
-    /// How many replicas of each shard it wants.
+    /// Its `--replicas`.
     pub replicas: u32,
-    /// How many shards it wants.
+    /// Its `--shards`.
     pub shards: u32,
-    /// Its round: rises every 200 ms, from a number drawn at its start.
+    /// Its round number, which starts at a random value and increases every 200 ms.
     pub round: u64,
     /// The address to which this was sent.
     pub dialed: Address,
-    /// Addresses, other than the sender's own, under which the receiver lately reached the sender.
-    /// So the receiver learns which node answers there.
+    /// Addresses other than its own at which the receiver recently reached the sender. They let the
+    /// receiver recognize aliases.
     pub answers: Vec<Address>,
-    /// The founders from which it receives: the id of each, and that founder's newest round that
-    /// arrived.
+    /// The nodes that it receives messages from: each one's id and newest received round.
     pub heard: Vec<(u128, u64)>,
-    /// Peer addresses of the founders from which it receives. Those of its own `--join` are left
-    /// out: a name such as `localhost` means another node elsewhere.
+    /// The peer addresses of those nodes. Its own `--join` list is left out, because a name such as
+    /// `localhost` means a different node on each machine.
     pub knows: Vec<Address>,
-    /// How far it has come.
+    /// Its progress.
     pub stage: Stage,
 }
 
-/// How far a founder has come.
+/// The sender's progress.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Stage {
     /// It has confirmed nothing.
     Seeking {
-        /// The ids of the founders with which it would found, in the order of their addresses.
-        /// Empty while it sees too few.
+        /// The ids of its preferred initial members, in address order. Empty while it reaches too
+        /// few nodes.
         choice: Vec<u128>,
     },
     /// It has durably confirmed this set. Sent to members of the set.
@@ -81,40 +80,40 @@ pub enum Stage {
         /// All of them confirmed it.
         founded: bool,
     },
-    /// It wants to join a cluster that exists (`joining`).
+    /// It requests to join an existing cluster (`joining`).
     Joining,
-    /// The cluster takes the receiver in.
+    /// The cluster admitted the receiver.
     Welcome {
-        /// The set that founded the cluster.
+        /// The cluster's bootstrap set.
         set: FoundingSet,
         /// The receiver's id.
         node: NodeId,
-        /// The place in the directory's log for which the copy stands.
+        /// The metadata group's log index at which the metadata was read.
         index: LogIndex,
-        /// A copy of the directory, encoded.
+        /// The encoded cluster metadata.
         directory: Bytes,
     },
-    /// The cluster does not take the receiver in.
+    /// The cluster rejected the receiver's join request.
     TurnedAway {
-        /// For people.
+        /// The reason, for the log.
         why: String,
     },
-    /// It is a member that looks for the others. Its handshake has said where it is.
+    /// It is a member that is searching for its peers. The handshake carried its address.
     Looking,
 }
 
-/// Why bytes are no founding message. The link on which they came is closed.
+/// Why a bootstrap message cannot be decoded. The receiver closes the connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MessageError {
-    /// The first bytes are not a founding message's.
+    /// The magic bytes are wrong.
     Magic,
-    /// A version that this build does not have.
+    /// The version is not supported.
     Version(u8),
     /// Longer than `MAX_BOOTSTRAP_MESSAGE_BYTES`, or not as long as its header announces.
     Length,
-    /// Damaged on the way.
+    /// The checksum does not match.
     Checksum,
-    /// The payload makes no sense.
+    /// The payload is malformed or invalid.
     Payload,
 }
 
@@ -122,17 +121,17 @@ impl fmt::Display for MessageError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             MessageError::Magic => {
-                f.write_str("not a founding message; is a client talking to the peer port?")
+                f.write_str("not a bootstrap message; check that no client connects to the peer port")
             }
             MessageError::Version(version) => {
                 write!(
                     f,
-                    "founding messages of version {version}, this build speaks {FOUNDING_VERSION}; run the same version on all founders"
+                    "unsupported bootstrap message version {version} (this build uses {FOUNDING_VERSION}); run the same version on all initial members"
                 )
             }
-            MessageError::Length => f.write_str("a founding message of impossible length"),
-            MessageError::Checksum => f.write_str("a founding message was damaged on the way"),
-            MessageError::Payload => f.write_str("a founding message that makes no sense"),
+            MessageError::Length => f.write_str("bootstrap message has an invalid length"),
+            MessageError::Checksum => f.write_str("bootstrap message failed its checksum"),
+            MessageError::Payload => f.write_str("malformed bootstrap message"),
         }
     }
 }
@@ -140,7 +139,7 @@ impl fmt::Display for MessageError {
 impl std::error::Error for MessageError {}
 
 impl FoundingMessage {
-    /// A message between a newcomer and a member, in which only the stage matters.
+    /// A message between a joining node and a member. Only the stage is significant.
     pub fn about_joining(founder: Founder, dialed: Address, stage: Stage) -> FoundingMessage {
         FoundingMessage {
             founder,
@@ -156,22 +155,21 @@ impl FoundingMessage {
         }
     }
 
-    /// Tells a node that is still bootstrapping that the cluster of `set` exists. Any member may
+    /// Notifies a node that is still bootstrapping that the cluster of `set` exists. Any member may
     /// send this. It does not contain the set's key.
     pub fn cluster_exists(sender: Founder, dialed: Address, set: &FoundingSet) -> FoundingMessage {
         let stage = Stage::Elsewhere { cluster: set.cluster, members: set.members.clone(), founded: true };
         FoundingMessage::about_joining(sender, dialed, stage)
     }
 
-    /// Whether a buffer begins like a founding message (as far as it goes), and not like a peer
-    /// frame.
+    /// Whether the available bytes match the start of a bootstrap message rather than a peer frame.
     pub fn is_one(buffer: &[u8]) -> bool {
         let known = buffer.len().min(MAGIC.len());
         buffer[..known] == MAGIC[..known]
     }
 
-    /// The length in bytes of the message that begins here, once its header is there; `None` means
-    /// "read on".
+    /// The total length of the message at the start of the buffer, or `None` if its header is
+    /// incomplete.
     pub fn total_bytes(buffer: &[u8]) -> Result<Option<usize>, MessageError> {
         if !FoundingMessage::is_one(buffer) {
             return Err(MessageError::Magic);
@@ -193,7 +191,7 @@ impl FoundingMessage {
     pub fn encode(&self) -> Bytes {
         let mut out =
             postcard::to_extend(self, vec![0; HEADER_BYTES]).expect("writing to memory cannot fail");
-        let length = u32::try_from(out.len() - HEADER_BYTES).expect("a founding message is small");
+        let length = u32::try_from(out.len() - HEADER_BYTES).expect("a bootstrap message is small");
         out[..4].copy_from_slice(MAGIC);
         out[4] = FOUNDING_VERSION;
         out[8..12].copy_from_slice(&length.to_le_bytes());
@@ -202,7 +200,7 @@ impl FoundingMessage {
         out.into()
     }
 
-    /// Decodes one whole message. Never panics, whatever the bytes.
+    /// Decodes one complete message. Never panics.
     pub fn decode(bytes: &[u8]) -> Result<FoundingMessage, MessageError> {
         if FoundingMessage::total_bytes(bytes)? != Some(bytes.len()) {
             return Err(MessageError::Length);
@@ -241,7 +239,7 @@ impl FoundingMessage {
 }
 
 impl Stage {
-    /// Whether this is said between a newcomer and a member.
+    /// Whether this stage belongs to the join protocol.
     pub fn is_about_joining(&self) -> bool {
         matches!(self, Stage::Joining | Stage::Welcome { .. } | Stage::TurnedAway { .. } | Stage::Looking)
     }

@@ -1,41 +1,41 @@
-//! The founding round: N nodes that have only some addresses become one cluster, and never two.
+//! Cluster bootstrap: N nodes that each have only some addresses form exactly one cluster.
 //!
-//! **The round.** Every 200 ms a founder sends its whole view ([`FoundingMessage`]) to each address
-//! that it has. The view contains its identity, its options, the founders from which it receives,
-//! and how far it has come. From the views of others it learns further addresses.
+//! **Protocol.** Every 200 ms a node sends its whole view ([`FoundingMessage`]) to every known
+//! address. The view contains its identity, its options, the nodes that it receives from, and its
+//! progress. Nodes learn further addresses from each other's views.
 //!
-//! 1. A founder counts another as *here* if each of the two receives from the other. When N
-//!    founders (itself included) are here and have the same options, its *choice* is the N with the
+//! 1. Another node is *reachable* if messages pass in both directions. When N nodes (this one
+//!    included) are reachable and have the same options, this node's *choice* is the N with the
 //!    lowest addresses.
-//! 2. The founder with the lowest address proposes once all N have sent that very choice. It
-//!    confirms the set, with the cluster id and key that it drew.
-//! 3. The others confirm the set when a member sends it to them. To confirm a set is to make it
-//!    durable first, and to send the confirmation after that.
-//! 4. A founder with the confirmations of all N has proof that the cluster exists. It stores that,
-//!    and from then on sends it to every founder that asks, for ever.
+//! 2. The node with the lowest address proposes the set once all N have sent the same choice. It
+//!    confirms the set, with the cluster id and key that it generated.
+//! 3. The others confirm the set when a member sends it to them. A node persists the set before it
+//!    sends its confirmation.
+//! 4. The confirmations of all N prove that the cluster exists. A node persists that fact, and from
+//!    then on reports it to every node that is still bootstrapping.
 //!
-//! **Safety.** A data folder confirms one set in its life, and a set becomes a cluster only when
-//! all of its members have confirmed it. So two clusters share no data folder. Any two sets of N
-//! out of fewer than 2N addresses share one. So nodes at fewer than 2N addresses found one cluster
-//! (a folder that was emptied counts as new). A founder that has 2N addresses or more waits until
-//! every one of them answers, so that it chooses like the others. So does a founder whose `--join`
-//! names exactly N other nodes. `docs/operations/bootstrap.md` lists the cases that remain.
+//! **Safety.** A data directory confirms at most one set, and a set becomes a cluster only when all
+//! of its members have confirmed it. So two clusters share no data directory. Any two sets of N out
+//! of fewer than 2N addresses overlap, so nodes at fewer than 2N addresses form one cluster (an
+//! emptied data directory counts as new). A node with 2N or more known addresses waits until all of
+//! them reply, so that it makes the same choice as the others. So does a node whose `--join` lists
+//! exactly N other nodes. `docs/operations/bootstrap.md` lists the remaining cases.
 //!
-//! **Liveness.** If N nodes live and reach each other, they found their cluster within a few
-//! rounds, whatever crashed before. A founder that dies before all have confirmed founds nothing:
-//! the others wait, and log its address. Two cases can stay stuck, and the nodes log that too:
+//! **Liveness.** If N nodes are up and reach each other, bootstrap completes within a few rounds,
+//! regardless of earlier crashes. If a node dies before all have confirmed, the others wait and log
+//! its address. Bootstrap can stay stuck in two cases, which the nodes also log:
 //!
-//! * One of the data folders of a confirmed set was lost. Nobody can find out whether that node had
-//!   learnt that the cluster exists.
-//! * There are more than N nodes, and two sets that overlap were confirmed at the same moment over
-//!   failing links.
+//! * A data directory of a confirmed set was lost. No node can determine whether its owner had
+//!   learned that the cluster exists.
+//! * There are more than N nodes, and two overlapping sets were confirmed concurrently over failing
+//!   links.
 //!
-//! In both cases none of the waiting nodes has served anyone yet, and the log line names the
-//! folders to empty.
+//! In both cases none of the waiting nodes has served a client, and the log line lists the data
+//! directories to empty.
 //!
-//! A node that hears that the cluster exists without it leaves the round and joins (`joining`). A
-//! node restored from a backup skips the round, but checks its peers first (`restored`). All of
-//! this trusts its peers: the driver authenticates the links.
+//! A node that learns that the cluster exists without it stops bootstrapping and joins (`joining`).
+//! A node restored from a backup skips bootstrap, but checks its peers first (`restored`). The
+//! protocol trusts its peers: the driver authenticates the links.
 
 mod joining;
 mod message;

@@ -5,9 +5,9 @@
 //! So the node serves only when every address of `--join` has a node without data, or refuses
 //! connections.
 //!
-//! A node listens before it probes, and goes on listening. So of two restored nodes that name each
+//! A node listens before it probes, and keeps listening. So of two restored nodes that list each
 //! other, the later one cannot find the earlier one's port closed, and at most one of them passes.
-//! Nodes without data are told that the cluster exists, so that they join it instead of
+//! Nodes without data are notified that the cluster exists, so that they join it instead of
 //! bootstrapping another.
 
 use super::message::FoundingMessage;
@@ -18,10 +18,10 @@ use proto::time::Mono;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// How long no peer may have been bootstrapping before the check passes: five founding rounds.
+/// How long no peer may have been bootstrapping before the check passes: five bootstrap rounds.
 const QUIET: Duration = Duration::from_secs(1);
 
-/// What a connection to a peer address has shown.
+/// The result of connecting to a peer address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Probe {
     /// The first attempt has not ended.
@@ -43,7 +43,7 @@ pub enum Probe {
     },
 }
 
-/// An output of the check. The driver carries them out in order.
+/// An output of the check. The driver handles outputs in order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[allow(clippy::large_enum_variant)] // there are only a few each second
 pub enum Checked {
@@ -77,7 +77,7 @@ pub struct RestoreCheck {
 }
 
 impl RestoreCheck {
-    /// `expect` is the value of `--bootstrap-expect`. `had_conflict` says whether an earlier start
+    /// `expect` is the value of `--bootstrap-expect`. `had_conflict` is whether an earlier start
     /// ended in [`Checked::Conflict`].
     pub fn new(
         me: Founder,
@@ -127,7 +127,7 @@ impl RestoreCheck {
         let mut out: Vec<Checked> = to_tell.into_iter().map(tell).collect();
         if !silent.is_empty() {
             let reason = format!(
-                "This node was restored from a backup and must check that the nodes of --join have no data. No answer from {}: start them with empty data directories, or start this node without --join and --bootstrap-expect.",
+                "This node was restored from a backup and must check that the nodes of --join have no data. No reply from {}: start them with empty data directories, or start this node without --join and --bootstrap-expect.",
                 silent.join(", ")
             );
             if reason != self.reason {

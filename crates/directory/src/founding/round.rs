@@ -1,12 +1,12 @@
-//! The founding round of one node: inputs in, outputs out. The header of `founding` has the
-//! protocol and its safety argument.
+//! One node's bootstrap state machine. The parent module describes the protocol and its safety
+//! argument.
 //!
 //! Invariants:
 //!
-//! * The driver is asked to store at most one set as confirmed.
-//! * No message contains `Confirmed` or `Founded` before the driver returned `Stored`.
-//! * A set counts as founded only when each member's own confirmation has arrived, or a member has
-//!   sent that it is founded.
+//! * The driver stores at most one set as confirmed.
+//! * No message contains `Confirmed` or `Bootstrapped` before the driver has returned `Stored`.
+//! * A set is bootstrapped only when every member's own confirmation has arrived, or a member has
+//!   reported it as bootstrapped.
 
 use super::message::{FoundingMessage, Stage};
 use super::sentences;
@@ -18,36 +18,36 @@ use proto::time::Mono;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-/// How often a founder sends its view.
+/// Interval between views.
 const ROUND: Duration = Duration::from_millis(200);
-/// The echo in a founder's view is the newest of this node's rounds that it received. If it is
-/// older than so many rounds, the founder does not count as here.
+/// A peer's view echoes the newest round that it received from this node. The peer is unreachable
+/// if the echo is older than this many rounds.
 const FRESH_ROUNDS: u64 = 10;
-/// After how many rounds received views and addresses are dropped.
+/// Received views and addresses expire after this many rounds.
 const KEPT_ROUNDS: u64 = 50;
-/// A view that is at most so many rounds behind the newest was overtaken on the way. If it is
-/// further behind, the sender has restarted.
+/// A view at most this many rounds behind the newest was reordered in transit. If it is further
+/// behind, the sender has restarted.
 const OVERTAKEN_ROUNDS: u64 = 1_000;
-/// How many addresses are kept for each founder under which it reached this node.
+/// Maximum number of this node's aliases that are kept for each peer.
 const ALIASES_PER_FOUNDER: usize = 8;
-/// A sentence for people stands for at least so long.
+/// Minimum interval between status messages.
 const SENTENCE: Duration = Duration::from_secs(1);
 
 /// The operator's options for the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Wanted {
-    /// How many nodes found it, this one included. 1 to `MAX_NODES`.
+    /// The number of initial members, this node included. 1 to `MAX_NODES`.
     pub expect: usize,
     /// Peer addresses of some of the others; may name this node too.
     pub join: Vec<Address>,
-    /// Replicas of each shard. 1 to `MAX_REPLICAS`; fewer nodes than that hold fewer for now.
+    /// Replicas of each shard. 1 to `MAX_REPLICAS`. A smaller cluster has fewer until it grows.
     pub replicas: u32,
     /// Number of shards. 1 to `MAX_SHARDS`.
     pub shards: u32,
 }
 
-/// Random bytes, drawn by the driver anew at every start. They become the cluster's if this node
-/// proposes.
+/// Random values that the driver generates at every start. The cluster adopts them if this node
+/// proposes the set.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Drawn {
     /// The id that the cluster would get.
@@ -56,46 +56,45 @@ pub struct Drawn {
     pub token_key: [u8; 32],
 }
 
-/// An input of a founder.
+/// An input of the state machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[allow(clippy::large_enum_variant)] // a few a second pass by, and callers read better without a box
+#[allow(clippy::large_enum_variant)] // there are only a few each second, and callers read better without a box
 pub enum Input {
-    /// A founding message arrived. It contains its sender and the address for answers.
+    /// A bootstrap message arrived. It contains the sender's id and reply address.
     Message(FoundingMessage),
-    /// Time passes. Every 100 ms or so.
+    /// A timer tick, about every 100 ms.
     Tick,
     /// The driver has made the latest [`Output::Store`] durable.
     Stored,
 }
 
-/// An output of a founder. The driver carries them out in order.
+/// An output of the state machine. The driver handles outputs in order.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[allow(clippy::large_enum_variant)] // a few a second pass by, and callers read better without a box
+#[allow(clippy::large_enum_variant)] // there are only a few each second, and callers read better without a box
 pub enum Output {
-    /// Send this, over a link or a passing connection; it may be lost.
+    /// Send this message; it may be lost.
     Send {
         /// The address to connect to.
         to: Address,
         /// The message.
         message: FoundingMessage,
     },
-    /// Make this durable, then return [`Input::Stored`]. No message that rests on it leaves before.
-    /// The next `Store` comes only after that input.
+    /// Persist this, then return [`Input::Stored`]. Messages that depend on it, and the next
+    /// `Store`, follow only after that input.
     Store(StoredFounding),
-    /// The cluster exists, and this is durable. Comes once in each start. Go on feeding messages:
-    /// latecomers ask.
+    /// The cluster exists, and that fact is durable. Emitted once per start. The driver must keep
+    /// passing in messages, so that slower nodes get replies.
     Founded(FoundingSet),
     /// The cluster already exists without this data directory. Join it through these peer addresses
     /// (`joining`). Nothing follows.
     Join(Vec<Address>),
-    /// The reasons why it waits, in sentences for people. At most once a second, and only when they
-    /// changed.
+    /// A status message that explains the wait. At most one a second, and only if it changed.
     Waiting(String),
-    /// It cannot go on: the reason and the remedy. Nothing follows.
+    /// Bootstrap failed with this error. Nothing follows.
     Refused(String),
 }
 
-/// The founding round of one node.
+/// One node's bootstrap state machine.
 pub struct Founding {
     pub(super) me: Founder,
     pub(super) wanted: Wanted,
@@ -106,25 +105,25 @@ pub struct Founding {
     next_round_at: Option<Mono>,
     /// The newest view from each peer address.
     pub(super) heard: BTreeMap<Address, Heard>,
-    /// Addresses from the views of others, each with the own round in which it last came.
+    /// Addresses learned from peers' views, each with the local round in which it was last seen.
     rumours: BTreeMap<Address, u64>,
-    /// Further addresses of this node, or of nodes whose own address is on record. Each has the own
-    /// round in which that was last seen.
+    /// Other addresses of this node or of known peers, each with the local round in which it was
+    /// last seen.
     aliases: BTreeMap<Address, u64>,
     /// Whether `--join` names this node, under any of its addresses.
     is_listed: bool,
-    /// The own round in which another founder last claimed this node's address.
+    /// The local round in which another node last claimed this node's address.
     rival_at_round: Option<u64>,
-    /// The content of the founding file.
+    /// The contents of the bootstrap file.
     pub(super) stored: Option<StoredFounding>,
-    /// The driver was asked to store this, and has not yet returned that it is durable.
+    /// The `Store` output that is not durable yet.
     storing: Option<StoredFounding>,
     /// Members of the stored set whose confirmation has arrived.
     pub(super) confirmed_by: BTreeSet<u128>,
     /// The choice that was last sent to all.
     told_choice: Vec<u128>,
     said_founded: bool,
-    /// The last output was `Join` or `Refused`.
+    /// The last output was `Join` or `Failed`.
     is_over: bool,
     sentence: String,
     sentence_at: Option<Mono>,
@@ -134,18 +133,17 @@ pub struct Founding {
 /// The newest view from one peer address.
 pub(super) struct Heard {
     pub(super) view: FoundingMessage,
-    /// The own round in which it came.
+    /// The local round in which it arrived.
     at_round: u64,
     /// The newest of this node's rounds that the sender had received.
     echo: Option<u64>,
-    /// Addresses other than this node's own under which the sender reached it, each with the own
-    /// round in which it last did.
+    /// Aliases at which the sender reached this node, each with the local round of its last use.
     dialed: BTreeMap<Address, u64>,
 }
 
 impl Founding {
-    /// Begins, or goes on after a restart with the stored set. The options count only until a set
-    /// is confirmed. The first outputs come with the first step.
+    /// Creates the state machine, resuming from the stored set after a restart. The options apply
+    /// only until a set is confirmed. The first step produces the first outputs.
     pub fn new(me: Founder, wanted: Wanted, drawn: Drawn, stored: Option<StoredFounding>) -> Founding {
         let seed: [u8; 8] = drawn.cluster.0[..8].try_into().expect("eight bytes");
         let first_round = u64::from_le_bytes(seed) >> 1;
@@ -199,7 +197,7 @@ impl Founding {
         self.outputs.pop_front()
     }
 
-    /// The set that founded the cluster, once that is durable here.
+    /// The bootstrap set, once bootstrap has durably completed on this node.
     pub fn founded(&self) -> Option<&FoundingSet> {
         self.stored.as_ref().filter(|stored| stored.founded).map(|stored| &stored.set)
     }
@@ -222,13 +220,13 @@ impl Founding {
         let Wanted { expect, replicas, shards, .. } = self.wanted;
         self.me.check()?;
         if !(1..=MAX_NODES).contains(&expect) {
-            return Err(format!("--bootstrap-expect {expect}: 1 to {MAX_NODES} nodes can found a cluster"));
+            return Err(format!("--bootstrap-expect {expect}: must be between 1 and {MAX_NODES}"));
         }
         if !(1..=MAX_REPLICAS).contains(&(replicas as usize)) {
-            return Err(format!("--replicas {replicas}: 1 to {MAX_REPLICAS} are possible"));
+            return Err(format!("--replicas {replicas}: must be between 1 and {MAX_REPLICAS}"));
         }
         if !(1..=MAX_SHARDS).contains(&shards) {
-            return Err(format!("--shards {shards}: 1 to {MAX_SHARDS} are possible"));
+            return Err(format!("--shards {shards}: must be between 1 and {MAX_SHARDS}"));
         }
         Ok(())
     }
@@ -241,7 +239,7 @@ impl Founding {
             return;
         }
         if view.stage.is_about_joining() {
-            // It learns that there is no cluster yet.
+            // The reply shows the sender that there is no cluster yet.
             return self.tell(&view.founder.peer);
         }
         let is_new =
@@ -257,8 +255,8 @@ impl Founding {
             Stage::Confirmed { set } => self.hear_confirmed(view.founder.id, set),
             Stage::Founded { set } => self.hear_founded(view.founder.id, set),
             Stage::Elsewhere { cluster, members, founded } => match &self.stored {
-                // The sender takes this node for the one that had its address before. But its
-                // statement about the set is true.
+                // The sender mistakes this node for the previous owner of its address, but its
+                // information about the set is valid.
                 Some(stored) if stored.set.cluster == *cluster => {
                     let set = stored.set.clone();
                     if *founded {
@@ -277,7 +275,7 @@ impl Founding {
             self.tell(&view.founder.peer);
         }
         self.decide();
-        // News does not wait for the next round.
+        // Send a changed choice without waiting for the next round.
         if self.stored.is_none() && self.told_choice != ids_of(&self.choice()) {
             self.tell_all();
         }
@@ -291,13 +289,13 @@ impl Founding {
                 self.is_listed |= self.wanted.join.contains(&view.dialed);
             }
         } else if self.founded().is_some() {
-            self.tell(&view.founder.peer); // so the copy learns that the cluster exists, and stops by itself
+            self.tell(&view.founder.peer); // so the clone learns that the cluster exists, and stops
         } else {
             self.refuse(sentences::copied_folder(&view.founder.peer));
         }
     }
 
-    /// Keeps the view, unless a newer one of the same founder is there.
+    /// Records the view, unless a newer one from the same node is already recorded.
     fn note(&mut self, view: &FoundingMessage) {
         let peer = &view.founder.peer;
         if *peer == self.me.peer {
@@ -344,14 +342,14 @@ impl Founding {
         }
     }
 
-    /// Whether the set fits this node's options, as far as it can see.
+    /// Whether the set matches this node's options and its view of the members.
     fn may_confirm(&self, set: &FoundingSet) -> bool {
         set.member(self.me.id) == Some(&self.me)
             && set.members.len() == self.wanted.expect
             && set.replicas == self.wanted.replicas
             && set.shards == self.wanted.shards
-            // No member's data folder was replaced since. A replaced one would never confirm the
-            // set, and this node cannot take its confirmation back.
+            // No member's data directory has been replaced. A replacement would never confirm the
+            // set, and this node cannot withdraw its confirmation.
             && set.members.iter().all(|member| {
                 self.fresh(&member.peer).is_none_or(|heard| heard.view.founder.id == member.id)
             })
@@ -371,7 +369,7 @@ impl Founding {
         if !founded || self.founded().is_some() {
             return;
         }
-        // A set that was confirmed here can still be founded, unless one of its members belongs to
+        // A set that this node confirmed can still complete, unless one of its members belongs to
         // the other cluster.
         let is_taken = |id: u128| id == from || members.iter().any(|other| other.id == id);
         let mine = self.stored.as_ref().or(self.storing.as_ref());
@@ -388,7 +386,7 @@ impl Founding {
 
     // ---- deciding ----
 
-    /// Proposes, if it is this node's turn.
+    /// Proposes the set if this node has the lowest address and all members agree.
     fn decide(&mut self) {
         if self.stored.is_some() || self.storing.is_some() {
             return;
@@ -412,7 +410,7 @@ impl Founding {
         }
     }
 
-    /// The founders with which this node would found, by address. Empty while there are too few, or
+    /// This node's preferred initial members, in address order. Empty while there are too few, or
     /// while waiting is safer.
     pub(super) fn choice(&self) -> Vec<Founder> {
         let expect = self.wanted.expect;
@@ -427,15 +425,14 @@ impl Founding {
         if candidates.len() < expect { Vec::new() } else { candidates }
     }
 
-    /// Other founders that are here, have confirmed nothing, and have the same options as this
-    /// node.
+    /// Reachable peers that have confirmed no set and have the same options as this node.
     pub(super) fn candidates(&self) -> impl Iterator<Item = &Founder> {
         self.here()
             .filter(|view| self.wants_the_same(view) && !self.runs_twice(view.founder.id))
             .filter_map(|view| matches!(view.stage, Stage::Seeking { .. }).then_some(&view.founder))
     }
 
-    /// Founders that confirmed a set to which this node does not belong.
+    /// Reachable peers that confirmed a set without this node.
     pub(super) fn bound_elsewhere(&self) -> impl Iterator<Item = &FoundingMessage> {
         self.here().filter(|view| match &view.stage {
             Stage::Seeking { .. }
@@ -448,7 +445,7 @@ impl Founding {
         })
     }
 
-    /// Whether every known address must answer before this node chooses, and one has not.
+    /// Whether every known address must reply before this node chooses, and one has not.
     pub(super) fn waits_for_every_address(&self) -> bool {
         (self.is_crowded() || self.is_additional())
             && self.targets().iter().any(|address| self.fresh(address).is_none())
@@ -471,17 +468,17 @@ impl Founding {
             && view.shards == self.wanted.shards
     }
 
-    /// Whether two addresses answer with one founder id.
+    /// Whether two addresses reply with the same data directory id.
     pub(super) fn runs_twice(&self, founder: u128) -> bool {
         self.here().filter(|view| view.founder.id == founder).count() > 1
     }
 
-    /// Whether another founder lately claimed this node's address.
+    /// Whether another node recently claimed this node's address.
     pub(super) fn has_rival(&self) -> bool {
         self.rival_at_round.is_some_and(|at| self.round - at <= FRESH_ROUNDS)
     }
 
-    /// The views of founders that have lately received from this node, by address.
+    /// The views of peers that recently received from this node, in address order.
     pub(super) fn here(&self) -> impl Iterator<Item = &FoundingMessage> {
         self.heard.values().filter(|heard| self.is_fresh(heard)).map(|heard| &heard.view)
     }
@@ -508,12 +505,12 @@ impl Founding {
     // ---- storing ----
 
     fn store(&mut self, what: StoredFounding) {
-        assert!(self.storing.is_none(), "one thing is stored at a time");
+        assert!(self.storing.is_none(), "a store is already in progress");
         assert!(
             self.stored.as_ref().is_none_or(|stored| stored.set == what.set),
-            "a data folder confirms one founding set in its life"
+            "a data directory must confirm at most one bootstrap set"
         );
-        assert!(what.set.check().is_ok(), "a broken set is about to be confirmed");
+        assert!(what.set.check().is_ok(), "confirming an invalid bootstrap set");
         self.outputs.push_back(Output::Store(what.clone()));
         self.storing = Some(what);
     }
@@ -554,7 +551,7 @@ impl Founding {
         self.rumours.retain(|_, at| kept(*at));
         self.aliases.retain(|_, at| kept(*at));
         if self.founded().is_some() {
-            return; // from now on it only answers
+            return; // from now on this node only replies
         }
         self.decide();
         self.founded_if_all_confirmed(); // a cluster of one that was stopped between its two stores
@@ -569,8 +566,7 @@ impl Founding {
         }
     }
 
-    /// The addresses to which views are sent, in order. They include neither this node's own nor
-    /// second names of others.
+    /// The sorted addresses to which views are sent, without this node's own and without aliases.
     pub(super) fn targets(&self) -> Vec<Address> {
         let members =
             self.stored.iter().flat_map(|stored| stored.set.members.iter().map(|member| &member.peer));
@@ -606,7 +602,7 @@ impl Founding {
         let stage = match &self.stored {
             None => Stage::Seeking { choice: ids_of(&self.choice()) },
             Some(StoredFounding { set, founded }) => {
-                // An address alone does not make a member: its data folder may have been replaced.
+                // An address alone does not make a member: its data directory may have been replaced.
                 let belongs = match heard {
                     Some(heard) => set.member(heard.view.founder.id).is_some(),
                     None => set.members.iter().any(|member| member.peer == *to),

@@ -1,4 +1,4 @@
-//! A founder's sentences for people: why it waits, and what to do about it.
+//! Bootstrap messages for the operator: why a node is waiting or has failed, and what to do.
 
 use super::message::{FoundingMessage, Stage};
 use super::round::Founding;
@@ -6,7 +6,7 @@ use super::set::{Founder, FoundingSet};
 use crate::address::Address;
 use std::fmt::Display;
 
-/// Why the founder waits. Never empty.
+/// Why the node is waiting. Never empty.
 pub(super) fn waiting(founding: &Founding) -> String {
     match &founding.stored {
         Some(stored) => unconfirmed(founding, &stored.set),
@@ -18,25 +18,28 @@ fn seeking(founding: &Founding) -> String {
     let expect = founding.wanted.expect;
     let here: Vec<&Address> = founding.candidates().map(|founder| &founder.peer).collect();
     let mut said = vec![if here.is_empty() {
-        format!("Waiting to found a cluster of {expect} nodes; only this one, {}, is here.", founding.me.peer)
+        format!(
+            "Waiting to bootstrap a cluster of {expect} nodes; this node ({}) has not reached any other.",
+            founding.me.peer
+        )
     } else {
         format!(
-            "Waiting to found a cluster of {expect} nodes; {} and this one, {}, are here.",
-            list(&here),
-            founding.me.peer
+            "Waiting to bootstrap a cluster of {expect} nodes; this node ({}) has reached {}.",
+            founding.me.peer,
+            list(&here)
         )
     }];
     let targets = founding.targets();
     let silent: Vec<&Address> = targets.iter().filter(|address| founding.fresh(address).is_none()).collect();
     if !silent.is_empty() {
         said.push(format!(
-            "No answer from {}: start it, or check that the two nodes reach each other's peer address.",
+            "No reply from {}: start it, or check that the nodes can reach each other's peer addresses.",
             list(&silent)
         ));
     }
     if targets.len() + 1 < expect {
         said.push(format!(
-            "Only {} of {expect} addresses are known: name more nodes with --join.",
+            "Only {} of {expect} addresses are known: add more nodes to --join.",
             targets.len() + 1
         ));
     }
@@ -49,13 +52,13 @@ fn seeking(founding: &Founding) -> String {
         let places: Vec<&Address> =
             founding.here().filter(|view| view.founder.id == double).map(|view| &view.founder.peer).collect();
         said.push(format!(
-            "{} run with copies of one data folder: stop one of them and start it with an empty folder.",
+            "{} are running on clones of one data directory: restart one of them with an empty data directory.",
             list(&places)
         ));
     }
     if founding.has_rival() {
         said.push(format!(
-            "Another node says that it, too, is at {}: give each node an address of its own (--advertise, --peer-port).",
+            "Another node also advertises {}: give each node a unique address (--advertise, --peer-port).",
             founding.me.peer
         ));
     }
@@ -73,10 +76,10 @@ fn seeking(founding: &Founding) -> String {
         let why = if founding.is_crowded() {
             format!("{} addresses are known and {expect} nodes are expected", targets.len() + 1)
         } else {
-            format!("--join names {expect} other nodes, which may already have a cluster")
+            format!("--join lists {expect} other nodes, which may already have a cluster")
         };
         said.push(format!(
-            "{why}, so every address must answer first, to prevent a second cluster: start those nodes, or remove them from --join."
+            "{why}, so every address must reply first to prevent a second cluster: start those nodes, or remove them from --join."
         ));
     }
     let choice = founding.choice();
@@ -89,13 +92,13 @@ fn seeking(founding: &Founding) -> String {
         .collect();
     if !undecided.is_empty() {
         said.push(format!(
-            "{} does not see the same nodes yet: check that all founders reach each other.",
+            "{} does not see the same set of nodes yet: check that all initial members can reach each other.",
             list(&undecided)
         ));
     } else if !choice.is_empty() && !ids.contains(&founding.me.id) {
         let founders: Vec<&Address> = choice.iter().map(|founder| &founder.peer).collect();
         said.push(format!(
-            "More nodes are here than expected; {} will bootstrap the cluster, and then this node joins it.",
+            "More nodes are reachable than expected: {} will bootstrap the cluster, and this node will then join it.",
             list(&founders)
         ));
     }
@@ -108,7 +111,7 @@ fn differences(founding: &Founding, view: &FoundingMessage) -> Vec<String> {
     let mut said = Vec::new();
     let mut compare = |option: &str, theirs: u64, ours: u64| {
         if theirs != ours {
-            said.push(format!("{peer} was started with {option} {theirs}, this node with {ours}: start all founders with the same."));
+            said.push(format!("{peer} was started with {option} {theirs}, this node with {ours}: use the same value on all initial members."));
         }
     };
     compare("--bootstrap-expect", u64::from(view.expect), mine.expect as u64);
@@ -130,15 +133,15 @@ fn bound_elsewhere(me: &Founder, view: &FoundingMessage) -> String {
             return String::new();
         }
     };
-    let bound = format!("{peer} has confirmed to found a cluster of {}", peers(members));
+    let bound = format!("{peer} has confirmed the initial members {}", peers(members));
     if members.iter().any(|member| member.peer == me.peer) {
         format!(
-            "{bound}, and counts on another data folder at {}: start this node with that one. If it is lost, what {peer} says tells what to do.",
+            "{bound}, but with a different data directory at {}: restart this node with its original data directory. If that is lost, follow the instructions in the log of {peer}.",
             me.peer
         )
     } else {
         format!(
-            "{bound} without this node, and that is not settled yet: start all of those nodes; what they say then tells what to do."
+            "{bound}, which do not include this node. Bootstrap is incomplete: start those nodes and follow the instructions in their logs."
         )
     }
 }
@@ -149,7 +152,7 @@ fn cannot_confirm(founding: &Founding, view: &FoundingMessage, set: &FoundingSet
         && *record != founding.me
     {
         return format!(
-            "{proposer} counts on this node at {}, but it runs at {}: start it with the addresses that it had, or, if this data folder is a copy, with an empty one.",
+            "{proposer} expects this node at {}, but it is running at {}: restart it with its previous addresses or, if this data directory is a clone, with an empty one.",
             record.peer, founding.me.peer
         );
     }
@@ -159,11 +162,11 @@ fn cannot_confirm(founding: &Founding, view: &FoundingMessage, set: &FoundingSet
         .find(|member| founding.fresh(&member.peer).is_some_and(|heard| heard.view.founder.id != member.id));
     match replaced {
         Some(member) => format!(
-            "{proposer} has confirmed to found a cluster with a data folder at {} that is no longer there: put it back, or empty the folder of {proposer} too (it has served no one yet) and start it again.",
+            "{proposer} has confirmed an initial member at {} whose data directory has since been replaced: restore that directory, or empty the data directory of {proposer} too (it has served no clients) and restart it.",
             member.peer
         ),
         None => format!(
-            "{proposer} has confirmed to found a cluster of {} nodes with {} replicas and {} shards, which is not what this node was started with: start it with the same.",
+            "{proposer} has confirmed a cluster of {} nodes with {} replicas and {} shards, which does not match this node's options: restart this node with those values.",
             set.members.len(),
             set.replicas,
             set.shards
@@ -172,10 +175,10 @@ fn cannot_confirm(founding: &Founding, view: &FoundingMessage, set: &FoundingSet
 }
 
 fn unconfirmed(founding: &Founding, set: &FoundingSet) -> String {
-    let mut said = vec![format!("This node has confirmed to found a cluster of {}.", peers(&set.members))];
+    let mut said = vec![format!("Bootstrap is incomplete. This node has confirmed the initial members {}.", peers(&set.members))];
     let others = || set.members.iter().filter(|member| member.id != founding.me.id);
     let (mut silent, mut replaced, mut bound_elsewhere) = (Vec::new(), Vec::new(), Vec::new());
-    // Nodes whose folders may be emptied if it comes to that: they wait as this node does.
+    // Nodes that are known to be waiting like this one, so their data directories can be emptied.
     let mut waiting = vec![&founding.me.peer];
     for member in others() {
         let peer = &member.peer;
@@ -186,13 +189,13 @@ fn unconfirmed(founding: &Founding, set: &FoundingSet) -> String {
                 let known = if confirmed {
                     "which has confirmed"
                 } else {
-                    "which has not confirmed yet as far as is known"
+                    "whose confirmation has not arrived"
                 };
-                said.push(format!("No answer from {peer}, {known}: start it again with its data folder."));
+                said.push(format!("No reply from {peer}, {known}: restart it with its data directory."));
             }
             Some(view) if view.founder.id != member.id => {
                 replaced.push(peer);
-                said.push(format!("At {peer} another data folder answers than the one that was counted on: put that one back."));
+                said.push(format!("{peer} is running on a different data directory than before: restore the original one."));
             }
             Some(_) if confirmed => waiting.push(peer),
             Some(view) => match &view.stage {
@@ -200,45 +203,46 @@ fn unconfirmed(founding: &Founding, set: &FoundingSet) -> String {
                 Stage::Seeking { .. } => said.push(format!("{peer} has not confirmed yet.")),
                 Stage::Confirmed { .. } | Stage::Founded { .. } | Stage::Elsewhere { .. } => {
                     bound_elsewhere.push(peer);
-                    said.push(format!("{peer} has confirmed to found another cluster."));
+                    said.push(format!("{peer} has confirmed a different set of initial members."));
                 }
             },
         }
     }
     let way_out = format!(
-        "empty the data folders of {}, which hold nothing yet, and start them again.",
+        "empty the data directories of {}, which hold no data yet, and restart those nodes.",
         list(&waiting)
     );
     if !bound_elsewhere.is_empty() {
-        said.push(format!("So this cluster can never be founded: {way_out}"));
+        said.push(format!("Bootstrap cannot complete: {way_out}"));
     } else if !replaced.is_empty() && silent.is_empty() {
-        said.push(format!("If that data folder is lost, this cluster can never be founded: {way_out}"));
+        said.push(format!("If that data directory is lost, bootstrap cannot complete: {way_out}"));
     } else if !replaced.is_empty() {
-        // Nothing may be emptied on a guess: a silent member may serve a cluster that exists.
+        // Never advise emptying on a guess: an unreachable member may be serving an existing
+        // cluster.
         said.push(
-            "If that data folder is lost, start the others first: they may know that the cluster exists."
+            "If that data directory is lost, start the other nodes first: they may have completed bootstrap."
                 .to_owned(),
         );
     }
     said.join(" ")
 }
 
-/// The founding file in the data folder is another node's.
+/// The bootstrap file in the data directory belongs to another node.
 pub(super) fn foreign_founding_file() -> String {
-    "The founding file in this data folder belongs to another node: folders were mixed up. Start this node with its own data folder, or with an empty one.".to_owned()
+    "cannot bootstrap: the bootstrap file in this data directory belongs to another node; start this node with its own data directory, or with an empty one".to_owned()
 }
 
-/// The same founder id answers elsewhere.
+/// Another address replies with this node's data directory id.
 pub(super) fn copied_folder(other: &Address) -> String {
     format!(
-        "Another node, at {other}, runs with a copy of this data folder. A folder belongs to one node: stop one of the two and start it with an empty folder."
+        "cannot bootstrap: the node at {other} is running on a copy of this data directory; restart one of the two nodes with an empty data directory"
     )
 }
 
-/// The cluster was founded with this data directory, which has no record of it.
+/// The cluster was bootstrapped with this data directory, which has no record of it.
 pub(super) fn old_copy(members: &[Founder]) -> String {
     format!(
-        "A cluster was already bootstrapped by {}, including this node, but this data directory has no record of it: it is an old copy. Start the node with its current data directory, or with an empty one.",
+        "cannot bootstrap: {} already bootstrapped a cluster that includes this node, so this data directory is an old copy; start the node with its current data directory, or with an empty one",
         peers(members)
     )
 }

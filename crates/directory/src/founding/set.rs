@@ -1,7 +1,7 @@
-//! The set of nodes that found a cluster, and the form in which a founder stores it.
+//! The bootstrap set (a cluster's initial members and options) and its stored form.
 //!
-//! The cluster id names a set. A proposer draws a new id at each start and confirms at most one
-//! set, so no two sets share an id.
+//! The cluster id identifies a set. A proposer generates a new id at each start and confirms at
+//! most one set, so no two sets share an id.
 
 use crate::address::Address;
 use crate::state::DecodeError;
@@ -14,10 +14,10 @@ use std::fmt;
 /// The version of the bytes that [`StoredFounding::encode`] writes.
 const STORED_VERSION: u8 = 1;
 
-/// A node that wants to found a cluster with others.
+/// A node that is bootstrapping or joining a cluster, identified by its data directory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Founder {
-    /// Drawn once for each data folder and kept in it.
+    /// A random id that is generated once and stored in the data directory.
     pub id: u128,
     /// The address for its peers.
     pub peer: Address,
@@ -27,10 +27,10 @@ pub struct Founder {
     pub http: Address,
 }
 
-/// The nodes that found a cluster, and the values on which they agree.
+/// The initial members of a cluster, and the values that they agreed on.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FoundingSet {
-    /// The cluster's id, for ever.
+    /// The cluster's permanent id.
     pub cluster: ClusterId,
     /// The key that signs session tokens. Secret: never printed, never sent to a node outside the
     /// set.
@@ -43,7 +43,7 @@ pub struct FoundingSet {
     pub shards: u32,
 }
 
-/// The founding file of a node: the one set that it confirmed, and whether all members have.
+/// A node's bootstrap file: the one set that it confirmed, and whether all members have.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoredFounding {
     /// The set that this node confirmed.
@@ -62,10 +62,10 @@ impl Founder {
 }
 
 impl FoundingSet {
-    /// Checks that members are in order, named once and within limits; the error names the fault.
+    /// Checks that the members are sorted and unique, and that all values are within limits.
     pub fn check(&self) -> Result<(), String> {
         if self.members.is_empty() || self.members.len() > MAX_NODES {
-            return Err(format!("{} members; 1 to {MAX_NODES} are possible", self.members.len()));
+            return Err(format!("{} members; expected 1 to {MAX_NODES}", self.members.len()));
         }
         for (at, member) in self.members.iter().enumerate() {
             member.check()?;
@@ -74,19 +74,19 @@ impl FoundingSet {
                 return Err(format!("{} is out of order", member.peer));
             }
             if earlier.iter().any(|other| other.id == member.id) {
-                return Err(format!("{} carries another member's id", member.peer));
+                return Err(format!("{} has another member's id", member.peer));
             }
         }
         if !(1..=MAX_REPLICAS).contains(&(self.replicas as usize)) {
-            return Err(format!("{} replicas; 1 to {MAX_REPLICAS} are possible", self.replicas));
+            return Err(format!("{} replicas; expected 1 to {MAX_REPLICAS}", self.replicas));
         }
         if !(1..=MAX_SHARDS).contains(&self.shards) {
-            return Err(format!("{} shards; 1 to {MAX_SHARDS} are possible", self.shards));
+            return Err(format!("{} shards; expected 1 to {MAX_SHARDS}", self.shards));
         }
         Ok(())
     }
 
-    /// The node id that a founder has in the cluster; `None` if it is no member.
+    /// The node id of the initial member with this data directory id, if there is one.
     pub fn node_id_of(&self, founder: u128) -> Option<NodeId> {
         self.members.iter().position(|member| member.id == founder).map(|at| NodeId(at as u64 + 1))
     }
@@ -99,7 +99,7 @@ impl FoundingSet {
 
 impl fmt::Debug for FoundingSet {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("FoundingSet")
+        f.debug_struct("BootstrapSet")
             .field("cluster", &self.cluster)
             .field("members", &self.members)
             .field("replicas", &self.replicas)
@@ -119,7 +119,7 @@ impl StoredFounding {
         out.into()
     }
 
-    /// Decodes the bytes of [`StoredFounding::encode`]. Never panics, whatever the bytes.
+    /// Decodes the bytes of [`StoredFounding::encode`]. Never panics.
     pub fn decode(bytes: &[u8]) -> Result<StoredFounding, DecodeError> {
         if bytes.len() > MAX_BOOTSTRAP_MESSAGE_BYTES {
             return Err(DecodeError::TooLong);

@@ -1,5 +1,5 @@
-//! One founder, and made-up messages from the others: the rules that storms seldom reach, one by
-//! one.
+//! One node with handcrafted messages from its peers. These tests cover rules that randomized runs
+//! rarely reach.
 
 use super::*;
 use crate::address::Address;
@@ -30,7 +30,7 @@ fn set(cluster: u8, members: &[u16]) -> FoundingSet {
 }
 
 impl Lone {
-    /// Founder 1 of three, which has the addresses of founders 2 and 3.
+    /// Node 1 of three, which has the addresses of nodes 2 and 3.
     fn new(stored: Option<FoundingSet>) -> Lone {
         let join = vec![founder(2).peer, founder(3).peer];
         let drawn = Drawn { cluster: ClusterId([1; 16]), token_key: [1; 32] };
@@ -57,7 +57,7 @@ impl Lone {
         self.step(Input::Tick);
     }
 
-    /// A message from a founder that has just received from this one.
+    /// Delivers a message from a peer that has just received from this node.
     fn hear(&mut self, from: &Founder, stage: Stage) {
         let round = self.round;
         self.hear_with_echo(from, stage, Some(round));
@@ -107,7 +107,7 @@ fn a_confirmation_of_another_set_is_not_counted() {
     assert_eq!(lone.stores(), [&StoredFounding { set: set(5, &[1, 2, 3]), founded: true }]);
     assert!(
         !lone.outputs.iter().any(|output| matches!(output, Output::Founded(_))),
-        "founded before it is durable"
+        "bootstrapped before it is durable"
     );
     lone.step(Input::Stored);
     assert!(lone.outputs.iter().any(|output| matches!(output, Output::Founded(_))));
@@ -128,7 +128,7 @@ fn only_fresh_echoes_make_a_proposal() {
         late.pass_ms(200);
     }
     late.agree(|_| Some(early));
-    assert!(late.stores().is_empty(), "an echo of four seconds ago counts");
+    assert!(late.stores().is_empty(), "a four-second-old echo was accepted");
     late.agree(Some);
     assert_eq!(late.stores(), [&StoredFounding { set: set(1, &[1, 2, 3]), founded: false }]);
 }
@@ -165,7 +165,7 @@ fn only_a_set_that_was_wanted_and_whose_folders_are_there_is_confirmed() {
     let replacement = Founder { id: 77, ..founder(3) };
     lone.hear(&replacement, Stage::Seeking { choice: Vec::new() });
     lone.hear(&founder(2), Stage::Confirmed { set: set(5, &[1, 2, 3]) });
-    assert!(lone.stores().is_empty(), "confirmed with a data folder that is gone");
+    assert!(lone.stores().is_empty(), "confirmed with a data directory that was replaced");
 }
 
 #[test]
@@ -184,7 +184,7 @@ fn in_a_crowd_every_address_must_answer_first() {
     let mut lone = Lone::new(None);
     lone.hear(&founder(4), Stage::Seeking { choice: Vec::new() });
     lone.hear(&founder(5), Stage::Seeking { choice: Vec::new() });
-    // Founder 6 has sent a view, but does not receive from this node. There are six addresses, so
+    // Node 6 has sent a view, but does not receive from this node. There are six addresses, so
     // two sets of three could be disjoint.
     lone.hear_with_echo(&founder(6), Stage::Seeking { choice: Vec::new() }, None);
     lone.agree(Some);
@@ -215,7 +215,7 @@ fn a_confirmed_node_joins_another_cluster_only_if_its_own_set_cannot_be_founded(
         lone.hear(&founder(from), Stage::Elsewhere { cluster: ClusterId([6; 16]), members, founded: true });
         lone.outputs.iter().any(|output| matches!(output, Output::Join(_)))
     };
-    assert!(joins(4, &[3, 4, 5]), "node 3 has founded the other cluster");
+    assert!(joins(4, &[3, 4, 5]), "node 3 has bootstrapped the other cluster");
     assert!(joins(3, &[4, 5, 6]), "node 3 has joined the other cluster");
     assert!(!joins(4, &[4, 5, 6]), "nodes 2 and 3 may be serving the set that was confirmed here");
 }

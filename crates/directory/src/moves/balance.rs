@@ -1,7 +1,7 @@
-//! Moves that no group needs: they spread voters over zones, and replicas evenly over nodes.
+//! Optional moves, which spread voters over zones and balance replicas over nodes.
 //!
-//! Each move lowers the crowding of a group's zones, or keeps it and evens out two nodes. So
-//! balancing ends.
+//! Each move either reduces the zone crowding of a group, or keeps it and evens out two nodes. So
+//! balancing terminates.
 
 use super::{Planned, Planner, name, voter_nodes};
 use crate::change::Change;
@@ -10,7 +10,7 @@ use proto::ids::{GroupId, NodeId, ReplicaId};
 use std::cmp::{Ordering, Reverse};
 use std::collections::BTreeMap;
 
-/// A vote that is to move from one node to another.
+/// A move of one voter between two nodes.
 pub(super) struct Exchange {
     group: GroupId,
     from: NodeId,
@@ -51,7 +51,7 @@ impl Planner<'_> {
         let pairs = light.iter().flat_map(|to| heavy.iter().map(move |from| (*from, *to)));
         pairs.filter(|(from, to)| self.load(*from) >= self.load(*to) + 2).find_map(|(from, to)| {
             let &(group, _) = votes.get(&from)?.iter().find(|(group, now)| {
-                // A group with a follower is waiting to grow.
+                // A group with a learner is waiting to grow.
                 now.learners.is_empty()
                     && now.on(to).is_none()
                     && self.crowding(now, from, to).is_le()
@@ -67,7 +67,7 @@ impl Planner<'_> {
         })
     }
 
-    /// Whether a vote shares its zone with fewer or more voters of its group after a move.
+    /// Whether a voter shares its zone with fewer or more voters of its group after a move.
     fn crowding(&self, now: &Seats, from: NodeId, to: NodeId) -> Ordering {
         let others = || now.voters.iter().map(|voter| voter.node()).filter(|node| *node != from);
         self.state.neighbours(to, others()).cmp(&self.state.neighbours(from, others()))
@@ -80,12 +80,12 @@ impl Planner<'_> {
         self.budget.fits_with_headroom(group, from, to) && !self.would_wait(now, &voters)
     }
 
-    /// The groups whose replicas do not change now, the directory first.
+    /// The groups without a change in progress, the metadata group first.
     fn resting_groups(&self) -> impl DoubleEndedIterator<Item = (&GroupId, &Placement)> {
         self.state.membership.groups.iter().filter(|(group, _)| !self.changing.contains(group))
     }
 
-    /// Notes that an exchange begins, and makes its change.
+    /// Accounts for an exchange and returns its change.
     pub(super) fn begin(&mut self, exchange: Exchange) -> Planned {
         let Exchange { group, from, to, why } = exchange;
         let now = self.state.membership.groups[&group].now.clone();

@@ -1,8 +1,8 @@
-//! Predicts what an operator's order costs, before the order is proposed.
+//! Predicts the impact of an operator's command before it is proposed.
 //!
-//! The prediction is the planner's own: it applies the order to a copy of the directory, and asks
-//! which replicas each group would get. It rests on one node's view, so it guards against mistakes
-//! and is no safety rule. Those are in `node::group::membership`.
+//! The prediction applies the change to a clone of the metadata and runs the planner on the result.
+//! It depends on one node's view, so it guards against mistakes but is not a safety rule. Those are
+//! in `node::group::membership`.
 
 use super::obstacles::{MAKE_ROOM, groups};
 use super::repair::{Shortage, Target};
@@ -13,23 +13,23 @@ use crate::settings;
 use crate::state::DirectoryState;
 use proto::ids::{GroupId, NodeId};
 
-/// The cost of an order.
+/// The impact of a command.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Impact {
-    /// How the order reduces fault tolerance, or why it will not finish at once.
+    /// How the command reduces fault tolerance, or why it will not finish at once.
     pub warnings: Vec<String>,
-    /// Why the order must be rejected unless it is forced: it would lose a quorum or data, or
+    /// Why the command must be rejected unless it is forced: it would lose a quorum or data, or
     /// cannot finish.
     pub danger: Option<String>,
 }
 
-/// The cost of a change. One that changes nothing has none, so an order can be repeated.
+/// The impact of a change. A no-op has none, so a command can be repeated.
 pub fn assess(state: &DirectoryState, situation: &Situation, change: &Change) -> Impact {
     let mut after = state.clone();
     if after.apply(change) != ChangeOutcome::Applied {
         return Impact::default();
     }
-    // Moves under way are planned again. Missing reports delay moves only for a moment.
+    // Moves in progress are planned again. Missing reports only delay moves briefly.
     after.membership.groups.values_mut().for_each(|placement| placement.next = None);
     let mut situation = situation.clone();
     situation.capacities.needs_reports = false;
@@ -40,7 +40,7 @@ pub fn assess(state: &DirectoryState, situation: &Situation, change: &Change) ->
         Change::Remove { node, force: false } if situation.silent.contains(node) => Impact {
             warnings: Vec::new(),
             danger: Some(format!(
-                "node {node} does not answer, and may hold causal or eventual writes that no other node has. Start it, or discard them with `quartet remove {node} --force`"
+                "node {node} is unreachable and may hold causal or eventual writes that no other node has. Start it, or discard them with `quartet remove {node} --force`"
             )),
         },
         Change::Setting { name, .. } if name == settings::REPLICAS => forecast().new_replica_count(),
@@ -65,7 +65,7 @@ impl<'a> Forecast<'a> {
         Forecast { planner, groups }
     }
 
-    /// The groups for which a condition holds, in words. `None` if there are none.
+    /// Describes the groups that satisfy a condition. `None` if there are none.
     fn which(&self, holds: impl Fn(&Seats, &Target) -> bool) -> Option<String> {
         let found = self.groups.iter().filter(|(_, now, target)| holds(now, target));
         let found: Vec<GroupId> = found.map(|(group, ..)| *group).collect();
@@ -154,7 +154,7 @@ impl<'a> Forecast<'a> {
 
     fn silence(&self) -> String {
         self.planner.silent_hosts().map_or_else(String::new, |silent| {
-            format!(", because there is no answer from {silent}. Start it, add a node, or remove it first with `quartet remove NODE --force`")
+            format!(", because there is no reply from {silent}. Start it, add a node, or remove it first with `quartet remove NODE --force`")
         })
     }
 

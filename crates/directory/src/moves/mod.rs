@@ -1,20 +1,20 @@
-//! Plans which replicas should move: full groups on nodes that live, spread evenly, and explained.
+//! Plans replica moves, so that groups are complete and spread evenly over live nodes.
 //!
-//! The plan is a pure function of the directory and of what the nodes report. The node that leads
-//! the directory's group asks for it now and then, and proposes what comes out. It moves nothing
-//! itself: the leader of each group does (`node::group::membership`).
+//! The plan is a pure function of the metadata and the nodes' reports. The metadata group's leader
+//! computes it periodically and proposes the resulting changes. The leader of each group performs
+//! the move (`node::group::membership`).
 //!
-//! 1. A group gets as many voters as are wanted, on nodes that take replicas (`repair`). A lost
-//!    node's replica is replaced, never just removed.
-//! 2. A silent member is lost at once if another member answers at its peer address. That
+//! 1. A group gets the configured number of voters, on nodes that accept replicas (`repair`). A
+//!    lost node's replica is replaced, never just removed.
+//! 2. A silent member is lost immediately if another member is reachable at its peer address. That
 //!    *successor* gets its replicas.
-//! 3. A group grows from one voter to three: with two nodes, one votes and the other follows. A
+//! 3. A group grows from one voter to three: with two nodes it has one voter and one learner. A
 //!    group that shrinks to two nodes keeps two voters, so that every write stays on two disks.
-//! 4. The voters of each group, the directory included, are spread over zones (`balance`).
-//! 5. Then replicas go from the nodes with most to those with fewest.
+//! 4. The voters of each group, the metadata group included, are spread over zones (`balance`).
+//! 5. Then replicas move from the nodes with the most to those with the fewest.
 //!
-//! A replica goes only where it fits (`capacity`). A move that would wait for a silent node does
-//! not begin, and one that already waits does not count towards `MAX_MOVES`.
+//! A replica is placed only where it fits (`capacity`). A move that would wait for a silent node is
+//! not started, and one that is already waiting does not count towards `MAX_MOVES`.
 
 mod balance;
 pub mod impact;
@@ -34,9 +34,9 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The state of the nodes, as the planning node sees it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Situation {
-    /// Nodes that do not answer. They get no new replicas.
+    /// Unreachable nodes. They get no new replicas.
     pub silent: BTreeSet<NodeId>,
-    /// Nodes that have not answered for so long that their replicas are replaced.
+    /// Nodes that have been unreachable for so long that their replicas are replaced.
     pub lost: BTreeSet<NodeId>,
     /// The limits of nodes and the sizes of shards.
     pub capacities: Capacities,
@@ -47,27 +47,26 @@ pub struct Situation {
 pub struct Planned {
     /// The change.
     pub change: Change,
-    /// What it is for, in a sentence.
+    /// The reason, as a sentence for the operator.
     pub why: String,
 }
 
-/// The setting with which people stop this plan, and the value that does.
+/// The setting and value that pause the plan.
 const SETTING: &str = "moves";
 const PAUSED: &str = "paused";
 
-/// Whether people have paused the plan.
+/// Whether an operator has paused the plan.
 pub fn is_paused(state: &DirectoryState) -> bool {
     state.settings.get(SETTING).is_some_and(|value| value == PAUSED)
 }
 
-/// The change that pauses the plan, or lets it go on.
+/// The change that pauses or resumes the plan.
 pub fn pause(pauses: bool) -> Change {
     let value = if pauses { PAUSED } else { "" };
     Change::Setting { name: SETTING.to_owned(), value: value.to_owned() }
 }
 
-/// The changes to propose now. None while as many are under way as may be, or people have paused
-/// the plan.
+/// The changes to propose now. Empty while `MAX_MOVES` are in progress or the plan is paused.
 pub fn plan(state: &DirectoryState, situation: &Situation) -> Vec<Planned> {
     if is_paused(state) {
         return Vec::new();
@@ -92,14 +91,14 @@ pub fn plan(state: &DirectoryState, situation: &Situation) -> Vec<Planned> {
 struct Planner<'a> {
     state: &'a DirectoryState,
     situation: &'a Situation,
-    /// For each silent member, the member that answers at its peer address.
+    /// For each silent member, the member that is reachable at its peer address.
     successors: BTreeMap<NodeId, NodeId>,
     /// Nodes that may have replicas. Lost ones without a successor are included: they may return.
     hosts: BTreeSet<NodeId>,
-    /// How many shards each of them has a replica of, changes under way included.
+    /// The number of shard replicas on each host, changes in progress included.
     loads: BTreeMap<NodeId, usize>,
     budget: Budget<'a>,
-    /// Groups that change already.
+    /// Groups with a change in progress.
     changing: BTreeSet<GroupId>,
     /// How many more changes may begin.
     room: usize,
@@ -144,7 +143,7 @@ impl<'a> Planner<'a> {
         self.state.members.contains_key(&node) && !self.situation.silent.contains(&node)
     }
 
-    /// Whether a majority of these voters answers.
+    /// Whether a majority of these voters is reachable.
     fn has_quorum(&self, voters: &[NodeId]) -> bool {
         2 * voters.iter().filter(|node| self.answers(**node)).count() > voters.len()
     }
@@ -174,8 +173,8 @@ impl<'a> Planner<'a> {
         self.loads.get(&node).copied().unwrap_or_default()
     }
 
-    /// Whether two members with the same address seem to answer. One of them has just stopped, and
-    /// balancing would only delay its replacement.
+    /// Whether two members with the same address appear reachable. One of them has just stopped,
+    /// and balancing would only delay its replacement.
     fn is_replacement_imminent(&self) -> bool {
         let mut answering = self.state.members.keys().filter(|node| self.answers(**node));
         answering.any(|node| self.state.sharing_address(*node).any(|other| self.answers(other)))
@@ -192,9 +191,9 @@ impl<'a> Planner<'a> {
             let hopeless = next.iter().find(is_hopeless);
             let why = if let Some(replica) = hopeless.or_else(|| self.avoidable_wait(*group, placement, next))
             {
-                format!("{} gets no replica on node {} after all.", name(*group), replica.node())
+                format!("{} cancels its move to node {}.", name(*group), replica.node())
             } else if let Some(lost) = self.lost_voter(next) {
-                format!("{} changes otherwise, because node {lost} is lost.", name(*group))
+                format!("{} cancels its move because node {lost} is lost.", name(*group))
             } else {
                 continue;
             };
@@ -212,7 +211,7 @@ impl<'a> Planner<'a> {
         others.any(|node| self.budget.fits(group, node, now)).then_some(*silent)
     }
 
-    /// A lost node with a vote in this configuration, if too many are lost to change to it.
+    /// A lost voter of this configuration, if too many are lost to change to it.
     fn lost_voter(&self, seats: &Seats) -> Option<NodeId> {
         let is_lost = |node: &NodeId| {
             self.situation.lost.contains(node)
@@ -247,5 +246,5 @@ fn voter_nodes(seats: &Seats) -> Vec<NodeId> {
 }
 
 fn name(group: GroupId) -> String {
-    group.shard().map_or_else(|| "The directory".to_owned(), |shard| format!("Shard {shard}"))
+    group.shard().map_or_else(|| "The metadata group".to_owned(), |shard| format!("Shard {shard}"))
 }

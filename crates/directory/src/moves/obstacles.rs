@@ -5,7 +5,7 @@ use super::{Planner, Situation, voter_nodes};
 use crate::state::DirectoryState;
 use proto::ids::{GroupId, NodeId};
 
-/// What the plan cannot repair now, each in a sentence that says what to do.
+/// The problems that the plan cannot repair now, each with instructions for the operator.
 pub fn obstacles(state: &DirectoryState, situation: &Situation) -> Vec<String> {
     let planner = Planner::new(state, situation);
     let [mut no_quorum, mut no_room, mut waiting, mut reduced] = [const { Vec::new() }; 4];
@@ -36,14 +36,14 @@ pub fn obstacles(state: &DirectoryState, situation: &Situation) -> Vec<String> {
     }
     if let Some(silent) = planner.silent_hosts().filter(|_| !waiting.is_empty()) {
         sentences.push(format!(
-            "No answer from {silent}, which affects {}. Start it, replace it, or remove it with `quartet remove NODE --force`.",
+            "No reply from {silent}, which affects {}. Start it, replace it, or remove it with `quartet remove NODE --force`.",
             groups(&waiting)
         ));
     }
     let drained: Vec<NodeId> = state.membership.draining.iter().copied().collect();
     if !reduced.is_empty() && !drained.is_empty() {
         sentences.push(format!(
-            "Fewer than {} voting replicas for {} because of the drain of {}. Add a node, or run `quartet drain NODE --undo`.",
+            "Fewer than {} voters for {} because of the drain of {}. Add a node, or run `quartet drain NODE --undo`.",
             state.map.replication_factor,
             groups(&reduced),
             nodes(&drained)
@@ -55,7 +55,7 @@ pub fn obstacles(state: &DirectoryState, situation: &Situation) -> Vec<String> {
 pub(super) const MAKE_ROOM: &str = "Add a node, raise --memory-limit, or free disk space";
 
 impl Planner<'_> {
-    /// The silent members that have or should get replicas, in words.
+    /// Describes the silent members that have or should get replicas.
     pub(super) fn silent_hosts(&self) -> Option<String> {
         let matters = |node: &NodeId| self.hosts.contains(node) || self.state.membership.has_replicas(*node);
         let silent: Vec<NodeId> = self.situation.silent.iter().copied().filter(matters).collect();
@@ -63,7 +63,7 @@ impl Planner<'_> {
     }
 }
 
-/// `shard 3`, or `8 shards and the directory`.
+/// `shard 3`, or `8 shards and the metadata group`.
 pub(super) fn groups(all: &[GroupId]) -> String {
     let shards: Vec<_> = all.iter().filter_map(|group| group.shard()).collect();
     let mut parts = match shards[..] {
@@ -71,7 +71,7 @@ pub(super) fn groups(all: &[GroupId]) -> String {
         [shard] => vec![format!("shard {shard}")],
         _ => vec![format!("{} shards", shards.len())],
     };
-    parts.extend(all.contains(&GroupId::DIRECTORY).then(|| "the directory".to_owned()));
+    parts.extend(all.contains(&GroupId::DIRECTORY).then(|| "the metadata group".to_owned()));
     parts.join(" and ")
 }
 

@@ -10,9 +10,9 @@ use proto::versions::Versions;
 /// Why a group cannot get all the replicas that it should have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Shortage {
-    /// Too few nodes answer.
+    /// Too few nodes are reachable.
     Nodes,
-    /// The replica does not fit on the nodes that answer.
+    /// The replica does not fit on any reachable node.
     Room,
 }
 
@@ -74,7 +74,7 @@ impl Planner<'_> {
         }
         let answering = self.hosts.difference(&self.situation.silent).count();
         if group == GroupId::DIRECTORY && voters > 3 && answering < voters {
-            voters = 3; // five are better, and nobody can be the fifth
+            voters = 3; // five are preferred, but too few nodes are reachable
         }
         let target = self.fill(group, now, voters, learners);
         // A group that cannot grow must still be able to replace a voter.
@@ -104,12 +104,12 @@ impl Planner<'_> {
     /// Five voters where there are five nodes, unless only three can survive the loss of a zone.
     fn directory_voters(&self) -> usize {
         let survives = |voters| self.state.can_survive_zone_loss(self.hosts.iter().copied(), voters);
-        // The directory must tolerate as many failed nodes as shards with five replicas do.
+        // The metadata group must tolerate as many failures as shards with five replicas.
         let prefers_three = self.state.map.replication_factor < 5 && survives(3) && !survives(5);
         if self.hosts.len() >= 5 && !prefers_three { 5 } else { 3 }
     }
 
-    /// Chooses so many voters and learners.
+    /// Chooses the given numbers of voters and learners.
     fn fill(&self, group: GroupId, now: &Seats, voters: usize, learners: usize) -> Target {
         let wanted = voters + learners;
         // A silent learner cannot be promoted.
@@ -139,14 +139,14 @@ impl Planner<'_> {
                 let neighbours = self.state.neighbours(node, seats.iter().map(|seat| seat.node()));
                 (!self.answers(node), is_learner, neighbours, self.load(node), *at)
             };
-            let at = (0..seats.len()).max_by_key(dispensable).expect("there are too many seats");
+            let at = (0..seats.len()).max_by_key(dispensable).expect("there are too many replicas");
             seats.remove(at);
         }
         Target { seats, voters, shortage }
     }
 
-    /// The node for one more replica: a successor of one of the group's nodes, or else the one with
-    /// the fewest replicas in the zone with the fewest seats.
+    /// The node for one more replica: a successor of one of the group's nodes, or else the least
+    /// loaded node in the zone with the fewest replicas of the group.
     fn best_node(&self, group: GroupId, now: &Seats, seats: &[Seat]) -> Result<NodeId, Shortage> {
         let taken = || seats.iter().map(|seat| seat.node());
         let free = || self.candidates(now).filter(|node| taken().all(|other| other != *node));
@@ -176,7 +176,7 @@ fn reason(group: GroupId, now: &Seats, target: &Target) -> String {
         (false, false) => {
             format!("{} moves from node {} to {}.", name(group), gone.join(" and "), new.join(" and "))
         }
-        (true, false) => format!("{} needs no replica on node {}.", name(group), gone.join(" and ")),
-        (true, true) => format!("{} gets {} votes.", name(group), target.voters),
+        (true, false) => format!("{} drops its replica on node {}.", name(group), gone.join(" and ")),
+        (true, true) => format!("{} changes to {} voters.", name(group), target.voters),
     }
 }

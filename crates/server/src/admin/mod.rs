@@ -4,14 +4,14 @@
 //! relays commands to the others in peer frames (`proto::admin`). So a client names a member by its
 //! id and never by an address, and the node opens no connection for it.
 //!
-//! [`Admin`] does no I/O and never waits. The driver hands it requests and messages, gives it a
-//! turn while all cores are at hand, and drains the cores afterwards.
+//! [`Admin`] does no I/O and never blocks. The driver passes it requests and messages, runs it
+//! while all workers are borrowed, and flushes the cores afterwards.
 //!
-//! * `policy`: which commands may be relayed. `turn`: the connection to cores and fronts.
+//! * `policy`: which commands may be relayed. `turn`: the connection to the workers.
 //!
 //! Invariants:
 //!
-//! * Every request gets exactly one reply, at the latest when its time limit has passed.
+//! * Every request gets exactly one reply, at the latest when it times out.
 //! * A relayed command is never relayed again.
 //! * Every queue has a limit (`proto::limits`).
 
@@ -58,7 +58,7 @@ trait Host {
     fn me(&self) -> NodeId;
     /// The cluster's protocol version.
     fn protocol(&self) -> u8;
-    /// Whether frames of a member arrive. `None` if the node is no member.
+    /// Whether a member is reachable. `None` if the node is not a member.
     fn hears(&self, node: NodeId) -> Option<bool>;
     /// Runs a command that the policy allows.
     fn run(&mut self, row: &'static Row, words: &[Bytes]) -> Reply;
@@ -139,7 +139,7 @@ impl Admin {
                 Request::Doctor if self.waiting.len() < MAX_DOCTOR_REQUESTS => self.waiting.push(client),
                 Request::Doctor => {
                     let why =
-                        format!("TRYAGAIN {MAX_DOCTOR_REQUESTS} clients wait for a health check already");
+                        format!("TRYAGAIN {MAX_DOCTOR_REQUESTS} clients are already waiting for a health check");
                     host.reply(client, Reply::error(why));
                 }
             }
@@ -186,7 +186,7 @@ impl Admin {
         }
         let relayed = self.pending.values().filter(|pending| pending.to == to && pending.client.is_some());
         if relayed.count() >= MAX_RELAYED_COMMANDS {
-            let why = format!("TRYAGAIN {MAX_RELAYED_COMMANDS} relayed commands wait for node {to} already");
+            let why = format!("TRYAGAIN {MAX_RELAYED_COMMANDS} relayed commands are already waiting for node {to}");
             return host.reply(client, Reply::error(why));
         }
         self.send(Pending { to, until: now + RELAY_TIMEOUT, client: Some(client) }, address, words, host);
@@ -199,7 +199,7 @@ impl Admin {
         self.pending.insert(number, pending);
     }
 
-    /// Takes the health checks as far as they go without waiting.
+    /// Advances the health checks as far as possible without waiting.
     fn advance_check(&mut self, host: &mut impl Host, now: Mono) {
         while self.pending.values().all(|pending| pending.client.is_some()) {
             match self.check.take() {
@@ -220,7 +220,7 @@ impl Admin {
                 }
                 Some(Check { clients, survey, .. }) => {
                     let json =
-                        serde_json::to_vec(&survey.report()).expect("texts and numbers are valid JSON");
+                        serde_json::to_vec(&survey.report()).expect("the report serializes to JSON");
                     let reply = Reply::bulk(json);
                     clients.into_iter().for_each(|client| host.reply(client, reply.clone()));
                 }
@@ -228,10 +228,10 @@ impl Admin {
         }
     }
 
-    /// Takes this node's status, and asks the other members for theirs.
+    /// Reads this node's status and requests the other members'.
     fn begin_survey(&mut self, host: &mut impl Host, now: Mono) -> Survey {
         let own = run_here(Caller { node: host.me(), client: "" }, &STATUS, host);
-        let mut survey = json_in(&own).and_then(Survey::new).expect("a node reads its own status");
+        let mut survey = json_in(&own).and_then(Survey::new).expect("the local status is valid");
         for to in survey.others().into_iter().map(NodeId) {
             match check_route(to, host) {
                 Ok(()) => {
@@ -256,7 +256,7 @@ fn run_here(caller: Caller<'_>, words: &[Bytes], host: &mut impl Host) -> Reply 
 fn check_route(to: NodeId, host: &impl Host) -> Result<(), Reply> {
     let why = match host.hears(to) {
         None => format!("the cluster has no node {to}"),
-        Some(false) => format!("node {} does not reach node {to}", host.me()),
+        Some(false) => format!("node {} cannot reach node {to}", host.me()),
         Some(true) if host.protocol() < Versions::ADMIN_RELAY => {
             "nodes relay commands only after all of them have been upgraded".to_owned()
         }

@@ -1,7 +1,7 @@
 //! Decides which commands one node may run for a client of another.
 //!
 //! Every relayed command passes [`authorize`] twice: on the node that the client is connected to,
-//! after the front has authenticated the client, and on the node that runs it. Checks of users and
+//! after the frontend has authenticated the client, and on the node that runs it. Checks of users and
 //! audit records belong here.
 
 use bytes::Bytes;
@@ -10,7 +10,7 @@ use proto::ids::NodeId;
 use proto::limits::MAX_RELAYED_COMMAND_BYTES;
 use proto::reply::Reply;
 
-/// These commands answer at once, do not depend on the client's connection, and relay nothing
+/// These commands reply immediately, do not depend on the client's connection, and relay nothing
 /// themselves.
 const RELAYED: &[&str] = &[
     "quartet|backup",
@@ -22,12 +22,12 @@ const RELAYED: &[&str] = &[
     "quartet|trace",
 ];
 
-/// Who asks for a relayed command.
+/// The sender of a relayed command.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Caller<'a> {
     /// The node that the client is connected to.
     pub node: NodeId,
-    /// The client's address. Empty if that node asks for itself.
+    /// The client's address. Empty if the node itself is the sender.
     pub client: &'a str,
 }
 
@@ -35,7 +35,7 @@ pub(super) struct Caller<'a> {
 pub(super) fn authorize(caller: Caller<'_>, target: NodeId, words: &[Bytes]) -> Result<&'static Row, Reply> {
     if words.iter().map(|word| word.len() + 1).sum::<usize>() > MAX_RELAYED_COMMAND_BYTES {
         return Err(Reply::error(format!(
-            "ERR a relayed command has at most {MAX_RELAYED_COMMAND_BYTES} bytes"
+            "ERR the command is too long to relay; the limit is {MAX_RELAYED_COMMAND_BYTES} bytes"
         )));
     }
     let row = if words.is_empty() { None } else { Some(resolve(words)?) };

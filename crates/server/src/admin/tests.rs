@@ -4,7 +4,7 @@ use super::*;
 use crate::doctor::Report;
 use crate::doctor::tests::Cluster;
 
-/// Node 1. It hears nodes 2 and 3, and not node 4.
+/// Node 1. It reaches nodes 2 and 3, but not node 4.
 struct Fake {
     protocol: u8,
     ran: Vec<&'static str>,
@@ -65,7 +65,7 @@ impl Test {
         self.ask(Request::Relay { to: NodeId(to), client: "c:1".to_owned(), words: words(line) });
     }
 
-    /// Lets time pass. Like the driver, it gives a turn only if one is wanted.
+    /// Advances time. Like the driver, it runs `Admin` only if that has work.
     fn wait(&mut self, span: Duration) {
         self.now = self.now + span;
         if self.admin.wants_a_turn(self.now) {
@@ -128,7 +128,7 @@ fn nothing_is_sent_to_a_stranger_a_silent_member_or_an_old_cluster() {
     test.relay(9, "QUARTET STATUS");
     test.fails_with("UNREACHABLE the cluster has no node 9");
     test.relay(4, "QUARTET STATUS");
-    test.fails_with("UNREACHABLE node 1 does not reach node 4");
+    test.fails_with("UNREACHABLE node 1 cannot reach node 4");
     test.host.protocol -= 1;
     test.relay(2, "QUARTET STATUS");
     test.fails_with("UNREACHABLE nodes relay commands only after");

@@ -1,4 +1,4 @@
-//! Connects [`Admin`] to the cores and fronts of a running node.
+//! Connects [`Admin`] to the workers of a running node.
 
 use super::{Admin, Client, Host, Request};
 use crate::cores::Seat;
@@ -10,14 +10,14 @@ use proto::ids::NodeId;
 use proto::reply::Reply;
 use proto::time::Now;
 
-/// The seats of all cores, the first core's first.
+/// All workers, in order.
 struct Seats<'a, 'b> {
     seats: &'a mut [&'b mut Seat],
     now: Now,
 }
 
 impl Admin {
-    /// Takes these requests and those of all Redis fronts, and does all that is due.
+    /// Handles these requests and those of all Redis frontends, and any pending work.
     pub(crate) fn turn(&mut self, seats: &mut [&mut Seat], mut requests: Vec<(Client, Request)>, now: Now) {
         requests.extend(seats.iter_mut().flat_map(|seat| seat.resp.admin_requests()));
         self.work(requests, &mut Seats { seats, now }, now.mono);

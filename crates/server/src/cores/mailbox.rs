@@ -1,7 +1,7 @@
-//! The queues between the threads of a node's cores. No sender waits, and each queue keeps its
-//! order.
+//! The queues between worker threads. Sending never blocks, and each queue preserves order.
 //!
-//! A queue takes everything. While one is full, the other threads take no new work instead.
+//! The queues are unbounded. For backpressure, all workers stop accepting new work while any queue
+//! is over its limit.
 
 use crate::frontends::resp::SiblingMessage;
 use mio::Waker;
@@ -12,20 +12,20 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
 
-/// What one thread sends another.
+/// A message between worker threads.
 pub(crate) enum Post {
     /// From core to core.
     Mail(Mail),
-    /// From front to front.
+    /// From frontend to frontend.
     Note(SiblingMessage),
-    /// From the first thread: lend your seat. To the first thread: borrow all seats.
+    /// From the first thread: lend it this worker. To the first thread: borrow all workers.
     Lend,
 }
 
 struct Address {
     queue: Sender<(Post, usize)>,
     waker: Arc<Waker>,
-    /// Whether the thread will look into its queue anyway. That saves the system call.
+    /// Whether the thread has already been woken, which saves a system call.
     is_woken: AtomicBool,
     bytes: AtomicUsize,
 }
@@ -54,7 +54,8 @@ impl Mailbox {
             .collect()
     }
 
-    /// Sends a post, and wakes its thread. That fails only while the process ends.
+    /// Sends a message and wakes the receiving thread. This fails only while the process is
+    /// exiting.
     pub(super) fn send(&self, to: CoreId, post: Post) {
         let address = &self.addresses[to.index()];
         let bytes = match &post {
@@ -68,7 +69,7 @@ impl Mailbox {
         }
     }
 
-    /// The posts that have come.
+    /// Takes all received messages.
     pub(super) fn take(&self) -> Vec<Post> {
         self.addresses[self.me].is_woken.swap(false, Ordering::AcqRel);
         let taken = |(post, bytes)| {
@@ -78,7 +79,7 @@ impl Mailbox {
         self.queue.try_iter().map(taken).collect()
     }
 
-    /// Whether too much waits for some thread.
+    /// Whether any thread's queue is over its limit.
     pub(crate) fn is_any_full(&self) -> bool {
         self.addresses.iter().any(|address| address.bytes.load(Ordering::Relaxed) > MAX_CORE_QUEUE_BYTES)
     }

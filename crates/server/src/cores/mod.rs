@@ -1,12 +1,12 @@
-//! The threads of a node's cores (`docs/internals/decisions/0061`).
+//! The worker threads of a node (`docs/internals/decisions/0061`).
 //!
-//! Each thread owns a `seat`: one core with its Redis clients. The first core's thread is the
-//! `driver`. The others run the short loop of this file, which has no links and no disk. Threads
-//! send each other posts (`mailbox`), and share no state but counters.
+//! Each thread owns a `Worker`: one core and its Redis clients. The first thread runs the `driver`.
+//! The others run the short loop in this file, which has no links and no disk. Threads exchange
+//! messages (`mailbox`) and share no state except counters.
 //!
-//! Some questions are about the whole node, such as its status or CLIENT LIST. For them the first
-//! thread *borrows* all seats between two turns. Only it does, so no two threads wait for each
-//! other.
+//! Some commands, such as the status or CLIENT LIST, need the whole node. For these the first
+//! thread *borrows* all workers between two turns. Only that thread borrows, so threads cannot
+//! deadlock.
 
 mod mailbox;
 mod seat;
@@ -28,24 +28,24 @@ use std::time::Duration;
 
 /// The exit code of a Rust program whose main thread panics.
 const PANICKED: i32 = 101;
-/// How long a thread rests between two turns while another cannot keep up with its mail.
+/// How long a thread sleeps between turns while any mailbox is full.
 const PAUSE_WHILE_FULL: Duration = Duration::from_millis(1);
 /// As much as a main thread usually has, so that every core can run the same scripts.
 const STACK_BYTES: usize = 8 * 1024 * 1024;
 
-/// One end of the way on which a seat is lent and given back.
+/// One end of the channels over which a worker is lent and returned.
 struct Loan {
     give: SyncSender<Seat>,
     take: Receiver<Seat>,
 }
 
-/// The threads of all cores but the first.
+/// All worker threads except the first.
 pub(crate) struct OtherCores {
     loans: Vec<Loan>,
 }
 
 impl OtherCores {
-    /// Starts them, and returns the seat of the first core.
+    /// Starts the threads and returns the first worker.
     pub(crate) fn start(cores: Vec<(Core, RespFrontend)>, body: &Body) -> io::Result<(Seat, OtherCores)> {
         let polls = cores[1..].iter().map(|_| Poll::new()).collect::<io::Result<Vec<Poll>>>()?;
         let mut wakers = vec![body.waker.clone()];
@@ -67,7 +67,7 @@ impl OtherCores {
                 .name(format!("quartet-core-{}", loans.len()))
                 .stack_size(STACK_BYTES)
                 .spawn(move || {
-                    // The other cores count on its mail, so they all end together.
+                    // The other workers depend on this one's messages, so the whole process exits.
                     if catch_unwind(AssertUnwindSafe(|| serve(seat, poll, &loan))).is_err() {
                         std::process::exit(PANICKED);
                     }
@@ -76,14 +76,14 @@ impl OtherCores {
         Ok((first, OtherCores { loans }))
     }
 
-    /// Waits until each thread has ended its turn, and takes its seat. A thread whose seat does not
-    /// come back ends when this is dropped.
+    /// Waits until each thread has finished its turn, and takes its worker. A thread whose worker
+    /// is not returned exits when `self` is dropped.
     pub(crate) fn borrow(&self, first: &Seat) -> Vec<Seat> {
         first.core.layout().siblings().for_each(|core| first.mailbox.send(core, Post::Lend));
         self.loans.iter().map(|loan| loan.take.recv().expect("the threads end together")).collect()
     }
 
-    /// Lets the threads go on.
+    /// Returns the workers, which resumes their threads.
     pub(crate) fn give_back(&self, seats: Vec<Seat>) {
         for (loan, seat) in self.loans.iter().zip(seats) {
             loan.give.send(seat).expect("the threads end together");
@@ -101,7 +101,7 @@ fn serve(mut seat: Seat, mut poll: Poll, loan: &Loan) -> Option<()> {
         } else {
             seat.next_deadline() - seat.clock.mono()
         };
-        waiting.wait(&mut poll, &mut events, rest).expect("waiting for the network");
+        waiting.wait(&mut poll, &mut events, rest).expect("cannot poll for network events");
         seat.watched.begin_turn();
         for event in events.iter().filter(|event| event.token().0 >= RESP) {
             seat.resp.ready(event.token().0, event.into());

@@ -1,4 +1,4 @@
-//! A seat: one core with its Redis clients, and the steps that the turns of all threads have.
+//! A worker: one core with its Redis clients, and the steps that all threads' turns share.
 
 use super::mailbox::{Mailbox, Post};
 use crate::body::Body;
@@ -14,12 +14,12 @@ use proto::reply::Reply;
 use proto::time::{Mono, Now};
 use std::mem::ManuallyDrop;
 
-/// See the module's description.
+/// The state that one worker thread owns.
 pub(crate) struct Seat {
-    /// Never dropped: the process ends with it, and to free a large state takes seconds.
+    /// Never dropped: it lives until the process exits, and freeing a large state takes seconds.
     pub core: ManuallyDrop<Core>,
     pub resp: RespFrontend,
-    /// Whether a `Post::Lend` has come.
+    /// Whether a `Post::Lend` has arrived.
     pub is_wanted: bool,
     pub mailbox: Mailbox,
     pub watched: Watched,
@@ -44,7 +44,7 @@ impl Seat {
         self.resp.next_deadline().into_iter().fold(self.core.next_deadline(), Mono::min)
     }
 
-    /// Takes what other threads have sent. Disconnects of clients come first, so that no message
+    /// Handles messages from other threads. Client disconnects come first, so that no message
     /// starts a pop for a client that is known to be gone.
     pub(crate) fn take_posts(&mut self, now: Now) {
         self.resp.trace().set_now(now);
@@ -59,15 +59,15 @@ impl Seat {
         }
     }
 
-    /// Tells the core which workers of this node the watchdog has found busy. This must come before
-    /// each drain, because the core's timeouts would count a long turn of its own.
+    /// Reports to the core which workers the watchdog has found busy. This must precede each flush
+    /// of the core, whose timeouts would otherwise count its own long turn.
     pub(crate) fn report_busy_cores(&mut self, now: Now) {
         for core in self.watched.take_busy_cores() {
             self.core.step(now, Input::Busy(Busy::Core(core)));
         }
     }
 
-    /// Steps the core with what clients have sent.
+    /// Reads client requests and steps the core with them.
     pub(crate) fn read_clients(&mut self, now: Now, scratch: &mut [u8]) {
         self.resp.turn(&self.registry, &mut self.core, now, scratch);
         self.step_orders(now);
@@ -77,7 +77,7 @@ impl Seat {
         self.resp.take_core_inputs().into_iter().for_each(|order| self.core.step(now, order));
     }
 
-    /// Runs the commands of all these seats that are about the whole node.
+    /// Runs these workers' parked commands, which need the whole node.
     pub(crate) fn run_parked(seats: &mut [&mut Seat], now: Now) {
         for at in 0..seats.len() {
             let (before, [seat, after @ ..]) = seats.split_at_mut(at) else { return };
@@ -89,7 +89,7 @@ impl Seat {
         }
     }
 
-    /// Runs a command that another node has relayed, on the first of these seats.
+    /// Runs a command that another node has relayed, on the first of these workers.
     pub(crate) fn run_relayed(seats: &mut [&mut Seat], row: &Row, argv: &[Bytes], now: Now) -> Reply {
         let (seat, others) = seats.split_first_mut().expect("a node has a core");
         let mut others: Vec<_> =
@@ -99,7 +99,7 @@ impl Seat {
         reply
     }
 
-    /// Drains a core that is not the first.
+    /// Flushes the core of a worker other than the first.
     pub(crate) fn drain(&mut self) {
         loop {
             let now = self.clock.now();
@@ -113,7 +113,7 @@ impl Seat {
         }
     }
 
-    /// Carries out an output for a client or a sibling.
+    /// Delivers an output to a client or a sibling.
     pub(crate) fn deliver(&mut self, output: Output, now: Mono) {
         match output {
             Output::Answer { connection, request, outcome, achieved } => {
@@ -126,7 +126,8 @@ impl Seat {
         }
     }
 
-    /// Writes the replies. Notes leave first, so whatever a client does next finds them delivered.
+    /// Writes the replies. Messages to other frontends are sent first, so they arrive before the
+    /// client's next command.
     pub(crate) fn flush(&mut self) {
         for (to, note) in self.resp.take_messages() {
             self.mailbox.send(to, Post::Note(note));

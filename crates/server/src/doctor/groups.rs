@@ -81,14 +81,14 @@ fn quorums(survey: &Survey, groups: &[Group], found: &mut Vec<Finding>) {
         Kind::MetadataQuorumLost,
         |groups, nodes| {
             format!(
-                "node {node} sees no quorum for {groups} (the directory), because {nodes} cannot vote: no node can join or leave, and no replica is replaced"
+                "node {node} sees no quorum for {groups}, because {nodes} cannot vote: no node can join or leave, and no replica is replaced"
             )
         },
         restart,
     ));
     found.extend(leaderless.finding(
         Kind::NoLeader,
-        |groups, _| format!("node {node} knows no leader for {groups}"),
+        |groups, _| format!("node {node} sees no leader for {groups}"),
         "wait for the election; if this lasts, check the logs and the network between the nodes",
     ));
     found.extend(at_risk.finding(
@@ -98,7 +98,7 @@ fn quorums(survey: &Survey, groups: &[Group], found: &mut Vec<Finding>) {
     ));
 }
 
-/// Voting replicas that are rebuilt or behind. A replica without a vote may be either at no risk.
+/// Voters that are rebuilding or lagging. For a learner, neither is a risk.
 fn progress(survey: &Survey, groups: &[Group], found: &mut Vec<Finding>) {
     for status in survey.statuses.values() {
         let mut rebuilt = Affected::default();
@@ -125,8 +125,8 @@ fn progress(survey: &Survey, groups: &[Group], found: &mut Vec<Finding>) {
 fn voter_counts(survey: &Survey, groups: &[Group], found: &mut Vec<Finding>) {
     let first = survey.first();
     let too_few = match first.active().count() {
-        1 => Some(("there is one node: if it fails, nothing answers", "start two more with --join")),
-        2 => Some(("there are two nodes: one failure can stop writes", "start a third with --join")),
+        1 => Some(("the cluster has one node: if it fails, all data is unavailable", "start two more with --join")),
+        2 => Some(("the cluster has two nodes: one failure can stop writes", "start a third with --join")),
         _ => None,
     };
     if let Some((message, action)) = too_few {

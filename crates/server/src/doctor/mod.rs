@@ -46,11 +46,11 @@ impl Report {
     }
 }
 
-/// Sets `quartet_finding` from this node's own status. A scrape asks no other node, so the kinds
-/// that compare nodes have no series.
+/// Sets `quartet_finding` from this node's own status. A scrape contacts no other node, so the
+/// kinds that compare nodes have no series.
 pub(crate) fn update_metrics(status: &node::resources::status::Status, metrics: &Metrics) {
-    let json = serde_json::to_vec(status).expect("texts and numbers are valid JSON");
-    let report = Survey::new(&json).expect("a node reads its own status").report();
+    let json = serde_json::to_vec(status).expect("the status serializes to JSON");
+    let report = Survey::new(&json).expect("the local status is valid").report();
     for kind in Kind::ALL.iter().filter(|kind| !kind.compares_nodes()) {
         metrics.finding(kind.name(), report.has(*kind));
     }

@@ -29,7 +29,7 @@ fn readiness(survey: &Survey, found: &mut Vec<Finding>) {
         found.push(Kind::NodeNotReady.finding(
             [status.node],
             format!("node {} is not ready", status.node),
-            "wait a moment; if this lasts, its log says why",
+            "wait a few seconds; if this persists, check its log for the reason",
         ));
     }
 }
@@ -39,7 +39,7 @@ fn presence(survey: &Survey, found: &mut Vec<Finding>) {
     for member @ Member { id, state, peer, .. } in members {
         if member.is_up() {
             if !survey.statuses.contains_key(id) {
-                let why = survey.errors.get(id).map_or("it was not asked", String::as_str);
+                let why = survey.errors.get(id).map_or("it was not queried", String::as_str);
                 found.push(Kind::NodeNotInspected.finding(
                     [*id],
                     format!("node {id} is up, but its state is unknown: {why}"),
@@ -122,11 +122,11 @@ fn passwords(survey: &Survey, found: &mut Vec<Finding>) {
     let (protected, open) = (with(true), with(false));
     if !protected.is_empty() && !open.is_empty() {
         let message = format!(
-            "anybody can read and write all keys through {}: a password is set only on {}",
+            "any client can read and write all keys through {}: a password is set only on {}",
             node_list(&open),
             node_list(&protected)
         );
-        let action = "restart every node that has none with the password (--requirepass-file)";
+        let action = "restart the unprotected nodes with the same password (--requirepass-file)";
         found.push(Kind::PasswordMissing.finding(open, message, action));
     }
 }

@@ -14,7 +14,9 @@ pub(super) struct Status {
     pub ready: bool,
     pub nodes: Vec<Member>,
     pub shards: Vec<Shard>,
+    #[serde(rename = "directory")]
     pub directory: Option<Replica>,
+    #[serde(rename = "directory_placement")]
     pub directory_placement: Option<Placement>,
     pub replication_factor: Option<usize>,
     pub has_password: Option<bool>,
@@ -52,8 +54,8 @@ pub(super) struct Member {
 #[derive(Clone, Debug, Deserialize)]
 pub(super) struct Shard {
     pub replicas: Vec<u64>,
-    #[serde(default)]
-    pub followers: Vec<u64>,
+    #[serde(default, rename = "followers")]
+    pub learners: Vec<u64>,
     pub next: Option<Vec<u64>>,
     pub leader: Option<u64>,
     #[serde(default)]
@@ -64,14 +66,16 @@ pub(super) struct Shard {
 #[derive(Clone, Debug, Deserialize)]
 pub(super) struct Placement {
     pub replicas: Vec<u64>,
-    pub followers: Vec<u64>,
+    #[serde(rename = "followers")]
+    pub learners: Vec<u64>,
     pub leader: Option<u64>,
 }
 
 #[derive(Clone, Debug, Deserialize)]
 pub(super) struct Replica {
     pub leader: Option<u64>,
-    pub decided: u64,
+    #[serde(rename = "decided")]
+    pub committed: u64,
     pub applied: u64,
     #[serde(default)]
     pub data_bytes: u64,

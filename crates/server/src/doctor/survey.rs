@@ -54,12 +54,12 @@ impl Survey {
             Ok(status) if status.node == node && status.cluster == self.first().cluster => {
                 self.statuses.insert(node, status);
             }
-            Ok(_) => drop(self.errors.insert(node, "another node answered".to_owned())),
+            Ok(_) => drop(self.errors.insert(node, "a different node replied".to_owned())),
             Err(why) => drop(self.errors.insert(node, why)),
         }
     }
 
-    /// The inspected nodes whose status does not say whether clients need a password.
+    /// The inspected nodes whose status does not show whether clients need a password.
     pub fn unknown_passwords(&self) -> Vec<u64> {
         self.statuses.values().filter(|status| status.has_password.is_none()).map(|s| s.node).collect()
     }
@@ -88,7 +88,7 @@ impl Survey {
     fn committed(&self) -> BTreeMap<GroupId, u64> {
         let newest = |group| {
             let replicas = self.statuses.values().filter_map(|status| status.replica(group));
-            Some((group, replicas.map(|replica| replica.decided).max()?))
+            Some((group, replicas.map(|replica| replica.committed).max()?))
         };
         self.first().groups().filter_map(newest).collect()
     }
@@ -114,7 +114,7 @@ impl Survey {
     pub(super) fn groups(&self) -> Vec<Group> {
         let shards = self.first().shards.iter().enumerate().map(|(number, shard)| Group {
             id: GroupId::Shard(number),
-            voters: voters(&shard.replicas, &shard.followers),
+            voters: voters(&shard.replicas, &shard.learners),
             leader: shard.leader,
             is_exact: true,
         });
@@ -125,7 +125,7 @@ impl Survey {
         let (id, first) = (GroupId::Metadata, self.first());
         let mut all = std::iter::once(first).chain(self.statuses.values());
         if let Some(placement) = all.find_map(|status| status.directory_placement.as_ref()) {
-            let voters = voters(&placement.replicas, &placement.followers);
+            let voters = voters(&placement.replicas, &placement.learners);
             return Group { id, voters, leader: placement.leader, is_exact: true };
         }
         // Older nodes do not list its replicas, but count them among those of each member.
@@ -140,6 +140,6 @@ fn parse(json: &[u8]) -> Result<Status, String> {
     serde_json::from_slice(json).map_err(|error| format!("the status cannot be parsed: {error}"))
 }
 
-fn voters(replicas: &[u64], followers: &[u64]) -> Vec<u64> {
-    replicas.iter().filter(|node| !followers.contains(node)).copied().collect()
+fn voters(replicas: &[u64], learners: &[u64]) -> Vec<u64> {
+    replicas.iter().filter(|node| !learners.contains(node)).copied().collect()
 }

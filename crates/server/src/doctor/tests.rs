@@ -52,7 +52,7 @@ impl Cluster {
         self
     }
 
-    /// Changes what all nodes say about a member.
+    /// Changes a field of a member in all statuses.
     fn member(self, node: usize, field: &str, value: Value) -> Cluster {
         self.all(|status| status["nodes"][node - 1][field] = value.clone())
     }
@@ -73,7 +73,7 @@ impl Cluster {
         survey
     }
 
-    /// Demands exactly these kinds of findings, and returns their text.
+    /// Asserts exactly these kinds of findings, and returns their text.
     #[track_caller]
     fn finds(&self, kinds: &[&str]) -> String {
         finds(&self.survey(), kinds)
@@ -247,7 +247,7 @@ fn nodes_that_cannot_be_asked_are_not_taken_for_healthy() {
     survey.add(4, Ok(stranger.0[3].to_string().as_bytes()));
     let text = finds(&survey, &["node_not_inspected"; 3]);
     says(&text, "node 2 is up, but its state is unknown: connection refused");
-    says(&text, "node 3 is up, but its state is unknown: another node answered");
+    says(&text, "node 3 is up, but its state is unknown: a different node replied");
     assert!(!survey.report().is_complete());
     assert!(Survey::new(b"{}").is_err());
 }

@@ -1,12 +1,10 @@
-//! Fault commands, as words on the Redis port or as JSON over HTTP, and the checks that they must
-//! pass.
+//! Parsing and validation of fault commands, from the Redis port or from JSON over HTTP.
 //!
 //! `CUT a b` · `ONEWAY a b` · `ISOLATE a` · `DELAY ms [a b]` · `HEAL [a b]` · `PAUSE a [FOR span]`
-//! · `LIST`. No words at all mean `LIST`.
+//! · `LIST`. The default is `LIST`.
 //!
-//! A command may name members of the cluster only, and a link needs two different ones. All of that
-//! is checked here before any order is sent, so a command that is wrong in any part does nothing at
-//! all.
+//! A command may only name cluster members, and a link needs two different ones. Validation happens
+//! before any request is sent, so an invalid command has no effect.
 
 use super::{Delay, Direction, Order};
 use bytes::Bytes;
@@ -27,31 +25,30 @@ pub(crate) enum FaultCommand {
     Oneway(NodeId, NodeId),
     /// Cut a node from all others.
     Isolate(NodeId),
-    /// Let all links hold each frame for so many milliseconds.
+    /// Delay every frame on all links by this many milliseconds.
     Delay(u64),
-    /// Let the link of a pair hold each frame for so many milliseconds.
+    /// Delay every frame on one link by this many milliseconds.
     DelayPair(NodeId, NodeId, u64),
     /// Heal everything.
     Heal,
     /// Heal both directions of a pair.
     HealPair(NodeId, NodeId),
-    /// Pause a node for so many milliseconds.
+    /// Pause a node for this many milliseconds.
     Pause(NodeId, u64),
 }
 
 /// How a command failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum FaultErrorKind {
-    /// It makes no sense, and nothing was done. Or neither end of the link runs, so no node
-    /// enforces it.
+    /// The command is invalid, or both ends of the link are down. Nothing was changed.
     Invalid,
     /// This node was started without `--allow-faults`; nothing was done.
     NotAllowed,
-    /// This node cannot take it now; nothing was done.
+    /// This node cannot accept it now; nothing was done.
     NotReady,
-    /// Another node was started without `--allow-faults`; the others obeyed.
+    /// Another node was started without `--allow-faults`; the others applied it.
     Partly,
-    /// A node did not answer, and may yet obey; the others obeyed.
+    /// A node did not reply and may still apply it; the others applied it.
     Unanswered,
 }
 
@@ -60,12 +57,12 @@ pub(crate) enum FaultErrorKind {
 pub(crate) struct FaultError {
     /// The kind of failure.
     pub kind: FaultErrorKind,
-    /// For people.
+    /// The error message.
     pub sentence: String,
 }
 
 impl FaultError {
-    /// An error with its sentence.
+    /// Creates an error.
     pub(crate) fn new(kind: FaultErrorKind, sentence: impl Into<String>) -> FaultError {
         FaultError { kind, sentence: sentence.into() }
     }
@@ -75,21 +72,21 @@ impl FaultError {
     }
 }
 
-/// The order that a command becomes, and the nodes that get it.
+/// The request that a command translates to, and its recipients.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Plan {
     pub order: Order,
-    /// All nodes that get the order.
+    /// All recipients.
     pub told: BTreeSet<NodeId>,
-    /// The nodes that must answer before the command has succeeded.
+    /// The nodes that must reply for the command to succeed.
     pub concerned: BTreeSet<NodeId>,
 }
 
 const USAGE: &str =
-    "the words are: CUT a b, ONEWAY a b, ISOLATE a, DELAY ms [a b], HEAL [a b], PAUSE a [FOR 5s], LIST";
+    "expected one of: CUT a b, ONEWAY a b, ISOLATE a, DELAY ms [a b], HEAL [a b], PAUSE a [FOR 5s], LIST";
 
 impl FaultCommand {
-    /// From the words after `QUARTET FAULT`.
+    /// Parses the arguments of `QUARTET FAULT`.
     pub(crate) fn from_words(words: &[Bytes]) -> Result<FaultCommand, FaultError> {
         let words: Vec<_> = words.iter().map(|word| String::from_utf8_lossy(word)).collect();
         let Some((first, rest)) = words.split_first() else { return Ok(FaultCommand::List) };
@@ -107,7 +104,7 @@ impl FaultCommand {
         FaultCommand::new(first, &nodes, span, ms)
     }
 
-    /// From its parts. `span` belongs to `pause` alone, `ms` to `delay`.
+    /// Builds a command from its parts. Only `pause` takes `span`, and only `delay` takes `ms`.
     pub(crate) fn new(
         fault: &str,
         nodes: &[NodeId],
@@ -126,35 +123,35 @@ impl FaultCommand {
             ("delay", &[a, b]) => FaultCommand::DelayPair(a, b, delay_ms(ms)?),
             ("pause", &[a]) => FaultCommand::Pause(a, span.map_or(Ok(DEFAULT_FAULT_PAUSE_MS), span_ms)?),
             ("cut" | "oneway", _) => {
-                return Err(FaultError::invalid(format!("{name} wants two nodes: {name} 1 2")));
+                return Err(FaultError::invalid(format!("{name} requires two nodes, for example: {name} 1 2")));
             }
             ("isolate" | "pause", _) => {
-                return Err(FaultError::invalid(format!("{name} wants one node: {name} 3")));
+                return Err(FaultError::invalid(format!("{name} requires one node, for example: {name} 3")));
             }
             ("heal", _) => {
                 return Err(FaultError::invalid(
-                    "heal wants two nodes, or none to heal everything: heal 1 2",
+                    "heal requires two nodes, or none to heal everything, for example: heal 1 2",
                 ));
             }
             ("delay", _) => return Err(bad_delay()),
-            ("list", _) => return Err(FaultError::invalid("list wants nothing more")),
+            ("list", _) => return Err(FaultError::invalid("list takes no arguments")),
             _ => {
                 let shown: String = name.chars().take(32).collect();
-                return Err(FaultError::invalid(format!("there is no fault '{shown}'; {USAGE}")));
+                return Err(FaultError::invalid(format!("unknown fault '{shown}'; {USAGE}")));
             }
         };
         if span.is_some() && !matches!(command, FaultCommand::Pause(..)) {
             return Err(FaultError::invalid(format!(
-                "a time belongs to pause alone; {name} holds until it is healed"
+                "only pause takes a duration; {name} lasts until it is healed"
             )));
         }
         if ms.is_some() && !matches!(command, FaultCommand::Delay(..) | FaultCommand::DelayPair(..)) {
-            return Err(FaultError::invalid(format!("milliseconds belong to delay alone, not to {name}")));
+            return Err(FaultError::invalid(format!("only delay takes milliseconds; {name} does not")));
         }
         Ok(command)
     }
 
-    /// The order, and the nodes that get it, in a cluster of these members.
+    /// The request and its recipients in a cluster with these members.
     pub(super) fn plan(self, members: &BTreeSet<NodeId>) -> Result<Plan, FaultError> {
         let all = members.clone();
         let plan = |order, concerned: &[NodeId]| Plan {
@@ -178,7 +175,7 @@ impl FaultCommand {
                 let directions: Vec<_> = others.flat_map(|&other| Direction::both(a, other)).collect();
                 if directions.is_empty() {
                     return Err(FaultError::invalid(
-                        "this cluster has one node: there is nobody to cut it from",
+                        "cannot isolate the node: this cluster has only one node",
                     ));
                 }
                 plan(Order::Cut(directions), &members.iter().copied().collect::<Vec<_>>())
@@ -188,7 +185,7 @@ impl FaultCommand {
                 let delays: Vec<_> = pairs.map(|nodes| Delay { nodes, ms }).collect();
                 if delays.is_empty() {
                     return Err(FaultError::invalid(
-                        "this cluster has one node: there is no link that could be slow",
+                        "cannot delay links: this cluster has only one node",
                     ));
                 }
                 plan(Order::Delay(delays), &members.iter().copied().collect::<Vec<_>>())
@@ -231,7 +228,7 @@ fn node(word: &str) -> Result<NodeId, FaultError> {
     word.parse().map(NodeId).map_err(|_| {
         let shown: String = word.chars().take(32).collect();
         FaultError::invalid(format!(
-            "'{shown}' is no node: nodes are named by their numbers, such as 2; {USAGE}"
+            "invalid node id '{shown}': use a number such as 2; {USAGE}"
         ))
     })
 }
@@ -248,7 +245,7 @@ fn pair(a: NodeId, b: NodeId, members: &BTreeSet<NodeId>) -> Result<(), FaultErr
     member(a, members)?;
     member(b, members)?;
     if a == b {
-        return Err(FaultError::invalid(format!("a link has two ends, and both are node {a}")));
+        return Err(FaultError::invalid(format!("a link needs two different nodes, but both are node {a}")));
     }
     Ok(())
 }
@@ -259,7 +256,7 @@ fn delay_ms(ms: Option<u64>) -> Result<u64, FaultError> {
 
 fn bad_delay() -> FaultError {
     FaultError::invalid(format!(
-        "delay wants whole milliseconds, from 1 to {MAX_FAULT_DELAY_MS}, and two nodes or none for all links: delay 10 1 2; heal ends it"
+        "delay requires 1 to {MAX_FAULT_DELAY_MS} whole milliseconds, and two nodes or none for all links, for example: delay 10 1 2; use heal to remove a delay"
     ))
 }
 
@@ -269,7 +266,7 @@ fn span_ms(text: &str) -> Result<u64, FaultError> {
     let spans = DurationFormat { bare_ms: Some(1_000), units, blanks: false, max_ms: MAX_FAULT_PAUSE_MS };
     spans.read(text).ok_or_else(|| {
         FaultError::invalid(format!(
-            "a pause wants a time such as 500ms or 5s, more than 0 and at most {}s",
+            "pause requires a duration such as 500ms or 5s, more than 0 and at most {}s",
             MAX_FAULT_PAUSE_MS / 1_000
         ))
     })
@@ -342,13 +339,13 @@ mod tests {
     #[test]
     fn only_members_can_be_meant_and_a_link_has_two_ends() {
         let members: BTreeSet<_> = (1..=3).map(NodeId).collect();
-        let refusal = |line| said(line).expect("it parses").plan(&members).expect_err("refused").sentence;
+        let refusal = |line| said(line).expect("it parses").plan(&members).expect_err("rejected").sentence;
         assert!(refusal("cut 1 4").contains("no node 4") && refusal("cut 1 4").contains("1, 2, 3"));
-        assert!(refusal("cut 2 2").contains("two ends"));
+        assert!(refusal("cut 2 2").contains("two different nodes"));
         assert!(refusal("isolate 0").contains("no node 0"));
         assert!(refusal("pause 9").contains("no node 9"));
         assert!(refusal("delay 10 1 4").contains("no node 4"));
-        assert!(refusal("delay 10 2 2").contains("two ends"));
+        assert!(refusal("delay 10 2 2").contains("two different nodes"));
         let plan = said("delay 10").expect("it parses").plan(&members).expect("it is possible");
         let pairs = [[1, 2], [1, 3], [2, 3]].map(|pair| Delay { nodes: pair.map(NodeId), ms: 10 });
         assert_eq!((plan.order, plan.concerned), (Order::Delay(pairs.into()), members.clone()));

@@ -13,10 +13,10 @@ use utoipa::ToSchema;
 /// From one node to another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
 pub(crate) struct Direction {
-    /// The node whose words are lost.
+    /// The sender whose messages are dropped.
     #[schema(value_type = u64)]
     pub from: NodeId,
-    /// The node that does not hear them.
+    /// The receiver.
     #[schema(value_type = u64)]
     pub to: NodeId,
 }

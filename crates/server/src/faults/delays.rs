@@ -1,8 +1,8 @@
-//! Which links between nodes hold frames, and for how long.
+//! The injected delay of each link.
 //!
-//! A link is a pair of nodes. It has one delay, which each of its directions has: a frame and its
-//! answer together take twice as long. A new delay replaces the old one. Bounded by
-//! `MAX_FAULT_DELAYS` and `MAX_FAULT_DELAY_MS`. `links::held` holds the frames.
+//! A link is a pair of nodes. Its delay applies to each direction, so a round trip takes twice as
+//! long. A new delay replaces the old one. Bounded by `MAX_FAULT_DELAYS` and `MAX_FAULT_DELAY_MS`.
+//! `links::delay_queue` holds the frames.
 
 use super::Direction;
 use proto::ids::NodeId;
@@ -12,17 +12,17 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use utoipa::ToSchema;
 
-/// A link that holds frames.
+/// A delayed link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
 pub(crate) struct Delay {
     /// Its two ends.
     #[schema(value_type = [u64; 2])]
     pub nodes: [NodeId; 2],
-    /// How long each direction holds a frame, in milliseconds.
+    /// The delay in each direction, in milliseconds.
     pub ms: u64,
 }
 
-/// All links that hold frames, as one node has them on record.
+/// All delayed links, as one node has them on record.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Delays(BTreeMap<[NodeId; 2], u64>);
 
@@ -36,8 +36,8 @@ impl Delays {
         self.0.get(&link(a, b)).map(|&ms| Duration::from_millis(ms))
     }
 
-    /// Adds these delays. A delay above the limit is cut down to it, and links beyond the limit
-    /// stay as they are: no cluster has so many pairs.
+    /// Adds these delays, clamped to the maximum. Links beyond the limit are ignored: no cluster
+    /// has that many pairs.
     pub(super) fn delay(&mut self, delays: &[Delay]) {
         for &Delay { nodes: [a, b], ms } in delays {
             let is_known = self.0.contains_key(&link(a, b));
@@ -47,14 +47,14 @@ impl Delays {
         }
     }
 
-    /// The links to which these directions belong hold nothing any more.
+    /// Removes the delays of the links with these directions.
     pub(super) fn heal(&mut self, directions: &[Direction]) {
         for direction in directions {
             self.0.remove(&link(direction.from, direction.to));
         }
     }
 
-    /// No link holds anything any more.
+    /// Removes all delays.
     pub(super) fn heal_all(&mut self) {
         self.0.clear();
     }

@@ -1,4 +1,4 @@
-//! Messages between nodes about faults, and their bytes.
+//! Fault requests and replies between nodes, and their wire format.
 //!
 //! ```text
 //! byte  0        4           8
@@ -6,9 +6,9 @@
 //!       | "QTO2" | u32 le    | FaultMessage
 //! ```
 //!
-//! An order goes from the node that got the command to another one. Its answer comes back on the
-//! same connection, between the zero bytes that are the other side's heartbeats. The node that got
-//! the command numbers its orders. An order may be repeated: it names a state, not a change.
+//! The node that received a command numbers its requests and sends them to its peers. A reply
+//! returns on the same connection, between the peer's heartbeats (zero bytes). Requests are
+//! idempotent: they describe a state, not a change.
 //!
 //! Invariants:
 //!
@@ -26,7 +26,7 @@ const HEADER_BYTES: usize = 8;
 /// The heartbeat of the accepting side of a connection.
 const LIFE_SIGN: u8 = 0;
 
-/// An order to a node.
+/// A request to change or list a node's faults.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Order {
     /// Cut these.
@@ -35,15 +35,15 @@ pub(crate) enum Order {
     Heal(Vec<Direction>),
     /// Heal everything.
     HealAll,
-    /// Pause for so many milliseconds.
+    /// Pause for this many milliseconds.
     Pause(u64),
-    /// Only answer with the cuts and delays.
+    /// Only return the cuts and delays.
     Tell,
-    /// Let these links hold frames.
+    /// Delay these links.
     Delay(Vec<Delay>),
 }
 
-/// The faults that hold until they are healed, as one node has them.
+/// A node's active cuts and delays.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Known {
     /// Directions that are cut.
@@ -52,10 +52,10 @@ pub(crate) struct Known {
     pub delays: Vec<Delay>,
 }
 
-/// A node's answer to an order.
+/// A node's reply to a request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum OrderAnswer {
-    /// The node obeyed, and has these faults now.
+    /// The node applied the request and now has these faults.
     Obeyed(Known),
     /// The node was started without `--allow-faults`.
     NotAllowed,
@@ -64,18 +64,18 @@ pub(crate) enum OrderAnswer {
 /// One message.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum FaultMessage {
-    /// An order.
+    /// A request.
     Order {
         /// The sending node's number for its command.
         number: u64,
-        /// The order itself.
+        /// The request itself.
         order: Order,
     },
-    /// The answer to an order.
+    /// The reply to a request.
     Answer {
-        /// The number of the order.
+        /// The number of the request.
         number: u64,
-        /// How it ended.
+        /// The result.
         answer: OrderAnswer,
     },
 }
@@ -91,20 +91,20 @@ impl FaultMessage {
         Bytes::from(out)
     }
 
-    /// Takes the next message from the front of the buffer; `None` means "read on".
+    /// Takes the next message from the buffer; `None` if it is incomplete.
     pub(crate) fn take(buffer: &mut BytesMut) -> Result<Option<FaultMessage>, &'static str> {
         let signs = buffer.iter().take_while(|&&byte| byte == LIFE_SIGN).count();
         buffer.advance(signs);
         let known = buffer.len().min(MAGIC.len());
         if buffer[..known] != MAGIC[..known] {
-            return Err("not an order about faults");
+            return Err("not a fault message");
         }
         if buffer.len() < HEADER_BYTES {
             return Ok(None);
         }
         let length = u32::from_le_bytes(buffer[4..8].try_into().expect("four bytes")) as usize;
         if length > MAX_FAULT_MESSAGE_BYTES {
-            return Err("an order about faults of impossible length");
+            return Err("fault message has an invalid length");
         }
         if buffer.len() < HEADER_BYTES + length {
             return Ok(None);
@@ -112,7 +112,7 @@ impl FaultMessage {
         buffer.advance(HEADER_BYTES);
         match postcard::take_from_bytes(&buffer.split_to(length)) {
             Ok((message, [])) => Ok(Some(message)),
-            _ => Err("an order about faults that makes no sense"),
+            _ => Err("malformed fault message"),
         }
     }
 }
@@ -144,7 +144,7 @@ mod tests {
         let (mut buffer, mut heard) = (BytesMut::new(), Vec::new());
         for byte in stream {
             buffer.extend_from_slice(&[byte]);
-            heard.extend(FaultMessage::take(&mut buffer).expect("it makes sense"));
+            heard.extend(FaultMessage::take(&mut buffer).expect("a valid message"));
         }
         assert_eq!(heard, messages);
     }

@@ -1,19 +1,18 @@
-//! Fault commands in flight at the node that got them: which nodes have an order, which have
-//! answered, and how the command ends.
+//! Fault commands in flight on the node that received them.
 //!
-//! A command has two steps, and each ends after two seconds at the latest:
+//! A command has two steps, each with a timeout of two seconds:
 //!
-//! 1. This node asks the nodes that the command concerns whether they run, until each link has an
-//!    end that does. If a link has none, nobody would enforce the fault there: the command is
-//!    refused, and no node has it on record.
-//! 2. All orders are sent at once. The command ends when every node has answered or is known to be
-//!    down. So when it succeeds, the fault *is* there.
+//! 1. This node queries the affected nodes until each link has at least one end that is up. If a
+//!    link has none, no node would enforce the fault, so the command is rejected and no node
+//!    records it.
+//! 2. All requests are sent at once. The command completes when every node has replied or is known
+//!    to be down. So the fault is in effect when the command succeeds.
 //!
-//! A node is down if nobody listens at its address. It neither sends nor receives, and the other
-//! end enforces the cut. A node that does not answer is another matter: if the command needs it,
-//! the command ends as *unknown*, because the order may still be on its way.
+//! A node is down if its address refuses connections. It neither sends nor receives, and the other
+//! end enforces the cut. If an affected node does not reply, the outcome is *unknown*, because the
+//! request may still arrive.
 //!
-//! It has no I/O: orders come out; answers and the time go in.
+//! This module does no I/O: it takes replies and time, and produces requests.
 
 use super::command::{FaultCommand, FaultError, FaultErrorKind, Plan};
 use super::{Delay, Direction, Known, Order, OrderAnswer};
@@ -26,7 +25,7 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use utoipa::ToSchema;
 
-/// How long nodes have to answer a question or an order.
+/// How long nodes have to reply in each step.
 const PATIENCE: Duration = Duration::from_secs(2);
 
 /// The client that sent a command.
@@ -45,41 +44,41 @@ pub(crate) struct Ended {
     pub asker: Asker,
     /// How the command ended.
     pub result: Result<Report, FaultError>,
-    /// The nodes that did not answer: orders that still wait for them are to be dropped.
+    /// The nodes that did not reply. The driver drops the requests still queued for them.
     pub silent: Vec<NodeId>,
 }
 
-/// What is cut and slow now, as each node knows it.
+/// The active cuts and delays, as reported by each node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub(crate) struct Report {
-    /// The node that was asked.
+    /// The node that received the command.
     #[schema(value_type = u64)]
     pub node: NodeId,
-    /// What was done; left out of a list.
+    /// The command that was applied; omitted for a list.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub done: Option<String>,
-    /// What any of the nodes drops.
+    /// The directions that any node has cut.
     pub cuts: Vec<Direction>,
-    /// What any of the nodes holds for a while.
+    /// The links that any node delays.
     pub delays: Vec<Delay>,
-    /// What each node that was told said.
+    /// The reply of each node that was contacted.
     pub nodes: Vec<NodeReport>,
 }
 
-/// What one node said.
+/// One node's reply.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub(crate) struct NodeReport {
-    /// Which.
+    /// The node's id.
     #[schema(value_type = u64)]
     pub node: NodeId,
-    /// `ok`, `down` (nobody listens there), `silent` (no answer within two seconds) or
-    /// `not allowed` (started without --allow-faults).
+    /// `ok`, `down` (connection refused), `silent` (no reply within two seconds) or `not allowed`
+    /// (started without --allow-faults).
     #[schema(value_type = String)]
     pub answer: &'static str,
-    /// What is cut, as it knows; left out if it did not say.
+    /// The node's cuts; omitted unless it replied `ok`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cuts: Option<Vec<Direction>>,
-    /// What is slow, as it knows; left out if it did not say.
+    /// The node's delays; omitted unless it replied `ok`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub delays: Option<Vec<Delay>>,
 }
@@ -89,7 +88,7 @@ struct Command {
     asker: Asker,
     command: FaultCommand,
     plan: Plan,
-    /// The order was sent. Before, the nodes are only asked.
+    /// Whether the command is in its second step.
     is_ordered: bool,
     answers: BTreeMap<NodeId, Said>,
     until: Mono,
@@ -133,11 +132,11 @@ impl PendingFaults {
         now: Mono,
     ) {
         let refusal = if !is_allowed {
-            let sentence = "faults are not allowed on this node: they are for trying things out, and a node takes them only if it was started with --allow-faults (as `quartet dev` does)";
+            let sentence = "faults are not allowed on this node; for testing, start it with --allow-faults (as `quartet dev` does)";
             Some(FaultError::new(FaultErrorKind::NotAllowed, sentence))
         } else if self.commands.len() >= MAX_FAULT_COMMANDS {
             let sentence =
-                "too many commands about faults are under way on this node; ask again in two seconds";
+                "too many fault commands are in progress on this node; retry in two seconds";
             Some(FaultError::new(FaultErrorKind::NotReady, sentence))
         } else {
             None
@@ -149,7 +148,7 @@ impl PendingFaults {
                 return;
             }
         };
-        // This node runs, so it need not be asked.
+        // This node is up, so it needs no query.
         let runs = Said::Answer(OrderAnswer::Obeyed(Known::default()));
         let answers = plan.concerned.get(&self.me).map(|me| (*me, runs)).into_iter().collect();
         let command = Command { asker, command, plan, is_ordered: false, answers, until: now };
@@ -161,7 +160,7 @@ impl PendingFaults {
         }
     }
 
-    /// The second step. A node that is down gets no order.
+    /// The second step. A node that is down gets no request.
     fn order(&mut self, mut command: Command, now: Mono) {
         command.is_ordered = true;
         command.answers.retain(|_, said| *said == Said::Down);
@@ -169,24 +168,24 @@ impl PendingFaults {
         self.send(command, &told, &order, now);
     }
 
-    /// Begins a step with an order to these nodes. Its number is new, so that a late answer to the
-    /// question is none to the order.
+    /// Starts a step by sending a request to these nodes. It gets a new number, so that a late
+    /// reply from the first step does not count for the second.
     fn send(&mut self, mut command: Command, to: &[NodeId], order: &Order, now: Mono) {
         self.last_number += 1;
         command.until = now + PATIENCE;
         self.commands.insert(self.last_number, command);
-        // This node comes last: if it is to pause, the others have their orders by then.
+        // This node comes last, so that the others have their requests before it pauses.
         let (own, others): (Vec<_>, Vec<_>) = to.iter().partition(|node| **node == self.me);
         let sent = others.into_iter().chain(own);
         self.orders.extend(sent.map(|node| (node, self.last_number, order.clone())));
     }
 
-    /// The next order to be sent: the node that gets it, and the number of its answer.
+    /// The next request to send, with its recipient and number.
     pub(crate) fn next_order(&mut self) -> Option<(NodeId, u64, Order)> {
         self.orders.pop_front()
     }
 
-    /// A node answered an order.
+    /// Handles a node's reply.
     pub(crate) fn answered(&mut self, from: NodeId, number: u64, answer: OrderAnswer, now: Mono) {
         if let Some(command) = self.commands.get_mut(&number)
             && command.plan.told.contains(&from)
@@ -196,7 +195,7 @@ impl PendingFaults {
         }
     }
 
-    /// Nobody listens at a node's address.
+    /// Handles a refused connection to a node.
     pub(crate) fn is_down(&mut self, node: NodeId, now: Mono) {
         let numbers: Vec<_> = self.commands.keys().copied().collect();
         for number in numbers {
@@ -208,7 +207,7 @@ impl PendingFaults {
         }
     }
 
-    /// Ends the commands whose time is over.
+    /// Ends the steps that have timed out.
     pub(crate) fn tick(&mut self, now: Mono) {
         let due: Vec<_> = self
             .commands
@@ -221,7 +220,7 @@ impl PendingFaults {
         }
     }
 
-    /// When the next command's time is over.
+    /// The next timeout.
     pub(crate) fn deadline(&self) -> Option<Mono> {
         self.commands.values().map(|command| command.until).min()
     }
@@ -231,7 +230,7 @@ impl PendingFaults {
         std::mem::take(&mut self.ended)
     }
 
-    /// Ends a command's step if enough nodes have answered, or its time is over.
+    /// Ends a command's step if enough nodes have replied or it has timed out.
     fn look(&mut self, number: u64, now: Mono) {
         let Some(command) = self.commands.remove(&number) else { return };
         if !command.is_ordered && command.unenforced(is_up).is_none() {
@@ -260,7 +259,7 @@ fn may_be_up(said: Option<&Said>) -> bool {
 }
 
 impl Command {
-    /// Those of these nodes that have not answered.
+    /// Those of these nodes that have not replied.
     fn unanswered(&self, nodes: &BTreeSet<NodeId>) -> Vec<NodeId> {
         nodes.iter().filter(|node| !self.answers.contains_key(node)).copied().collect()
     }
@@ -306,13 +305,13 @@ impl Command {
         if !silent.is_empty() {
             let done = match self.is_ordered {
                 false => ", and nothing was done",
-                true if self.plan.told.len() > silent.len() => " and may yet do it; the others have done it",
-                true => " and may yet do it",
+                true if self.plan.told.len() > silent.len() => " and may still apply it; the others have applied it",
+                true => " and may still apply it",
             };
             return Some(FaultError::new(
                 FaultErrorKind::Unanswered,
                 format!(
-                    "{} did not answer within {} s{done}: it may be paused, stopped or out of reach; look with `quartet fault list`, and repeat the command when it answers",
+                    "{} did not reply within {} s{done}: it may be paused, stopped or unreachable; check with `quartet fault list`, and retry when it is reachable",
                     named(&silent),
                     PATIENCE.as_secs()
                 ),
@@ -323,7 +322,7 @@ impl Command {
             return Some(FaultError::new(
                 FaultErrorKind::Partly,
                 format!(
-                    "{} was started without --allow-faults and takes no part; other nodes have done it: undo it with `quartet fault heal`, or start that node with --allow-faults",
+                    "{} was started without --allow-faults and rejected the fault, but other nodes applied it: undo it with `quartet fault heal`, or restart that node with --allow-faults",
                     named(&refusing)
                 ),
             ));
@@ -331,14 +330,15 @@ impl Command {
         self.unenforced(is_up)
     }
 
-    /// Why no node would enforce a part of the order, if those run for which `runs` is true.
+    /// The error if no node would enforce some part of the request. `runs` decides which nodes are
+    /// up.
     fn unenforced(&self, runs: fn(Option<&Said>) -> bool) -> Option<FaultError> {
         let is_up = |node: &NodeId| runs(self.answers.get(node));
         match &self.plan.order {
             Order::Cut(directions) => {
                 let loose = directions.iter().find(|cut| !is_up(&cut.from) && !is_up(&cut.to))?;
                 let sentence = format!(
-                    "{} are down, and a cut needs an end that runs: start one of them first",
+                    "{} are down, and a cut needs at least one running end: start one of them first",
                     named(&[loose.from, loose.to])
                 );
                 Some(FaultError::invalid(sentence))
@@ -348,7 +348,7 @@ impl Command {
             Order::Delay(_) => {
                 let is_nobody = !self.plan.concerned.iter().any(is_up);
                 let down: Vec<_> = self.plan.concerned.iter().copied().collect();
-                let sentence = format!("{} are down, and a delay needs an end that runs", named(&down));
+                let sentence = format!("{} are down, and a delay needs at least one running end", named(&down));
                 is_nobody.then(|| FaultError::invalid(sentence))
             }
             Order::Pause(_) => {
@@ -393,7 +393,7 @@ mod tests {
             story
         }
 
-        /// Sends all orders that are due. Node 1 obeys at once.
+        /// Sends all queued requests. Node 1 applies them immediately.
         fn send(&mut self) {
             while let Some((node, number, order)) = self.desk.next_order() {
                 self.sent.push((node, number, order));
@@ -403,7 +403,7 @@ mod tests {
             }
         }
 
-        /// A node answers the newest order that it got.
+        /// A node replies to the newest request that it received.
         fn answers(&mut self, node: u64, answer: OrderAnswer) {
             let order = self.sent.iter().rfind(|(to, ..)| *to == NodeId(node)).expect("it got one");
             self.desk.answered(NodeId(node), order.1, answer, self.now);
@@ -425,7 +425,7 @@ mod tests {
             self.send();
         }
 
-        /// The nodes that got an order that changes something.
+        /// The nodes that received a request other than a query.
         fn told(&self) -> Vec<u64> {
             let orders = self.sent.iter().filter(|(.., order)| *order != Order::Tell);
             orders.map(|(node, ..)| node.0).collect()
@@ -449,7 +449,7 @@ mod tests {
         story.desk.answered(NodeId(9), 1, OrderAnswer::Obeyed(Known::default()), story.now);
         assert!(
             story.end().is_none(),
-            "a bystander is waited for, so that orders do not overtake each other"
+            "a bystander is waited for, so that requests do not overtake each other"
         );
         story.obeys(3);
         let report = story.end().expect("it has ended").expect("it is done");
@@ -464,8 +464,8 @@ mod tests {
         story.time_is_over();
         let failure = story.failure();
         assert_eq!(failure.kind, FaultErrorKind::Unanswered);
-        assert!(failure.sentence.starts_with("node 2 did not answer"), "{}", failure.sentence);
-        assert!(failure.sentence.contains("may yet do it; the others have"), "{}", failure.sentence);
+        assert!(failure.sentence.starts_with("node 2 did not reply"), "{}", failure.sentence);
+        assert!(failure.sentence.contains("may still apply it; the others have"), "{}", failure.sentence);
 
         let mut story = Story::begin(FaultCommand::Cut(NodeId(1), NodeId(2)));
         story.obeys(2);
@@ -510,7 +510,7 @@ mod tests {
         story.obeys(2);
         assert_eq!(story.told(), [2, 1], "node 3 is down");
         story.desk.answered(NodeId(2), question, OrderAnswer::NotAllowed, story.now);
-        assert!(story.end().is_none(), "that was no answer to the order");
+        assert!(story.end().is_none(), "that reply belongs to the first step");
         story.obeys(2);
         let report = story.end().expect("it has ended").expect("one end is enough");
         assert_eq!(report.nodes[2].answer, "down");
@@ -519,7 +519,7 @@ mod tests {
         story.time_is_over();
         let failure = story.failure();
         assert_eq!(failure.kind, FaultErrorKind::Unanswered);
-        assert!(failure.sentence.starts_with("nodes 2 and 3 did not answer"), "{}", failure.sentence);
+        assert!(failure.sentence.starts_with("nodes 2 and 3 did not reply"), "{}", failure.sentence);
         assert!(failure.sentence.contains("nothing was done") && story.told().is_empty());
     }
 
@@ -533,8 +533,8 @@ mod tests {
         let mut desk = PendingFaults::new(NodeId(1));
         let asker = Asker::Resp(ConnectionId(1), RequestId(1));
         desk.begin(asker, FaultCommand::List, &NODES.into(), false, Mono::default());
-        assert!(desk.next_order().is_none(), "nobody is told");
-        let error = desk.ended().pop().expect("it has ended").result.expect_err("refused");
+        assert!(desk.next_order().is_none(), "no request is sent");
+        let error = desk.ended().pop().expect("it has ended").result.expect_err("rejected");
         assert!(error.kind == FaultErrorKind::NotAllowed && error.sentence.contains("--allow-faults"));
     }
 }

@@ -1,5 +1,5 @@
-//! One node's faults: whether it obeys orders, which links are cut or slow, and whether it is about
-//! to pause.
+//! One node's injected faults: whether it allows them, which links are cut or slow, and whether it
+//! is about to pause.
 //!
 //! They are kept in memory only: a restarted node has no faults of its own. The other end of a cut
 //! still drops both directions. The other end of a slow link still holds the frames that it sends
@@ -24,7 +24,7 @@ pub(crate) struct FaultView {
     pub delays: Vec<Delay>,
 }
 
-/// The core's status, and the faults, in which the core has no part.
+/// The core's status together with the driver's injected faults.
 #[derive(Serialize)]
 pub(crate) struct StatusWithFaults<'a> {
     /// From the core.
@@ -45,7 +45,7 @@ pub(crate) struct Faults {
 }
 
 impl Faults {
-    /// No faults. Unless orders are allowed, the node refuses them for ever.
+    /// No faults. Unless they are allowed, the node rejects every request.
     pub(crate) fn new(is_allowed: bool) -> Faults {
         Faults {
             is_allowed,
@@ -71,7 +71,7 @@ impl Faults {
         self.delays.between(a, b)
     }
 
-    /// Obeys the order at once; a pause begins with [`Faults::take_pause`].
+    /// Applies the request immediately; a pause begins with [`Faults::take_pause`].
     pub(crate) fn obey(&mut self, order: &Order, giver: NodeId) -> OrderAnswer {
         if !self.is_allowed {
             return OrderAnswer::NotAllowed;
@@ -98,12 +98,12 @@ impl Faults {
             let slow = |delay: &Delay| format!("{}–{} {} ms", delay.nodes[0], delay.nodes[1], delay.ms);
             let shown: Vec<_> = cuts.chain(now.delays.iter().map(slow)).collect();
             let shown = if shown.is_empty() { "none".to_owned() } else { shown.join(", ") };
-            tracing::warn!("fault: by order of node {giver} the faults of links are now: {shown}");
+            tracing::warn!("fault: node {giver} changed the link faults to: {shown}");
         }
         OrderAnswer::Obeyed(now)
     }
 
-    /// The pause that was ordered, once.
+    /// Takes the requested pause.
     pub(crate) fn take_pause(&mut self) -> Option<Duration> {
         self.pause.take()
     }

@@ -1,10 +1,9 @@
-//! A connection that a peer made to this node: the peer's frames arrive here.
+//! A connection that a peer opened to this node. The peer's frames arrive on it.
 //!
-//! Before the handshake is done the connection is a stranger: it has three seconds and a few
-//! kilobytes. After it, frames, founding messages and fault orders are taken as they arrive. This
-//! side sends one byte every half second, so that the peer can distinguish a living link from a
-//! silent one. It closes a link on which nothing arrived for three seconds, and a passing
-//! connection after fifteen.
+//! Until the handshake completes, the connection is limited to three seconds and a few kilobytes.
+//! Afterwards it carries frames, bootstrap messages or fault requests. This side sends a heartbeat
+//! byte every 500 ms, so that the peer can detect a dead link. It closes a member's link after
+//! three idle seconds, and a transient connection after fifteen.
 
 use super::handshake::{Handshake, HandshakeError, Hello, Progress, Purpose, Refused};
 use crate::faults::{FaultMessage, Faults, Order};
@@ -21,11 +20,11 @@ use std::time::Duration;
 
 /// How long a handshake may take.
 pub(super) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(3);
-/// After so long without a byte a link counts as broken.
+/// A link is considered broken after this long without a byte.
 pub(super) const SILENCE_TIMEOUT: Duration = Duration::from_secs(3);
 /// How often the accepting side sends a heartbeat.
 pub(super) const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(500);
-/// For connections with founding messages or fault orders.
+/// For connections with bootstrap messages or fault requests.
 const PASSING_IDLE_TIMEOUT: Duration = Duration::from_secs(15);
 /// Bytes read from one link before the others have their turn.
 const READ_PER_TURN_BYTES: usize = 1024 * 1024;
@@ -37,15 +36,15 @@ pub(super) struct Accepted {
     /// The watchdog writes to it too (`busy`).
     pub stream: Arc<TcpStream>,
     pub remote: SocketAddr,
-    /// The peer's hello, once it is proven.
+    /// The peer's hello, once it is authenticated.
     pub peer: Option<Hello>,
     pub is_readable: bool,
     /// The peer has closed its side: the end is still to be read.
     pub is_hung_up: bool,
     /// When it was accepted.
     pub since: Mono,
-    /// The node whose handshake a fault has swallowed. Bytes from it are dropped until the time
-    /// limit closes the connection.
+    /// The node whose handshake an injected fault has dropped. Its bytes are discarded until the
+    /// timeout closes the connection.
     pub swallowed: Option<NodeId>,
     /// When the peer last showed that it is alive.
     pub last_heard: Mono,
@@ -55,20 +54,20 @@ pub(super) struct Accepted {
     last_heartbeat: Mono,
 }
 
-/// Something that arrived as a whole.
+/// A complete incoming message.
 #[derive(Debug)]
 pub(super) enum Incoming {
     /// The handshake is done.
     Joined(Hello),
     /// A whole frame, not decoded.
     Frame(Bytes),
-    /// A founding message.
+    /// A bootstrap message.
     Founding(Box<FoundingMessage>),
-    /// A fault order.
+    /// A fault request.
     Order {
         /// The sender's number for it.
         number: u64,
-        /// The order itself.
+        /// The request itself.
         order: Order,
     },
 }
@@ -78,9 +77,9 @@ pub(super) enum Incoming {
 pub(super) enum Closing {
     /// It ended, or broke.
     Ended(String),
-    /// It never became a link.
+    /// The handshake failed.
     Refused(HandshakeError),
-    /// Its bytes make no sense.
+    /// The peer sent malformed data.
     Nonsense(String),
 }
 
@@ -117,7 +116,7 @@ impl Accepted {
         let mut read = 0;
         while self.is_readable && read < READ_PER_TURN_BYTES {
             match (&*self.stream).read(scratch) {
-                Ok(0) => return Err(Closing::Ended("it closed the connection".into())),
+                Ok(0) => return Err(Closing::Ended("the peer closed the connection".into())),
                 Ok(n) => {
                     read += n;
                     // A short read has emptied the socket: later bytes are a new event.
@@ -183,7 +182,7 @@ impl Accepted {
         Ok(())
     }
 
-    /// The next message that has arrived as a whole.
+    /// The next complete message.
     fn next_whole(&mut self, purpose: Purpose) -> Result<Option<Incoming>, String> {
         let total = match purpose {
             Purpose::Orders => {
@@ -191,7 +190,7 @@ impl Accepted {
                     Some(FaultMessage::Order { number, order }) => {
                         Ok(Some(Incoming::Order { number, order }))
                     }
-                    Some(FaultMessage::Answer { .. }) => Err("an answer where an order was due".to_owned()),
+                    Some(FaultMessage::Answer { .. }) => Err("expected a fault request, got a reply".to_owned()),
                     None => Ok(None),
                 };
             }
@@ -208,8 +207,7 @@ impl Accepted {
         }))
     }
 
-    /// What the other side said of itself. It is proven only if this side's refusal came from
-    /// `admission`.
+    /// The peer's hello. It is authenticated only if this side's rejection came from `admission`.
     pub(super) fn claims(&self) -> Option<&Hello> {
         self.handshake.theirs()
     }
@@ -232,9 +230,9 @@ impl Accepted {
     /// Checks the time limits and sends heartbeats; an error is the reason to close the connection.
     pub(super) fn tick(&mut self, now: Mono) -> Result<(), Closing> {
         let (allowed, what) = match &self.peer {
-            None => (HANDSHAKE_TIMEOUT, "no handshake in time"),
-            Some(hello) if hello.purpose != Purpose::Frames => (PASSING_IDLE_TIMEOUT, "nothing to say"),
-            Some(_) => (SILENCE_TIMEOUT, "silent for too long"),
+            None => (HANDSHAKE_TIMEOUT, "the handshake timed out"),
+            Some(hello) if hello.purpose != Purpose::Frames => (PASSING_IDLE_TIMEOUT, "idle timeout"),
+            Some(_) => (SILENCE_TIMEOUT, "heartbeat timeout"),
         };
         if now - self.last_heard >= allowed {
             return Err(Closing::Ended(what.into()));

@@ -1,8 +1,8 @@
-//! Decides which nodes may link with this one, by the cluster's members, their newest starts, and
-//! this node's own identity.
+//! Decides which nodes may link with this one, based on the cluster's members, their newest
+//! incarnations, and this node's own identity.
 //!
-//! It judges only peers that have proved the secret (`handshake`), and its sentences are for both
-//! sides. It lets every founding message through: `directory::founding` judges those.
+//! It only sees peers that have proved the secret (`handshake`). Both sides log its rejections. It
+//! accepts every bootstrap connection, because `metadata::bootstrap` validates those messages.
 
 use super::Me;
 use super::handshake::{Hello, Purpose, RefusalKind, Refused};
@@ -10,7 +10,7 @@ use super::proof::Role;
 use super::sightings::Sightings;
 use proto::ids::NodeId;
 
-/// What the decision rests on.
+/// The inputs of the decision.
 pub(super) struct Admission<'a> {
     pub me: &'a Me,
     pub members: &'a Sightings,
@@ -18,20 +18,21 @@ pub(super) struct Admission<'a> {
     pub linked: Vec<Hello>,
 }
 
-/// The rejection of a connection that was meant for another node at this address.
+/// The rejection of a connection that was meant for another node at this address. `inbound`
+/// compares this text with the one that peers send, so it must not change.
 pub(super) fn wrong_node(found: NodeId, wanted: NodeId) -> Refused {
     let sentence = format!("this is node {found}, not node {wanted}; the address has moved");
     Refused { kind: RefusalKind::Retry, sentence }
 }
 
 impl Admission<'_> {
-    /// Whether this node refuses a connection with the sender of this hello; if so, the sentence
-    /// for both sides.
+    /// The rejection for the sender of this hello, or `None` to accept it.
     pub(super) fn refuses(&self, role: Role, target: Option<NodeId>, hello: &Hello) -> Option<Refused> {
         if hello.purpose == Purpose::Founding { None } else { self.refuses_member(role, target, hello) }
     }
 
-    /// The same, whatever the purpose: whether the sender is the member that it says it is.
+    /// Checks that the sender is the member that it claims to be, whatever the connection's
+    /// purpose.
     pub(super) fn refuses_member(
         &self,
         role: Role,
@@ -49,7 +50,7 @@ impl Admission<'_> {
         match hello.cluster {
             Some(theirs) if theirs != cluster => {
                 return retry(format!(
-                    "one of the two nodes belongs to cluster {cluster}, the other to cluster {theirs}; point each at nodes of its own cluster, or give the newcomer an empty data folder"
+                    "cluster id mismatch: one node belongs to cluster {cluster}, the other to cluster {theirs}; correct the --join addresses, or start the joining node with an empty data directory"
                 ));
             }
             Some(_) => {}
@@ -63,16 +64,16 @@ impl Admission<'_> {
             return Some(wrong_node(hello.node, target));
         }
         if hello.node == me.node {
-            return retry(format!("both nodes are node {}; one of the two data folders is a copy", me.node));
+            return retry(format!("both nodes are node {}, so one of the two data directories is a copy; stop that node", me.node));
         }
         let Some(newest) = self.members.get(hello.node) else {
             if self.members.may_be_new(hello.node) {
-                return early(); // it has just joined, and this node's copy of the directory is older
+                return early(); // it has just joined, and this node's metadata is stale
             }
             return refused(
                 RefusalKind::Removed,
                 format!(
-                    "node {} was removed from the cluster; to let this machine join again, start it with an empty data folder",
+                    "node {} was removed from the cluster; to let this machine join again, start it with an empty data directory",
                     hello.node
                 ),
             );
@@ -84,7 +85,7 @@ impl Admission<'_> {
             return refused(
                 RefusalKind::Twice,
                 format!(
-                    "node {} runs at {} already, and the process at {} has a copy of its data folder; a copy must not run beside its original",
+                    "node {} is already running at {}, and the process at {} has a copy of its data directory; a copy must not run beside its original, so stop that process",
                     hello.node,
                     at(twin),
                     at(hello)
@@ -95,7 +96,7 @@ impl Admission<'_> {
             return refused(
                 RefusalKind::OldIncarnation,
                 format!(
-                    "node {} was seen in a newer start ({}, this is {}): this data folder is an old copy; start the node from its newest folder",
+                    "node {} has already run with a newer incarnation ({}, this is {}), so this data directory is an old copy; start the node from its current data directory",
                     hello.node, newest.incarnation, hello.incarnation
                 ),
             );

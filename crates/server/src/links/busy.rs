@@ -1,4 +1,4 @@
-//! Busy notices: how the watchdog tells peers that this node is alive while a worker computes.
+//! Busy notices: how the watchdog signals to peers that this node is alive during a long turn.
 //!
 //! A notice is one byte on the connection that the peer has dialled, where otherwise only heartbeat
 //! bytes flow. So it needs no frame boundary, and earlier versions take it for a heartbeat.

@@ -1,11 +1,10 @@
-//! A connection that this node makes to a peer, and makes again whenever it breaks: frames leave
-//! here.
+//! A connection that this node opens to a peer and reopens when it breaks. This node's frames are
+//! sent on it.
 //!
-//! States: waiting for the next attempt, resolving a name, connecting, handshake, up. Each step has
-//! a time limit. After a failure the next attempt waits a little longer, up to one second, with
-//! some randomness so that nodes do not connect in step. While the link is up, the other side sends
-//! a byte every half second. After three seconds without one this node closes the link and makes it
-//! anew, because TCP stays silent for long after a partition has healed.
+//! States: waiting for the next attempt, resolving, connecting, handshaking, up. Each step has a
+//! timeout. Failed attempts back off up to one second, with jitter. While the link is up, the peer
+//! sends a heartbeat byte every 500 ms. After three seconds without one this node reconnects,
+//! because TCP stays silent for a long time after a partition has healed.
 
 use super::accepted::{HANDSHAKE_TIMEOUT, SILENCE_TIMEOUT};
 use super::busy::BUSY;
@@ -34,16 +33,16 @@ pub(super) struct Dialled {
     pub state: State,
     pub is_readable: bool,
     pub queue: Outbox,
-    /// The link is cut on purpose (`orders`): frames are dropped, and heartbeats do not count.
+    /// An injected fault cuts the link (`faults`): frames are dropped, and heartbeats are ignored.
     pub is_cut: bool,
-    /// How long each frame is held back on purpose; `None` while the link is not slow.
+    /// The injected delay of each frame, if any.
     pub delay: Option<Duration>,
     /// The frames that are held back now.
     pub held: Held,
-    /// Bytes from the other side after the handshake, on connections for orders. On others only
-    /// heartbeats come.
+    /// Bytes received after the handshake on a connection for fault requests. Other connections
+    /// only receive heartbeats.
     pub answers: BytesMut,
-    /// Whether this is a connection for orders.
+    /// Whether this is a connection for fault requests.
     pub is_for_orders: bool,
     /// A busy notice was read and is not reported yet.
     pub has_busy_notice: bool,
@@ -75,7 +74,7 @@ pub(super) enum State {
 /// The result of a read.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Step {
-    /// Nothing that others need.
+    /// Nothing to report.
     Nothing,
     /// The link is up.
     Up(Hello),
@@ -137,7 +136,7 @@ impl Dialled {
         matches!(self.state, State::Waiting { until } if now >= until)
     }
 
-    /// Whether an attempt is in progress or due: one that needs the other side.
+    /// Whether a connection attempt is due or in progress.
     pub(super) fn wants_an_answer(&self, now: Mono) -> bool {
         match self.state {
             State::Waiting { until } => now >= until,
@@ -151,7 +150,7 @@ impl Dialled {
         self.state = State::Resolving { until: now + RESOLVE_TIMEOUT };
     }
 
-    /// Connects to one of these, another one at each attempt.
+    /// Connects to one of these addresses, rotating through them on failures.
     pub(super) fn connect(
         &mut self,
         found: Vec<SocketAddr>,
@@ -161,7 +160,7 @@ impl Dialled {
     ) -> Result<(), Complaint> {
         self.candidates = found;
         let Some(&target) = self.candidates.get(self.failures as usize % self.candidates.len().max(1)) else {
-            return Err(Complaint::Broken(format!("the name {} is not known", self.address.host)));
+            return Err(Complaint::Broken(format!("cannot resolve host name {}", self.address.host)));
         };
         let begun = (|| -> io::Result<TcpStream> {
             let mut stream = TcpStream::connect(target)?;
@@ -213,7 +212,7 @@ impl Dialled {
         while self.is_readable {
             let (State::Shaking { stream, .. } | State::Up { stream, .. }) = &mut self.state else { break };
             let n = match stream.read(scratch) {
-                Ok(0) => return Err(Complaint::Broken("it closed the connection".into())),
+                Ok(0) => return Err(Complaint::Broken("the peer closed the connection".into())),
                 Ok(n) => n,
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {
                     self.is_readable = false;
@@ -243,7 +242,7 @@ impl Dialled {
                         Ok(Progress::More) => {}
                         Ok(Progress::Done(hello)) => joined = Some(hello),
                         Err(error) => {
-                            let _ = stream.write(out); // a last message: why
+                            let _ = stream.write(out); // sends the reason for the rejection
                             return Err(Complaint::Handshake(error));
                         }
                     }
@@ -289,7 +288,7 @@ impl Dialled {
         self.is_up() && (waiting_bytes == 0 || waiting_bytes + chunk.len() <= MAX_LINK_QUEUE_BYTES)
     }
 
-    /// From now on each frame is held for so long. Without a delay, all held frames leave.
+    /// Sets the delay of new frames. `None` also releases all held frames.
     pub(super) fn set_delay(&mut self, delay: Option<Duration>) {
         self.delay = delay;
         if delay.is_none() {
@@ -297,7 +296,7 @@ impl Dialled {
         }
     }
 
-    /// Writes the queue, and held frames whose delay is over; returns how many bytes went.
+    /// Writes the queue, and held frames whose delay is over; returns the bytes written.
     pub(super) fn write(&mut self, now: Mono) -> io::Result<usize> {
         while let Some(frame) = self.held.pop(now) {
             self.queue.push(frame);
@@ -339,9 +338,9 @@ impl Dialled {
 pub(super) enum Complaint {
     /// The connection ended.
     Broken(String),
-    /// Nobody listens at the address.
+    /// Nothing listens at the address.
     NobodyThere(String),
-    /// One side refuses the other.
+    /// The handshake failed.
     Handshake(HandshakeError),
 }
 

@@ -1,5 +1,5 @@
-//! The first bytes of a peer connection: each side names itself, proves that it has the secret, and
-//! accepts or refuses the other. It has no I/O: bytes in, bytes out.
+//! The handshake of a peer connection: each side identifies itself, proves that it has the secret,
+//! and accepts or rejects the other. This module does no I/O.
 //!
 //! ```text
 //! byte  0        4      5      6            8
@@ -12,10 +12,10 @@
 //!          ← Verdict    accepter     its proof; whether it accepts the other
 //! ```
 //!
-//! The dialler proves itself first. So an accepter sends a stranger nothing against which guesses
-//! of the secret could be tested. Without a secret the proofs are empty, and both sides insist on a
-//! loopback connection. A refusal is a sentence for both sides. Some kinds stop the other
-//! node, so they count only with a valid proof.
+//! The dialler proves itself first, so an unauthenticated peer receives nothing against which it
+//! could test guesses of the secret. Without a secret the proofs are empty, and both sides require
+//! a loopback connection. A rejection carries a message that both sides log. Some kinds stop the
+//! rejected node, so they take effect only with a valid proof.
 //!
 //! Invariants:
 //!
@@ -44,26 +44,26 @@ const VERDICT: u8 = 2;
 pub(crate) enum Purpose {
     /// Frames between two members of one cluster.
     Frames,
-    /// Founding messages, from any founder.
+    /// Bootstrap messages, from any node that has the secret.
     Founding,
-    /// Fault orders between two members of one cluster, and their answers.
+    /// Fault requests and replies between two members of one cluster.
     Orders,
 }
 
 /// The identity of one side.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Hello {
-    /// Drawn for this connection.
+    /// Random for each connection.
     pub nonce: [u8; 32],
     /// The dialler's purpose; an accepter repeats it.
     pub purpose: Purpose,
-    /// The cluster; `None` before it is founded.
+    /// The cluster; `None` before the node has bootstrapped or joined one.
     pub cluster: Option<ClusterId>,
     /// The node; 0 before it has an id.
     pub node: NodeId,
-    /// The node's start; 0 before the first.
+    /// The node's incarnation; 0 before the first start.
     pub incarnation: Incarnation,
-    /// Drawn when the process began. Two processes with the data of one node differ in it.
+    /// Random for each process. It distinguishes two processes with copies of one data directory.
     pub start: u64,
     /// Where peers reach the node; `None` before it has an id.
     pub peer: Option<Address>,
@@ -71,31 +71,31 @@ pub(crate) struct Hello {
     pub wanted: NodeId,
     /// Whether it has a cluster secret.
     pub has_secret: bool,
-    /// The versions of the protocol that it speaks.
+    /// The protocol versions that it supports.
     pub speaks: Versions,
 }
 
-/// Why one side refuses the other.
+/// Why one side rejects the other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum RefusalKind {
     /// Try again later: something may have changed.
     Retry,
     /// One of the two is not part of the cluster yet: it will be in a moment.
     Early,
-    /// The refused node runs from an old copy of its data folder: it must not go on.
+    /// The rejected node runs on an old copy of its data directory, and must stop.
     OldIncarnation,
-    /// Another process runs as the refused node, and this one has a link to it.
+    /// The rejecting node has a link to another process with the same node id.
     Twice,
-    /// The refused node was removed from the cluster: it must not go on.
+    /// The rejected node was removed from the cluster, and must stop.
     Removed,
 }
 
-/// A refusal on the wire, and as both sides report it.
+/// A rejection, as sent on the wire and logged by both sides.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Refused {
-    /// Shows what the refused node should do.
+    /// Determines how the rejected node reacts.
     pub kind: RefusalKind,
-    /// For people.
+    /// The message for the log.
     pub sentence: String,
 }
 
@@ -111,21 +111,21 @@ struct Verdict {
 pub(crate) enum HandshakeError {
     /// The bytes are not those of a peer.
     Nonsense(&'static str),
-    /// A version that this build does not have.
+    /// The peer's protocol version is not supported.
     Version(u8),
-    /// This side refuses the other. Send the bytes in the output buffer, then close.
+    /// This side rejects the peer. Send the bytes in the output buffer, then close.
     WeRefuse(Refused),
-    /// The other side refuses this one.
+    /// The peer rejects this side.
     TheyRefuse {
-        /// Its refusal.
+        /// Its rejection.
         refused: Refused,
-        /// Whether the refusal is proven to be a peer's: it has the secret, or none is needed.
+        /// Whether the rejection is authenticated: the peer has the secret, or none is needed.
         proven: bool,
     },
 }
 
 impl HandshakeError {
-    /// Whether the refusal will pass by itself in a moment.
+    /// Whether the rejection is transient.
     pub(super) fn is_early(&self) -> bool {
         matches!(
             self,
@@ -138,17 +138,17 @@ impl HandshakeError {
 impl fmt::Display for HandshakeError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            HandshakeError::Nonsense(what) => write!(f, "{what}; is a client talking to the peer port?"),
+            HandshakeError::Nonsense(what) => write!(f, "{what}; check that no client connects to the peer port"),
             HandshakeError::Version(version) => {
                 write!(
                     f,
-                    "it speaks peer protocol version {version}, this build {}; upgrade the older node",
+                    "incompatible peer protocol: the peer uses version {version}, this build version {}; upgrade the older node",
                     Versions::OURS.newest
                 )
             }
-            HandshakeError::WeRefuse(refused) => write!(f, "refused: {}", refused.sentence),
+            HandshakeError::WeRefuse(refused) => write!(f, "rejected the peer: {}", refused.sentence),
             HandshakeError::TheyRefuse { refused, .. } => {
-                write!(f, "it refused this node: {}", refused.sentence)
+                write!(f, "the peer rejected this node: {}", refused.sentence)
             }
         }
     }
@@ -157,7 +157,7 @@ impl fmt::Display for HandshakeError {
 /// How far the handshake is.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Progress {
-    /// Read on.
+    /// More bytes are needed.
     More,
     /// The other side has proved itself. The rest of the buffer is its first frame.
     Done(Hello),
@@ -196,8 +196,8 @@ impl Handshake {
         self.theirs.as_ref().map(|(hello, _)| hello)
     }
 
-    /// Takes bytes that have arrived. `wanted` judges the other side's hello, and returns a refusal
-    /// if this node does not want it. On an error `out` may hold a last message.
+    /// Handles received bytes. `wanted` checks the peer's hello and returns a rejection if it is
+    /// not acceptable. After an error, `out` may hold a final message.
     pub(crate) fn receive(
         &mut self,
         buffer: &mut BytesMut,
@@ -208,7 +208,7 @@ impl Handshake {
             match (kind, self.theirs.is_some()) {
                 (HELLO, false) => self.hello(payload, &wanted, out)?,
                 (VERDICT, true) => return self.verdict(&payload, &wanted, out).map(Progress::Done),
-                _ => return Err(HandshakeError::Nonsense("a handshake out of order")),
+                _ => return Err(HandshakeError::Nonsense("unexpected handshake message")),
             }
         }
         Ok(Progress::More)
@@ -240,17 +240,17 @@ impl Handshake {
         Ok(())
     }
 
-    /// The refusal, if secrets or the lack of them keep the two apart.
+    /// The rejection if only one side has a secret, or if a remote connection has none.
     fn without_secret(&self, theirs: &Hello) -> Option<Refused> {
         let sentence = match (self.secret.is_some(), theirs.has_secret) {
             (true, false) => {
-                "one of the two nodes has no cluster secret; give all nodes the same (--cluster-secret-file or QUARTET_CLUSTER_SECRET)"
+                "one of the two nodes has no cluster secret; set the same secret on all nodes (--cluster-secret-file or QUARTET_CLUSTER_SECRET)"
             }
             (false, true) => {
-                "one of the two nodes has no cluster secret; give all nodes the same (--cluster-secret-file or QUARTET_CLUSTER_SECRET)"
+                "one of the two nodes has no cluster secret; set the same secret on all nodes (--cluster-secret-file or QUARTET_CLUSTER_SECRET)"
             }
             (false, false) if !self.is_loopback => {
-                "without a cluster secret only peers on the same machine are accepted; give all nodes the same secret (--cluster-secret-file or QUARTET_CLUSTER_SECRET)"
+                "without a cluster secret only peers on the same machine are accepted; set the same secret on all nodes (--cluster-secret-file or QUARTET_CLUSTER_SECRET)"
             }
             _ => return None,
         };
@@ -277,7 +277,7 @@ impl Handshake {
         let refused = if proven {
             if self.role == Role::Accepter { wanted(&theirs) } else { None }
         } else {
-            let sentence = "the two nodes have different cluster secrets; give all nodes the same (--cluster-secret-file or QUARTET_CLUSTER_SECRET)";
+            let sentence = "the two nodes have different cluster secrets; set the same secret on all nodes (--cluster-secret-file or QUARTET_CLUSTER_SECRET)";
             Some(Refused { kind: RefusalKind::Retry, sentence: sentence.to_owned() })
         };
         if self.role == Role::Accepter {
@@ -288,7 +288,7 @@ impl Handshake {
         Ok(theirs)
     }
 
-    /// Sends the verdict; returns an error if it is a refusal.
+    /// Sends the verdict; returns an error if it is a rejection.
     fn say(
         &self,
         refused: Option<Refused>,
@@ -331,14 +331,14 @@ fn take(buffer: &mut BytesMut) -> Result<Option<(u8, Vec<u8>)>, HandshakeError> 
     if buffer.len() < HEADER_BYTES {
         return Ok(None);
     }
-    // What a later build says is read as far as this one knows it. Its hello tells whether the two
-    // have a version in common.
+    // A newer build's messages are parsed as far as this build understands them. Its hello shows
+    // whether the two have a version in common.
     if buffer[4] < Versions::OURS.oldest {
         return Err(HandshakeError::Version(buffer[4]));
     }
     let length = usize::from(u16::from_le_bytes([buffer[6], buffer[7]]));
     if length > MAX_HANDSHAKE_BYTES {
-        return Err(HandshakeError::Nonsense("a handshake of impossible length"));
+        return Err(HandshakeError::Nonsense("handshake message has an invalid length"));
     }
     if buffer.len() < HEADER_BYTES + length {
         return Ok(None);
@@ -350,13 +350,13 @@ fn take(buffer: &mut BytesMut) -> Result<Option<(u8, Vec<u8>)>, HandshakeError> 
 
 fn decode<T: for<'a> Deserialize<'a>>(payload: &[u8]) -> Result<T, HandshakeError> {
     match postcard::take_from_bytes(payload) {
-        // A later build may say more.
+        // A newer build may append fields.
         Ok((value, _)) => Ok(value),
-        Err(_) => Err(HandshakeError::Nonsense("a handshake that makes no sense")),
+        Err(_) => Err(HandshakeError::Nonsense("malformed handshake message")),
     }
 }
 
-/// A stranger's text, made fit for a log.
+/// Sanitizes a peer's text for the log.
 fn printable(sentence: &str) -> String {
     sentence.chars().take(MAX_SENTENCE_BYTES).map(|c| if c.is_control() { '?' } else { c }).collect()
 }
@@ -387,7 +387,7 @@ pub(crate) fn read_all(bytes: &[u8]) {
                 match handshake.receive(&mut buffer, |_| None, &mut out) {
                     Ok(Progress::More) => {}
                     Ok(Progress::Done(_)) => {
-                        assert!(!has_secret, "nobody can prove a secret that only this function knows");
+                        assert!(!has_secret, "a peer was accepted without the secret");
                         break;
                     }
                     Err(error) => {
@@ -463,7 +463,7 @@ mod tests {
                 ));
             }
         }
-        let [a, b] = ends.map(|end| end.expect("it was asked"));
+        let [a, b] = ends.map(|end| end.expect("each side ran"));
         (a, b)
     }
 
@@ -487,7 +487,7 @@ mod tests {
         let (dialler, accepter) = talk([None, None], true, everyone);
         assert!(dialler.is_ok() && accepter.is_ok());
         let (dialler, accepter) = talk([None, None], false, everyone);
-        assert!(dialler.expect_err("refused").to_string().contains("only peers on the same machine"));
+        assert!(dialler.expect_err("rejected").to_string().contains("only peers on the same machine"));
         assert!(accepter.is_err());
     }
 
@@ -521,7 +521,7 @@ mod tests {
         let newest = Versions::OURS.newest;
         let said = |oldest: u8, newest: u8| {
             let later = Hello { speaks: Versions { oldest, newest }, ..hello(1, false) };
-            let mut payload = postcard::to_stdvec(&later).expect("memory takes all");
+            let mut payload = postcard::to_stdvec(&later).expect("writing to memory cannot fail");
             payload.push(7);
             let mut bytes = BytesMut::new();
             put(&mut bytes, HELLO, &payload);

@@ -1,8 +1,7 @@
-//! Frames that a slow link holds back for its delay (`crate::faults`), before they go to the
-//! socket's queue.
+//! Holds frames for an injected delay (`crate::faults`) before they enter the socket's write queue.
 //!
-//! Invariants: frames leave in the order in which they came, even if the delay was shortened
-//! meanwhile. None leaves before its time. `dialled` bounds it: held bytes count with queued ones.
+//! Invariants: frames leave in arrival order, even if the delay is shortened, and never early.
+//! `dialled` bounds the queue: held bytes count together with queued ones.
 
 use bytes::Bytes;
 use proto::time::Mono;

@@ -1,7 +1,7 @@
-//! Connections that others make to this node: accepted, judged, read, closed.
+//! Accepts, authenticates, reads and closes incoming peer connections.
 //!
-//! Connections have their turns one after the other, and their frames go to `events`. Fault orders
-//! are obeyed right here, so that a cut holds before the next byte is read.
+//! Connections are served in turn, and their frames go to `events`. Fault requests are applied
+//! here, so that a cut takes effect before the next byte is read.
 
 use super::accepted::{Accepted, Closing, Incoming};
 use super::admission::{Admission, wrong_node};
@@ -16,7 +16,7 @@ use proto::time::Mono;
 use std::io::ErrorKind;
 use std::time::Duration;
 
-/// How long to wait after a failure that no event ends.
+/// How long to wait after an accept error whose end no event signals.
 const BETWEEN_ACCEPTS: Duration = Duration::from_secs(1);
 
 impl Links {
@@ -28,7 +28,7 @@ impl Links {
             }
             let (mut stream, remote) = match self.listener.accept() {
                 Ok(accepted) => accepted,
-                // This peer has gone again while it waited. Others may wait behind it.
+                // This peer disconnected while in the backlog. Others may be behind it.
                 Err(error)
                     if matches!(error.kind(), ErrorKind::Interrupted | ErrorKind::ConnectionAborted) =>
                 {
@@ -98,7 +98,7 @@ impl Links {
         let admission = Admission { me: &self.me, members: &self.members, linked };
         let (faults, events) = (&mut self.faults, &mut self.events);
         let mut answers = Vec::new();
-        // Fault orders are never cut: see `crate::faults`.
+        // Fault requests are never cut: see `crate::faults`.
         let is_cut = |faults: &Faults, hello: &Hello| {
             hello.purpose != Purpose::Orders && faults.is_cut(hello.node, me)
         };
@@ -122,7 +122,7 @@ impl Links {
                     }
                     Incoming::Founding(message) => events.push(LinkEvent::Founding(message)),
                     Incoming::Order { number, order } => {
-                        let giver = from.expect("orders follow the handshake");
+                        let giver = from.expect("fault requests follow the handshake");
                         let answer = faults.obey(&order, giver);
                         answers.push(FaultMessage::Answer { number, answer }.encode());
                     }
@@ -164,7 +164,7 @@ impl Links {
         let wanted = link.claims().map_or(self.me.node, |hello| hello.wanted);
         match (closing, &link.peer) {
             (Closing::Refused(error), _) if error.is_early() => {
-                // Only a peer that has proved itself is refused so.
+                // Only an authenticated peer gets this rejection.
                 if let (None, Some(Hello { cluster: Some(cluster), wanted, .. })) =
                     (self.me.cluster, link.claims())
                     && wanted.0 != 0
@@ -182,7 +182,7 @@ impl Links {
             ) if *refused == wrong_node(self.me.node, wanted) => {
                 if self.former_members.is_due(wanted, now) {
                     tracing::warn!(
-                        "peers still look for node {wanted} at this address, which now belongs to node {}; this is expected after a replacement, until you run `quartet remove {wanted} --force`. If node {wanted} has only moved, start it at its new address",
+                        "peers are still connecting to node {wanted} at this address, which now belongs to node {}; this is expected after a replacement, until you run `quartet remove {wanted} --force`. If node {wanted} has only moved, start it at its new address",
                         self.me.node
                     );
                 }

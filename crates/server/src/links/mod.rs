@@ -1,27 +1,27 @@
-//! Links between nodes: one connection in each direction for each pair of members, and passing
-//! connections for founding and for fault orders.
+//! Peer links: one connection in each direction for each pair of members, and transient connections
+//! for bootstrap and fault injection.
 //!
-//! Each node connects to every other member and sends its frames on that connection; frames arrive
-//! on the connections that it accepted. So each link has one owner that repairs it, and a direction
-//! that is cut shows as cut. Both sides prove to each other that they have the cluster's secret
+//! Each node connects to every other member and sends its frames on that connection; it receives
+//! frames on the connections that it accepted. So each link has one owner that repairs it, and a
+//! one-way partition is visible as such. Both sides prove that they have the cluster secret
 //! (`handshake`, `proof`).
 //!
-//! * `accepted`, `dialled`: one connection each. `inbound`: all accepted ones. `admission`: which
-//!   peers may link. `sightings`: where each member is. `outbox`: bytes that wait to be written.
-//!   `resolver`: host names. `throttle`: limits log lines. `busy`: notices of the watchdog.
-//! * `orders`: links that are cut or slow on purpose, and the connections for orders about them.
-//!   `held`: frames that a slow link holds back.
-//! * `probe`: finds out which node listens at an address.
+//! * `accepted`, `dialled`: a single connection. `inbound`, `outbound`: all connections of one
+//!   direction.
+//! * `admission`: which peers may link. `members`: each member's address. `resolver`: host names.
+//!   `probe`: identifies the node at an address.
+//! * `write_queue`: unwritten bytes. `throttle`: limits log lines. `busy`: the watchdog's notices.
+//! * `faults`, `delay_queue`: injected cuts and delays.
 //!
 //! Invariants:
 //!
 //! * No call blocks.
-//! * Strangers are few ([`MAX_STRANGERS`]) and get a few kilobytes and three seconds.
+//! * Unauthenticated connections are limited in number ([`MAX_STRANGERS`]), to a few kilobytes, and
+//!   to three seconds.
 //! * A peer's queue is bounded by `MAX_LINK_QUEUE_BYTES`.
-//! * Only frames from the node that proved itself on a connection are handed on, under that node's
-//!   id.
+//! * Frames are passed on only from authenticated connections, under the authenticated node id.
 //!
-//! It does not decode frames: the core does, and refuses damage.
+//! The core decodes the frames and rejects corrupt ones.
 
 mod accepted;
 mod admission;
@@ -67,18 +67,17 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Accepted connections that have not proved themselves. One more takes the place of the oldest.
+/// The limit on unauthenticated connections. A new one beyond it replaces the oldest.
 pub(crate) const MAX_STRANGERS: usize = 64;
 const MAX_ACCEPTED: usize = MAX_STRANGERS + 4 * MAX_NODES;
-/// Passing connections: for founding, to addresses that a message named, and for fault orders.
+/// The limit on transient connections, which carry bootstrap messages or fault requests.
 const MAX_PASSING: usize = 128;
 const PASSING_IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 const ACCEPTS_PER_TURN: usize = 64;
-/// After so long without an acknowledgement the operating system closes a connection.
+/// The operating system closes a connection after this long without an acknowledgement.
 const USER_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long a node goes on that peers refuse because it runs elsewhere already. After a power
-/// failure they take the lost process for a living one until its connection has been silent for too
-/// long.
+/// How long a node keeps running while peers reject it as a duplicate. After a power failure, peers
+/// consider the old process alive until its connection times out.
 const TWICE_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// Events that the links hand to the loop.
@@ -97,42 +96,43 @@ pub(crate) enum LinkEvent {
         /// Header and payload, not decoded.
         bytes: Bytes,
     },
-    /// A founding message, from any node that has the secret.
+    /// A bootstrap message, from any node that has the secret.
     Founding(Box<FoundingMessage>),
-    /// A node answered a fault order.
+    /// A node replied to a fault request.
     FaultAnswer {
         /// The node.
         from: NodeId,
-        /// The order's number.
+        /// The request's number.
         number: u64,
-        /// Its answer.
+        /// Its reply.
         answer: OrderAnswer,
     },
-    /// A fault order cannot reach this node: nobody listens at its address.
+    /// A fault request cannot reach this node, because its address refuses connections.
     NobodyThere(NodeId),
-    /// A member of a cluster looks here for another member, and this node is in no cluster yet.
+    /// A cluster's member expects a peer at this address, but this node is not in a cluster yet.
     Expected {
         /// That cluster.
         cluster: ClusterId,
         /// The member that should be here.
         node: NodeId,
     },
-    /// A peer proved that this node must stop: it runs from a copy of its data folder.
+    /// An authenticated peer reported that this node runs on a copy of its data directory. The node
+    /// must stop.
     Outdated(String),
-    /// A peer proved that this node is no longer a member.
+    /// An authenticated peer reported that this node is no longer a member.
     Removed(String),
 }
 
 /// This node's identity on its links.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Me {
-    /// `None` before the cluster is founded.
+    /// `None` before the node has bootstrapped or joined a cluster.
     pub cluster: Option<ClusterId>,
     /// 0 before the node has an id.
     pub node: NodeId,
     /// 0 before the first start.
     pub incarnation: Incarnation,
-    /// Drawn when this process began.
+    /// Random for each process.
     pub start: u64,
     /// Where peers reach this node.
     pub peer: Option<Address>,
@@ -149,9 +149,10 @@ enum Target {
 struct Outgoing {
     target: Target,
     link: Dialled,
-    /// What the other side said when the connection last came up.
+    /// The peer's hello from the last successful handshake.
     peer: Option<Hello>,
-    /// For a passing connection that is not up yet: the latest founding message, or all orders.
+    /// For a transient connection that is not up yet: the latest bootstrap message, or all fault
+    /// requests.
     waiting: Vec<Bytes>,
     last_used: Mono,
 }
@@ -163,7 +164,7 @@ pub(crate) struct Links {
     first_token: usize,
     me: Me,
     members: Sightings,
-    /// Since when peers refuse this node because it runs elsewhere already.
+    /// Since when peers have been rejecting this node as a duplicate.
     twice_since: Option<Mono>,
     faults: Faults,
     secret: Option<Secret>,
@@ -171,7 +172,7 @@ pub(crate) struct Links {
     accepted: Vec<Option<Accepted>>,
     busy_notices: BusyNotices,
     may_accept: bool,
-    /// When to accept again after a failure that no event ends.
+    /// When to retry after an accept error whose end no event signals.
     accept_again: Option<Mono>,
     resolver: Resolver,
     metrics: Arc<Metrics>,
@@ -220,8 +221,7 @@ impl Links {
     pub(crate) const TOKENS: usize = 1 + MAX_NODES + MAX_PASSING + MAX_ACCEPTED;
     const FIRST_ACCEPTED: usize = 1 + MAX_NODES + MAX_PASSING;
 
-    /// Sets this node's identity, once its cluster is founded. Links that were made under another
-    /// identity are closed.
+    /// Sets this node's identity. Closes the links that were opened under the previous one.
     pub(crate) fn set_me(&mut self, me: Me) {
         self.me = me;
         self.outgoing.clear();
@@ -229,7 +229,7 @@ impl Links {
         self.may_accept = true;
     }
 
-    /// Keeps a link to each member of the directory, and to no other node.
+    /// Keeps a link to each member in the metadata, and to no other node.
     pub(crate) fn follow(&mut self, directory: &DirectoryState, now: Mono) {
         self.members.set_newest(NodeId(directory.next_node_id.0.saturating_sub(1)));
         self.set_members(directory.members.values(), now);
@@ -241,7 +241,7 @@ impl Links {
         let others = self.members.iter().filter(|(node, _)| *node != self.me.node);
         let mut wanted: BTreeMap<NodeId, Address> =
             others.map(|(node, seen)| (node, seen.peer.clone())).collect();
-        // A node that was removed connects again, and is told.
+        // A removed node reconnects, and learns of its removal in the handshake.
         for slot in &mut self.accepted {
             let peer = slot.as_ref().and_then(|accepted| accepted.peer.as_ref());
             if peer.is_some_and(|peer| {
@@ -292,7 +292,7 @@ impl Links {
         }
     }
 
-    /// Queues another node's frame, if little waits for that link.
+    /// Queues a relayed frame, unless the link's queue is above `MAX_RELAY_QUEUE_BYTES`.
     pub(crate) fn relay(&mut self, to: NodeId, frame: Bytes, now: Mono) {
         let link = self.outgoing.iter_mut().flatten().find(|out| out.target == Target::Member(to));
         if let Some(outgoing) =
@@ -302,8 +302,8 @@ impl Links {
         }
     }
 
-    /// Sends a founding message to an address, over a connection that is made for it if there is
-    /// none. Only the newest message for an address waits.
+    /// Sends a bootstrap message to an address, opening a connection if needed. Until that is up,
+    /// only the newest message is kept.
     pub(crate) fn send_founding(&mut self, to: &Address, message: &FoundingMessage, now: Mono) {
         if self.is_address_cut(to) {
             return;
@@ -317,7 +317,7 @@ impl Links {
         }
     }
 
-    /// The passing connection to an address, opened if necessary. `None` if there are too many.
+    /// The transient connection to an address, opened if necessary. `None` if there are too many.
     fn passing(&mut self, to: &Address, now: Mono) -> Option<&mut Outgoing> {
         let target = Target::Passing(to.clone());
         let at = self.outgoing.iter().position(|slot| slot.as_ref().is_some_and(|out| out.target == target));
@@ -403,7 +403,7 @@ impl Links {
         }
     }
 
-    /// A peer refuses this node, perhaps for a reason that ends it.
+    /// Handles a peer's rejection of this node, which may be fatal.
     fn refused(&mut self, error: &HandshakeError, now: Mono) {
         let HandshakeError::TheyRefuse { refused, proven: true } = error else { return };
         let must_stop = match refused.kind {
@@ -420,15 +420,15 @@ impl Links {
     fn complain(&mut self, now: Mono, sentence: std::fmt::Arguments<'_>) {
         match self.throttle.admit(now) {
             Some(0) => tracing::warn!("{sentence}"),
-            Some(more) => tracing::warn!("{sentence} (and {more} more such lines)"),
+            Some(more) => tracing::warn!("{sentence} ({more} similar messages suppressed)"),
             None => {}
         }
     }
 
-    /// A member has proved itself. If it is at a new address, this node connects there.
+    /// Records an authenticated member. If it has a new address, this node connects there.
     fn heard_of(&mut self, hello: &Hello, now: Mono) {
         let Some(address) = self.members.heard(hello).filter(|_| hello.node != self.me.node) else { return };
-        tracing::info!("node {} is at {address} now", hello.node);
+        tracing::info!("node {} has moved to {address}", hello.node);
         let target = Target::Member(hello.node);
         let old = self.outgoing.iter_mut().find(|slot| slot.as_ref().is_some_and(|out| out.target == target));
         if let Some(slot) = old
@@ -484,10 +484,10 @@ impl Links {
             }
         } else if now >= out.link.deadline() && !out.link.is_readable {
             let what = match out.link.state {
-                State::Resolving { .. } => "its name was not resolved in time",
-                State::Connecting { .. } => "it did not answer in time",
-                State::Shaking { .. } => "no handshake in time",
-                _ => "silent for too long",
+                State::Resolving { .. } => "name resolution timed out",
+                State::Connecting { .. } => "the connection attempt timed out",
+                State::Shaking { .. } => "the handshake timed out",
+                _ => "heartbeat timeout",
             };
             result = Err(Complaint::Broken(what.into()));
         } else if out.link.is_readable {
@@ -568,9 +568,9 @@ impl Links {
                 };
                 if let Some(why) = news {
                     if is_worth_a_line {
-                        tracing::warn!("no link to {who}: {why}");
+                        tracing::warn!("cannot connect to {who}: {why}");
                     } else {
-                        tracing::debug!("no link to {who}: {why}");
+                        tracing::debug!("cannot connect to {who}: {why}");
                     }
                 }
                 if let Complaint::Handshake(error) = &complaint {
@@ -580,8 +580,8 @@ impl Links {
         }
     }
 
-    /// Somebody has connected for another purpose than frames. If it is a member, its address
-    /// counts.
+    /// Handles the handshake of a transient connection. If the peer is a member, records its
+    /// address.
     fn met(&mut self, role: Role, hello: &Hello, now: Mono) {
         let admission = Admission { me: &self.me, members: &self.members, linked: self.linked() };
         if admission.refuses_member(role, None, hello).is_none() {
@@ -590,7 +590,7 @@ impl Links {
     }
 
     fn jitter(&mut self) -> f64 {
-        // xorshift64: no safety rests on the moment at which a node connects again.
+        // xorshift64: reconnect timing does not affect safety.
         self.random ^= self.random << 13;
         self.random ^= self.random >> 7;
         self.random ^= self.random << 17;

@@ -1,15 +1,12 @@
-//! The faults of links: which links carry nothing now, which are slow, and the connections on which
-//! nodes order that.
+//! Enforces injected link faults, and sends fault requests to peers.
 //!
-//! `crate::faults` explains what a cut drops, and why. Here:
+//! `crate::faults` explains what a cut drops, and why.
 //!
-//! * A link to a member is *cut* while this node's faults contain the cut. Then nothing is queued
-//!   for it, its heartbeats do not count, attempts to connect fail, and its own time limit closes
-//!   it.
-//! * A link to a member is *slow* while this node's faults contain the delay. Then `held` holds the
-//!   frames that this node sends there.
-//! * A connection for orders is made when there is something to order. It is kept for a few idle
-//!   seconds, and never cut.
+//! * While a link to a member is *cut*, nothing is queued for it, its heartbeats are ignored,
+//!   connection attempts fail, and its own timeout closes it.
+//! * While a link to a member is *slow*, `delay_queue` holds the frames that this node sends on it.
+//! * A connection for fault requests is opened on demand, closed after a few idle seconds, and
+//!   never cut.
 
 use super::dialled::State;
 use super::{LinkEvent, Links, Outgoing, Target};
@@ -22,13 +19,13 @@ use proto::time::Mono;
 use std::time::Duration;
 
 impl Links {
-    /// This node's faults. Orders from its own clients come through [`Links::order`].
+    /// This node's faults. Local clients change them through [`Links::order`].
     pub(crate) fn faults(&mut self) -> &mut Faults {
         &mut self.faults
     }
 
-    /// Sends an order to a node. This node itself obeys at once, and its answer is returned here.
-    /// Another node's answer comes as an event.
+    /// Sends a fault request to a node. The local node applies it immediately and returns its
+    /// reply. A peer's reply arrives as an event.
     pub(crate) fn order(&mut self, to: NodeId, number: u64, order: &Order, now: Mono) -> Option<OrderAnswer> {
         if to == self.me.node {
             let answer = self.faults.obey(order, to);
@@ -50,7 +47,7 @@ impl Links {
         None
     }
 
-    /// Drops the orders for this node that have not left.
+    /// Drops the unsent fault requests for this node.
     pub(crate) fn forget_orders(&mut self, to: NodeId) {
         self.outgoing
             .iter_mut()
@@ -112,7 +109,7 @@ impl Links {
         }
     }
 
-    /// Reads the answers that have come back on a connection for orders.
+    /// Reads the replies on a connection for fault requests.
     pub(super) fn take_answers(&mut self, at: usize) -> Result<(), &'static str> {
         let Some(Outgoing { target: Target::Orders(from), link, .. }) = &mut self.outgoing[at] else {
             return Ok(());
@@ -122,13 +119,13 @@ impl Links {
                 FaultMessage::Answer { number, answer } => {
                     self.events.push(LinkEvent::FaultAnswer { from: *from, number, answer });
                 }
-                FaultMessage::Order { .. } => return Err("an order where an answer was due"),
+                FaultMessage::Order { .. } => return Err("expected a fault reply, got a request"),
             }
         }
         Ok(())
     }
 
-    /// A passing connection is up: the messages that waited leave.
+    /// Sends the messages that were queued until a transient connection was up.
     pub(super) fn send_waiting(out: &mut Outgoing) {
         let waiting: Vec<Bytes> = std::mem::take(&mut out.waiting);
         for message in waiting {

@@ -1,5 +1,5 @@
-//! Bytes that wait to be written to one socket: chunks in order, written with as few calls as
-//! possible. The code that fills it bounds it.
+//! A socket's write queue: ordered chunks, written with as few system calls as possible. The caller
+//! bounds its size.
 
 use bytes::{Buf, Bytes};
 use std::collections::VecDeque;
@@ -39,7 +39,7 @@ impl Outbox {
         self.bytes = 0;
     }
 
-    /// Writes until nothing waits or the socket takes no more; returns how many bytes went.
+    /// Writes until nothing waits or the socket takes no more; returns the bytes written.
     pub(crate) fn write_to(&mut self, socket: &mut impl Write) -> io::Result<usize> {
         let mut written = 0;
         while !self.chunks.is_empty() {

@@ -1,6 +1,6 @@
 //! Finds out which node listens at a peer address, for the checks before a start (`preflight`).
 //!
-//! The handshake of a passing connection already names the other side's cluster and node. So a
+//! The handshake of a transient connection already has the other side's cluster and node. So a
 //! probe sends no message, and works with nodes of earlier versions.
 
 use super::Links;

@@ -1,15 +1,15 @@
-//! The proof that a peer has the cluster's secret, without sending it.
+//! Proves that a peer has the cluster secret, without sending it.
 //!
-//! The proof is HMAC-SHA256 under the secret, over three things:
+//! The proof is HMAC-SHA256, keyed with the secret, over:
 //!
-//! * the role of the sender, so nobody can send a proof back to its maker;
-//! * both hellos as they were on the wire, each with a fresh random nonce, so a proof is good for
-//!   one connection only;
-//! * the verdict that it goes with.
+//! * the sender's role, so that a proof cannot be reflected to its sender;
+//! * both hellos as sent on the wire, each with a fresh nonce, so that a proof is valid for one
+//!   connection only;
+//! * the verdict that it accompanies.
 //!
-//! It proves the peer's identity when the link is made. It does not encrypt, and does not protect
-//! the frames that follow against somebody who can change packets on the way. So put peer links on
-//! a network that you trust, or inside a tunnel.
+//! It authenticates the peer when the connection opens. It neither encrypts later frames nor
+//! protects them against an attacker who can modify packets. So run peer links on a trusted
+//! network, or through a tunnel.
 
 use hmac::{Hmac, Mac};
 use sha2::Sha256;
@@ -71,7 +71,7 @@ impl Secret {
         self.mac(speaker, hellos, said).finalize().into_bytes().into()
     }
 
-    /// Whether the proof is right; takes as long whether it is or not.
+    /// Verifies a proof in constant time.
     pub(crate) fn verify(&self, speaker: Role, hellos: [&[u8]; 2], said: &[u8], proof: &[u8]) -> bool {
         self.mac(speaker, hellos, said).verify_slice(proof).is_ok()
     }

@@ -1,7 +1,7 @@
 //! Turns host names into IP addresses, on a thread of its own: the operating system's resolver may
 //! block for any time.
 //!
-//! Names are resolved anew for each attempt to connect, so a node may move and keep its name. IP
+//! Names are resolved again for each connection attempt, so a node may move and keep its name. IP
 //! addresses never come here.
 
 use directory::Address;
@@ -14,10 +14,10 @@ use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 /// Names that may wait; more than there are links.
 const MAX_WAITING: usize = 256;
 
-/// An answer; the list is empty if nothing was found.
+/// A lookup result; the list is empty if nothing was found.
 pub(super) type Resolved = (Address, Vec<SocketAddr>);
 
-/// The way to the thread and back.
+/// The channels to and from the resolver thread.
 #[derive(Debug)]
 pub(super) struct Resolver {
     asked: SyncSender<Address>,
@@ -43,12 +43,12 @@ impl Resolver {
         Ok(Resolver { asked, answers })
     }
 
-    /// Asks for an address that [`literal`] cannot convert.
+    /// Starts a lookup for an address that [`literal`] cannot convert.
     pub(super) fn ask(&self, address: &Address) {
-        let _ = self.asked.try_send(address.clone()); // an attempt without an answer times out and is made again
+        let _ = self.asked.try_send(address.clone()); // a dropped lookup times out and is retried
     }
 
-    /// The next answer, if there is one.
+    /// The next result, if there is one.
     pub(super) fn answer(&self) -> Option<Resolved> {
         self.answers.try_recv().ok()
     }

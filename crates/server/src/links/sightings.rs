@@ -1,23 +1,22 @@
-//! What the links know of each member: where peers reach it, its newest start, and which process
-//! runs as it now.
+//! The newest known incarnation and peer address of each member.
 //!
-//! The directory names an address for each member. A member that starts elsewhere says so in its
-//! handshake, and from then on this node connects there: the directory may need exactly that link
-//! to learn the address.
+//! The metadata has an address for each member. A member that restarts elsewhere sends its new
+//! address in the handshake, and this node then connects there, because the metadata group may need
+//! that very link to commit the new address.
 //!
-//! Not here: the decision whether to link (`admission`).
+//! `admission` decides whether to link.
 
 use super::handshake::Hello;
 use directory::{Address, Member};
 use proto::ids::{Incarnation, NodeId};
 use std::collections::BTreeMap;
 
-/// One member, as far as this node knows.
+/// The newest information about one member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Sighting {
-    /// Its newest start.
+    /// Its newest incarnation.
     pub incarnation: Incarnation,
-    /// Where peers reach it in that start.
+    /// Its peer address in that incarnation.
     pub peer: Address,
 }
 
@@ -29,8 +28,8 @@ pub(super) struct Sightings {
 }
 
 impl Sightings {
-    /// Takes over the members of the directory. What a handshake has said about a start stands
-    /// against an older one.
+    /// Adopts the members in the metadata. Information from a handshake is kept unless the metadata
+    /// has a newer incarnation.
     pub(super) fn set_members<'a>(&mut self, members: impl Iterator<Item = &'a Member>) {
         let before = std::mem::take(&mut self.members);
         for Member { node, incarnation, peer, .. } in members {
@@ -43,7 +42,7 @@ impl Sightings {
         }
     }
 
-    /// A member has proved itself. Returns its address if that is new.
+    /// Records an authenticated member. Returns its address if that has changed.
     pub(super) fn heard(&mut self, hello: &Hello) -> Option<Address> {
         let seen = self.members.get_mut(&hello.node).filter(|seen| hello.incarnation >= seen.incarnation)?;
         seen.incarnation = hello.incarnation;
@@ -60,12 +59,12 @@ impl Sightings {
         self.members.iter().map(|(node, seen)| (*node, seen))
     }
 
-    /// The newest id that the directory has given out, also if that node has been removed since.
+    /// Sets the highest node id assigned so far, even if that node has since been removed.
     pub(super) fn set_newest(&mut self, node: NodeId) {
         self.newest = node;
     }
 
-    /// Whether a node may have joined without this node's copy of the directory knowing it yet.
+    /// Whether a node may have joined too recently to be in this node's metadata.
     pub(super) fn may_be_new(&self, node: NodeId) -> bool {
         node > self.members.last_key_value().map_or(self.newest, |(last, _)| self.newest.max(*last))
     }

@@ -1,4 +1,4 @@
-//! Links over real loopback sockets: which nodes link, what arrives, and what strangers can do.
+//! Links over real loopback sockets: which nodes link, what arrives, and the limits on peers.
 //! Several nodes share one thread and take turns, so a test that hangs fails with a message.
 
 use super::*;
@@ -81,7 +81,7 @@ impl Node {
 fn until(nodes: &mut [&mut Node], mut holds: impl FnMut(&mut [&mut Node]) -> bool) {
     let begun = Instant::now();
     while !holds(nodes) {
-        assert!(begun.elapsed() < Duration::from_secs(20), "it did not come to hold in time");
+        assert!(begun.elapsed() < Duration::from_secs(20), "timed out waiting for the condition");
         nodes.iter_mut().for_each(|node| node.turn());
     }
 }
@@ -200,7 +200,7 @@ fn a_copy_beside_its_original_ends_itself_and_the_original_lives() {
 #[test]
 fn a_node_at_a_new_address_is_found_there_and_a_removed_one_is_told() {
     let (mut one, mut two) = pair([Some("s"), Some("s")]);
-    // The others still have an address at which nobody listens.
+    // The others still have an address where nothing listens.
     let mut gone = one.member(1, 1);
     gone.peer = Address::new("127.0.0.1", 1);
     let members = [gone, two.member(2, 1)];
@@ -265,10 +265,10 @@ fn frames(node: &Node) -> usize {
     node.heard.iter().filter(|event| matches!(event, LinkEvent::Frame { .. })).count()
 }
 
-/// An order from the node's own client.
+/// Applies a fault request from the node's own client.
 fn obeys(node: &mut Node, order: &Order) {
     let (me, now) = (node.links.me.node, node.clock.mono());
-    node.links.order(me, 0, order, now).expect("this node answers at once");
+    node.links.order(me, 0, order, now).expect("the local node replies immediately");
 }
 
 fn what_one_says_to_two() -> Order {
@@ -294,7 +294,7 @@ fn a_cut_direction_carries_nothing_is_given_up_in_silence_and_comes_back() {
             nodes[1].say(NodeId(1), frame(2, 1));
             is_down(nodes[0])
         });
-        assert!(begun.elapsed() > Duration::from_secs(1), "nobody tells a node that its link is cut");
+        assert!(begun.elapsed() > Duration::from_secs(1), "a cut is only detected by a timeout");
         assert_eq!(frames(&two), 0, "{knows:?}");
         assert!(frames(&one) > 0, "the other way flows");
         let begun = Instant::now();
@@ -340,7 +340,7 @@ fn a_slow_link_holds_each_frame_at_the_end_that_sends_and_a_healed_one_none() {
     let order = Order::Delay(vec![Delay { nodes: [NodeId(1), NodeId(2)], ms: 150 }]);
     let (mut one, mut two) = pair([None, None]);
     until(&mut [&mut one, &mut two], |nodes| is_up(nodes[0], 2) && is_up(nodes[1], 1));
-    // Both ends have the order, as after a command. Each holds the frames that it sends, and none
+    // Both ends have the delay, as after a command. Each holds the frames that it sends, and none
     // that it receives.
     obeys(&mut one, &order);
     obeys(&mut two, &order);

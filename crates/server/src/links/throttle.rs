@@ -1,4 +1,4 @@
-//! Limits the log lines that strangers can cause, so that no stranger can fill the disk with them.
+//! Limits the log lines that remote connections can cause, so that they cannot fill the disk.
 
 use proto::ids::NodeId;
 use proto::limits::MAX_NODES;

@@ -1,4 +1,4 @@
-//! Damaged founding messages and files are rejected without a panic.
+//! Corrupt bootstrap messages and files are rejected without a panic.
 
 use super::world::{Random, World};
 use crate::founding::*;
@@ -29,7 +29,7 @@ fn hostile_bytes_are_refused_without_a_panic() {
         }
         let _ = FoundingMessage::decode(&bytes);
         let _ = StoredFounding::decode(&file);
-        // The same with right checksums, so that the code behind them is tried too.
+        // Repeat with valid checksums, to exercise the code behind the checksum test.
         if bytes.len() >= HEADER_BYTES {
             bytes[..8].copy_from_slice(b"QTB1\x01\0\0\0");
             let length = (bytes.len() - HEADER_BYTES) as u32;

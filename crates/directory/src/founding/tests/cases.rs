@@ -1,4 +1,4 @@
-//! Single situations of several founders, with the messages that the operator gets.
+//! Specific scenarios with several nodes, and the messages that the operator sees.
 
 use super::world::World;
 use crate::address::Address;
@@ -40,7 +40,7 @@ fn a_founder_that_dies_founds_nothing_and_is_named() {
         let waiting = &world.nodes[at].waiting;
         assert!(waiting.contains("3 nodes"), "{waiting}");
     }
-    // The third founder starts, all agree, and it dies before it can confirm.
+    // The third node starts, all agree, and it dies before it can confirm.
     world.start(2);
     while world.confirmations.is_empty() {
         world.tick();
@@ -50,7 +50,7 @@ fn a_founder_that_dies_founds_nothing_and_is_named() {
     world.run(60);
     assert!(world.founded.is_empty());
     let dead = world.nodes[2].address.to_string();
-    assert!(world.nodes[..2].iter().all(|node| node.waiting.contains(&format!("No answer from {dead}"))));
+    assert!(world.nodes[..2].iter().all(|node| node.waiting.contains(&format!("No reply from {dead}"))));
     world.start(2);
     world.run(20);
     assert!(world.nodes.iter().all(|node| node.founded.is_some()));
@@ -78,7 +78,7 @@ fn a_member_that_missed_the_founding_learns_it_after_its_restart() {
     world.start(0);
     world.run(10);
     assert_eq!(world.nodes[0].founded, world.nodes[2].founded);
-    // A founded node reports that at its next start, even if no other node is there.
+    // A node that completed bootstrap reports that at its next start, even if no peer is up.
     world.crash(0);
     world.crash(2);
     world.start(0);
@@ -98,13 +98,13 @@ fn a_newcomer_and_a_node_that_lost_its_disk_join_a_founded_cluster() {
     world.start(3);
     world.run(10);
     assert_eq!(world.nodes[3].joined.as_ref(), world.founded.first());
-    // A member that has joined answers too. It is the only one that runs.
+    // A member that joined later also replies. It is the only one running.
     (0..3).for_each(|at| world.crash(at));
     world.wipe(1);
     world.start(1);
     while world.nodes[1].joining.is_none() {
         let secret_told = world.wire.iter().any(|(.., bytes)| bytes.windows(32).any(|window| window == key));
-        assert!(!secret_told, "the cluster's key was told to a node outside of it");
+        assert!(!secret_told, "the cluster's key was sent to a non-member");
         assert!(world.now_ms < 60_000, "{}", world.nodes[1].waiting);
         world.tick();
     }
@@ -142,8 +142,8 @@ fn nobody_is_told_to_empty_folders_while_a_silent_member_may_serve() {
     while world.nodes[0].stored.is_none() {
         world.tick();
     }
-    // Node 0 receives nothing more; the others found. Then one of them loses its disk and is the
-    // only one that reaches node 0.
+    // Node 0 receives nothing more, and the others complete bootstrap. Then one of them loses its
+    // disk and is the only one that reaches node 0.
     world.cut.extend((1..5).map(|other| (other, 0)));
     world.run(30);
     assert!(world.nodes[0].founded.is_none() && world.nodes[1].founded.is_some());
@@ -158,7 +158,8 @@ fn nobody_is_told_to_empty_folders_while_a_silent_member_may_serve() {
     let lost = world.nodes[4].address.to_string();
     let said = &world.nodes[0].waiting;
     assert!(
-        said.contains(&format!("At {lost} another data folder")) && said.contains("they may know"),
+        said.contains(&format!("{lost} is running on a different data directory"))
+            && said.contains("they may have completed bootstrap"),
         "{said}"
     );
     assert!(!said.contains("empty"), "{said}");
@@ -199,7 +200,7 @@ fn a_copied_data_folder_is_refused() {
         assert!(world.founded.is_empty());
         let mut refusals = world.nodes.iter().filter_map(|node| node.refused.as_ref()).peekable();
         assert!(refusals.peek().is_some(), "seed {seed}");
-        assert!(refusals.all(|why| why.contains("copy of this data folder")));
+        assert!(refusals.all(|why| why.contains("copy of this data directory")));
     }
 }
 
@@ -229,5 +230,5 @@ fn two_nodes_that_claim_one_address_are_told() {
         world.step(0, Input::Message(rival.clone()));
         world.tick();
     }
-    assert!(world.nodes[0].waiting.contains("address of its own"), "{}", world.nodes[0].waiting);
+    assert!(world.nodes[0].waiting.contains("a unique address"), "{}", world.nodes[0].waiting);
 }

@@ -1,7 +1,8 @@
-//! Tests of several founders together.
+//! Bootstrap tests.
 //!
-//! `world` is the simulated network. `storms` are randomized runs in it, `cases` are single
-//! situations, `restored` starts restored nodes, and `bytes` feeds damaged input to the decoders.
+//! `world` is the simulated network. `randomized` has seeded runs in it, `cases` has specific
+//! scenarios, `restored` starts restored nodes, `single_node` drives one state machine directly,
+//! and `bytes` feeds corrupt input to the decoders.
 
 mod bytes;
 mod cases;

@@ -1,4 +1,4 @@
-//! Seeded runs with lost messages, cut links, crashes and lost disks.
+//! Seeded runs with lost messages, partitions, crashes and lost disks.
 
 use super::world::{Random, World};
 use std::ops::Range;
@@ -59,8 +59,8 @@ fn lost_disks(seeds: Range<u64>) {
     for seed in seeds {
         let mut world = storm(seed, true, 0);
         world.run(80);
-        // Messages of a cluster whose disks are all gone may still have been on their way, and have
-        // made a node try to join it. The operator restarts that node.
+        // A delayed message from a cluster whose disks are all lost may have made a node try to
+        // join it. The operator restarts that node.
         world.restart_outsiders();
         world.run(80);
         if world.is_stuck() {
@@ -70,9 +70,9 @@ fn lost_disks(seeds: Range<u64>) {
                 assert!(
                     node.cluster().is_some()
                         || said.contains("empty")
-                        || said.contains("data folder")
+                        || said.contains("data directory")
                         || said.contains("--join"),
-                    "seed {seed}: {} is stuck and does not say what to do: {said:?}",
+                    "seed {seed}: {} is stuck and logs no instructions: {said:?}",
                     node.address
                 );
             }
@@ -82,7 +82,7 @@ fn lost_disks(seeds: Range<u64>) {
                 let set = node.cluster();
                 assert!(
                     set.is_some() && set == world.founded.last(),
-                    "seed {seed}: {} {} {:?} {:?} founded {}",
+                    "seed {seed}: {} {} {:?} {:?} bootstrapped {}",
                     node.address,
                     node.waiting,
                     node.refused,
@@ -94,7 +94,7 @@ fn lost_disks(seeds: Range<u64>) {
     }
     assert!(
         founded > stuck && stuck * 100 > founded,
-        "the storm is too mild or too wild: {founded} founded, {stuck} stuck"
+        "too few or too many faults: {founded} bootstrapped, {stuck} stuck"
     );
 }
 
@@ -126,7 +126,7 @@ fn more_nodes(seeds: Range<u64>) {
             }
         }
     }
-    assert!(stuck * 50 < founded, "{founded} founded, {stuck} stuck");
+    assert!(stuck * 50 < founded, "{founded} bootstrapped, {stuck} stuck");
 }
 
 #[test]

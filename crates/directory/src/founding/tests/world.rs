@@ -1,8 +1,8 @@
-//! A small world of founders: links that lose, double, reorder and break; nodes that crash at any
-//! moment, come back, or lose their disks.
+//! A simulated network for bootstrap. Links drop, duplicate and reorder messages, or fail. Nodes
+//! crash at any moment, restart, or lose their disks.
 //!
-//! Each seed draws everything. Safety is judged at every step. Liveness is judged after the links
-//! have healed and all nodes live.
+//! The seed determines the run. Safety is checked at every step. Liveness is checked after the
+//! links have healed and all nodes are up.
 
 use crate::address::Address;
 use crate::founding::*;
@@ -39,11 +39,11 @@ pub(super) struct Node {
     /// The cluster that has admitted it.
     pub(super) joined: Option<FoundingSet>,
     pub(super) is_up: bool,
-    /// Set once it has left the founding round, until it is admitted.
+    /// Set from the end of its bootstrap attempt until it is admitted.
     pub(super) joining: Option<Joining>,
-    /// The founding round; `None` while it is down, is joining or has joined.
+    /// `None` while the node is down, is joining or has joined.
     pub(super) running: Option<Founding>,
-    /// Asked to be stored, not yet durable.
+    /// A store that is not durable yet.
     pub(super) storing: Option<StoredFounding>,
     pub(super) founded: Option<FoundingSet>,
     pub(super) refused: Option<String>,
@@ -63,12 +63,12 @@ pub(super) struct World {
     pub(super) loss: u64,
     pub(super) doubling: u64,
     pub(super) delay_ms: u64,
-    /// Every durable confirmation there ever was.
+    /// Every durable confirmation so far.
     pub(super) confirmations: BTreeMap<u128, FoundingSet>,
     pub(super) founded: Vec<FoundingSet>,
-    /// Founder ids whose disks are gone.
+    /// The ids of lost data directories.
     pub(super) wiped: BTreeSet<u128>,
-    /// Further names of node 0's address.
+    /// Aliases of node 0's address.
     pub(super) names_of_first: Vec<Address>,
 }
 
@@ -86,7 +86,7 @@ pub(super) fn founder(id: u128, peer: &Address) -> Founder {
 }
 
 impl Node {
-    /// The cluster that it has founded or joined.
+    /// The cluster that it has bootstrapped or joined.
     pub(super) fn cluster(&self) -> Option<&FoundingSet> {
         self.founded.as_ref().or(self.joined.as_ref())
     }
@@ -190,7 +190,7 @@ impl World {
     fn make_durable(&mut self, at: usize, what: StoredFounding) {
         let node = &mut self.nodes[at];
         let former = self.confirmations.insert(node.id, what.set.clone());
-        assert!(former.is_none_or(|former| former == what.set), "one data folder confirmed two sets");
+        assert!(former.is_none_or(|former| former == what.set), "one data directory confirmed two sets");
         assert_eq!(
             what.set.member(node.id),
             Some(&founder(node.id, &node.address)),
@@ -212,7 +212,7 @@ impl World {
         let Some(running) = &mut self.nodes[at].running else { return };
         running.step(now, input);
         while let Some(output) = self.nodes[at].running.as_mut().and_then(Founding::drain) {
-            assert!(self.nodes[at].refused.is_none(), "said something after it refused");
+            assert!(self.nodes[at].refused.is_none(), "output after a failure");
             match output {
                 Output::Send { to, message } => self.post(at, to, &message),
                 Output::Store(what) => {
@@ -233,19 +233,20 @@ impl World {
                     let said = &mut self.nodes[at].waiting_said_ms;
                     assert!(
                         said.last().is_none_or(|last| now_ms - last >= 1_000),
-                        "talks more than once a second"
+                        "more than one status message a second"
                     );
                     said.push(now_ms);
                 }
                 Output::Refused(why) => {
-                    assert!(self.nodes[at].founded.is_none(), "refused after it had founded: {why}");
+                    assert!(self.nodes[at].founded.is_none(), "failed after bootstrap completed: {why}");
                     self.nodes[at].refused = Some(why);
                 }
             }
         }
     }
 
-    /// Answers as a serving node does. Returns false if the message is for the founding round.
+    /// Replies like a serving node. Returns false if the message is for the bootstrap state
+    /// machine.
     fn answer_as_member(&mut self, at: usize, message: &FoundingMessage) -> bool {
         let node = &self.nodes[at];
         let Some(set) = node.cluster().filter(|_| node.is_up).cloned() else { return false };
@@ -272,19 +273,19 @@ impl World {
                 Joined::Welcome(welcome) => {
                     let node = &mut self.nodes[at];
                     let is_founder = self.founded.iter().any(|set| set.member(node.id).is_some());
-                    assert!(!is_founder, "a founder has joined as a new node");
+                    assert!(!is_founder, "an initial member has joined as a new node");
                     (node.joining, node.joined) = (None, Some(welcome.set));
                 }
             }
         }
     }
 
-    /// Safety: every member confirmed it, durably, and no data folder is in two founded sets.
+    /// Safety: every member durably confirmed the set, and no data directory is in two clusters.
     fn judge_founded(&mut self, at: usize, set: FoundingSet) {
         assert_eq!(
             self.nodes[at].stored,
             Some(StoredFounding { set: set.clone(), founded: true }),
-            "founded, but not on disk"
+            "bootstrapped, but not on disk"
         );
         for member in &set.members {
             assert_eq!(
@@ -294,11 +295,11 @@ impl World {
                 member.peer
             );
             let has_joined = self.nodes.iter().any(|node| node.id == member.id && node.joined.is_some());
-            assert!(!has_joined, "{} has joined one cluster and founds another", member.peer);
+            assert!(!has_joined, "{} has joined one cluster and bootstraps another", member.peer);
         }
         for other in self.founded.iter().filter(|other| **other != set) {
             let shared = other.members.iter().find(|member| set.member(member.id).is_some());
-            assert!(shared.is_none(), "two founded sets share {shared:?}");
+            assert!(shared.is_none(), "two clusters share {shared:?}");
             let common_address = other.members.iter().any(|a| set.members.iter().any(|b| a.peer == b.peer));
             assert!(common_address || self.nodes.len() >= 2 * self.wanted.expect, "two clusters");
         }
@@ -327,7 +328,7 @@ impl World {
         self.nodes.iter().position(|node| node.address == *address)
     }
 
-    /// A tenth of a second for all nodes.
+    /// Advances all nodes by 100 ms.
     pub(super) fn tick(&mut self) {
         self.now_ms += TICK_MS;
         let now_ms = self.now_ms;
