@@ -3,9 +3,9 @@
 
 use crate::cluster::MemoryDisk;
 use bytes::Bytes;
-use directory::address::Address;
-use directory::founding::{FOUNDING_VERSION, Founder, FoundingMessage, FoundingSet};
-use directory::state::DirectoryState;
+use metadata::address::Address;
+use metadata::founding::{FOUNDING_VERSION, Founder, FoundingMessage, FoundingSet};
+use metadata::state::DirectoryState;
 use node::config::Config;
 use node::core::Core;
 use node::io::{Input, Output};

@@ -5,8 +5,8 @@
 
 use crate::cluster::{Cluster, text};
 use crate::{clients, disk, peers};
-use directory::address::Address;
-use directory::founding::{Founder, FoundingMessage, Stage};
+use metadata::address::Address;
+use metadata::founding::{Founder, FoundingMessage, Stage};
 use proto::hlc::Timestamp;
 use proto::ids::NodeId;
 use proto::peer::{ConsensusKind, Message};
@@ -290,7 +290,7 @@ fn bootstrap() -> Vec<Vec<u8>> {
     all.iter()
         .flat_map(|message| {
             let bytes = message.encode();
-            [bytes.to_vec(), bytes[directory::founding::HEADER_BYTES..].to_vec()]
+            [bytes.to_vec(), bytes[metadata::founding::HEADER_BYTES..].to_vec()]
         })
         .collect()
 }

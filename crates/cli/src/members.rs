@@ -10,7 +10,7 @@ use crate::order::{self, Moves, Order, PAUSE, Step};
 use crate::output;
 use crate::reach::{self, Kind};
 use crate::view::{NodeView, View};
-use directory::Address;
+use metadata::Address;
 use proto::versions::Versions;
 use std::net::IpAddr;
 

@@ -7,7 +7,7 @@ use crate::order::{self, Order, Step};
 use crate::output;
 use crate::reply::json_of;
 use client::Reply;
-use directory::settings::{REPLACE_AFTER, REPLICAS};
+use metadata::settings::{REPLACE_AFTER, REPLICAS};
 use serde::Deserialize;
 
 /// The answer to `QUARTET SETTINGS`.

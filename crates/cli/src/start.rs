@@ -5,7 +5,7 @@ use crate::dev;
 use crate::exit::{Exit, Failure};
 use crate::output;
 use crate::secret::{self, CLUSTER_SECRET, REQUIREPASS, from_file_or_environment};
-use directory::Address;
+use metadata::Address;
 use server::config::Config;
 use std::os::unix::process::CommandExt;
 use std::process::Command;

@@ -2,8 +2,8 @@
 
 use crate::consensus::Pace;
 use crate::planted::Planted;
-use directory::founding::FoundingSet;
-use directory::state::Member;
+use metadata::founding::FoundingSet;
+use metadata::state::Member;
 use proto::limits::{DISK_RESERVE_BYTES, MAX_TAIL_BYTES_PER_GROUP};
 use proto::versions::Versions;
 use std::time::Duration;

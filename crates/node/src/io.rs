@@ -25,7 +25,7 @@
 //!    clients.
 
 use bytes::Bytes;
-use directory::state;
+use metadata::state;
 use proto::admin::AdminMessage;
 use proto::changed_keys::Change;
 use proto::command::Request;

@@ -5,10 +5,10 @@
 //! messages from the loopback and reply in place of the shards.
 
 use bytes::Bytes;
-use directory::address::Address;
-use directory::founding::{Founder, FoundingSet};
-use directory::routing::Routing;
-use directory::state::DirectoryState;
+use metadata::address::Address;
+use metadata::founding::{Founder, FoundingSet};
+use metadata::routing::Routing;
+use metadata::state::DirectoryState;
 use node::coordinator::reads::ReadReply;
 use node::coordinator::{ClientReply, Coordinator};
 use node::resources::outbox::Outbox;

@@ -1,7 +1,7 @@
 //! Forced recovery: groups that have permanently lost their quorum continue from one node's data.
 
 use crate::cluster::{Cluster, text};
-use directory::state::Change;
+use metadata::state::Change;
 use node::core::Core;
 use node::io::Input;
 use node::planted::Planted;

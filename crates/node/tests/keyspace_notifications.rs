@@ -2,7 +2,7 @@
 
 use crate::cluster::Cluster;
 use bytes::Bytes;
-use directory::state::Change;
+use metadata::state::Change;
 use node::io::Input;
 use proto::ids::ConnectionId;
 use proto::key_events::SETTING;

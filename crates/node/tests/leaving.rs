@@ -1,7 +1,7 @@
 //! A node that is removed gracefully loses no data that only it holds.
 
 use crate::cluster::{Cluster, text};
-use directory::state::{Change, ChangeOutcome};
+use metadata::state::{Change, ChangeOutcome};
 use node::io::Input;
 use node::planted::Planted;
 use proto::ids::NodeId;

@@ -2,7 +2,7 @@
 //! shard's leader.
 
 use crate::cluster::Cluster;
-use directory::state::Change;
+use metadata::state::Change;
 use node::core::inspect::info_stats::Figures;
 use node::core::inspect::whole_node::WholeNode;
 use node::io::Input;

@@ -3,7 +3,7 @@
 //! One scenario also runs with a planted bug, and must then end differently.
 
 use crate::cluster::{Cluster, text};
-use directory::state::Change;
+use metadata::state::Change;
 use node::io::Input;
 use node::planted::Planted;
 use proto::error::ErrorKind;

@@ -1,8 +1,8 @@
 //! Rolling upgrades. The next version is simulated: nodes announce it, but it adds nothing.
 
 use crate::cluster::{Cluster, text};
-use directory::placement::Seat;
-use directory::state::{Change, DirectoryState};
+use metadata::placement::Seat;
+use metadata::state::{Change, DirectoryState};
 use node::core::Core;
 use node::io::Input;
 use proto::ids::{GroupId, NodeId};

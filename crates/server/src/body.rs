@@ -15,7 +15,7 @@ use crate::refusal::Refusal;
 use crate::signals::Signals;
 use crate::waiting::Waiting;
 use crate::watchdog::Watchdog;
-use directory::Address;
+use metadata::Address;
 use mio::net::TcpListener;
 use mio::{Events, Interest, Poll, Token, Waker};
 use observe::metrics::Metrics;

@@ -1,7 +1,7 @@
 //! The options of `quartet start` and their validation.
 
 use crate::refusal::Refusal;
-use directory::Address;
+use metadata::Address;
 use proto::level::Ladder;
 use proto::limits::{
     DEFAULT_SCRIPT_BUDGET, MAX_CORES, MAX_LEVEL_PORTS, MAX_NODES, MAX_REPLICAS, MAX_SCRIPT_BUDGET,

@@ -11,8 +11,8 @@ use crate::disk::FolderDisk;
 use crate::frontends::resp::EarlyClients;
 use crate::links::{LinkEvent, Links};
 use crate::refusal::Refusal;
-use directory::Address;
-use directory::founding::{
+use metadata::Address;
+use metadata::founding::{
     Drawn, Founder, Founding, FoundingMessage, FoundingSet, Input, Joined, Joining, Output, StoredFounding,
     Wanted, Welcome,
 };

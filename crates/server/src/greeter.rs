@@ -9,9 +9,9 @@
 //! majority.
 
 use crate::links::Links;
-use directory::Address;
-use directory::founding::{Founder, FoundingMessage, Stage};
-use directory::state::{Change, ChangeOutcome};
+use metadata::Address;
+use metadata::founding::{Founder, FoundingMessage, Stage};
+use metadata::state::{Change, ChangeOutcome};
 use node::core::Core;
 use node::io::Input;
 use proto::ids::NodeId;

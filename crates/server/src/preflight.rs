@@ -11,8 +11,8 @@ use crate::disk::FolderDisk;
 use crate::founding::{self, EntryAction, before_serving};
 use crate::links::Me;
 use crate::refusal::Refusal;
-use directory::DirectoryState;
-use directory::founding::{Checked, FoundingSet, Probe, RestoreCheck};
+use metadata::DirectoryState;
+use metadata::founding::{Checked, FoundingSet, Probe, RestoreCheck};
 use storage::disk::{Disk, DiskError};
 use storage::identity::Identity;
 

@@ -5,8 +5,8 @@
 
 use crate::config::Config;
 use crate::disk::FolderDisk;
-use directory::founding::{FoundingSet, StoredFounding};
-use directory::{Address, DirectoryState};
+use metadata::founding::{FoundingSet, StoredFounding};
+use metadata::{Address, DirectoryState};
 use std::path::Path;
 use storage::{directory_copy, identity};
 
@@ -83,7 +83,7 @@ fn ignored(config: &Config, directory: &DirectoryState, has_served: bool) -> Opt
 #[cfg(test)]
 mod tests {
     use super::*;
-    use directory::founding::Founder;
+    use metadata::founding::Founder;
     use proto::ids::ClusterId;
 
     fn cluster(nodes: u16) -> DirectoryState {

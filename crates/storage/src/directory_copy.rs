@@ -3,7 +3,7 @@
 //!
 //! The core writes it whenever the copy changes, to a temporary file that is synced and renamed. So
 //! it is always an old copy or a newer one, whole. `docs/internals/formats/directory.md` has the bytes around
-//! the state; `directory::state` has those of the state.
+//! the state; `metadata::state` has those of the state.
 //!
 //! It is a copy and no record: a file that is damaged or missing counts as none, and the other
 //! nodes have a newer one.

@@ -8,7 +8,7 @@ use super::{Finding, Tree};
 const LAYERS: &[(&str, u8)] = &[
     ("proto", 0),
     ("storage", 1),
-    ("directory", 1),
+    ("metadata", 1),
     ("checker", 1),
     ("workload", 1),
     ("rdb", 1),
@@ -97,7 +97,7 @@ mod tests {
         assert_eq!(findings("server", &["sim"]), 1);
         assert_eq!(findings("sim", &["server"]), 1);
         assert_eq!(findings("node", &["observe"]), 1);
-        assert_eq!(findings("storage", &["directory", "node"]), 2);
+        assert_eq!(findings("storage", &["metadata", "node"]), 2);
         assert_eq!(findings("quartet", &["xtask"]), 1);
     }
 

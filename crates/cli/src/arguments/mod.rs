@@ -19,7 +19,7 @@ use clap::error::{ContextKind, ContextValue};
 use clap::{Args, CommandFactory, Parser, Subcommand, ValueEnum};
 use clap_complete::Shell;
 use client::Session;
-use directory::Address;
+use metadata::Address;
 use proto::level::Ladder;
 use proto::limits::{MAX_REPLICAS, MAX_SHARDS};
 use std::ffi::OsString;

@@ -18,7 +18,7 @@ use crate::arguments::{Backup, Restore};
 use crate::exit::{Exit, Failure};
 use crate::transfer::progress::{Progress, keys};
 use crate::{moment, output, settings};
-use directory::Change;
+use metadata::Change;
 use proto::hlc::Timestamp;
 use repository::{Repository, Reuse};
 use server::backup::{self, Options, ShardFile};
@@ -143,7 +143,7 @@ pub(crate) fn restore(arguments: &Restore) -> Result<Exit, Failure> {
         "restored from {place}, a backup of cluster {}; settings: replicas={}{settings}",
         manifest.cluster, manifest.replicas
     ));
-    if let Change::Setting { name, value } = directory::moves::pause(true)
+    if let Change::Setting { name, value } = metadata::moves::pause(true)
         && manifest.settings.get(&name) == Some(&value)
     {
         progress.say(format_args!(

@@ -22,7 +22,7 @@ mod view;
 
 use crate::marks::{Mark, reached};
 use bytes::Bytes;
-use directory::placement::Seats;
+use metadata::placement::Seats;
 use election::Contest;
 use proto::ids::{GroupId, LogIndex, NodeId, ReplicaId, Term};
 use proto::peer::{Configuration, ConsensusEntry, ConsensusKind, ConsensusMessage, SnapshotPoint};

@@ -18,7 +18,7 @@ use crate::planted::Planted;
 use crate::resources::outbox::Outbox;
 use crate::state_machine::{arbitration, query};
 use bytes::Bytes;
-use directory::routing::Routing;
+use metadata::routing::Routing;
 use proto::blocking::{Blocking, WaitingStep, awaited};
 use proto::command::{Command, Request};
 use proto::hlc::Timestamp;

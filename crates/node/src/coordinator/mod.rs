@@ -52,7 +52,7 @@ use crate::resources::disk_health::no_room;
 use crate::resources::outbox::Outbox;
 use crate::tentative::watermarks::Watermarks;
 use bytes::Bytes;
-use directory::routing::Routing;
+use metadata::routing::Routing;
 use proto::blocking::Blocking;
 use proto::command::{Command, InSession, Request};
 use proto::error::{ErrorKind, Failure};

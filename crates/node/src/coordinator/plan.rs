@@ -5,7 +5,7 @@
 
 use crate::coordinator::{invalid, plain, scanning, stream_reads, transactions};
 use bytes::Bytes;
-use directory::routing::Routing;
+use metadata::routing::Routing;
 use proto::command::Command;
 use proto::database::Database;
 use proto::error::{ErrorKind, Failure};

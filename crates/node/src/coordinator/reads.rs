@@ -8,7 +8,7 @@
 
 use crate::coordinator::write_channel::PartId;
 use crate::resources::outbox::Outbox;
-use directory::routing::Routing;
+use metadata::routing::Routing;
 use proto::ids::{GroupId, Incarnation, NodeId};
 use proto::ops::Read;
 use proto::outcome::{Lookups, Outcome, State};

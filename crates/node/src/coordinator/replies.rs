@@ -21,7 +21,7 @@ use crate::coordinator::write_channel::{PartId, no_quorum};
 use crate::coordinator::{ClientReply, Coordinator};
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
-use directory::routing::Routing;
+use metadata::routing::Routing;
 use proto::error::{ErrorKind, Failure};
 use proto::hlc::Timestamp;
 use proto::ids::{ConnectionId, GroupId, Incarnation, NodeId};

@@ -15,7 +15,7 @@
 use crate::coordinator::plain;
 use crate::coordinator::plan::{Gather, Operation};
 use bytes::Bytes;
-use directory::routing::Routing;
+use metadata::routing::Routing;
 use proto::command::Across;
 use proto::database;
 use proto::error::ErrorKind;

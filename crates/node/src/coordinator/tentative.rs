@@ -23,7 +23,7 @@ use crate::coordinator::reads::next_replica;
 use crate::coordinator::write_channel::PartId;
 use crate::marks::{Mark, reached};
 use crate::resources::outbox::Outbox;
-use directory::routing::Routing;
+use metadata::routing::Routing;
 use proto::error::{ErrorKind, Failure};
 use proto::ids::{ConnectionId, GroupId, Incarnation, NodeId};
 use proto::log_entry::ClientRequestId;
@@ -259,9 +259,9 @@ pub(crate) fn overtaken() -> Failure {
 mod tests {
     use super::*;
     use bytes::Bytes;
-    use directory::address::Address;
-    use directory::founding::{Founder, FoundingSet};
-    use directory::state::DirectoryState;
+    use metadata::address::Address;
+    use metadata::founding::{Founder, FoundingSet};
+    use metadata::state::DirectoryState;
     use proto::ids::{ClusterId, ShardId};
     use proto::ops::StringWrite;
 

@@ -21,7 +21,7 @@
 use crate::coordinator::write_channel::PartId;
 use crate::coordinator::{ClientReply, Coordinator, plain};
 use crate::tentative::watermarks::Watermarks;
-use directory::routing::Routing;
+use metadata::routing::Routing;
 use proto::hlc::Timestamp;
 use proto::ids::{ConnectionId, GroupId, NodeId, RequestId};
 use proto::limits::MAX_WRITTEN_SHARDS;

@@ -20,7 +20,7 @@ use crate::coordinator::{ClientReply, Coordinator, invalid};
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
 use crate::tentative::watermarks::Watermarks;
-use directory::routing::Routing;
+use metadata::routing::Routing;
 use proto::command::{Command, InSession, Request};
 use proto::error::{ErrorKind, Failure};
 use proto::hlc::Timestamp;

@@ -1,6 +1,6 @@
 //! Spreads leaders evenly over the live nodes, and transfers leadership in good order.
 //!
-//! Every node computes the same plan (`directory::planner`) from the nodes that it receives frames
+//! Every node computes the same plan (`metadata::planner`) from the nodes that it receives frames
 //! from. A leader transfers its group to the preferred replica once the set of live nodes has been
 //! stable for a while and that replica has caught up. A node that stops, or whose disk is not fit,
 //! transfers all its groups at once.
@@ -10,8 +10,8 @@
 
 use crate::by_group::GroupMap;
 use crate::group::Group;
-use directory::planner;
-use directory::routing::Routing;
+use metadata::planner;
+use metadata::routing::Routing;
 use proto::ids::{GroupId, NodeId};
 use proto::time::Mono;
 use std::collections::{BTreeMap, BTreeSet};
@@ -113,9 +113,9 @@ impl Leadership {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use directory::address::Address;
-    use directory::founding::{Founder, FoundingSet};
-    use directory::state::DirectoryState;
+    use metadata::address::Address;
+    use metadata::founding::{Founder, FoundingSet};
+    use metadata::state::DirectoryState;
     use proto::ids::ClusterId;
 
     /// If two nodes went by different plans, they would hand the directory to each other for ever.

@@ -1,6 +1,6 @@
 //! How the leader of a group changes its replicas, one safe step after the other.
 //!
-//! The directory says which configuration a group is to have (`directory::placement`). At each tick
+//! The directory says which configuration a group is to have (`metadata::placement`). At each tick
 //! the leader compares that with the configuration in force, and takes the next step that is
 //! missing. So a change has no state of its own that a crash could lose, and any later leader goes
 //! on with it:
@@ -26,7 +26,7 @@ use crate::consensus::{Reconfiguration, Replica};
 use crate::group::{Group, GroupContext};
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
-use directory::placement::{Placement, Seats};
+use metadata::placement::{Placement, Seats};
 use proto::ids::{LogIndex, ReplicaId};
 use proto::peer::Configuration;
 use std::collections::BTreeMap;

@@ -28,7 +28,7 @@ use crate::state_machine::StateMachine;
 use crate::state_machine::rebuilds::{Rebuild, Rebuilds};
 use crate::tentative::Tentative;
 use bytes::Bytes;
-use directory::routing::Routing;
+use metadata::routing::Routing;
 use proto::ids::{GroupId, NodeId, ReplicaId};
 use proto::peer::{Message, SnapshotPoint, SnapshotStep};
 use proto::time::Mono;

@@ -20,7 +20,7 @@ use crate::by_group::GroupMap;
 use crate::event::Event;
 use crate::group::Group;
 use crate::resources::outbox::Outbox;
-use directory::routing::Routing;
+use metadata::routing::Routing;
 use proto::ids::{GroupId, LogIndex, NodeId};
 use proto::peer::{Message, StateDigest};
 use proto::time::Mono;

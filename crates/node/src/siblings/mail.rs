@@ -12,7 +12,7 @@ use crate::shared_log::LogFigures;
 use crate::siblings::direct_read::{DirectRead, Found};
 use crate::subscriptions::Asker;
 use crate::tentative::OriginShare;
-use directory::state::DirectoryState;
+use metadata::state::DirectoryState;
 use proto::changed_keys::Change;
 use proto::hlc::Timestamp;
 use proto::ids::{ConnectionId, CoordinatorId, CoreId, GroupId, LogIndex, NodeId, Term};

@@ -10,7 +10,7 @@ use super::two_phase::TwoPhase;
 use crate::planted::Planted;
 use crate::state_machine::rebuilds::Rebuilds;
 use bytes::Bytes;
-use directory::state::DirectoryState;
+use metadata::state::DirectoryState;
 use proto::hlc::Timestamp;
 use proto::ids::Slot;
 use serde::{Deserialize, Serialize};

@@ -37,7 +37,7 @@ use crate::state_machine::origins::Origins;
 use crate::state_machine::rebuilds::{Rebuild, Rebuilds};
 use crate::state_machine::two_phase::TwoPhase;
 use bytes::Bytes;
-use directory::state::{Change, DirectoryState};
+use metadata::state::{Change, DirectoryState};
 use proto::error::Failure;
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, NodeId, ReplicaId, Slot};

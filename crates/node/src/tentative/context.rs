@@ -20,7 +20,7 @@ use crate::resources::outbox::Outbox;
 use crate::shared_log::SharedLog;
 use crate::state_machine::ShardMachine;
 use crate::state_machine::apply::grows;
-use directory::routing::Routing;
+use metadata::routing::Routing;
 use proto::hlc::Timestamp;
 use proto::ids::GroupId;
 use proto::ops::Write;

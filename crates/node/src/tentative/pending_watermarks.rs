@@ -21,7 +21,7 @@ use crate::event::Event;
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
 use crate::state_machine::ShardMachine;
-use directory::routing::Routing;
+use metadata::routing::Routing;
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, GroupId, NodeId};
 use proto::limits::{MAX_UNRESOLVED_SHARDS, MAX_WATERMARKS_PER_ORIGIN};

@@ -14,7 +14,7 @@ use crate::event::Event;
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
 use bytes::Bytes;
-use directory::routing::Routing;
+use metadata::routing::Routing;
 use proto::ids::{GroupId, LogIndex, NodeId};
 use proto::peer::Message;
 use proto::slots::slot_of;

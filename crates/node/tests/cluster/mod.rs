@@ -8,9 +8,9 @@
 pub(crate) mod lines;
 
 use bytes::Bytes;
-use directory::address::Address;
-use directory::founding::{Founder, FoundingSet};
-use directory::state::DirectoryState;
+use metadata::address::Address;
+use metadata::founding::{Founder, FoundingSet};
+use metadata::state::DirectoryState;
 use node::config::Config;
 use node::core::Core;
 use node::core::disk::recovery::StartError;

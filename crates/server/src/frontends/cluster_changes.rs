@@ -3,12 +3,12 @@
 //!
 //! `UNSAFE` forces a change that the checks reject. `DRYRUN` only checks it.
 //!
-//! `directory::moves::impact` assesses the effect of a change on fault tolerance.
+//! `metadata::moves::impact` assesses the effect of a change on fault tolerance.
 
 use bytes::Bytes;
-use directory::moves::{self, Situation, impact};
-use directory::settings;
-use directory::state::{Change, ChangeOutcome, DirectoryState};
+use metadata::moves::{self, Situation, impact};
+use metadata::settings;
+use metadata::state::{Change, ChangeOutcome, DirectoryState};
 use proto::ids::NodeId;
 use proto::versions::Versions;
 
@@ -119,9 +119,9 @@ fn parse(words: &[&str], argv: &[Bytes]) -> Result<Vec<Change>, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use directory::Address;
-    use directory::founding::{Founder, FoundingSet};
-    use directory::state::PROTOCOL_SETTING;
+    use metadata::Address;
+    use metadata::founding::{Founder, FoundingSet};
+    use metadata::state::PROTOCOL_SETTING;
     use proto::ids::ClusterId;
 
     /// Checks `line` against a cluster of three nodes, of which the third is unreachable.

@@ -12,7 +12,7 @@ use super::handshake::{Handshake, HandshakeError, Hello, Progress, Refused};
 use super::held::Held;
 use super::outbox::Outbox;
 use bytes::{Bytes, BytesMut};
-use directory::Address;
+use metadata::Address;
 use mio::net::TcpStream;
 use mio::{Interest, Registry, Token};
 use proto::limits::MAX_LINK_QUEUE_BYTES;

@@ -25,7 +25,7 @@
 
 use super::proof::{PROOF_BYTES, Role, Secret};
 use bytes::{Buf, BytesMut};
-use directory::Address;
+use metadata::Address;
 use proto::ids::{ClusterId, Incarnation, NodeId};
 use proto::versions::Versions;
 use serde::{Deserialize, Serialize};

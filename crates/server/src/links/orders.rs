@@ -12,7 +12,7 @@ use super::dialled::State;
 use super::{LinkEvent, Links, Outgoing, Target};
 use crate::faults::{FaultMessage, Faults, Order, OrderAnswer};
 use bytes::Bytes;
-use directory::Address;
+use metadata::Address;
 use proto::ids::NodeId;
 use proto::limits::MAX_FAULT_COMMANDS;
 use proto::time::Mono;

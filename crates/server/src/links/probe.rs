@@ -4,8 +4,8 @@
 //! probe sends no message, and works with nodes of earlier versions.
 
 use super::Links;
-use directory::Address;
-use directory::founding::Probe;
+use metadata::Address;
+use metadata::founding::Probe;
 use proto::time::Mono;
 
 impl Links {

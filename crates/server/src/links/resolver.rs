@@ -4,7 +4,7 @@
 //! Names are resolved again for each connection attempt, so a node may move and keep its name. IP
 //! addresses never come here.
 
-use directory::Address;
+use metadata::Address;
 use mio::Waker;
 use std::io;
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};

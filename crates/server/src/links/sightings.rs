@@ -7,7 +7,7 @@
 //! `admission` decides whether to link.
 
 use super::handshake::Hello;
-use directory::{Address, Member};
+use metadata::{Address, Member};
 use proto::ids::{Incarnation, NodeId};
 use std::collections::BTreeMap;
 

@@ -14,7 +14,7 @@ use crate::world::schedule::{Instant, MILLISECOND, SECOND};
 use crate::world::{Event, World, id_of};
 use bytes::Bytes;
 use checker::{Level, OpName, Record, Status};
-use directory::map::ShardPlacement;
+use metadata::map::ShardPlacement;
 use node::core::disk::restore::empty_shard;
 use node::group::point_in_time::{Cut, KeptState};
 use node::io::Input;

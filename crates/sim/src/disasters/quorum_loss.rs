@@ -11,7 +11,7 @@ use crate::world::cores::Node;
 use crate::world::random::Random;
 use crate::world::schedule::{Instant, SECOND};
 use crate::world::{World, id_of};
-use directory::state::Change;
+use metadata::state::Change;
 use node::io::Input;
 use proto::ids::{GroupId, NodeId};
 use std::collections::{BTreeMap, BTreeSet};

@@ -7,8 +7,8 @@
 use crate::world::World;
 use crate::world::random::Random;
 use crate::world::schedule::SECOND;
-use directory::placement::{Placement, Seat};
-use directory::state::Change;
+use metadata::placement::{Placement, Seat};
+use metadata::state::Change;
 use node::io::Input;
 use proto::ids::{GroupId, NodeId, ReplicaId};
 use std::fmt;

@@ -8,7 +8,7 @@ use super::links::{LATENCY_NS, RuleAction};
 use super::syntax::{self, MessageFilter};
 use crate::world::id_of;
 use bytes::Bytes;
-use directory::state::Change;
+use metadata::state::Change;
 use node::io::Input;
 use proto::frame::Frame;
 use proto::ids::{GroupId, LogIndex, ReplicaId, ReplicaNumber, Term};

@@ -8,10 +8,10 @@ use crate::faults::membership::store_welcome;
 use crate::world::bootstrap;
 use crate::world::id_of;
 use crate::world::schedule::{MILLISECOND, SECOND};
-use directory::founding::Founder;
-use directory::moves::obstacles;
-use directory::placement::Placement;
-use directory::state::Change;
+use metadata::founding::Founder;
+use metadata::moves::obstacles;
+use metadata::placement::Placement;
+use metadata::state::Change;
 use node::core::Core;
 use node::io::Input;
 use std::collections::BTreeMap;
@@ -38,7 +38,7 @@ impl Cluster {
             ("drain", [node]) => {
                 self.change(&Change::Drain { node: id_of(syntax::node(node, nodes)?), drains: true })?;
             }
-            ("setting", [name, value]) => self.change(&directory::settings::change(name, value)?)?,
+            ("setting", [name, value]) => self.change(&metadata::settings::change(name, value)?)?,
             ("await", ["ready", node]) => {
                 let node = syntax::node(node, nodes)?;
                 if !self.wait(|cluster| cluster.machines[node].core().is_some_and(|core| core.is_ready()))? {
@@ -88,7 +88,7 @@ impl Cluster {
                 next = cluster.schedule.now().after(200 * MILLISECOND);
                 cluster.enqueue(node, Input::Change { change: change.clone() });
             }
-            outcome == directory::ChangeOutcome::Unchanged
+            outcome == metadata::ChangeOutcome::Unchanged
         })?;
         is_applied.then_some(()).ok_or_else(|| format!("the metadata group did not apply {change:?}"))
     }

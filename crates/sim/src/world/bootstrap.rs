@@ -9,9 +9,9 @@
 
 use crate::params::Params;
 use crate::world::random::Random;
-use directory::Address;
-use directory::founding::{Drawn, Founder, FoundingSet, StoredFounding, Wanted};
-use directory::state::Member;
+use metadata::Address;
+use metadata::founding::{Drawn, Founder, FoundingSet, StoredFounding, Wanted};
+use metadata::state::Member;
 use proto::ids::{ClusterId, Incarnation, NodeId};
 use storage::disk::{Disk, DiskError};
 use storage::identity::Identity;

@@ -20,7 +20,7 @@ use crate::world::schedule::{Instant, MILLISECOND};
 use crate::world::{Answer, Event, World, id_of, number_of};
 use bytes::Bytes;
 use checker::shiviz::{Host, Stamp};
-use directory::founding::{
+use metadata::founding::{
     Founding, FoundingMessage, FoundingSet, Input as FoundingInput, Output as FoundingOutput,
 };
 use node::config::Config;
@@ -452,7 +452,7 @@ impl World {
         self.step_at(node, now.after(BOOTSTRAP_TICK_NS));
     }
 
-    fn send_bootstrap(&mut self, node: usize, to: &directory::Address, message: FoundingMessage) {
+    fn send_bootstrap(&mut self, node: usize, to: &metadata::Address, message: FoundingMessage) {
         let Some(to) = bootstrap::node_at(to) else { return };
         for delay in self.network.send(node, to, 200) {
             let message = Box::new(message.clone());

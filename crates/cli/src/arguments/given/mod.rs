@@ -13,7 +13,7 @@ mod tests;
 use super::Arguments;
 use super::config_file::{self, Setting, Written};
 use clap::{Arg, ArgAction, CommandFactory};
-use directory::Address;
+use metadata::Address;
 use proto::printable::redact_url;
 use std::error::Error;
 use std::ffi::OsString;

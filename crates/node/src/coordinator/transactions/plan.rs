@@ -7,7 +7,7 @@
 
 use crate::coordinator::invalid;
 use crate::coordinator::plan::{self, AnswerFrom, Gather, Operation};
-use directory::routing::Routing;
+use metadata::routing::Routing;
 use proto::blocking::Blocking;
 use proto::command::Command;
 use proto::error::{ErrorKind, Failure};

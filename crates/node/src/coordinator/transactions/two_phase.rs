@@ -22,7 +22,7 @@ use crate::marks::{Mark, reached};
 use crate::planted::Planted;
 use crate::resources::disk_health::no_room;
 use crate::resources::outbox::Outbox;
-use directory::routing::Routing;
+use metadata::routing::Routing;
 use proto::error::{ErrorKind, Failure};
 use proto::hlc::Timestamp;
 use proto::ids::{ConnectionId, GroupId};

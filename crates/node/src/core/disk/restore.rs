@@ -11,9 +11,9 @@
 use crate::consensus::founding_point;
 use crate::state_machine::StateMachine;
 use bytes::Bytes;
-use directory::Change;
-use directory::founding::{FoundingSet, StoredFounding};
-use directory::map::{ShardMap, ShardPlacement};
+use metadata::Change;
+use metadata::founding::{FoundingSet, StoredFounding};
+use metadata::map::{ShardMap, ShardPlacement};
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, Incarnation, LogIndex, NodeId, ReplicaId, ReplicaNumber, Term};
 use proto::log_entry::LogEntry;

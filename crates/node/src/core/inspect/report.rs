@@ -12,10 +12,10 @@ use crate::group::applied_entry::AppliedEntry;
 use crate::resources::status::{
     DirectoryPlacement, GroupStatus, LocalKey, LogStatus, NodeStatus, ShardStatus, Status, Whereabouts,
 };
-use directory::founding::FoundingSet;
-use directory::placement::Placement;
-use directory::routing::Routing;
-use directory::state::DirectoryState;
+use metadata::founding::FoundingSet;
+use metadata::placement::Placement;
+use metadata::routing::Routing;
+use metadata::state::DirectoryState;
 use proto::ids::{GroupId, LogIndex, NodeId, ReplicaId};
 use proto::ops::Read;
 use proto::reply::Reply;
@@ -233,7 +233,7 @@ impl Core {
                 segments: statistics.segments,
             },
             transfers: self.transfers.under_way(now.mono),
-            moves_paused: directory::moves::is_paused(&self.directory),
+            moves_paused: metadata::moves::is_paused(&self.directory),
             replication_factor: self.directory.map.replication_factor,
             replace_after_ms: u64::try_from(self.replace_after().as_millis()).unwrap_or(u64::MAX),
         }
@@ -255,7 +255,7 @@ impl Core {
             }
         };
         let via = self.mesh.hops().get(&id).copied().filter(|hop| *hop != id);
-        let leads = |placement: &&directory::map::ShardPlacement| {
+        let leads = |placement: &&metadata::map::ShardPlacement| {
             self.known_leader(placement.shard.group()) == Some(id)
         };
         let membership = &self.directory.membership;
@@ -284,7 +284,7 @@ impl Core {
         }
     }
 
-    pub(in crate::core) fn shard_status(&self, placement: &directory::map::ShardPlacement) -> ShardStatus {
+    pub(in crate::core) fn shard_status(&self, placement: &metadata::map::ShardPlacement) -> ShardStatus {
         let seats = self.directory.membership.groups.get(&placement.shard.group());
         let nodes = |replicas: &[ReplicaId]| replicas.iter().map(|replica| replica.node()).collect();
         ShardStatus {

@@ -1,6 +1,6 @@
 //! A group that has lost a majority of its replicas for good goes on from what this node has.
 //!
-//! The directory gives such a group to one new replica (`directory::recovery`). If that is on this
+//! The directory gives such a group to one new replica (`metadata::recovery`). If that is on this
 //! node, the node starts again, and this file makes the replica at the start: it takes everything
 //! that the log here has of the group as committed, and adds entries that leave only the new
 //! replica in the group.
@@ -13,7 +13,7 @@
 use crate::consensus::alone;
 use crate::event::Event;
 use bytes::Bytes;
-use directory::state::{Change, DirectoryState};
+use metadata::state::{Change, DirectoryState};
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex, NodeId, ReplicaId, Term};
 use proto::log_entry::LogEntry;

@@ -9,7 +9,7 @@ use crate::io::Output;
 use crate::marks::{Mark, reached};
 use crate::siblings::mail::Letter;
 use bytes::Bytes;
-use directory::state::DirectoryState;
+use metadata::state::DirectoryState;
 use proto::ids::{GroupId, LogIndex, NodeId};
 use proto::key_events::{self, KeyEvents};
 use proto::peer::Message;

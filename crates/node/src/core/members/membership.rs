@@ -8,7 +8,7 @@
 //!   whether it may go, and then drops it. What it holds of unresolved tentative writes stays
 //!   (`tentative::left_behind`).
 //! * Where a replica here leads, it takes the next step of a change (`group::membership`).
-//! * If this node leads the directory's group, it plans further changes (`directory::moves`).
+//! * If this node leads the directory's group, it plans further changes (`metadata::moves`).
 //! * If the directory has given a group to a new replica here alone, because the others are lost
 //!   for good, the node starts again: the start makes that replica (`refounding`).
 //!
@@ -25,9 +25,9 @@ use crate::io::Output;
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
 use crate::state_machine::StateMachine;
-use directory::capacity::Capacities;
-use directory::moves::{Planned, Situation, plan};
-use directory::state::{Change, DirectoryState, PROTOCOL_SETTING};
+use metadata::capacity::Capacities;
+use metadata::moves::{Planned, Situation, plan};
+use metadata::state::{Change, DirectoryState, PROTOCOL_SETTING};
 use proto::ids::{GroupId, LogIndex, NodeId, ReplicaId};
 use proto::peer::Message;
 use proto::time::Mono;

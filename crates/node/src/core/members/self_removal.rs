@@ -7,7 +7,7 @@
 
 use crate::core::Core;
 use bytes::Bytes;
-use directory::state::Change;
+use metadata::state::Change;
 use proto::peer::Message;
 use proto::versions::Versions;
 

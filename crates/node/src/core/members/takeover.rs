@@ -3,7 +3,7 @@
 //!
 //! A node waits for a vote in a group in two cases:
 //!
-//! * A silent member with this node's peer address still votes there (`directory::moves` hands that
+//! * A silent member with this node's peer address still votes there (`metadata::moves` hands that
 //!   vote over).
 //! * The node joined the cluster, and since its start the group has had too few voters to tolerate
 //!   a failure. This covers a predecessor that was removed first, and growth to three nodes.
@@ -12,8 +12,8 @@
 //! configuration. In the joint configuration the group would still need the old majority.
 
 use crate::core::Core;
-use directory::moves::is_paused;
-use directory::placement::Placement;
+use metadata::moves::is_paused;
+use metadata::placement::Placement;
 use proto::ids::{GroupId, NodeId};
 use proto::time::Mono;
 

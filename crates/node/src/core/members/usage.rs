@@ -1,10 +1,10 @@
 //! Memory limits, free disk space and shard sizes, which nodes report with each announcement.
 //!
 //! Every node keeps the last reports, because any node may plan moves or check an operator's order.
-//! Not here: whether a replica fits on a node (`directory::capacity`).
+//! Not here: whether a replica fits on a node (`metadata::capacity`).
 
 use crate::core::Core;
-use directory::capacity::{Capacities, Capacity};
+use metadata::capacity::{Capacities, Capacity};
 use proto::ids::NodeId;
 use proto::peer::{Message, Usage};
 use proto::versions::Versions;

@@ -12,7 +12,7 @@ use crate::event::Event;
 use crate::planted::Planted;
 use crate::siblings::mail::{Letter, Report};
 use bytes::Bytes;
-use directory::state::Change;
+use metadata::state::Change;
 use proto::ids::{CoreId, GroupId, NodeId};
 use proto::peer::{Announce, ClockReading, Message};
 use proto::tentative::Watermark;

@@ -8,7 +8,7 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
-use directory::settings::{REPLACE_AFTER, REPLICAS};
+use metadata::settings::{REPLACE_AFTER, REPLICAS};
 use serde::Deserialize;
 use utoipa::ToSchema;
 

@@ -7,7 +7,7 @@
 
 use crate::coordinator::transactions::plan;
 use crate::group::scripts::ELSEWHERE;
-use directory::routing::Routing;
+use metadata::routing::Routing;
 use proto::command::{Command, Request};
 use proto::database::Database;
 use proto::error::{ErrorKind, Failure};

@@ -32,7 +32,7 @@ use crate::coordinator::{ClientReply, Coordinator};
 use crate::marks::{Mark, reached};
 use bytes::Bytes;
 use command::CommandRun;
-use directory::routing::Routing;
+use metadata::routing::Routing;
 use homes::Homes;
 use program::ProgramRun;
 use proto::command::{Command, Request};

@@ -20,7 +20,7 @@ use crate::siblings::Layout;
 use crate::state_machine::arbitration::keys_of;
 use crate::state_machine::split::assignment;
 use bytes::Bytes;
-use directory::routing::Routing;
+use metadata::routing::Routing;
 use proto::command::Command;
 use proto::hlc::Timestamp;
 use proto::ids::CoreId;

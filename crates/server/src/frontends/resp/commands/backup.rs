@@ -11,7 +11,7 @@
 
 use crate::frontends::resp::state::context::Context;
 use bytes::{Bytes, BytesMut};
-use directory::state::PROTOCOL_SETTING;
+use metadata::state::PROTOCOL_SETTING;
 use node::group::point_in_time::{Cut, KeptState};
 use node::io::Input;
 use proto::hlc::Timestamp;

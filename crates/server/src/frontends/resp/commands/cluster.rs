@@ -2,12 +2,12 @@
 //!
 //! Each node is listed only as the primary of the slots that it leads: clients that find one
 //! address in two roles silently skip data. All slots are covered at all times. While a shard
-//! elects, its last leader stays listed (`directory::routing`), and any node forwards anyway.
+//! elects, its last leader stays listed (`metadata::routing`), and any node forwards anyway.
 
 use crate::frontends::resp::state::context::Context;
 use bytes::Bytes;
-use directory::Member;
-use directory::routing::SlotRange;
+use metadata::Member;
+use metadata::routing::SlotRange;
 use node::core::Core;
 use proto::commands::{ClusterCommand, help};
 use proto::ids::{ClusterId, NodeId};
@@ -115,7 +115,7 @@ fn nodes(core: &Core, me: NodeId) -> String {
 fn info(context: &Context<'_>) -> String {
     let (core, figures) = (context.core, context.node().figures(context.now));
     let directory = core.directory();
-    let is_led = |shard: &directory::ShardPlacement| core.routing().leader_hint(shard.shard).is_some();
+    let is_led = |shard: &metadata::ShardPlacement| core.routing().leader_hint(shard.shard).is_some();
     let state = if directory.map.shards.iter().all(is_led) { "ok" } else { "fail" };
     let epoch = directory.map.epoch;
     let leading = by_leader(core).len();

@@ -9,7 +9,7 @@ use crate::frontends::resp::connection::dispatch::{CommandMeta, Dispatch};
 use crate::frontends::resp::connection::pipeline::Pending;
 use crate::frontends::resp::connection::{Awaited, Connection};
 use bytes::Bytes;
-use directory::state::Change;
+use metadata::state::Change;
 use node::core::Core;
 use node::io::Input;
 use proto::ids::{ConnectionId, RequestId};

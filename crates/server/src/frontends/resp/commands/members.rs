@@ -9,9 +9,9 @@
 use crate::frontends::cluster_changes::{self, Rejected};
 use crate::frontends::resp::state::context::Context;
 use bytes::Bytes;
-use directory::moves;
-use directory::placement::Seats;
-use directory::state::DirectoryState;
+use metadata::moves;
+use metadata::placement::Seats;
+use metadata::state::DirectoryState;
 use node::core::Core;
 use node::core::inspect::whole_node::WholeNode;
 use node::io::Input;

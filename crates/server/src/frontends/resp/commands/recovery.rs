@@ -8,7 +8,7 @@
 
 use crate::frontends::resp::state::context::Context;
 use bytes::Bytes;
-use directory::state::{Change, ChangeOutcome, DirectoryState};
+use metadata::state::{Change, ChangeOutcome, DirectoryState};
 use node::io::Input;
 use node::resources::status::NodeStatus;
 use proto::ids::{GroupId, NodeId, ShardId};
@@ -141,8 +141,8 @@ fn check_quorum_is_lost(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use directory::Address;
-    use directory::founding::{Founder, FoundingSet};
+    use metadata::Address;
+    use metadata::founding::{Founder, FoundingSet};
     use proto::ids::ClusterId;
 
     /// Three members in these states, as node 1 sees them.

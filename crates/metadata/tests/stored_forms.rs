@@ -1,10 +1,10 @@
 //! One example of each stored form of the cluster metadata, as version 1 writes it. A recorded line
 //! must never change, because existing files must stay readable.
 
-use directory::founding::{Founder, FoundingSet, StoredFounding};
-use directory::placement::{Seat, Seats};
-use directory::state::{Change, ChangeOutcome, DirectoryState};
-use directory::{Member, address::Address};
+use metadata::founding::{Founder, FoundingSet, StoredFounding};
+use metadata::placement::{Seat, Seats};
+use metadata::state::{Change, ChangeOutcome, DirectoryState};
+use metadata::{Member, address::Address};
 use proto::ids::{ClusterId, GroupId, Incarnation, LogIndex, NodeId, ReplicaId, ReplicaNumber};
 use std::fmt::Write as _;
 

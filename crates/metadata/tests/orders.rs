@@ -1,10 +1,10 @@
 //! The predicted impact of operator commands: which are rejected, and which only warn.
 
 use crate::planner::{cluster, in_zones, settle, silent, sized, upgraded};
-use directory::moves::impact::{Impact, assess};
-use directory::moves::{Situation, obstacles};
-use directory::settings;
-use directory::state::{Change, ChangeOutcome};
+use metadata::moves::impact::{Impact, assess};
+use metadata::moves::{Situation, obstacles};
+use metadata::settings;
+use metadata::state::{Change, ChangeOutcome};
 use proto::ids::{GroupId, NodeId};
 
 fn drain(node: u64) -> Change {

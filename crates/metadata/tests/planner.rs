@@ -1,14 +1,14 @@
 //! Runs replica plans to completion. Checks the resulting placement, and compares the number of
 //! replicas created with the optimum.
 
-use directory::address::Address;
-use directory::capacity::{Capacities, Capacity};
-use directory::founding::{Founder, FoundingSet};
-use directory::moves::{Situation, plan};
-use directory::placement::Seat;
-use directory::routing::Routing;
-use directory::settings;
-use directory::state::{Change, ChangeOutcome, DirectoryState, PROTOCOL_SETTING};
+use metadata::address::Address;
+use metadata::capacity::{Capacities, Capacity};
+use metadata::founding::{Founder, FoundingSet};
+use metadata::moves::{Situation, plan};
+use metadata::placement::Seat;
+use metadata::routing::Routing;
+use metadata::settings;
+use metadata::state::{Change, ChangeOutcome, DirectoryState, PROTOCOL_SETTING};
 use proto::ids::{ClusterId, GroupId, LogIndex, NodeId};
 use proto::limits::MAX_MOVES;
 use proto::versions::Versions;
@@ -173,7 +173,7 @@ fn a_move_that_a_lost_node_holds_up_gives_way_to_the_repair() {
         assert_eq!(state.apply(&change), ChangeOutcome::Applied);
         let silent = BTreeSet::from([lost.node()]);
         let mut situation = Situation { silent: silent.clone(), ..Situation::default() };
-        let gives_up = |planned: &directory::moves::Planned| matches!(planned.change, Change::GiveUp { .. });
+        let gives_up = |planned: &metadata::moves::Planned| matches!(planned.change, Change::GiveUp { .. });
         assert!(!plan(&state, &situation).iter().any(gives_up), "it may come back");
         if is_removed {
             assert_eq!(
@@ -253,9 +253,9 @@ fn replicas_stand_in_different_zones_where_they_can() {
 #[test]
 fn a_paused_plan_is_empty() {
     let mut state = cluster(1, 2, 4);
-    state.apply(&directory::moves::pause(true));
+    state.apply(&metadata::moves::pause(true));
     assert_eq!(plan(&state, &Situation::default()), []);
-    state.apply(&directory::moves::pause(false));
+    state.apply(&metadata::moves::pause(false));
     assert!(!plan(&state, &Situation::default()).is_empty());
 }
 
