@@ -5,7 +5,7 @@ use crate::cluster::MemoryDisk;
 use bytes::Bytes;
 use metadata::address::Address;
 use metadata::founding::{FOUNDING_VERSION, Founder, FoundingMessage, FoundingSet};
-use metadata::state::DirectoryState;
+use metadata::state::MetadataState;
 use node::config::Config;
 use node::core::Core;
 use node::io::{Input, Output};
@@ -89,7 +89,7 @@ pub fn core_frames(bytes: &[u8]) {
         cores: 1,
         founding: Bytes::new(),
     };
-    let mut member = DirectoryState::genesis(&set).members[&NodeId(1)].clone();
+    let mut member = MetadataState::genesis(&set).members[&NodeId(1)].clone();
     member.incarnation = identity.incarnation;
     let mut config = Config::new(identity, set, member, 42);
     config.segment_sizes = SegmentSizes { first_bytes: 64 << 10, largest_bytes: 1 << 20 };

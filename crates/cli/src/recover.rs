@@ -66,22 +66,22 @@ pub(crate) fn run(arguments: &Recover) -> Result<Exit, Failure> {
 /// What a person wants to recover.
 #[derive(Debug, PartialEq, Eq)]
 struct Wanted {
-    directory: bool,
+    metadata: bool,
     /// `None` for all.
     shards: Option<BTreeSet<u32>>,
 }
 
 impl Wanted {
-    const ALL: Wanted = Wanted { directory: true, shards: None };
+    const ALL: Wanted = Wanted { metadata: true, shards: None };
 
     fn read(words: &[String]) -> Result<Wanted, Failure> {
         if words.is_empty() {
             return Ok(Wanted::ALL);
         }
-        let (mut directory, mut shards) = (false, BTreeSet::new());
+        let (mut metadata, mut shards) = (false, BTreeSet::new());
         for word in words {
             match (word.as_str(), word.parse()) {
-                ("directory", _) => directory = true,
+                ("directory", _) => metadata = true,
                 ("shard" | "shards", _) => {}
                 (_, Ok(shard)) => drop(shards.insert(shard)),
                 (word, Err(_)) => {
@@ -91,10 +91,10 @@ impl Wanted {
                 }
             }
         }
-        if !directory && shards.is_empty() {
+        if !metadata && shards.is_empty() {
             return Err(Failure::bad_input("name the shards by their numbers, as in `quartet status`"));
         }
-        Ok(Wanted { directory, shards: Some(shards) })
+        Ok(Wanted { metadata, shards: Some(shards) })
     }
 
     fn has(&self, shard: u32) -> bool {
@@ -115,7 +115,7 @@ struct Cluster {
 #[derive(Debug, Default)]
 struct Plan {
     /// Whether the directory has lost its majority.
-    directory: bool,
+    metadata: bool,
     /// The shards that have lost theirs, with the node that has the most of each. `None` if no node
     /// has anything of it.
     shards: BTreeMap<u32, Option<u64>>,
@@ -185,7 +185,7 @@ impl Cluster {
                 ),
             ));
         }
-        if everything.directory && !plan.directory {
+        if everything.metadata && !plan.metadata {
             return Err(Failure::new(
                 Exit::Refused,
                 "nothing was changed: the directory has lost its quorum too, and no shard can be recovered without it; add `directory` to the command",
@@ -201,14 +201,14 @@ impl Cluster {
         (2 * lost.len() >= voters().count()).then_some(lost)
     }
 
-    fn is_directory_lost(&self) -> bool {
+    fn is_metadata_lost(&self) -> bool {
         let mut views = self.views.values();
-        match self.views.values().find_map(|view| view.directory_placement.as_ref()) {
+        match self.views.values().find_map(|view| view.metadata_placement.as_ref()) {
             Some(placement) => self.lost_majority(&placement.replicas, &placement.followers).is_some(),
             // Older nodes do not list its replicas.
             None => {
                 let has_leader = views.any(|view| {
-                    view.directory
+                    view.metadata
                         .as_ref()
                         .and_then(|here| here.leader)
                         .is_some_and(|leader| !self.silent.contains(&leader))
@@ -220,8 +220,8 @@ impl Cluster {
 
     fn plan(&self, wanted: &Wanted) -> Plan {
         let mut plan = Plan::default();
-        if wanted.directory && self.is_directory_lost() {
-            plan.directory = true;
+        if wanted.metadata && self.is_metadata_lost() {
+            plan.metadata = true;
             plan.lost.clone_from(&self.silent);
         }
         let first = self.views.values().next().expect("one has answered");
@@ -257,14 +257,14 @@ impl Cluster {
 
 impl Plan {
     fn is_empty(&self) -> bool {
-        !self.directory && self.shards.is_empty()
+        !self.metadata && self.shards.is_empty()
     }
 
     /// The groups of this plan that `part` does not recover, if there are any.
     fn rest_after(&self, part: &Plan) -> Option<Plan> {
         let mut shards = self.shards.clone();
         shards.retain(|shard, _| !part.shards.contains_key(shard));
-        let rest = Plan { directory: self.directory && !part.directory, shards, ..Plan::default() };
+        let rest = Plan { metadata: self.metadata && !part.metadata, shards, ..Plan::default() };
         Some(rest).filter(|rest| !rest.is_empty())
     }
 
@@ -272,12 +272,12 @@ impl Plan {
     fn names(&self) -> String {
         let numbers: Vec<u32> = self.shards.keys().copied().collect();
         let shards = (!numbers.is_empty()).then(|| shard_list(&numbers));
-        let directory = self.directory.then(|| "the directory".to_owned());
-        directory.into_iter().chain(shards).collect::<Vec<_>>().join(" and ")
+        let metadata = self.metadata.then(|| "the directory".to_owned());
+        metadata.into_iter().chain(shards).collect::<Vec<_>>().join(" and ")
     }
 
     /// The node from which the directory goes on. All that answer have the same copy.
-    fn directory_node(cluster: &Cluster) -> u64 {
+    fn metadata_node(cluster: &Cluster) -> u64 {
         *cluster.views.keys().next().expect("one has answered")
     }
 
@@ -302,8 +302,8 @@ impl Plan {
             "lost: node {}, with a majority of replicas; a lost node is removed, and must never start on its old data again",
             lost.join(", node ")
         ));
-        if self.directory {
-            lines.push(format!("the directory continues from node {}", Self::directory_node(cluster)));
+        if self.metadata {
+            lines.push(format!("the directory continues from node {}", Self::metadata_node(cluster)));
         }
         let mut by_node: BTreeMap<Option<u64>, Vec<u32>> = BTreeMap::new();
         for (shard, node) in &self.shards {
@@ -346,10 +346,10 @@ fn ranges(numbers: &[u32]) -> String {
 
 /// `members` are those that have answered, in the order of their ids.
 fn carry_out(plan: &Plan, cluster: &Cluster, members: &mut [Member]) -> Result<(), Failure> {
-    let anybody = Plan::directory_node(cluster);
-    if plan.directory {
+    let anybody = Plan::metadata_node(cluster);
+    if plan.metadata {
         until(plan, &mut members[..1], |view| {
-            let leads = view.directory.as_ref().is_some_and(|here| here.leader == Some(anybody));
+            let leads = view.metadata.as_ref().is_some_and(|here| here.leader == Some(anybody));
             (!leads).then(|| ("DIRECTORY", plan.lost.iter().copied().collect())).into_iter().collect()
         })?;
     } else {
@@ -483,7 +483,7 @@ mod tests {
     fn what_is_lost_goes_on_from_the_node_with_the_longest_log() {
         let all = Wanted::read(&[]).expect("all");
         let plan = cluster().plan(&all);
-        assert!(!plan.directory, "it has a leader");
+        assert!(!plan.metadata, "it has a leader");
         assert_eq!(plan.shards, [(0, Some(1)), (1, Some(2))].into());
         assert_eq!(plan.lost, [4, 5].into());
         let text = plan.lines(&cluster(), false).join("\n");
@@ -548,18 +548,18 @@ mod tests {
     }
 
     #[test]
-    fn the_directory_is_lost_with_a_majority_of_its_voters_and_must_be_recovered_first() {
+    fn the_metadata_group_is_lost_with_a_majority_of_its_voters_and_must_be_recovered_first() {
         let on = |replicas: [u64; 3]| {
             let mut cluster = cluster();
             for view in cluster.views.values_mut() {
-                view.directory = None;
-                view.directory_placement =
+                view.metadata = None;
+                view.metadata_placement =
                     Some(PlacementView { replicas: replicas.into(), followers: Vec::new() });
             }
             cluster
         };
-        assert!(!on([1, 2, 5]).plan(&Wanted::ALL).directory, "it only has no leader yet");
-        assert!(on([1, 4, 5]).plan(&Wanted::ALL).directory);
+        assert!(!on([1, 2, 5]).plan(&Wanted::ALL).metadata, "it only has no leader yet");
+        assert!(on([1, 4, 5]).plan(&Wanted::ALL).metadata);
         assert_eq!(checked(&on([1, 4, 5]), "shard 1"), Err(Exit::Refused));
         assert_eq!(checked(&on([1, 4, 5]), "directory shard 1"), Ok(()));
     }

@@ -24,11 +24,11 @@ pub struct View {
     /// All shards.
     pub shards: Vec<ShardView>,
     /// The answering node's replica of the directory, if it has one.
-    #[serde(default)]
-    pub directory: Option<GroupView>,
+    #[serde(default, rename = "directory")]
+    pub metadata: Option<GroupView>,
     /// Which nodes replicate the directory. Older nodes leave this out.
-    #[serde(default)]
-    pub directory_placement: Option<PlacementView>,
+    #[serde(default, rename = "directory_placement")]
+    pub metadata_placement: Option<PlacementView>,
     /// Replicas of the answering node that are being rebuilt from its peers.
     #[serde(default)]
     pub rebuilding: u64,

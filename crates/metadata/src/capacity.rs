@@ -5,7 +5,7 @@
 //! nodes.
 
 use crate::placement::Seats;
-use crate::state::DirectoryState;
+use crate::state::MetadataState;
 use proto::ids::{GroupId, NodeId, ReplicaId};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -42,7 +42,7 @@ pub(crate) struct Budget<'a> {
 }
 
 impl<'a> Budget<'a> {
-    pub(crate) fn new(state: &DirectoryState, capacities: &'a Capacities) -> Budget<'a> {
+    pub(crate) fn new(state: &MetadataState, capacities: &'a Capacities) -> Budget<'a> {
         let mut budget =
             Budget { capacities, memory_bytes: BTreeMap::new(), incoming_bytes: BTreeMap::new() };
         for (group, placement) in &state.membership.groups {

@@ -201,7 +201,7 @@ impl fmt::Display for Refusal {
 }
 
 impl Change {
-    /// The bytes that `LogEntry::Directory` carries.
+    /// The bytes that `LogEntry::Metadata` carries.
     pub fn encode(&self) -> Bytes {
         encode(CHANGE_VERSION, self)
     }

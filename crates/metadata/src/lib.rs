@@ -27,4 +27,4 @@ pub use address::Address;
 pub use map::{ShardMap, ShardPlacement};
 pub use placement::{Placement, Seat, Seats};
 pub use routing::Routing;
-pub use state::{Change, ChangeOutcome, DirectoryState, Member};
+pub use state::{Change, ChangeOutcome, MetadataState, Member};

@@ -5,7 +5,7 @@
 use crate::change::{ChangeOutcome, Refusal};
 use crate::founding::Founder;
 use crate::placement::{Placement, Seat, Seats};
-use crate::state::{DirectoryState, Member, Membership};
+use crate::state::{MetadataState, Member, Membership};
 use proto::ids::{GroupId, Incarnation, LogIndex, NodeId, ReplicaId, ReplicaNumber};
 use proto::limits::{MAX_NODES, MAX_REPLICAS, MAX_ZONE_BYTES};
 use proto::versions::Versions;
@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 
 use ChangeOutcome::{Applied, Refused, Unchanged};
 
-impl DirectoryState {
+impl MetadataState {
     /// Assigns a node id to a joining node.
     pub(crate) fn admit(&mut self, newcomer: &Founder) -> ChangeOutcome {
         if self.admitted(newcomer.id).is_some() {

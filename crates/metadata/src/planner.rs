@@ -37,7 +37,7 @@ pub fn preferred_leaders(map: &ShardMap, eligible: &BTreeSet<NodeId>) -> Vec<Opt
 }
 
 /// The preferred leader of the metadata group: its first eligible replica.
-pub fn preferred_directory_leader(replicas: &[NodeId], eligible: &BTreeSet<NodeId>) -> Option<NodeId> {
+pub fn preferred_metadata_leader(replicas: &[NodeId], eligible: &BTreeSet<NodeId>) -> Option<NodeId> {
     replicas.iter().copied().find(|node| eligible.contains(node))
 }
 
@@ -405,11 +405,11 @@ mod tests {
     #[test]
     fn the_directory_is_led_by_its_first_eligible_replica() {
         let replicas = [NodeId(1), NodeId(2), NodeId(3)];
-        assert_eq!(preferred_directory_leader(&replicas, &nodes(3)), Some(NodeId(1)));
+        assert_eq!(preferred_metadata_leader(&replicas, &nodes(3)), Some(NodeId(1)));
         assert_eq!(
-            preferred_directory_leader(&replicas, &BTreeSet::from([NodeId(3), NodeId(9)])),
+            preferred_metadata_leader(&replicas, &BTreeSet::from([NodeId(3), NodeId(9)])),
             Some(NodeId(3))
         );
-        assert_eq!(preferred_directory_leader(&replicas, &BTreeSet::new()), None);
+        assert_eq!(preferred_metadata_leader(&replicas, &BTreeSet::new()), None);
     }
 }

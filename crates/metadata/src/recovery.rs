@@ -10,7 +10,7 @@
 
 use crate::change::{ChangeOutcome, Refusal};
 use crate::placement::{Placement, Seats};
-use crate::state::DirectoryState;
+use crate::state::MetadataState;
 use proto::ids::{GroupId, NodeId, ReplicaId, ReplicaNumber};
 
 /// Node ids to skip, because the lost majority may have admitted nodes that this node has not seen.
@@ -18,7 +18,7 @@ const SKIPPED_NODES: u64 = 1_000;
 /// Replica numbers to skip, for the same reason.
 const SKIPPED_REPLICAS: u64 = 1_000_000;
 
-impl DirectoryState {
+impl MetadataState {
     /// Assigns a shard that has lost its quorum to one new replica on this node.
     pub(crate) fn recover(&mut self, group: GroupId, from: &Seats, node: NodeId) -> ChangeOutcome {
         let Some(placement) = self.membership.groups.get(&group) else {
@@ -27,7 +27,7 @@ impl DirectoryState {
         if !self.members.contains_key(&node) || self.membership.removed.contains(&node) {
             return ChangeOutcome::Refused(Refusal::UnknownNode(node));
         }
-        if placement.now != *from || group == GroupId::DIRECTORY {
+        if placement.now != *from || group == GroupId::METADATA {
             return ChangeOutcome::Refused(Refusal::Overtaken(group));
         }
         self.refound(group, node);
@@ -35,13 +35,13 @@ impl DirectoryState {
     }
 
     /// Assigns the metadata group to one new replica on this node, and removes the lost nodes.
-    pub fn recover_directory(&mut self, node: NodeId, lost: &[NodeId]) {
+    pub fn recover_metadata(&mut self, node: NodeId, lost: &[NodeId]) {
         self.next_node_id = NodeId(self.next_node_id.0 + SKIPPED_NODES);
         let next = &mut self.membership.next_replica;
         *next = ReplicaNumber(next.0 + SKIPPED_REPLICAS);
         let known = lost.iter().filter(|node| self.members.contains_key(node));
         self.membership.removed.extend(known);
-        self.refound(GroupId::DIRECTORY, node);
+        self.refound(GroupId::METADATA, node);
     }
 
     fn refound(&mut self, group: GroupId, node: NodeId) {
@@ -55,7 +55,7 @@ impl DirectoryState {
 
     /// Adopts the initial state of a recovered metadata group.
     pub(crate) fn restore(&mut self, state: &[u8]) -> ChangeOutcome {
-        match DirectoryState::decode(state) {
+        match MetadataState::decode(state) {
             Ok(state) if state == *self => ChangeOutcome::Unchanged,
             Ok(state) => {
                 *self = state;
@@ -74,32 +74,32 @@ mod tests {
 
     #[test]
     fn a_shard_without_a_majority_gets_one_new_replica_once() {
-        let mut directory = state();
+        let mut metadata = state();
         let group = GroupId(1);
-        let from = directory.membership.groups[&group].now.clone();
+        let from = metadata.membership.groups[&group].now.clone();
         let recover = Change::Recover { group, from, node: NodeId(2) };
-        assert_eq!(directory.apply(&recover), ChangeOutcome::Applied);
+        assert_eq!(metadata.apply(&recover), ChangeOutcome::Applied);
         let new = ReplicaId::of(ReplicaNumber(1), NodeId(2));
-        assert_eq!(directory.membership.groups[&group].refounded(), Some(new));
-        assert_eq!(directory.map.shards[0].replicas, [NodeId(2)]);
-        assert_eq!(directory.apply(&recover), ChangeOutcome::Refused(Refusal::Overtaken(group)));
-        assert_eq!(directory.membership.groups[&GroupId(2)].refounded(), None, "another group");
+        assert_eq!(metadata.membership.groups[&group].refounded(), Some(new));
+        assert_eq!(metadata.map.shards[0].replicas, [NodeId(2)]);
+        assert_eq!(metadata.apply(&recover), ChangeOutcome::Refused(Refusal::Overtaken(group)));
+        assert_eq!(metadata.membership.groups[&GroupId(2)].refounded(), None, "another group");
     }
 
     #[test]
     fn a_new_directory_gives_out_no_number_that_the_lost_one_may_have_given_out() {
-        let mut directory = state();
-        let before = directory.clone();
-        directory.recover_directory(NodeId(1), &[NodeId(2), NodeId(3), NodeId(77)]);
-        assert_eq!(directory.membership.removed, [NodeId(2), NodeId(3)].into());
-        assert!(directory.next_node_id.0 > before.next_node_id.0 + 100);
-        let new = directory.membership.groups[&GroupId::DIRECTORY].refounded().expect("a new replica");
+        let mut metadata = state();
+        let before = metadata.clone();
+        metadata.recover_metadata(NodeId(1), &[NodeId(2), NodeId(3), NodeId(77)]);
+        assert_eq!(metadata.membership.removed, [NodeId(2), NodeId(3)].into());
+        assert!(metadata.next_node_id.0 > before.next_node_id.0 + 100);
+        let new = metadata.membership.groups[&GroupId::METADATA].refounded().expect("a new replica");
         assert_eq!(new.node(), NodeId(1));
         assert!(new.number().0 > before.membership.next_replica.0 + 100_000);
         let mut other = before;
-        let restore = Change::Restore { state: directory.encode() };
+        let restore = Change::Restore { state: metadata.encode() };
         assert_eq!(other.apply(&restore), ChangeOutcome::Applied);
-        assert_eq!(other, directory);
+        assert_eq!(other, metadata);
         assert_eq!(
             other.apply(&Change::Restore { state: b"?".as_slice().into() }),
             ChangeOutcome::Refused(Refusal::Unreadable)

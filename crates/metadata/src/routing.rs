@@ -7,7 +7,7 @@
 //! Invariant: a hint for a group is only ever replaced by one of a newer term.
 
 use crate::map::{ShardMap, ShardPlacement};
-use crate::state::{DirectoryState, Member};
+use crate::state::{MetadataState, Member};
 use proto::ids::{GroupId, NodeId, ShardId, Slot, Term};
 use std::collections::BTreeMap;
 
@@ -19,7 +19,7 @@ pub struct Routing {
     voting: ShardMap,
     members: BTreeMap<NodeId, Member>,
     next_node_id: NodeId,
-    directory_replicas: Vec<NodeId>,
+    metadata_replicas: Vec<NodeId>,
     protocol: u8,
     leaders: BTreeMap<GroupId, (Term, NodeId)>,
 }
@@ -37,25 +37,25 @@ pub struct SlotRange {
 
 impl Routing {
     /// A table for this metadata, without leader hints.
-    pub fn new(state: &DirectoryState) -> Routing {
+    pub fn new(state: &MetadataState) -> Routing {
         Routing {
             map: state.map.clone(),
             voting: state.voting_map(),
             members: state.members.clone(),
             next_node_id: state.next_node_id,
-            directory_replicas: state.directory_replicas(),
+            metadata_replicas: state.metadata_replicas(),
             protocol: state.protocol(),
             leaders: BTreeMap::new(),
         }
     }
 
     /// Adopts newer metadata. A hint stays if its node is still a member.
-    pub fn update(&mut self, state: &DirectoryState) {
+    pub fn update(&mut self, state: &MetadataState) {
         self.map = state.map.clone();
         self.voting = state.voting_map();
         self.next_node_id = state.next_node_id;
         self.members = state.members.clone();
-        self.directory_replicas = state.directory_replicas();
+        self.metadata_replicas = state.metadata_replicas();
         self.protocol = state.protocol();
         self.leaders.retain(|_, (_, node)| state.members.contains_key(node));
     }
@@ -98,7 +98,7 @@ impl Routing {
     /// The nodes that replicate a group; empty if there is no such group.
     pub fn replicas(&self, group: GroupId) -> &[NodeId] {
         match group.shard() {
-            None => &self.directory_replicas,
+            None => &self.metadata_replicas,
             Some(shard) => self.map.placement(shard).map_or(&[], |placement| &placement.replicas),
         }
     }
@@ -159,14 +159,14 @@ mod tests {
     use proto::ids::{ClusterId, Incarnation};
     use proto::limits::SLOT_COUNT;
 
-    fn state(shards: u32) -> DirectoryState {
+    fn state(shards: u32) -> MetadataState {
         let founder = |port: u16| Founder {
             id: u128::from(port),
             peer: Address::new("h", port),
             resp: Address::new("h", port + 1_000),
             http: Address::new("h", port + 2_000),
         };
-        DirectoryState::genesis(&FoundingSet {
+        MetadataState::genesis(&FoundingSet {
             cluster: ClusterId([1; 16]),
             token_key: [2; 32],
             members: vec![founder(1), founder(2), founder(3), founder(4)],
@@ -186,7 +186,7 @@ mod tests {
         assert_eq!(routing.group_leader(group), Some((Term(3), NodeId(2))));
         assert!(!routing.learn_leader(group, Term(9), NodeId(5)), "node 5 is not a member");
         assert!(!routing.learn_leader(GroupId(77), Term(9), NodeId(1)));
-        assert!(routing.learn_leader(GroupId::DIRECTORY, Term(1), NodeId(4)));
+        assert!(routing.learn_leader(GroupId::METADATA, Term(1), NodeId(4)));
         assert!(routing.learn_leader(group, Term(4), NodeId(1)));
         assert_eq!(routing.leader_hint(ShardId(0)), Some(NodeId(1)));
         let why = "the group may have changed its replicas since this map";

@@ -5,7 +5,7 @@
 //! has always been, so that there is one place to read it.
 
 use crate::change::{Change, ChangeOutcome, Refusal};
-use crate::state::DirectoryState;
+use crate::state::MetadataState;
 use proto::limits::{MAX_REPLACE_AFTER_MS, MAX_REPLICAS, MIN_REPLACE_AFTER_MS};
 use proto::span::DurationFormat;
 use std::time::Duration;
@@ -48,7 +48,7 @@ fn replicas(value: &str) -> Option<u32> {
     value.parse().ok().filter(|count: &u32| (1..=MAX_REPLICAS).contains(&(*count as usize)))
 }
 
-impl DirectoryState {
+impl MetadataState {
     /// The time after which a silent node counts as lost, if an operator has set it.
     pub fn replace_after(&self) -> Option<Duration> {
         self.settings.get(REPLACE_AFTER)?.parse().ok().map(Duration::from_millis)

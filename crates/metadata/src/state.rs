@@ -14,7 +14,7 @@ use crate::placement::{Placement, Seats};
 use bytes::Bytes;
 use proto::ids::{ClusterId, GroupId, Incarnation, NodeId, ReplicaId, ReplicaNumber};
 use proto::limits::{
-    MAX_DIRECTORY_BYTES, MAX_NODES, MAX_REPLICAS, MAX_SETTING_NAME_BYTES, MAX_SETTING_VALUE_BYTES,
+    MAX_METADATA_BYTES, MAX_NODES, MAX_REPLICAS, MAX_SETTING_NAME_BYTES, MAX_SETTING_VALUE_BYTES,
     MAX_SETTINGS, MAX_ZONE_BYTES,
 };
 use proto::versions::Versions;
@@ -49,7 +49,7 @@ pub struct Member {
 
 /// The state that the metadata group replicates.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct DirectoryState {
+pub struct MetadataState {
     /// The cluster's permanent id.
     pub cluster: ClusterId,
     /// The key that signs session tokens. Secret: never printed.
@@ -88,8 +88,8 @@ impl Membership {
     /// The membership right after bootstrap.
     fn founded(members: &BTreeMap<NodeId, Member>, map: &ShardMap) -> Membership {
         let founder = |node: &NodeId| ReplicaId::of(ReplicaNumber::INITIAL, *node);
-        let directory = members.keys().take(MAX_REPLICAS).map(founder);
-        let mut groups = BTreeMap::from([(GroupId::DIRECTORY, Placement::founded(directory))]);
+        let metadata = members.keys().take(MAX_REPLICAS).map(founder);
+        let mut groups = BTreeMap::from([(GroupId::METADATA, Placement::founded(metadata))]);
         for placement in &map.shards {
             let replicas = placement.replicas.iter().map(founder);
             groups.insert(placement.shard.group(), Placement::founded(replicas));
@@ -137,13 +137,13 @@ impl Member {
     }
 }
 
-impl DirectoryState {
+impl MetadataState {
     /// The initial state, which is the same on every initial member: node ids from 1 in peer
     /// address order, shards assigned round robin, epoch 1.
     ///
     /// # Panics
     /// If the set breaks its invariants ([`FoundingSet::check`]).
-    pub fn genesis(set: &FoundingSet) -> DirectoryState {
+    pub fn genesis(set: &FoundingSet) -> MetadataState {
         set.check().unwrap_or_else(|why| panic!("invalid bootstrap set: {why}"));
         let members: BTreeMap<NodeId, Member> = set
             .members
@@ -163,7 +163,7 @@ impl DirectoryState {
             .collect();
         let nodes: Vec<NodeId> = members.keys().copied().collect();
         let map = ShardMap::even(&nodes, set.replicas, set.shards);
-        DirectoryState {
+        MetadataState {
             cluster: set.cluster,
             token_key: set.token_key,
             settings: BTreeMap::new(),
@@ -182,8 +182,8 @@ impl DirectoryState {
 
     /// The nodes that replicate the metadata group. Bootstrap chooses at most the first seven: more
     /// would slow its elections without adding safety.
-    pub fn directory_replicas(&self) -> Vec<NodeId> {
-        let placement = self.membership.groups.get(&GroupId::DIRECTORY);
+    pub fn metadata_replicas(&self) -> Vec<NodeId> {
+        let placement = self.membership.groups.get(&GroupId::METADATA);
         placement.into_iter().flat_map(|placement| placement.now.iter().map(ReplicaId::node)).collect()
     }
 
@@ -278,9 +278,9 @@ impl DirectoryState {
     }
 
     /// Decodes a state and checks its invariants. Never panics.
-    pub fn decode(bytes: &[u8]) -> Result<DirectoryState, DecodeError> {
+    pub fn decode(bytes: &[u8]) -> Result<MetadataState, DecodeError> {
         let (version, payload) = versioned(STATE_VERSION, bytes)?;
-        let Ok((mut state, rest)) = postcard::take_from_bytes::<DirectoryState>(payload) else {
+        let Ok((mut state, rest)) = postcard::take_from_bytes::<MetadataState>(payload) else {
             return Err(DecodeError::Damaged);
         };
         state.membership = match postcard::take_from_bytes::<Membership>(rest) {
@@ -328,7 +328,7 @@ impl DirectoryState {
     fn check_membership(&self) -> Result<(), String> {
         let Membership { groups, next_replica, newcomers, zones, draining, removed } = &self.membership;
         let shards = self.map.shards.iter().map(|placement| placement.shard.group());
-        if !groups.keys().copied().eq(std::iter::once(GroupId::DIRECTORY).chain(shards)) {
+        if !groups.keys().copied().eq(std::iter::once(GroupId::METADATA).chain(shards)) {
             return Err("the listed groups do not match the shard map".to_owned());
         }
         for (group, placement) in groups {
@@ -361,7 +361,7 @@ pub(crate) fn are_possible(seats: &Seats) -> bool {
     !seats.voters.is_empty() && seats.voters.len() <= MAX_REPLICAS && nodes.len() == count
 }
 
-impl fmt::Debug for DirectoryState {
+impl fmt::Debug for MetadataState {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("MetadataState")
             .field("cluster", &self.cluster)
@@ -388,7 +388,7 @@ pub(crate) fn decode<'a, T: Deserialize<'a>>(version: u8, bytes: &'a [u8]) -> Re
 
 /// Splits encoded bytes into the version and the payload.
 fn versioned(newest: u8, bytes: &[u8]) -> Result<(u8, &[u8]), DecodeError> {
-    if bytes.len() > MAX_DIRECTORY_BYTES {
+    if bytes.len() > MAX_METADATA_BYTES {
         return Err(DecodeError::TooLong);
     }
     let (&found, payload) = bytes.split_first().ok_or(DecodeError::Damaged)?;
@@ -416,11 +416,11 @@ pub(crate) mod tests {
         }
     }
 
-    pub(crate) fn state() -> DirectoryState {
-        DirectoryState::genesis(&set(&[999, 7_201, 7_202], 3))
+    pub(crate) fn state() -> MetadataState {
+        MetadataState::genesis(&set(&[999, 7_201, 7_202], 3))
     }
 
-    fn started(state: &DirectoryState, node: u64, incarnation: u64) -> Member {
+    fn started(state: &MetadataState, node: u64, incarnation: u64) -> Member {
         Member { incarnation: Incarnation(incarnation), ..state.members[&NodeId(node)].clone() }
     }
 
@@ -430,11 +430,11 @@ pub(crate) mod tests {
         assert_eq!(state.members[&NodeId(1)].peer, Address::new("127.0.0.1", 999));
         assert_eq!(state.members[&NodeId(3)].peer, Address::new("127.0.0.1", 7_202));
         assert_eq!((state.next_node_id, state.map.epoch, state.map.shards.len()), (NodeId(4), 1, 32));
-        assert_eq!(state.directory_replicas(), [NodeId(1), NodeId(2), NodeId(3)]);
-        let alone = DirectoryState::genesis(&set(&[1], 3));
+        assert_eq!(state.metadata_replicas(), [NodeId(1), NodeId(2), NodeId(3)]);
+        let alone = MetadataState::genesis(&set(&[1], 3));
         assert_eq!((alone.map.replication_factor, alone.map.shards[0].replicas.len()), (3, 1));
-        let nine = DirectoryState::genesis(&set(&[1, 2, 3, 4, 5, 6, 7, 8, 9], 3));
-        assert_eq!(nine.directory_replicas().len(), MAX_REPLICAS);
+        let nine = MetadataState::genesis(&set(&[1, 2, 3, 4, 5, 6, 7, 8, 9], 3));
+        assert_eq!(nine.metadata_replicas().len(), MAX_REPLICAS);
     }
 
     #[test]
@@ -488,7 +488,7 @@ pub(crate) mod tests {
         }
         assert_eq!(state.apply(&set("one too many", "1")), refused);
         assert_eq!(state.apply(&set("s0", "2")), ChangeOutcome::Applied);
-        assert_eq!(DirectoryState::decode(&state.encode()).unwrap(), state);
+        assert_eq!(MetadataState::decode(&state.encode()).unwrap(), state);
     }
 
     #[test]
@@ -496,24 +496,24 @@ pub(crate) mod tests {
         let mut state = state();
         state.apply(&Change::Setting { name: "x".to_owned(), value: "y".to_owned() });
         let bytes = state.encode();
-        assert_eq!(DirectoryState::decode(&bytes), Ok(state.clone()));
-        assert_eq!(DirectoryState::decode(&[]), Err(DecodeError::Damaged));
-        assert_eq!(DirectoryState::decode(&[9]), Err(DecodeError::Version(9)));
-        assert_eq!(DirectoryState::decode(&vec![1; MAX_DIRECTORY_BYTES + 1]), Err(DecodeError::TooLong));
+        assert_eq!(MetadataState::decode(&bytes), Ok(state.clone()));
+        assert_eq!(MetadataState::decode(&[]), Err(DecodeError::Damaged));
+        assert_eq!(MetadataState::decode(&[9]), Err(DecodeError::Version(9)));
+        assert_eq!(MetadataState::decode(&vec![1; MAX_METADATA_BYTES + 1]), Err(DecodeError::TooLong));
         for cut in 1..bytes.len() {
-            assert!(DirectoryState::decode(&bytes[..cut]).is_err());
+            assert!(MetadataState::decode(&bytes[..cut]).is_err());
         }
         for at in 0..bytes.len() {
             for flip in [0x01, 0x80, 0xff] {
                 let mut bytes = bytes.to_vec();
                 bytes[at] ^= flip;
-                if let Ok(state) = DirectoryState::decode(&bytes) {
+                if let Ok(state) = MetadataState::decode(&bytes) {
                     state.check().unwrap();
                 }
             }
         }
         state.map.shards[0].replicas[0] = NodeId(8);
-        assert!(matches!(DirectoryState::decode(&state.encode()), Err(DecodeError::Broken(_))));
+        assert!(matches!(MetadataState::decode(&state.encode()), Err(DecodeError::Broken(_))));
         let change = Change::MemberStarted { member: started(&state, 1, 3) };
         assert_eq!(Change::decode(&change.encode()), Ok(change));
         assert_eq!(Change::decode(&[1, 7]), Err(DecodeError::Damaged));

@@ -1,10 +1,10 @@
 //! Measures of how well replicas are spread over zones. A node without a zone is a zone of its own.
 
-use crate::state::DirectoryState;
+use crate::state::MetadataState;
 use proto::ids::NodeId;
 use std::collections::BTreeMap;
 
-impl DirectoryState {
+impl MetadataState {
     /// How many of these nodes each zone has.
     fn zone_sizes(&self, nodes: impl Iterator<Item = NodeId>) -> impl Iterator<Item = usize> {
         let mut sizes: BTreeMap<Result<&String, NodeId>, usize> = BTreeMap::new();

@@ -8,7 +8,7 @@ use metadata::moves::{Situation, plan};
 use metadata::placement::Seat;
 use metadata::routing::Routing;
 use metadata::settings;
-use metadata::state::{Change, ChangeOutcome, DirectoryState, PROTOCOL_SETTING};
+use metadata::state::{Change, ChangeOutcome, MetadataState, PROTOCOL_SETTING};
 use proto::ids::{ClusterId, GroupId, LogIndex, NodeId};
 use proto::limits::MAX_MOVES;
 use proto::versions::Versions;
@@ -20,7 +20,7 @@ fn founder(number: u16) -> Founder {
 }
 
 /// A cluster with the given numbers of initial and joined members.
-pub(crate) fn cluster(founders: u16, newcomers: u16, shards: u32) -> DirectoryState {
+pub(crate) fn cluster(founders: u16, newcomers: u16, shards: u32) -> MetadataState {
     let set = FoundingSet {
         cluster: ClusterId([1; 16]),
         token_key: [2; 32],
@@ -28,7 +28,7 @@ pub(crate) fn cluster(founders: u16, newcomers: u16, shards: u32) -> DirectorySt
         replicas: 3,
         shards,
     };
-    let mut state = DirectoryState::genesis(&set);
+    let mut state = MetadataState::genesis(&set);
     for newcomer in founders + 1..=founders + newcomers {
         let change = Change::Admit { newcomer: founder(newcomer) };
         assert_eq!(state.apply(&change), ChangeOutcome::Applied);
@@ -37,7 +37,7 @@ pub(crate) fn cluster(founders: u16, newcomers: u16, shards: u32) -> DirectorySt
 }
 
 /// Applies the plan until it is empty. Returns the number of shard replicas created.
-pub(crate) fn settle(state: &mut DirectoryState, situation: &Situation) -> usize {
+pub(crate) fn settle(state: &mut MetadataState, situation: &Situation) -> usize {
     let mut filled = 0;
     for _ in 0..10_000 {
         let planned = plan(state, situation);
@@ -48,7 +48,7 @@ pub(crate) fn settle(state: &mut DirectoryState, situation: &Situation) -> usize
             assert!(planned.why.ends_with('.') && planned.why.len() > 20, "{}", planned.why);
             assert_eq!(state.apply(&planned.change), ChangeOutcome::Applied, "{}", planned.why);
             if let Change::Move { group, voters, learners, .. } = planned.change {
-                if group != GroupId::DIRECTORY {
+                if group != GroupId::METADATA {
                     let is_new = |seat: &&Seat| matches!(seat, Seat::New(_));
                     filled += voters.iter().chain(&learners).filter(is_new).count();
                 }
@@ -62,12 +62,12 @@ pub(crate) fn settle(state: &mut DirectoryState, situation: &Situation) -> usize
 }
 
 /// The voters of each shard.
-fn votes(state: &DirectoryState) -> Vec<BTreeSet<NodeId>> {
+fn votes(state: &MetadataState) -> Vec<BTreeSet<NodeId>> {
     let shards = state.membership.groups.iter().filter(|(group, _)| group.shard().is_some());
     shards.map(|(_, placement)| placement.now.voters.iter().map(|replica| replica.node()).collect()).collect()
 }
 
-fn loads(state: &DirectoryState) -> BTreeMap<NodeId, usize> {
+fn loads(state: &MetadataState) -> BTreeMap<NodeId, usize> {
     let mut loads: BTreeMap<NodeId, usize> = state.members.keys().map(|node| (*node, 0)).collect();
     votes(state).iter().flatten().for_each(|node| *loads.get_mut(node).expect("a member") += 1);
     loads
@@ -190,7 +190,7 @@ fn a_move_that_a_lost_node_holds_up_gives_way_to_the_repair() {
 }
 
 /// The same cluster after an upgrade to the newest protocol version.
-pub(crate) fn upgraded(mut state: DirectoryState) -> DirectoryState {
+pub(crate) fn upgraded(mut state: MetadataState) -> MetadataState {
     for version in Versions::FIRST + 1..=Versions::OURS.newest {
         let (name, value) = (PROTOCOL_SETTING.to_owned(), version.to_string());
         assert_eq!(state.apply(&Change::Setting { name, value }), ChangeOutcome::Applied);
@@ -214,7 +214,7 @@ fn a_replica_that_came_to_a_node_that_has_left_is_replaced() {
     assert!(!state.members.contains_key(&node));
     let reported = Change::Configured { group, at: LogIndex(9), seats };
     assert_eq!(state.apply(&reported), ChangeOutcome::Applied);
-    assert_eq!(DirectoryState::decode(&state.encode()).expect("the state is valid"), state);
+    assert_eq!(MetadataState::decode(&state.encode()).expect("the state is valid"), state);
     assert!(Routing::new(&state).cluster_slots().iter().all(|range| range.leader.node != node));
     settle(&mut state, &Situation::default());
     assert!(votes(&state).iter().all(|votes| votes.len() == 3 && !votes.contains(&node)));
@@ -263,14 +263,14 @@ fn a_paused_plan_is_empty() {
 fn a_node_can_be_drained_of_the_directory_though_nobody_can_take_its_place() {
     let mut state = cluster(1, 5, 4);
     settle(&mut state, &Situation::default());
-    assert_eq!(state.membership.groups[&GroupId::DIRECTORY].now.voters.len(), 5);
-    let drained = state.membership.groups[&GroupId::DIRECTORY].now.voters[0].node();
+    assert_eq!(state.membership.groups[&GroupId::METADATA].now.voters.len(), 5);
+    let drained = state.membership.groups[&GroupId::METADATA].now.voters[0].node();
     state.apply(&Change::Drain { node: drained, drains: true });
     let silent = state.members.keys().copied().find(|node| !state.membership.has_replicas(*node));
     let silent: BTreeSet<NodeId> = silent.into_iter().chain([NodeId(6)]).take(1).collect();
     settle(&mut state, &Situation { lost: silent.clone(), silent, ..Situation::default() });
     assert!(!state.membership.has_replicas(drained));
-    assert_eq!(state.membership.groups[&GroupId::DIRECTORY].now.voters.len(), 3);
+    assert_eq!(state.membership.groups[&GroupId::METADATA].now.voters.len(), 3);
 }
 
 pub(crate) fn silent(nodes: &[u64]) -> Situation {
@@ -278,7 +278,7 @@ pub(crate) fn silent(nodes: &[u64]) -> Situation {
 }
 
 /// Puts the nodes into zones, one letter for each.
-pub(crate) fn in_zones(mut state: DirectoryState, zones: &str) -> DirectoryState {
+pub(crate) fn in_zones(mut state: MetadataState, zones: &str) -> MetadataState {
     for (zone, node) in zones.chars().zip(1..) {
         state.apply(&Change::Zone { node: NodeId(node), zone: zone.into() });
     }
@@ -287,7 +287,7 @@ pub(crate) fn in_zones(mut state: DirectoryState, zones: &str) -> DirectoryState
 
 /// All shards have this size, and these nodes have reported a memory limit and spare disk space.
 pub(crate) fn sized(
-    state: &DirectoryState,
+    state: &MetadataState,
     bytes: u64,
     nodes: &[(u64, Option<u64>, Option<u64>)],
 ) -> Situation {
@@ -419,6 +419,6 @@ fn every_number_of_replicas_can_be_reached_from_every_other() {
         state.apply(&settings::change(settings::REPLICAS, &count.to_string()).expect("a valid count"));
         settle(&mut state, &silent(&[]));
         assert!(votes(&state).iter().all(|votes| votes.len() == count), "{count}: {:?}", votes(&state));
-        assert_eq!(DirectoryState::decode(&state.encode()).as_ref(), Ok(&state));
+        assert_eq!(MetadataState::decode(&state.encode()).as_ref(), Ok(&state));
     }
 }

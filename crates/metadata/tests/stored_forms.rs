@@ -3,7 +3,7 @@
 
 use metadata::founding::{Founder, FoundingSet, StoredFounding};
 use metadata::placement::{Seat, Seats};
-use metadata::state::{Change, ChangeOutcome, DirectoryState};
+use metadata::state::{Change, ChangeOutcome, MetadataState};
 use metadata::{Member, address::Address};
 use proto::ids::{ClusterId, GroupId, Incarnation, LogIndex, NodeId, ReplicaId, ReplicaNumber};
 use std::fmt::Write as _;
@@ -25,8 +25,8 @@ fn set() -> FoundingSet {
     }
 }
 
-fn state() -> DirectoryState {
-    let mut state = DirectoryState::genesis(&set());
+fn state() -> MetadataState {
+    let mut state = MetadataState::genesis(&set());
     for change in changes() {
         assert_eq!(state.apply(&change), ChangeOutcome::Applied);
     }
@@ -72,7 +72,7 @@ fn a_founding_file_of_version_1_is_read_and_written_as_ever() {
 
 #[test]
 fn the_directory_of_version_1_is_read_and_written_as_ever() {
-    assert_eq!(DirectoryState::decode(&recorded("state", &state().encode())), Ok(state()));
+    assert_eq!(MetadataState::decode(&recorded("state", &state().encode())), Ok(state()));
 }
 
 #[test]
@@ -107,7 +107,7 @@ fn changes_of_members_and_the_directory_after_them_are_read_and_written_as_ever(
         let outcome = state.apply(&change);
         assert!(!matches!(outcome, ChangeOutcome::Refused(_)), "{name}: {outcome:?}");
     }
-    assert_eq!(DirectoryState::decode(&recorded("state of version 2", &state.encode())), Ok(state));
+    assert_eq!(MetadataState::decode(&recorded("state of version 2", &state.encode())), Ok(state));
 }
 
 #[test]

@@ -119,7 +119,7 @@ pub enum Input {
     },
     /// A majority of the directory's replicas is lost for good, with these nodes. The directory
     /// begins anew with this node's copy.
-    RecoverDirectory {
+    RecoverMetadata {
         /// The nodes.
         lost: Vec<NodeId>,
     },

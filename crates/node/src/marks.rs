@@ -140,7 +140,7 @@ marks! {
     ReceivedNotNeeded: "a received snapshot was not needed any more",
     SnapshotReadAtStart: "a start read a snapshot",
     PartialFoundAtStart: "a start found what a broken transfer had left behind",
-    CopyOfDirectoryTaken: "a node without a replica of the directory took a copy",
+    CopyOfMetadataTaken: "a node without a replica of the directory took a copy",
 }
 
 #[cfg(feature = "marks")]

@@ -30,7 +30,7 @@ fn terms(cluster: &Cluster) -> BTreeMap<GroupId, Term> {
 fn leader(cluster: &Cluster) -> usize {
     let leads = |at: &usize| {
         let views = cluster.cores[*at].iter().flat_map(|core| core.views());
-        views.into_iter().any(|(group, view, _)| group != GroupId::DIRECTORY && view.leads)
+        views.into_iter().any(|(group, view, _)| group != GroupId::METADATA && view.leads)
     };
     (0..cluster.cores.len()).find(leads).expect("a leader")
 }
@@ -159,7 +159,7 @@ fn a_script_follows_a_killed_leader_but_not_a_stuck_one() {
 fn a_script_that_has_seen_two_leaders_die_is_not_sent_to_a_third() {
     let mut cluster = settled(5, 1);
     let has_replica = |at: &usize| {
-        cluster.cores[*at].iter().flat_map(|core| core.views()).any(|(group, ..)| group != GroupId::DIRECTORY)
+        cluster.cores[*at].iter().flat_map(|core| core.views()).any(|(group, ..)| group != GroupId::METADATA)
     };
     let client = (0..5).find(|at| !has_replica(at)).expect("three of five nodes have a replica");
     let reached = Rc::new(Cell::new(None));

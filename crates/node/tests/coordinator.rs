@@ -8,7 +8,7 @@ use bytes::Bytes;
 use metadata::address::Address;
 use metadata::founding::{Founder, FoundingSet};
 use metadata::routing::Routing;
-use metadata::state::DirectoryState;
+use metadata::state::MetadataState;
 use node::coordinator::reads::ReadReply;
 use node::coordinator::{ClientReply, Coordinator};
 use node::resources::outbox::Outbox;
@@ -65,7 +65,7 @@ impl Alone {
             resp: Address::new("h", port + 1_000),
             http: Address::new("h", port + 2_000),
         };
-        let mut routing = Routing::new(&DirectoryState::genesis(&FoundingSet {
+        let mut routing = Routing::new(&MetadataState::genesis(&FoundingSet {
             cluster: ClusterId([1; 16]),
             token_key: [2; 32],
             members: vec![initial_member(1), initial_member(2), initial_member(3)],

@@ -22,7 +22,7 @@ fn started() -> Cluster {
 
 fn settled(cluster: &mut Cluster) {
     cluster.until("the newest protocol", |cluster| {
-        cluster.cores.iter().flatten().all(|core| core.directory().protocol() >= Versions::ACROSS)
+        cluster.cores.iter().flatten().all(|core| core.metadata().protocol() >= Versions::ACROSS)
     });
 }
 

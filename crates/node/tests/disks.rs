@@ -18,7 +18,7 @@ fn free(cluster: &mut Cluster, at: usize, bytes: u64) {
 
 fn leads(cluster: &Cluster, at: usize) -> usize {
     let core = cluster.cores[at].as_ref().expect("the node is running");
-    core.views().filter(|(group, view, _)| *group != GroupId::DIRECTORY && view.leads).count()
+    core.views().filter(|(group, view, _)| *group != GroupId::METADATA && view.leads).count()
 }
 
 #[test]

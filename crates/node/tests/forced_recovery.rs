@@ -20,7 +20,7 @@ impl Cluster {
     /// Requests, at node `asked`, that a lost shard is recovered from `node`.
     fn recover(&mut self, asked: usize, group: GroupId, node: usize) {
         assert_eq!(self.core(asked).why_not_recover(group), None);
-        let from = self.core(asked).directory().membership.groups[&group].now.clone();
+        let from = self.core(asked).metadata().membership.groups[&group].now.clone();
         let change = Change::Recover { group, from, node: NodeId(node as u64 + 1) };
         self.order(asked, Input::Change { change });
     }
@@ -40,15 +40,15 @@ fn the_last_of_three_nodes_continues_alone_with_all_its_data() {
     cluster.until("node 1 reaches no other node", |cluster| {
         cluster.core(0).why_not_recover(GroupId(0)).is_none()
     });
-    cluster.order(0, Input::RecoverDirectory { lost: vec![NodeId(2), NodeId(3)] });
+    cluster.order(0, Input::RecoverMetadata { lost: vec![NodeId(2), NodeId(3)] });
     let leads =
         |cluster: &Cluster, group| cluster.core(0).views().any(|(id, view, _)| id == group && view.serves);
-    cluster.until("it leads the metadata group", |cluster| leads(cluster, GroupId::DIRECTORY));
+    cluster.until("it leads the metadata group", |cluster| leads(cluster, GroupId::METADATA));
     for group in 1..=4 {
         cluster.recover(0, GroupId(group), 0);
     }
     cluster.until("it leads all shards", |cluster| (1..=4).all(|group| leads(cluster, GroupId(group))));
-    cluster.until("the others are forgotten", |cluster| cluster.core(0).directory().members.len() == 1);
+    cluster.until("the others are forgotten", |cluster| cluster.core(0).metadata().members.len() == 1);
     for key in 0..40 {
         assert_eq!(cluster.call(0, &format!("GET key{key}")), text(&format!("value{key}")));
     }
@@ -60,7 +60,7 @@ fn the_last_of_three_nodes_continues_alone_with_all_its_data() {
     cluster.until("it leads all shards", |cluster| (1..=4).all(|group| leads(cluster, GroupId(group))));
     assert_eq!(cluster.call(0, "INCR n"), Reply::Int(3));
     assert_eq!(cluster.call(0, "GET key7"), text("value7"));
-    let placements = |cluster: &Cluster| cluster.core(0).directory().membership.groups.clone();
+    let placements = |cluster: &Cluster| cluster.core(0).metadata().membership.groups.clone();
     cluster.until("the new replicas are on record", |cluster| {
         placements(cluster).values().all(|placement| placement.refounded().is_none())
     });
@@ -83,10 +83,10 @@ fn writes_continue_from_nodes_whose_last_write_was_lost() {
     let mut cluster = Cluster::new(5, 1);
     cluster.ready();
     let group = GroupId(1);
-    let homes = cluster.core(0).directory().directory_replicas();
+    let homes = cluster.core(0).metadata().metadata_replicas();
     assert_eq!(homes.len(), 5, "two lost nodes leave the metadata group its quorum");
     let of_shard: Vec<usize> = {
-        let placement = &cluster.core(0).directory().membership.groups[&group];
+        let placement = &cluster.core(0).metadata().membership.groups[&group];
         placement.now.voters.iter().map(|voter| voter.node().0 as usize - 1).collect()
     };
     let writer = (0..5).find(|at| !of_shard.contains(at)).expect("five nodes, three replicas");
@@ -109,7 +109,7 @@ fn writes_continue_from_nodes_whose_last_write_was_lost() {
             .cores
             .iter()
             .flatten()
-            .any(|core| core.views().any(|(id, view, _)| id == GroupId::DIRECTORY && view.serves))
+            .any(|core| core.views().any(|(id, view, _)| id == GroupId::METADATA && view.serves))
     });
     cluster.recover(writer, group, left);
     assert_eq!(cluster.call(writer, "GET k"), text("before"));
@@ -123,19 +123,19 @@ fn a_shard_of_which_nothing_is_left_begins_empty() {
     cluster.ready();
     let group = GroupId(1);
     assert_eq!(cluster.call(0, "SET k v"), Reply::OK);
-    let placement = cluster.core(0).directory().membership.groups[&group].clone();
+    let placement = cluster.core(0).metadata().membership.groups[&group].clone();
     let homes: Vec<usize> = placement.now.voters.iter().map(|voter| voter.node().0 as usize - 1).collect();
     let others: Vec<usize> = (0..5).filter(|at| !homes.contains(at)).collect();
     // One of three returns for the metadata group's quorum, with an empty disk.
     homes.iter().for_each(|at| cluster.kill(*at));
     cluster.empty_data_dir(homes[0]);
     cluster.until("the metadata group is lost", |cluster| {
-        cluster.core(others[0]).why_not_recover(GroupId::DIRECTORY).is_none()
+        cluster.core(others[0]).why_not_recover(GroupId::METADATA).is_none()
     });
     let lost = homes.iter().map(|at| NodeId(*at as u64 + 1)).collect();
-    cluster.order(others[0], Input::RecoverDirectory { lost });
+    cluster.order(others[0], Input::RecoverMetadata { lost });
     cluster.until("the metadata group is led", |cluster| {
-        cluster.core(others[0]).views().any(|(id, view, _)| id == GroupId::DIRECTORY && view.serves)
+        cluster.core(others[0]).views().any(|(id, view, _)| id == GroupId::METADATA && view.serves)
     });
     cluster.recover(others[0], group, others[1]);
     assert_eq!(cluster.call(others[0], "GET k"), Reply::Nil);
@@ -152,12 +152,12 @@ fn read_after_forced_recovery(planted: Planted) -> Reply {
     cluster.kill(1);
     cluster.kill(2);
     cluster.until("the metadata group is lost", |cluster| {
-        cluster.core(0).why_not_recover(GroupId::DIRECTORY).is_none()
+        cluster.core(0).why_not_recover(GroupId::METADATA).is_none()
     });
-    cluster.order(0, Input::RecoverDirectory { lost: vec![NodeId(2), NodeId(3)] });
+    cluster.order(0, Input::RecoverMetadata { lost: vec![NodeId(2), NodeId(3)] });
     let leads =
         |cluster: &Cluster, group| cluster.core(0).views().any(|(id, view, _)| id == group && view.serves);
-    cluster.until("node 1 leads the metadata group", |cluster| leads(cluster, GroupId::DIRECTORY));
+    cluster.until("node 1 leads the metadata group", |cluster| leads(cluster, GroupId::METADATA));
     cluster.recover(0, GroupId(1), 0);
     cluster.until("node 1 leads the shard", |cluster| leads(cluster, GroupId(1)));
     cluster.call(0, "GET k")

@@ -22,7 +22,7 @@ fn told(letters: &str) -> Cluster {
     cluster.inputs.push_back((2, Input::Change { change }));
     cluster.until("all nodes know it", |cluster| {
         let mut cores = cluster.cores.iter().flatten();
-        cores.all(|core| core.directory().settings.contains_key(SETTING) && core.is_directory_everywhere())
+        cores.all(|core| core.metadata().settings.contains_key(SETTING) && core.is_metadata_everywhere())
     });
     cluster
 }
@@ -104,7 +104,7 @@ fn no_event_is_emitted_unless_enabled() {
     let change = Change::Setting { name: SETTING.to_owned(), value: String::new() };
     cluster.inputs.push_back((0, Input::Change { change }));
     cluster.until("all nodes know it", |cluster| {
-        cluster.cores.iter().flatten().all(|core| !core.directory().settings.contains_key(SETTING))
+        cluster.cores.iter().flatten().all(|core| !core.metadata().settings.contains_key(SETTING))
     });
     assert_eq!(cluster.call(0, "SET k v"), Reply::OK);
     assert_eq!(heard(&mut cluster), Vec::<String>::new());

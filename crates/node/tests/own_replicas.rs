@@ -72,12 +72,12 @@ fn the_data_dir_of_an_earlier_version_opens_and_gets_replica_records() {
     write(&mut cluster, &mut log, records);
 
     cluster.start(2);
-    assert_eq!(third_has(&cluster), [GroupId::DIRECTORY, SHARD]);
+    assert_eq!(third_has(&cluster), [GroupId::METADATA, SHARD]);
     cluster.ready();
     cluster.until("it has the state again", |cluster| held_by_third(cluster) == Some(text("value")));
     cluster.kill(2);
     let (_, recovered) = third_log(&mut cluster);
-    for group in [GroupId::DIRECTORY, SHARD] {
+    for group in [GroupId::METADATA, SHARD] {
         assert_eq!(recovered.groups[&group].replica, Some(replica(0, THIRD)));
     }
 }
@@ -92,10 +92,10 @@ fn a_removed_replica_does_not_return_although_the_bootstrap_set_names_it() {
     write(&mut cluster, &mut log, vec![Record::Gone { group: SHARD, replica: replica(0, THIRD) }]);
     for _ in 0..2 {
         cluster.start(2);
-        assert_eq!(third_has(&cluster), [GroupId::DIRECTORY]);
+        assert_eq!(third_has(&cluster), [GroupId::METADATA]);
         cluster.ready();
         assert_eq!(cluster.call(2, "GET key"), text("value"), "another replica answers");
-        assert_eq!(third_has(&cluster), [GroupId::DIRECTORY]);
+        assert_eq!(third_has(&cluster), [GroupId::METADATA]);
         cluster.kill(2);
     }
 }
@@ -130,7 +130,7 @@ fn a_later_replica_without_a_state_does_not_start_from_the_bootstrap_state() {
         cores: 1,
         founding: Bytes::new(),
     };
-    let member = cluster.cores[0].as_ref().expect("the node is running").directory().members[&THIRD].clone();
+    let member = cluster.cores[0].as_ref().expect("the node is running").metadata().members[&THIRD].clone();
     let config = Config::new(identity, cluster.set.clone(), member, 42);
     let started = Core::start(config, &mut cluster.data_dirs[2], cluster.now);
     assert!(matches!(started, Err(StartError::Inconsistent(_))), "it would vote without a memory");

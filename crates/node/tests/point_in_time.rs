@@ -23,7 +23,7 @@ const SHARDS: u32 = 4;
 
 /// The state machine of a shard with the state that a node keeps.
 fn machine(core: &Core, shard: u32, at: Timestamp, planted: Planted) -> (StateMachine, Timestamp, u128) {
-    let place = core.directory().map.shards[shard as usize].clone();
+    let place = core.metadata().map.shards[shard as usize].clone();
     let Some(Cut::Kept(kept)) = core.cut_of(ShardId(shard), at) else { panic!("shard {shard} is not kept") };
     let KeptState { at, content, .. } = &**kept;
     let count = place.last_slot.0 - place.first_slot.0 + 1;

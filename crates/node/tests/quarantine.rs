@@ -44,7 +44,7 @@ fn digests(cluster: &Cluster) -> Vec<Option<u128>> {
 }
 
 fn leader(cluster: &Cluster) -> usize {
-    let leads = |core: &Core| core.views().any(|(group, view, _)| group != GroupId::DIRECTORY && view.leads);
+    let leads = |core: &Core| core.views().any(|(group, view, _)| group != GroupId::METADATA && view.leads);
     cluster.cores.iter().flatten().position(leads).expect("a leader")
 }
 

@@ -36,7 +36,7 @@ fn started(nodes: u16, shards: u32) -> Cluster {
 
 fn settled(cluster: &mut Cluster) {
     cluster.until("the newest protocol", |cluster| {
-        cluster.cores.iter().flatten().all(|core| core.directory().protocol() >= Versions::TWO_PHASE)
+        cluster.cores.iter().flatten().all(|core| core.metadata().protocol() >= Versions::TWO_PHASE)
     });
 }
 
@@ -306,7 +306,7 @@ fn a_session_that_has_seen_one_part_sees_them_all() {
 
 /// What a node keeps of a key for a backup.
 fn kept(core: &Core, key: &str, at: Timestamp) -> i64 {
-    let map = &core.directory().map;
+    let map = &core.metadata().map;
     let place = map.placement(map.shard_of(slot_of(key.as_bytes()))).expect("there is one");
     let Some(Cut::Kept(kept)) = core.cut_of(place.shard, at) else { panic!("{key} is not kept") };
     let mut machine = StateMachine::shard(place.first_slot, place.last_slot.0 - place.first_slot.0 + 1);

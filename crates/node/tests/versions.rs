@@ -2,7 +2,7 @@
 
 use crate::cluster::{Cluster, text};
 use metadata::placement::Seat;
-use metadata::state::{Change, DirectoryState};
+use metadata::state::{Change, MetadataState};
 use node::core::Core;
 use node::io::Input;
 use proto::ids::{GroupId, NodeId};
@@ -12,7 +12,7 @@ use proto::versions::Versions;
 const NEXT: u8 = Versions::OURS.newest + 1;
 
 fn protocols(cluster: &Cluster) -> Vec<u8> {
-    cluster.cores.iter().flatten().map(|core: &Core| core.directory().protocol()).collect()
+    cluster.cores.iter().flatten().map(|core: &Core| core.metadata().protocol()).collect()
 }
 
 #[test]
@@ -41,8 +41,8 @@ fn a_cluster_upgrades_when_every_node_supports_the_version_and_never_downgrades(
     assert_eq!(cluster.call(0, "GET k"), text("v"));
 }
 
-fn directory(cluster: &Cluster) -> &DirectoryState {
-    cluster.cores[0].as_ref().expect("the node is running").directory()
+fn metadata(cluster: &Cluster) -> &MetadataState {
+    cluster.cores[0].as_ref().expect("the node is running").metadata()
 }
 
 /// Restarts the running nodes together, with a build whose newest protocol version is `version`.
@@ -70,7 +70,7 @@ fn a_replaced_node_of_the_old_version_does_not_block_an_upgrade() {
         cluster.ready();
     }
     cluster.kill(7);
-    let members = &directory(&cluster).members;
+    let members = &metadata(&cluster).members;
     let mut member = members[&NodeId(8)].clone();
     member.peer = members[&NodeId(7)].peer.clone();
     member.incarnation.0 += 1;
@@ -86,18 +86,18 @@ fn a_removed_node_that_is_still_a_member_does_not_block_an_upgrade() {
     restart_with(&mut cluster, old);
     cluster.until("all use the old version", |cluster| protocols(cluster) == [old; 8]);
     cluster.kill(7);
-    let from = directory(&cluster).membership.groups[&group].now.clone();
+    let from = metadata(&cluster).membership.groups[&group].now.clone();
     let voters = vec![Seat::Kept(from.voters[0]), Seat::Kept(from.voters[1]), Seat::New(node)];
     let changes =
         [Change::Move { group, from, voters, learners: Vec::new() }, Change::Remove { node, force: true }];
     cluster.inputs.extend(changes.map(|change| (0, Input::Change { change })));
     cluster.until("the node is removed and the move is abandoned", |cluster| {
-        let membership = &directory(cluster).membership;
+        let membership = &metadata(cluster).membership;
         membership.removed.contains(&node) && !membership.has_replicas(node)
     });
 
-    assert!(directory(&cluster).members.contains_key(&node), "the old version keeps the member");
+    assert!(metadata(&cluster).members.contains_key(&node), "the old version keeps the member");
     restart_with(&mut cluster, Versions::OURS.newest);
     cluster.until("all use the newest version", |cluster| protocols(cluster) == [Versions::OURS.newest; 7]);
-    assert!(!directory(&cluster).members.contains_key(&node), "the upgrade drops the member");
+    assert!(!metadata(&cluster).members.contains_key(&node), "the upgrade drops the member");
 }

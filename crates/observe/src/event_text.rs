@@ -199,7 +199,7 @@ mod tests {
     fn groups_are_named_by_shard_number() {
         let (level, text) = describe(&Event::LeaderElected { group: GroupId(4), term: Term(7) });
         assert_eq!((level, text.as_str()), (Level::DEBUG, "became leader of shard 3 in term 7"));
-        let (_, text) = describe(&Event::TransferBegun { group: GroupId::DIRECTORY, to: NodeId(2) });
+        let (_, text) = describe(&Event::TransferBegun { group: GroupId::METADATA, to: NodeId(2) });
         assert_eq!(text, "transferring leadership of the metadata group to node 2");
     }
 

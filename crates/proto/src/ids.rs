@@ -151,7 +151,7 @@ impl ReplicaId {
 
 impl GroupId {
     /// The group that holds members, shard map and settings.
-    pub const DIRECTORY: GroupId = GroupId(0);
+    pub const METADATA: GroupId = GroupId(0);
 
     /// The shard that this group replicates; `None` for the metadata group.
     pub fn shard(self) -> Option<ShardId> {

@@ -296,11 +296,11 @@ pub const MAX_CLOCK_OFFSET_MS: u64 = 500;
 pub const DISK_RESERVE_BYTES: u64 = 256 * 1024 * 1024;
 
 /// One bootstrap or join message. A joining node receives the whole cluster metadata.
-pub const MAX_BOOTSTRAP_MESSAGE_BYTES: usize = 256 * 1024 + MAX_DIRECTORY_BYTES;
+pub const MAX_BOOTSTRAP_MESSAGE_BYTES: usize = 256 * 1024 + MAX_METADATA_BYTES;
 /// Addresses that a node keeps during bootstrap: its own list and those learned from peers.
 pub const MAX_BOOTSTRAP_ADDRESSES: usize = 128;
 /// The encoded cluster metadata.
-pub const MAX_DIRECTORY_BYTES: usize = 4 * 1024 * 1024;
+pub const MAX_METADATA_BYTES: usize = 4 * 1024 * 1024;
 /// Settings in the cluster metadata.
 pub const MAX_SETTINGS: usize = 256;
 /// The longest name of a setting.

@@ -132,7 +132,7 @@ pub enum LogEntry {
         action: EntryAction,
     },
     /// An encoded change of the cluster metadata. It is idempotent, so it needs no sequence number.
-    Directory {
+    Metadata {
         /// The leader's clock when it proposed.
         proposed: Timestamp,
         /// The encoded change.
@@ -250,7 +250,7 @@ impl LogEntry {
             | LogEntry::Write { proposed, .. }
             | LogEntry::Tentative { proposed, .. }
             | LogEntry::GcFloor { proposed, .. }
-            | LogEntry::Directory { proposed, .. }
+            | LogEntry::Metadata { proposed, .. }
             | LogEntry::Rebuilt { proposed, .. }
             | LogEntry::Closed { proposed, .. }
             | LogEntry::Stepped { proposed, .. }
@@ -343,7 +343,7 @@ mod tests {
             client: None,
             action: EntryAction::Nothing
         }));
-        assert!(!is_background(&LogEntry::Directory { proposed, change: Bytes::new() }));
+        assert!(!is_background(&LogEntry::Metadata { proposed, change: Bytes::new() }));
         assert!(!LogEntry::is_background(&[]), "an entry of the Raft library");
     }
 

@@ -258,7 +258,7 @@ fn samples() -> Vec<(String, LogEntry)> {
         ("numbered", write(client, EntryAction::Nothing)),
         ("refused for memory", write(None, EntryAction::RejectOutOfMemory)),
         ("refused for disk", write(None, EntryAction::RejectDiskFull)),
-        ("directory", LogEntry::Directory { proposed, change: b("change") }),
+        ("directory", LogEntry::Metadata { proposed, change: b("change") }),
         ("tentative", LogEntry::Tentative { proposed, operation: operation() }),
         (
             "floor",

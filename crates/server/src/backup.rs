@@ -14,7 +14,7 @@ use bytes::Bytes;
 use metadata::founding::{Founder, FoundingSet};
 use metadata::map::{ShardMap, ShardPlacement};
 use metadata::state::PROTOCOL_SETTING;
-use metadata::{Address, Change, ChangeOutcome, DirectoryState};
+use metadata::{Address, Change, ChangeOutcome, MetadataState};
 use node::core::disk::restore::{self, RestoreError};
 use node::state_machine::StateMachine;
 use proto::ids::{ClusterId, GroupId, LogIndex, NodeId, ShardId, Slot};
@@ -334,7 +334,7 @@ pub fn restore(
     let target = Target::begin(data)?;
     let mut disk = FolderDisk::new(data);
     let set = founding_set(founding::founder_id(&mut disk)?, &manifest, options);
-    let (changes, directory) = setting_changes(&manifest, &set)?;
+    let (changes, metadata) = setting_changes(&manifest, &set)?;
     let mut old = OldShards { from, files: &manifest.shards, read: None };
     let state_of = |place: &ShardPlacement| {
         each(place.shard.0);
@@ -347,21 +347,21 @@ pub fn restore(
         RestoreError::State(refusal) => refusal,
     })?;
     target.finish()?;
-    (manifest.replicas, manifest.settings) = (directory.map.replication_factor, directory.settings);
+    (manifest.replicas, manifest.settings) = (metadata.map.replication_factor, metadata.settings);
     Ok(manifest)
 }
 
 /// The changes that give a new cluster the backup's settings, and the resulting metadata.
-fn setting_changes(manifest: &Manifest, set: &FoundingSet) -> Result<(Vec<Change>, DirectoryState), Refusal> {
-    let (mut changes, mut directory) = (Vec::new(), DirectoryState::genesis(set));
+fn setting_changes(manifest: &Manifest, set: &FoundingSet) -> Result<(Vec<Change>, MetadataState), Refusal> {
+    let (mut changes, mut metadata) = (Vec::new(), MetadataState::genesis(set));
     for (name, value) in manifest.settings.iter().filter(|(name, _)| *name != PROTOCOL_SETTING) {
         let change = Change::Setting { name: name.clone(), value: value.clone() };
-        if let ChangeOutcome::Refused(why) = directory.apply(&change) {
+        if let ChangeOutcome::Refused(why) = metadata.apply(&change) {
             return Err(Refusal::new(format!("the backup's setting `{name}` is invalid: {why}")));
         }
         changes.push(change);
     }
-    Ok((changes, directory))
+    Ok((changes, metadata))
 }
 
 /// The shards of the backup. Each is read once: both maps are in the order of the slots.

@@ -114,7 +114,7 @@ impl Driver {
         stop_delay: Duration,
     ) -> Driver {
         let now = body.clock.mono();
-        body.links.follow(seat.core.directory(), now);
+        body.links.follow(seat.core.metadata(), now);
         Driver {
             body,
             seat,
@@ -343,7 +343,7 @@ impl Driver {
                     observe::event_text::log(&event);
                 }
                 Output::MembersChanged => {
-                    self.body.links.follow(self.seat.core.directory(), now.mono);
+                    self.body.links.follow(self.seat.core.metadata(), now.mono);
                 }
                 Output::Stopped => self.begin_drain(clock.now()),
                 Output::Fatal { message } => return Err(Refusal::new(message)),
@@ -434,7 +434,7 @@ impl Driver {
         let asked: Vec<(Asker, FaultCommand)> = asked.chain(self.body.calls.fault_commands()).collect();
         let links = &mut self.body.links;
         for (asker, command) in asked {
-            let members = self.seat.core.directory().members.keys().copied().collect();
+            let members = self.seat.core.metadata().members.keys().copied().collect();
             let is_allowed = links.faults().is_allowed();
             self.desk.begin(asker, command, &members, is_allowed, now);
         }

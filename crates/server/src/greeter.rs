@@ -38,14 +38,14 @@ impl Greeter {
 
     /// Replies to a join request, or first proposes the node's admission.
     pub(crate) fn greet(&self, newcomer: &Founder, core: &mut Core, links: &mut Links, now: Now) {
-        let (index, directory) = core.directory_copy();
-        let stage = match directory.admitted(newcomer.id) {
+        let (index, metadata) = core.metadata_copy();
+        let stage = match metadata.admitted(newcomer.id) {
             Some(node) => {
-                Stage::Welcome { set: core.founding().clone(), node, index, directory: directory.encode() }
+                Stage::Welcome { set: core.founding().clone(), node, index, metadata: metadata.encode() }
             }
             None => {
                 let change = Change::Admit { newcomer: newcomer.clone() };
-                match directory.clone().apply(&change) {
+                match metadata.clone().apply(&change) {
                     ChangeOutcome::Refused(why) => Stage::TurnedAway { why: why.to_string() },
                     _ => return core.step(now, Input::Change { change }),
                 }
@@ -64,7 +64,7 @@ impl Greeter {
     /// Proposes this node's zone if the metadata has a different one.
     pub(crate) fn tell_zone(&self, node: NodeId, core: &mut Core, now: Now) {
         let Some(zone) = &self.zone else { return };
-        let known = core.directory().membership.zones.get(&node).map_or("", String::as_str);
+        let known = core.metadata().membership.zones.get(&node).map_or("", String::as_str);
         if known != zone {
             core.step(now, Input::Change { change: Change::Zone { node, zone: zone.clone() } });
         }

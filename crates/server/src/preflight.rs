@@ -11,7 +11,7 @@ use crate::disk::FolderDisk;
 use crate::founding::{self, EntryAction, before_serving};
 use crate::links::Me;
 use crate::refusal::Refusal;
-use metadata::DirectoryState;
+use metadata::MetadataState;
 use metadata::founding::{Checked, FoundingSet, Probe, RestoreCheck};
 use storage::disk::{Disk, DiskError};
 use storage::identity::Identity;
@@ -60,11 +60,11 @@ pub(crate) fn moved(
     body: &mut Body,
     config: &Config,
     identity: &Identity,
-    directory: &DirectoryState,
+    metadata: &MetadataState,
 ) -> Result<(), Refusal> {
     let [own, ..] = config.advertised();
-    let Some(old) = directory.members.get(&identity.node).map(|member| &member.peer) else { return Ok(()) };
-    if *old == own || directory.members.len() == 1 {
+    let Some(old) = metadata.members.get(&identity.node).map(|member| &member.peer) else { return Ok(()) };
+    if *old == own || metadata.members.len() == 1 {
         return Ok(());
     }
     // Without a cluster in the handshake, no member takes this process for the real node.

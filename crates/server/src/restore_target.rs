@@ -64,13 +64,13 @@ impl Target {
 
     /// If root restores into another user's directory, the files must belong to that user.
     fn give_to_owner(&self) -> io::Result<()> {
-        let directory = std::fs::metadata(&self.path)?;
-        if !rustix::process::geteuid().is_root() || directory.uid() == 0 {
+        let dir = std::fs::metadata(&self.path)?;
+        if !rustix::process::geteuid().is_root() || dir.uid() == 0 {
             return Ok(());
         }
         for file in self.files(|name| is_data(name) || is_control(name))? {
-            if std::fs::symlink_metadata(&file)?.uid() != directory.uid() {
-                lchown(&file, Some(directory.uid()), Some(directory.gid()))?;
+            if std::fs::symlink_metadata(&file)?.uid() != dir.uid() {
+                lchown(&file, Some(dir.uid()), Some(dir.gid()))?;
             }
         }
         Ok(())
@@ -178,17 +178,17 @@ mod tests {
         names
     }
 
-    fn directory_with(files: &[&str]) -> tempfile::TempDir {
-        let directory = tempfile::tempdir().unwrap();
-        files.iter().for_each(|file| std::fs::write(directory.path().join(file), "x").unwrap());
-        directory
+    fn dir_with(files: &[&str]) -> tempfile::TempDir {
+        let dir = tempfile::tempdir().unwrap();
+        files.iter().for_each(|file| std::fs::write(dir.path().join(file), "x").unwrap());
+        dir
     }
 
     #[test]
     fn an_interrupted_restore_blocks_a_start_and_is_cleared_by_the_next() {
-        let directory =
-            directory_with(&[MARKER_FILE, ID_FILE, "snapshot-1-2.qs", "identity.tmp", ".profile"]);
-        let path = directory.path();
+        let dir =
+            dir_with(&[MARKER_FILE, ID_FILE, "snapshot-1-2.qs", "identity.tmp", ".profile"]);
+        let path = dir.path();
         assert!(check_finished(path).unwrap_err().to_string().contains("interrupted"));
         let target = Target::begin(path).unwrap();
         assert_eq!(names(path), [".profile", LOCK_FILE, MARKER_FILE]);
@@ -201,21 +201,21 @@ mod tests {
     #[test]
     fn other_data_is_never_removed() {
         for files in [&["log-0-1.seg"][..], &[IDENTITY_FILE, MARKER_FILE], &["notes", MARKER_FILE]] {
-            let directory = directory_with(files);
-            let error = Target::begin(directory.path()).err().unwrap();
+            let dir = dir_with(files);
+            let error = Target::begin(dir.path()).err().unwrap();
             assert!(error.to_string().contains("is not empty"), "{error}");
-            assert_eq!(names(directory.path()), files);
+            assert_eq!(names(dir.path()), files);
         }
     }
 
     #[test]
     fn a_failed_restore_leaves_the_directory_as_it_was() {
-        let directory = directory_with(&[".profile"]);
-        for path in [directory.path().to_owned(), directory.path().join("new")] {
+        let dir = dir_with(&[".profile"]);
+        for path in [dir.path().to_owned(), dir.path().join("new")] {
             let target = Target::begin(&path).unwrap();
             std::fs::write(path.join("snapshot-1-2.tmp"), "x").unwrap();
             drop(target);
-            assert_eq!(names(directory.path()), [".profile"]);
+            assert_eq!(names(dir.path()), [".profile"]);
         }
     }
 }

@@ -30,7 +30,7 @@ use proto::commands::consistency::Consistency;
 use proto::ids::{Incarnation, NodeId};
 use std::mem::ManuallyDrop;
 use std::sync::Arc;
-use storage::directory_copy;
+use storage::metadata_copy;
 use storage::identity::{self, Identity};
 
 /// The number of write-ahead logs in a data directory. All workers share one.
@@ -97,7 +97,7 @@ pub fn run(mut config: Config) -> Result<(), Refusal> {
     let me = member.node;
     let served = format!("serves Redis clients at {} and HTTP at {}", member.resp, member.http);
     let cores = start_cores(&config, &mut disk, &body, identity, set, member)?;
-    settled::tell_ignored(&config, cores[0].directory(), has_served);
+    settled::tell_ignored(&config, cores[0].metadata(), has_served);
     let lanes = DiskThreads::start(&config.data, &body.waker, &body.metrics).map_err(cannot_start)?;
     let cores = with_fronts(cores, &config, &mut body)
         .and_then(|cores| OtherCores::start(cores, &body))
@@ -132,9 +132,9 @@ fn joined(
     disk: &mut FolderDisk,
     at: Vec<Address>,
 ) -> Result<Known, Refusal> {
-    let Welcome { set, node, index, directory } = founding::join(body, config, disk, at)?;
+    let Welcome { set, node, index, metadata } = founding::join(body, config, disk, at)?;
     // Store the metadata first: with an identity but no member list, the node could not find peers.
-    storage::disk::run(disk, &directory_copy::store_ops(index, &directory)).map_err(cannot_start)?;
+    storage::disk::run(disk, &metadata_copy::store_ops(index, &metadata)).map_err(cannot_start)?;
     let identity = store_first(disk, &set, node)?;
     Ok((identity, set, None))
 }
@@ -187,7 +187,7 @@ fn again(
         identity.founding = stored.encode();
         preflight::restored(body, config, disk, &identity, &stored.set)?;
     } else {
-        preflight::moved(body, config, &identity, &settled::stored_directory(disk, &stored.set))?;
+        preflight::moved(body, config, &identity, &settled::stored_metadata(disk, &stored.set))?;
     }
     identity.incarnation = Incarnation(identity.incarnation.0 + 1);
     identity::store(disk, &identity).map_err(|error| Refusal::new(error.to_string()))?;

@@ -6,9 +6,9 @@
 use crate::config::Config;
 use crate::disk::FolderDisk;
 use metadata::founding::{FoundingSet, StoredFounding};
-use metadata::{Address, DirectoryState};
+use metadata::{Address, MetadataState};
 use std::path::Path;
-use storage::{directory_copy, identity};
+use storage::{metadata_copy, identity};
 
 /// How a cluster divides and replicates its data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,9 +20,9 @@ pub struct Layout {
 }
 
 impl Layout {
-    fn of(directory: &DirectoryState) -> Layout {
-        let shards = u32::try_from(directory.map.shards.len()).unwrap_or(u32::MAX);
-        Layout { shards, replicas: directory.map.replication_factor }
+    fn of(metadata: &MetadataState) -> Layout {
+        let shards = u32::try_from(metadata.map.shards.len()).unwrap_or(u32::MAX);
+        Layout { shards, replicas: metadata.map.replication_factor }
     }
 }
 
@@ -31,31 +31,31 @@ impl Layout {
 pub fn stored_layout(data: &Path) -> Option<Layout> {
     let mut disk = FolderDisk::new(data);
     let stored = StoredFounding::decode(&identity::load(&mut disk).ok()??.founding).ok()?;
-    Some(Layout::of(&stored_directory(&mut disk, &stored.set)))
+    Some(Layout::of(&stored_metadata(&mut disk, &stored.set)))
 }
 
 /// The cluster metadata as this node last stored it.
-pub(crate) fn stored_directory(disk: &mut FolderDisk, set: &FoundingSet) -> DirectoryState {
-    let copy = directory_copy::load(disk).ok().flatten();
-    copy.and_then(|(_, bytes)| DirectoryState::decode(&bytes).ok())
-        .unwrap_or_else(|| DirectoryState::genesis(set))
+pub(crate) fn stored_metadata(disk: &mut FolderDisk, set: &FoundingSet) -> MetadataState {
+    let copy = metadata_copy::load(disk).ok().flatten();
+    copy.and_then(|(_, bytes)| MetadataState::decode(&bytes).ok())
+        .unwrap_or_else(|| MetadataState::genesis(set))
 }
 
 /// Logs a warning about options that have no effect. `has_served` is false at a node's first start.
-pub(crate) fn tell_ignored(config: &Config, directory: &DirectoryState, has_served: bool) {
-    if let Some(sentence) = ignored(config, directory, has_served) {
+pub(crate) fn tell_ignored(config: &Config, metadata: &MetadataState, has_served: bool) {
+    if let Some(sentence) = ignored(config, metadata, has_served) {
         tracing::warn!("{sentence}");
     }
 }
 
-fn ignored(config: &Config, directory: &DirectoryState, has_served: bool) -> Option<String> {
-    let (nodes, layout) = (directory.members.len(), Layout::of(directory));
+fn ignored(config: &Config, metadata: &MetadataState, has_served: bool) -> Option<String> {
+    let (nodes, layout) = (metadata.members.len(), Layout::of(metadata));
     let mut options = Vec::new();
     // In a larger cluster these two are the normal command line, whatever its size is by now.
     if nodes == 1 && has_served {
         let [own, ..] = config.advertised();
         let is_own =
-            |address: &Address| *address == own || directory.members.values().any(|me| me.peer == *address);
+            |address: &Address| *address == own || metadata.members.values().any(|me| me.peer == *address);
         if !config.join.iter().all(is_own) {
             options.push("--join".to_owned());
         }
@@ -86,7 +86,7 @@ mod tests {
     use metadata::founding::Founder;
     use proto::ids::ClusterId;
 
-    fn cluster(nodes: u16) -> DirectoryState {
+    fn cluster(nodes: u16) -> MetadataState {
         let at = |port| Address::new("127.0.0.1", port);
         let members = (0..nodes).map(|i| Founder {
             id: i.into(),
@@ -94,7 +94,7 @@ mod tests {
             resp: at(7001 + i),
             http: at(7101 + i),
         });
-        DirectoryState::genesis(&FoundingSet {
+        MetadataState::genesis(&FoundingSet {
             cluster: ClusterId([1; 16]),
             token_key: [2; 32],
             replicas: 3,

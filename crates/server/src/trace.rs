@@ -230,7 +230,7 @@ mod tests {
     #[test]
     fn a_trace_has_what_nodes_say_but_not_that_they_live() {
         let (now, mut trace) = (Now::default(), Trace::default());
-        let asks = || vec![Message::DirectoryWanted { have: proto::ids::LogIndex(1) }; 2];
+        let asks = || vec![Message::MetadataWanted { have: proto::ids::LogIndex(1) }; 2];
         trace.sent(&frame(1, 2, asks()));
         trace.begin(NodeId(1), now, Duration::from_secs(1));
         trace.sent(&frame(1, 2, vec![Message::Announce(Announce::default())]));

@@ -14,7 +14,7 @@
 //! Invariant: the file is always the old one or the new one, whole. Not here: who moves the files,
 //! and where to (`server::rebuild`).
 
-use crate::directory_copy::DIRECTORY_FILE;
+use crate::metadata_copy::METADATA_FILE;
 use crate::disk::{Disk, DiskError};
 use crate::identity::IDENTITY_FILE;
 use std::fmt;
@@ -28,7 +28,7 @@ const LEN_BYTES: usize = 28;
 
 /// Small files with the identity of the node, and where the others are. They stay when a folder is
 /// emptied.
-const KEPT: [&str; 5] = [IDENTITY_FILE, FOLDER_FILE, DIRECTORY_FILE, "founder", "founding"];
+const KEPT: [&str; 5] = [IDENTITY_FILE, FOLDER_FILE, METADATA_FILE, "founder", "founding"];
 
 /// The phase of a folder's life.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -7,14 +7,14 @@
 //! * `state`: a shard's slots, keys and values, with their digests.
 //! * `snapshot`: one immutable file for each group, and the pieces in which it travels.
 //! * `identity`: the small file with the cluster and node of a folder.
-//! * `directory_copy`: the small file with the newest copy of the directory.
+//! * `metadata_copy`: the small file with the newest copy of the directory.
 //! * `folder`: the small file that counts the folders of a node, and records whether this one was
 //!   emptied on purpose.
 //!
 //! Invariants: everything here is deterministic. Every byte that reaches a disk goes through
 //! `disk::Disk`. Not here: what commands do to values (`node`).
 
-pub mod directory_copy;
+pub mod metadata_copy;
 pub mod disk;
 pub mod disk_conformance;
 pub mod folder;

@@ -38,7 +38,8 @@ pub(super) struct State {
     /// The cluster's settings, and how new this node's copy of them is. Earlier versions send
     /// neither.
     pub(super) settings: Option<BTreeMap<String, String>>,
-    pub(super) directory_index: Option<u64>,
+    #[serde(rename = "directory_index")]
+    pub(super) metadata_index: Option<u64>,
 }
 
 /// One shard in that reply.

@@ -124,7 +124,7 @@ impl Source {
         let undecided = self.undecided();
         let answered = self.states.iter().zip(&mut self.nodes).filter(|(state, _)| state.count > 0);
         let (newest, node) =
-            answered.max_by_key(|(state, _)| state.directory_index).expect("some node has shards");
+            answered.max_by_key(|(state, _)| state.metadata_index).expect("some node has shards");
         let settings =
             newest.settings.clone().map_or_else(|| node.settings_by_config(), Ok).map_err(|why| {
                 Failure::new(

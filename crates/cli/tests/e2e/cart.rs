@@ -185,12 +185,12 @@ fn cart_edits_on_both_sides_of_a_partition_merge() {
 
 #[test]
 #[ignore = "ci: starts processes"]
-fn cart_1500_clients_cause_no_metadata_changes() {
+fn cart_1500_clients_that_finalize_after_each_request_never_use_the_metadata_group() {
     const CLIENTS: usize = 1_500;
     const THREADS: usize = 20;
     let cluster = TestCluster::start(3);
     // The metadata group is a separate Raft group. Only metadata changes advance its log index.
-    let directory = |node| -> (u64, u64) {
+    let metadata = |node| -> (u64, u64) {
         let status = crate::support::web::get(&cluster.node(node).http, "/admin/status").json();
         let group = &status["directory"];
         (group["applied"].as_u64().expect("a number"), group["term"].as_u64().expect("a number"))
@@ -199,9 +199,9 @@ fn cart_1500_clients_cause_no_metadata_changes() {
     let at_rest = || -> Vec<(u64, u64)> {
         let end = Instant::now() + TIMEOUT;
         loop {
-            let seen: Vec<_> = (1..=3).map(directory).collect();
+            let seen: Vec<_> = (1..=3).map(metadata).collect();
             std::thread::sleep(Duration::from_millis(500));
-            let again: Vec<_> = (1..=3).map(directory).collect();
+            let again: Vec<_> = (1..=3).map(metadata).collect();
             if seen == again && seen.iter().all(|one| *one == seen[0]) {
                 return seen;
             }

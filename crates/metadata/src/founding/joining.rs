@@ -30,7 +30,7 @@ pub struct Welcome {
     /// The metadata group's log index at which the metadata was read.
     pub index: LogIndex,
     /// The encoded cluster metadata. It includes the new node.
-    pub directory: Bytes,
+    pub metadata: Bytes,
 }
 
 /// An output of [`Joining`]. The driver handles outputs in order.
@@ -77,9 +77,9 @@ impl Joining {
         if let Some(message) = message.filter(|_| !self.is_over) {
             let peer = message.founder.peer;
             match message.stage {
-                Stage::Welcome { set, node, index, directory } => {
+                Stage::Welcome { set, node, index, metadata } => {
                     self.is_over = true;
-                    out.push(Joined::Welcome(Welcome { set, node, index, directory }));
+                    out.push(Joined::Welcome(Welcome { set, node, index, metadata }));
                 }
                 Stage::TurnedAway { why } => self.heard = Some(format!("{peer} rejected the request: {why}.")),
                 Stage::Joining => self.heard = Some(format!("{peer} is also waiting to join.")),
@@ -161,11 +161,11 @@ mod tests {
             replicas: 3,
             shards: 1,
         };
-        let (index, directory) = (LogIndex(7), Bytes::from_static(b"copy"));
-        let stage = Stage::Welcome { set: set.clone(), node: NodeId(2), index, directory: directory.clone() };
+        let (index, metadata) = (LogIndex(7), Bytes::from_static(b"copy"));
+        let stage = Stage::Welcome { set: set.clone(), node: NodeId(2), index, metadata: metadata.clone() };
         let message = FoundingMessage::about_joining(founder(100), founder(200).peer, stage);
         assert_eq!(FoundingMessage::decode(&message.encode()), Ok(message.clone()));
-        let welcome = Welcome { set, node: NodeId(2), index, directory };
+        let welcome = Welcome { set, node: NodeId(2), index, metadata };
         assert_eq!(joining.step(second(6), Some(message)), [Joined::Welcome(welcome)]);
         assert!(joining.step(second(9), None).is_empty(), "no output after the welcome");
     }

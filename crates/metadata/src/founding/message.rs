@@ -91,7 +91,7 @@ pub enum Stage {
         /// The metadata group's log index at which the metadata was read.
         index: LogIndex,
         /// The encoded cluster metadata.
-        directory: Bytes,
+        metadata: Bytes,
     },
     /// The cluster rejected the receiver's join request.
     TurnedAway {

@@ -10,7 +10,7 @@ use super::{Planner, Situation, voter_nodes};
 use crate::change::{Change, ChangeOutcome};
 use crate::placement::Seats;
 use crate::settings;
-use crate::state::DirectoryState;
+use crate::state::MetadataState;
 use proto::ids::{GroupId, NodeId};
 
 /// The impact of a command.
@@ -24,7 +24,7 @@ pub struct Impact {
 }
 
 /// The impact of a change. A no-op has none, so a command can be repeated.
-pub fn assess(state: &DirectoryState, situation: &Situation, change: &Change) -> Impact {
+pub fn assess(state: &MetadataState, situation: &Situation, change: &Change) -> Impact {
     let mut after = state.clone();
     if after.apply(change) != ChangeOutcome::Applied {
         return Impact::default();
@@ -55,7 +55,7 @@ struct Forecast<'a> {
 }
 
 impl<'a> Forecast<'a> {
-    fn new(state: &'a DirectoryState, situation: &'a Situation) -> Forecast<'a> {
+    fn new(state: &'a MetadataState, situation: &'a Situation) -> Forecast<'a> {
         let (mut planner, mut groups) = (Planner::new(state, situation), Vec::new());
         for (group, placement) in &state.membership.groups {
             let target = planner.target(*group, &placement.now);
@@ -165,9 +165,9 @@ impl<'a> Forecast<'a> {
         let replicas_now = shards().map(|(_, now, _)| now.iter().count()).max().unwrap_or_default();
         let replicas = shards().map(|(.., target)| target.seats.len()).min().unwrap_or_default();
         let tolerated = |voters: usize| (voters - 1) / 2;
-        let directory = self.planner.state.membership.groups[&GroupId::DIRECTORY].now.voters.len();
-        let best_shard = shards().map(|(_, now, _)| now.voters.len()).max().unwrap_or(directory);
-        let failures_now = tolerated(best_shard.min(directory));
+        let metadata = self.planner.state.membership.groups[&GroupId::METADATA].now.voters.len();
+        let best_shard = shards().map(|(_, now, _)| now.voters.len()).max().unwrap_or(metadata);
+        let failures_now = tolerated(best_shard.min(metadata));
         let failures =
             self.groups.iter().map(|(.., target)| tolerated(target.voters)).min().unwrap_or_default();
         let survives = |voters: Vec<NodeId>| {

@@ -26,7 +26,7 @@ pub use obstacles::obstacles;
 use crate::capacity::{Budget, Capacities};
 use crate::change::Change;
 use crate::placement::{Placement, Seat, Seats};
-use crate::state::DirectoryState;
+use crate::state::MetadataState;
 use proto::ids::{GroupId, NodeId, ReplicaId};
 use proto::limits::MAX_MOVES;
 use std::collections::{BTreeMap, BTreeSet};
@@ -56,7 +56,7 @@ const SETTING: &str = "moves";
 const PAUSED: &str = "paused";
 
 /// Whether an operator has paused the plan.
-pub fn is_paused(state: &DirectoryState) -> bool {
+pub fn is_paused(state: &MetadataState) -> bool {
     state.settings.get(SETTING).is_some_and(|value| value == PAUSED)
 }
 
@@ -67,7 +67,7 @@ pub fn pause(pauses: bool) -> Change {
 }
 
 /// The changes to propose now. Empty while `MAX_MOVES` are in progress or the plan is paused.
-pub fn plan(state: &DirectoryState, situation: &Situation) -> Vec<Planned> {
+pub fn plan(state: &MetadataState, situation: &Situation) -> Vec<Planned> {
     if is_paused(state) {
         return Vec::new();
     }
@@ -89,7 +89,7 @@ pub fn plan(state: &DirectoryState, situation: &Situation) -> Vec<Planned> {
 }
 
 struct Planner<'a> {
-    state: &'a DirectoryState,
+    state: &'a MetadataState,
     situation: &'a Situation,
     /// For each silent member, the member that is reachable at its peer address.
     successors: BTreeMap<NodeId, NodeId>,
@@ -105,7 +105,7 @@ struct Planner<'a> {
 }
 
 impl<'a> Planner<'a> {
-    fn new(state: &'a DirectoryState, situation: &'a Situation) -> Planner<'a> {
+    fn new(state: &'a MetadataState, situation: &'a Situation) -> Planner<'a> {
         let silent = &situation.silent;
         let successor = |node: &NodeId| {
             state.sharing_address(*node).find(|other| !silent.contains(other)).map(|other| (*node, other))

@@ -2,11 +2,11 @@
 
 use super::repair::Shortage;
 use super::{Planner, Situation, voter_nodes};
-use crate::state::DirectoryState;
+use crate::state::MetadataState;
 use proto::ids::{GroupId, NodeId};
 
 /// The problems that the plan cannot repair now, each with instructions for the operator.
-pub fn obstacles(state: &DirectoryState, situation: &Situation) -> Vec<String> {
+pub fn obstacles(state: &MetadataState, situation: &Situation) -> Vec<String> {
     let planner = Planner::new(state, situation);
     let [mut no_quorum, mut no_room, mut waiting, mut reduced] = [const { Vec::new() }; 4];
     for (group, placement) in &state.membership.groups {
@@ -71,7 +71,7 @@ pub(super) fn groups(all: &[GroupId]) -> String {
         [shard] => vec![format!("shard {shard}")],
         _ => vec![format!("{} shards", shards.len())],
     };
-    parts.extend(all.contains(&GroupId::DIRECTORY).then(|| "the metadata group".to_owned()));
+    parts.extend(all.contains(&GroupId::METADATA).then(|| "the metadata group".to_owned()));
     parts.join(" and ")
 }
 

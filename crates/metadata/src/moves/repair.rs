@@ -73,7 +73,7 @@ impl Planner<'_> {
             return Target::unchanged(now, None);
         }
         let answering = self.hosts.difference(&self.situation.silent).count();
-        if group == GroupId::DIRECTORY && voters > 3 && answering < voters {
+        if group == GroupId::METADATA && voters > 3 && answering < voters {
             voters = 3; // five are preferred, but too few nodes are reachable
         }
         let target = self.fill(group, now, voters, learners);
@@ -89,7 +89,7 @@ impl Planner<'_> {
         let hosts = self.hosts.len();
         let factor = match group.shard() {
             Some(_) => self.state.map.replication_factor as usize,
-            None => self.directory_voters(),
+            None => self.metadata_voters(),
         };
         let keeps_two = now.voters.len() == 2
             || now.voters.len() > 2 && self.state.protocol() >= Versions::KEEPS_TWO_VOTERS;
@@ -102,7 +102,7 @@ impl Planner<'_> {
     }
 
     /// Five voters where there are five nodes, unless only three can survive the loss of a zone.
-    fn directory_voters(&self) -> usize {
+    fn metadata_voters(&self) -> usize {
         let survives = |voters| self.state.can_survive_zone_loss(self.hosts.iter().copied(), voters);
         // The metadata group must tolerate as many failures as shards with five replicas.
         let prefers_three = self.state.map.replication_factor < 5 && survives(3) && !survives(5);

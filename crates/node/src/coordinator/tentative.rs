@@ -261,7 +261,7 @@ mod tests {
     use bytes::Bytes;
     use metadata::address::Address;
     use metadata::founding::{Founder, FoundingSet};
-    use metadata::state::DirectoryState;
+    use metadata::state::MetadataState;
     use proto::ids::{ClusterId, ShardId};
     use proto::ops::StringWrite;
 
@@ -275,7 +275,7 @@ mod tests {
             resp: Address::new("h", port + 1_000),
             http: Address::new("h", port + 2_000),
         };
-        Routing::new(&DirectoryState::genesis(&FoundingSet {
+        Routing::new(&MetadataState::genesis(&FoundingSet {
             cluster: ClusterId([1; 16]),
             token_key: [2; 32],
             members: vec![initial_member(1), initial_member(2), initial_member(3), initial_member(4)],

@@ -10,7 +10,7 @@
 //! * `peer_messages`, `belonging`, `relaying`, `announce`: messages of peers, links and relayed
 //!   frames, announcements;
 //! * `sealing`, `snapshot_files`, `disk_jobs`, `recovery`: log batches, snapshots, the start;
-//! * `replicas`, `membership`, `leaving`, `directory_copy`: replicas that are rebuilt, come and go,
+//! * `replicas`, `membership`, `leaving`, `metadata_copy`: replicas that are rebuilt, come and go,
 //!   this node's copy of the directory;
 //! * `takeover`, `usage`: the readiness of a replacement node; reports of memory and disk space;
 //! * `refounding`: groups that have lost their majority for good;
@@ -83,7 +83,7 @@ use crate::state_machine::StateMachine;
 use crate::subscriptions::Subscriptions;
 use crate::tentative::Tentative;
 use metadata::routing::Routing;
-use metadata::state::DirectoryState;
+use metadata::state::MetadataState;
 use proto::command::Request;
 use proto::ids::{ConnectionId, CoreId, GroupId, LogIndex, NodeId, RequestId};
 use proto::key_events::KeyEvents;
@@ -166,10 +166,10 @@ pub struct Core {
     leadership: Leadership,
     routing: Routing,
     /// This node's copy of the directory, and the log index to which it corresponds.
-    directory: DirectoryState,
+    metadata: MetadataState,
     /// Which events about keys the cluster tells its clients.
     told: KeyEvents,
-    directory_index: LogIndex,
+    metadata_index: LogIndex,
     snapshots: Snapshots,
     transfers: SnapshotTransfers,
     jobs: BTreeMap<JobId, Purpose>,
@@ -222,7 +222,7 @@ impl Core {
             Input::DiskDone { job, result } => self.disk_done(job, result),
             Input::DiskSpace { free_bytes } => self.disk_health.report(free_bytes),
             Input::Mail(mail) => self.take_mail(now, mail),
-            Input::Change { .. } | Input::RecoverDirectory { .. } if !self.layout.is_first() => {
+            Input::Change { .. } | Input::RecoverMetadata { .. } if !self.layout.is_first() => {
                 self.pass_on(CoreId::FIRST, input)
             }
             Input::Change { change } => self.order(&change),
@@ -232,7 +232,7 @@ impl Core {
             }
             Input::AwaitChanges { group, up_to } => self.await_changes(group, up_to),
             Input::Admin { to, message } => self.send_admin(to, message),
-            Input::RecoverDirectory { lost } => self.recover_directory(&lost),
+            Input::RecoverMetadata { lost } => self.recover_metadata(&lost),
             Input::Cut { at } => {
                 self.outbox.post_to_all(|| Letter::Cut(at));
                 self.cut(at);
@@ -444,8 +444,8 @@ impl Core {
             self.order_subscribers(ToSubscribers::Publish(publication), None);
         }
         wanted.into_iter().for_each(|wanted| self.offer_snapshot(id, wanted));
-        if id == GroupId::DIRECTORY {
-            self.refresh_directory();
+        if id == GroupId::METADATA {
+            self.refresh_metadata();
         }
         self.compact(id);
     }
@@ -509,7 +509,7 @@ impl Core {
             group.leader_state.reads.retry(now, self.config.round_patience);
             group.safe_reads.drop_overdue(now);
             // No session reads the directory.
-            if group.view().serves && *id != GroupId::DIRECTORY {
+            if group.view().serves && *id != GroupId::METADATA {
                 let newest = self.clock.newest_seen();
                 group.leader_state.keep_up(group.machine.last(), newest, now, self.config.safe_time_interval);
             }

@@ -44,7 +44,7 @@ impl Core {
                 && self.peers.speaks(**node).is_some_and(|version| version >= Versions::TOGETHER)
                 && self.peers.get(**node, now).is_some_and(|(_, is_silent, _)| !is_silent)
         };
-        let others = self.directory.members.keys().filter(is_reached).copied().collect();
+        let others = self.metadata.members.keys().filter(is_reached).copied().collect();
         let times = (self.config.identity.incarnation, now);
         let answer = self.subscriptions.order(order, asker, others, times, &mut self.outbox, &mut self.out);
         if let (Some(reply), Some(asker)) = (answer, asker) {

@@ -80,7 +80,7 @@ pub enum Proposal {
         watermarks: Vec<Watermark>,
     },
     /// A change of the directory.
-    Directory(Bytes),
+    Metadata(Bytes),
     /// A replica is to be taken in. Its origin has nothing unresolved here up to the number.
     Admitted(ReplicaId, Rebuild, u64),
     /// An origin whose data folder is gone is to be closed.
@@ -166,7 +166,7 @@ fn weight(proposal: &Proposal) -> usize {
         Proposal::Empty { .. } | Proposal::Stepped(_) | Proposal::Expire(_) => 16,
         Proposal::Tentative(operation) => operation.weight_bytes(),
         Proposal::GcFloor { watermarks, .. } => 32 + 32 * watermarks.len(),
-        Proposal::Directory(change) => change.len(),
+        Proposal::Metadata(change) => change.len(),
         Proposal::Admitted(..) | Proposal::Closed(_) | Proposal::Left(..) => 48,
     }
 }
@@ -280,8 +280,8 @@ impl LeaderState {
     }
 
     /// Proposes a change of the directory.
-    pub fn propose_directory(&mut self, change: Bytes) {
-        self.push(Proposal::Directory(change));
+    pub fn propose_metadata(&mut self, change: Bytes) {
+        self.push(Proposal::Metadata(change));
     }
 
     /// Proposes to take a replica in. Returns whether that is news in this leadership.
@@ -482,8 +482,8 @@ fn into_entry(proposal: Proposal, now: Mono, proposed: Timestamp) -> (Bytes, Pro
     match proposal {
         Proposal::Empty { at } => (encode(&LogEntry::Empty { proposed }), Proposal::Empty { at }),
         Proposal::Expire(most) => (encode(&LogEntry::Expire { proposed, most }), Proposal::Expire(most)),
-        Proposal::Directory(change) => {
-            (encode(&LogEntry::Directory { proposed, change: change.clone() }), Proposal::Directory(change))
+        Proposal::Metadata(change) => {
+            (encode(&LogEntry::Metadata { proposed, change: change.clone() }), Proposal::Metadata(change))
         }
         Proposal::Admitted(replica, rebuild, base) => {
             let Rebuild { nonce, folder } = rebuild;

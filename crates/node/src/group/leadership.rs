@@ -30,7 +30,7 @@ pub struct Leadership {
     /// The epoch of the shard map for which the plan was made.
     epoch: u64,
     /// The replicas of the directory for which it was made. The epoch does not count them.
-    directory_replicas: Vec<NodeId>,
+    metadata_replicas: Vec<NodeId>,
     since: Mono,
     preferred: BTreeMap<GroupId, NodeId>,
 }
@@ -41,26 +41,26 @@ impl Leadership {
         &mut self,
         eligible: BTreeSet<NodeId>,
         routing: &Routing,
-        directory_replicas: &[NodeId],
+        metadata_replicas: &[NodeId],
         now: Mono,
     ) {
         let map = routing.voting_map();
         let is_same = eligible == self.eligible
             && map.epoch == self.epoch
-            && directory_replicas == self.directory_replicas;
+            && metadata_replicas == self.metadata_replicas;
         if is_same && !self.preferred.is_empty() {
             return;
         }
         self.since = now;
         self.epoch = map.epoch;
-        self.directory_replicas = directory_replicas.to_vec();
+        self.metadata_replicas = metadata_replicas.to_vec();
         self.preferred = planner::preferred_leaders(map, &eligible)
             .into_iter()
             .zip(&map.shards)
             .filter_map(|(leader, placement)| leader.map(|leader| (placement.shard.group(), leader)))
             .collect();
-        if let Some(leader) = planner::preferred_directory_leader(directory_replicas, &eligible) {
-            self.preferred.insert(GroupId::DIRECTORY, leader);
+        if let Some(leader) = planner::preferred_metadata_leader(metadata_replicas, &eligible) {
+            self.preferred.insert(GroupId::METADATA, leader);
         }
         self.eligible = eligible;
     }
@@ -115,12 +115,12 @@ mod tests {
     use super::*;
     use metadata::address::Address;
     use metadata::founding::{Founder, FoundingSet};
-    use metadata::state::DirectoryState;
+    use metadata::state::MetadataState;
     use proto::ids::ClusterId;
 
     /// If two nodes went by different plans, they would hand the directory to each other for ever.
     #[test]
-    fn the_plan_goes_by_the_present_replicas_of_the_directory() {
+    fn the_plan_uses_the_current_replicas_of_the_metadata_group() {
         let founder = |number: u16| {
             let at = Address::new("127.0.0.1", number);
             Founder { id: u128::from(number), peer: at.clone(), resp: at.clone(), http: at }
@@ -128,13 +128,13 @@ mod tests {
         let members = (1..=4).map(founder).collect();
         let (cluster, token_key) = (ClusterId([0; 16]), [0; 32]);
         let set = FoundingSet { cluster, token_key, members, replicas: 3, shards: 1 };
-        let routing = Routing::new(&DirectoryState::genesis(&set));
+        let routing = Routing::new(&MetadataState::genesis(&set));
         let planned = |earlier: Option<&[NodeId]>, replicas: &[NodeId]| {
             let (mut leadership, all) = (Leadership::default(), BTreeSet::from([1, 2, 3, 4].map(NodeId)));
             for replicas in earlier.into_iter().chain([replicas]) {
                 leadership.update(all.clone(), &routing, replicas, Mono(1));
             }
-            leadership.preferred(GroupId::DIRECTORY)
+            leadership.preferred(GroupId::METADATA)
         };
         let (before, after) = ([1, 2, 3].map(NodeId), [2, 3, 4].map(NodeId));
         assert_eq!(planned(Some(&before), &after), planned(None, &after));

@@ -280,7 +280,7 @@ pub(crate) fn weight_bytes(message: &Message) -> usize {
                 slots.len() * 20 + rebuilds.len()
             }
             Message::Admin(message) => message.weight_bytes(),
-            Message::DirectoryCopy { state, .. } => state.len(),
+            Message::MetadataCopy { state, .. } => state.len(),
             Message::ForwardTentative { write, .. } => write.weight_bytes(),
             Message::TentativeReply { outcome, .. } => outcome_bytes(outcome),
             Message::ReplicateTentative { operations, .. }
@@ -309,8 +309,8 @@ pub(crate) fn weight_bytes(message: &Message) -> usize {
             | Message::OriginLeaving { .. }
             | Message::OriginState { .. }
             | Message::Snapshot { .. }
-            | Message::ProposeDirectory { .. }
-            | Message::DirectoryWanted { .. }
+            | Message::ProposeMetadata { .. }
+            | Message::MetadataWanted { .. }
             | Message::Waiting { .. } => 0,
             Message::Subscribers {
                 step: SubscribersStep::Request(ToSubscribers::Publish(publication)),

@@ -92,8 +92,8 @@ impl Peers {
     }
 
     /// The newest copy of the directory that any peer has announced.
-    pub fn newest_directory(&self) -> LogIndex {
-        self.peers.values().map(|neighbour| neighbour.announce.directory).max().unwrap_or_default()
+    pub fn newest_metadata(&self) -> LogIndex {
+        self.peers.values().map(|neighbour| neighbour.announce.metadata).max().unwrap_or_default()
     }
 
     /// The state of a peer: for how many milliseconds no frame of it has arrived, whether it counts

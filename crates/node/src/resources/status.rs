@@ -29,9 +29,11 @@ pub struct Status {
     /// All shards, as this node sees them.
     pub shards: Vec<ShardStatus>,
     /// Its replica of the directory, if it has one.
-    pub directory: Option<GroupStatus>,
+    #[serde(rename = "directory")]
+    pub metadata: Option<GroupStatus>,
     /// Which nodes replicate the directory.
-    pub directory_placement: DirectoryPlacement,
+    #[serde(rename = "directory_placement")]
+    pub metadata_placement: MetadataPlacement,
     /// Whether its clients need a password.
     pub has_password: bool,
     /// How many replicas this node is rebuilding from its peers.
@@ -141,7 +143,7 @@ pub struct ShardStatus {
 
 /// The replicas of the directory. The fields mean the same as those of [`ShardStatus`].
 #[derive(Clone, Debug, Serialize)]
-pub struct DirectoryPlacement {
+pub struct MetadataPlacement {
     /// The nodes that replicate it.
     pub replicas: Vec<NodeId>,
     /// Those of them that do not vote.

@@ -12,7 +12,7 @@ use crate::shared_log::LogFigures;
 use crate::siblings::direct_read::{DirectRead, Found};
 use crate::subscriptions::Asker;
 use crate::tentative::OriginShare;
-use metadata::state::DirectoryState;
+use metadata::state::MetadataState;
 use proto::changed_keys::Change;
 use proto::hlc::Timestamp;
 use proto::ids::{ConnectionId, CoordinatorId, CoreId, GroupId, LogIndex, NodeId, Term};
@@ -113,7 +113,7 @@ pub(crate) enum Letter {
     /// From the first core: what it knows of the node and its peers.
     View(Box<NodeView>),
     /// From the first core: a newer copy of the directory.
-    Directory(LogIndex, Box<DirectoryState>),
+    Metadata(LogIndex, Box<MetadataState>),
     /// From the first core: the way to a node has changed.
     Way(NodeId, WayChange),
     /// From the first core: a message for subscribers of the receiver.
@@ -147,7 +147,7 @@ pub(crate) struct NodeView {
 #[derive(Debug, Default)]
 pub(crate) struct Report {
     /// The copy of the directory that the core has acted on.
-    pub(crate) directory: LogIndex,
+    pub(crate) metadata: LogIndex,
     /// The groups that it leads.
     pub(crate) leads: Vec<(GroupId, Term)>,
     /// The sizes of the shards among them.

@@ -87,10 +87,10 @@ impl Layout {
             | Message::StateDigests { .. }
             | Message::Links { .. }
             | Message::Watermark { .. }
-            | Message::ProposeDirectory { .. }
+            | Message::ProposeMetadata { .. }
             | Message::Admin(_)
-            | Message::DirectoryWanted { .. }
-            | Message::DirectoryCopy { .. }
+            | Message::MetadataWanted { .. }
+            | Message::MetadataCopy { .. }
             | Message::Subscribers { .. } => Some(CoreId::FIRST),
             Message::Consensus { group, .. }
             | Message::ForwardWrite { group, .. }

@@ -10,7 +10,7 @@ use super::two_phase::TwoPhase;
 use crate::planted::Planted;
 use crate::state_machine::rebuilds::Rebuilds;
 use bytes::Bytes;
-use metadata::state::DirectoryState;
+use metadata::state::MetadataState;
 use proto::hlc::Timestamp;
 use proto::ids::Slot;
 use serde::{Deserialize, Serialize};
@@ -95,8 +95,8 @@ impl StateMachine {
                     false => encode(&(tables, &shard.two_phase)),
                 }
             }
-            StateMachine::Directory(directory) => {
-                encode(&(directory.last, directory.state.encode(), &directory.rebuilds))
+            StateMachine::Metadata(metadata) => {
+                encode(&(metadata.last, metadata.state.encode(), &metadata.rebuilds))
             }
         }
     }
@@ -146,16 +146,16 @@ impl StateMachine {
                 shard.arbitration.planted = planted;
                 true
             }
-            StateMachine::Directory(directory) => {
+            StateMachine::Metadata(metadata) => {
                 let Ok((last, bytes, rebuilds)) =
                     postcard::from_bytes::<(Timestamp, Bytes, Rebuilds)>(tables)
                 else {
                     return false;
                 };
-                let Ok(state) = DirectoryState::decode(&bytes) else { return false };
-                directory.last = last;
-                directory.state = state;
-                directory.rebuilds = rebuilds;
+                let Ok(state) = MetadataState::decode(&bytes) else { return false };
+                metadata.last = last;
+                metadata.state = state;
+                metadata.rebuilds = rebuilds;
                 true
             }
         }

@@ -2,7 +2,7 @@
 //!
 //! A shard's state machine holds its keys ([`ShardState`]), its dedup table ([`DedupTable`]), the
 //! state that resolves tentative writes ([`Arbitration`]) and the origins that may accept them
-//! ([`Origins`]). The metadata group's holds [`DirectoryState`]. `apply` cannot fail: a command
+//! ([`Origins`]). The metadata group's holds [`MetadataState`]. `apply` cannot fail: a command
 //! error is a reply, identical on every replica. An entry's commit timestamp is `max(proposed, last
 //! + 1)`, so log order is timestamp order.
 //!
@@ -37,7 +37,7 @@ use crate::state_machine::origins::Origins;
 use crate::state_machine::rebuilds::{Rebuild, Rebuilds};
 use crate::state_machine::two_phase::TwoPhase;
 use bytes::Bytes;
-use metadata::state::{Change, DirectoryState};
+use metadata::state::{Change, MetadataState};
 use proto::error::Failure;
 use proto::hlc::Timestamp;
 use proto::ids::{CoordinatorId, NodeId, ReplicaId, Slot};
@@ -99,7 +99,7 @@ pub enum Applied {
         dots: Dots,
     },
     /// The cluster metadata may have changed.
-    Directory,
+    Metadata,
 }
 
 /// The state of a group.
@@ -108,7 +108,7 @@ pub enum StateMachine {
     /// A shard.
     Shard(Box<ShardMachine>),
     /// The metadata group.
-    Directory(Box<DirectoryMachine>),
+    Metadata(Box<MetadataMachine>),
 }
 
 /// The keys that entries have changed.
@@ -153,9 +153,9 @@ pub struct ShardMachine {
 
 /// The metadata group's replicated state.
 #[derive(Clone, Debug)]
-pub struct DirectoryMachine {
+pub struct MetadataMachine {
     /// Members, shard map, settings.
-    pub state: DirectoryState,
+    pub state: MetadataState,
     /// The commit timestamp of the last entry.
     pub last: Timestamp,
     /// The replicas that were ever rebuilt.
@@ -193,8 +193,8 @@ impl StateMachine {
     }
 
     /// The state machine of the metadata group after bootstrap.
-    pub fn directory(state: DirectoryState) -> StateMachine {
-        StateMachine::Directory(Box::new(DirectoryMachine {
+    pub fn metadata(state: MetadataState) -> StateMachine {
+        StateMachine::Metadata(Box::new(MetadataMachine {
             state,
             last: Timestamp::ZERO,
             rebuilds: Rebuilds::default(),
@@ -205,7 +205,7 @@ impl StateMachine {
     pub fn last(&self) -> Timestamp {
         match self {
             StateMachine::Shard(shard) => shard.state.last(),
-            StateMachine::Directory(directory) => directory.last,
+            StateMachine::Metadata(metadata) => metadata.last,
         }
     }
 
@@ -299,7 +299,7 @@ impl StateMachine {
                     }
                     Some(
                         LogEntry::Empty { .. }
-                        | LogEntry::Directory { .. }
+                        | LogEntry::Metadata { .. }
                         | LogEntry::Rebuilt { .. }
                         | LogEntry::Admitted { .. }
                         | LogEntry::Stepped { .. }
@@ -313,10 +313,10 @@ impl StateMachine {
                 }
                 applied
             }
-            StateMachine::Directory(directory) => {
-                directory.last = at;
+            StateMachine::Metadata(metadata) => {
+                metadata.last = at;
                 match entry {
-                    Some(LogEntry::Directory { change, .. }) => directory.change(&change),
+                    Some(LogEntry::Metadata { change, .. }) => metadata.change(&change),
                     _ => Applied::Quietly,
                 }
             }
@@ -341,7 +341,7 @@ impl StateMachine {
     pub(crate) fn take_expired(&mut self) -> u64 {
         match self {
             StateMachine::Shard(shard) => std::mem::take(&mut shard.expired_keys),
-            StateMachine::Directory(_) => 0,
+            StateMachine::Metadata(_) => 0,
         }
     }
 
@@ -356,7 +356,7 @@ impl StateMachine {
     pub(crate) fn take_touched(&mut self) -> Touched {
         match self {
             StateMachine::Shard(shard) => shard.touched.take().unwrap_or_default(),
-            StateMachine::Directory(_) => Touched::default(),
+            StateMachine::Metadata(_) => Touched::default(),
         }
     }
 
@@ -372,7 +372,7 @@ impl StateMachine {
     pub(crate) fn take_published(&mut self) -> Vec<Publication> {
         match self {
             StateMachine::Shard(shard) => std::mem::take(&mut shard.published),
-            StateMachine::Directory(_) => Vec::new(),
+            StateMachine::Metadata(_) => Vec::new(),
         }
     }
 
@@ -399,14 +399,14 @@ impl StateMachine {
     pub fn rebuilds(&self) -> &Rebuilds {
         match self {
             StateMachine::Shard(shard) => &shard.rebuilds,
-            StateMachine::Directory(directory) => &directory.rebuilds,
+            StateMachine::Metadata(metadata) => &metadata.rebuilds,
         }
     }
 
     fn rebuilds_mut(&mut self) -> &mut Rebuilds {
         match self {
             StateMachine::Shard(shard) => &mut shard.rebuilds,
-            StateMachine::Directory(directory) => &mut directory.rebuilds,
+            StateMachine::Metadata(metadata) => &mut metadata.rebuilds,
         }
     }
 
@@ -414,7 +414,7 @@ impl StateMachine {
     pub fn bytes(&self) -> u64 {
         match self {
             StateMachine::Shard(shard) => shard.state.bytes() + shard.arbitration.bytes(),
-            StateMachine::Directory(_) => 0,
+            StateMachine::Metadata(_) => 0,
         }
     }
 
@@ -422,15 +422,15 @@ impl StateMachine {
     pub fn as_shard(&self) -> Option<&ShardMachine> {
         match self {
             StateMachine::Shard(shard) => Some(shard),
-            StateMachine::Directory(_) => None,
+            StateMachine::Metadata(_) => None,
         }
     }
 
     /// The state machine of the metadata group, if it is one.
-    pub fn as_directory(&self) -> Option<&DirectoryMachine> {
+    pub fn as_metadata(&self) -> Option<&MetadataMachine> {
         match self {
             StateMachine::Shard(_) => None,
-            StateMachine::Directory(directory) => Some(directory),
+            StateMachine::Metadata(metadata) => Some(metadata),
         }
     }
 }
@@ -531,12 +531,12 @@ impl ShardMachine {
     }
 }
 
-impl DirectoryMachine {
+impl MetadataMachine {
     fn change(&mut self, change: &[u8]) -> Applied {
         if let Ok(change) = Change::decode(change) {
             self.state.apply(&change);
         }
-        Applied::Directory
+        Applied::Metadata
     }
 }
 

@@ -10,7 +10,7 @@ pub(crate) mod lines;
 use bytes::Bytes;
 use metadata::address::Address;
 use metadata::founding::{Founder, FoundingSet};
-use metadata::state::DirectoryState;
+use metadata::state::MetadataState;
 use node::config::Config;
 use node::core::Core;
 use node::core::disk::recovery::StartError;
@@ -218,7 +218,7 @@ impl Cluster {
             cores: 1,
             founding: Bytes::new(),
         };
-        let mut member = DirectoryState::genesis(&self.set).members[&node].clone();
+        let mut member = MetadataState::genesis(&self.set).members[&node].clone();
         member.incarnation = identity.incarnation;
         let mut config = Config::new(identity, self.set.clone(), member, 42);
         config.memory_limit_bytes = self.memory_limit_bytes;
@@ -382,7 +382,7 @@ impl Cluster {
     pub(crate) fn upgraded(mut self) -> Cluster {
         self.ready();
         self.until("the newest protocol", |cluster| {
-            cluster.cores.iter().flatten().all(|core| core.directory().protocol() == Versions::OURS.newest)
+            cluster.cores.iter().flatten().all(|core| core.metadata().protocol() == Versions::OURS.newest)
         });
         self
     }

@@ -59,7 +59,7 @@ pub struct Announce {
     /// transfer a leadership to it.
     pub unfit: bool,
     /// The log index of the sender's copy of the cluster metadata.
-    pub directory: LogIndex,
+    pub metadata: LogIndex,
     /// How far the sender's own tentative writes are resolved.
     pub watermark: Option<Watermark>,
     /// The newest protocol version that the sender supports.

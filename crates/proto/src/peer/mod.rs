@@ -241,18 +241,18 @@ pub enum Message {
     },
     /// A metadata change for the leader of the metadata group to propose. It is idempotent; the
     /// sender repeats it until the metadata reflects it.
-    ProposeDirectory {
+    ProposeMetadata {
         /// The encoded change.
         change: Bytes,
     },
     /// The sender's copy of the cluster metadata is at this index. The receiver sends its own copy
     /// if that is newer.
-    DirectoryWanted {
+    MetadataWanted {
         /// The index of the copy.
         have: LogIndex,
     },
     /// A full copy of the cluster metadata, for nodes that do not replicate it.
-    DirectoryCopy {
+    MetadataCopy {
         /// The log index that it reflects.
         index: LogIndex,
         /// The encoded state.

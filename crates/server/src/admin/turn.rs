@@ -30,12 +30,12 @@ impl Host for Seats<'_, '_> {
     }
 
     fn protocol(&self) -> u8 {
-        self.seats[0].core.directory().protocol()
+        self.seats[0].core.metadata().protocol()
     }
 
     fn hears(&self, node: NodeId) -> Option<bool> {
         let core = &self.seats[0].core;
-        core.directory().members.contains_key(&node).then(|| core.answers(node))
+        core.metadata().members.contains_key(&node).then(|| core.answers(node))
     }
 
     fn run(&mut self, row: &'static Row, words: &[Bytes]) -> Reply {

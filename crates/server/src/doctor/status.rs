@@ -15,9 +15,9 @@ pub(super) struct Status {
     pub nodes: Vec<Member>,
     pub shards: Vec<Shard>,
     #[serde(rename = "directory")]
-    pub directory: Option<Replica>,
+    pub metadata: Option<Replica>,
     #[serde(rename = "directory_placement")]
-    pub directory_placement: Option<Placement>,
+    pub metadata_placement: Option<Placement>,
     pub replication_factor: Option<usize>,
     pub has_password: Option<bool>,
     #[serde(default)]
@@ -105,7 +105,7 @@ impl Status {
     pub(super) fn replica(&self, group: GroupId) -> Option<&Replica> {
         match group {
             GroupId::Shard(shard) => self.shards.get(shard)?.local.as_ref(),
-            GroupId::Metadata => self.directory.as_ref(),
+            GroupId::Metadata => self.metadata.as_ref(),
         }
     }
 

@@ -124,14 +124,14 @@ impl Survey {
     fn metadata_group(&self) -> Group {
         let (id, first) = (GroupId::Metadata, self.first());
         let mut all = std::iter::once(first).chain(self.statuses.values());
-        if let Some(placement) = all.find_map(|status| status.directory_placement.as_ref()) {
+        if let Some(placement) = all.find_map(|status| status.metadata_placement.as_ref()) {
             let voters = voters(&placement.replicas, &placement.learners);
             return Group { id, voters, leader: placement.leader, is_exact: true };
         }
         // Older nodes do not list its replicas, but count them among those of each member.
         let shards_on = |node| first.shards.iter().filter(|shard| shard.is_placed_on(node)).count();
         let members = first.nodes.iter().filter(|member| member.replicas > shards_on(member.id));
-        let leader = self.statuses.values().find_map(|status| status.directory.as_ref()?.leader);
+        let leader = self.statuses.values().find_map(|status| status.metadata.as_ref()?.leader);
         Group { id, voters: members.map(|member| member.id).collect(), leader, is_exact: false }
     }
 }

@@ -8,7 +8,7 @@
 use bytes::Bytes;
 use metadata::moves::{self, Situation, impact};
 use metadata::settings;
-use metadata::state::{Change, ChangeOutcome, DirectoryState};
+use metadata::state::{Change, ChangeOutcome, MetadataState};
 use proto::ids::NodeId;
 use proto::versions::Versions;
 
@@ -47,7 +47,7 @@ pub(crate) enum Rejected {
 /// Checks QUARTET MEMBER, QUARTET PLAN or QUARTET SETTINGS with these arguments.
 pub(crate) fn check(
     argv: &[Bytes],
-    directory: &DirectoryState,
+    metadata: &MetadataState,
     situation: &Situation,
 ) -> Result<Accepted, Rejected> {
     let words: Vec<String> =
@@ -63,16 +63,16 @@ pub(crate) fn check(
         words.pop();
     }
     let mut changes = parse(&words, argv).map_err(Rejected::Invalid)?;
-    if words[0] == "settings" && directory.protocol() < Versions::SETTINGS {
+    if words[0] == "settings" && metadata.protocol() < Versions::SETTINGS {
         let why = "cluster settings can be changed only when all nodes run this version; finish the upgrade";
         return Err(Rejected::NeedsUpgrade(why.to_owned()));
     }
     let mut warnings = Vec::new();
     for change in &changes {
-        if let ChangeOutcome::Refused(why) = directory.clone().apply(change) {
+        if let ChangeOutcome::Refused(why) = metadata.clone().apply(change) {
             return Err(Rejected::Invalid(why.to_string()));
         }
-        let impact = impact::assess(directory, situation, change);
+        let impact = impact::assess(metadata, situation, change);
         match impact.danger {
             Some(danger) if !is_forced => return Err(Rejected::Unsafe(danger)),
             danger => warnings.extend(danger.into_iter().chain(impact.warnings)),
@@ -137,10 +137,10 @@ mod tests {
             replicas: 3,
             shards: 2,
         };
-        let mut directory = DirectoryState::genesis(&set);
-        directory.settings.insert(PROTOCOL_SETTING.to_owned(), protocol.to_string());
+        let mut metadata = MetadataState::genesis(&set);
+        metadata.settings.insert(PROTOCOL_SETTING.to_owned(), protocol.to_string());
         let argv: Vec<Bytes> = line.split(' ').map(|word| Bytes::copy_from_slice(word.as_bytes())).collect();
-        check(&argv, &directory, &Situation { silent: [NodeId(3)].into(), ..Situation::default() })
+        check(&argv, &metadata, &Situation { silent: [NodeId(3)].into(), ..Situation::default() })
     }
 
     fn changes(line: &str) -> Vec<Change> {

@@ -49,7 +49,7 @@ use admission::Admission;
 use bytes::Bytes;
 use dialled::{Complaint, Dialled, State, Step};
 use metadata::founding::FoundingMessage;
-use metadata::{Address, DirectoryState, Member};
+use metadata::{Address, MetadataState, Member};
 use handshake::{Handshake, HandshakeError, Hello, Purpose, RefusalKind};
 use mio::net::{TcpListener, TcpStream};
 use mio::{Interest, Registry, Token, Waker};
@@ -230,9 +230,9 @@ impl Links {
     }
 
     /// Keeps a link to each member in the metadata, and to no other node.
-    pub(crate) fn follow(&mut self, directory: &DirectoryState, now: Mono) {
-        self.members.set_newest(NodeId(directory.next_node_id.0.saturating_sub(1)));
-        self.set_members(directory.members.values(), now);
+    pub(crate) fn follow(&mut self, metadata: &MetadataState, now: Mono) {
+        self.members.set_newest(NodeId(metadata.next_node_id.0.saturating_sub(1)));
+        self.set_members(metadata.members.values(), now);
     }
 
     /// Keeps a link to each of these, and to no other.

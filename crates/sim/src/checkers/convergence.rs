@@ -24,9 +24,9 @@ pub(super) fn check(world: &World) -> Result<(), Failure> {
     }
     let mut groups: BTreeMap<GroupId, Vec<(usize, Probe)>> = BTreeMap::new();
     if let Some(node) = world.operator.is_busy_with() {
-        let directory =
-            world.machines.iter().find_map(|machine| machine.core()).map(|core| core.first().directory());
-        let groups = directory.into_iter().flat_map(|directory| &directory.membership.groups);
+        let metadata =
+            world.machines.iter().find_map(|machine| machine.core()).map(|core| core.first().metadata());
+        let groups = metadata.into_iter().flat_map(|metadata| &metadata.membership.groups);
         let left: Vec<_> = groups.filter(|(_, placement)| placement.on(id_of(node)).is_some()).collect();
         let explanation = format!("node {} is in {left:?}", id_of(node));
         return Err(Failure::liveness("a planned node removal completes", explanation));
@@ -84,7 +84,7 @@ pub(super) fn check(world: &World) -> Result<(), Failure> {
 /// change is pending.
 fn settled(node: usize, core: &Node) -> Result<(), Failure> {
     let wrong = |what: String| Err(Failure::liveness("replica changes complete", what));
-    for (group, placement) in &core.first().directory().membership.groups {
+    for (group, placement) in &core.first().metadata().membership.groups {
         if let Some(next) = &placement.next {
             return wrong(format!(
                 "group {group} is still changing to {next:?} according to node {}",

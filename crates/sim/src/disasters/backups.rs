@@ -135,7 +135,7 @@ impl World {
             (0..self.nodes()).filter(|node| self.machines[*node].core().is_some()).collect();
         let Some(first) = serving.first() else { return };
         let core = self.machines[*first].core().expect("it serves");
-        let (at, count) = (core.first().time_for_cut(LEAD), core.first().directory().map.shards.len());
+        let (at, count) = (core.first().time_for_cut(LEAD), core.first().metadata().map.shards.len());
         self.note(*first, "backup", || format!("as of {at}"));
         serving.into_iter().for_each(|node| self.enqueue(node, Input::Cut { at }));
         let backup = Backup { at, shards: BTreeMap::new() };
@@ -148,7 +148,7 @@ impl World {
         let PendingBackup { backup, count, compared, .. } = in_progress;
         for (node, machine) in self.machines.iter().enumerate() {
             let Some(core) = machine.core() else { continue };
-            for place in &core.first().directory().map.shards {
+            for place in &core.first().metadata().map.shards {
                 let Some(Cut::Kept(kept)) = core.cut_of(place.shard, backup.at) else { continue };
                 if !compared.insert((node, place.shard)) {
                     continue;

@@ -74,10 +74,10 @@ impl RecoveryRequests {
             return false;
         };
         let groups =
-            world.machines[asked].core().expect("it serves").first().directory().membership.groups.clone();
-        if !is_led(world, GroupId::DIRECTORY) {
-            let order = Input::RecoverDirectory { lost: self.lost.clone() };
-            self.order(world, asked, GroupId::DIRECTORY, order);
+            world.machines[asked].core().expect("it serves").first().metadata().membership.groups.clone();
+        if !is_led(world, GroupId::METADATA) {
+            let order = Input::RecoverMetadata { lost: self.lost.clone() };
+            self.order(world, asked, GroupId::METADATA, order);
             return false;
         }
         let open: Vec<GroupId> = groups.keys().copied().filter(|group| !is_led(world, *group)).collect();

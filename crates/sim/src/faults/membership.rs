@@ -20,7 +20,7 @@ use crate::world::random::Random;
 use crate::world::schedule::{Instant, MILLISECOND};
 use crate::world::{Event, World, id_of};
 use metadata::founding::{FoundingSet, StoredFounding};
-use metadata::state::{Change, DirectoryState};
+use metadata::state::{Change, MetadataState};
 use node::io::Input;
 use proto::ids::{Incarnation, LogIndex, NodeId};
 use std::fmt;
@@ -95,12 +95,12 @@ pub(crate) fn store_welcome(
     set: FoundingSet,
     node: NodeId,
     index: LogIndex,
-    directory: &DirectoryState,
+    metadata: &MetadataState,
 ) {
     let cluster = set.cluster;
     let founding = StoredFounding { set, founded: true }.encode();
     let identity = Identity { cluster, node, incarnation: Incarnation(0), cores: 1, founding };
-    let copy = storage::directory_copy::store_ops(index, &directory.encode());
+    let copy = storage::metadata_copy::store_ops(index, &metadata.encode());
     storage::identity::store(disk, &identity).expect("a new disk is writable");
     storage::disk::run(disk, &copy).expect("a new disk is writable");
 }
@@ -128,26 +128,26 @@ impl World {
             .filter(|node| Some(*node) != self.operator.leaving)
             .collect();
         let Some(asked) = (!members.is_empty()).then(|| *self.operator.random.pick(&members)) else { return };
-        let (index, directory) = self.machines[asked].core().expect("it serves").first().directory_copy();
-        let directory = directory.clone();
+        let (index, metadata) = self.machines[asked].core().expect("it serves").first().metadata_copy();
+        let metadata = metadata.clone();
         if let Some(node) = self.operator.leaving {
-            return self.continue_removal(node, asked, &directory);
+            return self.continue_removal(node, asked, &metadata);
         }
         if now < self.operator.next && !is_healed {
             return;
         }
         if let Some(node) = self.machines.iter().position(|machine| machine.is_outside) {
-            self.joins(node, asked, index, &directory);
+            self.joins(node, asked, index, &metadata);
         } else if self.operator.leavers > 0 && !is_healed {
-            self.chooses_leaver(&directory);
+            self.chooses_leaver(&metadata);
         }
     }
 
     /// Adds a node: the metadata group admits it, and it receives its identity and the cluster
     /// metadata.
-    fn joins(&mut self, node: usize, asked: usize, index: LogIndex, directory: &DirectoryState) {
+    fn joins(&mut self, node: usize, asked: usize, index: LogIndex, metadata: &MetadataState) {
         let newcomer = bootstrap::initial_member(node);
-        let Some(id) = directory.admitted(newcomer.id) else {
+        let Some(id) = metadata.admitted(newcomer.id) else {
             return self.enqueue(asked, Input::Change { change: Change::Admit { newcomer } });
         };
         if id != id_of(node) {
@@ -156,7 +156,7 @@ impl World {
         }
         let set = self.machines[asked].core().expect("it serves").first().founding().clone();
         let machine = &mut self.machines[node];
-        store_welcome(&mut machine.disk, set, id, index, directory);
+        store_welcome(&mut machine.disk, set, id, index, metadata);
         machine.is_outside = false;
         self.coverage.incident(Incident::NodeJoined);
         self.note(node, "joins", String::new);
@@ -172,13 +172,13 @@ impl World {
 
     /// Chooses the next node to leave. Half of them are lost with their disks at once, if the
     /// cluster can tolerate that.
-    fn chooses_leaver(&mut self, directory: &DirectoryState) {
+    fn chooses_leaver(&mut self, metadata: &MetadataState) {
         self.waits();
-        if directory.members.len() <= self.params.replicas.max(1) {
+        if metadata.members.len() <= self.params.replicas.max(1) {
             return;
         }
         let candidates: Vec<usize> =
-            (0..self.nodes()).filter(|node| directory.members.contains_key(&id_of(*node))).collect();
+            (0..self.nodes()).filter(|node| metadata.members.contains_key(&id_of(*node))).collect();
         let node = *self.operator.random.pick(&candidates);
         let is_lost = self.operator.random.chance(1, 2);
         if is_lost && !self.may_damage(node) {
@@ -196,10 +196,10 @@ impl World {
     }
 
     /// Takes the next step of removing a node.
-    fn continue_removal(&mut self, node: usize, asked: usize, directory: &DirectoryState) {
+    fn continue_removal(&mut self, node: usize, asked: usize, metadata: &MetadataState) {
         let id = id_of(node);
         let is_lost = self.machines[node].is_lost;
-        let is_member = directory.members.contains_key(&id);
+        let is_member = metadata.members.contains_key(&id);
         // It may still hold the only copy of some writes, such as hints, and it accepts more while
         // it has a replica.
         let is_empty = |core: &Node| core.undecided() == 0 && core.views().next().is_none();
@@ -217,9 +217,9 @@ impl World {
         }
         let change = if is_lost {
             Change::Remove { node: id, force: true }
-        } else if !directory.membership.draining.contains(&id) {
+        } else if !metadata.membership.draining.contains(&id) {
             Change::Drain { node: id, drains: true }
-        } else if holds_nothing && !directory.membership.has_replicas(id) {
+        } else if holds_nothing && !metadata.membership.has_replicas(id) {
             Change::Remove { node: id, force: false }
         } else {
             return;
@@ -234,10 +234,10 @@ impl World {
             .machines
             .iter()
             .filter_map(|machine| machine.core())
-            .map(|core| core.first().directory_copy());
-        let newest = copies.max_by_key(|(index, _)| *index).map(|(_, directory)| directory);
-        let is_whole = |directory: &DirectoryState| {
-            let mut groups = directory.membership.groups.values();
+            .map(|core| core.first().metadata_copy());
+        let newest = copies.max_by_key(|(index, _)| *index).map(|(_, metadata)| metadata);
+        let is_whole = |metadata: &MetadataState| {
+            let mut groups = metadata.membership.groups.values();
             groups.all(|placement| placement.now.voters.len() >= self.params.replicas.min(3))
         };
         self.params.members == MemberParams::default() || newest.is_some_and(is_whole)

@@ -61,11 +61,11 @@ pub(crate) fn move_replica(world: &mut World, detail: u64) {
         (0..world.nodes()).filter(|node| world.machines[*node].core().is_some()).collect();
     let Some(node) = serving.get(pick(serving.len(), 0)).copied() else { return };
     let Some(core) = world.machines[node].core() else { return };
-    let directory = core.first().directory().clone();
-    let groups = &directory.membership.groups;
+    let metadata = core.first().metadata().clone();
+    let groups = &metadata.membership.groups;
     let Some((group, placement)) = groups.iter().nth(pick(groups.len(), 11)) else { return };
     let free: Vec<NodeId> =
-        directory.members.keys().copied().filter(|node| placement.now.on(*node).is_none()).collect();
+        metadata.members.keys().copied().filter(|node| placement.now.on(*node).is_none()).collect();
     let seats: Vec<ReplicaId> = placement.now.iter().collect();
     let Some(to) = free.get(pick(free.len(), 23)) else { return };
     let from = seats[pick(seats.len(), 37)].node();

@@ -418,25 +418,25 @@ impl Cluster {
     fn observe(&mut self, node: usize, observation: &Observation) {
         let node = node + 1;
         let what = match observation {
-            Observation::LeaderElected { group, term } if *group != GroupId::DIRECTORY => {
+            Observation::LeaderElected { group, term } if *group != GroupId::METADATA => {
                 format!("{node} leads{} in term {}", self.of_shard(*group), self.term(*group, *term))
             }
-            Observation::LeaderLost { group, term } if *group != GroupId::DIRECTORY => {
+            Observation::LeaderLost { group, term } if *group != GroupId::METADATA => {
                 format!("{node} stops leading{} in term {}", self.of_shard(*group), self.term(*group, *term))
             }
-            Observation::SnapshotInstalled { group, .. } if *group != GroupId::DIRECTORY => {
+            Observation::SnapshotInstalled { group, .. } if *group != GroupId::METADATA => {
                 format!("{node} has installed a snapshot{}", self.of_shard(*group))
             }
-            Observation::ReplicaReborn { group, .. } if *group != GroupId::DIRECTORY => {
+            Observation::ReplicaReborn { group, .. } if *group != GroupId::METADATA => {
                 format!("{node} has rebuilt its replica{}", self.of_shard(*group))
             }
-            Observation::ReplicaWanted { group } if *group != GroupId::DIRECTORY => {
+            Observation::ReplicaWanted { group } if *group != GroupId::METADATA => {
                 format!("{node} is assigned a replica{}", self.of_shard(*group))
             }
-            Observation::ReplicaGone { group } if *group != GroupId::DIRECTORY => {
+            Observation::ReplicaGone { group } if *group != GroupId::METADATA => {
                 format!("{node} has no replica{} any more", self.of_shard(*group))
             }
-            Observation::GroupRefounded { group, .. } if *group != GroupId::DIRECTORY => {
+            Observation::GroupRefounded { group, .. } if *group != GroupId::METADATA => {
                 format!("{node} has force-recovered its replica{}", self.of_shard(*group))
             }
             Observation::ClockJudged { node: peer, is_wrong: true, .. } => {

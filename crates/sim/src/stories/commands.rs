@@ -195,8 +195,8 @@ impl Cluster {
         let (from, to) = (id_of(syntax::node(from, nodes)?), id_of(syntax::node(to, nodes)?));
         let at =
             self.machines.iter().position(|machine| machine.core().is_some()).ok_or("no node is running")?;
-        let directory = self.machines[at].core().ok_or("no node is running")?.first().directory();
-        let placement = directory.membership.groups.get(&group).ok_or("no such shard")?;
+        let metadata = self.machines[at].core().ok_or("no node is running")?.first().metadata();
+        let placement = metadata.membership.groups.get(&group).ok_or("no such shard")?;
         let change = crate::faults::replica_moves::exchange(group, placement, from, to).ok_or(
             "cannot move the replica: the source has none, the target has one, or a move is in progress",
         )?;

@@ -83,7 +83,7 @@ impl Cluster {
             let Ok((node, core)) = cluster.asked() else { return false };
             // The number of replicas is a plain setting before the cluster has the newest version.
             let is_upgraded = !core.may_go_on();
-            let outcome = core.directory().clone().apply(change);
+            let outcome = core.metadata().clone().apply(change);
             if is_upgraded && cluster.schedule.now() >= next {
                 next = cluster.schedule.now().after(200 * MILLISECOND);
                 cluster.enqueue(node, Input::Change { change: change.clone() });
@@ -110,12 +110,12 @@ impl Cluster {
         let newcomer =
             Founder { id, ..bootstrap::initial_member(self.controls[node].address_of.unwrap_or(node)) };
         self.change(&Change::Admit { newcomer })?;
-        let (index, directory) = self.asked()?.1.directory_copy();
-        if directory.admitted(id) != Some(id_of(node)) {
+        let (index, metadata) = self.asked()?.1.metadata_copy();
+        if metadata.admitted(id) != Some(id_of(node)) {
             return Err("spare nodes must join in numerical order".to_owned());
         }
-        let directory = directory.clone();
-        store_welcome(&mut self.machines[node].disk, self.set.clone(), id_of(node), index, &directory);
+        let metadata = metadata.clone();
+        store_welcome(&mut self.machines[node].disk, self.set.clone(), id_of(node), index, &metadata);
         self.start(node)?;
         if let Some(free_bytes) = free_bytes {
             self.enqueue(node, Input::DiskSpace { free_bytes });
@@ -134,28 +134,28 @@ impl Cluster {
             cluster.schedule.now() >= busy.after(QUIET_NS)
         })?;
         let (_, core) = self.asked()?;
-        let mut lines = obstacles(core.directory(), &core.situation());
+        let mut lines = obstacles(core.metadata(), &core.situation());
         lines.extend((!is_settled).then(|| "replicas are still moving".to_owned()));
         Ok(lines.into_iter().map(|line| line + "\n").collect())
     }
 
     /// The voters of the metadata group, and the number of shards in which each node votes.
     fn voters(&self) -> Result<String, String> {
-        let mut groups = self.asked()?.1.directory().membership.groups.values();
+        let mut groups = self.asked()?.1.metadata().membership.groups.values();
         let nodes = |placement: &Placement| {
             let mut nodes: Vec<u64> = placement.now.voters.iter().map(|voter| voter.node().0).collect();
             nodes.sort_unstable();
             nodes
         };
-        let directory = groups.next().map(nodes).unwrap_or_default();
-        let directory: Vec<String> = directory.iter().map(u64::to_string).collect();
+        let metadata = groups.next().map(nodes).unwrap_or_default();
+        let metadata: Vec<String> = metadata.iter().map(u64::to_string).collect();
         let mut votes: BTreeMap<u64, usize> = BTreeMap::new();
         groups.flat_map(nodes).for_each(|node| *votes.entry(node).or_default() += 1);
         let votes: Vec<String> = votes.iter().map(|(node, count)| format!("{count} at {node}")).collect();
-        Ok(format!("the metadata group is at {}; shards: {}\n", directory.join(" "), votes.join(", ")))
+        Ok(format!("the metadata group is at {}; shards: {}\n", metadata.join(" "), votes.join(", ")))
     }
 }
 
 fn is_moving(core: &Core) -> bool {
-    core.directory().membership.groups.values().any(|placement| placement.next.is_some())
+    core.metadata().membership.groups.values().any(|placement| placement.next.is_some())
 }

@@ -98,7 +98,7 @@ pub(super) fn entry(entry: &LogEntry) -> Option<String> {
         LogEntry::Empty { .. }
         | LogEntry::Expire { .. }
         | LogEntry::GcFloor { .. }
-        | LogEntry::Directory { .. } => None,
+        | LogEntry::Metadata { .. } => None,
         LogEntry::Rebuilt { replica, .. } | LogEntry::Admitted { replica, .. } => {
             Some(format!("node {} starts a new replica", replica.node()))
         }

@@ -106,12 +106,12 @@ fn message(message: &Message) -> String {
         Message::Announce(_)
         | Message::Links { .. }
         | Message::StateDigests { .. }
-        | Message::ProposeDirectory { .. }
+        | Message::ProposeMetadata { .. }
         | Message::Admin(_)
-        | Message::DirectoryWanted { .. }
+        | Message::MetadataWanted { .. }
         | Message::Subscribers { .. }
         | Message::Usage(_)
-        | Message::DirectoryCopy { .. } => name.to_owned(),
+        | Message::MetadataCopy { .. } => name.to_owned(),
     }
 }
 

@@ -54,7 +54,7 @@ impl Cores {
             | Input::StopWaiting { connection }
             | Input::Subscribe { connection, .. } => self.home(*connection),
             Input::ConnectionClosed { connection } => self.homes.remove(connection).unwrap_or(0),
-            Input::Change { .. } | Input::RecoverDirectory { .. } => self.random.index(self.threads.len()),
+            Input::Change { .. } | Input::RecoverMetadata { .. } => self.random.index(self.threads.len()),
             _ => 0,
         };
         self.node.0[core].step(now, input);

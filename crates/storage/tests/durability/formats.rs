@@ -106,7 +106,7 @@ fn a_log_of_version_1_is_read_as_ever_and_goes_on_as_one_of_version_2() {
     let mut disk = recorded(LOG_1);
     let (mut log, recovered) = Log::open_sized(&mut disk, &owner(2), SIZES).expect("opened");
     assert_eq!(recovered.groups[&GROUP], content());
-    assert_eq!(recovered.groups[&GroupId::DIRECTORY].entries.len(), 1);
+    assert_eq!(recovered.groups[&GroupId::METADATA].entries.len(), 1);
     assert_eq!(recovered.truncated_tail, None);
     let versions = LOG_1.iter().take(2).map(|(file, _)| disk.content(file)[8]);
     assert_eq!(versions.collect::<Vec<_>>(), [1, 2], "an earlier build must not read on in the newest");
@@ -120,14 +120,14 @@ fn a_log_of_version_1_is_read_as_ever_and_goes_on_as_one_of_version_2() {
 fn the_log_of_version_2_is_written_and_read_as_ever() {
     let replica = |number| ReplicaId::of(ReplicaNumber(number), NodeId(2));
     let born = |group, number| Record::Born { group, replica: replica(number) };
-    let (directory, state) = (GroupId::DIRECTORY, Record::HardState { group: GROUP, state: STATE });
+    let (metadata, state) = (GroupId::METADATA, Record::HardState { group: GROUP, state: STATE });
     let mut disk = HostileDisk::default();
     let (mut log, _) = Log::open_sized(&mut disk, &owner(1), SIZES).expect("opened");
-    append(&mut disk, &mut log, &[born(GROUP, 0), born(directory, 0), entries(1, 1, 3, 5, 2), state]);
-    let gone = Record::Gone { group: directory, replica: replica(0) };
+    append(&mut disk, &mut log, &[born(GROUP, 0), born(metadata, 0), entries(1, 1, 3, 5, 2), state]);
+    let gone = Record::Gone { group: metadata, replica: replica(0) };
     append(&mut disk, &mut log, &[entries(1, 3, 2, 6, 3), entries(0, 1, 1, 0, 1), gone]);
     let mark = Record::SnapshotMark { group: GROUP, index: LogIndex(2), term: Term(2), reset: false };
-    append(&mut disk, &mut log, &[mark, born(directory, 3)]);
+    append(&mut disk, &mut log, &[mark, born(metadata, 3)]);
     append(&mut disk, &mut log, &[entries(1, 5, 1, 0, 3)]);
     assert_eq!(log.statistics().segments, 2, "a checkpoint is among the fixtures");
     let mut disk = compared(&mut disk, LOG_2);
@@ -135,7 +135,7 @@ fn the_log_of_version_2_is_written_and_read_as_ever() {
     assert_eq!(recovered.groups[&GROUP], RecoveredGroup { replica: Some(replica(0)), ..content() });
     let (here, gone) = (Some(replica(3)), Some(replica(0)));
     let expected = RecoveredGroup { replica: here, gone, ..RecoveredGroup::default() };
-    assert_eq!(recovered.groups[&directory], expected);
+    assert_eq!(recovered.groups[&metadata], expected);
     assert_eq!(recovered.truncated_tail, None);
 }
 

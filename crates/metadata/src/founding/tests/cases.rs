@@ -3,7 +3,7 @@
 use super::world::World;
 use crate::address::Address;
 use crate::founding::*;
-use crate::state::DirectoryState;
+use crate::state::MetadataState;
 use proto::ids::NodeId;
 
 #[test]
@@ -26,7 +26,7 @@ fn a_node_alone_is_a_cluster_of_one_at_once() {
     world.run(10);
     let set = world.nodes[0].founded.clone().unwrap();
     assert_eq!(set.node_id_of(world.nodes[0].id), Some(NodeId(1)));
-    assert_eq!(DirectoryState::genesis(&set).members.len(), 1);
+    assert_eq!(MetadataState::genesis(&set).members.len(), 1);
 }
 
 #[test]

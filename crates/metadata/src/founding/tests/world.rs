@@ -253,8 +253,8 @@ impl World {
         let (me, to) = (founder(node.id, &node.address), message.founder.peer.clone());
         let is_for_round = node.running.is_some() && set.member(message.founder.id).is_some();
         let answer = if message.stage == Stage::Joining {
-            let (node, index, directory) = (NodeId(99), LogIndex(1), Default::default());
-            FoundingMessage::about_joining(me, to.clone(), Stage::Welcome { set, node, index, directory })
+            let (node, index, metadata) = (NodeId(99), LogIndex(1), Default::default());
+            FoundingMessage::about_joining(me, to.clone(), Stage::Welcome { set, node, index, metadata })
         } else if message.stage.is_bootstrapping() && !is_for_round {
             FoundingMessage::cluster_exists(me, to.clone(), &set)
         } else {

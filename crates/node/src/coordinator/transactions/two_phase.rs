@@ -143,7 +143,7 @@ impl Coordinator {
             coordinator: self.me,
             incarnation: self.incarnation,
             number: ATTEMPTS * flight_id + transacting.attempt,
-            decider: flight.parts.last().map_or(GroupId::DIRECTORY, |part| part.group),
+            decider: flight.parts.last().map_or(GroupId::METADATA, |part| part.group),
             latest: Timestamp::from_wall_ms(self.wall_ms + left_ms + CLOCKS_APART_MS),
         };
         transacting.id = id;

@@ -21,7 +21,7 @@ impl Core {
     /// Keeps the state of all shards as of this time, or renews it.
     pub(in crate::core) fn cut(&mut self, at: Timestamp) {
         self.wanted_cuts.insert(at, self.now.mono + Duration::from_millis(BACKUP_LEASE_MS));
-        for (_, group) in self.groups.iter_mut().filter(|(id, _)| **id != GroupId::DIRECTORY) {
+        for (_, group) in self.groups.iter_mut().filter(|(id, _)| **id != GroupId::METADATA) {
             group.want_cut(at);
         }
         // The driver rejects backups above the limit, but it sees a lease expire a moment earlier.

@@ -46,7 +46,7 @@ use crate::state_machine::StateMachine;
 use crate::subscriptions::Subscriptions;
 use crate::tentative::{JOURNAL, Tentative};
 use metadata::routing::Routing;
-use metadata::state::DirectoryState;
+use metadata::state::MetadataState;
 use proto::hlc::Timestamp;
 use proto::ids::{CoreId, GroupId, LogIndex, NodeId, ReplicaId, ReplicaNumber, Slot, Term};
 use proto::peer::SnapshotPoint;
@@ -135,7 +135,7 @@ struct Found {
     layout: Layout,
     log: SharedLog,
     /// The newest copy of the directory, or the one on which its founders agreed.
-    directory: (LogIndex, DirectoryState),
+    metadata: (LogIndex, MetadataState),
     /// For each group, the snapshot that the log marks.
     marks: BTreeMap<GroupId, LogIndex>,
     replicas: Replicas,
@@ -164,7 +164,7 @@ impl Core {
     pub fn start_all(config: &Config, disk: &mut dyn Disk, now: Now) -> Result<Vec<Core>, StartError> {
         let begin = |found| {
             let mut core = Core::assemble(config.clone(), found, now);
-            core.refresh_directory();
+            core.refresh_metadata();
             core.events.extend(core.rebuilding.begun(&core.routing));
             core
         };
@@ -172,12 +172,12 @@ impl Core {
     }
 
     fn assemble(config: Config, found: Found, now: Now) -> Core {
-        let Found { folder, layout, log, directory, marks, replicas, tentative, clock } = found;
+        let Found { folder, layout, log, metadata, marks, replicas, tentative, clock } = found;
         let Replicas { groups, rebuilding, refounded, partials } = replicas;
         let (me, incarnation) = (config.identity.node, config.identity.incarnation);
         let key = TokenKey::new(config.identity.cluster, config.founding.token_key);
         let mut outbox = Outbox::of_core(me, layout);
-        outbox.set_version(directory.1.protocol().min(Versions::OURS.newest));
+        outbox.set_version(metadata.1.protocol().min(Versions::OURS.newest));
         let seed = config.seed.wrapping_add(layout.me.0.into());
         let mut coordinator = Coordinator::new(outbox.coordinator(), incarnation, seed, key);
         coordinator.planted = config.planted;
@@ -215,10 +215,10 @@ impl Core {
             mesh: Mesh::new(me, incarnation, config.announce_interval, config.silence),
             peers: Peers::default(),
             leadership: Leadership::default(),
-            routing: Routing::new(&directory.1),
-            told: key_events(&directory.1),
-            directory: directory.1,
-            directory_index: directory.0,
+            routing: Routing::new(&metadata.1),
+            told: key_events(&metadata.1),
+            metadata: metadata.1,
+            metadata_index: metadata.0,
             snapshots,
             transfers: SnapshotTransfers::new(incarnation.0, partials),
             jobs: BTreeMap::new(),
@@ -253,7 +253,7 @@ impl Found {
         let me = config.identity.node;
         let folder = folder_of(disk)?;
         let (mut log, mut recovered) = open_log(config, disk, folder)?;
-        let genesis = DirectoryState::genesis(&config.founding);
+        let genesis = MetadataState::genesis(&config.founding);
         let copy = newest_copy(disk)?;
         let used = copy.as_ref().map_or(0, |(_, copy)| copy.protocol());
         if used > config.speaks {
@@ -306,7 +306,7 @@ impl Found {
             }
             let point = newest_point(disk, id, founders, &mut machine, found.mark)?;
             if let (Some(_), Some((index, copy))) = (refounds, &copy) {
-                if config.planted.is(Planted::RecoveredWithoutLog) && id != GroupId::DIRECTORY {
+                if config.planted.is(Planted::RecoveredWithoutLog) && id != GroupId::METADATA {
                     found.entries.clear();
                 }
                 let copy = (*index, copy);
@@ -332,11 +332,11 @@ impl Found {
         let others = layout.siblings().map(|me| Layout { me, ..layout });
         let mut logs: Vec<_> = others.map(|layout| (layout, SharedLog::handing_to(&log, layout))).collect();
         logs.insert(0, (layout, SharedLog::keeping(log, journals)));
-        let directory = copy.unwrap_or((LogIndex(0), genesis));
+        let metadata = copy.unwrap_or((LogIndex(0), genesis));
         let found =
             logs.into_iter().zip(cores).zip(tentatives).map(|(((layout, log), replicas), tentative)| {
-                let (directory, marks) = (directory.clone(), marks.clone());
-                Found { folder, layout, log, directory, marks, replicas, tentative, clock }
+                let (metadata, marks) = (metadata.clone(), marks.clone());
+                Found { folder, layout, log, metadata, marks, replicas, tentative, clock }
             });
         Ok(found.collect())
     }
@@ -365,9 +365,9 @@ fn open_log(config: &Config, disk: &mut dyn Disk, folder: Folder) -> Result<(Log
 }
 
 /// The copy of the directory in the folder, if there is one.
-fn newest_copy(disk: &mut dyn Disk) -> Result<Option<(LogIndex, DirectoryState)>, DiskError> {
-    let copy = storage::directory_copy::load(disk)?;
-    Ok(copy.and_then(|(index, state)| Some((index, DirectoryState::decode(&state).ok()?))))
+fn newest_copy(disk: &mut dyn Disk) -> Result<Option<(LogIndex, MetadataState)>, DiskError> {
+    let copy = storage::metadata_copy::load(disk)?;
+    Ok(copy.and_then(|(index, state)| Some((index, MetadataState::decode(&state).ok()?))))
 }
 
 /// Makes the records of the replicas durable that begin with this start, before the node says
@@ -381,16 +381,16 @@ fn sync_births(log: &mut Log, disk: &mut dyn Disk) -> Result<(), LogError> {
 }
 
 /// The directory's group and those of all shards.
-fn all_groups(directory: &DirectoryState) -> impl Iterator<Item = GroupId> {
-    let shards = directory.map.shards.iter().map(|placement| placement.shard.group());
-    std::iter::once(GroupId::DIRECTORY).chain(shards)
+fn all_groups(metadata: &MetadataState) -> impl Iterator<Item = GroupId> {
+    let shards = metadata.map.shards.iter().map(|placement| placement.shard.group());
+    std::iter::once(GroupId::METADATA).chain(shards)
 }
 
 /// The nodes to which the founding gave a replica of this group.
-fn founders(id: GroupId, genesis: &DirectoryState) -> Vec<NodeId> {
+fn founders(id: GroupId, genesis: &MetadataState) -> Vec<NodeId> {
     match id.shard().and_then(|shard| genesis.map.placement(shard)) {
         Some(placement) => placement.replicas.clone(),
-        None => genesis.directory_replicas(),
+        None => genesis.metadata_replicas(),
     }
 }
 
@@ -402,7 +402,7 @@ fn founder(node: NodeId) -> ReplicaId {
 /// The state machine of a group before its first entry.
 pub(in crate::core) fn empty_machine(
     id: GroupId,
-    genesis: &DirectoryState,
+    genesis: &MetadataState,
     planted: Planted,
 ) -> StateMachine {
     match id.shard().and_then(|shard| genesis.map.placement(shard)) {
@@ -411,7 +411,7 @@ pub(in crate::core) fn empty_machine(
             let machine = StateMachine::shard(placement.first_slot, count);
             machine.with_initial_members(placement.replicas.clone()).with_planted(planted)
         }
-        None => StateMachine::directory(genesis.clone()),
+        None => StateMachine::metadata(genesis.clone()),
     }
 }
 
@@ -422,7 +422,7 @@ fn recover_tentative(
     journal: RecoveredGroup,
     groups: &GroupMap<Group>,
 ) -> Result<(Tentative, Timestamp), StartError> {
-    let shards: Vec<GroupId> = groups.keys().copied().filter(|id| *id != GroupId::DIRECTORY).collect();
+    let shards: Vec<GroupId> = groups.keys().copied().filter(|id| *id != GroupId::METADATA).collect();
     let decided = |id| {
         let machine = groups.get(&id).and_then(|group| group.machine.as_shard())?;
         Some((machine.arbitration.marks().clone(), machine.state.last()))

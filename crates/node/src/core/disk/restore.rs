@@ -91,10 +91,10 @@ pub fn restore<E>(
 /// Begins the directory's log with committed changes. A snapshot would also fix the node's
 /// addresses, which are only known at its first start.
 fn push_changes(log: &mut Log, changes: &[Change]) {
-    let (group, replica) = (GroupId::DIRECTORY, ReplicaId::of(ReplicaNumber::INITIAL, NODE));
+    let (group, replica) = (GroupId::METADATA, ReplicaId::of(ReplicaNumber::INITIAL, NODE));
     let SnapshotPoint { index: founded, term, .. } = founding_point(vec![replica]);
     let entry = |(change, index): (&Change, u64)| {
-        let entry = LogEntry::Directory { proposed: Timestamp::ZERO, change: change.encode() };
+        let entry = LogEntry::Metadata { proposed: Timestamp::ZERO, change: change.encode() };
         let data = postcard::to_stdvec(&entry).expect("writing to memory cannot fail").into();
         ConsensusEntry { index: LogIndex(index), term, kind: EntryKind::Normal, data, context: Bytes::new() }
     };

@@ -10,12 +10,12 @@ use crate::core::Core;
 use crate::group::Group;
 use crate::group::applied_entry::AppliedEntry;
 use crate::resources::status::{
-    DirectoryPlacement, GroupStatus, LocalKey, LogStatus, NodeStatus, ShardStatus, Status, Whereabouts,
+    MetadataPlacement, GroupStatus, LocalKey, LogStatus, NodeStatus, ShardStatus, Status, Whereabouts,
 };
 use metadata::founding::FoundingSet;
 use metadata::placement::Placement;
 use metadata::routing::Routing;
-use metadata::state::DirectoryState;
+use metadata::state::MetadataState;
 use proto::ids::{GroupId, LogIndex, NodeId, ReplicaId};
 use proto::ops::Read;
 use proto::reply::Reply;
@@ -69,13 +69,13 @@ impl Core {
     }
 
     /// This node's copy of the directory.
-    pub fn directory(&self) -> &DirectoryState {
-        &self.directory
+    pub fn metadata(&self) -> &MetadataState {
+        &self.metadata
     }
 
     /// The same, with its place in the log of the directory's group.
-    pub fn directory_copy(&self) -> (LogIndex, &DirectoryState) {
-        (self.directory_index, &self.directory)
+    pub fn metadata_copy(&self) -> (LogIndex, &MetadataState) {
+        (self.metadata_index, &self.metadata)
     }
 
     /// The set that founded the cluster.
@@ -88,7 +88,7 @@ impl Core {
         let hears = |node: &&NodeId| {
             **node == self.me || self.peers.get(**node, self.now.mono).is_some_and(|(_, silent, _)| !silent)
         };
-        2 * self.directory.members.keys().filter(hears).count() > self.directory.active_members()
+        2 * self.metadata.members.keys().filter(hears).count() > self.metadata.active_members()
     }
 
     /// Where slots are and which nodes lead them.
@@ -196,14 +196,14 @@ impl Core {
             node: self.me,
             incarnation: self.config.identity.incarnation.0,
             version: env!("CARGO_PKG_VERSION"),
-            protocol: self.directory.protocol(),
+            protocol: self.metadata.protocol(),
             cores: self.layout.count(),
             ready: self.is_ready(),
             stopping: self.stopping.is_some(),
-            nodes: self.directory.members.keys().map(|node| self.node_status(*node, now)).collect(),
+            nodes: self.metadata.members.keys().map(|node| self.node_status(*node, now)).collect(),
             shards: self.routing.map().shards.iter().map(|placement| self.shard_status(placement)).collect(),
-            directory: self.groups.get(&GroupId::DIRECTORY).map(|group| self.group_status(group)),
-            directory_placement: self.directory_placement(),
+            metadata: self.groups.get(&GroupId::METADATA).map(|group| self.group_status(group)),
+            metadata_placement: self.metadata_placement(),
             has_password: self.config.has_password,
             rebuilding: self.rebuilding.len(),
             taking_over: self.taking_over(),
@@ -233,14 +233,14 @@ impl Core {
                 segments: statistics.segments,
             },
             transfers: self.transfers.under_way(now.mono),
-            moves_paused: metadata::moves::is_paused(&self.directory),
-            replication_factor: self.directory.map.replication_factor,
+            moves_paused: metadata::moves::is_paused(&self.metadata),
+            replication_factor: self.metadata.map.replication_factor,
             replace_after_ms: u64::try_from(self.replace_after().as_millis()).unwrap_or(u64::MAX),
         }
     }
 
     fn node_status(&self, id: NodeId, now: Now) -> NodeStatus {
-        let member = &self.directory.members[&id];
+        let member = &self.metadata.members[&id];
         let heard = self.peers.get(id, now.mono);
         let (state, heard_ms_ago, hears) = if id == self.me {
             let state = if self.stopping.is_some() { "stopping" } else { "up" };
@@ -258,7 +258,7 @@ impl Core {
         let leads = |placement: &&metadata::map::ShardPlacement| {
             self.known_leader(placement.shard.group()) == Some(id)
         };
-        let membership = &self.directory.membership;
+        let membership = &self.metadata.membership;
         let has = |placement: &&Placement| placement.on(id).is_some() || placement.now.on(id).is_some();
         NodeStatus {
             id,
@@ -285,7 +285,7 @@ impl Core {
     }
 
     pub(in crate::core) fn shard_status(&self, placement: &metadata::map::ShardPlacement) -> ShardStatus {
-        let seats = self.directory.membership.groups.get(&placement.shard.group());
+        let seats = self.metadata.membership.groups.get(&placement.shard.group());
         let nodes = |replicas: &[ReplicaId]| replicas.iter().map(|replica| replica.node()).collect();
         ShardStatus {
             followers: seats.map(|seats| nodes(&seats.now.learners)).unwrap_or_default(),
@@ -300,12 +300,12 @@ impl Core {
         }
     }
 
-    fn directory_placement(&self) -> DirectoryPlacement {
-        let seats = self.directory.membership.groups.get(&GroupId::DIRECTORY).map(|placement| &placement.now);
-        DirectoryPlacement {
+    fn metadata_placement(&self) -> MetadataPlacement {
+        let seats = self.metadata.membership.groups.get(&GroupId::METADATA).map(|placement| &placement.now);
+        MetadataPlacement {
             replicas: seats.iter().flat_map(|seats| seats.iter()).map(ReplicaId::node).collect(),
             followers: seats.iter().flat_map(|seats| &seats.learners).map(|replica| replica.node()).collect(),
-            leader: self.known_leader(GroupId::DIRECTORY),
+            leader: self.known_leader(GroupId::METADATA),
         }
     }
 

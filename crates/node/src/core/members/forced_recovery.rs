@@ -13,7 +13,7 @@
 use crate::consensus::alone;
 use crate::event::Event;
 use bytes::Bytes;
-use metadata::state::{Change, DirectoryState};
+use metadata::state::{Change, MetadataState};
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, LogIndex, NodeId, ReplicaId, Term};
 use proto::log_entry::LogEntry;
@@ -29,15 +29,15 @@ const TERMS_SKIPPED: u64 = 1_000;
 pub(in crate::core) fn wanted(
     id: GroupId,
     me: NodeId,
-    directory: &DirectoryState,
+    metadata: &MetadataState,
     (here, gone): (Option<ReplicaId>, Option<ReplicaId>),
 ) -> Option<ReplicaId> {
-    let new = directory.membership.groups.get(&id)?.refounded()?;
+    let new = metadata.membership.groups.get(&id)?.refounded()?;
     let is_newer = |old: Option<ReplicaId>| old.is_none_or(|old| old.number() < new.number());
     (new.node() == me && is_newer(here) && is_newer(gone)).then_some(new)
 }
 
-/// Makes the new replica from what the log has of the old one. `directory` is this node's copy and
+/// Makes the new replica from what the log has of the old one. `metadata` is this node's copy and
 /// its index. `point` is the group's state in the last snapshot.
 pub(in crate::core) fn refound(
     log: &mut Log,
@@ -45,7 +45,7 @@ pub(in crate::core) fn refound(
     found: &mut RecoveredGroup,
     point: &SnapshotPoint,
     folder: Folder,
-    (copied_at, directory): (LogIndex, &DirectoryState),
+    (copied_at, metadata): (LogIndex, &MetadataState),
 ) -> Event {
     let known = found.hard_state.unwrap_or_default();
     let last = found.entries.last().map_or((point.index, point.term), |entry| (entry.index, entry.term));
@@ -53,9 +53,9 @@ pub(in crate::core) fn refound(
     let changes = alone(replica, &point.configuration, &found.entries);
     let changes = changes.map(|change| (EntryKind::ConfigurationChangeV2, change));
     let proposed = Timestamp::ZERO;
-    let first = if id == GroupId::DIRECTORY {
-        let state = Change::Restore { state: directory.encode() };
-        LogEntry::Directory { proposed, change: state.encode() }
+    let first = if id == GroupId::METADATA {
+        let state = Change::Restore { state: metadata.encode() };
+        LogEntry::Metadata { proposed, change: state.encode() }
     } else {
         // By this number the group knows later that it began anew (`Rebuilds::has_lost_majority`).
         let (nonce, folder) = (replica.0, folder.number);
@@ -63,7 +63,7 @@ pub(in crate::core) fn refound(
     };
     let first = Bytes::from(postcard::to_stdvec(&first).expect("writing to memory cannot fail"));
     // Other nodes go by the index of a copy. So the new directory is later than every copy.
-    let behind = if id == GroupId::DIRECTORY { copied_at.0.saturating_sub(last.0.0) } else { 0 };
+    let behind = if id == GroupId::METADATA { copied_at.0.saturating_sub(last.0.0) } else { 0 };
     let empty = (0..behind).map(|_| Bytes::new());
     let normal = empty.chain([first]).map(|data| (EntryKind::Normal, data));
     let new = changes.into_iter().chain(normal).zip(last.0.0 + 1..);

@@ -27,7 +27,7 @@ use crate::planted::Planted;
 use crate::state_machine::StateMachine;
 use metadata::capacity::Capacities;
 use metadata::moves::{Planned, Situation, plan};
-use metadata::state::{Change, DirectoryState, PROTOCOL_SETTING};
+use metadata::state::{Change, MetadataState, PROTOCOL_SETTING};
 use proto::ids::{GroupId, LogIndex, NodeId, ReplicaId};
 use proto::peer::Message;
 use proto::time::Mono;
@@ -96,10 +96,10 @@ impl Core {
     fn start_again_to_refound(&mut self) {
         let (now, log) = (self.now.mono, &self.log);
         let is_wanted = |id: &GroupId| {
-            forced_recovery::wanted(*id, self.me, &self.directory, (log.replica(*id), log.gone(*id)))
+            forced_recovery::wanted(*id, self.me, &self.metadata, (log.replica(*id), log.gone(*id)))
                 .is_some()
         };
-        if !self.directory.membership.groups.keys().any(is_wanted) {
+        if !self.metadata.membership.groups.keys().any(is_wanted) {
             return;
         }
         let since = *self.comings.refounds_since.get_or_insert(now);
@@ -113,11 +113,11 @@ impl Core {
 
     /// Begins the directory anew with this node's copy, because a majority of its replicas is lost
     /// with these nodes.
-    pub(in crate::core) fn recover_directory(&mut self, lost: &[NodeId]) {
-        let mut state = self.directory.clone();
-        state.recover_directory(self.me, lost);
-        let known = self.peers.newest_directory().max(self.directory_index);
-        self.adopt_directory(LogIndex(known.0 + 1), state);
+    pub(in crate::core) fn recover_metadata(&mut self, lost: &[NodeId]) {
+        let mut state = self.metadata.clone();
+        state.recover_metadata(self.me, lost);
+        let known = self.peers.newest_metadata().max(self.metadata_index);
+        self.adopt_metadata(LogIndex(known.0 + 1), state);
     }
 
     /// Whether this node hears another, or is it.
@@ -130,7 +130,7 @@ impl Core {
     /// leader, and most of its voters are on nodes that do not answer.
     pub fn why_not_recover(&self, id: GroupId) -> Option<String> {
         let name = id.shard().map_or_else(|| "the directory".to_owned(), |shard| format!("shard {shard}"));
-        let Some(placement) = self.directory.membership.groups.get(&id) else {
+        let Some(placement) = self.metadata.membership.groups.get(&id) else {
             return Some(format!("there is no {name}"));
         };
         let voters = &placement.now.voters;
@@ -146,7 +146,7 @@ impl Core {
     /// Begins the replicas that the directory gives to this node, and forgets those that it has
     /// begun and are not wanted any more.
     fn begin_new_replicas(&mut self) {
-        let placements = &self.directory.membership.groups;
+        let placements = &self.metadata.membership.groups;
         let unwanted = self.rebuilding.unborn().filter(|(id, replica)| {
             placements.get(id).is_some_and(|placement| placement.on(self.me) != Some(*replica))
         });
@@ -172,7 +172,7 @@ impl Core {
 
     /// Asks for the replicas here that the directory does not name any more.
     fn ask_to_go(&mut self) {
-        let membership = &self.directory.membership;
+        let membership = &self.metadata.membership;
         let is_unwanted = |id: &GroupId, replica: ReplicaId| {
             // A copy that does not know this number yet says nothing about the replica.
             replica.number() < membership.next_replica
@@ -192,7 +192,7 @@ impl Core {
             if !is_due(&mut self.comings.asked, id, self.now.mono) {
                 continue;
             }
-            let placement = &self.directory.membership.groups[&id];
+            let placement = &self.metadata.membership.groups[&id];
             let peers: BTreeSet<NodeId> = placement.now.voters.iter().map(|voter| voter.node()).collect();
             for peer in peers {
                 self.outbox.send(peer, Message::MayGo { group: id, replica });
@@ -245,7 +245,7 @@ impl Core {
     /// Leaders here take the next steps of changes, and report those that are done.
     fn change_members(&mut self) {
         let changing = |(id, group): (&GroupId, &crate::group::Group)| {
-            let placement = self.directory.membership.groups.get(id)?;
+            let placement = self.metadata.membership.groups.get(id)?;
             let is_settled = placement.next.is_none()
                 && placement.refounded().is_none()
                 && group.replica_ref().has(&placement.now);
@@ -253,28 +253,28 @@ impl Core {
         };
         let changing: Vec<GroupId> = self.groups.iter().filter_map(changing).collect();
         for id in changing {
-            let wanted = self.directory.membership.groups[&id].clone();
+            let wanted = self.metadata.membership.groups[&id].clone();
             let report = self.with_group(id, |group, ctx| group.change_members(&wanted, ctx));
             self.dirty.insert(id);
             if let Some(Report { at, seats }) = report.flatten()
                 && is_due(&mut self.comings.reported, id, self.now.mono)
             {
-                self.propose_to_directory(&Change::Configured { group: id, at, seats });
+                self.propose_to_metadata(&Change::Configured { group: id, at, seats });
             }
         }
     }
 
     /// Sends a change to the node that leads the directory's group.
-    pub(in crate::core) fn propose_to_directory(&mut self, change: &Change) {
-        if let Some((_, leader)) = self.routing.group_leader(GroupId::DIRECTORY) {
-            self.outbox.send(leader, Message::ProposeDirectory { change: change.encode() });
+    pub(in crate::core) fn propose_to_metadata(&mut self, change: &Change) {
+        if let Some((_, leader)) = self.routing.group_leader(GroupId::METADATA) {
+            self.outbox.send(leader, Message::ProposeMetadata { change: change.encode() });
         }
     }
 
     /// Plans further changes, if this node leads the directory's group.
     fn plan_members(&mut self) {
         let now = self.now.mono;
-        let leads = self.groups.get(&GroupId::DIRECTORY).is_some_and(|group| group.view().serves);
+        let leads = self.groups.get(&GroupId::METADATA).is_some_and(|group| group.view().serves);
         self.note_silence();
         if leads && now - self.comings.raised >= RAISE_AGAIN {
             self.comings.raised = now;
@@ -286,15 +286,15 @@ impl Core {
         self.comings.planned = now;
         for planned in self.plan() {
             self.events.push(Event::MovePlanned { why: planned.why });
-            self.propose_to_directory(&planned.change);
+            self.propose_to_metadata(&planned.change);
         }
     }
 
     /// Lets the cluster go on to the next version of the protocol, if every member speaks it.
     fn raise_version(&mut self) {
         if self.is_going_on() {
-            let (name, value) = (PROTOCOL_SETTING.to_owned(), (self.directory.protocol() + 1).to_string());
-            self.propose_to_directory(&Change::Setting { name, value });
+            let (name, value) = (PROTOCOL_SETTING.to_owned(), (self.metadata.protocol() + 1).to_string());
+            self.propose_to_metadata(&Change::Setting { name, value });
         }
     }
 
@@ -303,20 +303,20 @@ impl Core {
     fn is_going_on(&self) -> bool {
         // Earlier versions may keep a removed node as a member. It will never say what it speaks,
         // and neither will a replaced one.
-        let membership = &self.directory.membership;
+        let membership = &self.metadata.membership;
         let is_gone = |node: NodeId| {
             membership.removed.contains(&node) && !membership.has_replicas(node)
-                || self.directory.is_replaced(node)
+                || self.metadata.is_replaced(node)
         };
-        let mut members = self.directory.members.keys();
+        let mut members = self.metadata.members.keys();
         self.may_go_on() && members.all(|node| self.spoken_by(*node).is_some() || is_gone(*node))
     }
 
     /// Whether no member is known to speak no later version of the protocol than the cluster uses.
     pub fn may_go_on(&self) -> bool {
-        let next = self.directory.protocol() + 1;
-        let is_gone = |node: NodeId| self.directory.is_replaced(node) && !self.answers(node);
-        let mut members = self.directory.members.keys();
+        let next = self.metadata.protocol() + 1;
+        let is_gone = |node: NodeId| self.metadata.is_replaced(node) && !self.answers(node);
+        let mut members = self.metadata.members.keys();
         members.all(|node| self.spoken_by(*node).is_none_or(|newest| newest >= next) || is_gone(*node))
     }
 
@@ -328,24 +328,24 @@ impl Core {
     /// Notes which nodes do not answer, and since when.
     fn note_silence(&mut self) {
         let (now, me) = (self.now.mono, self.me);
-        for node in self.directory.members.keys().filter(|node| **node != me) {
+        for node in self.metadata.members.keys().filter(|node| **node != me) {
             if self.peers.get(*node, now).is_some_and(|(_, is_silent, _)| !is_silent) {
                 self.comings.silent_since.remove(node);
             } else {
                 self.comings.silent_since.entry(*node).or_insert(now);
             }
         }
-        self.comings.silent_since.retain(|node, _| self.directory.members.contains_key(node));
+        self.comings.silent_since.retain(|node, _| self.metadata.members.contains_key(node));
     }
 
     /// The changes of replicas that come next, as this node sees the cluster.
     pub fn plan(&self) -> Vec<Planned> {
-        plan(&self.directory, &self.situation())
+        plan(&self.metadata, &self.situation())
     }
 
     /// The time after which a silent node counts as lost.
     pub fn replace_after(&self) -> Duration {
-        self.directory.replace_after().unwrap_or(self.config.replace_after)
+        self.metadata.replace_after().unwrap_or(self.config.replace_after)
     }
 
     /// The state of the nodes, as the first core sees it.
@@ -361,7 +361,7 @@ impl Core {
 
     /// Begins the group's replica here anew, with an empty state machine.
     pub(in crate::core) fn begin_anew(&mut self, id: GroupId, replica: ReplicaId) {
-        let genesis = DirectoryState::genesis(&self.config.founding);
+        let genesis = MetadataState::genesis(&self.config.founding);
         let machine = empty_machine(id, &genesis, self.config.planted);
         self.rebuilding.forget((id, replica), machine, &self.config, &self.folder);
         self.coordinator.leader_changed();

@@ -18,9 +18,9 @@ impl Core {
             Change::Remove { node, force: false }
                 if self.answers(node) && self.routing.protocol() >= Versions::LEAVES_ITSELF =>
             {
-                self.outbox.send(node, Message::ProposeDirectory { change: change.encode() });
+                self.outbox.send(node, Message::ProposeMetadata { change: change.encode() });
             }
-            _ => self.propose_to_directory(change),
+            _ => self.propose_to_metadata(change),
         }
     }
 
@@ -29,16 +29,16 @@ impl Core {
         if change == self.own_removal().encode() {
             self.comings.is_to_leave = true;
         } else {
-            self.propose_directory(change);
+            self.propose_metadata(change);
         }
     }
 
     pub(in crate::core) fn leave_if_empty(&mut self) {
-        self.comings.is_to_leave &= self.directory.membership.draining.contains(&self.me);
+        self.comings.is_to_leave &= self.metadata.membership.draining.contains(&self.me);
         if self.comings.is_to_leave
             && self.reports().all(|report| report.is_some_and(|report| report.is_empty))
         {
-            self.propose_to_directory(&self.own_removal());
+            self.propose_to_metadata(&self.own_removal());
         }
     }
 

@@ -41,7 +41,7 @@ impl Core {
 
     /// The member that answers at the peer address of this silent one.
     pub fn replaced_by(&self, node: NodeId) -> Option<NodeId> {
-        self.directory.sharing_address(node).find(|other| !self.answers(node) && self.answers(*other))
+        self.metadata.sharing_address(node).find(|other| !self.answers(node) && self.answers(*other))
     }
 
     /// Counts the groups of this core in which the node must still get a vote.
@@ -50,12 +50,12 @@ impl Core {
         let is_under_way = !takeover.is_complete;
         let started = *takeover.started.get_or_insert(self.now.mono);
 
-        let directory = &self.directory;
+        let metadata = &self.metadata;
         let predecessors: Vec<NodeId> =
-            directory.sharing_address(self.me).filter(|node| !self.answers(*node)).collect();
+            metadata.sharing_address(self.me).filter(|node| !self.answers(*node)).collect();
         let is_joining =
-            is_under_way && directory.membership.newcomers.contains_key(&self.me) && !is_paused(directory);
-        if predecessors.is_empty() && !is_joining || !directory.takes_replicas(self.me) {
+            is_under_way && metadata.membership.newcomers.contains_key(&self.me) && !is_paused(metadata);
+        if predecessors.is_empty() && !is_joining || !metadata.takes_replicas(self.me) {
             self.comings.takeover.missing_votes = 0;
             self.comings.takeover.is_complete = true;
             return;
@@ -63,24 +63,24 @@ impl Core {
 
         // Right after the start, a peer may be up although nothing has arrived from it.
         let may_be_up = |node: NodeId| self.answers(node) || self.now.mono - started < self.config.silence;
-        let hosts = || directory.members.keys().copied().filter(|node| directory.takes_replicas(*node));
+        let hosts = || metadata.members.keys().copied().filter(|node| metadata.takes_replicas(*node));
         let running = hosts().filter(|node| may_be_up(*node)).count();
-        let possible = hosts().filter(|node| may_be_up(*node) || !directory.is_replaced(*node)).count();
+        let possible = hosts().filter(|node| may_be_up(*node) || !metadata.is_replaced(*node)).count();
         let is_missing = |id: &GroupId, placement: &Placement, hosts: usize| {
             let voters = || placement.now.voters.iter().map(|voter| voter.node());
             if voters().any(|node| node == self.me) {
                 return is_under_way && !self.votes_in(*id);
             }
             let wanted = match id.shard() {
-                Some(_) => TOLERANT_VOTERS.min(directory.map.replication_factor as usize),
+                Some(_) => TOLERANT_VOTERS.min(metadata.map.replication_factor as usize),
                 None => TOLERANT_VOTERS,
             };
-            let staying = voters().filter(|node| !directory.membership.removed.contains(node)).count();
+            let staying = voters().filter(|node| !metadata.membership.removed.contains(node)).count();
             voters().any(|node| predecessors.contains(&node))
                 || is_joining && staying < wanted && hosts >= wanted
         };
         let count = |hosts: usize| {
-            let own = directory.membership.groups.iter().filter(|(id, _)| self.layout.has(**id));
+            let own = metadata.membership.groups.iter().filter(|(id, _)| self.layout.has(**id));
             own.filter(|(id, placement)| is_missing(id, placement, hosts)).count()
         };
         // A peer that is silent for a moment must not end the wait for the votes that follow.

@@ -12,7 +12,7 @@ use proto::versions::Versions;
 impl Core {
     /// Sends this node's report to every peer.
     pub(in crate::core) fn report_usage(&mut self) {
-        if !self.config.reports_usage || self.directory.protocol() < Versions::USAGE {
+        if !self.config.reports_usage || self.metadata.protocol() < Versions::USAGE {
             return;
         }
         let above_reserve = |free: u64| free.saturating_sub(self.config.disk_reserve_bytes);
@@ -33,17 +33,17 @@ impl Core {
     /// Keeps a member's report.
     pub(in crate::core) fn usage_reported(&mut self, from: NodeId, usage: Usage) {
         let Usage { memory_limit_bytes, spare_disk_bytes, shard_bytes } = usage;
-        let (known, directory) = (&mut self.comings.capacities, &self.directory);
+        let (known, metadata) = (&mut self.comings.capacities, &self.metadata);
         known.nodes.insert(from, Capacity { memory_limit_bytes, spare_disk_bytes });
-        known.nodes.retain(|node, _| directory.members.contains_key(node));
-        let groups = &directory.membership.groups;
+        known.nodes.retain(|node, _| metadata.members.contains_key(node));
+        let groups = &metadata.membership.groups;
         known.shard_bytes.extend(shard_bytes.into_iter().filter(|(id, _)| groups.contains_key(id)));
     }
 
     /// The last reports.
     pub(in crate::core) fn capacities(&self) -> Capacities {
         // A new cluster reaches the protocol version with reports within a second.
-        let will_report = self.directory.protocol() >= Versions::USAGE || self.may_go_on();
+        let will_report = self.metadata.protocol() >= Versions::USAGE || self.may_go_on();
         Capacities {
             needs_reports: self.config.reports_usage && will_report,
             ..self.comings.capacities.clone()

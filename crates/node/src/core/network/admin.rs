@@ -14,15 +14,15 @@ impl Core {
     pub(in crate::core) fn send_admin(&mut self, to: NodeId, message: AdminMessage) {
         // A node of an earlier version would reject the whole frame. One that has asked is not such
         // a node, even if the copy of the directory here does not show the new version yet.
-        let is_understood = self.directory.protocol() >= Versions::ADMIN_RELAY
+        let is_understood = self.metadata.protocol() >= Versions::ADMIN_RELAY
             || matches!(message, AdminMessage::Reply { .. });
-        if is_understood && self.directory.members.contains_key(&to) {
+        if is_understood && self.metadata.members.contains_key(&to) {
             self.outbox.send(to, Message::Admin(message));
         }
     }
 
     pub(in crate::core) fn admin_arrived(&mut self, from: NodeId, message: AdminMessage) {
-        if self.directory.members.contains_key(&from) {
+        if self.metadata.members.contains_key(&from) {
             self.out.push(Output::Admin { from, message });
         }
     }

@@ -23,7 +23,7 @@ impl Core {
     pub(in crate::core) fn announce(&mut self) {
         let now = self.now.mono;
         if self.layout.is_first() {
-            let news = self.time.look(now, self.directory.active_members(), self.clock.newest());
+            let news = self.time.look(now, self.metadata.active_members(), self.clock.newest());
             self.events.extend(news);
             let fresh = self.mesh.fresh();
             self.tell_links(&fresh);
@@ -34,7 +34,7 @@ impl Core {
         if self.stopping.is_none() && self.may_lead() {
             eligible.insert(self.me);
         }
-        self.leadership.update(eligible, &self.routing, &self.directory.directory_replicas(), now);
+        self.leadership.update(eligible, &self.routing, &self.metadata.metadata_replicas(), now);
         let (outbox, busy) = (&self.outbox, &self.busy);
         let begun = self.leadership.hand_over(
             self.me,
@@ -55,7 +55,7 @@ impl Core {
         let led = || self.groups.iter().filter(|(_, group)| group.view().leads);
         let led_shards = led().filter(|(id, _)| id.shard().is_some());
         let report = Report {
-            directory: self.directory_index,
+            metadata: self.metadata_index,
             leads: led().map(|(id, group)| (*id, group.view().term)).collect(),
             shard_bytes: led_shards.map(|(id, group)| (*id, group.machine.bytes())).collect(),
             taking_over: self.comings.takeover.missing_votes,
@@ -77,7 +77,7 @@ impl Core {
     pub(in crate::core) fn reports(&self) -> impl Iterator<Item = Option<&Report>> {
         self.cores
             .iter()
-            .map(|core| Some(&core.report).filter(|report| report.directory == self.directory_index))
+            .map(|core| Some(&core.report).filter(|report| report.metadata == self.metadata_index))
     }
 
     /// The last watermarks of earlier folders that the shards of all cores have closed.
@@ -99,7 +99,7 @@ impl Core {
             leads: self.cores.iter().flat_map(|core| &core.report.leads).copied().collect(),
             stopping: self.stopping.is_some(),
             unfit: !self.may_lead(),
-            directory: self.directory_index,
+            metadata: self.metadata_index,
             watermark: self.tentative.own_watermark(),
             newest_protocol: self.config.speaks,
         };
@@ -127,13 +127,13 @@ impl Core {
     /// Proposes this start and its addresses to the directory, until the directory has them.
     fn register(&mut self) {
         let member = &self.config.member;
-        let known = self.directory.members.get(&self.me);
+        let known = self.metadata.members.get(&self.me);
         if known.is_some_and(|known| known == member || known.incarnation > member.incarnation) {
             return;
         }
         let change: Bytes = Change::MemberStarted { member: member.clone() }.encode();
-        if let Some((_, leader)) = self.routing.group_leader(GroupId::DIRECTORY) {
-            self.outbox.send(leader, Message::ProposeDirectory { change });
+        if let Some((_, leader)) = self.routing.group_leader(GroupId::METADATA) {
+            self.outbox.send(leader, Message::ProposeMetadata { change });
         }
     }
 }

@@ -71,7 +71,7 @@ impl Core {
                 keys.iter().all(|key| slot_of(key).0.wrapping_sub(first) < count)
             }
             // The directory has no keys.
-            StateMachine::Directory(_) => keys.is_empty(),
+            StateMachine::Metadata(_) => keys.is_empty(),
         }
     }
 }

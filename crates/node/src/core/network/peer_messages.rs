@@ -64,7 +64,7 @@ impl Core {
             Err(why) => return self.refuse(from, why.to_string()),
         };
         let source = frame.source;
-        if source != from && (source == self.me || !self.directory.members.contains_key(&source)) {
+        if source != from && (source == self.me || !self.metadata.members.contains_key(&source)) {
             return self.refuse(from, format!("it passed on a frame of node {source}, which is no member"));
         }
         if self.layout.is_first() {
@@ -221,10 +221,10 @@ impl Core {
             }
             Message::TimeWanted { group, at } => self.time_wanted(group, at),
             Message::Snapshot { group, step } => self.snapshot_step(from, group, step),
-            Message::ProposeDirectory { change } => self.change_arrived(change),
+            Message::ProposeMetadata { change } => self.change_arrived(change),
             Message::Admin(message) => self.admin_arrived(from, message),
-            Message::DirectoryWanted { have } => self.directory_wanted(from, have),
-            Message::DirectoryCopy { index, state } => self.directory_copied(from, index, &state),
+            Message::MetadataWanted { have } => self.metadata_wanted(from, have),
+            Message::MetadataCopy { index, state } => self.metadata_copied(from, index, &state),
             Message::Waiting { group, step } => self.waiting_step(sender, group, step),
             Message::TwoPhase { group, step } => self.two_phase_step(from, group, step),
             Message::Subscribers { incarnation, number, step } => {
@@ -322,8 +322,8 @@ impl Core {
         for (group, term) in &announce.leads {
             self.learn_leader(*group, *term, from);
         }
-        if announce.directory > self.directory_index && !self.follows_directory() {
-            self.outbox.send(from, Message::DirectoryWanted { have: self.directory_index });
+        if announce.metadata > self.metadata_index && !self.follows_metadata() {
+            self.outbox.send(from, Message::MetadataWanted { have: self.metadata_index });
         }
         if let Some(watermark) = announce.watermark {
             self.with_tentative(|tentative, ctx| tentative.folded(ctx, from, vec![watermark]));

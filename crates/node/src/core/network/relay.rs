@@ -96,7 +96,7 @@ impl Core {
 
     /// A direct peer has sent link states.
     pub(in crate::core) fn links_told(&mut self, states: Vec<LinkState>) {
-        let members = &self.directory.members;
+        let members = &self.metadata.members;
         let news = self.mesh.learn(states, self.now.mono, |node| members.contains_key(&node));
         if news.is_empty() {
             return;
@@ -112,7 +112,7 @@ impl Core {
     /// Relays a frame of one node to another. The core drops it if no hop is left or no way is
     /// known; its source sends again.
     pub(in crate::core) fn relay(&mut self, came_from: NodeId, addresses: Addresses, frame: &Bytes) {
-        let is_member = |node| self.directory.members.contains_key(&node);
+        let is_member = |node| self.metadata.members.contains_key(&node);
         let makes_sense = addresses.source != self.me && is_member(addresses.source);
         let hop = self.mesh.relay(addresses.destination, came_from).filter(|_| makes_sense);
         if let Some((to, frame)) = hop.and_then(|hop| Some((hop, Frame::relayed(frame)?))) {

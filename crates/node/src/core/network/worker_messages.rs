@@ -86,7 +86,7 @@ impl Core {
                     self.with_tentative(|tentative, ctx| tentative.release(ctx, number))
                 }
                 Letter::View(view) => self.take_view(now, *view),
-                Letter::Directory(index, state) => self.adopt_directory(index, *state),
+                Letter::Metadata(index, state) => self.adopt_metadata(index, *state),
                 Letter::Way(node, change) => self.way_changed(node, change),
                 Letter::Publish(publication) => {
                     self.subscriptions.hand_out(&publication, &mut self.outbox, &mut self.out);

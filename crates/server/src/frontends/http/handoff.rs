@@ -201,7 +201,7 @@ impl Calls {
                 Call::Status { .. } | Call::Metrics { .. } | Call::Members { .. } => self.reports.push(call),
                 Call::Settings { responder } => drop(responder.send(members::settings(core).to_string())),
                 Call::Order { words, responder } => {
-                    let checked = cluster_changes::check(&words, core.directory(), &core.situation());
+                    let checked = cluster_changes::check(&words, core.metadata(), &core.situation());
                     for change in checked.iter().flat_map(|accepted| &accepted.changes) {
                         core.step(now, Input::Change { change: change.clone() });
                     }
@@ -309,7 +309,7 @@ impl Calls {
     fn text(&mut self, node: &WholeNode<&Core>, now: Now) -> String {
         self.metrics.add("http", &std::mem::take(&mut self.tally));
         let status = node.status(now);
-        let groups = status.shards.iter().filter_map(|shard| shard.local.as_ref()).chain(&status.directory);
+        let groups = status.shards.iter().filter_map(|shard| shard.local.as_ref()).chain(&status.metadata);
         for group in groups {
             self.metrics.group(group.group.0, group.term.0, group.lag);
         }

@@ -138,8 +138,8 @@ fn end(at: Timestamp, context: &mut Context<'_>) {
 /// The state of this node's point-in-time snapshots, and the cluster settings.
 fn state(at: Timestamp, context: &Context<'_>) -> Reply {
     let node = context.node();
-    let (directory_index, directory) = node.first().directory_copy();
-    let shards = directory.map.shards.iter().filter_map(|place| {
+    let (metadata_index, metadata) = node.first().metadata_copy();
+    let shards = metadata.map.shards.iter().filter_map(|place| {
         let cut = node.cut_of(place.shard, at)?;
         let mut shown = serde_json::json!({
             "shard": place.shard.0,
@@ -160,17 +160,17 @@ fn state(at: Timestamp, context: &Context<'_>) -> Reply {
         }
         Some(shown)
     });
-    let mut settings = directory.settings.clone();
+    let mut settings = metadata.settings.clone();
     settings.remove(PROTOCOL_SETTING);
     let all = serde_json::json!({
         "node": context.core.node().0,
         "shards": shards.collect::<Vec<_>>(),
         "undecided": node.undecided(),
         "hints_left_out": node.cores().map(|core| core.hints_left_out_of_cut(at)).sum::<u64>(),
-        "replicas": directory.map.replication_factor,
-        "count": directory.map.shards.len(),
+        "replicas": metadata.map.replication_factor,
+        "count": metadata.map.shards.len(),
         "settings": settings,
-        "directory_index": directory_index.0,
+        "directory_index": metadata_index.0,
     });
     Reply::Bulk(Bytes::from(all.to_string()))
 }

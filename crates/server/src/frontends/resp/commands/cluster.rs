@@ -25,7 +25,7 @@ pub(crate) fn run(command: ClusterCommand, argv: &[Bytes], context: &Context<'_>
         ClusterCommand::Shards => shards(core),
         ClusterCommand::Nodes => Reply::Verbatim("txt", nodes(core, me)),
         ClusterCommand::Info => Reply::Verbatim("txt", info(context)),
-        ClusterCommand::MyId => Reply::bulk(id_of(core.directory().cluster, me)),
+        ClusterCommand::MyId => Reply::bulk(id_of(core.metadata().cluster, me)),
         ClusterCommand::KeySlot => Reply::Int(i64::from(slot_of(&argv[2]).0)),
         ClusterCommand::Help => help("cluster"),
     }
@@ -41,7 +41,7 @@ fn int(number: impl Into<i64>) -> Reply {
 }
 
 fn slots(core: &Core) -> Reply {
-    let cluster = core.directory().cluster;
+    let cluster = core.metadata().cluster;
     let entry = |range: SlotRange| {
         let Member { node, resp, .. } = range.leader;
         let primary = Reply::Array(vec![
@@ -65,12 +65,12 @@ fn by_leader(core: &Core) -> BTreeMap<NodeId, Vec<(u16, u16)>> {
 }
 
 fn shards(core: &Core) -> Reply {
-    let directory = core.directory();
+    let metadata = core.metadata();
     let pair = |name: &'static str, value| (Reply::bulk(name), value);
     let entry = |(node, runs): (NodeId, Vec<(u16, u16)>)| {
-        let member = directory.members.get(&node)?;
+        let member = metadata.members.get(&node)?;
         let description = Reply::Map(vec![
-            pair("id", Reply::bulk(id_of(directory.cluster, node))),
+            pair("id", Reply::bulk(id_of(metadata.cluster, node))),
             pair("port", int(member.resp.port)),
             pair("ip", Reply::bulk(member.resp.host.clone())),
             pair("endpoint", Reply::bulk(member.resp.host.clone())),
@@ -88,21 +88,21 @@ fn shards(core: &Core) -> Reply {
 }
 
 fn nodes(core: &Core, me: NodeId) -> String {
-    let directory = core.directory();
+    let metadata = core.metadata();
     let mut runs = by_leader(core);
     let mut out = String::new();
     for (node, member) in
-        directory.members.iter().filter(|(node, _)| **node == me || !directory.is_replaced(**node))
+        metadata.members.iter().filter(|(node, _)| **node == me || !metadata.is_replaced(**node))
     {
         let flags = if *node == me { "myself,master" } else { "master" };
         let _ = write!(
             out,
             "{} {}:{}@{} {flags} - 0 0 {} connected",
-            id_of(directory.cluster, *node),
+            id_of(metadata.cluster, *node),
             member.resp.host,
             member.resp.port,
             member.peer.port,
-            directory.map.epoch,
+            metadata.map.epoch,
         );
         for (first, last) in runs.remove(node).unwrap_or_default() {
             let _ = if first == last { write!(out, " {first}") } else { write!(out, " {first}-{last}") };
@@ -114,10 +114,10 @@ fn nodes(core: &Core, me: NodeId) -> String {
 
 fn info(context: &Context<'_>) -> String {
     let (core, figures) = (context.core, context.node().figures(context.now));
-    let directory = core.directory();
+    let metadata = core.metadata();
     let is_led = |shard: &metadata::ShardPlacement| core.routing().leader_hint(shard.shard).is_some();
-    let state = if directory.map.shards.iter().all(is_led) { "ok" } else { "fail" };
-    let epoch = directory.map.epoch;
+    let state = if metadata.map.shards.iter().all(is_led) { "ok" } else { "fail" };
+    let epoch = metadata.map.epoch;
     let leading = by_leader(core).len();
     [
         format!("cluster_state:{state}"),
@@ -125,7 +125,7 @@ fn info(context: &Context<'_>) -> String {
         format!("cluster_slots_ok:{SLOT_COUNT}"),
         "cluster_slots_pfail:0".to_owned(),
         "cluster_slots_fail:0".to_owned(),
-        format!("cluster_known_nodes:{}", directory.active_members()),
+        format!("cluster_known_nodes:{}", metadata.active_members()),
         format!("cluster_size:{leading}"),
         format!("cluster_current_epoch:{epoch}"),
         format!("cluster_my_epoch:{epoch}"),

@@ -39,7 +39,7 @@ pub(crate) struct PendingSetting {
 
 /// The cluster's current value.
 pub(crate) fn current(core: &Core) -> &str {
-    core.directory().settings.get(SETTING).map_or("", String::as_str)
+    core.metadata().settings.get(SETTING).map_or("", String::as_str)
 }
 
 /// Whether CONFIG SET names this setting.
@@ -69,7 +69,7 @@ impl RespFrontend {
         };
         let reply = self.shared.set(&others.concat());
         let value = events.to_string();
-        if reply.is_error() || value == current(core) && core.is_directory_everywhere() {
+        if reply.is_error() || value == current(core) && core.is_metadata_everywhere() {
             return Dispatch::Reply(reply);
         }
         let shape = Connection::shape(false, false);
@@ -95,7 +95,7 @@ impl RespFrontend {
         if self.pending_settings.is_empty() {
             return;
         }
-        let is_everywhere = core.is_directory_everywhere();
+        let is_everywhere = core.is_metadata_everywhere();
         for mut waiting in std::mem::take(&mut self.pending_settings) {
             let has_it = waiting.value == current(core);
             if has_it && is_everywhere || now.mono >= waiting.until {

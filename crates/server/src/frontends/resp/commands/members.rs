@@ -11,7 +11,7 @@ use crate::frontends::resp::state::context::Context;
 use bytes::Bytes;
 use metadata::moves;
 use metadata::placement::Seats;
-use metadata::state::DirectoryState;
+use metadata::state::MetadataState;
 use node::core::Core;
 use node::core::inspect::whole_node::WholeNode;
 use node::io::Input;
@@ -21,7 +21,7 @@ use proto::time::Now;
 /// Checks a change and submits it to the metadata group.
 pub(crate) fn change(argv: &[Bytes], context: &mut Context<'_>) -> Reply {
     let node = context.node();
-    let accepted = match cluster_changes::check(argv, node.first().directory(), &node.first().situation()) {
+    let accepted = match cluster_changes::check(argv, node.first().metadata(), &node.first().situation()) {
         Ok(accepted) => accepted,
         Err(Rejected::Invalid(why)) => return Reply::error(format!("ERR {why}")),
         Err(Rejected::Unsafe(why)) => return Reply::error(format!("UNSAFE {why}")),
@@ -40,7 +40,7 @@ pub(crate) fn change(argv: &[Bytes], context: &mut Context<'_>) -> Reply {
 /// The cluster settings.
 pub(crate) fn settings(core: &Core) -> serde_json::Value {
     serde_json::json!({
-        "replicas": core.directory().map.replication_factor,
+        "replicas": core.metadata().map.replication_factor,
         "replace_after_ms": u64::try_from(core.replace_after().as_millis()).unwrap_or(u64::MAX),
     })
 }
@@ -48,12 +48,12 @@ pub(crate) fn settings(core: &Core) -> serde_json::Value {
 /// Descriptions of the current, planned and blocked replica moves.
 pub(crate) fn plan(core: &Core) -> serde_json::Value {
     let next: Vec<String> = core.plan().into_iter().map(|planned| planned.why).collect();
-    let directory = core.directory();
+    let metadata = core.metadata();
     serde_json::json!({
-        "now": moves_in_progress(directory),
+        "now": moves_in_progress(metadata),
         "next": next,
-        "blocked": moves::obstacles(directory, &core.situation()),
-        "paused": moves::is_paused(directory),
+        "blocked": moves::obstacles(metadata, &core.situation()),
+        "paused": moves::is_paused(metadata),
     })
 }
 
@@ -65,11 +65,11 @@ pub(crate) fn overview(node: &WholeNode<&Core>, now: Now) -> serde_json::Value {
 }
 
 /// One sentence for each replica move in progress.
-fn moves_in_progress(directory: &DirectoryState) -> Vec<String> {
+fn moves_in_progress(metadata: &MetadataState) -> Vec<String> {
     let nodes = |seats: &Seats| -> String {
         seats.iter().map(|replica| replica.node().to_string()).collect::<Vec<_>>().join(", ")
     };
-    let groups = directory.membership.groups.iter();
+    let groups = metadata.membership.groups.iter();
     let changing =
         groups.filter_map(|(group, placement)| Some((group, &placement.now, placement.next.as_ref()?)));
     changing

@@ -8,7 +8,7 @@
 
 use crate::frontends::resp::state::context::Context;
 use bytes::Bytes;
-use metadata::state::{Change, ChangeOutcome, DirectoryState};
+use metadata::state::{Change, ChangeOutcome, MetadataState};
 use node::io::Input;
 use node::resources::status::NodeStatus;
 use proto::ids::{GroupId, NodeId, ShardId};
@@ -27,7 +27,7 @@ pub(crate) fn parse_and_check(argv: &[Bytes], context: &Context<'_>) -> Result<I
     let core = node.first();
     let is_starting = context.now.mono - context.shared.started < STARTUP_GRACE;
     let members = core.status(context.now).nodes;
-    check(argv, core.directory(), &contacts(&members, is_starting))
+    check(argv, core.metadata(), &contacts(&members, is_starting))
 }
 
 /// What is known about a member that does not count as lost.
@@ -58,41 +58,41 @@ fn contacts(members: &[NodeStatus], is_starting: bool) -> BTreeMap<NodeId, Conta
 
 fn check(
     argv: &[Bytes],
-    directory: &DirectoryState,
+    metadata: &MetadataState,
     contacts: &BTreeMap<NodeId, Contact>,
 ) -> Result<Input, Reply> {
     let numbers: Option<Vec<u64>> =
         argv.iter().skip(3).map(|word| std::str::from_utf8(word).ok()?.parse().ok()).collect();
     let what = argv.get(2).map(|word| word.to_ascii_lowercase()).unwrap_or_default();
-    let checked = |change: Change| match directory.clone().apply(&change) {
+    let checked = |change: Change| match metadata.clone().apply(&change) {
         ChangeOutcome::Refused(why) => Err(Reply::error(format!("ERR {why}"))),
         _ => Ok(Input::Change { change }),
     };
     match (&what[..], numbers.as_deref()) {
         (b"shard", Some([shard, node])) => {
-            let is_known = |number: &u32| (*number as usize) < directory.map.shards.len();
+            let is_known = |number: &u32| (*number as usize) < metadata.map.shards.len();
             let Some(group) = u32::try_from(*shard).ok().filter(is_known).map(|shard| ShardId(shard).group())
             else {
                 return Err(Reply::error(format!("ERR there is no shard {shard}")));
             };
-            check_quorum_is_lost(group, directory, contacts)?;
-            let from = directory.membership.groups[&group].now.clone();
+            check_quorum_is_lost(group, metadata, contacts)?;
+            let from = metadata.membership.groups[&group].now.clone();
             checked(Change::Recover { group, from, node: NodeId(*node) })
         }
         (b"directory", Some(lost @ [_, ..])) => {
             let lost: Vec<NodeId> = lost.iter().copied().map(NodeId).collect();
-            check_quorum_is_lost(GroupId::DIRECTORY, directory, contacts)?;
+            check_quorum_is_lost(GroupId::METADATA, metadata, contacts)?;
             lost.iter().try_for_each(|node| check_node_is_lost(*node, contacts))?;
-            Ok(Input::RecoverDirectory { lost })
+            Ok(Input::RecoverMetadata { lost })
         }
         (b"remove", Some([node])) => {
             let node = NodeId(*node);
             check_node_is_lost(node, contacts)?;
-            let mut groups = directory.membership.groups.iter();
+            let mut groups = metadata.membership.groups.iter();
             let is_needed = groups.any(|(group, placement)| {
-                placement.now.on(node).is_some() && check_quorum_is_lost(*group, directory, contacts).is_ok()
+                placement.now.on(node).is_some() && check_quorum_is_lost(*group, metadata, contacts).is_ok()
             });
-            if !is_needed && directory.members.contains_key(&node) {
+            if !is_needed && metadata.members.contains_key(&node) {
                 return Err(Reply::error(format!(
                     "ERR node {node} has no replica of a group that has lost its quorum; use `quartet remove`"
                 )));
@@ -121,10 +121,10 @@ fn check_node_is_lost(node: NodeId, contacts: &BTreeMap<NodeId, Contact>) -> Res
 
 fn check_quorum_is_lost(
     group: GroupId,
-    directory: &DirectoryState,
+    metadata: &MetadataState,
     contacts: &BTreeMap<NodeId, Contact>,
 ) -> Result<(), Reply> {
-    let voters = &directory.membership.groups[&group].now.voters;
+    let voters = &metadata.membership.groups[&group].now.voters;
     let known = || voters.iter().filter_map(|voter| contacts.get(&voter.node()));
     let reached = known().filter(|contact| **contact == Contact::Reachable).count();
     if 2 * reached > voters.len() {
@@ -184,7 +184,7 @@ mod tests {
         };
         let argv: Vec<Bytes> =
             format!("QUARTET RECOVER {arguments}").split(' ').map(|word| word.to_owned().into()).collect();
-        match check(&argv, &DirectoryState::genesis(&set), &contacts(members, is_starting)) {
+        match check(&argv, &MetadataState::genesis(&set), &contacts(members, is_starting)) {
             Ok(_) => "OK".to_owned(),
             Err(Reply::Error(text)) => text,
             Err(other) => panic!("{other:?}"),

@@ -34,7 +34,7 @@ pub(crate) enum Dispatch {
 
 /// The error for a command that earlier versions lack, while a member may still run one.
 pub(crate) fn upgrade_required(core: &Core) -> Option<Reply> {
-    (core.directory().protocol() < Versions::TOGETHER).then(|| {
+    (core.metadata().protocol() < Versions::TOGETHER).then(|| {
         Reply::error(
             "TRYAGAIN this command is unavailable: a node runs an earlier version or has been unreachable since the upgrade; upgrade all nodes (`quartet status` shows their versions)",
         )

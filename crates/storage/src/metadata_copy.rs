@@ -11,10 +11,10 @@
 use crate::disk::{Disk, DiskError, DiskOp};
 use bytes::Bytes;
 use proto::ids::LogIndex;
-use proto::limits::MAX_DIRECTORY_BYTES;
+use proto::limits::MAX_METADATA_BYTES;
 
 /// The name of the file.
-pub const DIRECTORY_FILE: &str = "directory";
+pub const METADATA_FILE: &str = "directory";
 const TEMPORARY_FILE: &str = "directory.tmp";
 const MAGIC: [u8; 8] = *b"QRTDIRCP";
 const VERSION: u16 = 1;
@@ -26,11 +26,11 @@ const HEAD_BYTES: usize = 18;
 /// # Errors
 /// Those of the disk.
 pub fn load(disk: &mut dyn Disk) -> Result<Option<(LogIndex, Bytes)>, DiskError> {
-    let longest = (HEAD_BYTES + MAX_DIRECTORY_BYTES + 4) as u64;
-    let Some(len_bytes) = disk.len_bytes(DIRECTORY_FILE)?.filter(|len_bytes| *len_bytes <= longest) else {
+    let longest = (HEAD_BYTES + MAX_METADATA_BYTES + 4) as u64;
+    let Some(len_bytes) = disk.len_bytes(METADATA_FILE)?.filter(|len_bytes| *len_bytes <= longest) else {
         return Ok(None);
     };
-    let bytes = disk.read(DIRECTORY_FILE, 0, len_bytes)?;
+    let bytes = disk.read(METADATA_FILE, 0, len_bytes)?;
     Ok(decode(&bytes))
 }
 
@@ -52,7 +52,7 @@ pub fn store_ops(index: LogIndex, state: &[u8]) -> Vec<DiskOp> {
     data.extend_from_slice(&index.0.to_le_bytes());
     data.extend_from_slice(state);
     data.extend_from_slice(&crc32c::crc32c(&data).to_le_bytes());
-    let (file, to) = (TEMPORARY_FILE.to_owned(), DIRECTORY_FILE.to_owned());
+    let (file, to) = (TEMPORARY_FILE.to_owned(), METADATA_FILE.to_owned());
     vec![
         DiskOp::Create { file: file.clone() },
         DiskOp::Write { file: file.clone(), offset: 0, data: data.into() },
