@@ -4,7 +4,7 @@
 use crate::cluster::MemoryDisk;
 use bytes::Bytes;
 use metadata::address::Address;
-use metadata::founding::{FOUNDING_VERSION, Founder, FoundingMessage, FoundingSet};
+use metadata::bootstrap::{FOUNDING_VERSION, Founder, FoundingMessage, FoundingSet};
 use metadata::state::MetadataState;
 use node::config::Config;
 use node::core::Core;

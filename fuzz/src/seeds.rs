@@ -6,7 +6,7 @@
 use crate::cluster::{Cluster, text};
 use crate::{clients, disk, peers};
 use metadata::address::Address;
-use metadata::founding::{Founder, FoundingMessage, Stage};
+use metadata::bootstrap::{Founder, FoundingMessage, Stage};
 use proto::hlc::Timestamp;
 use proto::ids::NodeId;
 use proto::peer::{ConsensusKind, Message};
@@ -290,7 +290,7 @@ fn bootstrap() -> Vec<Vec<u8>> {
     all.iter()
         .flat_map(|message| {
             let bytes = message.encode();
-            [bytes.to_vec(), bytes[metadata::founding::HEADER_BYTES..].to_vec()]
+            [bytes.to_vec(), bytes[metadata::bootstrap::HEADER_BYTES..].to_vec()]
         })
         .collect()
 }

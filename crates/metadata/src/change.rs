@@ -3,7 +3,7 @@
 //! Every change is idempotent: the proposer retries until the metadata reflects it. Rejection is
 //! deterministic, so every replica reaches the same outcome. `state` applies the changes.
 
-use crate::founding::Founder;
+use crate::bootstrap::Founder;
 use crate::placement::{Seat, Seats};
 use crate::state::{DecodeError, Member, decode, encode};
 use bytes::Bytes;

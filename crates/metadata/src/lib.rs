@@ -11,7 +11,7 @@
 pub mod address;
 pub mod capacity;
 pub mod change;
-pub mod founding;
+pub mod bootstrap;
 pub mod map;
 mod membership;
 pub mod moves;

@@ -3,7 +3,7 @@
 //! Invariant: a rejected change leaves the state untouched.
 
 use crate::change::{ChangeOutcome, Refusal};
-use crate::founding::Founder;
+use crate::bootstrap::Founder;
 use crate::placement::{Placement, Seat, Seats};
 use crate::state::{MetadataState, Member, Membership};
 use proto::ids::{GroupId, Incarnation, LogIndex, NodeId, ReplicaId, ReplicaNumber};

@@ -155,7 +155,7 @@ impl Routing {
 mod tests {
     use super::*;
     use crate::address::Address;
-    use crate::founding::{Founder, FoundingSet};
+    use crate::bootstrap::{Founder, FoundingSet};
     use proto::ids::{ClusterId, Incarnation};
     use proto::limits::SLOT_COUNT;
 

@@ -8,7 +8,7 @@
 //! 2, which appends [`Membership`].
 
 use crate::address::Address;
-use crate::founding::FoundingSet;
+use crate::bootstrap::FoundingSet;
 use crate::map::ShardMap;
 use crate::placement::{Placement, Seats};
 use bytes::Bytes;
@@ -398,7 +398,7 @@ fn versioned(newest: u8, bytes: &[u8]) -> Result<(u8, &[u8]), DecodeError> {
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;
-    use crate::founding::Founder;
+    use crate::bootstrap::Founder;
 
     fn set(ports: &[u16], replicas: u32) -> FoundingSet {
         let founder = |port: &u16| Founder {

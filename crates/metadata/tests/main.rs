@@ -1,6 +1,6 @@
 //! The integration tests of the `metadata` crate. They are one program, which links faster than
 //! many.
 
-mod orders;
+mod impact;
 mod planner;
 mod stored_forms;

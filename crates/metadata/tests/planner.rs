@@ -3,7 +3,7 @@
 
 use metadata::address::Address;
 use metadata::capacity::{Capacities, Capacity};
-use metadata::founding::{Founder, FoundingSet};
+use metadata::bootstrap::{Founder, FoundingSet};
 use metadata::moves::{Situation, plan};
 use metadata::placement::Seat;
 use metadata::routing::Routing;

@@ -1,7 +1,7 @@
 //! One example of each stored form of the cluster metadata, as version 1 writes it. A recorded line
 //! must never change, because existing files must stay readable.
 
-use metadata::founding::{Founder, FoundingSet, StoredFounding};
+use metadata::bootstrap::{Founder, FoundingSet, StoredFounding};
 use metadata::placement::{Seat, Seats};
 use metadata::state::{Change, ChangeOutcome, MetadataState};
 use metadata::{Member, address::Address};

@@ -2,7 +2,7 @@
 
 use crate::consensus::Pace;
 use crate::planted::Planted;
-use metadata::founding::FoundingSet;
+use metadata::bootstrap::FoundingSet;
 use metadata::state::Member;
 use proto::limits::{DISK_RESERVE_BYTES, MAX_TAIL_BYTES_PER_GROUP};
 use proto::versions::Versions;

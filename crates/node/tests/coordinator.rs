@@ -6,7 +6,7 @@
 
 use bytes::Bytes;
 use metadata::address::Address;
-use metadata::founding::{Founder, FoundingSet};
+use metadata::bootstrap::{Founder, FoundingSet};
 use metadata::routing::Routing;
 use metadata::state::MetadataState;
 use node::coordinator::reads::ReadReply;

@@ -11,7 +11,7 @@ use crate::founding;
 use crate::refusal::Refusal;
 use crate::restore_target::Target;
 use bytes::Bytes;
-use metadata::founding::{Founder, FoundingSet};
+use metadata::bootstrap::{Founder, FoundingSet};
 use metadata::map::{ShardMap, ShardPlacement};
 use metadata::state::PROTOCOL_SETTING;
 use metadata::{Address, Change, ChangeOutcome, MetadataState};

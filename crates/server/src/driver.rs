@@ -26,7 +26,7 @@ use crate::greeter::Greeter;
 use crate::links::LinkEvent;
 use crate::refusal::Refusal;
 use crate::unready::{self, Unready};
-use metadata::founding::{Founding, Input as FoundingInput, Output as FoundingOutput, Stage};
+use metadata::bootstrap::{Founding, Input as FoundingInput, Output as FoundingOutput, Stage};
 use mio::Token;
 use node::core::Core;
 use node::core::inspect::whole_node::WholeNode;

@@ -12,7 +12,7 @@ use crate::frontends::resp::EarlyClients;
 use crate::links::{LinkEvent, Links};
 use crate::refusal::Refusal;
 use metadata::Address;
-use metadata::founding::{
+use metadata::bootstrap::{
     Drawn, Founder, Founding, FoundingMessage, FoundingSet, Input, Joined, Joining, Output, StoredFounding,
     Wanted, Welcome,
 };

@@ -10,7 +10,7 @@
 
 use crate::links::Links;
 use metadata::Address;
-use metadata::founding::{Founder, FoundingMessage, Stage};
+use metadata::bootstrap::{Founder, FoundingMessage, Stage};
 use metadata::state::{Change, ChangeOutcome};
 use node::core::Core;
 use node::io::Input;

@@ -12,7 +12,7 @@ use crate::founding::{self, EntryAction, before_serving};
 use crate::links::Me;
 use crate::refusal::Refusal;
 use metadata::MetadataState;
-use metadata::founding::{Checked, FoundingSet, Probe, RestoreCheck};
+use metadata::bootstrap::{Checked, FoundingSet, Probe, RestoreCheck};
 use storage::disk::{Disk, DiskError};
 use storage::identity::Identity;
 

@@ -22,7 +22,7 @@ use crate::rebuild;
 use crate::refusal::Refusal;
 use crate::settled;
 use crate::trace::Trace;
-use metadata::founding::{Founding, FoundingSet, StoredFounding, Wanted, Welcome};
+use metadata::bootstrap::{Founding, FoundingSet, StoredFounding, Wanted, Welcome};
 use metadata::{Address, Member};
 use node::core::Core;
 use node::core::inspect::info_stats::Figures;

@@ -5,7 +5,7 @@
 
 use crate::config::Config;
 use crate::disk::FolderDisk;
-use metadata::founding::{FoundingSet, StoredFounding};
+use metadata::bootstrap::{FoundingSet, StoredFounding};
 use metadata::{Address, MetadataState};
 use std::path::Path;
 use storage::{metadata_copy, identity};
@@ -83,7 +83,7 @@ fn ignored(config: &Config, metadata: &MetadataState, has_served: bool) -> Optio
 #[cfg(test)]
 mod tests {
     use super::*;
-    use metadata::founding::Founder;
+    use metadata::bootstrap::Founder;
     use proto::ids::ClusterId;
 
     fn cluster(nodes: u16) -> MetadataState {

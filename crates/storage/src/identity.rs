@@ -33,7 +33,7 @@ pub struct Identity {
     pub incarnation: Incarnation,
     /// How many logs the folder has. Always 1: the cores of a node share their log.
     pub cores: u16,
-    /// The record of the founding round, as `metadata::founding` encodes it.
+    /// The record of the founding round, as `metadata::bootstrap` encodes it.
     pub founding: Bytes,
 }
 

@@ -260,7 +260,7 @@ mod tests {
     use super::*;
     use bytes::Bytes;
     use metadata::address::Address;
-    use metadata::founding::{Founder, FoundingSet};
+    use metadata::bootstrap::{Founder, FoundingSet};
     use metadata::state::MetadataState;
     use proto::ids::{ClusterId, ShardId};
     use proto::ops::StringWrite;

@@ -114,7 +114,7 @@ impl Leadership {
 mod tests {
     use super::*;
     use metadata::address::Address;
-    use metadata::founding::{Founder, FoundingSet};
+    use metadata::bootstrap::{Founder, FoundingSet};
     use metadata::state::MetadataState;
     use proto::ids::ClusterId;
 

@@ -9,7 +9,7 @@ pub(crate) mod lines;
 
 use bytes::Bytes;
 use metadata::address::Address;
-use metadata::founding::{Founder, FoundingSet};
+use metadata::bootstrap::{Founder, FoundingSet};
 use metadata::state::MetadataState;
 use node::config::Config;
 use node::core::Core;

@@ -120,7 +120,7 @@ fn parse(words: &[&str], argv: &[Bytes]) -> Result<Vec<Change>, String> {
 mod tests {
     use super::*;
     use metadata::Address;
-    use metadata::founding::{Founder, FoundingSet};
+    use metadata::bootstrap::{Founder, FoundingSet};
     use metadata::state::PROTOCOL_SETTING;
     use proto::ids::ClusterId;
 

@@ -8,7 +8,7 @@
 use super::handshake::{Handshake, HandshakeError, Hello, Progress, Purpose, Refused};
 use crate::faults::{FaultMessage, Faults, Order};
 use bytes::{Bytes, BytesMut};
-use metadata::founding::FoundingMessage;
+use metadata::bootstrap::FoundingMessage;
 use mio::net::TcpStream;
 use proto::frame::Frame;
 use proto::ids::NodeId;

@@ -48,7 +48,7 @@ use accepted::Accepted;
 use admission::Admission;
 use bytes::Bytes;
 use dialled::{Complaint, Dialled, State, Step};
-use metadata::founding::FoundingMessage;
+use metadata::bootstrap::FoundingMessage;
 use metadata::{Address, MetadataState, Member};
 use handshake::{Handshake, HandshakeError, Hello, Purpose, RefusalKind};
 use mio::net::{TcpListener, TcpStream};

@@ -5,7 +5,7 @@
 
 use super::Links;
 use metadata::Address;
-use metadata::founding::Probe;
+use metadata::bootstrap::Probe;
 use proto::time::Mono;
 
 impl Links {

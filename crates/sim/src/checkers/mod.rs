@@ -33,7 +33,7 @@ use crate::world::cores::Node;
 use crate::world::schedule::Instant;
 use crate::world::{World, id_of};
 use checker::{Fate, History, OpName, Status};
-use metadata::founding::FoundingSet;
+use metadata::bootstrap::FoundingSet;
 use node::core::Core;
 use proto::ids::{GroupId, LogIndex};
 use proto::tentative::Dot;

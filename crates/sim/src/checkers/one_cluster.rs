@@ -1,7 +1,7 @@
 //! Checks that all initial members bootstrap the same cluster.
 
 use crate::runner::verdict::Failure;
-use metadata::founding::FoundingSet;
+use metadata::bootstrap::FoundingSet;
 
 /// The first bootstrap set that was confirmed.
 #[derive(Default)]

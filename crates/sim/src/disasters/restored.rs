@@ -18,7 +18,7 @@ use crate::world::bootstrap;
 use crate::world::disk::SimDisk;
 use crate::world::random::Random;
 use crate::world::schedule::{MILLISECOND, SECOND};
-use metadata::founding::FoundingSet;
+use metadata::bootstrap::FoundingSet;
 use node::core::disk::restore::{self, RestoreError};
 use node::planted::Planted;
 use proto::ids::ClusterId;

@@ -19,7 +19,7 @@ use crate::world::disk::SimDisk;
 use crate::world::random::Random;
 use crate::world::schedule::{Instant, MILLISECOND};
 use crate::world::{Event, World, id_of};
-use metadata::founding::{FoundingSet, StoredFounding};
+use metadata::bootstrap::{FoundingSet, StoredFounding};
 use metadata::state::{Change, MetadataState};
 use node::io::Input;
 use proto::ids::{Incarnation, LogIndex, NodeId};

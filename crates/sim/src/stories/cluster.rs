@@ -21,7 +21,7 @@ use crate::world::random::Random;
 use crate::world::schedule::{Instant, MILLISECOND, SECOND, Schedule};
 use crate::world::{id_of, number_of};
 use bytes::Bytes;
-use metadata::founding::FoundingSet;
+use metadata::bootstrap::FoundingSet;
 use node::config::Config;
 use node::core::Core;
 use node::event::Event as Observation;

@@ -8,7 +8,7 @@ use crate::faults::membership::store_welcome;
 use crate::world::bootstrap;
 use crate::world::id_of;
 use crate::world::schedule::{MILLISECOND, SECOND};
-use metadata::founding::Founder;
+use metadata::bootstrap::Founder;
 use metadata::moves::obstacles;
 use metadata::placement::Placement;
 use metadata::state::Change;

@@ -10,7 +10,7 @@
 use crate::params::Params;
 use crate::world::random::Random;
 use metadata::Address;
-use metadata::founding::{Drawn, Founder, FoundingSet, StoredFounding, Wanted};
+use metadata::bootstrap::{Drawn, Founder, FoundingSet, StoredFounding, Wanted};
 use metadata::state::Member;
 use proto::ids::{ClusterId, Incarnation, NodeId};
 use storage::disk::{Disk, DiskError};

@@ -20,7 +20,7 @@ use crate::world::schedule::{Instant, MILLISECOND};
 use crate::world::{Answer, Event, World, id_of, number_of};
 use bytes::Bytes;
 use checker::shiviz::{Host, Stamp};
-use metadata::founding::{
+use metadata::bootstrap::{
     Founding, FoundingMessage, FoundingSet, Input as FoundingInput, Output as FoundingOutput,
 };
 use node::config::Config;

@@ -12,7 +12,7 @@ use crate::world::cores::{Cores, Node};
 use crate::world::disk::SimDisk;
 use crate::world::random::Random;
 use crate::world::schedule::Instant;
-use metadata::founding::Founding;
+use metadata::bootstrap::Founding;
 use node::io::Input;
 use proto::ids::ConnectionId;
 use proto::time::Now;

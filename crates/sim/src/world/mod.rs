@@ -45,7 +45,7 @@ use crate::world::random::Random;
 use crate::world::schedule::{Instant, MILLISECOND, SECOND, Schedule};
 use bytes::Bytes;
 use checker::shiviz::Stamp;
-use metadata::founding::{FoundingMessage, FoundingSet};
+use metadata::bootstrap::{FoundingMessage, FoundingSet};
 use proto::ids::{ConnectionId, NodeId, RequestId};
 use proto::outcome::{Achieved, Outcome};
 use proto::tentative::Dot;

@@ -12,7 +12,7 @@ use crate::consensus::founding_point;
 use crate::state_machine::StateMachine;
 use bytes::Bytes;
 use metadata::Change;
-use metadata::founding::{FoundingSet, StoredFounding};
+use metadata::bootstrap::{FoundingSet, StoredFounding};
 use metadata::map::{ShardMap, ShardPlacement};
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, Incarnation, LogIndex, NodeId, ReplicaId, ReplicaNumber, Term};

@@ -12,7 +12,7 @@ use crate::group::applied_entry::AppliedEntry;
 use crate::resources::status::{
     MetadataPlacement, GroupStatus, LocalKey, LogStatus, NodeStatus, ShardStatus, Status, Whereabouts,
 };
-use metadata::founding::FoundingSet;
+use metadata::bootstrap::FoundingSet;
 use metadata::placement::Placement;
 use metadata::routing::Routing;
 use metadata::state::MetadataState;

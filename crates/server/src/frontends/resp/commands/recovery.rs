@@ -142,7 +142,7 @@ fn check_quorum_is_lost(
 mod tests {
     use super::*;
     use metadata::Address;
-    use metadata::founding::{Founder, FoundingSet};
+    use metadata::bootstrap::{Founder, FoundingSet};
     use proto::ids::ClusterId;
 
     /// Three members in these states, as node 1 sees them.

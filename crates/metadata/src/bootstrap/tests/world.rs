@@ -5,7 +5,7 @@
 //! links have healed and all nodes are up.
 
 use crate::address::Address;
-use crate::founding::*;
+use crate::bootstrap::*;
 use proto::ids::{ClusterId, LogIndex, NodeId};
 use proto::time::Mono;
 use std::collections::{BTreeMap, BTreeSet};

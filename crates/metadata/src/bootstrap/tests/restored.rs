@@ -2,7 +2,7 @@
 
 use super::world::{Random, World, at, founder};
 use crate::address::Address;
-use crate::founding::*;
+use crate::bootstrap::*;
 use proto::ids::{ClusterId, NodeId};
 use proto::time::Mono;
 

@@ -7,5 +7,6 @@
 mod bytes;
 mod cases;
 mod restored;
-mod storms;
+mod randomized;
+mod single_node;
 mod world;

@@ -1,7 +1,7 @@
 //! One node with handcrafted messages from its peers. These tests cover rules that randomized runs
 //! rarely reach.
 
-use super::*;
+use crate::bootstrap::*;
 use crate::address::Address;
 use proto::ids::ClusterId;
 use proto::time::Mono;

@@ -1,8 +1,7 @@
 //! Bootstrap messages for the operator: why a node is waiting or has failed, and what to do.
 
-use super::message::{FoundingMessage, Stage};
-use super::round::Founding;
-use super::set::{Founder, FoundingSet};
+use super::Founding;
+use crate::bootstrap::{Founder, FoundingMessage, FoundingSet, Stage};
 use crate::address::Address;
 use std::fmt::Display;
 

@@ -2,7 +2,7 @@
 
 use super::world::World;
 use crate::address::Address;
-use crate::founding::*;
+use crate::bootstrap::*;
 use crate::state::MetadataState;
 use proto::ids::NodeId;
 

@@ -1,7 +1,7 @@
 //! Corrupt bootstrap messages and files are rejected without a panic.
 
 use super::world::{Random, World};
-use crate::founding::*;
+use crate::bootstrap::*;
 
 #[test]
 fn hostile_bytes_are_refused_without_a_panic() {

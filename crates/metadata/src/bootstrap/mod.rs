@@ -41,10 +41,7 @@ mod joining;
 mod message;
 mod restored;
 mod round;
-mod sentences;
 mod set;
-#[cfg(test)]
-mod single_tests;
 #[cfg(test)]
 mod tests;
 
