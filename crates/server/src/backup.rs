@@ -7,9 +7,9 @@
 //! [`Files`] locates the files. The `backup` command fetches them from the nodes.
 
 use crate::disk::FolderDisk;
-use crate::founding;
-use crate::refusal::Refusal;
-use crate::restore_target::Target;
+use crate::startup::bootstrap;
+use crate::error::Refusal;
+use crate::disk::restore_target::Target;
 use bytes::Bytes;
 use metadata::bootstrap::{Founder, FoundingSet};
 use metadata::map::{ShardMap, ShardPlacement};
@@ -333,7 +333,7 @@ pub fn restore(
     let mut manifest = from.manifest()?;
     let target = Target::begin(data)?;
     let mut disk = FolderDisk::new(data);
-    let set = founding_set(founding::founder_id(&mut disk)?, &manifest, options);
+    let set = founding_set(bootstrap::founder_id(&mut disk)?, &manifest, options);
     let (changes, metadata) = setting_changes(&manifest, &set)?;
     let mut old = OldShards { from, files: &manifest.shards, read: None };
     let state_of = |place: &ShardPlacement| {
@@ -412,8 +412,8 @@ fn founding_set(founder: u128, manifest: &Manifest, options: Options) -> Foundin
     let at = |port| Address::new("127.0.0.1", port);
     let count = u32::try_from(manifest.shards.len()).expect("as many as a map has");
     FoundingSet {
-        cluster: ClusterId(crate::random::bytes()),
-        token_key: crate::random::bytes(),
+        cluster: ClusterId(crate::os::random::bytes()),
+        token_key: crate::os::random::bytes(),
         members: vec![Founder { id: founder, peer: at(1), resp: at(2), http: at(3) }],
         replicas: options.replicas.unwrap_or(manifest.replicas),
         shards: options.shards.unwrap_or(count),

@@ -1,6 +1,6 @@
 //! The options of `quartet start` and their validation.
 
-use crate::refusal::Refusal;
+use crate::error::Refusal;
 use metadata::Address;
 use proto::level::Ladder;
 use proto::limits::{

@@ -18,43 +18,24 @@
 //! The driver makes no decisions about data: the core decides which reply may be sent, and when.
 
 mod admin;
-mod advertised;
 pub mod backup;
-mod body;
-mod clock;
 pub mod config;
-mod cores;
-mod descriptors;
 mod disk;
-mod disk_threads;
 pub mod doctor;
 mod driver;
+mod error;
 mod faults;
-mod founding;
 mod frontends;
 #[doc(hidden)]
 pub mod fuzz_entry;
-mod greeter;
-mod left;
 mod links;
-mod lock;
-mod memory;
-mod preflight;
-pub mod private;
-mod random;
-mod readiness;
-pub mod rebuild;
-mod refusal;
-mod restore_target;
-mod run;
-mod settled;
-mod signals;
+mod os;
+mod startup;
 mod trace;
-mod unready;
-mod waiting;
-mod watchdog;
+mod workers;
 
-pub use lock::{Holder, holder};
-pub use refusal::Refusal;
-pub use run::run;
-pub use settled::{Layout, stored_layout};
+pub use disk::lock::{Holder, holder};
+pub use disk::{private, rebuild};
+pub use error::Refusal;
+pub use startup::run;
+pub use startup::stored_settings::{Layout, stored_layout};

@@ -1,7 +1,7 @@
 //! Connects [`Admin`] to the workers of a running node.
 
 use super::{Admin, Client, Host, Request};
-use crate::cores::Seat;
+use crate::workers::Seat;
 use bytes::Bytes;
 use node::io::Input;
 use proto::admin::AdminMessage;

@@ -42,13 +42,13 @@
 mod command;
 mod cuts;
 mod delays;
-mod order;
+mod message;
 mod pending;
 mod state;
 
 pub(crate) use command::{FaultCommand, FaultError, FaultErrorKind};
 pub(crate) use cuts::Direction;
 pub(crate) use delays::Delay;
-pub(crate) use order::{FaultMessage, Known, Order, OrderAnswer};
+pub(crate) use message::{FaultMessage, Known, Order, OrderAnswer};
 pub(crate) use pending::{Asker, PendingFaults, Report};
 pub(crate) use state::{FaultView, Faults, StatusWithFaults};

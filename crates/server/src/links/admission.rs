@@ -7,7 +7,7 @@
 use super::Me;
 use super::handshake::{Hello, Purpose, RefusalKind, Refused};
 use super::proof::Role;
-use super::sightings::Sightings;
+use super::members::Sightings;
 use proto::ids::NodeId;
 
 /// The inputs of the decision.

@@ -9,8 +9,8 @@
 use super::accepted::{HANDSHAKE_TIMEOUT, SILENCE_TIMEOUT};
 use super::busy::BUSY;
 use super::handshake::{Handshake, HandshakeError, Hello, Progress, Refused};
-use super::held::Held;
-use super::outbox::Outbox;
+use super::delay_queue::Held;
+use super::write_queue::Outbox;
 use bytes::{Bytes, BytesMut};
 use metadata::Address;
 use mio::net::TcpStream;

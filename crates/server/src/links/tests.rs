@@ -2,7 +2,7 @@
 //! Several nodes share one thread and take turns, so a test that hangs fails with a message.
 
 use super::*;
-use crate::clock::Clock;
+use crate::os::clock::Clock;
 use crate::faults::{Delay, Direction, Known, Order};
 use mio::{Events, Poll};
 use proto::frame::Frame;

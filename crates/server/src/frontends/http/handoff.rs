@@ -193,7 +193,7 @@ impl Calls {
                 } else if core.taking_over() > 0 {
                     Err(format!(
                         "this node is not ready: {}",
-                        crate::unready::taking_over(core.taking_over())
+                        crate::driver::not_ready::taking_over(core.taking_over())
                     ))
                 } else {
                     Err("a shard has no known leader, or this node has not caught up".to_owned())

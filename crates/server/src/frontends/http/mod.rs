@@ -36,7 +36,7 @@ pub(crate) use handoff::{Calls, Handoff, channel};
 pub(crate) use listener::HttpThread;
 
 use crate::frontends::password::Password;
-use crate::watchdog::Watchdog;
+use crate::driver::watchdog::Watchdog;
 use axum::Router;
 use axum::extract::{DefaultBodyLimit, Request, State};
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};

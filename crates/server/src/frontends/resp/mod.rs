@@ -40,7 +40,7 @@ pub(crate) use state::settings::Settings;
 pub(crate) use state::slow_log::SlowLog;
 
 use crate::links::Throttle;
-use crate::readiness::Readiness;
+use crate::os::readiness::Readiness;
 use crate::trace::Trace;
 use admission::Admission;
 use admission::accept::{LINGER_TIMEOUT, MAX_LINGERING};

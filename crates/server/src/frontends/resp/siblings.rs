@@ -2,7 +2,7 @@
 //!
 //! The first worker's frontend accepts clients and distributes them round-robin. A frontend reaches
 //! another's clients through a [`SiblingMessage`]. A command on the whole node is *parked* until
-//! the driver has borrowed all workers (`crate::cores`); later commands of its connection wait.
+//! the driver has borrowed all workers (`crate::workers`); later commands of its connection wait.
 
 use super::admission::accept::AcceptedClient;
 use super::connection::Connection;

@@ -2,7 +2,7 @@
 //! error.
 //!
 //! The limit is the node's maximum, or lower if the process may not open that many file descriptors
-//! ([`crate::descriptors`]).
+//! ([`crate::os::descriptors`]).
 
 use crate::frontends::resp::connection::Connection;
 use crate::frontends::resp::{INDEX_BITS, RespFrontend, SiblingMessage};
@@ -22,7 +22,7 @@ const ACCEPTS_PER_TURN: usize = 128;
 /// How long a client may take to close its side after its last reply.
 pub(crate) const LINGER_TIMEOUT: Duration = Duration::from_secs(5);
 /// This many clients beyond the limit are accepted briefly, to send them the error.
-pub(crate) const MAX_LINGERING: usize = crate::descriptors::FAREWELLS;
+pub(crate) const MAX_LINGERING: usize = crate::os::descriptors::FAREWELLS;
 const FULL: &str = "ERR max number of clients reached";
 
 /// An accepted client. It already counts as an open connection.

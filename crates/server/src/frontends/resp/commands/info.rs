@@ -6,9 +6,9 @@
 //! node (`node::core::inspect::info_stats`).
 
 use super::connection_commands::REDIS_VERSION;
-use crate::clock;
+use crate::os::clock;
 use crate::frontends::resp::state::context::Context;
-use crate::memory::{Resident, resident};
+use crate::os::memory::{Resident, resident};
 use bytes::Bytes;
 use node::core::inspect::info_stats::Figures;
 use node::resources::status::Status;

@@ -3,7 +3,7 @@
 //! Admin commands and commands that can contain a password are omitted, and long ones are
 //! truncated. A client that reads too slowly is disconnected, like a subscriber.
 
-use crate::clock;
+use crate::os::clock;
 use crate::frontends::resp::connection::Connection;
 use crate::frontends::resp::{RespFrontend, SiblingMessage, index_of};
 use bytes::Bytes;

@@ -2,7 +2,7 @@
 //! QUARTET FAULT in `faults`.
 
 use super::{backup, info, keyspace_notifications, members, recovery};
-use crate::clock;
+use crate::os::clock;
 use crate::faults::StatusWithFaults;
 use crate::frontends::resp::connection::dispatch::misrouted;
 use crate::frontends::resp::state::context::Context;

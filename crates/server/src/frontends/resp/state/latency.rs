@@ -4,7 +4,7 @@
 //! event: Redis's other events (`fork`, `aof-write`, …) do not stall a node.
 
 use super::settings::Settings;
-use crate::clock;
+use crate::os::clock;
 use bytes::Bytes;
 use proto::reply::Reply;
 use std::collections::VecDeque;

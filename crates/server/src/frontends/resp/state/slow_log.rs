@@ -6,7 +6,7 @@
 //! time, so they are logged only with `slowlog-log-slower-than 0`.
 
 use super::settings::Settings;
-use crate::clock;
+use crate::os::clock;
 use crate::frontends::resp::connection::Connection;
 use bytes::Bytes;
 use proto::commands::number::parse_i64;

@@ -9,7 +9,7 @@
 //! `config` handles explicit addresses.
 
 use crate::config::{Config, is_unspecified};
-use crate::refusal::Refusal;
+use crate::error::Refusal;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 /// Sets `advertise` if the operator did not, and logs the choice. `before` is the host with which

@@ -3,18 +3,18 @@
 //! Every port is bound here, before the node stores an identity or bootstraps a cluster. So a port
 //! that is in use fails the start without side effects.
 
-use crate::clock::Clock;
+use crate::os::clock::Clock;
 use crate::config::Config;
-use crate::descriptors;
+use crate::os::descriptors;
 use crate::faults::Faults;
 use crate::frontends::http::{Calls, HttpThread, Settings as HttpSettings, channel};
 use crate::frontends::password::Password;
 use crate::links::proof::Secret;
 use crate::links::{Links, is_loopback};
-use crate::refusal::Refusal;
-use crate::signals::Signals;
-use crate::waiting::Waiting;
-use crate::watchdog::Watchdog;
+use crate::error::Refusal;
+use crate::os::signals::Signals;
+use crate::os::poller::Waiting;
+use crate::driver::watchdog::Watchdog;
 use metadata::Address;
 use mio::net::TcpListener;
 use mio::{Events, Interest, Poll, Token, Waker};

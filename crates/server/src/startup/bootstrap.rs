@@ -5,12 +5,12 @@
 //! confirmed. `metadata::bootstrap` makes the decisions; this module persists them and sends the
 //! messages. Meanwhile Redis clients get `-LOADING`, and HTTP data requests get 503.
 
-use crate::body::{Body, LINKS, RESP};
+use crate::driver::runtime::{Body, LINKS, RESP};
 use crate::config::Config;
 use crate::disk::FolderDisk;
 use crate::frontends::resp::EarlyClients;
 use crate::links::{LinkEvent, Links};
-use crate::refusal::Refusal;
+use crate::error::Refusal;
 use metadata::Address;
 use metadata::bootstrap::{
     Drawn, Founder, Founding, FoundingMessage, FoundingSet, Input, Joined, Joining, Output, StoredFounding,
@@ -64,7 +64,7 @@ pub(crate) fn founder_id(disk: &mut FolderDisk) -> Result<u128, Refusal> {
             }
         };
     }
-    let id = u128::from_le_bytes(crate::random::bytes());
+    let id = u128::from_le_bytes(crate::os::random::bytes());
     replace(disk, ID_FILE, format!("{id:032x}\n").as_bytes())
         .map_err(|error| unreadable(ID_FILE, error))?;
     Ok(id)
@@ -83,7 +83,7 @@ pub(crate) fn has_confirmed(disk: &mut FolderDisk) -> Result<bool, Refusal> {
 
 /// Random bytes for a cluster that this node might propose.
 pub(crate) fn drawn() -> Drawn {
-    Drawn { cluster: ClusterId(crate::random::bytes()), token_key: crate::random::bytes() }
+    Drawn { cluster: ClusterId(crate::os::random::bytes()), token_key: crate::os::random::bytes() }
 }
 
 /// This node, with the addresses at which its peers and clients reach it.

@@ -8,8 +8,8 @@
 //! `node::group::rebuild` rebuilds the replicas.
 
 use crate::disk::FolderDisk;
-use crate::lock::FolderLock;
-use crate::refusal::Refusal;
+use crate::disk::lock::FolderLock;
+use crate::error::Refusal;
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 use storage::disk::Disk;
@@ -49,7 +49,7 @@ pub fn empty(data: &Path) -> Result<Emptied, Refusal> {
 pub(crate) fn mark(data: &Path) -> Result<(), Refusal> {
     let mut disk = FolderDisk::new(data);
     let known = folder::load(&mut disk).map_err(sentence)?.unwrap_or(Folder::FIRST);
-    folder::store(&mut disk, &known.emptied(crate::random::number())).map_err(sentence)
+    folder::store(&mut disk, &known.emptied(crate::os::random::number())).map_err(sentence)
 }
 
 /// Empties a marked directory. Returns `None` if it is not marked.
@@ -89,7 +89,7 @@ fn make_aside(data: &Path) -> Result<PathBuf, Refusal> {
     let names = std::iter::once(format!("damaged-{now}")).chain((2..).map(|n| format!("damaged-{now}-{n}")));
     for name in names.take(100) {
         let aside = data.join(name);
-        match crate::private::create_dir(&aside) {
+        match crate::disk::private::create_dir(&aside) {
             Ok(()) => return Ok(aside),
             Err(error) if error.kind() == std::io::ErrorKind::AlreadyExists => {}
             Err(error) => {
@@ -103,7 +103,7 @@ fn make_aside(data: &Path) -> Result<PathBuf, Refusal> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::founding::ID_FILE;
+    use crate::startup::bootstrap::ID_FILE;
     use proto::ids::{ClusterId, Incarnation, NodeId};
     use storage::identity::Identity;
 

@@ -16,16 +16,21 @@
 //! Steps 2 to 4 each have a timeout, and a second signal exits immediately. Every acknowledged
 //! write is already durable, so an unfinished disk job loses none.
 
+pub(crate) mod discovery;
+pub(crate) mod not_ready;
+pub(crate) mod runtime;
+pub(crate) mod watchdog;
+
 use crate::admin::Admin;
-use crate::body::{Body, LINKS, RESP, SIGNALS};
-use crate::cores::{OtherCores, Seat};
-use crate::disk_threads::DiskThreads;
+use runtime::{Body, LINKS, RESP, SIGNALS};
+use crate::workers::{OtherCores, Seat};
+use crate::disk::threads::DiskThreads;
 use crate::faults::{Asker, FaultCommand, PendingFaults};
 use crate::frontends::resp::{FaultRequest, is_foreign};
-use crate::greeter::Greeter;
+use discovery::Greeter;
 use crate::links::LinkEvent;
-use crate::refusal::Refusal;
-use crate::unready::{self, Unready};
+use crate::error::Refusal;
+use not_ready::Unready;
 use metadata::bootstrap::{Founding, Input as FoundingInput, Output as FoundingOutput, Stage};
 use mio::Token;
 use node::core::Core;
@@ -130,7 +135,7 @@ impl Driver {
             link_events: Vec::new(),
             desk: PendingFaults::new(me),
             asked_elsewhere: Vec::new(),
-            admin: Admin::new(crate::random::number()),
+            admin: Admin::new(crate::os::random::number()),
             unready: Unready::new(now),
             settles_until: Some(now + LONGEST_SETTLING),
         }
@@ -170,7 +175,7 @@ impl Driver {
                 ready();
             }
             if self.phase == Phase::Serving && self.unready.look(&self.seat.core, now) {
-                self.with_all(|seats, now| unready::tell(&whole(seats).status(now)));
+                self.with_all(|seats, now| not_ready::tell(&whole(seats).status(now)));
             }
             self.seat.watched.end_turn();
             if self.is_over(now) {

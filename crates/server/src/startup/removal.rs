@@ -3,11 +3,11 @@
 //! The node creates the file `left`, so that a later start never serves stale data, even if no
 //! member can be reached.
 
-use crate::body::Body;
+use crate::driver::runtime::Body;
 use crate::config::Config;
 use crate::disk::FolderDisk;
-use crate::founding::{self, EntryAction, before_serving};
-use crate::refusal::Refusal;
+use crate::startup::bootstrap::{self, EntryAction, before_serving};
+use crate::error::Refusal;
 use proto::ids::NodeId;
 use storage::disk::Disk;
 
@@ -21,7 +21,7 @@ pub(crate) fn finish(
     refusal: Refusal,
     was_member: bool,
 ) -> Result<(), Refusal> {
-    let recorded = founding::replace(disk, LEFT_FILE, b"")
+    let recorded = bootstrap::replace(disk, LEFT_FILE, b"")
         .inspect_err(|error| tracing::warn!("cannot record that this node has left: {error}"));
     if was_member {
         tracing::info!("stopping: {refusal}");

@@ -9,10 +9,10 @@
 //! node starts on it, and the next restore clears it.
 
 use crate::disk::sync_folder;
-use crate::lock::{FolderLock, LOCK_FILE};
-use crate::private;
-use crate::refusal::Refusal;
-use crate::founding::ID_FILE;
+use crate::disk::lock::{FolderLock, LOCK_FILE};
+use crate::disk::private;
+use crate::error::Refusal;
+use crate::startup::bootstrap::ID_FILE;
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::{MetadataExt, lchown};
 use std::path::{Path, PathBuf};

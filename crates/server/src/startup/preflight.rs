@@ -5,12 +5,12 @@
 //! * A member whose peer address has changed checks that its original is not running at the old
 //!   one. The other members reject a single copy, but copies of all members accept each other.
 
-use crate::body::Body;
+use crate::driver::runtime::Body;
 use crate::config::Config;
 use crate::disk::FolderDisk;
-use crate::founding::{self, EntryAction, before_serving};
+use crate::startup::bootstrap::{self, EntryAction, before_serving};
 use crate::links::Me;
-use crate::refusal::Refusal;
+use crate::error::Refusal;
 use metadata::MetadataState;
 use metadata::bootstrap::{Checked, FoundingSet, Probe, RestoreCheck};
 use storage::disk::{Disk, DiskError};
@@ -30,7 +30,7 @@ pub(crate) fn restored(
     let failed = |error: DiskError| Refusal::new(format!("cannot start the node: {error}"));
     let had_conflict = disk.len_bytes(CONFLICT_FILE).map_err(failed)?.is_some();
     // Other restored nodes must see in the handshake that this one has data.
-    let (cluster, start) = (Some(identity.cluster), crate::random::number());
+    let (cluster, start) = (Some(identity.cluster), crate::os::random::number());
     body.links.set_me(Me { cluster, node: identity.node, start, ..Me::default() });
     let me = set.members[0].clone();
     let mut check = RestoreCheck::new(me, set.clone(), &config.join, config.bootstrap_expect, had_conflict);
@@ -45,7 +45,7 @@ pub(crate) fn restored(
                 Checked::Waiting(reason) => Ok(EntryAction::Wait(reason)),
                 Checked::Passed => Ok(EntryAction::End(())),
                 Checked::Conflict(error) => {
-                    founding::replace(disk, CONFLICT_FILE, b"").map_err(failed)?;
+                    bootstrap::replace(disk, CONFLICT_FILE, b"").map_err(failed)?;
                     Err(Refusal::new(error))
                 }
             };
@@ -68,7 +68,7 @@ pub(crate) fn moved(
         return Ok(());
     }
     // Without a cluster in the handshake, no member takes this process for the real node.
-    body.links.set_me(Me { start: crate::random::number(), ..Me::default() });
+    body.links.set_me(Me { start: crate::os::random::number(), ..Me::default() });
     before_serving(body, "this node is checking its previous address", false, |links, now, _| {
         match links.probe(old, now) {
             Probe::Pending => Ok(Vec::new()),

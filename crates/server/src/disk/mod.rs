@@ -18,7 +18,13 @@
 //! because that is not a disk fault and nothing was written. The core then sees a stalled disk and
 //! transfers leadership.
 
-use crate::lock::LOCK_FILE;
+pub(crate) mod lock;
+pub mod private;
+pub mod rebuild;
+pub(crate) mod restore_target;
+pub(crate) mod threads;
+
+use crate::disk::lock::LOCK_FILE;
 use bytes::Bytes;
 use std::collections::HashMap;
 use std::fs::{File, OpenOptions};
@@ -230,7 +236,7 @@ impl Disk for FolderDisk {
     fn create(&mut self, file: &str, len_bytes: u64) -> Result<(), DiskError> {
         let path = self.path(file);
         let make = || -> io::Result<File> {
-            let mut options = crate::private::file_options();
+            let mut options = crate::disk::private::file_options();
             options.read(true).write(true).create(true).truncate(true);
             let mut made = self.open_with(|| options.open(&path))?;
             let mut left = len_bytes;

@@ -1,26 +1,28 @@
 //! Node startup: lock the data directory, bind the ports, load the identity or bootstrap or join a
 //! cluster, recover, and serve.
 
-use crate::advertised;
-use crate::body::{Body, RESP};
+mod advertised;
+pub(crate) mod bootstrap;
+mod preflight;
+mod removal;
+pub(crate) mod stored_settings;
+
+use crate::driver::runtime::{Body, RESP};
 use crate::config::Config;
-use crate::cores::OtherCores;
+use crate::workers::OtherCores;
 use crate::disk::FolderDisk;
-use crate::disk_threads::DiskThreads;
+use crate::disk::threads::DiskThreads;
 use crate::driver::Driver;
 use crate::faults::FaultView;
-use crate::founding::{self, Bootstrap};
+use bootstrap::Bootstrap;
 use crate::frontends::resp::{
     Buffers, ClientCaches, Latency, Listener, Rates, RespFrontend, ScriptCache, Settings, Shared, SlowLog,
 };
-use crate::greeter::Greeter;
-use crate::left;
+use crate::driver::discovery::Greeter;
 use crate::links::Me;
-use crate::lock::FolderLock;
-use crate::preflight;
-use crate::rebuild;
-use crate::refusal::Refusal;
-use crate::settled;
+use crate::disk::lock::FolderLock;
+use crate::disk::rebuild;
+use crate::error::Refusal;
 use crate::trace::Trace;
 use metadata::bootstrap::{Founding, FoundingSet, StoredFounding, Wanted, Welcome};
 use metadata::{Address, Member};
@@ -46,7 +48,7 @@ pub fn run(mut config: Config) -> Result<(), Refusal> {
     // The operating system releases the lock when the last thread of this process has exited. A
     // disk thread may still be writing when this function returns.
     let _lock = ManuallyDrop::new(FolderLock::take(&config.data)?);
-    crate::restore_target::check_finished(&config.data)?;
+    crate::disk::restore_target::check_finished(&config.data)?;
     if let Some(done) = rebuild::finish(&config.data)? {
         tracing::warn!(
             "the data directory was emptied and will be rebuilt from the other nodes; its {} old files are in {}",
@@ -64,10 +66,10 @@ pub fn run(mut config: Config) -> Result<(), Refusal> {
         None => {
             advertised::settle(&mut config, None)?;
             match config.expected_nodes() {
-                None if !founding::has_confirmed(&mut disk)? => {
+                None if !bootstrap::has_confirmed(&mut disk)? => {
                     joined(&mut body, &config, &mut disk, config.join.clone())?
                 }
-                expect => match founding::run(&mut body, &config, &mut disk, expect.unwrap_or_default())? {
+                expect => match bootstrap::run(&mut body, &config, &mut disk, expect.unwrap_or_default())? {
                     Bootstrap::Founded(set, founding) => first(&mut disk, set, founding)?,
                     Bootstrap::Exists(at) => {
                         tracing::info!("the cluster is already bootstrapped; joining it as a new node");
@@ -81,11 +83,11 @@ pub fn run(mut config: Config) -> Result<(), Refusal> {
         cluster: Some(identity.cluster),
         node: identity.node,
         incarnation: identity.incarnation,
-        start: crate::random::number(),
-        peer: Some(founding::founder(&config, 0).peer),
+        start: crate::os::random::number(),
+        peer: Some(bootstrap::founder(&config, 0).peer),
     });
     tracing::info!("node {} of cluster {}, start {}", identity.node, identity.cluster, identity.incarnation);
-    let own = founding::founder(&config, founding::founder_id(&mut disk)?);
+    let own = bootstrap::founder(&config, bootstrap::founder_id(&mut disk)?);
     let greeter = Greeter::new(own.clone(), &config.join, config.zone.clone());
     let member = Member {
         node: identity.node,
@@ -97,7 +99,7 @@ pub fn run(mut config: Config) -> Result<(), Refusal> {
     let me = member.node;
     let served = format!("serves Redis clients at {} and HTTP at {}", member.resp, member.http);
     let cores = start_cores(&config, &mut disk, &body, identity, set, member)?;
-    settled::tell_ignored(&config, cores[0].metadata(), has_served);
+    stored_settings::tell_ignored(&config, cores[0].metadata(), has_served);
     let lanes = DiskThreads::start(&config.data, &body.waker, &body.metrics).map_err(cannot_start)?;
     let cores = with_fronts(cores, &config, &mut body)
         .and_then(|cores| OtherCores::start(cores, &body))
@@ -107,7 +109,7 @@ pub fn run(mut config: Config) -> Result<(), Refusal> {
     if let Err(refusal) = &ended
         && let Some(was_member) = refusal.removal()
     {
-        return left::finish(&config, &mut disk, refusal.clone(), was_member);
+        return removal::finish(&config, &mut disk, refusal.clone(), was_member);
     }
     if let Some(refusal) = ended.as_ref().err().filter(|refusal| refusal.starts_again()) {
         if refusal.empties_folder() {
@@ -132,7 +134,7 @@ fn joined(
     disk: &mut FolderDisk,
     at: Vec<Address>,
 ) -> Result<Known, Refusal> {
-    let Welcome { set, node, index, metadata } = founding::join(body, config, disk, at)?;
+    let Welcome { set, node, index, metadata } = bootstrap::join(body, config, disk, at)?;
     // Store the metadata first: with an identity but no member list, the node could not find peers.
     storage::disk::run(disk, &metadata_copy::store_ops(index, &metadata)).map_err(cannot_start)?;
     let identity = store_first(disk, &set, node)?;
@@ -154,7 +156,7 @@ fn store_first(disk: &mut FolderDisk, set: &FoundingSet, node: NodeId) -> Result
 
 /// Stores the identity of an initial member after bootstrap.
 fn first(disk: &mut FolderDisk, set: FoundingSet, founding: Box<Founding>) -> Result<Known, Refusal> {
-    let founder = founding::founder_id(disk)?;
+    let founder = bootstrap::founder_id(disk)?;
     let node =
         set.node_id_of(founder).ok_or_else(|| Refusal::new("the cluster was bootstrapped without this node"))?;
     let identity = store_first(disk, &set, node)?;
@@ -176,18 +178,18 @@ fn again(
     }
     let mut stored = StoredFounding::decode(&identity.founding)
         .map_err(|why| Refusal::new(format!("the file `identity` in the data directory is damaged: {why}")))?;
-    left::check(body, config, disk, identity.node)?;
-    let id = founding::founder_id(disk)?;
+    removal::check(body, config, disk, identity.node)?;
+    let id = bootstrap::founder_id(disk)?;
     let known = stored.set.member(id).filter(|_| stored.set.members.len() > 1);
     advertised::settle(config, known.map(|member| member.peer.host.as_str()))?;
     if identity.incarnation == Incarnation(0) {
         // The directory was restored from a backup. The first start fills in the node's addresses,
         // before any peer can request them.
-        stored.set.members = vec![founding::founder(config, id)];
+        stored.set.members = vec![bootstrap::founder(config, id)];
         identity.founding = stored.encode();
         preflight::restored(body, config, disk, &identity, &stored.set)?;
     } else {
-        preflight::moved(body, config, &identity, &settled::stored_metadata(disk, &stored.set))?;
+        preflight::moved(body, config, &identity, &stored_settings::stored_metadata(disk, &stored.set))?;
     }
     identity.incarnation = Incarnation(identity.incarnation.0 + 1);
     identity::store(disk, &identity).map_err(|error| Refusal::new(error.to_string()))?;
@@ -195,7 +197,7 @@ fn again(
     let founding = set.member(id).cloned().map(|me| {
         let (expect, replicas, shards) = (set.members.len(), set.replicas, set.shards);
         let wanted = Wanted { expect, join: Vec::new(), replicas, shards };
-        Box::new(Founding::new(me, wanted, founding::drawn(), Some(stored)))
+        Box::new(Founding::new(me, wanted, bootstrap::drawn(), Some(stored)))
     });
     Ok((identity, set, founding))
 }
@@ -208,7 +210,7 @@ fn start_cores(
     set: FoundingSet,
     member: Member,
 ) -> Result<Vec<Core>, Refusal> {
-    let mut settings = node::config::Config::new(identity, set, member, crate::random::number());
+    let mut settings = node::config::Config::new(identity, set, member, crate::os::random::number());
     settings.memory_limit_bytes = config.memory_limit_bytes;
     settings.has_password = config.password.is_some();
     settings.cores = config.wanted_cores(settings.founding.shards);
@@ -222,7 +224,7 @@ fn with_fronts(
     body: &mut Body,
 ) -> std::io::Result<Vec<(Core, RespFrontend)>> {
     let listener = body.resp_listener.take().expect("the frontends are created once");
-    let run_id: [u8; 20] = crate::random::bytes();
+    let run_id: [u8; 20] = crate::os::random::bytes();
     let settings = Settings::new(
         config.listen.clone(),
         config.resp_port,

@@ -5,7 +5,7 @@
 //! is only informational.
 
 use crate::disk::sync_folder;
-use crate::refusal::Refusal;
+use crate::error::Refusal;
 use std::fs::{File, TryLockError};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -33,7 +33,7 @@ impl FolderLock {
             ))
         })?;
         let path = folder.join(LOCK_FILE);
-        let mut options = crate::private::file_options();
+        let mut options = crate::disk::private::file_options();
         // Over NFS a shared lock needs a file that is open for reading, and the other kind one that
         // is open for writing.
         let mut file =
@@ -82,7 +82,7 @@ fn make_folder(folder: &Path) -> io::Result<()> {
     let folder = std::path::absolute(folder)?;
     let missing: Vec<PathBuf> =
         folder.ancestors().take_while(|ancestor| !ancestor.exists()).map(Path::to_owned).collect();
-    crate::private::ensure_dir(&folder)?;
+    crate::disk::private::ensure_dir(&folder)?;
     missing.iter().filter_map(|made| made.parent()).try_for_each(|parent| match sync_folder(parent) {
         // This user may create directories there, but not list them.
         Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Ok(()),

@@ -9,13 +9,13 @@
 //! deadlock.
 
 mod mailbox;
-mod seat;
+mod worker;
 
-pub(crate) use seat::Seat;
+pub(crate) use worker::Seat;
 
-use crate::body::{Body, EVENTS_PER_POLL, RESP, SCRATCH_BYTES, WAKER};
+use crate::driver::runtime::{Body, EVENTS_PER_POLL, RESP, SCRATCH_BYTES, WAKER};
 use crate::frontends::resp::RespFrontend;
-use crate::waiting::Waiting;
+use crate::os::poller::Waiting;
 use mailbox::{Mailbox, Post};
 use mio::{Events, Poll, Token, Waker};
 use node::core::Core;

@@ -1,10 +1,10 @@
 //! A worker: one core with its Redis clients, and the steps that all threads' turns share.
 
 use super::mailbox::{Mailbox, Post};
-use crate::body::Body;
-use crate::clock::Clock;
+use crate::driver::runtime::Body;
+use crate::os::clock::Clock;
 use crate::frontends::resp::{RespFrontend, Sibling};
-use crate::watchdog::Watched;
+use crate::driver::watchdog::Watched;
 use bytes::Bytes;
 use mio::Registry;
 use node::core::Core;
