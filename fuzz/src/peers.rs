@@ -4,7 +4,7 @@
 use crate::cluster::MemoryDisk;
 use bytes::Bytes;
 use metadata::address::Address;
-use metadata::bootstrap::{FOUNDING_VERSION, Founder, FoundingMessage, FoundingSet};
+use metadata::bootstrap::{BOOTSTRAP_VERSION, BootstrapNode, BootstrapMessage, BootstrapSet};
 use metadata::state::MetadataState;
 use node::config::Config;
 use node::core::Core;
@@ -65,17 +65,17 @@ pub fn log_entries(bytes: &[u8]) {
 }
 
 /// The cluster of the core in `core_frames`: the one of the scenario tests, with three nodes.
-fn bootstrap_set() -> FoundingSet {
+fn bootstrap_set() -> BootstrapSet {
     let address = |port| Address::new("127.0.0.1", port);
     let members = (1..=3_u16)
-        .map(|i| Founder {
+        .map(|i| BootstrapNode {
             id: u128::from(i),
             peer: address(7200 + i),
             resp: address(7000 + i),
             http: address(7100 + i),
         })
         .collect();
-    FoundingSet { cluster: ClusterId([7; 16]), token_key: [1; 32], members, replicas: 3, shards: 4 }
+    BootstrapSet { cluster: ClusterId([7; 16]), token_key: [1; 32], members, replicas: 3, shards: 4 }
 }
 
 /// Frames from authenticated peers to a core. The input is split into payloads. Each is preceded by
@@ -140,16 +140,16 @@ fn settle(core: &mut Core, dir: &mut MemoryDisk, now: &mut Now) {
 
 /// Raw bootstrap messages, and payloads under a correct checksum.
 pub fn bootstrap_messages(bytes: &[u8]) {
-    let _ = FoundingMessage::is_one(bytes);
-    let _ = FoundingMessage::total_bytes(bytes);
-    let mut sealed = vec![b'Q', b'T', b'B', b'1', FOUNDING_VERSION, 0, 0, 0];
+    let _ = BootstrapMessage::is_one(bytes);
+    let _ = BootstrapMessage::total_bytes(bytes);
+    let mut sealed = vec![b'Q', b'T', b'B', b'1', BOOTSTRAP_VERSION, 0, 0, 0];
     sealed.extend_from_slice(&u32::try_from(bytes.len()).expect("short").to_le_bytes());
     let checksum = crc32c::crc32c_append(crc32c::crc32c(&sealed), bytes);
     sealed.extend_from_slice(&checksum.to_le_bytes());
     sealed.extend_from_slice(bytes);
     for bytes in [bytes, &sealed] {
-        if let Ok(message) = FoundingMessage::decode(bytes) {
-            assert_eq!(FoundingMessage::decode(&message.encode()), Ok(message));
+        if let Ok(message) = BootstrapMessage::decode(bytes) {
+            assert_eq!(BootstrapMessage::decode(&message.encode()), Ok(message));
         }
     }
 }

@@ -6,7 +6,7 @@
 use crate::cluster::{Cluster, text};
 use crate::{clients, disk, peers};
 use metadata::address::Address;
-use metadata::bootstrap::{Founder, FoundingMessage, Stage};
+use metadata::bootstrap::{BootstrapNode, BootstrapMessage, Stage};
 use proto::hlc::Timestamp;
 use proto::ids::NodeId;
 use proto::peer::{ConsensusKind, Message};
@@ -268,24 +268,24 @@ fn core_frames() -> Vec<Vec<u8>> {
 
 fn bootstrap() -> Vec<Vec<u8>> {
     let address = |port| Address::new("127.0.0.1", port);
-    let member = Founder { id: 7, peer: address(7200), resp: address(7000), http: address(7100) };
-    let message = |stage| FoundingMessage {
-        founder: member.clone(),
+    let member = BootstrapNode { id: 7, peer: address(7200), resp: address(7000), http: address(7100) };
+    let message = |stage| BootstrapMessage {
+        sender: member.clone(),
         expect: 3,
         replicas: 3,
         shards: 32,
         round: 4,
         dialed: address(7201),
-        answers: vec![address(7202)],
+        aliases: vec![address(7202)],
         heard: vec![(8, 3)],
         knows: vec![address(7201), address(7202)],
         stage,
     };
     let set = Cluster::new(3, 4).set;
     let mut confirmed = message(Stage::Confirmed { set: set.clone() });
-    confirmed.founder = set.members[0].clone();
-    let mut bootstrapped = message(Stage::Founded { set });
-    bootstrapped.founder = confirmed.founder.clone();
+    confirmed.sender = set.members[0].clone();
+    let mut bootstrapped = message(Stage::Bootstrapped { set });
+    bootstrapped.sender = confirmed.sender.clone();
     let all = [message(Stage::Seeking { choice: vec![7, 8, 9] }), confirmed, bootstrapped];
     all.iter()
         .flat_map(|message| {

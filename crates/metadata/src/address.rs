@@ -116,7 +116,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_printed_is_parsed_back() {
+    fn addresses_round_trip() {
         for text in ["127.0.0.1:7201", "node-1.example:1", "[::1]:65535", "[fe80::1%eth0]:80"] {
             assert_eq!(text.parse::<Address>().unwrap().to_string(), text);
         }
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_named() {
+    fn errors_name_the_problem() {
         for (text, part) in [
             ("localhost", "no port"),
             ("", "no port"),

@@ -4,7 +4,7 @@
 //! therefore counts as soon as it is planned, before the node reports its data. `moves` chooses the
 //! nodes.
 
-use crate::placement::Seats;
+use crate::placement::ReplicaSet;
 use crate::state::MetadataState;
 use proto::ids::{GroupId, NodeId, ReplicaId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -49,7 +49,7 @@ impl<'a> Budget<'a> {
             let now: BTreeSet<NodeId> = placement.now.iter().map(ReplicaId::node).collect();
             let bytes = budget.size(*group);
             now.iter().for_each(|node| *budget.memory_bytes.entry(*node).or_default() += bytes);
-            let next = placement.next.iter().flat_map(Seats::iter).map(ReplicaId::node);
+            let next = placement.next.iter().flat_map(ReplicaSet::iter).map(ReplicaId::node);
             next.filter(|node| !now.contains(node)).for_each(|node| budget.add(*group, node));
         }
         budget
@@ -71,7 +71,7 @@ impl<'a> Budget<'a> {
     ///
     /// A full node holds slightly more than its limit. It must be replaceable by one of the same
     /// size, so a node may also take as much as another replica's node with no higher limit holds.
-    pub(crate) fn fits(&self, group: GroupId, node: NodeId, now: &Seats) -> bool {
+    pub(crate) fn fits(&self, group: GroupId, node: NodeId, now: &ReplicaSet) -> bool {
         let needed = self.memory(node) + self.size(group);
         let is_no_worse = |limit: u128, other: NodeId| {
             self.limit(other).is_some_and(|theirs| theirs <= limit) && needed <= self.memory(other)

@@ -3,8 +3,8 @@
 //! Every change is idempotent: the proposer retries until the metadata reflects it. Rejection is
 //! deterministic, so every replica reaches the same outcome. `state` applies the changes.
 
-use crate::bootstrap::Founder;
-use crate::placement::{Seat, Seats};
+use crate::bootstrap::BootstrapNode;
+use crate::placement::{PlannedReplica, ReplicaSet};
 use crate::state::{DecodeError, Member, decode, encode};
 use bytes::Bytes;
 use proto::ids::{GroupId, Incarnation, LogIndex, NodeId};
@@ -35,7 +35,7 @@ pub enum Change {
     /// A new node requests to join. Repeated requests get the same node id.
     Admit {
         /// The new node's data directory id and addresses.
-        newcomer: Founder,
+        newcomer: BootstrapNode,
     },
     /// Sets a node's zone: a machine, rack or building. An empty name removes it.
     Zone {
@@ -49,18 +49,18 @@ pub enum Change {
         /// The group.
         group: GroupId,
         /// The expected current configuration. The change is rejected if the group has another.
-        from: Seats,
+        from: ReplicaSet,
         /// The target voters.
-        voters: Vec<Seat>,
+        voters: Vec<PlannedReplica>,
         /// The target learners.
-        learners: Vec<Seat>,
+        learners: Vec<PlannedReplica>,
     },
     /// Cancels a pending configuration change.
-    GiveUp {
+    CancelMove {
         /// The group.
         group: GroupId,
         /// The target configuration to cancel.
-        next: Seats,
+        next: ReplicaSet,
     },
     /// A group's leader reports the configuration in effect.
     Configured {
@@ -69,7 +69,7 @@ pub enum Change {
         /// That leader's applied index.
         at: LogIndex,
         /// The configuration.
-        seats: Seats,
+        replicas: ReplicaSet,
     },
     /// Starts or stops draining a node. A draining node gets no replicas and hands over its own.
     Drain {
@@ -90,7 +90,7 @@ pub enum Change {
         /// The shard's group.
         group: GroupId,
         /// The lost configuration. The change is rejected if the group has another.
-        from: Seats,
+        from: ReplicaSet,
         /// The node of the new replica.
         node: NodeId,
     },
@@ -109,12 +109,12 @@ pub enum ChangeOutcome {
     /// The state already reflected the change.
     Unchanged,
     /// The change was rejected and had no effect.
-    Refused(Refusal),
+    Rejected(Rejection),
 }
 
 /// Why a change was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Refusal {
+pub enum Rejection {
     /// The cluster has no such node.
     UnknownNode(NodeId),
     /// The metadata has a newer incarnation of the node. The change is stale, or comes from an old
@@ -126,7 +126,7 @@ pub enum Refusal {
         known: Incarnation,
     },
     /// The same incarnation was seen at other addresses: the data directory was cloned.
-    TwoPlaces(NodeId),
+    DuplicateNode(NodeId),
     /// An invalid address.
     BadAddress(NodeId),
     /// A setting's name or value is too long, its name is empty, or there are too many settings.
@@ -138,9 +138,9 @@ pub enum Refusal {
     /// There is no such group.
     UnknownGroup(GroupId),
     /// The group's configuration is not the expected one, or another change is in progress.
-    Overtaken(GroupId),
+    ConfigurationChanged(GroupId),
     /// The configuration is invalid.
-    BadSeats(GroupId),
+    BadReplicaSet(GroupId),
     /// The node has replicas.
     HasReplicas(NodeId),
     /// The node is the only one.
@@ -151,51 +151,51 @@ pub enum Refusal {
     BadReplicas,
 }
 
-impl fmt::Display for Refusal {
+impl fmt::Display for Rejection {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Refusal::UnknownNode(node) => write!(f, "the cluster has no node {node}"),
-            Refusal::OldIncarnation { node, known } => {
+            Rejection::UnknownNode(node) => write!(f, "the cluster has no node {node}"),
+            Rejection::OldIncarnation { node, known } => {
                 write!(
                     f,
                     "node {node} has already started with a newer incarnation ({known}); start it from its current data directory, not from an old copy"
                 )
             }
-            Refusal::TwoPlaces(node) => {
+            Rejection::DuplicateNode(node) => {
                 write!(
                     f,
                     "node {node} is running at two addresses with a cloned data directory; stop one of the two processes"
                 )
             }
-            Refusal::BadAddress(node) => write!(f, "node {node} sent an invalid address"),
-            Refusal::SettingTooLarge => write!(
+            Rejection::BadAddress(node) => write!(f, "node {node} sent an invalid address"),
+            Rejection::SettingTooLarge => write!(
                 f,
                 "setting exceeds the limits: names have 1 to {MAX_SETTING_NAME_BYTES} bytes, values at most {MAX_SETTING_VALUE_BYTES} bytes, and there are at most {MAX_SETTINGS} settings"
             ),
-            Refusal::Full => {
+            Rejection::Full => {
                 write!(
                     f,
                     "the cluster has reached its limit of {MAX_NODES} nodes; remove a node first"
                 )
             }
-            Refusal::ZoneTooLong => write!(f, "zone name is too long; the limit is {MAX_ZONE_BYTES} bytes"),
-            Refusal::UnknownGroup(group) => write!(f, "there is no group {group}"),
-            Refusal::Overtaken(group) => {
+            Rejection::ZoneTooLong => write!(f, "zone name is too long; the limit is {MAX_ZONE_BYTES} bytes"),
+            Rejection::UnknownGroup(group) => write!(f, "there is no group {group}"),
+            Rejection::ConfigurationChanged(group) => {
                 write!(f, "the replicas of group {group} have changed or are changing; try again")
             }
-            Refusal::BadSeats(group) => write!(
+            Rejection::BadReplicaSet(group) => write!(
                 f,
                 "invalid configuration for group {group}: it needs 1 to {MAX_REPLICAS} voters on different nodes, and cannot grow to 2"
             ),
-            Refusal::HasReplicas(node) => {
+            Rejection::HasReplicas(node) => {
                 write!(
                     f,
                     "node {node} still has replicas; drain it first, or remove it by force if it is lost"
                 )
             }
-            Refusal::LastNode(node) => write!(f, "node {node} is the only node that can hold the data; add a node first"),
-            Refusal::Unreadable => f.write_str("cannot decode the cluster metadata"),
-            Refusal::BadReplicas => write!(f, "replicas must be a number from 1 to {MAX_REPLICAS}"),
+            Rejection::LastNode(node) => write!(f, "node {node} is the only node that can hold the data; add a node first"),
+            Rejection::Unreadable => f.write_str("cannot decode the cluster metadata"),
+            Rejection::BadReplicas => write!(f, "replicas must be a number from 1 to {MAX_REPLICAS}"),
         }
     }
 }

@@ -25,6 +25,6 @@ mod zones;
 
 pub use address::Address;
 pub use map::{ShardMap, ShardPlacement};
-pub use placement::{Placement, Seat, Seats};
+pub use placement::{Placement, PlannedReplica, ReplicaSet};
 pub use routing::Routing;
 pub use state::{Change, ChangeOutcome, MetadataState, Member};

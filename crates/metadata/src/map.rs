@@ -65,7 +65,7 @@ impl ShardMap {
             (1..=MAX_SHARDS).contains(&shard_count),
             "{shard_count} shards; expected 1 to {MAX_SHARDS}"
         );
-        let copies = nodes.len().min(replication_factor as usize);
+        let replica_count = nodes.len().min(replication_factor as usize);
         let bound = |shard: u32| shard * u32::from(SLOT_COUNT) / shard_count;
         let slot = |number: u32| Slot(u16::try_from(number).expect("below the slot count"));
         let shards = (0..shard_count)
@@ -73,7 +73,7 @@ impl ShardMap {
                 shard: ShardId(shard),
                 first_slot: slot(bound(shard)),
                 last_slot: slot(bound(shard + 1) - 1),
-                replicas: (0..copies).map(|copy| nodes[(shard as usize + copy) % nodes.len()]).collect(),
+                replicas: (0..replica_count).map(|copy| nodes[(shard as usize + copy) % nodes.len()]).collect(),
             })
             .collect();
         let map = ShardMap { epoch: 1, replication_factor, shards };
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn a_broken_map_is_named_as_such() {
+    fn an_invalid_map_is_rejected() {
         let whole = ShardMap::even(&nodes(3), 3, 4);
         let breaks: [fn(&mut ShardMap); 8] = [
             |map| map.epoch = 0,

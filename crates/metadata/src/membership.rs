@@ -2,31 +2,31 @@
 //!
 //! Invariant: a rejected change leaves the state untouched.
 
-use crate::change::{ChangeOutcome, Refusal};
-use crate::bootstrap::Founder;
-use crate::placement::{Placement, Seat, Seats};
+use crate::change::{ChangeOutcome, Rejection};
+use crate::bootstrap::BootstrapNode;
+use crate::placement::{Placement, PlannedReplica, ReplicaSet};
 use crate::state::{MetadataState, Member, Membership};
 use proto::ids::{GroupId, Incarnation, LogIndex, NodeId, ReplicaId, ReplicaNumber};
 use proto::limits::{MAX_NODES, MAX_REPLICAS, MAX_ZONE_BYTES};
 use proto::versions::Versions;
 use std::collections::BTreeSet;
 
-use ChangeOutcome::{Applied, Refused, Unchanged};
+use ChangeOutcome::{Applied, Rejected, Unchanged};
 
 impl MetadataState {
     /// Assigns a node id to a joining node.
-    pub(crate) fn admit(&mut self, newcomer: &Founder) -> ChangeOutcome {
+    pub(crate) fn admit(&mut self, newcomer: &BootstrapNode) -> ChangeOutcome {
         if self.admitted(newcomer.id).is_some() {
             return Unchanged;
         }
         let node = self.next_node_id;
         if newcomer.check().is_err() {
-            return Refused(Refusal::BadAddress(node));
+            return Rejected(Rejection::BadAddress(node));
         }
         if self.members.len() >= MAX_NODES {
-            return Refused(Refusal::Full);
+            return Rejected(Rejection::Full);
         }
-        let Founder { id, peer, resp, http } = newcomer.clone();
+        let BootstrapNode { id, peer, resp, http } = newcomer.clone();
         self.members.insert(node, Member { node, incarnation: Incarnation(0), peer, resp, http });
         self.membership.newcomers.insert(node, id);
         self.next_node_id = NodeId(node.0 + 1);
@@ -34,17 +34,17 @@ impl MetadataState {
     }
 
     /// The id of the node that joined with this data directory id.
-    pub fn admitted(&self, folder: u128) -> Option<NodeId> {
-        self.membership.newcomers.iter().find(|(_, id)| **id == folder).map(|(node, _)| *node)
+    pub fn admitted(&self, data_dir_id: u128) -> Option<NodeId> {
+        self.membership.newcomers.iter().find(|(_, id)| **id == data_dir_id).map(|(node, _)| *node)
     }
 
     /// Sets the zone of a node.
     pub(crate) fn set_zone(&mut self, node: NodeId, zone: &str) -> ChangeOutcome {
         if !self.members.contains_key(&node) {
-            return Refused(Refusal::UnknownNode(node));
+            return Rejected(Rejection::UnknownNode(node));
         }
         if zone.len() > MAX_ZONE_BYTES {
-            return Refused(Refusal::ZoneTooLong);
+            return Rejected(Rejection::ZoneTooLong);
         }
         let zones = &mut self.membership.zones;
         let is_known = zones.get(&node).map_or("", String::as_str) == zone;
@@ -60,24 +60,24 @@ impl MetadataState {
     pub(crate) fn begin_move(
         &mut self,
         group: GroupId,
-        from: &Seats,
-        voters: &[Seat],
-        learners: &[Seat],
+        from: &ReplicaSet,
+        voters: &[PlannedReplica],
+        learners: &[PlannedReplica],
     ) -> ChangeOutcome {
         let Some(placement) = self.membership.groups.get(&group) else {
-            return Refused(Refusal::UnknownGroup(group));
+            return Rejected(Rejection::UnknownGroup(group));
         };
         if placement.next.is_some() || placement.now != *from {
-            return Refused(Refusal::Overtaken(group));
+            return Rejected(Rejection::ConfigurationChanged(group));
         }
         let all = || voters.iter().chain(learners);
-        if let Some(stranger) = all().map(|seat| seat.node()).find(|node| !self.members.contains_key(node)) {
-            return Refused(Refusal::UnknownNode(stranger));
+        if let Some(unknown) = all().map(|planned| planned.node()).find(|node| !self.members.contains_key(node)) {
+            return Rejected(Rejection::UnknownNode(unknown));
         }
-        let nodes: BTreeSet<NodeId> = all().map(|seat| seat.node()).collect();
-        let is_kept = |seat: &Seat| match seat {
-            Seat::Kept(replica) => from.has(*replica),
-            Seat::New(node) => from.on(*node).is_none(),
+        let nodes: BTreeSet<NodeId> = all().map(|planned| planned.node()).collect();
+        let is_kept = |planned: &PlannedReplica| match planned {
+            PlannedReplica::Kept(replica) => from.has(*replica),
+            PlannedReplica::New(node) => from.on(*node).is_none(),
         };
         let may_keep_two = from.voters.len() >= 2 && self.protocol() >= Versions::KEEPS_TWO_VOTERS;
         let is_even_pair = voters.len() == 2 && self.map.replication_factor != 2 && !may_keep_two;
@@ -86,26 +86,26 @@ impl MetadataState {
             || nodes.len() != voters.len() + learners.len()
             || !all().all(is_kept)
         {
-            return Refused(Refusal::BadSeats(group));
+            return Rejected(Rejection::BadReplicaSet(group));
         }
         let mut next = self.membership.next_replica;
-        let mut numbered = |seats: &[Seat]| -> Vec<ReplicaId> {
-            let number = |seat: &Seat| match seat {
-                Seat::Kept(replica) => *replica,
-                Seat::New(node) => {
+        let mut numbered = |replicas: &[PlannedReplica]| -> Vec<ReplicaId> {
+            let number = |planned: &PlannedReplica| match planned {
+                PlannedReplica::Kept(replica) => *replica,
+                PlannedReplica::New(node) => {
                     let replica = ReplicaId::of(next, *node);
                     next = ReplicaNumber(next.0 + 1);
                     replica
                 }
             };
-            seats.iter().map(number).collect()
+            replicas.iter().map(number).collect()
         };
-        let seats = Seats::new(numbered(voters), numbered(learners));
-        if seats == *from {
+        let replicas = ReplicaSet::new(numbered(voters), numbered(learners));
+        if replicas == *from {
             return Unchanged;
         }
         self.membership.next_replica = next;
-        self.placement(group).next = Some(seats);
+        self.placement(group).next = Some(replicas);
         Applied
     }
 
@@ -114,9 +114,9 @@ impl MetadataState {
     }
 
     /// Cancels a pending configuration change.
-    pub(crate) fn give_up(&mut self, group: GroupId, next: &Seats) -> ChangeOutcome {
+    pub(crate) fn cancel_move(&mut self, group: GroupId, next: &ReplicaSet) -> ChangeOutcome {
         match self.membership.groups.get_mut(&group) {
-            None => Refused(Refusal::UnknownGroup(group)),
+            None => Rejected(Rejection::UnknownGroup(group)),
             Some(placement) if placement.next.as_ref() == Some(next) => {
                 placement.next = None;
                 // Earlier versions skip this step, and all replicas must behave the same.
@@ -130,7 +130,7 @@ impl MetadataState {
     }
 
     /// Records the configuration that a group's leader reports. The newest report wins.
-    pub(crate) fn configured(&mut self, group: GroupId, at: LogIndex, seats: &Seats) -> ChangeOutcome {
+    pub(crate) fn configured(&mut self, group: GroupId, at: LogIndex, replicas: &ReplicaSet) -> ChangeOutcome {
         // A leader may have started a change before it was cancelled. So a group may have a replica
         // on a node that has since been removed. Earlier versions reject such a report.
         let may_have_left = self.protocol() >= Versions::COMPLETED;
@@ -140,22 +140,22 @@ impl MetadataState {
             is_there && replica.number() < self.membership.next_replica
         };
         if !self.membership.groups.contains_key(&group) {
-            return Refused(Refusal::UnknownGroup(group));
+            return Rejected(Rejection::UnknownGroup(group));
         }
-        if !crate::state::are_possible(seats) || !seats.iter().all(is_known) {
-            return Refused(Refusal::BadSeats(group));
+        if !crate::state::is_valid_set(replicas) || !replicas.iter().all(is_known) {
+            return Rejected(Rejection::BadReplicaSet(group));
         }
         let placement = self.placement(group);
         // The first report after a forced recovery completes it, even if the replicas are the same.
-        if at <= placement.at || placement.now == *seats && placement.refounded().is_none() {
+        if at <= placement.at || placement.now == *replicas && placement.force_recovered().is_none() {
             return Unchanged;
         }
-        let is_reached = placement.next.as_ref() == Some(seats) || placement.now.voters != seats.voters;
-        (placement.at, placement.now) = (at, seats.clone());
+        let is_reached = placement.next.as_ref() == Some(replicas) || placement.now.voters != replicas.voters;
+        (placement.at, placement.now) = (at, replicas.clone());
         if is_reached {
             placement.next = None;
         }
-        self.place_shard(group, &seats.iter().map(ReplicaId::node).collect::<Vec<_>>());
+        self.place_shard(group, &replicas.iter().map(ReplicaId::node).collect::<Vec<_>>());
         self.forget_removed();
         Applied
     }
@@ -203,14 +203,14 @@ impl MetadataState {
     /// Starts or stops draining a node.
     pub(crate) fn drain(&mut self, node: NodeId, drains: bool) -> ChangeOutcome {
         if !self.members.contains_key(&node) {
-            return Refused(Refusal::UnknownNode(node));
+            return Rejected(Rejection::UnknownNode(node));
         }
         if drains && !self.members.keys().any(|other| *other != node && self.takes_replicas(*other)) {
-            return Refused(Refusal::LastNode(node));
+            return Rejected(Rejection::LastNode(node));
         }
         let draining = &mut self.membership.draining;
-        let is_news = if drains { draining.insert(node) } else { draining.remove(&node) };
-        if is_news { Applied } else { Unchanged }
+        let is_changed = if drains { draining.insert(node) } else { draining.remove(&node) };
+        if is_changed { Applied } else { Unchanged }
     }
 
     /// Removes a node permanently: immediately if it has no replicas, otherwise once they are
@@ -220,13 +220,13 @@ impl MetadataState {
             return Unchanged;
         }
         if !self.members.contains_key(&node) {
-            return Refused(Refusal::UnknownNode(node));
+            return Rejected(Rejection::UnknownNode(node));
         }
         if !self.members.keys().any(|other| *other != node && self.takes_replicas(*other)) {
-            return Refused(Refusal::LastNode(node));
+            return Rejected(Rejection::LastNode(node));
         }
         if !force && self.membership.has_replicas(node) {
-            return Refused(Refusal::HasReplicas(node));
+            return Rejected(Rejection::HasReplicas(node));
         }
         self.membership.removed.insert(node);
         self.forget_removed();

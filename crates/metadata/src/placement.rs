@@ -12,19 +12,19 @@ use serde::{Deserialize, Serialize};
 
 /// The replicas of a group.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Seats {
+pub struct ReplicaSet {
     /// The voters, in ascending order.
     pub voters: Vec<ReplicaId>,
     /// The learners, in ascending order.
     pub learners: Vec<ReplicaId>,
 }
 
-impl Seats {
+impl ReplicaSet {
     /// These replicas, sorted.
-    pub fn new(mut voters: Vec<ReplicaId>, mut learners: Vec<ReplicaId>) -> Seats {
+    pub fn new(mut voters: Vec<ReplicaId>, mut learners: Vec<ReplicaId>) -> ReplicaSet {
         voters.sort_unstable();
         learners.sort_unstable();
-        Seats { voters, learners }
+        ReplicaSet { voters, learners }
     }
 
     /// All replicas, voters first.
@@ -40,7 +40,7 @@ impl Seats {
     /// How many of these voters must be reachable before a group may change to them: one more than
     /// a majority, so that the group can then lose one, or all if there are at most three.
     pub fn needed(&self) -> usize {
-        Seats::needed_of(self.voters.len())
+        ReplicaSet::needed_of(self.voters.len())
     }
 
     /// The same for any configuration with this many voters.
@@ -58,23 +58,23 @@ impl Seats {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Placement {
     /// The configuration that the group's leader reported last.
-    pub now: Seats,
+    pub now: ReplicaSet,
     /// That leader's applied index. Only reports with a higher index are accepted.
     pub at: LogIndex,
     /// The target configuration. `None` if no change is pending.
-    pub next: Option<Seats>,
+    pub next: Option<ReplicaSet>,
 }
 
 impl Placement {
     /// The initial placement of a group.
-    pub fn founded(voters: impl Iterator<Item = ReplicaId>) -> Placement {
-        Placement { now: Seats::new(voters.collect(), Vec::new()), ..Placement::default() }
+    pub fn initial(voters: impl Iterator<Item = ReplicaId>) -> Placement {
+        Placement { now: ReplicaSet::new(voters.collect(), Vec::new()), ..Placement::default() }
     }
 
     /// The single replica that a forced recovery assigned (`recovery`), until it has reported its
     /// configuration. Every other replica with a non-initial number comes from a report, which has
     /// a log index above 0.
-    pub fn refounded(&self) -> Option<ReplicaId> {
+    pub fn force_recovered(&self) -> Option<ReplicaId> {
         let is_new = |replica: &&ReplicaId| replica.number() != ReplicaNumber::INITIAL;
         match &self.now.voters[..] {
             [replica] if self.at == LogIndex(0) => Some(replica).filter(is_new).copied(),
@@ -96,19 +96,19 @@ impl Placement {
 
 /// A replica in a proposed configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum Seat {
+pub enum PlannedReplica {
     /// An existing replica.
     Kept(ReplicaId),
     /// A new replica on this node. The metadata group assigns its number.
     New(NodeId),
 }
 
-impl Seat {
+impl PlannedReplica {
     /// Its node.
     pub fn node(self) -> NodeId {
         match self {
-            Seat::Kept(replica) => replica.node(),
-            Seat::New(node) => node,
+            PlannedReplica::Kept(replica) => replica.node(),
+            PlannedReplica::New(node) => node,
         }
     }
 }

@@ -46,18 +46,18 @@ pub fn preferred_metadata_leader(replicas: &[NodeId], eligible: &BTreeSet<NodeId
 pub fn explain(map: &ShardMap, eligible: &BTreeSet<NodeId>) -> Vec<String> {
     let plan = preferred_leaders(map, eligible);
     let homes = homes(map);
-    let mut said = Vec::new();
+    let mut lines = Vec::new();
     let members: BTreeSet<NodeId> =
         map.shards.iter().flat_map(|placement| placement.replicas.iter().copied()).collect();
     let shards_where =
         |wanted: &dyn Fn(usize) -> bool| -> Vec<usize> { (0..plan.len()).filter(|&at| wanted(at)).collect() };
     for &node in &members {
         if !eligible.contains(&node) {
-            said.push(format!("Node {node} is not eligible, so it should lead no shards."));
+            lines.push(format!("Node {node} is not eligible, so it should lead no shards."));
             continue;
         }
         let leads = shards_where(&|at| plan[at] == Some(node));
-        said.push(match leads.len() {
+        lines.push(match leads.len() {
             0 => format!("Node {node} should lead none of the {} shards.", plan.len()),
             count => {
                 format!("Node {node} should lead {count} of the {} shards: {}.", plan.len(), runs(&leads))
@@ -66,7 +66,7 @@ pub fn explain(map: &ShardMap, eligible: &BTreeSet<NodeId>) -> Vec<String> {
         let taken_over =
             shards_where(&|at| plan[at] == Some(node) && homes[at] != node && !eligible.contains(&homes[at]));
         if !taken_over.is_empty() {
-            said.push(format!(
+            lines.push(format!(
                 "Node {node} takes over {} from nodes that are not eligible.",
                 runs(&taken_over)
             ));
@@ -77,14 +77,14 @@ pub fn explain(map: &ShardMap, eligible: &BTreeSet<NodeId>) -> Vec<String> {
                 && (homes[at] == node || eligible.contains(&homes[at]))
         });
         if !levelled.is_empty() {
-            said.push(format!("Node {node} leads {} instead of the first replica, to balance leadership.", runs(&levelled)));
+            lines.push(format!("Node {node} leads {} instead of the first replica, to balance leadership.", runs(&levelled)));
         }
     }
     let headless = shards_where(&|at| plan[at].is_none());
     if !headless.is_empty() {
-        said.push(format!("No leader is possible for {}: no eligible node has a replica.", runs(&headless)));
+        lines.push(format!("No leader is possible for {}: no eligible node has a replica.", runs(&headless)));
     }
-    said
+    lines
 }
 
 /// The leaders if every replica were eligible.
@@ -322,13 +322,13 @@ mod tests {
         }
     }
 
-    /// Whether the shards could be led with no node above `most`. It uses simple augmenting paths
+    /// Whether the shards could be led with no node above `max_load`. It uses simple augmenting paths
     /// and shares nothing with the planner.
-    fn can_be_led_with_at_most(map: &ShardMap, eligible: &BTreeSet<NodeId>, most: usize) -> bool {
+    fn can_be_led_with_at_most(map: &ShardMap, eligible: &BTreeSet<NodeId>, max_load: usize) -> bool {
         fn place(
             map: &ShardMap,
             eligible: &BTreeSet<NodeId>,
-            most: usize,
+            max_load: usize,
             shard: usize,
             held: &mut BTreeMap<NodeId, Vec<usize>>,
             seen: &mut BTreeSet<NodeId>,
@@ -337,13 +337,13 @@ mod tests {
                 if !seen.insert(node) {
                     continue;
                 }
-                if held.entry(node).or_default().len() < most {
+                if held.entry(node).or_default().len() < max_load {
                     held.get_mut(&node).unwrap().push(shard);
                     return true;
                 }
                 for at in 0..held[&node].len() {
                     let other = held[&node][at];
-                    if place(map, eligible, most, other, held, seen) {
+                    if place(map, eligible, max_load, other, held, seen) {
                         held.get_mut(&node).unwrap()[at] = shard;
                         return true;
                     }
@@ -354,11 +354,11 @@ mod tests {
         let mut held = BTreeMap::new();
         (0..map.shards.len())
             .filter(|&shard| map.shards[shard].replicas.iter().any(|node| eligible.contains(node)))
-            .all(|shard| place(map, eligible, most, shard, &mut held, &mut BTreeSet::new()))
+            .all(|shard| place(map, eligible, max_load, shard, &mut held, &mut BTreeSet::new()))
     }
 
     #[test]
-    fn wherever_replicas_lie_only_eligible_replicas_lead_and_no_other_plan_is_more_even() {
+    fn for_any_placement_only_eligible_replicas_lead_and_the_plan_is_optimal() {
         let mut random = Random(1);
         for _ in 0..2_000 {
             let map = scattered(&mut random);
@@ -372,10 +372,10 @@ mod tests {
                     None => assert!(possible.is_empty()),
                 }
             }
-            let most = loads(&map, &eligible).into_iter().max().unwrap_or(0);
+            let max_load = loads(&map, &eligible).into_iter().max().unwrap_or(0);
             assert!(
-                most == 0 || !can_be_led_with_at_most(&map, &eligible, most - 1),
-                "{most} are led by one node needlessly"
+                max_load == 0 || !can_be_led_with_at_most(&map, &eligible, max_load - 1),
+                "{max_load} are led by one node needlessly"
             );
             assert_eq!(plan, preferred_leaders(&map.clone(), &eligible.clone()));
         }
@@ -389,21 +389,21 @@ mod tests {
         assert!(all[0].starts_with("Node 1 should lead 11 of the 32 shards: shards 0, 3, 6"), "{all:?}");
         let without = explain(&map, &BTreeSet::from([NodeId(1), NodeId(2)]));
         assert!(
-            without.iter().any(|said| said == "Node 3 is not eligible, so it should lead no shards."),
+            without.iter().any(|lines| lines == "Node 3 is not eligible, so it should lead no shards."),
             "{without:?}"
         );
-        assert!(without.iter().any(|said| said.starts_with("Node 1 takes over")), "{without:?}");
-        let nobody = explain(&even(2, 1, 4), &BTreeSet::from([NodeId(1)]));
+        assert!(without.iter().any(|lines| lines.starts_with("Node 1 takes over")), "{without:?}");
+        let leaderless = explain(&even(2, 1, 4), &BTreeSet::from([NodeId(1)]));
         assert!(
-            nobody
+            leaderless
                 .iter()
-                .any(|said| said == "No leader is possible for shards 1 and 3: no eligible node has a replica."),
-            "{nobody:?}"
+                .any(|lines| lines == "No leader is possible for shards 1 and 3: no eligible node has a replica."),
+            "{leaderless:?}"
         );
     }
 
     #[test]
-    fn the_directory_is_led_by_its_first_eligible_replica() {
+    fn the_metadata_group_is_led_by_its_first_eligible_replica() {
         let replicas = [NodeId(1), NodeId(2), NodeId(3)];
         assert_eq!(preferred_metadata_leader(&replicas, &nodes(3)), Some(NodeId(1)));
         assert_eq!(

@@ -8,8 +8,8 @@
 //! changes its cached metadata, and the new metadata group starts from that. It skips the ids and
 //! numbers that the lost majority may have assigned.
 
-use crate::change::{ChangeOutcome, Refusal};
-use crate::placement::{Placement, Seats};
+use crate::change::{ChangeOutcome, Rejection};
+use crate::placement::{Placement, ReplicaSet};
 use crate::state::MetadataState;
 use proto::ids::{GroupId, NodeId, ReplicaId, ReplicaNumber};
 
@@ -20,17 +20,17 @@ const SKIPPED_REPLICAS: u64 = 1_000_000;
 
 impl MetadataState {
     /// Assigns a shard that has lost its quorum to one new replica on this node.
-    pub(crate) fn recover(&mut self, group: GroupId, from: &Seats, node: NodeId) -> ChangeOutcome {
+    pub(crate) fn recover(&mut self, group: GroupId, from: &ReplicaSet, node: NodeId) -> ChangeOutcome {
         let Some(placement) = self.membership.groups.get(&group) else {
-            return ChangeOutcome::Refused(Refusal::UnknownGroup(group));
+            return ChangeOutcome::Rejected(Rejection::UnknownGroup(group));
         };
         if !self.members.contains_key(&node) || self.membership.removed.contains(&node) {
-            return ChangeOutcome::Refused(Refusal::UnknownNode(node));
+            return ChangeOutcome::Rejected(Rejection::UnknownNode(node));
         }
         if placement.now != *from || group == GroupId::METADATA {
-            return ChangeOutcome::Refused(Refusal::Overtaken(group));
+            return ChangeOutcome::Rejected(Rejection::ConfigurationChanged(group));
         }
-        self.refound(group, node);
+        self.force_recover(group, node);
         ChangeOutcome::Applied
     }
 
@@ -41,14 +41,14 @@ impl MetadataState {
         *next = ReplicaNumber(next.0 + SKIPPED_REPLICAS);
         let known = lost.iter().filter(|node| self.members.contains_key(node));
         self.membership.removed.extend(known);
-        self.refound(GroupId::METADATA, node);
+        self.force_recover(GroupId::METADATA, node);
     }
 
-    fn refound(&mut self, group: GroupId, node: NodeId) {
+    fn force_recover(&mut self, group: GroupId, node: NodeId) {
         let number = self.membership.next_replica;
         self.membership.next_replica = ReplicaNumber(number.0 + 1);
         let replica = ReplicaId::of(number, node);
-        self.membership.groups.insert(group, Placement::founded(std::iter::once(replica)));
+        self.membership.groups.insert(group, Placement::initial(std::iter::once(replica)));
         self.place_shard(group, &[node]);
         self.forget_removed();
     }
@@ -61,7 +61,7 @@ impl MetadataState {
                 *self = state;
                 ChangeOutcome::Applied
             }
-            Err(_) => ChangeOutcome::Refused(Refusal::Unreadable),
+            Err(_) => ChangeOutcome::Rejected(Rejection::Unreadable),
         }
     }
 }
@@ -80,20 +80,20 @@ mod tests {
         let recover = Change::Recover { group, from, node: NodeId(2) };
         assert_eq!(metadata.apply(&recover), ChangeOutcome::Applied);
         let new = ReplicaId::of(ReplicaNumber(1), NodeId(2));
-        assert_eq!(metadata.membership.groups[&group].refounded(), Some(new));
+        assert_eq!(metadata.membership.groups[&group].force_recovered(), Some(new));
         assert_eq!(metadata.map.shards[0].replicas, [NodeId(2)]);
-        assert_eq!(metadata.apply(&recover), ChangeOutcome::Refused(Refusal::Overtaken(group)));
-        assert_eq!(metadata.membership.groups[&GroupId(2)].refounded(), None, "another group");
+        assert_eq!(metadata.apply(&recover), ChangeOutcome::Rejected(Rejection::ConfigurationChanged(group)));
+        assert_eq!(metadata.membership.groups[&GroupId(2)].force_recovered(), None, "another group");
     }
 
     #[test]
-    fn a_new_directory_gives_out_no_number_that_the_lost_one_may_have_given_out() {
+    fn recovered_metadata_skips_numbers_that_the_lost_majority_may_have_assigned() {
         let mut metadata = state();
         let before = metadata.clone();
         metadata.recover_metadata(NodeId(1), &[NodeId(2), NodeId(3), NodeId(77)]);
         assert_eq!(metadata.membership.removed, [NodeId(2), NodeId(3)].into());
         assert!(metadata.next_node_id.0 > before.next_node_id.0 + 100);
-        let new = metadata.membership.groups[&GroupId::METADATA].refounded().expect("a new replica");
+        let new = metadata.membership.groups[&GroupId::METADATA].force_recovered().expect("a new replica");
         assert_eq!(new.node(), NodeId(1));
         assert!(new.number().0 > before.membership.next_replica.0 + 100_000);
         let mut other = before;
@@ -102,7 +102,7 @@ mod tests {
         assert_eq!(other, metadata);
         assert_eq!(
             other.apply(&Change::Restore { state: b"?".as_slice().into() }),
-            ChangeOutcome::Refused(Refusal::Unreadable)
+            ChangeOutcome::Rejected(Rejection::Unreadable)
         );
     }
 }

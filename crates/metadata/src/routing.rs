@@ -117,13 +117,13 @@ impl Routing {
     /// member. The node need not be a listed replica, because the map may predate the group's last
     /// change. Returns whether the hint was updated.
     pub fn learn_leader(&mut self, group: GroupId, term: Term, node: NodeId) -> bool {
-        let is_news = self.leaders.get(&group).is_none_or(|(known, _)| *known < term)
+        let is_changed = self.leaders.get(&group).is_none_or(|(known, _)| *known < term)
             && self.members.contains_key(&node)
             && !self.replicas(group).is_empty();
-        if is_news {
+        if is_changed {
             self.leaders.insert(group, (term, node));
         }
-        is_news
+        is_changed
     }
 
     /// All slots, in runs with one primary each. During an election a shard's last leader stays
@@ -155,28 +155,28 @@ impl Routing {
 mod tests {
     use super::*;
     use crate::address::Address;
-    use crate::bootstrap::{Founder, FoundingSet};
+    use crate::bootstrap::{BootstrapNode, BootstrapSet};
     use proto::ids::{ClusterId, Incarnation};
     use proto::limits::SLOT_COUNT;
 
     fn state(shards: u32) -> MetadataState {
-        let founder = |port: u16| Founder {
+        let bootstrap_node = |port: u16| BootstrapNode {
             id: u128::from(port),
             peer: Address::new("h", port),
             resp: Address::new("h", port + 1_000),
             http: Address::new("h", port + 2_000),
         };
-        MetadataState::genesis(&FoundingSet {
+        MetadataState::genesis(&BootstrapSet {
             cluster: ClusterId([1; 16]),
             token_key: [2; 32],
-            members: vec![founder(1), founder(2), founder(3), founder(4)],
+            members: vec![bootstrap_node(1), bootstrap_node(2), bootstrap_node(3), bootstrap_node(4)],
             replicas: 3,
             shards,
         })
     }
 
     #[test]
-    fn only_newer_terms_teach_a_leader() {
+    fn only_newer_terms_update_a_leader_hint() {
         let mut routing = Routing::new(&state(4));
         let group = ShardId(0).group();
         assert_eq!(routing.leader_hint(ShardId(0)), None);
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn a_newer_copy_of_the_directory_brings_addresses_and_keeps_hints() {
+    fn newer_metadata_updates_addresses_and_keeps_hints() {
         let mut state = state(4);
         let mut routing = Routing::new(&state);
         routing.learn_leader(ShardId(0).group(), Term(2), NodeId(1));

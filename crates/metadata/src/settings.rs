@@ -4,7 +4,7 @@
 //! Both travel as `Change::Setting`. The number of replicas is stored in the shard map, where it
 //! has always been, so that there is one place to read it.
 
-use crate::change::{Change, ChangeOutcome, Refusal};
+use crate::change::{Change, ChangeOutcome, Rejection};
 use crate::state::MetadataState;
 use proto::limits::{MAX_REPLACE_AFTER_MS, MAX_REPLICAS, MIN_REPLACE_AFTER_MS};
 use proto::span::DurationFormat;
@@ -28,7 +28,7 @@ const SPANS: DurationFormat = DurationFormat {
 /// The name is unknown or the value is invalid.
 pub fn change(name: &str, value: &str) -> Result<Change, String> {
     let value = match name {
-        REPLICAS => replicas(value).ok_or_else(|| Refusal::BadReplicas.to_string())?.to_string(),
+        REPLICAS => replicas(value).ok_or_else(|| Rejection::BadReplicas.to_string())?.to_string(),
         REPLACE_AFTER => {
             let ms = SPANS.read(value).filter(|ms| *ms >= MIN_REPLACE_AFTER_MS).ok_or_else(|| {
                 format!(
@@ -56,7 +56,7 @@ impl MetadataState {
 
     pub(crate) fn set_replicas(&mut self, value: &str) -> ChangeOutcome {
         match replicas(value) {
-            None => ChangeOutcome::Refused(Refusal::BadReplicas),
+            None => ChangeOutcome::Rejected(Rejection::BadReplicas),
             Some(count) if count == self.map.replication_factor => ChangeOutcome::Unchanged,
             Some(count) => {
                 self.map.replication_factor = count;

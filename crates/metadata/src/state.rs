@@ -8,9 +8,9 @@
 //! 2, which appends [`Membership`].
 
 use crate::address::Address;
-use crate::bootstrap::FoundingSet;
+use crate::bootstrap::BootstrapSet;
 use crate::map::ShardMap;
-use crate::placement::{Placement, Seats};
+use crate::placement::{Placement, ReplicaSet};
 use bytes::Bytes;
 use proto::ids::{ClusterId, GroupId, Incarnation, NodeId, ReplicaId, ReplicaNumber};
 use proto::limits::{
@@ -22,10 +22,10 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-pub use crate::change::{Change, ChangeOutcome, Refusal};
+pub use crate::change::{Change, ChangeOutcome, Rejection};
 
 /// The first byte of a state that still has its initial membership.
-const FOUNDED_VERSION: u8 = 1;
+const INITIAL_VERSION: u8 = 1;
 /// The first byte of any other state. Higher versions are rejected.
 const STATE_VERSION: u8 = 2;
 
@@ -86,13 +86,13 @@ pub struct Membership {
 
 impl Membership {
     /// The membership right after bootstrap.
-    fn founded(members: &BTreeMap<NodeId, Member>, map: &ShardMap) -> Membership {
-        let founder = |node: &NodeId| ReplicaId::of(ReplicaNumber::INITIAL, *node);
-        let metadata = members.keys().take(MAX_REPLICAS).map(founder);
-        let mut groups = BTreeMap::from([(GroupId::METADATA, Placement::founded(metadata))]);
+    fn initial(members: &BTreeMap<NodeId, Member>, map: &ShardMap) -> Membership {
+        let initial_replica = |node: &NodeId| ReplicaId::of(ReplicaNumber::INITIAL, *node);
+        let metadata = members.keys().take(MAX_REPLICAS).map(initial_replica);
+        let mut groups = BTreeMap::from([(GroupId::METADATA, Placement::initial(metadata))]);
         for placement in &map.shards {
-            let replicas = placement.replicas.iter().map(founder);
-            groups.insert(placement.shard.group(), Placement::founded(replicas));
+            let replicas = placement.replicas.iter().map(initial_replica);
+            groups.insert(placement.shard.group(), Placement::initial(replicas));
         }
         Membership { groups, next_replica: ReplicaNumber(1), ..Membership::default() }
     }
@@ -142,21 +142,21 @@ impl MetadataState {
     /// address order, shards assigned round robin, epoch 1.
     ///
     /// # Panics
-    /// If the set breaks its invariants ([`FoundingSet::check`]).
-    pub fn genesis(set: &FoundingSet) -> MetadataState {
+    /// If the set breaks its invariants ([`BootstrapSet::check`]).
+    pub fn genesis(set: &BootstrapSet) -> MetadataState {
         set.check().unwrap_or_else(|why| panic!("invalid bootstrap set: {why}"));
         let members: BTreeMap<NodeId, Member> = set
             .members
             .iter()
             .zip(1..)
-            .map(|(founder, number)| {
+            .map(|(initial_member, number)| {
                 let node = NodeId(number);
                 let member = Member {
                     node,
                     incarnation: Incarnation(0),
-                    peer: founder.peer.clone(),
-                    resp: founder.resp.clone(),
-                    http: founder.http.clone(),
+                    peer: initial_member.peer.clone(),
+                    resp: initial_member.resp.clone(),
+                    http: initial_member.http.clone(),
                 };
                 (node, member)
             })
@@ -168,7 +168,7 @@ impl MetadataState {
             token_key: set.token_key,
             settings: BTreeMap::new(),
             next_node_id: NodeId(nodes.len() as u64 + 1),
-            membership: Membership::founded(&members, &map),
+            membership: Membership::initial(&members, &map),
             map,
             members,
         }
@@ -211,8 +211,8 @@ impl MetadataState {
             Change::Admit { newcomer } => self.admit(newcomer),
             Change::Zone { node, zone } => self.set_zone(*node, zone),
             Change::Move { group, from, voters, learners } => self.begin_move(*group, from, voters, learners),
-            Change::GiveUp { group, next } => self.give_up(*group, next),
-            Change::Configured { group, at, seats } => self.configured(*group, *at, seats),
+            Change::CancelMove { group, next } => self.cancel_move(*group, next),
+            Change::Configured { group, at, replicas } => self.configured(*group, *at, replicas),
             Change::Drain { node, drains } => self.drain(*node, *drains),
             Change::Remove { node, force } => self.remove(*node, *force),
             Change::Recover { group, from, node } => self.recover(*group, from, *node),
@@ -223,19 +223,19 @@ impl MetadataState {
     fn member_started(&mut self, member: &Member) -> ChangeOutcome {
         let node = member.node;
         if member.addresses().iter().any(|address| address.check().is_err()) {
-            return ChangeOutcome::Refused(Refusal::BadAddress(node));
+            return ChangeOutcome::Rejected(Rejection::BadAddress(node));
         }
         let Some(known) = self.members.get_mut(&node) else {
-            return ChangeOutcome::Refused(Refusal::UnknownNode(node));
+            return ChangeOutcome::Rejected(Rejection::UnknownNode(node));
         };
         if member.incarnation < known.incarnation {
-            return ChangeOutcome::Refused(Refusal::OldIncarnation { node, known: known.incarnation });
+            return ChangeOutcome::Rejected(Rejection::OldIncarnation { node, known: known.incarnation });
         }
         if known == member {
             return ChangeOutcome::Unchanged;
         }
         if member.incarnation == known.incarnation {
-            return ChangeOutcome::Refused(Refusal::TwoPlaces(node));
+            return ChangeOutcome::Rejected(Rejection::DuplicateNode(node));
         }
         *known = member.clone();
         ChangeOutcome::Applied
@@ -257,7 +257,7 @@ impl MetadataState {
             || value.len() > MAX_SETTING_VALUE_BYTES
             || (is_new && self.settings.len() >= MAX_SETTINGS)
         {
-            return ChangeOutcome::Refused(Refusal::SettingTooLarge);
+            return ChangeOutcome::Rejected(Rejection::SettingTooLarge);
         }
         let former = self.settings.insert(name.to_owned(), value.to_owned());
         // Earlier versions may have left removed nodes in the member list.
@@ -269,11 +269,11 @@ impl MetadataState {
 
     /// The state's bytes: a version, then `postcard`. Equal states give equal bytes.
     pub fn encode(&self) -> Bytes {
-        if self.membership == Membership::founded(&self.members, &self.map) {
-            return encode(FOUNDED_VERSION, self);
+        if self.membership == Membership::initial(&self.members, &self.map) {
+            return encode(INITIAL_VERSION, self);
         }
-        let founded = postcard::to_extend(self, vec![STATE_VERSION]);
-        let all = founded.and_then(|bytes| postcard::to_extend(&self.membership, bytes));
+        let initial = postcard::to_extend(self, vec![STATE_VERSION]);
+        let all = initial.and_then(|bytes| postcard::to_extend(&self.membership, bytes));
         all.expect("writing to memory cannot fail").into()
     }
 
@@ -284,8 +284,8 @@ impl MetadataState {
             return Err(DecodeError::Damaged);
         };
         state.membership = match postcard::take_from_bytes::<Membership>(rest) {
-            _ if version == FOUNDED_VERSION && rest.is_empty() => {
-                Membership::founded(&state.members, &state.map)
+            _ if version == INITIAL_VERSION && rest.is_empty() => {
+                Membership::initial(&state.members, &state.map)
             }
             Ok((membership, [])) if version == STATE_VERSION => membership,
             _ => return Err(DecodeError::Damaged),
@@ -309,9 +309,9 @@ impl MetadataState {
         }
         // A node may have been removed just before a shard's leader reported the change that gave
         // it a replica.
-        let is_stranger = |node: &&NodeId| !self.members.contains_key(node) && !self.is_former(**node);
-        if let Some(stranger) = self.map.shards.iter().flat_map(|shard| &shard.replicas).find(is_stranger) {
-            return Err(format!("the shard map lists node {stranger}, which was never a member"));
+        let is_unknown = |node: &&NodeId| !self.members.contains_key(node) && !self.is_former(**node);
+        if let Some(unknown) = self.map.shards.iter().flat_map(|shard| &shard.replicas).find(is_unknown) {
+            return Err(format!("the shard map lists node {unknown}, which was never a member"));
         }
         let long = |(name, value): (&String, &String)| {
             name.is_empty()
@@ -320,7 +320,7 @@ impl MetadataState {
                 || value.len() > MAX_SETTING_VALUE_BYTES
         };
         if self.settings.len() > MAX_SETTINGS || self.settings.iter().any(long) {
-            return Err(Refusal::SettingTooLarge.to_string());
+            return Err(Rejection::SettingTooLarge.to_string());
         }
         self.check_membership()
     }
@@ -332,13 +332,13 @@ impl MetadataState {
             return Err("the listed groups do not match the shard map".to_owned());
         }
         for (group, placement) in groups {
-            for seats in [Some(&placement.now), placement.next.as_ref()].into_iter().flatten() {
-                let is_sound = |replica: ReplicaId| {
+            for replicas in [Some(&placement.now), placement.next.as_ref()].into_iter().flatten() {
+                let is_valid = |replica: ReplicaId| {
                     let node = replica.node();
                     let is_known = self.members.contains_key(&node) || self.is_former(node);
                     is_known && replica.number() < *next_replica
                 };
-                if !are_possible(seats) || !seats.iter().all(is_sound) {
+                if !is_valid_set(replicas) || !replicas.iter().all(is_valid) {
                     return Err(format!("group {group} has an invalid configuration"));
                 }
             }
@@ -347,7 +347,7 @@ impl MetadataState {
         match named.find(|node| !self.members.contains_key(node)) {
             Some(node) => Err(format!("node {node} is not a member")),
             None if zones.values().any(|zone| zone.len() > MAX_ZONE_BYTES) => {
-                Err(Refusal::ZoneTooLong.to_string())
+                Err(Rejection::ZoneTooLong.to_string())
             }
             None => Ok(()),
         }
@@ -355,10 +355,10 @@ impl MetadataState {
 }
 
 /// Whether a configuration is valid: 1 to `MAX_REPLICAS` voters, and each replica on its own node.
-pub(crate) fn are_possible(seats: &Seats) -> bool {
-    let nodes: BTreeSet<NodeId> = seats.iter().map(ReplicaId::node).collect();
-    let count = seats.voters.len() + seats.learners.len();
-    !seats.voters.is_empty() && seats.voters.len() <= MAX_REPLICAS && nodes.len() == count
+pub(crate) fn is_valid_set(replicas: &ReplicaSet) -> bool {
+    let nodes: BTreeSet<NodeId> = replicas.iter().map(ReplicaId::node).collect();
+    let count = replicas.voters.len() + replicas.learners.len();
+    !replicas.voters.is_empty() && replicas.voters.len() <= MAX_REPLICAS && nodes.len() == count
 }
 
 impl fmt::Debug for MetadataState {
@@ -398,19 +398,19 @@ fn versioned(newest: u8, bytes: &[u8]) -> Result<(u8, &[u8]), DecodeError> {
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;
-    use crate::bootstrap::Founder;
+    use crate::bootstrap::BootstrapNode;
 
-    fn set(ports: &[u16], replicas: u32) -> FoundingSet {
-        let founder = |port: &u16| Founder {
+    fn set(ports: &[u16], replicas: u32) -> BootstrapSet {
+        let bootstrap_node = |port: &u16| BootstrapNode {
             id: u128::from(*port) << 70 | 5,
             peer: Address::new("127.0.0.1", *port),
             resp: Address::new("127.0.0.1", port + 1_000),
             http: Address::new("127.0.0.1", port + 2_000),
         };
-        FoundingSet {
+        BootstrapSet {
             cluster: ClusterId([7; 16]),
             token_key: [9; 32],
-            members: ports.iter().map(founder).collect(),
+            members: ports.iter().map(bootstrap_node).collect(),
             replicas,
             shards: 32,
         }
@@ -438,7 +438,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_start_is_registered_once_and_an_older_one_refused() {
+    fn an_incarnation_is_registered_once_and_an_older_one_rejected() {
         let mut state = state();
         let mut member = started(&state, 2, 5);
         member.resp = Address::new("elsewhere", 7);
@@ -449,23 +449,23 @@ pub(crate) mod tests {
         let before = state.clone();
         let mut older = member.clone();
         older.incarnation = Incarnation(4);
-        let refusal = Refusal::OldIncarnation { node: NodeId(2), known: Incarnation(5) };
-        assert_eq!(state.apply(&Change::MemberStarted { member: older }), ChangeOutcome::Refused(refusal));
+        let rejection = Rejection::OldIncarnation { node: NodeId(2), known: Incarnation(5) };
+        assert_eq!(state.apply(&Change::MemberStarted { member: older }), ChangeOutcome::Rejected(rejection));
         let mut twin = member.clone();
         twin.http.port += 1;
         assert_eq!(
             state.apply(&Change::MemberStarted { member: twin }),
-            ChangeOutcome::Refused(Refusal::TwoPlaces(NodeId(2)))
+            ChangeOutcome::Rejected(Rejection::DuplicateNode(NodeId(2)))
         );
-        let stranger = Member { node: NodeId(4), ..member.clone() };
+        let unknown = Member { node: NodeId(4), ..member.clone() };
         assert_eq!(
-            state.apply(&Change::MemberStarted { member: stranger }),
-            ChangeOutcome::Refused(Refusal::UnknownNode(NodeId(4)))
+            state.apply(&Change::MemberStarted { member: unknown }),
+            ChangeOutcome::Rejected(Rejection::UnknownNode(NodeId(4)))
         );
         let nowhere = Member { incarnation: Incarnation(9), peer: Address::new("", 1), ..member };
         assert_eq!(
             state.apply(&Change::MemberStarted { member: nowhere }),
-            ChangeOutcome::Refused(Refusal::BadAddress(NodeId(2)))
+            ChangeOutcome::Rejected(Rejection::BadAddress(NodeId(2)))
         );
         assert_eq!(state, before);
     }
@@ -480,19 +480,19 @@ pub(crate) mod tests {
         assert_eq!(state.apply(&set("a", "2")), ChangeOutcome::Applied);
         assert_eq!(state.apply(&set("a", "")), ChangeOutcome::Applied);
         assert_eq!(state.apply(&set("a", "")), ChangeOutcome::Unchanged);
-        let refused = ChangeOutcome::Refused(Refusal::SettingTooLarge);
-        assert_eq!(state.apply(&set("", "1")), refused);
-        assert_eq!(state.apply(&set("a", &"v".repeat(MAX_SETTING_VALUE_BYTES + 1))), refused);
+        let rejected = ChangeOutcome::Rejected(Rejection::SettingTooLarge);
+        assert_eq!(state.apply(&set("", "1")), rejected);
+        assert_eq!(state.apply(&set("a", &"v".repeat(MAX_SETTING_VALUE_BYTES + 1))), rejected);
         for number in 0..MAX_SETTINGS {
             assert_eq!(state.apply(&set(&format!("s{number}"), "1")), ChangeOutcome::Applied);
         }
-        assert_eq!(state.apply(&set("one too many", "1")), refused);
+        assert_eq!(state.apply(&set("one too many", "1")), rejected);
         assert_eq!(state.apply(&set("s0", "2")), ChangeOutcome::Applied);
         assert_eq!(MetadataState::decode(&state.encode()).unwrap(), state);
     }
 
     #[test]
-    fn bytes_come_back_and_bad_ones_are_refused() {
+    fn encodings_round_trip_and_corrupt_ones_are_rejected() {
         let mut state = state();
         state.apply(&Change::Setting { name: "x".to_owned(), value: "y".to_owned() });
         let bytes = state.encode();

@@ -26,7 +26,7 @@ fn assert_rejected(impact: &Impact, text: &str) {
 }
 
 #[test]
-fn an_order_that_keeps_fault_tolerance_passes_silently() {
+fn a_command_that_keeps_fault_tolerance_has_no_warnings() {
     let mut state = upgraded(cluster(3, 2, 8));
     settle(&mut state, &silent(&[]));
     assert_eq!(assess(&state, &silent(&[]), &drain(5)), Impact::default());
@@ -34,7 +34,7 @@ fn an_order_that_keeps_fault_tolerance_passes_silently() {
 }
 
 #[test]
-fn an_order_that_reduces_fault_tolerance_warns() {
+fn a_command_that_reduces_fault_tolerance_warns() {
     let mut state = upgraded(cluster(3, 0, 8));
     assert_warns(&assess(&state, &silent(&[]), &drain(3)), "fall from 3 to 2");
     assert_warns(&assess(&state, &silent(&[3]), &remove(3, true)), "fall from 3 to 2");
@@ -65,7 +65,7 @@ fn draining_the_last_node_of_a_zone_warns() {
 }
 
 #[test]
-fn an_order_that_loses_a_quorum_or_data_is_rejected() {
+fn a_command_that_loses_a_quorum_or_data_is_rejected() {
     let state = upgraded(cluster(3, 0, 8));
     assert_rejected(&assess(&state, &silent(&[3]), &drain(2)), "no quorum");
     assert_rejected(&assess(&state, &silent(&[3]), &remove(2, true)), "no quorum");

@@ -3,9 +3,9 @@
 
 use metadata::address::Address;
 use metadata::capacity::{Capacities, Capacity};
-use metadata::bootstrap::{Founder, FoundingSet};
+use metadata::bootstrap::{BootstrapNode, BootstrapSet};
 use metadata::moves::{Situation, plan};
-use metadata::placement::Seat;
+use metadata::placement::PlannedReplica;
 use metadata::routing::Routing;
 use metadata::settings;
 use metadata::state::{Change, ChangeOutcome, MetadataState, PROTOCOL_SETTING};
@@ -14,23 +14,23 @@ use proto::limits::MAX_MOVES;
 use proto::versions::Versions;
 use std::collections::{BTreeMap, BTreeSet};
 
-fn founder(number: u16) -> Founder {
+fn bootstrap_node(number: u16) -> BootstrapNode {
     let at = |port| Address::new("127.0.0.1", port);
-    Founder { id: u128::from(number), peer: at(number), resp: at(number + 1_000), http: at(number + 2_000) }
+    BootstrapNode { id: u128::from(number), peer: at(number), resp: at(number + 1_000), http: at(number + 2_000) }
 }
 
 /// A cluster with the given numbers of initial and joined members.
-pub(crate) fn cluster(founders: u16, newcomers: u16, shards: u32) -> MetadataState {
-    let set = FoundingSet {
+pub(crate) fn cluster(initial_members: u16, newcomers: u16, shards: u32) -> MetadataState {
+    let set = BootstrapSet {
         cluster: ClusterId([1; 16]),
         token_key: [2; 32],
-        members: (1..=founders).map(founder).collect(),
+        members: (1..=initial_members).map(bootstrap_node).collect(),
         replicas: 3,
         shards,
     };
     let mut state = MetadataState::genesis(&set);
-    for newcomer in founders + 1..=founders + newcomers {
-        let change = Change::Admit { newcomer: founder(newcomer) };
+    for newcomer in initial_members + 1..=initial_members + newcomers {
+        let change = Change::Admit { newcomer: bootstrap_node(newcomer) };
         assert_eq!(state.apply(&change), ChangeOutcome::Applied);
     }
     state
@@ -49,12 +49,12 @@ pub(crate) fn settle(state: &mut MetadataState, situation: &Situation) -> usize 
             assert_eq!(state.apply(&planned.change), ChangeOutcome::Applied, "{}", planned.why);
             if let Change::Move { group, voters, learners, .. } = planned.change {
                 if group != GroupId::METADATA {
-                    let is_new = |seat: &&Seat| matches!(seat, Seat::New(_));
+                    let is_new = |planned: &&PlannedReplica| matches!(planned, PlannedReplica::New(_));
                     filled += voters.iter().chain(&learners).filter(is_new).count();
                 }
                 let placement = state.membership.groups[&group].clone();
-                let (at, seats) = (LogIndex(placement.at.0 + 1), placement.next.expect("a move is pending"));
-                assert_eq!(state.apply(&Change::Configured { group, at, seats }), ChangeOutcome::Applied);
+                let (at, replicas) = (LogIndex(placement.at.0 + 1), placement.next.expect("a move is pending"));
+                assert_eq!(state.apply(&Change::Configured { group, at, replicas }), ChangeOutcome::Applied);
             }
         }
     }
@@ -75,7 +75,7 @@ fn loads(state: &MetadataState) -> BTreeMap<NodeId, usize> {
 
 /// The fewest new replicas needed to reach a placement in which loads differ by at most one. It
 /// tries all placements.
-fn fewest(before: &[BTreeSet<NodeId>], nodes: u16, copies: usize) -> usize {
+fn fewest(before: &[BTreeSet<NodeId>], nodes: u16, replica_count: usize) -> usize {
     fn search(
         before: &[BTreeSet<NodeId>],
         choices: &[BTreeSet<NodeId>],
@@ -100,7 +100,7 @@ fn fewest(before: &[BTreeSet<NodeId>], nodes: u16, copies: usize) -> usize {
         }
     }
     let all: Vec<NodeId> = (1..=u64::from(nodes)).map(NodeId).collect();
-    let subsets = (0u32..1 << nodes).filter(|subset| subset.count_ones() as usize == copies);
+    let subsets = (0u32..1 << nodes).filter(|subset| subset.count_ones() as usize == replica_count);
     let choices: Vec<BTreeSet<NodeId>> = subsets
         .map(|subset| {
             all.iter().enumerate().filter(|(at, _)| subset >> at & 1 == 1).map(|(_, node)| *node).collect()
@@ -113,29 +113,29 @@ fn fewest(before: &[BTreeSet<NodeId>], nodes: u16, copies: usize) -> usize {
 
 #[test]
 fn growth_ends_evenly_and_fills_no_more_replicas_than_the_best_placement_needs() {
-    for founders in 1..=5 {
-        for newcomers in 0..=5 - founders {
+    for initial_members in 1..=5 {
+        for newcomers in 0..=5 - initial_members {
             for shards in 1..=4 {
-                let mut state = cluster(founders, newcomers, shards);
-                let (before, nodes) = (votes(&state), founders + newcomers);
-                let copies = if nodes >= 3 { 3 } else { 1 };
+                let mut state = cluster(initial_members, newcomers, shards);
+                let (before, nodes) = (votes(&state), initial_members + newcomers);
+                let replica_count = if nodes >= 3 { 3 } else { 1 };
                 if nodes == 2 {
                     continue; // one voter and one learner
                 }
                 let filled = settle(&mut state, &Situation::default());
-                assert!(votes(&state).iter().all(|votes| votes.len() == copies), "{:?}", votes(&state));
+                assert!(votes(&state).iter().all(|votes| votes.len() == replica_count), "{:?}", votes(&state));
                 let loads = loads(&state);
                 let (most, least) = (loads.values().max(), loads.values().min());
-                let what = format!("{founders} and {newcomers} nodes, {shards} shards: {loads:?}");
+                let what = format!("{initial_members} and {newcomers} nodes, {shards} shards: {loads:?}");
                 assert!(most.expect("nodes") - least.expect("nodes") <= 1, "{what}");
-                assert_eq!(filled, fewest(&before, nodes, copies), "{what}");
+                assert_eq!(filled, fewest(&before, nodes, replica_count), "{what}");
             }
         }
     }
 }
 
 #[test]
-fn of_two_nodes_one_decides_and_the_other_follows() {
+fn two_nodes_get_one_voter_and_one_learner() {
     let mut state = cluster(1, 1, 4);
     settle(&mut state, &Situation::default());
     for placement in state.membership.groups.values() {
@@ -168,13 +168,13 @@ fn a_move_that_a_lost_node_holds_up_gives_way_to_the_repair() {
         let group = GroupId(1);
         let from = state.membership.groups[&group].now.clone();
         let [kept, lost, leaving] = from.voters[..] else { panic!("three replicas") };
-        let voters = vec![Seat::Kept(kept), Seat::Kept(lost), Seat::New(NodeId(4))];
+        let voters = vec![PlannedReplica::Kept(kept), PlannedReplica::Kept(lost), PlannedReplica::New(NodeId(4))];
         let change = Change::Move { group, from, voters, learners: Vec::new() };
         assert_eq!(state.apply(&change), ChangeOutcome::Applied);
         let silent = BTreeSet::from([lost.node()]);
         let mut situation = Situation { silent: silent.clone(), ..Situation::default() };
-        let gives_up = |planned: &metadata::moves::Planned| matches!(planned.change, Change::GiveUp { .. });
-        assert!(!plan(&state, &situation).iter().any(gives_up), "it may come back");
+        let is_cancel = |planned: &metadata::moves::Planned| matches!(planned.change, Change::CancelMove { .. });
+        assert!(!plan(&state, &situation).iter().any(is_cancel), "it may come back");
         if is_removed {
             assert_eq!(
                 state.apply(&Change::Remove { node: lost.node(), force: true }),
@@ -204,15 +204,15 @@ fn a_replica_that_came_to_a_node_that_has_left_is_replaced() {
     let mut state = upgraded(cluster(3, 2, 1));
     let (group, node) = (GroupId(1), NodeId(5));
     let from = state.membership.groups[&group].now.clone();
-    let voters = vec![Seat::Kept(from.voters[0]), Seat::Kept(from.voters[1]), Seat::New(node)];
+    let voters = vec![PlannedReplica::Kept(from.voters[0]), PlannedReplica::Kept(from.voters[1]), PlannedReplica::New(node)];
     let change = Change::Move { group, from, voters, learners: Vec::new() };
     assert_eq!(state.apply(&change), ChangeOutcome::Applied);
     let next = state.membership.groups[&group].next.clone().expect("a move is pending");
-    let seats = next.clone();
-    assert_eq!(state.apply(&Change::GiveUp { group, next }), ChangeOutcome::Applied);
+    let replicas = next.clone();
+    assert_eq!(state.apply(&Change::CancelMove { group, next }), ChangeOutcome::Applied);
     assert_eq!(state.apply(&Change::Remove { node, force: false }), ChangeOutcome::Applied);
     assert!(!state.members.contains_key(&node));
-    let reported = Change::Configured { group, at: LogIndex(9), seats };
+    let reported = Change::Configured { group, at: LogIndex(9), replicas };
     assert_eq!(state.apply(&reported), ChangeOutcome::Applied);
     assert_eq!(MetadataState::decode(&state.encode()).expect("the state is valid"), state);
     assert!(Routing::new(&state).cluster_slots().iter().all(|range| range.leader.node != node));
@@ -221,12 +221,12 @@ fn a_replica_that_came_to_a_node_that_has_left_is_replaced() {
 }
 
 #[test]
-fn a_removed_node_is_forgotten_with_the_last_wish_that_names_it() {
+fn a_removed_node_is_forgotten_when_its_last_move_is_cancelled() {
     let mut state = upgraded(cluster(3, 1, 1));
     let (group, node) = (GroupId(1), NodeId(4));
     let from = state.membership.groups[&group].now.clone();
-    let kept = from.voters[1..].iter().map(|voter| Seat::Kept(*voter));
-    let voters = kept.chain([Seat::New(node)]).collect();
+    let kept = from.voters[1..].iter().map(|voter| PlannedReplica::Kept(*voter));
+    let voters = kept.chain([PlannedReplica::New(node)]).collect();
     let change = Change::Move { group, from, voters, learners: Vec::new() };
     assert_eq!(state.apply(&change), ChangeOutcome::Applied);
     assert_eq!(state.apply(&Change::Remove { node, force: true }), ChangeOutcome::Applied);
@@ -236,7 +236,7 @@ fn a_removed_node_is_forgotten_with_the_last_wish_that_names_it() {
 }
 
 #[test]
-fn replicas_stand_in_different_zones_where_they_can() {
+fn replicas_are_spread_over_zones_where_possible() {
     let mut state = cluster(1, 5, 6);
     for (node, zone) in [(1, "a"), (2, "a"), (3, "a"), (4, "a"), (5, "b"), (6, "c")] {
         let change = Change::Zone { node: NodeId(node), zone: zone.into() };
@@ -260,7 +260,7 @@ fn a_paused_plan_is_empty() {
 }
 
 #[test]
-fn a_node_can_be_drained_of_the_directory_though_nobody_can_take_its_place() {
+fn a_metadata_voter_can_be_drained_without_a_replacement() {
     let mut state = cluster(1, 5, 4);
     settle(&mut state, &Situation::default());
     assert_eq!(state.membership.groups[&GroupId::METADATA].now.voters.len(), 5);
@@ -306,7 +306,7 @@ pub(crate) fn sized(
 fn a_node_at_a_silent_members_address_gets_exactly_its_replicas() {
     let mut state = upgraded(cluster(5, 0, 10));
     let before = votes(&state);
-    state.apply(&Change::Admit { newcomer: Founder { id: 77, ..founder(2) } });
+    state.apply(&Change::Admit { newcomer: BootstrapNode { id: 77, ..bootstrap_node(2) } });
     assert_eq!(plan(&state, &silent(&[])), [], "the old node has only just stopped");
     settle(&mut state, &silent(&[2]));
     let renamed = |node: &NodeId| if node.0 == 2 { NodeId(6) } else { *node };
@@ -343,12 +343,12 @@ fn moves_that_wait_for_a_silent_node_do_not_block_others() {
 }
 
 #[test]
-fn a_silent_follower_is_replaced_when_the_group_can_grow_without_it() {
+fn a_silent_learner_is_replaced_when_the_group_can_grow_without_it() {
     let mut state = upgraded(cluster(1, 1, 8));
     settle(&mut state, &silent(&[]));
-    state.apply(&Change::Admit { newcomer: founder(3) });
+    state.apply(&Change::Admit { newcomer: bootstrap_node(3) });
     assert_eq!(plan(&state, &silent(&[2])), [], "a third voter is missing");
-    state.apply(&Change::Admit { newcomer: founder(4) });
+    state.apply(&Change::Admit { newcomer: bootstrap_node(4) });
     settle(&mut state, &silent(&[2]));
     assert!(votes(&state).iter().all(|votes| *votes == [1, 3, 4].map(NodeId).into()));
 }
@@ -376,7 +376,7 @@ fn every_group_survives_the_loss_of_a_zone_wherever_there_are_three_zones() {
 fn the_nodes_of_each_zone_get_even_shares() {
     let mut state = upgraded(cluster(3, 0, 32));
     for node in 4..=6 {
-        state.apply(&Change::Admit { newcomer: founder(node) });
+        state.apply(&Change::Admit { newcomer: bootstrap_node(node) });
         state = in_zones(state, "abcaac");
         settle(&mut state, &silent(&[]));
     }

@@ -1,8 +1,8 @@
 //! One example of each stored form of the cluster metadata, as version 1 writes it. A recorded line
 //! must never change, because existing files must stay readable.
 
-use metadata::bootstrap::{Founder, FoundingSet, StoredFounding};
-use metadata::placement::{Seat, Seats};
+use metadata::bootstrap::{BootstrapNode, BootstrapSet, StoredBootstrap};
+use metadata::placement::{PlannedReplica, ReplicaSet};
 use metadata::state::{Change, ChangeOutcome, MetadataState};
 use metadata::{Member, address::Address};
 use proto::ids::{ClusterId, GroupId, Incarnation, LogIndex, NodeId, ReplicaId, ReplicaNumber};
@@ -10,16 +10,16 @@ use std::fmt::Write as _;
 
 const RECORDED: &str = include_str!("fixtures/directory-1.txt");
 
-fn founder(host: &str, id: u128) -> Founder {
+fn bootstrap_node(host: &str, id: u128) -> BootstrapNode {
     let at = |port| Address::new(host, port);
-    Founder { id, peer: at(7201), resp: at(7001), http: at(7101) }
+    BootstrapNode { id, peer: at(7201), resp: at(7001), http: at(7101) }
 }
 
-fn set() -> FoundingSet {
-    FoundingSet {
+fn set() -> BootstrapSet {
+    BootstrapSet {
         cluster: ClusterId([3; 16]),
         token_key: [5; 32],
-        members: vec![founder("a.example", 1 << 100), founder("b.example", 7), founder("c.example", 9)],
+        members: vec![bootstrap_node("a.example", 1 << 100), bootstrap_node("b.example", 7), bootstrap_node("c.example", 9)],
         replicas: 3,
         shards: 4,
     }
@@ -63,20 +63,20 @@ fn recorded(name: &str, written: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn a_founding_file_of_version_1_is_read_and_written_as_ever() {
-    for (name, founded) in [("confirmed", false), ("founded", true)] {
-        let stored = StoredFounding { set: set(), founded };
-        assert_eq!(StoredFounding::decode(&recorded(name, &stored.encode())), Ok(stored));
+fn the_bootstrap_file_matches_version_1() {
+    for (name, bootstrapped) in [("confirmed", false), ("founded", true)] {
+        let stored = StoredBootstrap { set: set(), bootstrapped };
+        assert_eq!(StoredBootstrap::decode(&recorded(name, &stored.encode())), Ok(stored));
     }
 }
 
 #[test]
-fn the_directory_of_version_1_is_read_and_written_as_ever() {
+fn the_metadata_matches_version_1() {
     assert_eq!(MetadataState::decode(&recorded("state", &state().encode())), Ok(state()));
 }
 
 #[test]
-fn changes_of_version_1_are_read_and_written_as_ever() {
+fn changes_match_version_1() {
     for (name, change) in ["member", "setting"].into_iter().zip(changes()) {
         assert_eq!(Change::decode(&recorded(name, &change.encode())), Ok(change));
     }
@@ -85,34 +85,34 @@ fn changes_of_version_1_are_read_and_written_as_ever() {
 fn changes_of_members() -> Vec<(&'static str, Change)> {
     let group = GroupId(1);
     let replica = |number, node| ReplicaId::of(ReplicaNumber(number), NodeId(node));
-    let from = Seats::new(vec![replica(0, 1), replica(0, 2), replica(0, 3)], Vec::new());
-    let voters = vec![Seat::Kept(replica(0, 1)), Seat::Kept(replica(0, 2)), Seat::New(NodeId(4))];
-    let next = Seats::new(vec![replica(0, 1), replica(0, 2), replica(1, 4)], Vec::new());
+    let from = ReplicaSet::new(vec![replica(0, 1), replica(0, 2), replica(0, 3)], Vec::new());
+    let voters = vec![PlannedReplica::Kept(replica(0, 1)), PlannedReplica::Kept(replica(0, 2)), PlannedReplica::New(NodeId(4))];
+    let next = ReplicaSet::new(vec![replica(0, 1), replica(0, 2), replica(1, 4)], Vec::new());
     vec![
-        ("admit", Change::Admit { newcomer: founder("d.example", 11) }),
+        ("admit", Change::Admit { newcomer: bootstrap_node("d.example", 11) }),
         ("zone", Change::Zone { node: NodeId(4), zone: "cellar".into() }),
         ("move", Change::Move { group, from, voters, learners: Vec::new() }),
-        ("configured", Change::Configured { group, at: LogIndex(300), seats: next.clone() }),
+        ("configured", Change::Configured { group, at: LogIndex(300), replicas: next.clone() }),
         ("drain", Change::Drain { node: NodeId(2), drains: true }),
         ("remove", Change::Remove { node: NodeId(3), force: true }),
-        ("give up", Change::GiveUp { group, next }),
+        ("give up", Change::CancelMove { group, next }),
     ]
 }
 
 #[test]
-fn changes_of_members_and_the_directory_after_them_are_read_and_written_as_ever() {
+fn membership_changes_and_the_resulting_metadata_match_the_fixtures() {
     let mut state = state();
     for (name, change) in changes_of_members() {
         assert_eq!(Change::decode(&recorded(name, &change.encode())), Ok(change.clone()));
         let outcome = state.apply(&change);
-        assert!(!matches!(outcome, ChangeOutcome::Refused(_)), "{name}: {outcome:?}");
+        assert!(!matches!(outcome, ChangeOutcome::Rejected(_)), "{name}: {outcome:?}");
     }
     assert_eq!(MetadataState::decode(&recorded("state of version 2", &state.encode())), Ok(state));
 }
 
 #[test]
-fn changes_after_a_lost_majority_are_read_and_written_as_ever() {
-    let from = Seats::new(vec![ReplicaId::of(ReplicaNumber(0), NodeId(1))], Vec::new());
+fn forced_recovery_changes_match_the_fixtures() {
+    let from = ReplicaSet::new(vec![ReplicaId::of(ReplicaNumber(0), NodeId(1))], Vec::new());
     let changes = [
         ("recover", Change::Recover { group: GroupId(1), from, node: NodeId(2) }),
         ("restore", Change::Restore { state: b"state".as_slice().into() }),

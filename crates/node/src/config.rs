@@ -2,7 +2,7 @@
 
 use crate::consensus::Pace;
 use crate::planted::Planted;
-use metadata::bootstrap::FoundingSet;
+use metadata::bootstrap::BootstrapSet;
 use metadata::state::Member;
 use proto::limits::{DISK_RESERVE_BYTES, MAX_TAIL_BYTES_PER_GROUP};
 use proto::versions::Versions;
@@ -16,7 +16,7 @@ pub struct Config {
     /// Cluster and node of the data folder, and the number of this start.
     pub identity: Identity,
     /// The set that founded the cluster.
-    pub founding: FoundingSet,
+    pub founding: BootstrapSet,
     /// This node, with its present addresses.
     pub member: Member,
     /// How many cores the node runs in this start, from 1 to `MAX_CORES`.
@@ -81,7 +81,7 @@ pub struct Config {
 
 impl Config {
     /// The default settings.
-    pub fn new(identity: Identity, founding: FoundingSet, member: Member, seed: u64) -> Config {
+    pub fn new(identity: Identity, founding: BootstrapSet, member: Member, seed: u64) -> Config {
         Config {
             identity,
             founding,

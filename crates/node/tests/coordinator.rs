@@ -6,7 +6,7 @@
 
 use bytes::Bytes;
 use metadata::address::Address;
-use metadata::bootstrap::{Founder, FoundingSet};
+use metadata::bootstrap::{BootstrapNode, BootstrapSet};
 use metadata::routing::Routing;
 use metadata::state::MetadataState;
 use node::coordinator::reads::ReadReply;
@@ -59,13 +59,13 @@ fn key() -> TokenKey {
 
 impl Alone {
     fn new(leader: Option<NodeId>) -> Alone {
-        let initial_member = |port: u16| Founder {
+        let initial_member = |port: u16| BootstrapNode {
             id: u128::from(port),
             peer: Address::new("h", port),
             resp: Address::new("h", port + 1_000),
             http: Address::new("h", port + 2_000),
         };
-        let mut routing = Routing::new(&MetadataState::genesis(&FoundingSet {
+        let mut routing = Routing::new(&MetadataState::genesis(&BootstrapSet {
             cluster: ClusterId([1; 16]),
             token_key: [2; 32],
             members: vec![initial_member(1), initial_member(2), initial_member(3)],

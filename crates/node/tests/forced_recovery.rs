@@ -62,7 +62,7 @@ fn the_last_of_three_nodes_continues_alone_with_all_its_data() {
     assert_eq!(cluster.call(0, "GET key7"), text("value7"));
     let placements = |cluster: &Cluster| cluster.core(0).metadata().membership.groups.clone();
     cluster.until("the new replicas are on record", |cluster| {
-        placements(cluster).values().all(|placement| placement.refounded().is_none())
+        placements(cluster).values().all(|placement| placement.force_recovered().is_none())
     });
     // The disk of the only replica is lost. The node must not start empty.
     cluster.pass(300);

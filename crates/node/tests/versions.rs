@@ -1,7 +1,7 @@
 //! Rolling upgrades. The next version is simulated: nodes announce it, but it adds nothing.
 
 use crate::cluster::{Cluster, text};
-use metadata::placement::Seat;
+use metadata::placement::PlannedReplica;
 use metadata::state::{Change, MetadataState};
 use node::core::Core;
 use node::io::Input;
@@ -87,7 +87,7 @@ fn a_removed_node_that_is_still_a_member_does_not_block_an_upgrade() {
     cluster.until("all use the old version", |cluster| protocols(cluster) == [old; 8]);
     cluster.kill(7);
     let from = metadata(&cluster).membership.groups[&group].now.clone();
-    let voters = vec![Seat::Kept(from.voters[0]), Seat::Kept(from.voters[1]), Seat::New(node)];
+    let voters = vec![PlannedReplica::Kept(from.voters[0]), PlannedReplica::Kept(from.voters[1]), PlannedReplica::New(node)];
     let changes =
         [Change::Move { group, from, voters, learners: Vec::new() }, Change::Remove { node, force: true }];
     cluster.inputs.extend(changes.map(|change| (0, Input::Change { change })));

@@ -6,12 +6,12 @@
 //!
 //! [`Files`] locates the files. The `backup` command fetches them from the nodes.
 
-use crate::disk::FolderDisk;
+use crate::disk::DataDirDisk;
 use crate::startup::bootstrap;
-use crate::error::Refusal;
+use crate::error::ServerError;
 use crate::disk::restore_target::Target;
 use bytes::Bytes;
-use metadata::bootstrap::{Founder, FoundingSet};
+use metadata::bootstrap::{BootstrapNode, BootstrapSet};
 use metadata::map::{ShardMap, ShardPlacement};
 use metadata::state::PROTOCOL_SETTING;
 use metadata::{Address, Change, ChangeOutcome, MetadataState};
@@ -96,21 +96,21 @@ impl ShardFile {
     ///
     /// # Errors
     /// The file is missing or damaged.
-    pub fn check(&self, folder: &Path) -> Result<(), String> {
-        self.compare_checksum(folder)?;
-        self.check_blocks(folder)
+    pub fn check(&self, dir: &Path) -> Result<(), String> {
+        self.compare_checksum(dir)?;
+        self.check_blocks(dir)
     }
 
     /// Like [`ShardFile::check`], for a file whose checksum has just been computed.
     ///
     /// # Errors
     /// The file is missing or damaged.
-    pub fn check_blocks(&self, folder: &Path) -> Result<(), String> {
-        snapshot::check_blocks(&mut ReadOnly(folder), self.group(), LogIndex(self.index)).map_err(described)
+    pub fn check_blocks(&self, dir: &Path) -> Result<(), String> {
+        snapshot::check_blocks(&mut ReadOnly(dir), self.group(), LogIndex(self.index)).map_err(described)
     }
 
-    fn compare_checksum(&self, folder: &Path) -> Result<(), String> {
-        let (found, _) = checksum(&folder.join(self.name())).map_err(|error| error.to_string())?;
+    fn compare_checksum(&self, dir: &Path) -> Result<(), String> {
+        let (found, _) = checksum(&dir.join(self.name())).map_err(|error| error.to_string())?;
         if found == self.checksum { Ok(()) } else { Err("it does not match its checksum".to_owned()) }
     }
 }
@@ -130,13 +130,13 @@ pub trait Files {
     ///
     /// # Errors
     /// The manifest is missing or invalid.
-    fn manifest(&mut self) -> Result<Manifest, Refusal>;
+    fn manifest(&mut self) -> Result<Manifest, ServerError>;
 
     /// A local directory that contains the file until the next call.
     ///
     /// # Errors
     /// The file could not be fetched.
-    fn folder_with(&mut self, file: &ShardFile) -> Result<PathBuf, Refusal>;
+    fn dir_with(&mut self, file: &ShardFile) -> Result<PathBuf, ServerError>;
 
     /// The file's path or URL, for messages.
     fn place(&self, file: &ShardFile) -> String;
@@ -144,16 +144,16 @@ pub trait Files {
 
 /// A backup in a local directory.
 impl Files for PathBuf {
-    fn manifest(&mut self) -> Result<Manifest, Refusal> {
+    fn manifest(&mut self) -> Result<Manifest, ServerError> {
         let path = self.join(MANIFEST);
         let bytes = std::fs::read(&path).map_err(|error| {
             let name = path.display();
-            Refusal::new(format!("cannot read {name}: {error}; specify a directory created by `quartet backup`"))
+            ServerError::new(format!("cannot read {name}: {error}; specify a directory created by `quartet backup`"))
         })?;
         Manifest::parse(&bytes, &path.display().to_string())
     }
 
-    fn folder_with(&mut self, _: &ShardFile) -> Result<PathBuf, Refusal> {
+    fn dir_with(&mut self, _: &ShardFile) -> Result<PathBuf, ServerError> {
         Ok(self.clone())
     }
 
@@ -167,25 +167,25 @@ impl Manifest {
     ///
     /// # Errors
     /// The manifest is damaged or has a newer format.
-    pub fn parse(bytes: &[u8], place: &str) -> Result<Manifest, Refusal> {
-        let refused = |why: String| Refusal::new(format!("{place}: {why}"));
-        let damaged = |error| refused(format!("it is damaged: {error}"));
+    pub fn parse(bytes: &[u8], place: &str) -> Result<Manifest, ServerError> {
+        let rejected = |why: String| ServerError::new(format!("{place}: {why}"));
+        let damaged = |error| rejected(format!("it is damaged: {error}"));
         let manifest: Manifest = serde_json::from_slice(bytes).map_err(damaged)?;
         if manifest.format > FORMAT {
-            return Err(refused(format!(
+            return Err(rejected(format!(
                 "format {} is newer than this version supports; upgrade Quartet",
                 manifest.format
             )));
         }
         let mut fields: Map<String, Value> = serde_json::from_slice(bytes).map_err(damaged)?;
         if fields.remove(CHECKSUM_FIELD).is_some_and(|written| written != content_checksum(fields.into())) {
-            return Err(refused(
+            return Err(rejected(
                 "it does not match its checksum, so it was edited or is damaged; use another backup"
                     .to_owned(),
             ));
         }
         if !(1..=MAX_REPLICAS).contains(&(manifest.replicas as usize)) {
-            return Err(refused(format!(
+            return Err(rejected(format!(
                 "it is damaged: a shard cannot have {} replicas",
                 manifest.replicas
             )));
@@ -200,7 +200,7 @@ impl Manifest {
         if is_of_map {
             Ok(manifest)
         } else {
-            Err(refused("it does not list all shards of a cluster".to_owned()))
+            Err(rejected("it does not list all shards of a cluster".to_owned()))
         }
     }
 
@@ -230,14 +230,14 @@ fn content_checksum(mut content: Value) -> String {
 ///
 /// # Errors
 /// The directory contains no backup.
-pub fn newest(folder: &Path) -> Result<PathBuf, Refusal> {
-    if folder.join(MANIFEST).is_file() {
-        return Ok(folder.to_owned());
+pub fn newest(dir: &Path) -> Result<PathBuf, ServerError> {
+    if dir.join(MANIFEST).is_file() {
+        return Ok(dir.to_owned());
     }
-    all(folder).pop().or_else(|| with_manifest(folder).pop()).ok_or_else(|| {
-        Refusal::new(format!(
+    all(dir).pop().or_else(|| with_manifest(dir).pop()).ok_or_else(|| {
+        ServerError::new(format!(
             "{} has no backup: specify a directory created by `quartet backup`",
-            folder.display()
+            dir.display()
         ))
     })
 }
@@ -252,13 +252,13 @@ pub fn is_name(name: &str) -> bool {
 
 /// All complete backups in a directory, oldest first. Subdirectories that are not named by a time
 /// are skipped, because they were renamed or belong to another program.
-pub fn all(folder: &Path) -> Vec<PathBuf> {
+pub fn all(dir: &Path) -> Vec<PathBuf> {
     let is_ours = |path: &PathBuf| path.file_name().and_then(|name| name.to_str()).is_some_and(is_name);
-    with_manifest(folder).into_iter().filter(is_ours).collect()
+    with_manifest(dir).into_iter().filter(is_ours).collect()
 }
 
-fn with_manifest(folder: &Path) -> Vec<PathBuf> {
-    let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
+fn with_manifest(dir: &Path) -> Vec<PathBuf> {
+    let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
     let mut found: Vec<PathBuf> =
         entries.map(|entry| entry.path()).filter(|path| path.join(MANIFEST).is_file()).collect();
     found.sort();
@@ -287,9 +287,9 @@ pub fn checksum(path: &Path) -> std::io::Result<(String, u64)> {
 ///
 /// # Errors
 /// A file is missing or damaged. The error names the first such file.
-pub fn verify(from: &mut dyn Files, mut each: impl FnMut(&ShardFile)) -> Result<Manifest, Refusal> {
+pub fn verify(from: &mut dyn Files, mut each: impl FnMut(&ShardFile)) -> Result<Manifest, ServerError> {
     let manifest = from.manifest()?;
-    setting_changes(&manifest, &founding_set(0, &manifest, Options::default()))?;
+    setting_changes(&manifest, &bootstrap_set(0, &manifest, Options::default()))?;
     for file in &manifest.shards {
         each(file);
         machine(from, file)?;
@@ -298,15 +298,15 @@ pub fn verify(from: &mut dyn Files, mut each: impl FnMut(&ShardFile)) -> Result<
 }
 
 /// Reads and checks one file.
-fn read(from: &mut dyn Files, file: &ShardFile) -> Result<snapshot::Snapshot, Refusal> {
-    let folder = from.folder_with(file)?;
+fn read(from: &mut dyn Files, file: &ShardFile) -> Result<snapshot::Snapshot, ServerError> {
+    let dir = from.dir_with(file)?;
     let place = from.place(file);
-    let refused = |why: String| {
-        Refusal::new(format!("{place}: {why}; nothing was restored, use another backup"))
+    let rejected = |why: String| {
+        ServerError::new(format!("{place}: {why}; nothing was restored, use another backup"))
     };
-    file.compare_checksum(&folder).map_err(refused)?;
-    snapshot::read(&mut ReadOnly(&folder), file.group(), LogIndex(file.index))
-        .map_err(|error| refused(described(error)))
+    file.compare_checksum(&dir).map_err(rejected)?;
+    snapshot::read(&mut ReadOnly(&dir), file.group(), LogIndex(file.index))
+        .map_err(|error| rejected(described(error)))
 }
 
 /// How a restored cluster differs from the one in the backup.
@@ -329,11 +329,11 @@ pub fn restore(
     data: &Path,
     options: Options,
     mut each: impl FnMut(u32),
-) -> Result<Manifest, Refusal> {
+) -> Result<Manifest, ServerError> {
     let mut manifest = from.manifest()?;
     let target = Target::begin(data)?;
-    let mut disk = FolderDisk::new(data);
-    let set = founding_set(bootstrap::founder_id(&mut disk)?, &manifest, options);
+    let mut disk = DataDirDisk::new(data);
+    let set = bootstrap_set(bootstrap::data_dir_id(&mut disk)?, &manifest, options);
     let (changes, metadata) = setting_changes(&manifest, &set)?;
     let mut old = OldShards { from, files: &manifest.shards, read: None };
     let state_of = |place: &ShardPlacement| {
@@ -343,8 +343,8 @@ pub fn restore(
     let restored = restore::restore(&mut disk, set, &changes, SegmentSizes::default(), state_of);
     drop(disk);
     restored.map_err(|error| match error {
-        RestoreError::Folder(why) => Refusal::new(format!("cannot restore into {}: {why}", data.display())),
-        RestoreError::State(refusal) => refusal,
+        RestoreError::Folder(why) => ServerError::new(format!("cannot restore into {}: {why}", data.display())),
+        RestoreError::State(error) => error,
     })?;
     target.finish()?;
     (manifest.replicas, manifest.settings) = (metadata.map.replication_factor, metadata.settings);
@@ -352,12 +352,12 @@ pub fn restore(
 }
 
 /// The changes that give a new cluster the backup's settings, and the resulting metadata.
-fn setting_changes(manifest: &Manifest, set: &FoundingSet) -> Result<(Vec<Change>, MetadataState), Refusal> {
+fn setting_changes(manifest: &Manifest, set: &BootstrapSet) -> Result<(Vec<Change>, MetadataState), ServerError> {
     let (mut changes, mut metadata) = (Vec::new(), MetadataState::genesis(set));
     for (name, value) in manifest.settings.iter().filter(|(name, _)| *name != PROTOCOL_SETTING) {
         let change = Change::Setting { name: name.clone(), value: value.clone() };
-        if let ChangeOutcome::Refused(why) = metadata.apply(&change) {
-            return Err(Refusal::new(format!("the backup's setting `{name}` is invalid: {why}")));
+        if let ChangeOutcome::Rejected(why) = metadata.apply(&change) {
+            return Err(ServerError::new(format!("the backup's setting `{name}` is invalid: {why}")));
         }
         changes.push(change);
     }
@@ -374,7 +374,7 @@ struct OldShards<'a> {
 
 impl OldShards<'_> {
     /// The state with which a shard of the new cluster begins.
-    fn slots(&mut self, place: &ShardPlacement) -> Result<StateMachine, Refusal> {
+    fn slots(&mut self, place: &ShardPlacement) -> Result<StateMachine, ServerError> {
         let mut new = restore::empty_shard(place);
         let overlap =
             |file: &ShardFile| file.first_slot <= place.last_slot.0 && file.last_slot >= place.first_slot.0;
@@ -390,7 +390,7 @@ impl OldShards<'_> {
 }
 
 /// The state machine of a shard in a backup.
-fn machine(from: &mut dyn Files, file: &ShardFile) -> Result<StateMachine, Refusal> {
+fn machine(from: &mut dyn Files, file: &ShardFile) -> Result<StateMachine, ServerError> {
     let found = read(from, file)?;
     let place = ShardPlacement {
         shard: ShardId(file.shard),
@@ -402,19 +402,19 @@ fn machine(from: &mut dyn Files, file: &ShardFile) -> Result<StateMachine, Refus
     let slots = found.slots.into_iter().map(|(slot, state)| (slot, Arc::new(state))).collect();
     match machine.restore(slots, &found.tables) {
         true => Ok(machine),
-        false => Err(Refusal::new(format!("{}: its tables are invalid; use another backup", from.place(file)))),
+        false => Err(ServerError::new(format!("{}: its tables are invalid; use another backup", from.place(file)))),
     }
 }
 
 /// The bootstrap set of the new one-node cluster.
-fn founding_set(founder: u128, manifest: &Manifest, options: Options) -> FoundingSet {
+fn bootstrap_set(initial_member: u128, manifest: &Manifest, options: Options) -> BootstrapSet {
     // Placeholder addresses, which the first start replaces. No process listens on these ports.
     let at = |port| Address::new("127.0.0.1", port);
     let count = u32::try_from(manifest.shards.len()).expect("as many as a map has");
-    FoundingSet {
+    BootstrapSet {
         cluster: ClusterId(crate::os::random::bytes()),
         token_key: crate::os::random::bytes(),
-        members: vec![Founder { id: founder, peer: at(1), resp: at(2), http: at(3) }],
+        members: vec![BootstrapNode { id: initial_member, peer: at(1), resp: at(2), http: at(3) }],
         replicas: options.replicas.unwrap_or(manifest.replicas),
         shards: options.shards.unwrap_or(count),
     }
@@ -424,7 +424,7 @@ fn founding_set(founder: u128, manifest: &Manifest, options: Options) -> Foundin
 struct ReadOnly<'a>(&'a Path);
 
 impl ReadOnly<'_> {
-    fn refused(&self) -> DiskError {
+    fn rejected(&self) -> DiskError {
         let (place, message) = (self.0.display().to_string(), "a backup is read-only".to_owned());
         DiskError { place, message, full: false, sync: false }
     }
@@ -441,7 +441,7 @@ impl ReadOnly<'_> {
 
 impl Disk for ReadOnly<'_> {
     fn list(&mut self) -> Result<Vec<String>, DiskError> {
-        Err(self.refused())
+        Err(self.rejected())
     }
 
     fn len_bytes(&mut self, file: &str) -> Result<Option<u64>, DiskError> {
@@ -462,27 +462,27 @@ impl Disk for ReadOnly<'_> {
     }
 
     fn create(&mut self, _: &str, _: u64) -> Result<(), DiskError> {
-        Err(self.refused())
+        Err(self.rejected())
     }
 
     fn write(&mut self, _: &str, _: u64, _: &[u8]) -> Result<(), DiskError> {
-        Err(self.refused())
+        Err(self.rejected())
     }
 
     fn sync(&mut self, _: &str) -> Result<(), DiskError> {
-        Err(self.refused())
+        Err(self.rejected())
     }
 
     fn rename(&mut self, _: &str, _: &str) -> Result<(), DiskError> {
-        Err(self.refused())
+        Err(self.rejected())
     }
 
     fn remove(&mut self, _: &str) -> Result<(), DiskError> {
-        Err(self.refused())
+        Err(self.rejected())
     }
 
     fn sync_folder(&mut self) -> Result<(), DiskError> {
-        Err(self.refused())
+        Err(self.rejected())
     }
 }
 
@@ -492,16 +492,16 @@ mod tests {
 
     #[test]
     fn a_renamed_backup_is_found_and_only_those_named_by_their_time_are_thinned_out() {
-        let folder = tempfile::tempdir().expect("a folder");
+        let dir = tempfile::tempdir().expect("a temporary directory");
         let make = |name: &str| {
-            std::fs::create_dir(folder.path().join(name)).expect("made");
-            std::fs::write(folder.path().join(name).join(MANIFEST), "{}").expect("written");
+            std::fs::create_dir(dir.path().join(name)).expect("made");
+            std::fs::write(dir.path().join(name).join(MANIFEST), "{}").expect("written");
         };
-        assert!(newest(folder.path()).is_err());
+        assert!(newest(dir.path()).is_err());
         make("before-upgrade");
-        assert_eq!(newest(folder.path()).expect("one"), folder.path().join("before-upgrade"));
+        assert_eq!(newest(dir.path()).expect("one"), dir.path().join("before-upgrade"));
         make("2026-12-20T02-23-55.911Z");
-        let timed = folder.path().join("2026-12-20T02-23-55.911Z");
-        assert_eq!((newest(folder.path()).expect("one"), all(folder.path())), (timed.clone(), vec![timed]));
+        let timed = dir.path().join("2026-12-20T02-23-55.911Z");
+        assert_eq!((newest(dir.path()).expect("one"), all(dir.path())), (timed.clone(), vec![timed]));
     }
 }

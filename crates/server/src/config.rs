@@ -1,6 +1,6 @@
 //! The options of `quartet start` and their validation.
 
-use crate::error::Refusal;
+use crate::error::ServerError;
 use metadata::Address;
 use proto::level::Ladder;
 use proto::limits::{
@@ -103,7 +103,7 @@ impl Config {
     }
 
     /// Whether neither `--join` nor `--bootstrap-expect` is set.
-    pub(crate) fn is_left_to_itself(&self) -> bool {
+    pub(crate) fn is_standalone(&self) -> bool {
         self.bootstrap_expect.is_none() && self.join.is_empty()
     }
 
@@ -138,18 +138,18 @@ impl Config {
     /// the disk threads and the kernel. It is at most the number of shards, because further workers
     /// would be mostly idle.
     pub fn wanted_cores(&self, shards: u32) -> u8 {
-        let processors = std::thread::available_parallelism().map_or(1, usize::from);
-        self.cores.unwrap_or((processors - 1).min(shards as usize).clamp(1, MAX_CORES.into()) as u8)
+        let cpus = std::thread::available_parallelism().map_or(1, usize::from);
+        self.cores.unwrap_or((cpus - 1).min(shards as usize).clamp(1, MAX_CORES.into()) as u8)
     }
 
     /// Validates the settings. The error explains how to fix them.
-    pub fn check(&self) -> Result<(), Refusal> {
-        let refuse = |sentence: String| Err(Refusal::new(sentence));
+    pub fn check(&self) -> Result<(), ServerError> {
+        let reject = |message: String| Err(ServerError::new(message));
         check_host("--listen", &self.listen)?;
         if let Some(host) = &self.advertise {
             check_host("--advertise", host)?;
             if is_unspecified(host) {
-                return refuse(format!(
+                return reject(format!(
                     "--advertise {host}: clients and peers cannot connect to a wildcard address; use this node's reachable address, or omit the option"
                 ));
             }
@@ -160,9 +160,9 @@ impl Config {
             ("--advertise-peer", &self.advertise_peer),
         ] {
             let Some(address) = address else { continue };
-            address.check().map_err(|why| Refusal::new(format!("{option}: {why}")))?;
+            address.check().map_err(|why| ServerError::new(format!("{option}: {why}")))?;
             if is_unspecified(&address.host) {
-                return refuse(format!("{option} {address}: cannot connect to a wildcard address; use this node's reachable address"));
+                return reject(format!("{option} {address}: cannot connect to a wildcard address; use this node's reachable address"));
             }
         }
         let host = self.advertised_host();
@@ -171,13 +171,13 @@ impl Config {
             ("--http-port", self.http_port),
             ("--peer-port", self.peer_port),
         ] {
-            Address::new(host, port).check().map_err(|why| Refusal::new(format!("{option}: {why}")))?;
+            Address::new(host, port).check().map_err(|why| ServerError::new(format!("{option}: {why}")))?;
         }
         if self.resp_port == self.http_port
             || self.resp_port == self.peer_port
             || self.http_port == self.peer_port
         {
-            return refuse(
+            return reject(
                 "--resp-port, --http-port and --peer-port must be three different ports".to_owned(),
             );
         }
@@ -185,49 +185,49 @@ impl Config {
         for (ladder, port) in &self.level_ports {
             Address::new(host, *port)
                 .check()
-                .map_err(|why| Refusal::new(format!("--level-port {ladder}={port}: {why}")))?;
+                .map_err(|why| ServerError::new(format!("--level-port {ladder}={port}: {why}")))?;
             if taken.contains(port) {
-                return refuse(format!(
+                return reject(format!(
                     "--level-port {ladder}={port}: port {port} is already used by another option; choose a different port"
                 ));
             }
             taken.push(*port);
         }
         if self.level_ports.len() > MAX_LEVEL_PORTS {
-            return refuse(format!("--level-port can be given at most {MAX_LEVEL_PORTS} times"));
+            return reject(format!("--level-port can be given at most {MAX_LEVEL_PORTS} times"));
         }
         let (replicas, shards) = (self.wanted_replicas(), self.wanted_shards());
         if !(1..=MAX_REPLICAS).contains(&(replicas as usize)) {
-            return refuse(format!("--replicas {replicas}: must be between 1 and {MAX_REPLICAS}"));
+            return reject(format!("--replicas {replicas}: must be between 1 and {MAX_REPLICAS}"));
         }
         if !(1..=MAX_SHARDS).contains(&shards) {
-            return refuse(format!("--shards {shards}: must be between 1 and {MAX_SHARDS}"));
+            return reject(format!("--shards {shards}: must be between 1 and {MAX_SHARDS}"));
         }
         if let Some(cores) = self.cores.filter(|cores| !(1..=MAX_CORES).contains(cores)) {
-            return refuse(format!("--cores {cores}: must be between 1 and {MAX_CORES}"));
+            return reject(format!("--cores {cores}: must be between 1 and {MAX_CORES}"));
         }
         if !(MIN_SCRIPT_BUDGET..=MAX_SCRIPT_BUDGET).contains(&self.script_budget) {
-            return refuse(format!(
+            return reject(format!(
                 "--script-budget {}: must be between {MIN_SCRIPT_BUDGET} and {MAX_SCRIPT_BUDGET}",
                 self.script_budget
             ));
         }
         if let Some(expect) = self.bootstrap_expect {
             if !(1..=MAX_NODES).contains(&expect) {
-                return refuse(format!("--bootstrap-expect {expect}: must be between 1 and {MAX_NODES}"));
+                return reject(format!("--bootstrap-expect {expect}: must be between 1 and {MAX_NODES}"));
             }
             if expect > 1 && self.join.is_empty() {
-                return refuse(format!(
+                return reject(format!(
                     "--bootstrap-expect {expect} needs --join with the peer address of at least one other node"
                 ));
             }
         }
         if self.zone.as_ref().is_some_and(|zone| zone.len() > MAX_ZONE_BYTES) {
-            return refuse(format!("--zone: the name is too long; the limit is {MAX_ZONE_BYTES} bytes"));
+            return reject(format!("--zone: the name is too long; the limit is {MAX_ZONE_BYTES} bytes"));
         }
         for (what, bytes) in [("password", &self.password), ("cluster secret", &self.secret)] {
             if bytes.as_ref().is_some_and(Vec::is_empty) {
-                return refuse(format!(
+                return reject(format!(
                     "the {what} is empty; set a value, or omit the option"
                 ));
             }
@@ -243,31 +243,31 @@ pub(crate) fn is_unspecified(host: &str) -> bool {
 
 /// `--listen` and `--advertise` take a host without a port. This reports common mistakes before the
 /// value is stored in a data directory.
-fn check_host(option: &str, host: &str) -> Result<(), Refusal> {
-    let refuse = |why: &str| {
+fn check_host(option: &str, host: &str) -> Result<(), ServerError> {
+    let reject = |why: &str| {
         let shown: String = host.chars().take(80).collect();
-        Err(Refusal::new(format!("{option} '{shown}': {why}")))
+        Err(ServerError::new(format!("{option} '{shown}': {why}")))
     };
     if host.is_empty() {
-        return refuse("the host is missing; write a name or an IP address, for example 10.0.0.7");
+        return reject("the host is missing; write a name or an IP address, for example 10.0.0.7");
     }
     if host.contains("://") || host.contains('/') {
-        return refuse("expected a host, not a URL or network; write only the host, for example 10.0.0.7");
+        return reject("expected a host, not a URL or network; write only the host, for example 10.0.0.7");
     }
     if let Some(inner) = host.strip_prefix('[') {
         let inner = inner.split(']').next().unwrap_or_default();
-        return refuse(&format!("write an IPv6 address without brackets and without a port: {inner}"));
+        return reject(&format!("write an IPv6 address without brackets and without a port: {inner}"));
     }
     let is_ipv6 = host.split('%').next().is_some_and(|address| address.parse::<Ipv6Addr>().is_ok());
     if let (false, Some((name, _))) = (is_ipv6, host.split_once(':')) {
-        return refuse(&format!(
+        return reject(&format!(
             "expected a host without a port, as in {option} {name}; set ports with --resp-port, --http-port and --peer-port"
         ));
     }
     // Any port will do: only the host is checked.
     match Address::new(host, 1).check() {
         Ok(()) => Ok(()),
-        Err(why) => refuse(&why.to_string().replace(
+        Err(why) => reject(&why.to_string().replace(
             "HOST:PORT, for example 10.0.0.7:7201",
             "a name or an IP address, for example 10.0.0.7",
         )),
@@ -278,7 +278,7 @@ fn check_host(option: &str, host: &str) -> Result<(), Refusal> {
 mod tests {
     use super::*;
 
-    fn refusal(change: impl Fn(&mut Config)) -> String {
+    fn error_of(change: impl Fn(&mut Config)) -> String {
         let mut config = Config::new("data".into());
         assert_eq!(config.check(), Ok(()));
         change(&mut config);
@@ -286,18 +286,18 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_work_is_refused_with_a_way_out() {
-        assert!(refusal(|c| c.advertise = Some("::".into())).contains("--advertise"));
-        assert!(refusal(|c| c.http_port = c.resp_port).contains("three different ports"));
-        assert!(refusal(|c| c.level_ports = vec![(Ladder::default(), c.http_port)]).contains("already used"));
-        assert!(refusal(|c| c.level_ports = vec![(Ladder::default(), 7011); 2]).contains("already used"));
+    fn invalid_options_are_rejected_with_a_remedy() {
+        assert!(error_of(|c| c.advertise = Some("::".into())).contains("--advertise"));
+        assert!(error_of(|c| c.http_port = c.resp_port).contains("three different ports"));
+        assert!(error_of(|c| c.level_ports = vec![(Ladder::default(), c.http_port)]).contains("already used"));
+        assert!(error_of(|c| c.level_ports = vec![(Ladder::default(), 7011); 2]).contains("already used"));
         assert!(
-            refusal(|c| c.level_ports = vec![(Ladder::default(), 0)]).contains("--level-port linearizable=0")
+            error_of(|c| c.level_ports = vec![(Ladder::default(), 0)]).contains("--level-port linearizable=0")
         );
-        assert!(refusal(|c| c.peer_port = 0).contains("--peer-port"));
-        assert!(refusal(|c| c.bootstrap_expect = Some(3)).contains("--join"));
-        assert!(refusal(|c| c.replicas = Some(8)).contains("between 1 and 7"));
-        assert!(refusal(|c| c.password = Some(vec![])).contains("password"));
+        assert!(error_of(|c| c.peer_port = 0).contains("--peer-port"));
+        assert!(error_of(|c| c.bootstrap_expect = Some(3)).contains("--join"));
+        assert!(error_of(|c| c.replicas = Some(8)).contains("between 1 and 7"));
+        assert!(error_of(|c| c.password = Some(vec![])).contains("password"));
     }
     /// Each of these is a common mistake. A node that accepted one would send it to its peers,
     /// which store it permanently.
@@ -313,9 +313,9 @@ mod tests {
             ("10.0.0.7/24", "not a URL"),
             ("two words", "' ' is not allowed in a host name; write a name or an IP address"),
         ] {
-            let error = refusal(|config| config.advertise = Some(host.into()));
+            let error = error_of(|config| config.advertise = Some(host.into()));
             assert!(error.starts_with("--advertise '") && error.contains(part), "{host:?} gives {error:?}");
-            assert!(refusal(|config| config.listen = host.into()).starts_with("--listen '"), "{host:?}");
+            assert!(error_of(|config| config.listen = host.into()).starts_with("--listen '"), "{host:?}");
         }
         for host in ["node-1", "10.0.0.7", "::1", "fe80::1%eth0", "0.0.0.0", "::"] {
             let config = Config { listen: host.into(), ..Config::new("data".into()) };

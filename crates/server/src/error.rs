@@ -7,8 +7,8 @@ use std::fmt;
 
 /// An error message for the operator.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Refusal {
-    sentence: String,
+pub struct ServerError {
+    message: String,
     next: Next,
 }
 
@@ -24,25 +24,25 @@ enum Next {
     },
 }
 
-impl Refusal {
+impl ServerError {
     /// Creates an error from a message without a final period.
-    pub fn new(sentence: impl Into<String>) -> Refusal {
-        Refusal { sentence: sentence.into(), next: Next::Nothing }
+    pub fn new(message: impl Into<String>) -> ServerError {
+        ServerError { message: message.into(), next: Next::Nothing }
     }
 
     /// An error that an immediate restart resolves.
-    pub(crate) fn until_next_start(sentence: impl Into<String>) -> Refusal {
-        Refusal { sentence: sentence.into(), next: Next::StartsAgain }
+    pub(crate) fn until_next_start(message: impl Into<String>) -> ServerError {
+        ServerError { message: message.into(), next: Next::StartsAgain }
     }
 
     /// An error that a restart resolves after the data directory has been emptied.
-    pub(crate) fn until_emptied(sentence: impl Into<String>) -> Refusal {
-        Refusal { sentence: sentence.into(), next: Next::StartsAgainEmptied }
+    pub(crate) fn until_emptied(message: impl Into<String>) -> ServerError {
+        ServerError { message: message.into(), next: Next::StartsAgainEmptied }
     }
 
     /// The node is no longer a member of its cluster.
-    pub(crate) fn removed(sentence: impl Into<String>, was_member: bool) -> Refusal {
-        Refusal { sentence: sentence.into(), next: Next::Removed { was_member } }
+    pub(crate) fn removed(message: impl Into<String>, was_member: bool) -> ServerError {
+        ServerError { message: message.into(), next: Next::Removed { was_member } }
     }
 
     /// If the node was removed: whether it still was a member during this start.
@@ -51,7 +51,7 @@ impl Refusal {
     }
 
     /// Whether the data directory must be emptied before the next start.
-    pub(crate) fn empties_folder(&self) -> bool {
+    pub(crate) fn empties_data_dir(&self) -> bool {
         self.next == Next::StartsAgainEmptied
     }
 
@@ -61,10 +61,10 @@ impl Refusal {
     }
 }
 
-impl fmt::Display for Refusal {
+impl fmt::Display for ServerError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.sentence)
+        f.write_str(&self.message)
     }
 }
 
-impl std::error::Error for Refusal {}
+impl std::error::Error for ServerError {}

@@ -4,7 +4,7 @@
 
 use crate::faults::{FaultCommand, FaultMessage};
 use crate::frontends::http;
-use crate::links::handshake as shaking;
+use crate::links::handshake as peer_handshake;
 use bytes::{Bytes, BytesMut};
 
 /// An HTTP request as the handlers receive it: path and query, headers, body.
@@ -14,15 +14,15 @@ pub fn http_request(bytes: &[u8]) {
 
 /// The other side's bytes in a handshake, to both roles, with a secret and without.
 pub fn handshake(bytes: &[u8]) {
-    shaking::read_all(bytes);
+    peer_handshake::read_all(bytes);
 }
 
 /// Fault commands: the words after `QUARTET FAULT`, and the messages between nodes.
 pub fn fault_order(bytes: &[u8]) {
     let words: Vec<Bytes> = bytes.split(|byte| *byte == b' ').map(Bytes::copy_from_slice).collect();
-    let wished = FaultCommand::from_words(&words);
-    if let Err(error) = wished {
-        assert!(!error.sentence.is_empty());
+    let parsed = FaultCommand::from_words(&words);
+    if let Err(error) = parsed {
+        assert!(!error.message.is_empty());
     }
     let mut buffer = BytesMut::from(bytes);
     while let Ok(Some(message)) = FaultMessage::take(&mut buffer) {

@@ -36,6 +36,6 @@ mod workers;
 
 pub use disk::lock::{Holder, holder};
 pub use disk::{private, rebuild};
-pub use error::Refusal;
+pub use error::ServerError;
 pub use startup::run;
 pub use startup::stored_settings::{Layout, stored_layout};

@@ -95,7 +95,7 @@ impl Trace {
     }
 
     /// Records a client's command: its name and first key. Values may be sensitive and are omitted.
-    pub(crate) fn asked(&mut self, client: u64, argv: &[Bytes]) {
+    pub(crate) fn record_command(&mut self, client: u64, argv: &[Bytes]) {
         self.happened(|| {
             // Skip a `WITH key … DO` prefix.
             let is = |word: &Bytes, name: &[u8]| word.eq_ignore_ascii_case(name);
@@ -109,7 +109,7 @@ impl Trace {
     }
 
     /// Records the outcome of a client's command.
-    pub(crate) fn answered(&mut self, client: u64, outcome: &Outcome) {
+    pub(crate) fn record_outcome(&mut self, client: u64, outcome: &Outcome) {
         self.happened(|| match outcome {
             Outcome::Done { .. } => format!("client {client} gets a reply"),
             Outcome::Failed(failure) => format!("client {client} gets an error: {:?}", failure.kind),
@@ -117,7 +117,7 @@ impl Trace {
     }
 
     /// Records an event of the core, unless it is a periodic one.
-    pub(crate) fn noticed(&mut self, event: &Event) {
+    pub(crate) fn record_event(&mut self, event: &Event) {
         if !matches!(event, Event::LogSynced { .. } | Event::Relayed { .. }) {
             self.happened(|| describe(event).1);
         }
@@ -220,7 +220,7 @@ mod tests {
         let mut trace = Trace::default();
         trace.begin(NodeId(1), Now::default(), Duration::from_secs(1));
         for line in ["GET a\x1b[31m\r\u{202e}", "SET do secret", "WITH do causal META DO SET do secret"] {
-            trace.asked(7, &line.split(' ').map(Bytes::from).collect::<Vec<_>>());
+            trace.record_command(7, &line.split(' ').map(Bytes::from).collect::<Vec<_>>());
         }
         let texts: Vec<String> = trace.end().records.into_iter().map(|record| record.text).collect();
         let expected = [r"GET a\x1b[31m\x0d\xe2\x80\xae", "SET do", "SET do"];
@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn a_trace_has_what_nodes_say_but_not_that_they_live() {
+    fn a_trace_omits_periodic_and_relayed_messages() {
         let (now, mut trace) = (Now::default(), Trace::default());
         let asks = || vec![Message::MetadataWanted { have: proto::ids::LogIndex(1) }; 2];
         trace.sent(&frame(1, 2, asks()));

@@ -11,7 +11,7 @@ use super::repository::{Repository, Reuse, name_of};
 use super::s3::{Object, Store, Upload};
 use crate::exit::{Exit, Failure};
 use proto::hlc::Timestamp;
-use server::Refusal;
+use server::ServerError;
 use server::backup::{self, Files, MANIFEST, Manifest, ShardFile};
 use std::collections::BTreeMap;
 use std::fs::Permissions;
@@ -242,14 +242,14 @@ impl Stored {
 }
 
 impl Files for Stored {
-    fn manifest(&mut self) -> Result<Manifest, Refusal> {
+    fn manifest(&mut self) -> Result<Manifest, ServerError> {
         Manifest::parse(&self.manifest, &format!("{}/{MANIFEST}", self.place()))
     }
 
-    fn folder_with(&mut self, file: &ShardFile) -> Result<PathBuf, Refusal> {
+    fn dir_with(&mut self, file: &ShardFile) -> Result<PathBuf, ServerError> {
         let folder = self.staging.path();
         let place = Files::place(self, file);
-        let refused = |why: String| Refusal::new(format!("{place}: {why}"));
+        let refused = |why: String| ServerError::new(format!("{place}: {why}"));
         let before = std::fs::read_dir(folder).map_err(|error| refused(error.to_string()))?;
         for old in before.flatten() {
             std::fs::remove_file(old.path()).map_err(|error| refused(error.to_string()))?;

@@ -7,11 +7,11 @@
 //! ```
 //!
 //! The checksum covers the first 12 bytes and the payload, which is `postcard` of
-//! [`FoundingMessage`]. The magic distinguishes a bootstrap message from a peer frame on the same
+//! [`BootstrapMessage`]. The magic distinguishes a bootstrap message from a peer frame on the same
 //! port. One message type is enough: each node repeats its whole view, so loss, duplication and
 //! reordering only cause delay.
 
-use super::set::{Founder, FoundingSet};
+use super::set::{BootstrapNode, BootstrapSet};
 use crate::address::Address;
 use bytes::Bytes;
 use proto::ids::{ClusterId, LogIndex, NodeId};
@@ -20,16 +20,16 @@ use serde::{Deserialize, Serialize};
 use std::fmt;
 
 /// The bootstrap message version of this build.
-pub const FOUNDING_VERSION: u8 = 1;
+pub const BOOTSTRAP_VERSION: u8 = 1;
 /// Bytes before the payload.
 pub const HEADER_BYTES: usize = 16;
 const MAGIC: &[u8; 4] = b"QTB1";
 
 /// A node's view of the bootstrap, sent to one address.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct FoundingMessage {
+pub struct BootstrapMessage {
     /// The sender.
-    pub founder: Founder,
+    pub sender: BootstrapNode,
     /// Its `--bootstrap-expect`: the number of initial members, itself included.
     pub expect: u32,
     /// Its `--replicas`.
@@ -42,7 +42,7 @@ pub struct FoundingMessage {
     pub dialed: Address,
     /// Addresses other than its own at which the receiver recently reached the sender. They let the
     /// receiver recognize aliases.
-    pub answers: Vec<Address>,
+    pub aliases: Vec<Address>,
     /// The nodes that it receives messages from: each one's id and newest received round.
     pub heard: Vec<(u128, u64)>,
     /// The peer addresses of those nodes. Its own `--join` list is left out, because a name such as
@@ -64,28 +64,28 @@ pub enum Stage {
     /// It has durably confirmed this set. Sent to members of the set.
     Confirmed {
         /// The set.
-        set: FoundingSet,
+        set: BootstrapSet,
     },
     /// All members confirmed this set. Sent to members of the set.
-    Founded {
+    Bootstrapped {
         /// The set.
-        set: FoundingSet,
+        set: BootstrapSet,
     },
     /// It belongs to a set to which the receiver does not belong. The set's key is left out.
-    Elsewhere {
+    OtherCluster {
         /// The set's cluster.
         cluster: ClusterId,
         /// The set's members.
-        members: Vec<Founder>,
+        members: Vec<BootstrapNode>,
         /// All of them confirmed it.
-        founded: bool,
+        bootstrapped: bool,
     },
     /// It requests to join an existing cluster (`joining`).
     Joining,
     /// The cluster admitted the receiver.
     Welcome {
         /// The cluster's bootstrap set.
-        set: FoundingSet,
+        set: BootstrapSet,
         /// The receiver's id.
         node: NodeId,
         /// The metadata group's log index at which the metadata was read.
@@ -94,12 +94,12 @@ pub enum Stage {
         metadata: Bytes,
     },
     /// The cluster rejected the receiver's join request.
-    TurnedAway {
+    Rejected {
         /// The reason, for the log.
         why: String,
     },
     /// It is a member that is searching for its peers. The handshake carried its address.
-    Looking,
+    Discovering,
 }
 
 /// Why a bootstrap message cannot be decoded. The receiver closes the connection.
@@ -126,7 +126,7 @@ impl fmt::Display for MessageError {
             MessageError::Version(version) => {
                 write!(
                     f,
-                    "unsupported bootstrap message version {version} (this build uses {FOUNDING_VERSION}); run the same version on all initial members"
+                    "unsupported bootstrap message version {version} (this build uses {BOOTSTRAP_VERSION}); run the same version on all initial members"
                 )
             }
             MessageError::Length => f.write_str("bootstrap message has an invalid length"),
@@ -138,17 +138,17 @@ impl fmt::Display for MessageError {
 
 impl std::error::Error for MessageError {}
 
-impl FoundingMessage {
+impl BootstrapMessage {
     /// A message between a joining node and a member. Only the stage is significant.
-    pub fn about_joining(founder: Founder, dialed: Address, stage: Stage) -> FoundingMessage {
-        FoundingMessage {
-            founder,
+    pub fn about_joining(sender: BootstrapNode, dialed: Address, stage: Stage) -> BootstrapMessage {
+        BootstrapMessage {
+            sender,
             expect: 0,
             replicas: 0,
             shards: 0,
             round: 0,
             dialed,
-            answers: Vec::new(),
+            aliases: Vec::new(),
             heard: Vec::new(),
             knows: Vec::new(),
             stage,
@@ -157,9 +157,9 @@ impl FoundingMessage {
 
     /// Notifies a node that is still bootstrapping that the cluster of `set` exists. Any member may
     /// send this. It does not contain the set's key.
-    pub fn cluster_exists(sender: Founder, dialed: Address, set: &FoundingSet) -> FoundingMessage {
-        let stage = Stage::Elsewhere { cluster: set.cluster, members: set.members.clone(), founded: true };
-        FoundingMessage::about_joining(sender, dialed, stage)
+    pub fn cluster_exists(sender: BootstrapNode, dialed: Address, set: &BootstrapSet) -> BootstrapMessage {
+        let stage = Stage::OtherCluster { cluster: set.cluster, members: set.members.clone(), bootstrapped: true };
+        BootstrapMessage::about_joining(sender, dialed, stage)
     }
 
     /// Whether the available bytes match the start of a bootstrap message rather than a peer frame.
@@ -171,13 +171,13 @@ impl FoundingMessage {
     /// The total length of the message at the start of the buffer, or `None` if its header is
     /// incomplete.
     pub fn total_bytes(buffer: &[u8]) -> Result<Option<usize>, MessageError> {
-        if !FoundingMessage::is_one(buffer) {
+        if !BootstrapMessage::is_one(buffer) {
             return Err(MessageError::Magic);
         }
         if buffer.len() < HEADER_BYTES {
             return Ok(None);
         }
-        if buffer[4] != FOUNDING_VERSION {
+        if buffer[4] != BOOTSTRAP_VERSION {
             return Err(MessageError::Version(buffer[4]));
         }
         let length = u32::from_le_bytes(buffer[8..12].try_into().expect("four bytes")) as usize;
@@ -193,7 +193,7 @@ impl FoundingMessage {
             postcard::to_extend(self, vec![0; HEADER_BYTES]).expect("writing to memory cannot fail");
         let length = u32::try_from(out.len() - HEADER_BYTES).expect("a bootstrap message is small");
         out[..4].copy_from_slice(MAGIC);
-        out[4] = FOUNDING_VERSION;
+        out[4] = BOOTSTRAP_VERSION;
         out[8..12].copy_from_slice(&length.to_le_bytes());
         let checksum = crc32c::crc32c_append(crc32c::crc32c(&out[..12]), &out[HEADER_BYTES..]);
         out[12..16].copy_from_slice(&checksum.to_le_bytes());
@@ -201,39 +201,39 @@ impl FoundingMessage {
     }
 
     /// Decodes one complete message. Never panics.
-    pub fn decode(bytes: &[u8]) -> Result<FoundingMessage, MessageError> {
-        if FoundingMessage::total_bytes(bytes)? != Some(bytes.len()) {
+    pub fn decode(bytes: &[u8]) -> Result<BootstrapMessage, MessageError> {
+        if BootstrapMessage::total_bytes(bytes)? != Some(bytes.len()) {
             return Err(MessageError::Length);
         }
         let checksum = u32::from_le_bytes(bytes[12..16].try_into().expect("four bytes"));
         if crc32c::crc32c_append(crc32c::crc32c(&bytes[..12]), &bytes[HEADER_BYTES..]) != checksum {
             return Err(MessageError::Checksum);
         }
-        match postcard::take_from_bytes::<FoundingMessage>(&bytes[HEADER_BYTES..]) {
-            Ok((message, [])) if message.is_sound() => Ok(message),
+        match postcard::take_from_bytes::<BootstrapMessage>(&bytes[HEADER_BYTES..]) {
+            Ok((message, [])) if message.is_valid() => Ok(message),
             _ => Err(MessageError::Payload),
         }
     }
 
-    fn is_sound(&self) -> bool {
-        let mut addresses = self.knows.iter().chain(&self.answers).chain([&self.dialed]);
-        let stage_is_sound = match &self.stage {
+    fn is_valid(&self) -> bool {
+        let mut addresses = self.knows.iter().chain(&self.aliases).chain([&self.dialed]);
+        let is_stage_valid = match &self.stage {
             Stage::Seeking { choice } => choice.len() <= MAX_NODES,
-            Stage::Confirmed { set } | Stage::Founded { set } => {
-                set.check().is_ok() && set.member(self.founder.id).is_some()
+            Stage::Confirmed { set } | Stage::Bootstrapped { set } => {
+                set.check().is_ok() && set.member(self.sender.id).is_some()
             }
-            Stage::Elsewhere { members, .. } => {
+            Stage::OtherCluster { members, .. } => {
                 (1..=MAX_NODES).contains(&members.len())
                     && members.iter().all(|member| member.check().is_ok())
             }
-            Stage::Joining | Stage::TurnedAway { .. } | Stage::Looking => true,
+            Stage::Joining | Stage::Rejected { .. } | Stage::Discovering => true,
             Stage::Welcome { set, node, .. } => set.check().is_ok() && node.0 > 0,
         };
-        stage_is_sound
-            && self.founder.check().is_ok()
+        is_stage_valid
+            && self.sender.check().is_ok()
             && self.heard.len() <= MAX_BOOTSTRAP_ADDRESSES
             && self.knows.len() <= MAX_BOOTSTRAP_ADDRESSES
-            && self.answers.len() <= MAX_BOOTSTRAP_ADDRESSES
+            && self.aliases.len() <= MAX_BOOTSTRAP_ADDRESSES
             && addresses.all(|address| address.check().is_ok())
     }
 }
@@ -241,16 +241,16 @@ impl FoundingMessage {
 impl Stage {
     /// Whether this stage belongs to the join protocol.
     pub fn is_about_joining(&self) -> bool {
-        matches!(self, Stage::Joining | Stage::Welcome { .. } | Stage::TurnedAway { .. } | Stage::Looking)
+        matches!(self, Stage::Joining | Stage::Welcome { .. } | Stage::Rejected { .. } | Stage::Discovering)
     }
 
     /// Whether the sender is still trying to bootstrap a cluster.
     pub fn is_bootstrapping(&self) -> bool {
-        !self.is_about_joining() && !self.is_founded()
+        !self.is_about_joining() && !self.is_bootstrapped()
     }
 
     /// Whether the sender's cluster exists.
-    pub(super) fn is_founded(&self) -> bool {
-        matches!(self, Stage::Founded { .. } | Stage::Elsewhere { founded: true, .. })
+    pub(super) fn is_bootstrapped(&self) -> bool {
+        matches!(self, Stage::Bootstrapped { .. } | Stage::OtherCluster { bootstrapped: true, .. })
     }
 }

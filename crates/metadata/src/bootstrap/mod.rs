@@ -1,6 +1,6 @@
 //! Cluster bootstrap: N nodes that each have only some addresses form exactly one cluster.
 //!
-//! **Protocol.** Every 200 ms a node sends its whole view ([`FoundingMessage`]) to every known
+//! **Protocol.** Every 200 ms a node sends its whole view ([`BootstrapMessage`]) to every known
 //! address. The view contains its identity, its options, the nodes that it receives from, and its
 //! progress. Nodes learn further addresses from each other's views.
 //!
@@ -45,8 +45,8 @@ mod set;
 #[cfg(test)]
 mod tests;
 
-pub use joining::{Joined, Joining, Welcome};
-pub use message::{FOUNDING_VERSION, FoundingMessage, HEADER_BYTES, MessageError, Stage};
-pub use restored::{Checked, Probe, RestoreCheck};
-pub use round::{Drawn, Founding, Input, Output, Wanted};
-pub use set::{Founder, FoundingSet, StoredFounding};
+pub use joining::{JoinOutput, Joining, Welcome};
+pub use message::{BOOTSTRAP_VERSION, BootstrapMessage, HEADER_BYTES, MessageError, Stage};
+pub use restored::{RestoreCheckOutput, Probe, RestoreCheck};
+pub use round::{ProposedIdentity, BootstrapRound, Input, Output, BootstrapOptions};
+pub use set::{BootstrapNode, BootstrapSet, StoredBootstrap};

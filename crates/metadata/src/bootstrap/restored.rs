@@ -10,8 +10,8 @@
 //! Nodes without data are notified that the cluster exists, so that they join it instead of
 //! bootstrapping another.
 
-use super::message::FoundingMessage;
-use super::set::{Founder, FoundingSet};
+use super::message::BootstrapMessage;
+use super::set::{BootstrapNode, BootstrapSet};
 use crate::address::Address;
 use proto::ids::{ClusterId, NodeId};
 use proto::time::Mono;
@@ -46,13 +46,13 @@ pub enum Probe {
 /// An output of the check. The driver handles outputs in order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[allow(clippy::large_enum_variant)] // there are only a few each second
-pub enum Checked {
+pub enum RestoreCheckOutput {
     /// Send this; it may be lost.
     Send {
         /// The address to connect to.
         to: Address,
         /// The message.
-        message: FoundingMessage,
+        message: BootstrapMessage,
     },
     /// Why the node waits. Only when the reason has changed.
     Waiting(String),
@@ -65,12 +65,12 @@ pub enum Checked {
 /// The check of one start.
 #[derive(Debug)]
 pub struct RestoreCheck {
-    me: Founder,
-    set: FoundingSet,
+    me: BootstrapNode,
+    set: BootstrapSet,
     /// The other addresses of `--join`, with their latest results.
     peers: BTreeMap<Address, Probe>,
     /// Whether a closed port is not enough.
-    needs_answers: bool,
+    needs_replies: bool,
     /// Until then an empty peer may still be bootstrapping.
     quiet_at: Mono,
     reason: String,
@@ -78,10 +78,10 @@ pub struct RestoreCheck {
 
 impl RestoreCheck {
     /// `expect` is the value of `--bootstrap-expect`. `had_conflict` is whether an earlier start
-    /// ended in [`Checked::Conflict`].
+    /// ended in [`RestoreCheckOutput::Conflict`].
     pub fn new(
-        me: Founder,
-        set: FoundingSet,
+        me: BootstrapNode,
+        set: BootstrapSet,
         join: &[Address],
         expect: Option<usize>,
         had_conflict: bool,
@@ -90,41 +90,41 @@ impl RestoreCheck {
         let peers: BTreeMap<Address, Probe> = others.map(|peer| (peer.clone(), Probe::Pending)).collect();
         // After a conflict the other node may only be restarting. With a partial list, a peer that
         // starts later may not have this node's address to probe.
-        let needs_answers = had_conflict || expect.is_some_and(|expect| peers.len() + 1 < expect);
-        RestoreCheck { me, set, peers, needs_answers, quiet_at: Mono(0), reason: String::new() }
+        let needs_replies = had_conflict || expect.is_some_and(|expect| peers.len() + 1 < expect);
+        RestoreCheck { me, set, peers, needs_replies, quiet_at: Mono(0), reason: String::new() }
     }
 
     /// Takes a message if one has arrived, and the current state of the connection to each peer.
     pub fn step(
         &mut self,
         now: Mono,
-        message: Option<&FoundingMessage>,
+        message: Option<&BootstrapMessage>,
         mut probe: impl FnMut(&Address) -> Probe,
-    ) -> Vec<Checked> {
-        let mut to_tell = Vec::new();
+    ) -> Vec<RestoreCheckOutput> {
+        let mut to_notify = Vec::new();
         if let Some(message) = message.filter(|message| message.stage.is_bootstrapping()) {
             self.quiet_at = now + QUIET;
-            to_tell.push(message.founder.peer.clone());
+            to_notify.push(message.sender.peer.clone());
         }
         let mut silent = Vec::new();
         for (address, result) in &mut self.peers {
             let before = std::mem::replace(result, probe(address));
             match *result {
-                Probe::Member { cluster, .. } => return vec![Checked::Conflict(conflict(address, cluster))],
+                Probe::Member { cluster, .. } => return vec![RestoreCheckOutput::Conflict(conflict(address, cluster))],
                 Probe::Empty if before != Probe::Empty => {
                     self.quiet_at = now + QUIET;
-                    to_tell.push(address.clone());
+                    to_notify.push(address.clone());
                 }
                 Probe::Unreachable => silent.push(address.to_string()),
-                Probe::Closed if self.needs_answers => silent.push(address.to_string()),
+                Probe::Closed if self.needs_replies => silent.push(address.to_string()),
                 Probe::Pending | Probe::Closed | Probe::Itself | Probe::Empty => {}
             }
         }
         let tell = |to: Address| {
-            let message = FoundingMessage::cluster_exists(self.me.clone(), to.clone(), &self.set);
-            Checked::Send { to, message }
+            let message = BootstrapMessage::cluster_exists(self.me.clone(), to.clone(), &self.set);
+            RestoreCheckOutput::Send { to, message }
         };
-        let mut out: Vec<Checked> = to_tell.into_iter().map(tell).collect();
+        let mut out: Vec<RestoreCheckOutput> = to_notify.into_iter().map(tell).collect();
         if !silent.is_empty() {
             let reason = format!(
                 "This node was restored from a backup and must check that the nodes of --join have no data. No reply from {}: start them with empty data directories, or start this node without --join and --bootstrap-expect.",
@@ -132,10 +132,10 @@ impl RestoreCheck {
             );
             if reason != self.reason {
                 self.reason.clone_from(&reason);
-                out.push(Checked::Waiting(reason));
+                out.push(RestoreCheckOutput::Waiting(reason));
             }
         } else if now >= self.quiet_at && self.peers.values().all(|result| *result != Probe::Pending) {
-            out.push(Checked::Passed);
+            out.push(RestoreCheckOutput::Passed);
         }
         out
     }

@@ -11,12 +11,12 @@ use proto::limits::{MAX_BOOTSTRAP_MESSAGE_BYTES, MAX_NODES, MAX_REPLICAS, MAX_SH
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// The version of the bytes that [`StoredFounding::encode`] writes.
+/// The version of the bytes that [`StoredBootstrap::encode`] writes.
 const STORED_VERSION: u8 = 1;
 
 /// A node that is bootstrapping or joining a cluster, identified by its data directory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Founder {
+pub struct BootstrapNode {
     /// A random id that is generated once and stored in the data directory.
     pub id: u128,
     /// The address for its peers.
@@ -29,14 +29,14 @@ pub struct Founder {
 
 /// The initial members of a cluster, and the values that they agreed on.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct FoundingSet {
+pub struct BootstrapSet {
     /// The cluster's permanent id.
     pub cluster: ClusterId,
     /// The key that signs session tokens. Secret: never printed, never sent to a node outside the
     /// set.
     pub token_key: [u8; 32],
     /// In the order of their peer addresses; the first proposed the set.
-    pub members: Vec<Founder>,
+    pub members: Vec<BootstrapNode>,
     /// How many replicas each shard should have.
     pub replicas: u32,
     /// Number of shards.
@@ -45,14 +45,14 @@ pub struct FoundingSet {
 
 /// A node's bootstrap file: the one set that it confirmed, and whether all members have.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct StoredFounding {
+pub struct StoredBootstrap {
     /// The set that this node confirmed.
-    pub set: FoundingSet,
+    pub set: BootstrapSet,
     /// All of its members confirmed it: the cluster exists.
-    pub founded: bool,
+    pub bootstrapped: bool,
 }
 
-impl Founder {
+impl BootstrapNode {
     pub(crate) fn check(&self) -> Result<(), String> {
         for address in [&self.peer, &self.resp, &self.http] {
             address.check().map_err(|why| why.to_string())?;
@@ -61,7 +61,7 @@ impl Founder {
     }
 }
 
-impl FoundingSet {
+impl BootstrapSet {
     /// Checks that the members are sorted and unique, and that all values are within limits.
     pub fn check(&self) -> Result<(), String> {
         if self.members.is_empty() || self.members.len() > MAX_NODES {
@@ -87,17 +87,17 @@ impl FoundingSet {
     }
 
     /// The node id of the initial member with this data directory id, if there is one.
-    pub fn node_id_of(&self, founder: u128) -> Option<NodeId> {
-        self.members.iter().position(|member| member.id == founder).map(|at| NodeId(at as u64 + 1))
+    pub fn node_id_of(&self, id: u128) -> Option<NodeId> {
+        self.members.iter().position(|member| member.id == id).map(|at| NodeId(at as u64 + 1))
     }
 
     /// The member with this id.
-    pub fn member(&self, founder: u128) -> Option<&Founder> {
-        self.members.iter().find(|member| member.id == founder)
+    pub fn member(&self, id: u128) -> Option<&BootstrapNode> {
+        self.members.iter().find(|member| member.id == id)
     }
 }
 
-impl fmt::Debug for FoundingSet {
+impl fmt::Debug for BootstrapSet {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("BootstrapSet")
             .field("cluster", &self.cluster)
@@ -108,7 +108,7 @@ impl fmt::Debug for FoundingSet {
     }
 }
 
-impl StoredFounding {
+impl StoredBootstrap {
     /// The bytes: version, CRC-32C of the rest (little endian), `postcard`. The driver writes them
     /// durably to a file of their own.
     pub fn encode(&self) -> Bytes {
@@ -119,8 +119,8 @@ impl StoredFounding {
         out.into()
     }
 
-    /// Decodes the bytes of [`StoredFounding::encode`]. Never panics.
-    pub fn decode(bytes: &[u8]) -> Result<StoredFounding, DecodeError> {
+    /// Decodes the bytes of [`StoredBootstrap::encode`]. Never panics.
+    pub fn decode(bytes: &[u8]) -> Result<StoredBootstrap, DecodeError> {
         if bytes.len() > MAX_BOOTSTRAP_MESSAGE_BYTES {
             return Err(DecodeError::TooLong);
         }
@@ -134,7 +134,7 @@ impl StoredFounding {
         if head[0] != STORED_VERSION || crc32c::crc32c(payload) != checksum {
             return Err(DecodeError::Damaged);
         }
-        let Ok((stored, [])) = postcard::take_from_bytes::<StoredFounding>(payload) else {
+        let Ok((stored, [])) = postcard::take_from_bytes::<StoredBootstrap>(payload) else {
             return Err(DecodeError::Damaged);
         };
         stored.set.check().map_err(DecodeError::Broken)?;

@@ -5,7 +5,7 @@
 
 use super::{Planned, Planner, name, voter_nodes};
 use crate::change::Change;
-use crate::placement::{Placement, Seat, Seats};
+use crate::placement::{Placement, PlannedReplica, ReplicaSet};
 use proto::ids::{GroupId, NodeId, ReplicaId};
 use std::cmp::{Ordering, Reverse};
 use std::collections::BTreeMap;
@@ -39,10 +39,10 @@ impl Planner<'_> {
     pub(super) fn level(&self) -> Option<Exchange> {
         let mut light: Vec<NodeId> = self.hosts.iter().copied().collect();
         let mut heavy = light.clone();
-        light.retain(|node| self.answers(*node) && self.budget.knows(*node));
+        light.retain(|node| self.is_reachable(*node) && self.budget.knows(*node));
         light.sort_by_key(|node| (self.load(*node), *node));
         heavy.sort_by_key(|node| (Reverse(self.load(*node)), *node));
-        let mut votes: BTreeMap<NodeId, Vec<(GroupId, &Seats)>> = BTreeMap::new();
+        let mut votes: BTreeMap<NodeId, Vec<(GroupId, &ReplicaSet)>> = BTreeMap::new();
         for (group, placement) in self.resting_groups().rev().filter(|(group, _)| group.shard().is_some()) {
             for voter in &placement.now.voters {
                 votes.entry(voter.node()).or_default().push((*group, &placement.now));
@@ -68,13 +68,13 @@ impl Planner<'_> {
     }
 
     /// Whether a voter shares its zone with fewer or more voters of its group after a move.
-    fn crowding(&self, now: &Seats, from: NodeId, to: NodeId) -> Ordering {
+    fn crowding(&self, now: &ReplicaSet, from: NodeId, to: NodeId) -> Ordering {
         let others = || now.voters.iter().map(|voter| voter.node()).filter(|node| *node != from);
         self.state.neighbours(to, others()).cmp(&self.state.neighbours(from, others()))
     }
 
     /// Whether the replica fits, and its move would not wait for a silent node.
-    fn can_move(&self, group: GroupId, now: &Seats, from: NodeId, to: NodeId) -> bool {
+    fn can_move(&self, group: GroupId, now: &ReplicaSet, from: NodeId, to: NodeId) -> bool {
         let mut voters = voter_nodes(now);
         voters.iter_mut().filter(|node| **node == from).for_each(|node| *node = to);
         self.budget.fits_with_headroom(group, from, to) && !self.would_wait(now, &voters)
@@ -89,11 +89,11 @@ impl Planner<'_> {
     pub(super) fn begin(&mut self, exchange: Exchange) -> Planned {
         let Exchange { group, from, to, why } = exchange;
         let now = self.state.membership.groups[&group].now.clone();
-        let seat = |replica: ReplicaId| match replica.node() == from {
-            true => Seat::New(to),
-            false => Seat::Kept(replica),
+        let planned = |replica: ReplicaId| match replica.node() == from {
+            true => PlannedReplica::New(to),
+            false => PlannedReplica::Kept(replica),
         };
-        let mut voters: Vec<Seat> = now.iter().map(seat).collect();
+        let mut voters: Vec<PlannedReplica> = now.iter().map(planned).collect();
         self.account(group, &now, &voters);
         let learners = voters.split_off(now.voters.len());
         Planned { change: Change::Move { group, from: now, voters, learners }, why }

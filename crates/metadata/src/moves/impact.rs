@@ -8,7 +8,7 @@ use super::obstacles::{MAKE_ROOM, groups};
 use super::repair::{Shortage, Target};
 use super::{Planner, Situation, voter_nodes};
 use crate::change::{Change, ChangeOutcome};
-use crate::placement::Seats;
+use crate::placement::ReplicaSet;
 use crate::settings;
 use crate::state::MetadataState;
 use proto::ids::{GroupId, NodeId};
@@ -51,7 +51,7 @@ pub fn assess(state: &MetadataState, situation: &Situation, change: &Change) -> 
 /// The configurations that the groups have now, and will have once the plan has ended.
 struct Forecast<'a> {
     planner: Planner<'a>,
-    groups: Vec<(GroupId, &'a Seats, Target)>,
+    groups: Vec<(GroupId, &'a ReplicaSet, Target)>,
 }
 
 impl<'a> Forecast<'a> {
@@ -59,14 +59,14 @@ impl<'a> Forecast<'a> {
         let (mut planner, mut groups) = (Planner::new(state, situation), Vec::new());
         for (group, placement) in &state.membership.groups {
             let target = planner.target(*group, &placement.now);
-            planner.account(*group, &placement.now, &target.seats);
+            planner.account(*group, &placement.now, &target.replicas);
             groups.push((*group, &placement.now, target));
         }
         Forecast { planner, groups }
     }
 
     /// Describes the groups that satisfy a condition. `None` if there are none.
-    fn which(&self, holds: impl Fn(&Seats, &Target) -> bool) -> Option<String> {
+    fn which(&self, holds: impl Fn(&ReplicaSet, &Target) -> bool) -> Option<String> {
         let found = self.groups.iter().filter(|(_, now, target)| holds(now, target));
         let found: Vec<GroupId> = found.map(|(group, ..)| *group).collect();
         (!found.is_empty()).then(|| groups(&found))
@@ -75,7 +75,7 @@ impl<'a> Forecast<'a> {
     fn drain(&self, node: NodeId) -> Impact {
         let danger = self.stuck(node).or_else(|| self.lost_quorum());
         let mut warnings = self.reduced_tolerance();
-        let waits = |now: &Seats, target: &Target| {
+        let waits = |now: &ReplicaSet, target: &Target| {
             now.on(node).is_some() && self.planner.would_wait(now, &target.voter_nodes())
         };
         if let (None, Some(groups), Some(silent)) = (&danger, self.which(waits), self.planner.silent_hosts())
@@ -88,9 +88,9 @@ impl<'a> Forecast<'a> {
     fn forced_removal(&self, node: NodeId) -> Impact {
         let planner = &self.planner;
         let removed = &planner.state.membership.removed;
-        let lacks_quorum = |now: &Seats, _: &Target| {
+        let lacks_quorum = |now: &ReplicaSet, _: &Target| {
             let voters = voter_nodes(now);
-            let left = voters.iter().filter(|voter| planner.answers(**voter) && !removed.contains(voter));
+            let left = voters.iter().filter(|voter| planner.is_reachable(**voter) && !removed.contains(voter));
             voters.contains(&node) && 2 * left.count() <= voters.len()
         };
         let (mut warnings, mut danger) = (self.reduced_tolerance(), None);
@@ -133,7 +133,7 @@ impl<'a> Forecast<'a> {
 
     /// Why replicas cannot leave a node, if some cannot.
     fn stuck(&self, node: NodeId) -> Option<String> {
-        let stays = |target: &Target| target.seats.iter().any(|seat| seat.node() == node);
+        let stays = |target: &Target| target.replicas.iter().any(|planned| planned.node() == node);
         if let Some(groups) = self.which(|_, target| stays(target) && target.shortage == Some(Shortage::Room))
         {
             return Some(format!(
@@ -163,7 +163,7 @@ impl<'a> Forecast<'a> {
     fn reduced_tolerance(&self) -> Vec<String> {
         let shards = || self.groups.iter().filter(|(group, ..)| group.shard().is_some());
         let replicas_now = shards().map(|(_, now, _)| now.iter().count()).max().unwrap_or_default();
-        let replicas = shards().map(|(.., target)| target.seats.len()).min().unwrap_or_default();
+        let replicas = shards().map(|(.., target)| target.replicas.len()).min().unwrap_or_default();
         let tolerated = |voters: usize| (voters - 1) / 2;
         let metadata = self.planner.state.membership.groups[&GroupId::METADATA].now.voters.len();
         let best_shard = shards().map(|(_, now, _)| now.voters.len()).max().unwrap_or(metadata);

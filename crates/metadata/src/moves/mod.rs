@@ -25,7 +25,7 @@ pub use obstacles::obstacles;
 
 use crate::capacity::{Budget, Capacities};
 use crate::change::Change;
-use crate::placement::{Placement, Seat, Seats};
+use crate::placement::{Placement, PlannedReplica, ReplicaSet};
 use crate::state::MetadataState;
 use proto::ids::{GroupId, NodeId, ReplicaId};
 use proto::limits::MAX_MOVES;
@@ -72,15 +72,15 @@ pub fn plan(state: &MetadataState, situation: &Situation) -> Vec<Planned> {
         return Vec::new();
     }
     let mut planner = Planner::new(state, situation);
-    let mut planned = planner.give_up();
-    let given_up = planned.len();
+    let mut planned = planner.cancel_move();
+    let cancelled = planned.len();
     for (group, placement) in &state.membership.groups {
         if planner.room == 0 {
             break;
         }
         planned.extend(planner.repair(*group, placement));
     }
-    let may_balance = planned.len() == given_up && !planner.is_replacement_imminent();
+    let may_balance = planned.len() == cancelled && !planner.is_replacement_imminent();
     while planner.room > 0 && may_balance {
         let Some(exchange) = planner.spread().or_else(|| planner.level()) else { break };
         planned.push(planner.begin(exchange));
@@ -139,23 +139,23 @@ impl<'a> Planner<'a> {
         planner
     }
 
-    fn answers(&self, node: NodeId) -> bool {
+    fn is_reachable(&self, node: NodeId) -> bool {
         self.state.members.contains_key(&node) && !self.situation.silent.contains(&node)
     }
 
     /// Whether a majority of these voters is reachable.
     fn has_quorum(&self, voters: &[NodeId]) -> bool {
-        2 * voters.iter().filter(|node| self.answers(**node)).count() > voters.len()
+        2 * voters.iter().filter(|node| self.is_reachable(**node)).count() > voters.len()
     }
 
     /// Whether the change of a group from `now` to these voters would wait for a silent node.
-    fn would_wait(&self, now: &Seats, voters: &[NodeId]) -> bool {
+    fn would_wait(&self, now: &ReplicaSet, voters: &[NodeId]) -> bool {
         let before = voter_nodes(now);
         let is_same = voters.len() == before.len() && voters.iter().all(|node| before.contains(node));
-        let answering = voters.iter().filter(|node| self.answers(**node)).count();
+        let reachable = voters.iter().filter(|node| self.is_reachable(**node)).count();
         !self.has_quorum(&before)
-            || !is_same && answering < Seats::needed_of(voters.len())
-            || voters.iter().any(|node| !before.contains(node) && !self.answers(*node))
+            || !is_same && reachable < ReplicaSet::needed_of(voters.len())
+            || voters.iter().any(|node| !before.contains(node) && !self.is_reachable(*node))
     }
 
     /// Whether a replica on this node need not be replaced.
@@ -164,9 +164,9 @@ impl<'a> Planner<'a> {
     }
 
     /// The nodes that could take a new replica of a group, if it fits there.
-    fn candidates(&self, now: &Seats) -> impl Iterator<Item = NodeId> {
+    fn candidates(&self, now: &ReplicaSet) -> impl Iterator<Item = NodeId> {
         let hosts = self.hosts.iter().copied();
-        hosts.filter(move |node| now.on(*node).is_none() && self.answers(*node) && self.budget.knows(*node))
+        hosts.filter(move |node| now.on(*node).is_none() && self.is_reachable(*node) && self.budget.knows(*node))
     }
 
     fn load(&self, node: NodeId) -> usize {
@@ -176,13 +176,13 @@ impl<'a> Planner<'a> {
     /// Whether two members with the same address appear reachable. One of them has just stopped,
     /// and balancing would only delay its replacement.
     fn is_replacement_imminent(&self) -> bool {
-        let mut answering = self.state.members.keys().filter(|node| self.answers(**node));
-        answering.any(|node| self.state.sharing_address(*node).any(|other| self.answers(other)))
+        let mut reachable = self.state.members.keys().filter(|node| self.is_reachable(**node));
+        reachable.any(|node| self.state.sharing_address(*node).any(|other| self.is_reachable(other)))
     }
 
     /// Cancels moves that cannot finish, or that wait for a silent node although another node could
     /// take the replica.
-    fn give_up(&self) -> Vec<Planned> {
+    fn cancel_move(&self) -> Vec<Planned> {
         let mut planned = Vec::new();
         for (group, placement) in &self.state.membership.groups {
             let Some(next) = &placement.next else { continue };
@@ -197,43 +197,43 @@ impl<'a> Planner<'a> {
             } else {
                 continue;
             };
-            planned.push(Planned { change: Change::GiveUp { group: *group, next: next.clone() }, why });
+            planned.push(Planned { change: Change::CancelMove { group: *group, next: next.clone() }, why });
         }
         planned
     }
 
     /// A future voter on a silent node, if another node could take its place.
-    fn avoidable_wait(&self, group: GroupId, placement: &Placement, next: &Seats) -> Option<ReplicaId> {
+    fn avoidable_wait(&self, group: GroupId, placement: &Placement, next: &ReplicaSet) -> Option<ReplicaId> {
         let now = &placement.now;
         let silent =
-            next.voters.iter().find(|voter| !now.voters.contains(voter) && !self.answers(voter.node()))?;
+            next.voters.iter().find(|voter| !now.voters.contains(voter) && !self.is_reachable(voter.node()))?;
         let mut others = self.candidates(now).filter(|node| next.on(*node).is_none());
         others.any(|node| self.budget.fits(group, node, now)).then_some(*silent)
     }
 
     /// A lost voter of this configuration, if too many are lost to change to it.
-    fn lost_voter(&self, seats: &Seats) -> Option<NodeId> {
+    fn lost_voter(&self, replicas: &ReplicaSet) -> Option<NodeId> {
         let is_lost = |node: &NodeId| {
             self.situation.lost.contains(node)
                 || self.successors.contains_key(node)
                 || self.state.membership.removed.contains(node)
         };
-        let lost: Vec<NodeId> = seats.voters.iter().map(|voter| voter.node()).filter(is_lost).collect();
-        lost.first().filter(|_| seats.voters.len() - lost.len() < seats.needed()).copied()
+        let lost: Vec<NodeId> = replicas.voters.iter().map(|voter| voter.node()).filter(is_lost).collect();
+        lost.first().filter(|_| replicas.voters.len() - lost.len() < replicas.needed()).copied()
     }
 
-    /// Counts the change of a group from `now` to `seats` in the loads and the budget.
-    fn account(&mut self, group: GroupId, now: &Seats, seats: &[Seat]) {
+    /// Counts the change of a group from `now` to `replicas` in the loads and the budget.
+    fn account(&mut self, group: GroupId, now: &ReplicaSet, replicas: &[PlannedReplica]) {
         self.changing.insert(group);
         self.room = self.room.saturating_sub(1);
         let weight = usize::from(group.shard().is_some());
-        for seat in seats {
-            if let Seat::New(node) = seat {
+        for planned in replicas {
+            if let PlannedReplica::New(node) = planned {
                 *self.loads.entry(*node).or_default() += weight;
                 self.budget.add(group, *node);
             }
         }
-        for gone in now.iter().filter(|replica| !seats.contains(&Seat::Kept(*replica))) {
+        for gone in now.iter().filter(|replica| !replicas.contains(&PlannedReplica::Kept(*replica))) {
             if let Some(load) = self.loads.get_mut(&gone.node()) {
                 *load -= weight;
             }
@@ -241,8 +241,8 @@ impl<'a> Planner<'a> {
     }
 }
 
-fn voter_nodes(seats: &Seats) -> Vec<NodeId> {
-    seats.voters.iter().map(|voter| voter.node()).collect()
+fn voter_nodes(replicas: &ReplicaSet) -> Vec<NodeId> {
+    replicas.voters.iter().map(|voter| voter.node()).collect()
 }
 
 fn name(group: GroupId) -> String {

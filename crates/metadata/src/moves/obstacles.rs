@@ -18,7 +18,7 @@ pub fn obstacles(state: &MetadataState, situation: &Situation) -> Vec<String> {
             no_quorum.push(*group);
         } else if shortage == Some(Shortage::Room) {
             no_room.push(*group);
-        } else if shortage.is_some() || next.iter().any(|node| !planner.answers(*node)) {
+        } else if shortage.is_some() || next.iter().any(|node| !planner.is_reachable(*node)) {
             waiting.push(*group);
         } else if group.shard().is_some() && next.len() < state.map.replication_factor as usize {
             reduced.push(*group);

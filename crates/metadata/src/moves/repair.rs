@@ -3,7 +3,7 @@
 
 use super::{Planned, Planner, name};
 use crate::change::Change;
-use crate::placement::{Placement, Seat, Seats};
+use crate::placement::{Placement, PlannedReplica, ReplicaSet};
 use proto::ids::{GroupId, NodeId, ReplicaId};
 use proto::versions::Versions;
 
@@ -19,27 +19,26 @@ pub(super) enum Shortage {
 /// The best configuration that a group can get now.
 pub(super) struct Target {
     /// Its replicas, the voters first.
-    pub(super) seats: Vec<Seat>,
+    pub(super) replicas: Vec<PlannedReplica>,
     pub(super) voters: usize,
     pub(super) shortage: Option<Shortage>,
 }
 
 impl Target {
-    fn unchanged(now: &Seats, shortage: Option<Shortage>) -> Target {
-        Target { seats: now.iter().map(Seat::Kept).collect(), voters: now.voters.len(), shortage }
+    fn unchanged(now: &ReplicaSet, shortage: Option<Shortage>) -> Target {
+        Target { replicas: now.iter().map(PlannedReplica::Kept).collect(), voters: now.voters.len(), shortage }
     }
 
     pub(super) fn voter_nodes(&self) -> Vec<NodeId> {
-        self.seats[..self.voters].iter().map(|seat| seat.node()).collect()
+        self.replicas[..self.voters].iter().map(|planned| planned.node()).collect()
     }
 
     /// Whether the group has this configuration already.
-    pub(super) fn is_reached(&self, now: &Seats) -> bool {
-        let (voters, learners) = self.seats.split_at(self.voters);
-        let is_same = |seats: &[Seat], replicas: &[ReplicaId]| {
-            seats.len() == replicas.len()
-                && replicas.iter().all(|replica| seats.contains(&Seat::Kept(*replica)))
-        };
+    pub(super) fn is_reached(&self, now: &ReplicaSet) -> bool {
+        let (voters, learners) = self.replicas.split_at(self.voters);
+        let is_same = |target: &[PlannedReplica], current: &[ReplicaId]| {
+ target.len() == current.len() && current.iter().all(|replica| target.contains(&PlannedReplica::Kept(*replica)))
+};
         is_same(voters, &now.voters) && is_same(learners, &now.learners)
     }
 }
@@ -55,15 +54,15 @@ impl Planner<'_> {
         if target.is_reached(now) || self.would_wait(now, &target.voter_nodes()) {
             return None;
         }
-        self.account(group, now, &target.seats);
+        self.account(group, now, &target.replicas);
         let why = reason(group, now, &target);
-        let mut voters = target.seats;
+        let mut voters = target.replicas;
         let learners = voters.split_off(target.voters);
         Some(Planned { change: Change::Move { group, from: now.clone(), voters, learners }, why })
     }
 
     /// The configuration that a group should change to.
-    pub(super) fn target(&self, group: GroupId, now: &Seats) -> Target {
+    pub(super) fn target(&self, group: GroupId, now: &ReplicaSet) -> Target {
         if self.hosts.is_empty() {
             return Target::unchanged(now, Some(Shortage::Nodes));
         }
@@ -72,8 +71,8 @@ impl Planner<'_> {
         if now.voters.len() == voters && now.learners.len() == learners && are_fit {
             return Target::unchanged(now, None);
         }
-        let answering = self.hosts.difference(&self.situation.silent).count();
-        if group == GroupId::METADATA && voters > 3 && answering < voters {
+        let reachable = self.hosts.difference(&self.situation.silent).count();
+        if group == GroupId::METADATA && voters > 3 && reachable < voters {
             voters = 3; // five are preferred, but too few nodes are reachable
         }
         let target = self.fill(group, now, voters, learners);
@@ -85,7 +84,7 @@ impl Planner<'_> {
     }
 
     /// How many voters and learners a group should have.
-    fn wanted(&self, group: GroupId, now: &Seats) -> (usize, usize) {
+    fn wanted(&self, group: GroupId, now: &ReplicaSet) -> (usize, usize) {
         let hosts = self.hosts.len();
         let factor = match group.shard() {
             Some(_) => self.state.map.replication_factor as usize,
@@ -110,45 +109,45 @@ impl Planner<'_> {
     }
 
     /// Chooses the given numbers of voters and learners.
-    fn fill(&self, group: GroupId, now: &Seats, voters: usize, learners: usize) -> Target {
+    fn fill(&self, group: GroupId, now: &ReplicaSet, voters: usize, learners: usize) -> Target {
         let wanted = voters + learners;
         // A silent learner cannot be promoted.
         let stays = |replica: &ReplicaId| {
-            let is_usable = learners > 0 || now.voters.contains(replica) || self.answers(replica.node());
+            let is_usable = learners > 0 || now.voters.contains(replica) || self.is_reachable(replica.node());
             self.is_fit(replica.node()) && is_usable
         };
         let (fit, unfit): (Vec<ReplicaId>, Vec<ReplicaId>) = now.iter().partition(stays);
-        let mut seats: Vec<Seat> = fit.into_iter().map(Seat::Kept).collect();
+        let mut replicas: Vec<PlannedReplica> = fit.into_iter().map(PlannedReplica::Kept).collect();
         let mut shortage = None;
-        while seats.len() < wanted && shortage.is_none() {
-            match self.best_node(group, now, &seats) {
-                Ok(node) => seats.push(Seat::New(node)),
+        while replicas.len() < wanted && shortage.is_none() {
+            match self.best_node(group, now, &replicas) {
+                Ok(node) => replicas.push(PlannedReplica::New(node)),
                 Err(why) => shortage = Some(why),
             }
         }
         // If no node can take its place, a replica stays.
-        let missing = wanted.saturating_sub(seats.len());
-        seats.extend(unfit.into_iter().take(missing).map(Seat::Kept));
-        if seats.len() < wanted {
+        let missing = wanted.saturating_sub(replicas.len());
+        replicas.extend(unfit.into_iter().take(missing).map(PlannedReplica::Kept));
+        if replicas.len() < wanted {
             return Target::unchanged(now, shortage);
         }
-        while seats.len() > wanted {
+        while replicas.len() > wanted {
             let dispensable = |at: &usize| {
-                let node = seats[*at].node();
+                let node = replicas[*at].node();
                 let is_learner = now.learners.iter().any(|learner| learner.node() == node);
-                let neighbours = self.state.neighbours(node, seats.iter().map(|seat| seat.node()));
-                (!self.answers(node), is_learner, neighbours, self.load(node), *at)
+                let neighbours = self.state.neighbours(node, replicas.iter().map(|planned| planned.node()));
+                (!self.is_reachable(node), is_learner, neighbours, self.load(node), *at)
             };
-            let at = (0..seats.len()).max_by_key(dispensable).expect("there are too many replicas");
-            seats.remove(at);
+            let at = (0..replicas.len()).max_by_key(dispensable).expect("there are too many replicas");
+            replicas.remove(at);
         }
-        Target { seats, voters, shortage }
+        Target { replicas, voters, shortage }
     }
 
     /// The node for one more replica: a successor of one of the group's nodes, or else the least
     /// loaded node in the zone with the fewest replicas of the group.
-    fn best_node(&self, group: GroupId, now: &Seats, seats: &[Seat]) -> Result<NodeId, Shortage> {
-        let taken = || seats.iter().map(|seat| seat.node());
+    fn best_node(&self, group: GroupId, now: &ReplicaSet, replicas: &[PlannedReplica]) -> Result<NodeId, Shortage> {
+        let taken = || replicas.iter().map(|planned| planned.node());
         let free = || self.candidates(now).filter(|node| taken().all(|other| other != *node));
         let is_successor =
             |node: NodeId| now.iter().any(|old| self.successors.get(&old.node()) == Some(&node));
@@ -160,15 +159,15 @@ impl Planner<'_> {
     }
 }
 
-fn reason(group: GroupId, now: &Seats, target: &Target) -> String {
-    let seats = &target.seats;
-    let new: Vec<String> = seats
+fn reason(group: GroupId, now: &ReplicaSet, target: &Target) -> String {
+    let replicas = &target.replicas;
+    let new: Vec<String> = replicas
         .iter()
-        .filter_map(|seat| if let Seat::New(node) = seat { Some(node.to_string()) } else { None })
+        .filter_map(|planned| if let PlannedReplica::New(node) = planned { Some(node.to_string()) } else { None })
         .collect();
     let gone: Vec<String> = now
         .iter()
-        .filter(|replica| !seats.contains(&Seat::Kept(*replica)))
+        .filter(|replica| !replicas.contains(&PlannedReplica::Kept(*replica)))
         .map(|replica| replica.node().to_string())
         .collect();
     match (new.is_empty(), gone.is_empty()) {

@@ -22,7 +22,7 @@ mod view;
 
 use crate::marks::{Mark, reached};
 use bytes::Bytes;
-use metadata::placement::Seats;
+use metadata::placement::ReplicaSet;
 use election::Contest;
 use proto::ids::{GroupId, LogIndex, NodeId, ReplicaId, Term};
 use proto::peer::{Configuration, ConsensusEntry, ConsensusKind, ConsensusMessage, SnapshotPoint};
@@ -200,7 +200,7 @@ impl Replica {
     }
 
     /// Whether the configuration in force is exactly this one.
-    pub fn has(&self, seats: &Seats) -> bool {
+    pub fn has(&self, seats: &ReplicaSet) -> bool {
         let in_force = self.raft.as_ref().map(|raft| &raft.store().point().configuration);
         in_force.is_some_and(|in_force| {
             in_force.voters_outgoing.is_empty()

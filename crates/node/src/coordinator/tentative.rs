@@ -260,7 +260,7 @@ mod tests {
     use super::*;
     use bytes::Bytes;
     use metadata::address::Address;
-    use metadata::bootstrap::{Founder, FoundingSet};
+    use metadata::bootstrap::{BootstrapNode, BootstrapSet};
     use metadata::state::MetadataState;
     use proto::ids::{ClusterId, ShardId};
     use proto::ops::StringWrite;
@@ -269,13 +269,13 @@ mod tests {
 
     /// Four nodes and one shard, which nodes 1 to 3 replicate.
     fn routing() -> Routing {
-        let initial_member = |port: u16| Founder {
+        let initial_member = |port: u16| BootstrapNode {
             id: u128::from(port),
             peer: Address::new("h", port),
             resp: Address::new("h", port + 1_000),
             http: Address::new("h", port + 2_000),
         };
-        Routing::new(&MetadataState::genesis(&FoundingSet {
+        Routing::new(&MetadataState::genesis(&BootstrapSet {
             cluster: ClusterId([1; 16]),
             token_key: [2; 32],
             members: vec![initial_member(1), initial_member(2), initial_member(3), initial_member(4)],

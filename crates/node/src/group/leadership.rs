@@ -114,7 +114,7 @@ impl Leadership {
 mod tests {
     use super::*;
     use metadata::address::Address;
-    use metadata::bootstrap::{Founder, FoundingSet};
+    use metadata::bootstrap::{BootstrapNode, BootstrapSet};
     use metadata::state::MetadataState;
     use proto::ids::ClusterId;
 
@@ -123,11 +123,11 @@ mod tests {
     fn the_plan_uses_the_current_replicas_of_the_metadata_group() {
         let founder = |number: u16| {
             let at = Address::new("127.0.0.1", number);
-            Founder { id: u128::from(number), peer: at.clone(), resp: at.clone(), http: at }
+            BootstrapNode { id: u128::from(number), peer: at.clone(), resp: at.clone(), http: at }
         };
         let members = (1..=4).map(founder).collect();
         let (cluster, token_key) = (ClusterId([0; 16]), [0; 32]);
-        let set = FoundingSet { cluster, token_key, members, replicas: 3, shards: 1 };
+        let set = BootstrapSet { cluster, token_key, members, replicas: 3, shards: 1 };
         let routing = Routing::new(&MetadataState::genesis(&set));
         let planned = |earlier: Option<&[NodeId]>, replicas: &[NodeId]| {
             let (mut leadership, all) = (Leadership::default(), BTreeSet::from([1, 2, 3, 4].map(NodeId)));

@@ -26,7 +26,7 @@ use crate::consensus::{Reconfiguration, Replica};
 use crate::group::{Group, GroupContext};
 use crate::marks::{Mark, reached};
 use crate::planted::Planted;
-use metadata::placement::{Placement, Seats};
+use metadata::placement::{Placement, ReplicaSet};
 use proto::ids::{LogIndex, ReplicaId};
 use proto::peer::Configuration;
 use std::collections::BTreeMap;
@@ -44,7 +44,7 @@ pub(crate) struct Report {
     /// Up to where the leader has applied the log.
     pub(crate) at: LogIndex,
     /// The configuration in force.
-    pub(crate) seats: Seats,
+    pub(crate) seats: ReplicaSet,
 }
 
 impl Group {
@@ -75,8 +75,8 @@ impl Group {
             }
             return None;
         }
-        let seats = Seats::new(in_force.voters, in_force.learners);
-        if wanted.refounded() == Some(me) {
+        let seats = ReplicaSet::new(in_force.voters, in_force.learners);
+        if wanted.force_recovered() == Some(me) {
             return Some(Report { at: self.applied(), seats });
         }
         // A copy of the directory that is behind says nothing about what should change.
@@ -156,7 +156,7 @@ enum Step {
     Voters(Vec<Reconfiguration>),
 }
 
-fn next_step(replica: &Replica, seats: &Seats, goal: &Seats, last: LogIndex, planted: Planted) -> Step {
+fn next_step(replica: &Replica, seats: &ReplicaSet, goal: &ReplicaSet, last: LogIndex, planted: Planted) -> Step {
     if let Some(new) = goal.iter().find(|wanted| !seats.has(*wanted)) {
         return Step::Learners(Reconfiguration::Follow(new));
     }

@@ -9,7 +9,7 @@ pub(crate) mod lines;
 
 use bytes::Bytes;
 use metadata::address::Address;
-use metadata::bootstrap::{Founder, FoundingSet};
+use metadata::bootstrap::{BootstrapNode, BootstrapSet};
 use metadata::state::MetadataState;
 use node::config::Config;
 use node::core::Core;
@@ -89,7 +89,7 @@ pub(crate) struct Cluster {
     pub(crate) ahead_ms: Vec<i64>,
     /// The events that nodes reported about clocks.
     pub(crate) clock_events: Vec<(usize, Event)>,
-    pub(crate) set: FoundingSet,
+    pub(crate) set: BootstrapSet,
     pub(crate) data_dirs: Vec<MemoryDisk>,
     pub(crate) starts: Vec<u64>,
     pub(crate) cores: Vec<Option<Core>>,
@@ -146,14 +146,14 @@ impl Cluster {
     fn with(nodes: u16, shards: u32, memory_limit_bytes: Option<u64>, planted: Planted) -> Cluster {
         let address = |port| Address::new("127.0.0.1", port);
         let members = (1..=nodes)
-            .map(|i| Founder {
+            .map(|i| BootstrapNode {
                 id: u128::from(i),
                 peer: address(7200 + i),
                 resp: address(7000 + i),
                 http: address(7100 + i),
             })
             .collect();
-        let set = FoundingSet {
+        let set = BootstrapSet {
             cluster: ClusterId([7; 16]),
             token_key: [1; 32],
             members,

@@ -59,7 +59,7 @@ trait Host {
     /// The cluster's protocol version.
     fn protocol(&self) -> u8;
     /// Whether a member is reachable. `None` if the node is not a member.
-    fn hears(&self, node: NodeId) -> Option<bool>;
+    fn is_reachable(&self, node: NodeId) -> Option<bool>;
     /// Runs a command that the policy allows.
     fn run(&mut self, row: &'static Row, words: &[Bytes]) -> Reply;
     fn send(&mut self, to: NodeId, message: AdminMessage);
@@ -254,7 +254,7 @@ fn run_here(caller: Caller<'_>, words: &[Bytes], host: &mut impl Host) -> Reply 
 
 /// Whether a request can be sent to this node now.
 fn check_route(to: NodeId, host: &impl Host) -> Result<(), Reply> {
-    let why = match host.hears(to) {
+    let why = match host.is_reachable(to) {
         None => format!("the cluster has no node {to}"),
         Some(false) => format!("node {} cannot reach node {to}", host.me()),
         Some(true) if host.protocol() < Versions::ADMIN_RELAY => {

@@ -21,7 +21,7 @@ impl Host for Fake {
         self.protocol
     }
 
-    fn hears(&self, node: NodeId) -> Option<bool> {
+    fn is_reachable(&self, node: NodeId) -> Option<bool> {
         (1..=4).contains(&node.0).then_some(node.0 != 4)
     }
 
@@ -87,7 +87,7 @@ impl Test {
         self.host.sent.drain(..).map(number).collect()
     }
 
-    fn answer_with(&mut self, cluster: &Cluster) {
+    fn reply_with(&mut self, cluster: &Cluster) {
         for (node, number) in self.requests() {
             let reply = Reply::bulk(cluster.0[node as usize - 1].to_string());
             self.receive(node, AdminMessage::Reply { number, reply });
@@ -123,7 +123,7 @@ fn a_reply_counts_once_and_only_from_the_node_that_was_asked() {
 }
 
 #[test]
-fn nothing_is_sent_to_a_stranger_a_silent_member_or_an_old_cluster() {
+fn nothing_is_sent_to_an_unknown_node_a_silent_member_or_an_old_cluster() {
     let mut test = Test::new();
     test.relay(9, "QUARTET STATUS");
     test.fails_with("UNREACHABLE the cluster has no node 9");
@@ -182,23 +182,23 @@ fn clients_that_arrive_during_a_health_check_share_the_next_one() {
     let mut test = Test::new();
     (0..MAX_DOCTOR_REQUESTS + 2).for_each(|_| test.ask(Request::Doctor));
     test.fails_with("TRYAGAIN ");
-    test.answer_with(&Cluster::of(3));
+    test.reply_with(&Cluster::of(3));
     assert_eq!(test.reports(), [""]);
     test.wait(STATUS_TIMEOUT);
     assert_eq!(test.reports(), ["node_not_inspected node_not_inspected"; MAX_DOCTOR_REQUESTS]);
 }
 
 #[test]
-fn a_replica_that_is_behind_gets_a_second_look() {
+fn a_lagging_replica_triggers_a_second_survey() {
     let behind = Cluster::of(3).at(3, |status| status["shards"][0]["local"]["applied"] = 50.into());
     for (later, kinds) in [(&Cluster::of(3), ""), (&behind, "replica_lagging")] {
         let mut test = Test::new();
         test.ask(Request::Doctor);
-        test.answer_with(&behind);
+        test.reply_with(&behind);
         test.wait(CATCH_UP / 2);
         assert!(test.host.sent.is_empty() && test.host.replies.is_empty());
         test.wait(CATCH_UP / 2);
-        test.answer_with(later);
+        test.reply_with(later);
         assert_eq!(test.reports(), [kinds]);
     }
 }

@@ -1,7 +1,7 @@
 //! Connects [`Admin`] to the workers of a running node.
 
 use super::{Admin, Client, Host, Request};
-use crate::workers::Seat;
+use crate::workers::Worker;
 use bytes::Bytes;
 use node::io::Input;
 use proto::admin::AdminMessage;
@@ -11,46 +11,46 @@ use proto::reply::Reply;
 use proto::time::Now;
 
 /// All workers, in order.
-struct Seats<'a, 'b> {
-    seats: &'a mut [&'b mut Seat],
+struct NodeHost<'a, 'b> {
+    workers: &'a mut [&'b mut Worker],
     now: Now,
 }
 
 impl Admin {
     /// Handles these requests and those of all Redis frontends, and any pending work.
-    pub(crate) fn turn(&mut self, seats: &mut [&mut Seat], mut requests: Vec<(Client, Request)>, now: Now) {
-        requests.extend(seats.iter_mut().flat_map(|seat| seat.resp.admin_requests()));
-        self.work(requests, &mut Seats { seats, now }, now.mono);
+    pub(crate) fn turn(&mut self, workers: &mut [&mut Worker], mut requests: Vec<(Client, Request)>, now: Now) {
+        requests.extend(workers.iter_mut().flat_map(|worker| worker.resp.admin_requests()));
+        self.work(requests, &mut NodeHost { workers, now }, now.mono);
     }
 }
 
-impl Host for Seats<'_, '_> {
+impl Host for NodeHost<'_, '_> {
     fn me(&self) -> NodeId {
-        self.seats[0].core.node()
+        self.workers[0].core.node()
     }
 
     fn protocol(&self) -> u8 {
-        self.seats[0].core.metadata().protocol()
+        self.workers[0].core.metadata().protocol()
     }
 
-    fn hears(&self, node: NodeId) -> Option<bool> {
-        let core = &self.seats[0].core;
+    fn is_reachable(&self, node: NodeId) -> Option<bool> {
+        let core = &self.workers[0].core;
         core.metadata().members.contains_key(&node).then(|| core.answers(node))
     }
 
     fn run(&mut self, row: &'static Row, words: &[Bytes]) -> Reply {
-        Seat::run_relayed(self.seats, row, words, self.now)
+        Worker::run_relayed(self.workers, row, words, self.now)
     }
 
     fn send(&mut self, to: NodeId, message: AdminMessage) {
-        self.seats[0].core.step(self.now, Input::Admin { to, message });
+        self.workers[0].core.step(self.now, Input::Admin { to, message });
     }
 
     fn reply(&mut self, client: Client, reply: Reply) {
         match client {
             Client::Resp(connection, request) => {
-                let core = self.seats[0].resp.core_of(connection).index();
-                self.seats[core].resp.complete_admin(connection, request, reply, self.now.mono);
+                let core = self.workers[0].resp.core_of(connection).index();
+                self.workers[core].resp.complete_admin(connection, request, reply, self.now.mono);
             }
             // If the receiver is gone, the client has disconnected.
             Client::Http(answer) => drop(answer.send(reply)),

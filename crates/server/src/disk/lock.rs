@@ -4,41 +4,41 @@
 //! the process exits, so a crash needs no cleanup. The file contains the holder's process id, which
 //! is only informational.
 
-use crate::disk::sync_folder;
-use crate::error::Refusal;
+use crate::disk::sync_dir;
+use crate::error::ServerError;
 use std::fs::{File, TryLockError};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// The name of the file. `FolderDisk` leaves it out of its listing.
+/// The name of the file. `DataDirDisk` leaves it out of its listing.
 pub(crate) const LOCK_FILE: &str = "lock";
 /// The number and interval of retries while [`holder`] briefly shares the lock.
 const TRIES: u32 = 500;
-const BETWEEN_TRIES: Duration = Duration::from_millis(2);
+const RETRY_INTERVAL: Duration = Duration::from_millis(2);
 
 /// Held for as long as the process uses the directory.
 #[derive(Debug)]
-pub(crate) struct FolderLock {
+pub(crate) struct DataDirLock {
     _file: File,
 }
 
-impl FolderLock {
+impl DataDirLock {
     /// Creates the directory if it is missing, and locks it.
-    pub(crate) fn take(folder: &Path) -> Result<FolderLock, Refusal> {
-        make_folder(folder).map_err(|error| {
-            Refusal::new(format!(
+    pub(crate) fn take(dir: &Path) -> Result<DataDirLock, ServerError> {
+        create_dir_durably(dir).map_err(|error| {
+            ServerError::new(format!(
                 "cannot create data directory {}: {error}; choose another with --data",
-                folder.display()
+                dir.display()
             ))
         })?;
-        let path = folder.join(LOCK_FILE);
+        let path = dir.join(LOCK_FILE);
         let mut options = crate::disk::private::file_options();
         // Over NFS a shared lock needs a file that is open for reading, and the other kind one that
         // is open for writing.
         let mut file =
             options.create(true).truncate(false).read(true).write(true).open(&path).map_err(|error| {
-                Refusal::new(format!(
+                ServerError::new(format!(
                     "cannot open {}: {error}; check that this user owns the data directory",
                     path.display()
                 ))
@@ -47,15 +47,15 @@ impl FolderLock {
             Ok(()) => {
                 // Failing to write the process id, for example on a full disk, is not fatal.
                 let _untold = file.set_len(0).and_then(|()| writeln!(file, "{}", std::process::id()));
-                Ok(FolderLock { _file: file })
+                Ok(DataDirLock { _file: file })
             }
-            Err(TryLockError::WouldBlock) => Err(Refusal::new(format!(
+            Err(TryLockError::WouldBlock) => Err(ServerError::new(format!(
                 "cannot open data directory {}: another node is using it{}; stop that node or use another --data",
-                folder.display(),
-                written_process(folder).map(|process| format!(" (process {process})")).unwrap_or_default()
+                dir.display(),
+                written_process(dir).map(|process| format!(" (process {process})")).unwrap_or_default()
             ))),
             Err(TryLockError::Error(error)) => {
-                Err(Refusal::new(format!("cannot lock {}: {error}", path.display())))
+                Err(ServerError::new(format!("cannot lock {}: {error}", path.display())))
             }
         }
     }
@@ -71,19 +71,19 @@ fn lock(file: &File) -> Result<(), TryLockError> {
         }
         file.try_lock_shared()?;
         file.unlock().map_err(TryLockError::Error)?;
-        std::thread::sleep(BETWEEN_TRIES);
+        std::thread::sleep(RETRY_INTERVAL);
     }
     Err(TryLockError::WouldBlock)
 }
 
 /// Creates a directory with its parents, and fsyncs the parents. If a power failure lost the
 /// directory, the node would start as a new one.
-fn make_folder(folder: &Path) -> io::Result<()> {
-    let folder = std::path::absolute(folder)?;
+fn create_dir_durably(dir: &Path) -> io::Result<()> {
+    let dir = std::path::absolute(dir)?;
     let missing: Vec<PathBuf> =
-        folder.ancestors().take_while(|ancestor| !ancestor.exists()).map(Path::to_owned).collect();
-    crate::disk::private::ensure_dir(&folder)?;
-    missing.iter().filter_map(|made| made.parent()).try_for_each(|parent| match sync_folder(parent) {
+        dir.ancestors().take_while(|ancestor| !ancestor.exists()).map(Path::to_owned).collect();
+    crate::disk::private::ensure_dir(&dir)?;
+    missing.iter().filter_map(|made| made.parent()).try_for_each(|parent| match sync_dir(parent) {
         // This user may create directories there, but not list them.
         Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Ok(()),
         synced => synced,
@@ -98,18 +98,18 @@ pub struct Holder {
 }
 
 /// The process that uses a data directory, if there is one.
-pub fn holder(folder: &Path) -> Option<Holder> {
-    let file = File::open(folder.join(LOCK_FILE)).ok()?;
+pub fn holder(dir: &Path) -> Option<Holder> {
+    let file = File::open(dir.join(LOCK_FILE)).ok()?;
     match file.try_lock_shared() {
-        Err(TryLockError::WouldBlock) => Some(Holder { process: written_process(folder) }),
+        Err(TryLockError::WouldBlock) => Some(Holder { process: written_process(dir) }),
         // The directory is unlocked (this call's own lock is released on return), or the lock
         // cannot be read.
         _ => None,
     }
 }
 
-fn written_process(folder: &Path) -> Option<u32> {
-    std::fs::read_to_string(folder.join(LOCK_FILE)).ok()?.trim().parse().ok()
+fn written_process(dir: &Path) -> Option<u32> {
+    std::fs::read_to_string(dir.join(LOCK_FILE)).ok()?.trim().parse().ok()
 }
 
 #[cfg(test)]
@@ -117,43 +117,43 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_folder_belongs_to_one_node_at_a_time() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let first = FolderLock::take(folder.path()).expect("the directory is unlocked");
-        let second = FolderLock::take(folder.path()).expect_err("the directory is locked");
+    fn a_data_dir_belongs_to_one_node_at_a_time() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let first = DataDirLock::take(dir.path()).expect("the directory is unlocked");
+        let second = DataDirLock::take(dir.path()).expect_err("the directory is locked");
         let process = format!("(process {})", std::process::id());
         assert!(
             second.to_string().contains("another node is using") && second.to_string().contains(&process)
         );
-        assert_eq!(holder(folder.path()), Some(Holder { process: Some(std::process::id()) }));
+        assert_eq!(holder(dir.path()), Some(Holder { process: Some(std::process::id()) }));
         drop(first);
-        assert_eq!(holder(folder.path()), None);
-        FolderLock::take(folder.path()).expect("free again");
+        assert_eq!(holder(dir.path()), None);
+        DataDirLock::take(dir.path()).expect("free again");
     }
 
     #[test]
-    fn a_start_waits_while_somebody_only_looks_at_the_lock() {
-        let folder = tempfile::tempdir().expect("a folder");
-        drop(FolderLock::take(folder.path()).expect("the directory is unlocked"));
+    fn a_start_waits_for_a_shared_lock() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        drop(DataDirLock::take(dir.path()).expect("the directory is unlocked"));
         // The same as `holder` does, only slower.
-        let looks = File::open(folder.path().join(LOCK_FILE)).expect("it is there");
+        let looks = File::open(dir.path().join(LOCK_FILE)).expect("it is there");
         looks.try_lock_shared().expect("the directory is unlocked");
         let looking = std::thread::spawn(move || {
             std::thread::sleep(Duration::from_millis(50));
             drop(looks);
         });
-        let lock = FolderLock::take(folder.path()).expect("no node uses the directory");
+        let lock = DataDirLock::take(dir.path()).expect("no node uses the directory");
         looking.join().expect("it ends");
-        assert!(holder(folder.path()).is_some());
+        assert!(holder(dir.path()).is_some());
         drop(lock);
     }
 
     #[test]
-    fn a_folder_is_made_with_all_that_leads_to_it() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let deep = folder.path().join("a/b/c");
+    fn a_data_dir_is_created_with_its_parents() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let deep = dir.path().join("a/b/c");
         assert_eq!(holder(&deep), None);
-        let _lock = FolderLock::take(&deep).expect("made and locked");
+        let _lock = DataDirLock::take(&deep).expect("made and locked");
         assert!(deep.is_dir());
     }
 }

@@ -41,8 +41,8 @@ const UNSYNCED_ZEROS_BYTES: u64 = 1024 * 1024;
 /// The limit for each view.
 pub(crate) const MAX_OPEN_FILES: usize = 64;
 /// The retry interval when descriptors run out, and the number of retries between log lines.
-const BETWEEN_TRIES: Duration = Duration::from_millis(50);
-const TRIES_BETWEEN_LINES: u32 = 100;
+const RETRY_INTERVAL: Duration = Duration::from_millis(50);
+const RETRIES_PER_LOG_LINE: u32 = 100;
 
 /// How often this process has created, renamed or removed a file, through any view. A process has
 /// one data directory, and its file names rarely change.
@@ -50,13 +50,13 @@ static NAME_CHANGES: AtomicU64 = AtomicU64::new(0);
 
 /// A view of a data directory.
 #[derive(Debug)]
-pub(crate) struct FolderDisk {
-    folder: PathBuf,
+pub(crate) struct DataDirDisk {
+    dir: PathBuf,
     /// By name.
     open: HashMap<String, Opened>,
     /// `NAME_CHANGES` when the open files were opened.
     opened_at: u64,
-    is_patient: bool,
+    is_blocking: bool,
 }
 
 #[derive(Debug)]
@@ -66,16 +66,16 @@ struct Opened {
     is_dirty: bool,
 }
 
-impl FolderDisk {
+impl DataDirDisk {
     /// A view of the directory, which must exist. Several views may coexist if they do not work on
     /// the same file at the same time.
-    pub(crate) fn new(folder: &Path) -> FolderDisk {
-        FolderDisk { folder: folder.to_owned(), open: HashMap::new(), opened_at: 0, is_patient: false }
+    pub(crate) fn new(dir: &Path) -> DataDirDisk {
+        DataDirDisk { dir: dir.to_owned(), open: HashMap::new(), opened_at: 0, is_blocking: false }
     }
 
     /// A view for a thread that may block. It waits while no file descriptor is free.
-    pub(crate) fn patient(folder: &Path) -> FolderDisk {
-        FolderDisk { is_patient: true, ..FolderDisk::new(folder) }
+    pub(crate) fn blocking(dir: &Path) -> DataDirDisk {
+        DataDirDisk { is_blocking: true, ..DataDirDisk::new(dir) }
     }
 
     fn path(&self, file: &str) -> PathBuf {
@@ -85,7 +85,7 @@ impl FolderDisk {
             !file.is_empty() && !file.contains('/') && file != ".." && file != ".",
             "not a plain file name: {file:?}"
         );
-        self.folder.join(file)
+        self.dir.join(file)
     }
 
     fn opened(&mut self, file: &str) -> io::Result<&mut Opened> {
@@ -107,14 +107,14 @@ impl FolderDisk {
         let mut tries = 0_u32;
         loop {
             match open() {
-                Err(error) if self.is_patient && is_without_descriptors(&error) => {
-                    if tries.is_multiple_of(TRIES_BETWEEN_LINES) {
+                Err(error) if self.is_blocking && is_without_descriptors(&error) => {
+                    if tries.is_multiple_of(RETRIES_PER_LOG_LINE) {
                         tracing::warn!(
                             "disk I/O is blocked because no file descriptor is free ({error}); raise the limit (`ulimit -n`, LimitNOFILE=, fs.file-max), or close connections"
                         );
                     }
                     tries = tries.saturating_add(1);
-                    std::thread::sleep(BETWEEN_TRIES);
+                    std::thread::sleep(RETRY_INTERVAL);
                 }
                 result => return result,
             }
@@ -122,7 +122,7 @@ impl FolderDisk {
     }
 
     fn sync_itself(&self) -> io::Result<()> {
-        self.open_with(|| File::open(&self.folder))?.sync_all()
+        self.open_with(|| File::open(&self.dir))?.sync_all()
     }
 
     fn keep(&mut self, name: &str, file: File) {
@@ -164,8 +164,8 @@ fn write_through(_: &File, _: u64, _: &[u8]) -> io::Result<()> {
 }
 
 /// The bytes available to this process on the directory's file system; `None` if unknown.
-pub(crate) fn free_bytes(folder: &Path) -> Option<u64> {
-    let found = rustix::fs::statvfs(folder).ok()?;
+pub(crate) fn free_bytes(dir: &Path) -> Option<u64> {
+    let found = rustix::fs::statvfs(dir).ok()?;
     Some(found.f_bavail.saturating_mul(found.f_frsize))
 }
 
@@ -182,15 +182,15 @@ fn is_without_descriptors(error: &io::Error) -> bool {
 }
 
 /// Fsyncs a directory, so that its entries survive a power failure.
-pub(crate) fn sync_folder(folder: &Path) -> io::Result<()> {
-    File::open(folder)?.sync_all()
+pub(crate) fn sync_dir(dir: &Path) -> io::Result<()> {
+    File::open(dir)?.sync_all()
 }
 
-impl Disk for FolderDisk {
+impl Disk for DataDirDisk {
     fn list(&mut self) -> Result<Vec<String>, DiskError> {
-        let place = || self.folder.display().to_string();
+        let place = || self.dir.display().to_string();
         let mut names = Vec::new();
-        let entries = self.open_with(|| std::fs::read_dir(&self.folder));
+        let entries = self.open_with(|| std::fs::read_dir(&self.dir));
         for entry in entries.map_err(|error| failed(place(), false, &error))? {
             let entry = entry.map_err(|error| failed(place(), false, &error))?;
             let is_file = entry.file_type().map_err(|error| failed(place(), false, &error))?.is_file();
@@ -303,7 +303,7 @@ impl Disk for FolderDisk {
     }
 
     fn sync_folder(&mut self) -> Result<(), DiskError> {
-        self.sync_itself().map_err(|error| failed(self.folder.display().to_string(), true, &error))
+        self.sync_itself().map_err(|error| failed(self.dir.display().to_string(), true, &error))
     }
 }
 
@@ -312,9 +312,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_written_is_read_back_and_reads_stop_at_the_end() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let mut disk = FolderDisk::new(folder.path());
+    fn writes_are_read_back_and_reads_stop_at_the_end() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let mut disk = DataDirDisk::new(dir.path());
         disk.create("a", 10).expect("created");
         assert_eq!(disk.len_bytes("a"), Ok(Some(10)));
         disk.write("a", 8, b"xyz").expect("written");
@@ -334,8 +334,8 @@ mod tests {
 
     #[test]
     fn a_file_that_another_view_has_replaced_is_not_written_under_its_old_name() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let (mut one, mut other) = (FolderDisk::new(folder.path()), FolderDisk::new(folder.path()));
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let (mut one, mut other) = (DataDirDisk::new(dir.path()), DataDirDisk::new(dir.path()));
         one.create("a", 0).expect("created");
         other.rename("a", "b").expect("renamed");
         assert!(one.write("a", 0, b"x").is_err(), "there is no such file now");
@@ -346,9 +346,9 @@ mod tests {
     }
 
     #[test]
-    fn a_durable_write_takes_along_what_was_written_before_it() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let mut disk = FolderDisk::new(folder.path());
+    fn a_durable_write_also_syncs_earlier_writes() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let mut disk = DataDirDisk::new(dir.path());
         disk.create("a", 8).expect("created");
         disk.write_durably("a", 0, b"ab").expect("written");
         assert!(!disk.open["a"].is_dirty);
@@ -361,39 +361,39 @@ mod tests {
     }
 
     #[test]
-    fn the_real_folder_does_what_every_disk_must() {
-        let folder = tempfile::tempdir().expect("a folder");
-        storage::disk_conformance::check(&mut FolderDisk::new(folder.path()));
+    fn the_data_dir_passes_the_disk_conformance_check() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        storage::disk_conformance::check(&mut DataDirDisk::new(dir.path()));
     }
 
     #[test]
-    fn what_is_free_is_known_where_there_is_a_folder() {
-        let folder = tempfile::tempdir().expect("a folder");
-        assert!(free_bytes(folder.path()).is_some());
-        assert_eq!(free_bytes(&folder.path().join("nothing")), None);
+    fn free_space_is_known_for_an_existing_dir() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        assert!(free_bytes(dir.path()).is_some());
+        assert_eq!(free_bytes(&dir.path().join("nothing")), None);
     }
 
     #[test]
-    fn without_a_descriptor_a_disk_thread_waits_and_a_start_is_refused() {
-        let folder = tempfile::tempdir().expect("a folder");
+    fn without_a_descriptor_a_disk_thread_waits_and_startup_fails() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
         for code in [23, 24] {
             let mut tries = 0;
-            let opened = FolderDisk::patient(folder.path()).open_with(|| {
+            let opened = DataDirDisk::blocking(dir.path()).open_with(|| {
                 tries += 1;
                 if tries < 3 { Err(io::Error::from_raw_os_error(code)) } else { Ok(tries) }
             });
             assert_eq!(opened.expect("a descriptor becomes free"), 3);
-            let refused = FolderDisk::new(folder.path())
+            let rejected = DataDirDisk::new(dir.path())
                 .open_with(|| -> io::Result<()> { Err(io::Error::from_raw_os_error(code)) });
-            assert!(refused.is_err());
+            assert!(rejected.is_err());
         }
-        let broken = FolderDisk::patient(folder.path())
+        let broken = DataDirDisk::blocking(dir.path())
             .open_with(|| -> io::Result<()> { Err(io::Error::from_raw_os_error(5)) });
         assert!(broken.is_err(), "other errors are not retried");
     }
 
     #[test]
-    fn a_full_disk_is_told_from_a_broken_one() {
+    fn a_full_disk_is_distinguished_from_a_broken_one() {
         let full = failed("f".into(), false, &io::Error::from_raw_os_error(28));
         assert!(full.full && !full.sync);
         let broken = failed("f".into(), true, &io::Error::from_raw_os_error(5));

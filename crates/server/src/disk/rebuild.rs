@@ -7,9 +7,9 @@
 //!
 //! `node::group::rebuild` rebuilds the replicas.
 
-use crate::disk::FolderDisk;
-use crate::disk::lock::FolderLock;
-use crate::error::Refusal;
+use crate::disk::DataDirDisk;
+use crate::disk::lock::DataDirLock;
+use crate::error::ServerError;
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 use storage::disk::Disk;
@@ -31,59 +31,59 @@ pub struct Emptied {
 ///
 /// # Errors
 /// The directory is in use or has no identity file, or the disk failed.
-pub fn empty(data: &Path) -> Result<Emptied, Refusal> {
+pub fn empty(data: &Path) -> Result<Emptied, ServerError> {
     if !data.join(identity::IDENTITY_FILE).is_file() {
-        return Err(Refusal::new(format!(
+        return Err(ServerError::new(format!(
             "cannot rebuild {}: it is not the data directory of a node, because the file `{}` is missing; restore that file from a copy made after the node's last start (an older copy would reuse incarnation numbers)",
             data.display(),
             identity::IDENTITY_FILE
         )));
     }
-    let _lock = FolderLock::take(data)?;
+    let _lock = DataDirLock::take(data)?;
     mark(data)?;
     let done = finish(data)?;
-    done.ok_or_else(|| Refusal::new("the data directory changed during the rebuild; run the command again"))
+    done.ok_or_else(|| ServerError::new("the data directory changed during the rebuild; run the command again"))
 }
 
 /// Marks the directory to be emptied. From then on no node starts on its current contents.
-pub(crate) fn mark(data: &Path) -> Result<(), Refusal> {
-    let mut disk = FolderDisk::new(data);
-    let known = folder::load(&mut disk).map_err(sentence)?.unwrap_or(Folder::FIRST);
-    folder::store(&mut disk, &known.emptied(crate::os::random::number())).map_err(sentence)
+pub(crate) fn mark(data: &Path) -> Result<(), ServerError> {
+    let mut disk = DataDirDisk::new(data);
+    let known = folder::load(&mut disk).map_err(to_error)?.unwrap_or(Folder::FIRST);
+    folder::store(&mut disk, &known.emptied(crate::os::random::number())).map_err(to_error)
 }
 
 /// Empties a marked directory. Returns `None` if it is not marked.
-pub(crate) fn finish(data: &Path) -> Result<Option<Emptied>, Refusal> {
-    let mut disk = FolderDisk::new(data);
-    let Some(marked) = folder::load(&mut disk).map_err(sentence)? else { return Ok(None) };
+pub(crate) fn finish(data: &Path) -> Result<Option<Emptied>, ServerError> {
+    let mut disk = DataDirDisk::new(data);
+    let Some(marked) = folder::load(&mut disk).map_err(to_error)? else { return Ok(None) };
     if marked.phase != Phase::Clearing {
         return Ok(None);
     }
     let identity = identity::load(&mut disk)
-        .map_err(sentence)?
-        .ok_or_else(|| Refusal::new("the file `identity` is missing from the data directory; restore it"))?;
-    let files = folder::to_set_aside(&mut disk).map_err(sentence)?;
+        .map_err(to_error)?
+        .ok_or_else(|| ServerError::new("the file `identity` is missing from the data directory; restore it"))?;
+    let files = folder::to_set_aside(&mut disk).map_err(to_error)?;
     let aside = make_aside(data)?;
     for file in &files {
         std::fs::rename(data.join(file), aside.join(file)).map_err(|error| {
-            Refusal::new(format!(
+            ServerError::new(format!(
                 "cannot move {file} to {}: {error}; fix that and run the command again",
                 aside.display()
             ))
         })?;
     }
-    FolderDisk::new(&aside).sync_folder().map_err(sentence)?;
-    disk.sync_folder().map_err(sentence)?;
-    folder::store(&mut disk, &Folder { phase: Phase::Empty, ..marked }).map_err(sentence)?;
+    DataDirDisk::new(&aside).sync_folder().map_err(to_error)?;
+    disk.sync_folder().map_err(to_error)?;
+    folder::store(&mut disk, &Folder { phase: Phase::Empty, ..marked }).map_err(to_error)?;
     Ok(Some(Emptied { node: identity.node.0, files: files.len(), aside }))
 }
 
-fn sentence(error: impl std::fmt::Display) -> Refusal {
-    Refusal::new(error.to_string())
+fn to_error(error: impl std::fmt::Display) -> ServerError {
+    ServerError::new(error.to_string())
 }
 
 /// Creates a subdirectory for the files, named after the current Unix time.
-fn make_aside(data: &Path) -> Result<PathBuf, Refusal> {
+fn make_aside(data: &Path) -> Result<PathBuf, ServerError> {
     #[allow(clippy::disallowed_methods)] // the time is only used in a name
     let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs());
     let names = std::iter::once(format!("damaged-{now}")).chain((2..).map(|n| format!("damaged-{now}-{n}")));
@@ -93,11 +93,11 @@ fn make_aside(data: &Path) -> Result<PathBuf, Refusal> {
             Ok(()) => return Ok(aside),
             Err(error) if error.kind() == std::io::ErrorKind::AlreadyExists => {}
             Err(error) => {
-                return Err(Refusal::new(format!("cannot create directory {}: {error}", aside.display())));
+                return Err(ServerError::new(format!("cannot create directory {}: {error}", aside.display())));
             }
         }
     }
-    Err(Refusal::new(format!("cannot find an unused name for a subdirectory of {}", data.display())))
+    Err(ServerError::new(format!("cannot find an unused name for a subdirectory of {}", data.display())))
 }
 
 #[cfg(test)]
@@ -107,7 +107,7 @@ mod tests {
     use proto::ids::{ClusterId, Incarnation, NodeId};
     use storage::identity::Identity;
 
-    fn folder_of_node_3(data: &Path) {
+    fn init_node_3(data: &Path) {
         let identity = Identity {
             cluster: ClusterId([7; 16]),
             node: NodeId(3),
@@ -115,7 +115,7 @@ mod tests {
             cores: 1,
             founding: bytes::Bytes::new(),
         };
-        let mut disk = FolderDisk::new(data);
+        let mut disk = DataDirDisk::new(data);
         identity::store(&mut disk, &identity).expect("stored");
         folder::store(&mut disk, &Folder { phase: Phase::Begun, ..Folder::FIRST }).expect("stored");
         std::fs::write(data.join(ID_FILE), "f").expect("written");
@@ -123,33 +123,33 @@ mod tests {
     }
 
     #[test]
-    fn the_log_is_set_aside_and_the_folder_says_that_it_is_another_one_now() {
-        let folder = tempfile::tempdir().expect("a folder");
-        folder_of_node_3(folder.path());
-        let done = empty(folder.path()).expect("emptied");
+    fn the_log_is_set_aside_and_the_data_dir_gets_a_new_number() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        init_node_3(dir.path());
+        let done = empty(dir.path()).expect("emptied");
         assert_eq!((done.node, done.files), (3, 1));
         let kept = std::fs::read_to_string(done.aside.join("log-0-00000000000000000001.seg"));
         assert_eq!(kept.expect("it is there"), "log");
-        let mut disk = FolderDisk::new(folder.path());
+        let mut disk = DataDirDisk::new(dir.path());
         let now = folder::load(&mut disk).expect("whole").expect("there");
         assert!(now.number == 2 && now.nonce != 0 && now.phase == Phase::Empty);
         assert_eq!(disk.list().expect("listed"), [storage::folder::FOLDER_FILE, ID_FILE, "identity"]);
         // A second rebuild increments the number again, and does not collide with the first set of
         // files.
-        assert_eq!(empty(folder.path()).expect("emptied").files, 0);
+        assert_eq!(empty(dir.path()).expect("emptied").files, 0);
         assert_eq!(folder::load(&mut disk).expect("whole").expect("there").number, 3);
     }
 
     #[test]
-    fn a_folder_that_is_no_nodes_or_is_in_use_is_left_alone() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let error = empty(folder.path()).expect_err("it has no identity");
+    fn a_dir_that_has_no_identity_or_is_in_use_is_left_alone() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let error = empty(dir.path()).expect_err("it has no identity");
         assert!(error.to_string().contains("not the data directory of a node"), "{error}");
-        assert!(!folder.path().join("lock").exists());
-        folder_of_node_3(folder.path());
-        let _running = FolderLock::take(folder.path()).expect("locked");
-        let error = empty(folder.path()).expect_err("a node runs");
+        assert!(!dir.path().join("lock").exists());
+        init_node_3(dir.path());
+        let _running = DataDirLock::take(dir.path()).expect("locked");
+        let error = empty(dir.path()).expect_err("a node runs");
         assert!(error.to_string().contains("another node is using"), "{error}");
-        assert!(folder.path().join("log-0-00000000000000000001.seg").exists());
+        assert!(dir.path().join("log-0-00000000000000000001.seg").exists());
     }
 }

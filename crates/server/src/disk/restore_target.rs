@@ -8,10 +8,10 @@
 //! written last. A directory with the marker and without an identity is an interrupted restore. No
 //! node starts on it, and the next restore clears it.
 
-use crate::disk::sync_folder;
-use crate::disk::lock::{FolderLock, LOCK_FILE};
+use crate::disk::sync_dir;
+use crate::disk::lock::{DataDirLock, LOCK_FILE};
 use crate::disk::private;
-use crate::error::Refusal;
+use crate::error::ServerError;
 use crate::startup::bootstrap::ID_FILE;
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::{MetadataExt, lchown};
@@ -28,15 +28,15 @@ pub(crate) struct Target {
     path: PathBuf,
     is_new: bool,
     is_finished: bool,
-    _lock: FolderLock,
+    _lock: DataDirLock,
 }
 
 impl Target {
     /// Creates or locks the directory, and clears what an interrupted restore has left there.
-    pub(crate) fn begin(path: &Path) -> Result<Target, Refusal> {
+    pub(crate) fn begin(path: &Path) -> Result<Target, ServerError> {
         check_empty(path)?;
         let is_new = !path.exists();
-        let lock = FolderLock::take(path)?;
+        let lock = DataDirLock::take(path)?;
         // A node or another restore may have used the directory until now.
         check_empty(path)?;
         let target = Target { path: path.to_owned(), is_new, is_finished: false, _lock: lock };
@@ -44,18 +44,18 @@ impl Target {
             target.remove_data()?;
             private::create_file(&path.join(MARKER_FILE))?.sync_all()?;
             target.give_to_owner()?;
-            sync_folder(path)
+            sync_dir(path)
         };
         prepared().map_err(|error| failed(path, &error))?;
         Ok(target)
     }
 
     /// Completes the restore. All files are written and synced.
-    pub(crate) fn finish(mut self) -> Result<(), Refusal> {
+    pub(crate) fn finish(mut self) -> Result<(), ServerError> {
         let finished = || {
             self.give_to_owner()?;
             std::fs::remove_file(self.path.join(MARKER_FILE))?;
-            sync_folder(&self.path)
+            sync_dir(&self.path)
         };
         finished().map_err(|error| failed(&self.path, &error))?;
         self.is_finished = true;
@@ -90,7 +90,7 @@ impl Target {
 
     fn undo(&self) -> io::Result<()> {
         self.remove_data()?;
-        sync_folder(&self.path)?;
+        sync_dir(&self.path)?;
         self.files(is_control)?.iter().try_for_each(std::fs::remove_file)?;
         if self.is_new { std::fs::remove_dir(&self.path) } else { Ok(()) }
     }
@@ -123,9 +123,9 @@ fn is_interrupted(path: &Path) -> bool {
 
 /// Rejects a start on a directory that a restore has not finished. Without this check the node
 /// would bootstrap an empty cluster there.
-pub(crate) fn check_finished(path: &Path) -> Result<(), Refusal> {
+pub(crate) fn check_finished(path: &Path) -> Result<(), ServerError> {
     if is_interrupted(path) {
-        return Err(Refusal::new(format!(
+        return Err(ServerError::new(format!(
             "a restore into {} was interrupted, so its data is incomplete; run `quartet restore` again",
             path.display()
         )));
@@ -135,12 +135,12 @@ pub(crate) fn check_finished(path: &Path) -> Result<(), Refusal> {
 
 /// Accepts a missing directory, and one that contains only what file systems and `useradd` put
 /// there (`lost+found`, hidden files), or what an interrupted restore has left.
-fn check_empty(path: &Path) -> Result<(), Refusal> {
+fn check_empty(path: &Path) -> Result<(), ServerError> {
     let shown = path.display();
     let entries = match std::fs::read_dir(path) {
         Ok(entries) => entries,
         Err(error) if error.kind() == ErrorKind::NotFound && path.is_symlink() => {
-            return Err(Refusal::new(format!(
+            return Err(ServerError::new(format!(
                 "{shown} is a symbolic link to a directory that does not exist; create or mount that directory first"
             )));
         }
@@ -154,7 +154,7 @@ fn check_empty(path: &Path) -> Result<(), Refusal> {
         let is_leftover = entry.file_type().is_ok_and(|kind| kind.is_file())
             && (name == LOCK_FILE || is_interrupted && (name == MARKER_FILE || is_data(&name)));
         if !is_leftover && name != "lost+found" && !name.starts_with('.') {
-            return Err(Refusal::new(format!(
+            return Err(ServerError::new(format!(
                 "{shown} is not empty: it contains `{name}`; restore into an empty or new directory"
             )));
         }
@@ -162,8 +162,8 @@ fn check_empty(path: &Path) -> Result<(), Refusal> {
     Ok(())
 }
 
-fn failed(path: &Path, error: &io::Error) -> Refusal {
-    Refusal::new(format!("cannot restore into {}: {error}", path.display()))
+fn failed(path: &Path, error: &io::Error) -> ServerError {
+    ServerError::new(format!("cannot restore into {}: {error}", path.display()))
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@
 //! Results return over a channel, and the waker wakes the loop. The queues are bounded by the core,
 //! which has only a few jobs in flight.
 
-use crate::disk::{FolderDisk, free_bytes};
+use crate::disk::{DataDirDisk, free_bytes};
 use mio::Waker;
 use observe::metrics::Metrics;
 use std::io;
@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 use storage::disk::{DiskJob, DiskOp, JobId, JobResult, Lane};
 
 /// How often the bulk thread checks the free space.
-const BETWEEN_LOOKS: Duration = Duration::from_millis(250);
+const FREE_SPACE_POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Marks the free space as unknown.
 const UNKNOWN_BYTES: u64 = u64::MAX;
 
@@ -37,7 +37,7 @@ impl DiskThreads {
     /// Starts both threads.
     #[allow(clippy::disallowed_methods)] // the core bounds its jobs; bounded channels both ways could deadlock
     pub(crate) fn start(
-        folder: &Path,
+        dir: &Path,
         waker: &Arc<Waker>,
         metrics: &Arc<Metrics>,
     ) -> io::Result<DiskThreads> {
@@ -46,17 +46,17 @@ impl DiskThreads {
         let mut threads = Vec::new();
         let mut lane = |name: &str, writes, counted: bool| -> io::Result<Sender<DiskJob>> {
             let (jobs, waiting) = channel();
-            let worker = Worker {
-                disk: FolderDisk::patient(folder),
+            let state = DiskThread {
+                disk: DataDirDisk::blocking(dir),
                 finished: finished.clone(),
                 waker: waker.clone(),
                 metrics: counted.then(|| metrics.clone()),
                 // Only the bulk thread checks: no client waits for it, and querying a file system
                 // may take as long as writing to it.
-                looks: (!counted).then(|| (folder.to_owned(), free_bytes.clone())),
+                free_space: (!counted).then(|| (dir.to_owned(), free_bytes.clone())),
             };
             let thread =
-                std::thread::Builder::new().name(name.into()).spawn(move || worker.work(&waiting))?;
+                std::thread::Builder::new().name(name.into()).spawn(move || state.work(&waiting))?;
             threads.push((writes, thread));
             Ok(jobs)
         };
@@ -103,21 +103,21 @@ impl DiskThreads {
     }
 }
 
-struct Worker {
-    disk: FolderDisk,
+struct DiskThread {
+    disk: DataDirDisk,
     finished: Sender<(JobId, JobResult)>,
     waker: Arc<Waker>,
     metrics: Option<Arc<Metrics>>,
     /// The directory whose free space the thread checks periodically, and where it stores the
     /// result.
-    looks: Option<(PathBuf, Arc<AtomicU64>)>,
+    free_space: Option<(PathBuf, Arc<AtomicU64>)>,
 }
 
-impl Worker {
+impl DiskThread {
     fn work(mut self, waiting: &Receiver<DiskJob>) {
         loop {
-            self.look();
-            let job = match waiting.recv_timeout(BETWEEN_LOOKS) {
+            self.check_free_space();
+            let job = match waiting.recv_timeout(FREE_SPACE_POLL_INTERVAL) {
                 Ok(job) => job,
                 Err(RecvTimeoutError::Timeout) => continue,
                 Err(RecvTimeoutError::Disconnected) => return,
@@ -137,9 +137,9 @@ impl Worker {
         }
     }
 
-    fn look(&self) {
-        if let Some((folder, free)) = &self.looks {
-            free.store(free_bytes(folder).unwrap_or(UNKNOWN_BYTES), Ordering::Relaxed);
+    fn check_free_space(&self) {
+        if let Some((dir, free)) = &self.free_space {
+            free.store(free_bytes(dir).unwrap_or(UNKNOWN_BYTES), Ordering::Relaxed);
         }
     }
 }
@@ -150,12 +150,12 @@ mod tests {
     use bytes::Bytes;
 
     #[test]
-    fn jobs_of_a_lane_are_answered_in_order() {
-        let folder = tempfile::tempdir().expect("a folder");
+    fn jobs_of_a_lane_complete_in_order() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
         let poll = mio::Poll::new().expect("a poll");
         let waker = Arc::new(Waker::new(poll.registry(), mio::Token(0)).expect("a waker"));
         let mut lanes =
-            DiskThreads::start(folder.path(), &waker, &Arc::new(Metrics::new())).expect("two threads");
+            DiskThreads::start(dir.path(), &waker, &Arc::new(Metrics::new())).expect("two threads");
         let write = |id: u64| DiskJob {
             id: JobId(id),
             lane: Lane::Log,

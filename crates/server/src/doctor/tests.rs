@@ -89,7 +89,7 @@ fn finds(survey: &Survey, kinds: &[&str]) -> String {
 }
 
 #[track_caller]
-fn says(text: &str, part: &str) {
+fn assert_contains(text: &str, part: &str) {
     assert!(text.contains(part), "{text}");
 }
 
@@ -129,15 +129,15 @@ fn a_healthy_cluster_has_no_findings() {
 
 #[test]
 fn one_or_two_nodes_are_too_few() {
-    says(&Cluster::of(1).finds(&["too_few_nodes"]), "start two more");
-    says(&Cluster::of(2).finds(&["too_few_nodes"]), "start a third");
+    assert_contains(&Cluster::of(1).finds(&["too_few_nodes"]), "start two more");
+    assert_contains(&Cluster::of(2).finds(&["too_few_nodes"]), "start a third");
 }
 
 #[test]
 fn a_node_that_is_down_puts_its_groups_at_risk() {
     let text = Cluster::of(3).down(3).finds(&["quorum_at_risk", "node_down"]);
-    says(&text, "one more failure can stop 2 shards and the metadata group, because node 3 cannot vote");
-    says(&text, "node 3 is silent; start it");
+    assert_contains(&text, "one more failure can stop 2 shards and the metadata group, because node 3 cannot vote");
+    assert_contains(&text, "node 3 is silent; start it");
     Cluster::of(4).down(4).finds(&["node_down"]);
 }
 
@@ -145,7 +145,7 @@ fn a_node_that_is_down_puts_its_groups_at_risk() {
 fn a_removed_node_counts_until_its_replicas_are_replaced() {
     let removed =
         |nodes| Cluster::of(nodes).down(nodes as usize).member(nodes as usize, "leaving", json!("removed"));
-    says(&removed(3).finds(&["quorum_at_risk", "node_down"]), "3 of its replicas are not replaced");
+    assert_contains(&removed(3).finds(&["quorum_at_risk", "node_down"]), "3 of its replicas are not replaced");
     removed(4).finds(&[]);
 }
 
@@ -153,8 +153,8 @@ fn a_removed_node_counts_until_its_replicas_are_replaced() {
 fn a_silent_member_whose_address_another_has_can_be_removed() {
     let text =
         Cluster::of(4).down(3).member(3, "replaced_by", json!(4)).finds(&["quorum_at_risk", "node_replaced"]);
-    says(&text, "node 4 now has its address h3:7201");
-    says(&text, "it can be removed: `quartet remove 3 --force`");
+    assert_contains(&text, "node 4 now has its address h3:7201");
+    assert_contains(&text, "it can be removed: `quartet remove 3 --force`");
 }
 
 #[test]
@@ -166,19 +166,19 @@ fn a_replaced_member_does_not_count_as_a_node() {
 #[test]
 fn lost_quorums_come_first() {
     let kinds = ["shard_quorum_lost", "metadata_quorum_lost", "node_down", "node_down"];
-    says(&Cluster::of(3).down(2).down(3).finds(&kinds), "no quorum for 2 shards, because nodes 2, 3 cannot");
+    assert_contains(&Cluster::of(3).down(2).down(3).finds(&kinds), "no quorum for 2 shards, because nodes 2, 3 cannot");
 }
 
 #[test]
 fn the_metadata_group_can_lose_its_quorum_while_all_shards_serve() {
     let cluster = Cluster::placed(5, [&[1, 2, 3], &[1, 2, 3]], &[1, 4, 5]).down(4).down(5);
     let kinds = ["metadata_quorum_lost", "node_down", "node_down"];
-    says(&cluster.finds(&kinds), "because nodes 4, 5 cannot vote");
-    says(&cluster.all(lose_metadata_leader).all(make_old).finds(&kinds), "because nodes 4, 5 cannot vote");
+    assert_contains(&cluster.finds(&kinds), "because nodes 4, 5 cannot vote");
+    assert_contains(&cluster.all(lose_metadata_leader).all(make_old).finds(&kinds), "because nodes 4, 5 cannot vote");
 }
 
 #[test]
-fn an_old_cluster_does_not_lose_its_metadata_quorum_with_a_follower() {
+fn an_old_cluster_does_not_lose_its_metadata_quorum_with_a_learner() {
     let cluster = Cluster::of(2).down(2).all(make_old).all(|status| {
         (0..2).for_each(|shard| status["shards"][shard]["followers"] = json!([2]));
     });
@@ -188,15 +188,15 @@ fn an_old_cluster_does_not_lose_its_metadata_quorum_with_a_follower() {
 #[test]
 fn a_group_without_a_leader_is_named() {
     let shard = Cluster::of(3).at(1, |status| status["shards"][1]["leader"] = Value::Null);
-    says(&shard.finds(&["no_leader"]), "no leader for shard 1");
-    says(&Cluster::of(3).all(lose_metadata_leader).finds(&["no_leader"]), "for the metadata group");
-    says(&Cluster::of(3).at(2, |status| status["ready"] = json!(false)).finds(&["node_not_ready"]), "node 2");
+    assert_contains(&shard.finds(&["no_leader"]), "no leader for shard 1");
+    assert_contains(&Cluster::of(3).all(lose_metadata_leader).finds(&["no_leader"]), "for the metadata group");
+    assert_contains(&Cluster::of(3).at(2, |status| status["ready"] = json!(false)).finds(&["node_not_ready"]), "node 2");
 }
 
 #[test]
 fn a_node_that_rebuilds_cannot_vote() {
     let cluster = Cluster::of(3).at(3, rebuild_shards);
-    says(
+    assert_contains(
         &cluster.finds(&["quorum_at_risk", "node_rebuilding"]),
         "node 3 is rebuilding its replicas of 2 shards;",
     );
@@ -204,7 +204,7 @@ fn a_node_that_rebuilds_cannot_vote() {
     cluster.down(2).finds(&["shard_quorum_lost", "quorum_at_risk", "node_rebuilding", "node_down"]);
     let metadata =
         Cluster::of(3).at(3, |status| (status["rebuilding"], status["directory"]) = (json!(1), Value::Null));
-    says(&metadata.finds(&["quorum_at_risk", "node_rebuilding"]), "replicas of the metadata group");
+    assert_contains(&metadata.finds(&["quorum_at_risk", "node_rebuilding"]), "replicas of the metadata group");
 }
 
 #[test]
@@ -232,7 +232,7 @@ fn a_replica_lags_if_it_lacks_what_was_committed_a_moment_ago() {
     busy.follow(&first);
     stuck.follow(&first);
     finds(&busy, &[]);
-    says(&finds(&stuck, &["replica_lagging"]), "node 3 is 1 log entries behind in shard 0");
+    assert_contains(&finds(&stuck, &["replica_lagging"]), "node 3 is 1 log entries behind in shard 0");
     assert!(!stuck.needs_second());
     Cluster::of(3).at(2, |status| status["shards"][0]["local"] = Value::Null).finds(&["replica_lagging"]);
 }
@@ -246,8 +246,8 @@ fn nodes_that_cannot_be_asked_are_not_taken_for_healthy() {
     let stranger = cluster.at(4, |status| status["cluster"] = json!("other"));
     survey.add(4, Ok(stranger.0[3].to_string().as_bytes()));
     let text = finds(&survey, &["node_not_inspected"; 3]);
-    says(&text, "node 2 is up, but its state is unknown: connection refused");
-    says(&text, "node 3 is up, but its state is unknown: a different node replied");
+    assert_contains(&text, "node 2 is up, but its state is unknown: connection refused");
+    assert_contains(&text, "node 3 is up, but its state is unknown: a different node replied");
     assert!(!survey.report().is_complete());
     assert!(Survey::new(b"{}").is_err());
 }
@@ -255,7 +255,7 @@ fn nodes_that_cannot_be_asked_are_not_taken_for_healthy() {
 #[test]
 fn a_broken_link_between_two_running_nodes_is_named() {
     let relayed = Cluster::of(3).at(3, |status| status["nodes"][1]["via"] = json!(1));
-    says(&relayed.finds(&["link_down"]), "nodes 2 and 3 have no direct link;");
+    assert_contains(&relayed.finds(&["link_down"]), "nodes 2 and 3 have no direct link;");
     Cluster::of(3).at(2, |status| status["nodes"][2]["state"] = json!("silent")).finds(&["link_down"]);
 }
 
@@ -267,17 +267,17 @@ fn a_drain_of_one_of_three_leaves_a_single_voter() {
             status["directory_placement"]["followers"] = json!([2]);
         });
     let text = cluster.finds(&["single_voter"]);
-    says(&text, "only one voter for 2 shards and the metadata group, on node 1");
-    says(&text, "`quartet drain 3 --undo`");
+    assert_contains(&text, "only one voter for 2 shards and the metadata group, on node 1");
+    assert_contains(&text, "`quartet drain 3 --undo`");
 }
 
 #[test]
 fn too_few_or_an_even_number_of_voters_are_named() {
-    says(&Cluster::placed(4, [&[1, 2, 3, 4], &[1, 2, 3]], &[1, 2, 3]).finds(&["even_voters"]), "for shard 0");
+    assert_contains(&Cluster::placed(4, [&[1, 2, 3, 4], &[1, 2, 3]], &[1, 2, 3]).finds(&["even_voters"]), "for shard 0");
     let pair = Cluster::placed(3, [&[1, 2], &[1, 2]], &[1, 2]).member(3, "leaving", json!("drains"));
-    says(&pair.finds(&["two_voters"]), "one failure loses the quorum; run `quartet drain 3 --undo`");
+    assert_contains(&pair.finds(&["two_voters"]), "one failure loses the quorum; run `quartet drain 3 --undo`");
     let five = |nodes| Cluster::of(nodes).all(|status| status["replication_factor"] = json!(5));
-    says(&five(5).finds(&["under_replicated"]), "configured 5 voters for 2 shards");
+    assert_contains(&five(5).finds(&["under_replicated"]), "configured 5 voters for 2 shards");
     five(3).finds(&[]);
 }
 
@@ -285,20 +285,20 @@ fn too_few_or_an_even_number_of_voters_are_named() {
 fn a_zone_must_not_hold_a_majority() {
     let both = ["shard_zone_risk", "metadata_zone_risk"];
     let text = Cluster::of(3).zones("aab").finds(&both);
-    says(&text, "a failure of zone a (nodes 1, 2) would stop 2 shards; run nodes in at least three zones");
+    assert_contains(&text, "a failure of zone a (nodes 1, 2) would stop 2 shards; run nodes in at least three zones");
     Cluster::of(3).zones("aaa").finds(&both);
     Cluster::of(3).zones("a").finds(&[]);
     let spread: [&[u64]; 2] = [&[1, 2, 3], &[4, 5, 6]];
     let crowded = Cluster::placed(6, spread, &[1, 2, 4]).zones("abcabc");
-    says(&crowded.finds(&["metadata_zone_risk"]), "zone a (nodes 1, 4) would stop the metadata group");
+    assert_contains(&crowded.finds(&["metadata_zone_risk"]), "zone a (nodes 1, 4) would stop the metadata group");
     crowded.all(make_old).finds(&["metadata_zone_risk"]);
     Cluster::placed(6, spread, &[1, 2, 3, 4, 5]).zones("abcabc").finds(&[]);
 }
 
 #[test]
-fn memory_is_judged_against_the_limit() {
+fn memory_is_checked_against_the_limit() {
     let limited = |mib: u64| Cluster::of(3).at(2, |status| status["memory_limit_bytes"] = json!(mib * MIB));
-    says(&limited(20).finds(&["memory_full"]), "node 2 uses 20.0 MiB of its memory limit of 20.0 MiB");
+    assert_contains(&limited(20).finds(&["memory_full"]), "node 2 uses 20.0 MiB of its memory limit of 20.0 MiB");
     limited(22).finds(&["memory_low"]);
     limited(23).finds(&[]);
 }
@@ -314,7 +314,7 @@ fn a_new_node_is_too_small_before_it_is_filled() {
     let one_move = spare.all(next(0));
     one_move.finds(&[]);
     let text = one_move.all(next(1)).finds(&["memory_too_small", "disk_too_small"]);
-    says(&text, "node 4 needs 20.0 MiB for its replicas, but its memory limit is 15.0 MiB");
+    assert_contains(&text, "node 4 needs 20.0 MiB for its replicas, but its memory limit is 15.0 MiB");
     // The third node of three must hold everything, even if no move has begun.
     let third = Cluster::placed(3, [&[1], &[1]], &[1, 2, 3]).at(3, small);
     third.finds(&["single_voter", "memory_too_small", "disk_too_small"]);
@@ -323,14 +323,14 @@ fn a_new_node_is_too_small_before_it_is_filled() {
 #[test]
 fn disks_clocks_and_paused_moves_are_named() {
     for (state, kind) in [("out", "disk_full"), ("low", "disk_low"), ("stalled", "disk_stalled")] {
-        says(&Cluster::of(3).at(2, |status| status["disk"] = json!(state)).finds(&[kind]), "disk of node 2");
+        assert_contains(&Cluster::of(3).at(2, |status| status["disk"] = json!(state)).finds(&[kind]), "disk of node 2");
     }
-    says(
+    assert_contains(
         &Cluster::of(3).member(2, "clock_ahead_ms", json!(9_000)).finds(&["clock_wrong"]),
         "clock of node 2",
     );
     Cluster::of(3).at(1, |status| status["clock"] = json!("disputed")).finds(&["clock_wrong"]);
-    says(
+    assert_contains(
         &Cluster::of(3).all(|status| status["moves_paused"] = json!(true)).finds(&["moves_paused"]),
         "--resume",
     );
@@ -340,7 +340,7 @@ fn disks_clocks_and_paused_moves_are_named() {
 fn a_node_without_the_password_of_the_others_exposes_all_keys() {
     let protect = |status: &mut Value| status["has_password"] = json!(true);
     let cluster = Cluster::of(3).at(1, protect).at(2, protect);
-    says(&cluster.finds(&["password_missing"]), "through node 3: a password is set only on nodes 1, 2");
+    assert_contains(&cluster.finds(&["password_missing"]), "through node 3: a password is set only on nodes 1, 2");
     let mut survey = cluster.at(3, make_old).survey();
     finds(&survey, &[]);
     assert_eq!(survey.unknown_passwords(), [3]);
@@ -351,10 +351,10 @@ fn a_node_without_the_password_of_the_others_exposes_all_keys() {
 #[test]
 fn a_rolling_upgrade_shows_nothing_but_mixed_versions() {
     let numbers = Cluster::of(3).at(2, |status| status["version"] = json!("1.1"));
-    says(&numbers.finds(&["mixed_versions"]), "1.1 (protocol 13) on node 2");
+    assert_contains(&numbers.finds(&["mixed_versions"]), "1.1 (protocol 13) on node 2");
     for old in [1, 2] {
         let cluster = Cluster::of(3).member(old, "newest_protocol", json!(12)).at(old, make_old);
-        says(
+        assert_contains(
             &cluster.finds(&["mixed_versions"]),
             &format!("info: versions are mixed: 1.0 (protocol 12) on node {old}"),
         );
@@ -366,6 +366,6 @@ fn the_documentation_lists_every_kind_with_its_severity() {
     let page = include_str!("../../../../docs/operations/doctor.md");
     for kind in Kind::ALL {
         let severity = json!(kind.severity());
-        says(page, &format!("| `{}` | {} |", kind.name(), severity.as_str().expect("a name")));
+        assert_contains(page, &format!("| `{}` | {} |", kind.name(), severity.as_str().expect("a name")));
     }
 }

@@ -10,7 +10,7 @@
 
 use crate::links::Links;
 use metadata::Address;
-use metadata::bootstrap::{Founder, FoundingMessage, Stage};
+use metadata::bootstrap::{BootstrapNode, BootstrapMessage, Stage};
 use metadata::state::{Change, ChangeOutcome};
 use node::core::Core;
 use node::io::Input;
@@ -19,25 +19,25 @@ use proto::time::{Mono, Now};
 use std::time::Duration;
 
 /// Interval between connection attempts while no majority is reachable.
-const KNOCK: Duration = Duration::from_secs(1);
+const SEARCH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// This node's identity, zone and `--join` addresses.
-pub(crate) struct Greeter {
-    me: Founder,
+pub(crate) struct Discovery {
+    me: BootstrapNode,
     join: Vec<Address>,
     /// The value of `--zone`.
     zone: Option<String>,
-    next_knock: Mono,
+    next_search: Mono,
 }
 
-impl Greeter {
-    pub(crate) fn new(me: Founder, join: &[Address], zone: Option<String>) -> Greeter {
+impl Discovery {
+    pub(crate) fn new(me: BootstrapNode, join: &[Address], zone: Option<String>) -> Discovery {
         let join = join.iter().filter(|address| **address != me.peer).cloned().collect();
-        Greeter { me, join, zone, next_knock: Mono(0) }
+        Discovery { me, join, zone, next_search: Mono(0) }
     }
 
     /// Replies to a join request, or first proposes the node's admission.
-    pub(crate) fn greet(&self, newcomer: &Founder, core: &mut Core, links: &mut Links, now: Now) {
+    pub(crate) fn handle_join(&self, newcomer: &BootstrapNode, core: &mut Core, links: &mut Links, now: Now) {
         let (index, metadata) = core.metadata_copy();
         let stage = match metadata.admitted(newcomer.id) {
             Some(node) => {
@@ -46,23 +46,23 @@ impl Greeter {
             None => {
                 let change = Change::Admit { newcomer: newcomer.clone() };
                 match metadata.clone().apply(&change) {
-                    ChangeOutcome::Refused(why) => Stage::TurnedAway { why: why.to_string() },
+                    ChangeOutcome::Rejected(why) => Stage::Rejected { why: why.to_string() },
                     _ => return core.step(now, Input::Change { change }),
                 }
             }
         };
-        let message = FoundingMessage::about_joining(self.me.clone(), newcomer.peer.clone(), stage);
-        links.send_founding(&newcomer.peer, &message, now.mono);
+        let message = BootstrapMessage::about_joining(self.me.clone(), newcomer.peer.clone(), stage);
+        links.send_bootstrap(&newcomer.peer, &message, now.mono);
     }
 
     /// Notifies a bootstrapping node that this cluster exists.
     pub(crate) fn announce_cluster(&self, to: &Address, core: &Core, links: &mut Links, now: Mono) {
-        let message = FoundingMessage::cluster_exists(self.me.clone(), to.clone(), core.founding());
-        links.send_founding(to, &message, now);
+        let message = BootstrapMessage::cluster_exists(self.me.clone(), to.clone(), core.founding());
+        links.send_bootstrap(to, &message, now);
     }
 
     /// Proposes this node's zone if the metadata has a different one.
-    pub(crate) fn tell_zone(&self, node: NodeId, core: &mut Core, now: Now) {
+    pub(crate) fn propose_zone(&self, node: NodeId, core: &mut Core, now: Now) {
         let Some(zone) = &self.zone else { return };
         let known = core.metadata().membership.zones.get(&node).map_or("", String::as_str);
         if known != zone {
@@ -71,17 +71,17 @@ impl Greeter {
     }
 
     /// Contacts the `--join` addresses if this node cannot reach a majority.
-    pub(crate) fn knock(&mut self, core: &Core, links: &mut Links, now: Mono) {
-        if self.join.is_empty() || now < self.next_knock {
+    pub(crate) fn search_peers(&mut self, core: &Core, links: &mut Links, now: Mono) {
+        if self.join.is_empty() || now < self.next_search {
             return;
         }
-        self.next_knock = now + KNOCK;
+        self.next_search = now + SEARCH_INTERVAL;
         if core.hears_majority() {
             return;
         }
         for to in &self.join {
-            let message = FoundingMessage::about_joining(self.me.clone(), to.clone(), Stage::Looking);
-            links.send_founding(to, &message, now);
+            let message = BootstrapMessage::about_joining(self.me.clone(), to.clone(), Stage::Discovering);
+            links.send_bootstrap(to, &message, now);
         }
     }
 }

@@ -22,16 +22,16 @@ pub(crate) mod runtime;
 pub(crate) mod watchdog;
 
 use crate::admin::Admin;
-use runtime::{Body, LINKS, RESP, SIGNALS};
-use crate::workers::{OtherCores, Seat};
+use runtime::{Runtime, LINKS, RESP, SIGNALS};
+use crate::workers::{WorkerThreads, Worker};
 use crate::disk::threads::DiskThreads;
-use crate::faults::{Asker, FaultCommand, PendingFaults};
+use crate::faults::{FaultClient, FaultCommand, PendingFaults};
 use crate::frontends::resp::{FaultRequest, is_foreign};
-use discovery::Greeter;
+use discovery::Discovery;
 use crate::links::LinkEvent;
-use crate::error::Refusal;
+use crate::error::ServerError;
 use not_ready::Unready;
-use metadata::bootstrap::{Founding, Input as FoundingInput, Output as FoundingOutput, Stage};
+use metadata::bootstrap::{BootstrapRound, Input as BootstrapInput, Output as BootstrapOutput, Stage};
 use mio::Token;
 use node::core::Core;
 use node::core::inspect::whole_node::WholeNode;
@@ -44,23 +44,23 @@ use std::time::Duration;
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long connections may take to receive their last replies.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
-const FOUNDING_TICK: Duration = Duration::from_millis(500);
-const LONGEST_SLEEP: Duration = Duration::from_secs(1);
+const BOOTSTRAP_TICK: Duration = Duration::from_millis(500);
+const MAX_SLEEP: Duration = Duration::from_secs(1);
 /// How long the disk threads may take to finish. All limits together are shorter than the time that
 /// `packaging/quartet.service` gives a stop.
 const DISK_TIMEOUT: Duration = Duration::from_secs(30);
 /// After this long, the driver logs which disk writes are unfinished.
-const DISK_PATIENCE: Duration = Duration::from_secs(1);
+const DISK_WARNING_DELAY: Duration = Duration::from_secs(1);
 /// How long a node that has just started may hold back clients while the cluster upgrades to the
 /// newest protocol version that all members support. A new cluster upgrades almost immediately, and
 /// would reject transactions until then.
-const LONGEST_SETTLING: Duration = Duration::from_secs(2);
+const MAX_SETTLING: Duration = Duration::from_secs(2);
 /// How often a stopping node checks whether the disk threads have finished.
-const DISK_GLANCE: Duration = Duration::from_millis(2);
+const DISK_POLL_INTERVAL: Duration = Duration::from_millis(2);
 /// How often a stopping node checks whether its clients have their last replies.
-const DRAIN_GLANCE: Duration = Duration::from_millis(20);
+const DRAIN_POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How often a paused node checks for a stop signal.
-const PAUSE_GLANCE: Duration = Duration::from_millis(20);
+const PAUSE_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The progress of a shutdown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -82,22 +82,22 @@ enum Phase {
 
 /// A node that serves.
 pub(crate) struct Driver {
-    body: Body,
-    seat: Seat,
-    others: OtherCores,
+    runtime: Runtime,
+    worker: Worker,
+    others: WorkerThreads,
     /// The bootstrap state machine, if this node is an initial member.
-    founding: Option<Box<Founding>>,
-    greeter: Greeter,
+    bootstrap: Option<Box<BootstrapRound>>,
+    discovery: Discovery,
     me: NodeId,
     lanes: DiskThreads,
     phase: Phase,
     stop_delay: Duration,
     /// Whether a peer has accepted this process as a member.
     was_member: bool,
-    next_founding_tick: Mono,
+    next_bootstrap_tick: Mono,
     link_events: Vec<LinkEvent>,
     /// Fault commands in flight.
-    desk: PendingFaults,
+    pending_faults: PendingFaults,
     /// New fault commands from clients of other workers.
     asked_elsewhere: Vec<FaultRequest>,
     /// Relayed commands and health checks in flight.
@@ -110,47 +110,47 @@ pub(crate) struct Driver {
 impl Driver {
     /// Creates the driver and starts connecting to all members.
     pub(crate) fn new(
-        mut body: Body,
-        (seat, others): (Seat, OtherCores),
-        founding: Option<Box<Founding>>,
-        greeter: Greeter,
+        mut runtime: Runtime,
+        (worker, others): (Worker, WorkerThreads),
+        bootstrap: Option<Box<BootstrapRound>>,
+        discovery: Discovery,
         lanes: DiskThreads,
         me: NodeId,
         stop_delay: Duration,
     ) -> Driver {
-        let now = body.clock.mono();
-        body.links.follow(seat.core.metadata(), now);
+        let now = runtime.clock.mono();
+        runtime.links.follow(worker.core.metadata(), now);
         Driver {
-            body,
-            seat,
+            runtime,
+            worker,
             others,
-            founding,
-            greeter,
+            bootstrap,
+            discovery,
             me,
             lanes,
             phase: Phase::Serving,
             stop_delay,
             was_member: false,
-            next_founding_tick: now,
+            next_bootstrap_tick: now,
             link_events: Vec::new(),
-            desk: PendingFaults::new(me),
+            pending_faults: PendingFaults::new(me),
             asked_elsewhere: Vec::new(),
             admin: Admin::new(crate::os::random::number()),
             unready: Unready::new(now),
-            settles_until: Some(now + LONGEST_SETTLING),
+            settles_until: Some(now + MAX_SETTLING),
         }
     }
 
     /// Serves until the node is stopped. Calls `ready` once, when the node serves for the first
     /// time.
-    pub(crate) fn run(mut self, ready: impl FnOnce()) -> Result<(), Refusal> {
+    pub(crate) fn run(mut self, ready: impl FnOnce()) -> Result<(), ServerError> {
         let mut ready = Some(ready);
-        self.body.signals.end_at_once(false);
-        self.seat.watched.attach();
+        self.runtime.signals.end_at_once(false);
+        self.worker.watched.attach();
         loop {
-            self.body.wait(self.rest())?;
-            self.seat.watched.begin_turn();
-            let now = self.body.clock.now();
+            self.runtime.wait(self.poll_timeout())?;
+            self.worker.watched.begin_turn();
+            let now = self.runtime.clock.now();
             let signals = self.take_events();
             if signals > 0 && !self.begin_stop(now, signals) {
                 return Ok(());
@@ -160,172 +160,172 @@ impl Driver {
             }
             self.read(now)?;
             self.drain()?;
-            self.speak_for_all_cores()?;
-            if self.seat.mailbox.is_any_full() {
+            self.run_node_commands()?;
+            if self.worker.mailbox.is_any_full() {
                 // A thread lends its worker only after emptying its queue, so this waits for that.
                 self.with_all(|_, _| ());
             }
-            self.founding(now.mono)?;
+            self.poll_bootstrap(now.mono)?;
             self.faults(now.mono);
-            self.body.links.flush(now.mono);
-            self.seat.flush();
-            let now = self.body.clock.now();
-            if let Some(ready) = ready.take_if(|_| self.seat.core.is_ready() && !self.is_settling(now.mono)) {
+            self.runtime.links.flush(now.mono);
+            self.worker.flush();
+            let now = self.runtime.clock.now();
+            if let Some(ready) = ready.take_if(|_| self.worker.core.is_ready() && !self.is_settling(now.mono)) {
                 self.settles_until = None;
                 ready();
             }
-            if self.phase == Phase::Serving && self.unready.look(&self.seat.core, now) {
-                self.with_all(|seats, now| not_ready::tell(&whole(seats).status(now)));
+            if self.phase == Phase::Serving && self.unready.poll(&self.worker.core, now) {
+                self.with_all(|workers, now| not_ready::log_reasons(&whole(workers).status(now)));
             }
-            self.seat.watched.end_turn();
+            self.worker.watched.end_turn();
             if self.is_over(now) {
                 break;
             }
             // Pause only after writing the replies, so that the requesting client gets its own.
-            if let Some(span) = self.body.links.faults().take_pause()
-                && !self.stand_still(span)
+            if let Some(span) = self.runtime.links.faults().take_pause()
+                && !self.pause(span)
             {
                 return Ok(());
             }
         }
-        let Driver { mut body, lanes, seat, others, .. } = self;
-        drop(others.borrow(&seat));
-        drop(seat); // this frees descriptors, and a disk thread may wait for one
-        if finish(lanes, &mut body) {
-            body.signals.end_at_once(true);
-            drop(body.calls);
-            body.http.join();
+        let Driver { mut runtime, lanes, worker, others, .. } = self;
+        drop(others.borrow(&worker));
+        drop(worker); // this frees descriptors, and a disk thread may wait for one
+        if finish(lanes, &mut runtime) {
+            runtime.signals.end_at_once(true);
+            drop(runtime.calls);
+            runtime.http.join();
         }
         Ok(())
     }
 
     /// How long the loop may sleep.
-    fn rest(&self) -> Duration {
-        let now = self.body.clock.mono();
-        let has_clients = self.seat.resp.has_pending_work() && !self.is_settling(now);
-        if has_clients || self.body.links.wants_a_turn() {
+    fn poll_timeout(&self) -> Duration {
+        let now = self.runtime.clock.mono();
+        let has_clients = self.worker.resp.has_pending_work() && !self.is_settling(now);
+        if has_clients || self.runtime.links.wants_a_turn() {
             return Duration::ZERO;
         }
         let stop = match self.phase {
-            Phase::Serving => now + LONGEST_SLEEP,
+            Phase::Serving => now + MAX_SLEEP,
             Phase::Delaying { until } | Phase::Stopping { until } => until,
-            Phase::Draining { .. } => now + DRAIN_GLANCE,
+            Phase::Draining { .. } => now + DRAIN_POLL_INTERVAL,
         };
-        let desk = self.desk.deadline().unwrap_or(stop);
+        let pending_faults = self.pending_faults.deadline().unwrap_or(stop);
         let first =
-            [self.seat.next_deadline(), self.body.links.deadline(now), self.next_founding_tick, stop, desk];
-        first.into_iter().fold(now + LONGEST_SLEEP, Mono::min) - now
+            [self.worker.next_deadline(), self.runtime.links.deadline(now), self.next_bootstrap_tick, stop, pending_faults];
+        first.into_iter().fold(now + MAX_SLEEP, Mono::min) - now
     }
 
     /// Whether clients are held back until the cluster has upgraded its protocol version.
     fn is_settling(&self, now: Mono) -> bool {
-        self.settles_until.is_some_and(|until| now < until) && self.seat.core.may_go_on()
+        self.settles_until.is_some_and(|until| now < until) && self.worker.core.may_go_on()
     }
 
     /// Dispatches the poll events. Returns the number of stop signals received.
     fn take_events(&mut self) -> usize {
         let mut signals = 0;
-        for event in &self.body.events {
+        for event in &self.runtime.events {
             let Token(token) = event.token();
             if token >= RESP {
-                self.seat.resp.ready(token, event.into());
+                self.worker.resp.ready(token, event.into());
             } else if token >= LINKS {
-                self.body.links.ready(token, event.into());
+                self.runtime.links.ready(token, event.into());
             } else if token == SIGNALS {
-                signals += self.body.signals.take();
+                signals += self.runtime.signals.take();
             }
         }
         signals
     }
 
     /// Steps the core with everything that has arrived.
-    fn read(&mut self, now: Now) -> Result<(), Refusal> {
+    fn read(&mut self, now: Now) -> Result<(), ServerError> {
         let is_settling = self.is_settling(now.mono);
-        let Body { links, poll, scratch, calls, .. } = &mut self.body;
+        let Runtime { links, poll, scratch, calls, .. } = &mut self.runtime;
         links.turn(poll.registry(), now.mono, scratch, &mut self.link_events);
         // After the sockets, so that a sibling's earlier actions are handled before these bytes.
-        self.seat.take_posts(now);
+        self.worker.receive_messages(now);
         for event in self.link_events.drain(..) {
             match event {
                 LinkEvent::Up(node) => {
                     self.was_member = true;
-                    self.seat.core.step(now, Input::LinkUp { node });
+                    self.worker.core.step(now, Input::LinkUp { node });
                 }
-                LinkEvent::Down(node) => self.seat.core.step(now, Input::LinkDown { node }),
-                LinkEvent::Busy(node) => self.seat.core.step(now, Input::Busy(Busy::Peer(node))),
+                LinkEvent::Down(node) => self.worker.core.step(now, Input::LinkDown { node }),
+                LinkEvent::Busy(node) => self.worker.core.step(now, Input::Busy(Busy::Peer(node))),
                 LinkEvent::Frame { from, bytes } => {
-                    self.seat.resp.trace().received(&bytes);
-                    self.seat.core.step(now, Input::Frame { from, bytes });
+                    self.worker.resp.trace().received(&bytes);
+                    self.worker.core.step(now, Input::Frame { from, bytes });
                 }
-                LinkEvent::Founding(message) => match (&message.stage, &mut self.founding) {
+                LinkEvent::Bootstrap(message) => match (&message.stage, &mut self.bootstrap) {
                     (Stage::Joining, _) => {
-                        self.greeter.greet(&message.founder, &mut self.seat.core, links, now);
+                        self.discovery.handle_join(&message.sender, &mut self.worker.core, links, now);
                     }
                     (stage, _) if stage.is_about_joining() => {}
-                    (_, Some(founding)) if self.seat.core.founding().member(message.founder.id).is_some() => {
-                        founding.step(now.mono, FoundingInput::Message(*message));
+                    (_, Some(bootstrap)) if self.worker.core.founding().member(message.sender.id).is_some() => {
+                        bootstrap.step(now.mono, BootstrapInput::Message(*message));
                     }
                     (stage, _) if stage.is_bootstrapping() => {
-                        self.greeter.announce_cluster(
-                            &message.founder.peer,
-                            &self.seat.core,
+                        self.discovery.announce_cluster(
+                            &message.sender.peer,
+                            &self.worker.core,
                             links,
                             now.mono,
                         );
                     }
                     _ => {}
                 },
-                LinkEvent::Outdated(sentence) => return Err(Refusal::new(sentence)),
-                LinkEvent::Removed(sentence) => return Err(Refusal::removed(sentence, self.was_member)),
+                LinkEvent::Outdated(message) => return Err(ServerError::new(message)),
+                LinkEvent::Removed(message) => return Err(ServerError::removed(message, self.was_member)),
                 LinkEvent::Expected { .. } => {} // only before bootstrap
-                LinkEvent::FaultAnswer { from, number, answer } => {
-                    self.desk.answered(from, number, answer, now.mono)
+                LinkEvent::FaultReplied { from, number, answer } => {
+                    self.pending_faults.on_reply(from, number, answer, now.mono)
                 }
-                LinkEvent::NobodyThere(node) => self.desk.is_down(node, now.mono),
+                LinkEvent::ConnectionRefused(node) => self.pending_faults.is_down(node, now.mono),
             }
         }
         while let Some((job, result)) = self.lanes.finished() {
-            self.seat.core.step(now, Input::DiskDone { job, result });
+            self.worker.core.step(now, Input::DiskDone { job, result });
         }
         if let Some(free_bytes) = self.lanes.free_bytes() {
-            self.seat.core.step(now, Input::DiskSpace { free_bytes });
+            self.worker.core.step(now, Input::DiskSpace { free_bytes });
         }
         if !is_settling {
-            self.seat.read_clients(now, scratch);
+            self.worker.read_clients(now, scratch);
         }
-        calls.turn(&mut self.seat.core, now);
-        self.seat.take_posts(now);
-        if now.mono >= self.seat.core.next_deadline() {
-            self.seat.core.step(now, Input::Tick);
+        calls.turn(&mut self.worker.core, now);
+        self.worker.receive_messages(now);
+        if now.mono >= self.worker.core.next_deadline() {
+            self.worker.core.step(now, Input::Tick);
         }
         Ok(())
     }
 
     /// Flushes the core and handles its outputs. Repeats while replies under a lease need another
     /// clock reading.
-    fn drain(&mut self) -> Result<(), Refusal> {
-        self.carry_out()?;
-        while self.seat.core.needs_lease_recheck() {
-            self.carry_out()?;
+    fn drain(&mut self) -> Result<(), ServerError> {
+        self.flush_core()?;
+        while self.worker.core.needs_lease_recheck() {
+            self.flush_core()?;
         }
         Ok(())
     }
 
     /// One flush. It reads the clock after all input of this turn, because the process may have
     /// slept since the turn began.
-    fn carry_out(&mut self) -> Result<(), Refusal> {
-        let clock = self.body.clock;
+    fn flush_core(&mut self) -> Result<(), ServerError> {
+        let clock = self.runtime.clock;
         let now = clock.now();
-        self.seat.report_busy_cores(now);
-        let outputs = self.seat.core.drain(now);
+        self.worker.report_busy_cores(now);
+        let outputs = self.worker.core.drain(now);
         // Not earlier than anything that was read in this turn: a slow link holds its frames from
         // this moment on.
         let sent = clock.mono();
         for output in outputs {
             match output {
                 Output::Answer { connection, outcome, achieved, .. } if is_foreign(connection) => {
-                    self.body.calls.complete(
-                        &mut self.seat.core,
+                    self.runtime.calls.complete(
+                        &mut self.worker.core,
                         connection,
                         (outcome, achieved),
                         clock.now(),
@@ -334,96 +334,96 @@ impl Driver {
                 Output::Answer { .. }
                 | Output::Changed { .. }
                 | Output::Push { .. }
-                | Output::Mail { .. } => self.seat.deliver(output, sent),
+                | Output::Mail { .. } => self.worker.deliver(output, sent),
                 Output::Send { to, frame } => {
-                    self.seat.resp.trace().sent(&frame);
-                    self.body.links.send(to, frame, sent);
+                    self.worker.resp.trace().sent(&frame);
+                    self.runtime.links.send(to, frame, sent);
                 }
-                Output::Relay { to, frame } => self.body.links.relay(to, frame, sent),
+                Output::Relay { to, frame } => self.runtime.links.relay(to, frame, sent),
                 Output::Disk(job) => self.lanes.submit(job),
                 Output::Admin { from, message } => self.admin.receive(from, message),
                 Output::Event(event) => {
-                    self.seat.resp.trace().noticed(&event);
-                    self.body.metrics.observe(&event);
+                    self.worker.resp.trace().record_event(&event);
+                    self.runtime.metrics.observe(&event);
                     observe::event_text::log(&event);
                 }
                 Output::MembersChanged => {
-                    self.body.links.follow(self.seat.core.metadata(), now.mono);
+                    self.runtime.links.follow(self.worker.core.metadata(), now.mono);
                 }
                 Output::Stopped => self.begin_drain(clock.now()),
-                Output::Fatal { message } => return Err(Refusal::new(message)),
-                Output::Forgotten { message } => return Err(Refusal::until_emptied(message)),
-                Output::StartAgain { message } => return Err(Refusal::until_next_start(message)),
+                Output::Fatal { message } => return Err(ServerError::new(message)),
+                Output::Forgotten { message } => return Err(ServerError::until_emptied(message)),
+                Output::StartAgain { message } => return Err(ServerError::until_next_start(message)),
             }
         }
         Ok(())
     }
 
     /// Runs `action` on all workers while their threads wait.
-    fn with_all<R>(&mut self, action: impl FnOnce(&mut [&mut Seat], Now) -> R) -> R {
-        let mut lent = self.others.borrow(&self.seat);
-        let mut seats: Vec<&mut Seat> = [&mut self.seat].into_iter().chain(&mut lent).collect();
-        let result = action(&mut seats, self.body.clock.now());
+    fn with_all<R>(&mut self, action: impl FnOnce(&mut [&mut Worker], Now) -> R) -> R {
+        let mut lent = self.others.borrow(&self.worker);
+        let mut workers: Vec<&mut Worker> = [&mut self.worker].into_iter().chain(&mut lent).collect();
+        let result = action(&mut workers, self.runtime.clock.now());
         self.others.give_back(lent);
         result
     }
 
     /// Runs the commands and HTTP calls that need the whole node.
-    fn speak_for_all_cores(&mut self) -> Result<(), Refusal> {
-        let is_wanted = self.seat.is_wanted || self.admin.wants_a_turn(self.body.clock.mono());
-        if !(is_wanted || self.seat.resp.needs_all_workers() || self.body.calls.needs_all_workers()) {
+    fn run_node_commands(&mut self) -> Result<(), ServerError> {
+        let is_wanted = self.worker.is_wanted || self.admin.wants_a_turn(self.runtime.clock.mono());
+        if !(is_wanted || self.worker.resp.needs_all_workers() || self.runtime.calls.needs_all_workers()) {
             return Ok(());
         }
-        let mut lent = self.others.borrow(&self.seat);
+        let mut lent = self.others.borrow(&self.worker);
         self.exchange_mail(&mut lent)?;
-        let mut seats: Vec<&mut Seat> = [&mut self.seat].into_iter().chain(&mut lent).collect();
-        let now = self.body.clock.now();
-        Seat::run_parked(&mut seats, now);
-        self.admin.turn(&mut seats, self.body.calls.admin_requests(), now);
-        seats.iter_mut().for_each(|seat| seat.resp.add_to_metrics());
-        self.body.calls.report(&whole(&seats), now);
+        let mut workers: Vec<&mut Worker> = [&mut self.worker].into_iter().chain(&mut lent).collect();
+        let now = self.runtime.clock.now();
+        Worker::run_parked(&mut workers, now);
+        self.admin.turn(&mut workers, self.runtime.calls.admin_requests(), now);
+        workers.iter_mut().for_each(|worker| worker.resp.add_to_metrics());
+        self.runtime.calls.report(&whole(&workers), now);
         // A command's effects reach every worker before its client continues.
         self.exchange_mail(&mut lent)?;
         self.exchange_mail(&mut lent)?;
-        self.asked_elsewhere.extend(lent.iter_mut().flat_map(|seat| seat.resp.fault_commands()));
-        self.seat.is_wanted = false;
+        self.asked_elsewhere.extend(lent.iter_mut().flat_map(|worker| worker.resp.fault_commands()));
+        self.worker.is_wanted = false;
         self.others.give_back(lent);
         Ok(())
     }
 
     /// Lets each worker receive and send messages, the first worker last.
-    fn exchange_mail(&mut self, lent: &mut [Seat]) -> Result<(), Refusal> {
-        for seat in lent {
-            seat.take_posts(self.body.clock.now());
-            seat.drain();
+    fn exchange_mail(&mut self, lent: &mut [Worker]) -> Result<(), ServerError> {
+        for worker in lent {
+            worker.receive_messages(self.runtime.clock.now());
+            worker.drain();
         }
-        self.seat.take_posts(self.body.clock.now());
+        self.worker.receive_messages(self.runtime.clock.now());
         self.drain()
     }
 
     /// Keeps replying to initial members that have not completed bootstrap.
-    fn founding(&mut self, now: Mono) -> Result<(), Refusal> {
-        if now < self.next_founding_tick {
-            return self.answer_founders(now);
+    fn poll_bootstrap(&mut self, now: Mono) -> Result<(), ServerError> {
+        if now < self.next_bootstrap_tick {
+            return self.drain_bootstrap(now);
         }
-        self.next_founding_tick = now + FOUNDING_TICK;
-        self.greeter.tell_zone(self.me, &mut self.seat.core, self.body.clock.now());
-        self.greeter.knock(&self.seat.core, &mut self.body.links, now);
-        if let Some(founding) = &mut self.founding {
-            founding.step(now, FoundingInput::Tick);
+        self.next_bootstrap_tick = now + BOOTSTRAP_TICK;
+        self.discovery.propose_zone(self.me, &mut self.worker.core, self.runtime.clock.now());
+        self.discovery.search_peers(&self.worker.core, &mut self.runtime.links, now);
+        if let Some(bootstrap) = &mut self.bootstrap {
+            bootstrap.step(now, BootstrapInput::Tick);
         }
-        self.answer_founders(now)
+        self.drain_bootstrap(now)
     }
 
-    fn answer_founders(&mut self, now: Mono) -> Result<(), Refusal> {
-        let Some(founding) = &mut self.founding else { return Ok(()) };
-        while let Some(output) = founding.drain() {
+    fn drain_bootstrap(&mut self, now: Mono) -> Result<(), ServerError> {
+        let Some(bootstrap) = &mut self.bootstrap else { return Ok(()) };
+        while let Some(output) = bootstrap.drain() {
             match output {
-                FoundingOutput::Send { to, message } => self.body.links.send_founding(&to, &message, now),
-                FoundingOutput::Refused(sentence) => return Err(Refusal::new(sentence)),
+                BootstrapOutput::Send { to, message } => self.runtime.links.send_bootstrap(&to, &message, now),
+                BootstrapOutput::Failed(message) => return Err(ServerError::new(message)),
                 // The bootstrap file and the identity file already contain this.
-                FoundingOutput::Store(_) => founding.step(now, FoundingInput::Stored),
-                FoundingOutput::Founded(_) | FoundingOutput::Join(_) | FoundingOutput::Waiting(_) => {}
+                BootstrapOutput::Store(_) => bootstrap.step(now, BootstrapInput::Stored),
+                BootstrapOutput::Bootstrapped(_) | BootstrapOutput::Join(_) | BootstrapOutput::Waiting(_) => {}
             }
         }
         Ok(())
@@ -431,41 +431,41 @@ impl Driver {
 
     /// Sends fault commands to the nodes, and their results to the clients.
     fn faults(&mut self, now: Mono) {
-        let mut asked = self.seat.resp.fault_commands();
+        let mut asked = self.worker.resp.fault_commands();
         asked.append(&mut self.asked_elsewhere);
         let asked = asked
             .into_iter()
-            .map(|(connection, request, command)| (Asker::Resp(connection, request), command));
-        let asked: Vec<(Asker, FaultCommand)> = asked.chain(self.body.calls.fault_commands()).collect();
-        let links = &mut self.body.links;
-        for (asker, command) in asked {
-            let members = self.seat.core.metadata().members.keys().copied().collect();
+            .map(|(connection, request, command)| (FaultClient::Resp(connection, request), command));
+        let asked: Vec<(FaultClient, FaultCommand)> = asked.chain(self.runtime.calls.fault_commands()).collect();
+        let links = &mut self.runtime.links;
+        for (client, command) in asked {
+            let members = self.worker.core.metadata().members.keys().copied().collect();
             let is_allowed = links.faults().is_allowed();
-            self.desk.begin(asker, command, &members, is_allowed, now);
+            self.pending_faults.begin(client, command, &members, is_allowed, now);
         }
-        self.desk.tick(now);
-        while let Some((node, number, order)) = self.desk.next_order() {
+        self.pending_faults.tick(now);
+        while let Some((node, number, request)) = self.pending_faults.next_request() {
             // Only the local node replies immediately.
-            if let Some(answer) = links.order(node, number, &order, now) {
-                self.desk.answered(node, number, answer, now);
+            if let Some(answer) = links.send_fault(node, number, &request, now) {
+                self.pending_faults.on_reply(node, number, answer, now);
             }
         }
-        if let Some(view) = links.faults().take_news().map(std::sync::Arc::new) {
-            self.with_all(|seats, _| seats.iter_mut().for_each(|seat| seat.resp.show_faults(view.clone())));
-            self.body.calls.show_faults(view);
+        if let Some(view) = links.faults().take_changes().map(std::sync::Arc::new) {
+            self.with_all(|workers, _| workers.iter_mut().for_each(|worker| worker.resp.show_faults(view.clone())));
+            self.runtime.calls.show_faults(view);
         }
-        for ended in self.desk.ended() {
-            ended.silent.iter().for_each(|node| self.body.links.forget_orders(*node));
-            match ended.asker {
-                Asker::Resp(connection, request) => {
-                    let core = self.seat.resp.core_of(connection).index();
-                    self.with_all(|seats, _| {
-                        seats[core].resp.complete_fault(connection, request, ended.result, now);
-                        seats[core].flush();
+        for ended in self.pending_faults.ended() {
+            ended.silent.iter().for_each(|node| self.runtime.links.drop_fault_requests(*node));
+            match ended.client {
+                FaultClient::Resp(connection, request) => {
+                    let core = self.worker.resp.core_of(connection).index();
+                    self.with_all(|workers, _| {
+                        workers[core].resp.complete_fault(connection, request, ended.result, now);
+                        workers[core].flush();
                     });
                 }
                 // If the receiver is gone, the client has hung up.
-                Asker::Http(answer) => drop(answer.send(ended.result)),
+                FaultClient::Http(answer) => drop(answer.send(ended.result)),
             }
         }
     }
@@ -473,19 +473,19 @@ impl Driver {
     /// Pauses the node for `span`, like SIGSTOP. The operating system keeps accepting connections
     /// and bytes, time passes, and the disk threads finish their jobs. A signal ends the pause.
     /// Returns false if the process must exit immediately.
-    fn stand_still(&mut self, span: Duration) -> bool {
+    fn pause(&mut self, span: Duration) -> bool {
         tracing::warn!("fault: pausing this node for {} ms", span.as_millis());
-        let begun = self.body.clock.mono();
-        let seats = self.others.borrow(&self.seat);
-        let _still = self.body.http.pause();
+        let begun = self.runtime.clock.mono();
+        let workers = self.others.borrow(&self.worker);
+        let _still = self.runtime.http.pause();
         let mut signals = 0;
-        while signals == 0 && self.body.clock.mono() - begun < span {
-            std::thread::sleep(PAUSE_GLANCE.min(span));
-            signals = self.body.signals.take();
+        while signals == 0 && self.runtime.clock.mono() - begun < span {
+            std::thread::sleep(PAUSE_POLL_INTERVAL.min(span));
+            signals = self.runtime.signals.take();
         }
-        self.others.give_back(seats);
+        self.others.give_back(workers);
         tracing::warn!("fault: this node has resumed");
-        signals == 0 || self.begin_stop(self.body.clock.now(), signals)
+        signals == 0 || self.begin_stop(self.runtime.clock.now(), signals)
     }
 
     /// Handles a stop signal. Returns false if the process must exit immediately.
@@ -494,7 +494,7 @@ impl Driver {
             tracing::warn!("stopping immediately; requests in flight have an unknown outcome");
             return false;
         }
-        self.body.calls.report_stopping();
+        self.runtime.calls.report_stopping();
         if self.stop_delay.is_zero() {
             self.hand_over(now);
         } else {
@@ -508,9 +508,9 @@ impl Driver {
     fn hand_over(&mut self, now: Now) {
         tracing::info!("stopping: transferring leadership and finishing requests in flight");
         self.phase = Phase::Stopping { until: now.mono + STOP_TIMEOUT };
-        self.seat.resp.stop_accepting(self.body.poll.registry());
-        self.body.http.stop_accepting();
-        self.seat.core.step(now, Input::Stop);
+        self.worker.resp.stop_accepting(self.runtime.poll.registry());
+        self.runtime.http.stop_accepting();
+        self.worker.core.step(now, Input::Stop);
     }
 
     fn begin_drain(&mut self, now: Now) {
@@ -531,41 +531,41 @@ impl Driver {
                 false
             }
             Phase::Draining { until } => {
-                let is_empty = self.with_all(|seats, now| {
-                    seats.iter_mut().for_each(|seat| seat.resp.drain(&mut seat.core, now));
-                    seats.iter().all(|seat| seat.resp.is_empty())
+                let is_empty = self.with_all(|workers, now| {
+                    workers.iter_mut().for_each(|worker| worker.resp.drain(&mut worker.core, now));
+                    workers.iter().all(|worker| worker.resp.is_empty())
                 });
-                (is_empty && self.body.calls.is_empty()) || now.mono >= until
+                (is_empty && self.runtime.calls.is_empty()) || now.mono >= until
             }
         }
     }
 }
 
-fn whole<'a>(seats: &'a [&mut Seat]) -> WholeNode<&'a Core> {
-    WholeNode(seats.iter().map(|seat| &*seat.core).collect())
+fn whole<'a>(workers: &'a [&mut Worker]) -> WholeNode<&'a Core> {
+    WholeNode(workers.iter().map(|worker| &*worker.core).collect())
 }
 
 /// Waits for the disk threads to finish their jobs. Returns false after a signal or a timeout, in
 /// which case the process must exit immediately.
-fn finish(mut lanes: DiskThreads, body: &mut Body) -> bool {
+fn finish(mut lanes: DiskThreads, runtime: &mut Runtime) -> bool {
     lanes.close();
-    let begun = body.clock.mono();
-    let mut has_told = false;
+    let begun = runtime.clock.mono();
+    let mut has_logged = false;
     while let Some(writes) = lanes.unfinished() {
-        let waited = body.clock.mono() - begun;
-        if body.signals.take() > 0 || waited >= DISK_TIMEOUT {
+        let waited = runtime.clock.mono() - begun;
+        if runtime.signals.take() > 0 || waited >= DISK_TIMEOUT {
             tracing::warn!(
                 "stopping immediately: the disk has not finished writing {writes}; no acknowledged write is lost"
             );
             return false;
         }
-        if waited >= DISK_PATIENCE && !has_told {
-            has_told = true;
+        if waited >= DISK_WARNING_DELAY && !has_logged {
+            has_logged = true;
             tracing::warn!(
                 "stopping: waiting for the disk to finish writing {writes}; send another signal to exit immediately, which loses no acknowledged write"
             );
         }
-        std::thread::sleep(DISK_GLANCE);
+        std::thread::sleep(DISK_POLL_INTERVAL);
     }
     true
 }

@@ -11,9 +11,9 @@ use crate::frontends::http::{Calls, HttpThread, Settings as HttpSettings, channe
 use crate::frontends::password::Password;
 use crate::links::proof::Secret;
 use crate::links::{Links, is_loopback};
-use crate::error::Refusal;
+use crate::error::ServerError;
 use crate::os::signals::Signals;
-use crate::os::poller::Waiting;
+use crate::os::poller::Poller;
 use crate::driver::watchdog::Watchdog;
 use metadata::Address;
 use mio::net::TcpListener;
@@ -38,10 +38,10 @@ pub(crate) const EVENTS_PER_POLL: usize = 1024;
 pub(crate) const SCRATCH_BYTES: usize = 256 * 1024;
 
 /// The resources that a node uses from startup to shutdown.
-pub(crate) struct Body {
+pub(crate) struct Runtime {
     pub poll: Poll,
     pub events: Events,
-    waiting: Waiting,
+    poller: Poller,
     pub waker: Arc<Waker>,
     pub clock: Clock,
     pub signals: Signals,
@@ -63,10 +63,10 @@ pub(crate) struct Body {
     pub scratch: Vec<u8>,
 }
 
-impl Body {
+impl Runtime {
     /// Binds every port and starts the HTTP thread.
-    pub(crate) fn new(config: &Config) -> Result<Body, Refusal> {
-        let max_clients = descriptors::places(config.wanted_cores(proto::limits::MAX_SHARDS));
+    pub(crate) fn new(config: &Config) -> Result<Runtime, ServerError> {
+        let max_clients = descriptors::raise_limit(config.wanted_cores(proto::limits::MAX_SHARDS));
         let resp_std = bind(config, config.resp_port, "--resp-port")?;
         let http_std = bind(config, config.http_port, "--http-port")?;
         let peer_std = bind(config, config.peer_port, "--peer-port")?;
@@ -75,7 +75,7 @@ impl Body {
             level_std.push((*ladder, bind(config, *port, "--level-port")?));
         }
         let address = |listener: &std::net::TcpListener| listener.local_addr();
-        let make = || -> io::Result<Body> {
+        let make = || -> io::Result<Runtime> {
             let poll = Poll::new()?;
             let waker = Arc::new(Waker::new(poll.registry(), Token(WAKER))?);
             let mut signals = Signals::install()?;
@@ -120,10 +120,10 @@ impl Body {
                 max_clients,
                 metrics.clone(),
             )?;
-            Ok(Body {
+            Ok(Runtime {
                 poll,
                 events: Events::with_capacity(EVENTS_PER_POLL),
-                waiting: Waiting::default(),
+                poller: Poller::default(),
                 waker,
                 clock: Clock::start(),
                 signals,
@@ -144,28 +144,28 @@ impl Body {
                 scratch: vec![0; SCRATCH_BYTES],
             })
         };
-        make().map_err(|error| Refusal::new(format!("cannot start the node: {error}")))
+        make().map_err(|error| ServerError::new(format!("cannot start the node: {error}")))
     }
 
     /// Waits for events, for at most `at_most`.
-    pub(crate) fn wait(&mut self, at_most: Duration) -> Result<(), Refusal> {
-        let waited = self.waiting.wait(&mut self.poll, &mut self.events, at_most);
-        self.signals.tell_ignored();
-        waited.map_err(|error| Refusal::new(format!("cannot poll for network events: {error}")))
+    pub(crate) fn wait(&mut self, at_most: Duration) -> Result<(), ServerError> {
+        let waited = self.poller.wait(&mut self.poll, &mut self.events, at_most);
+        self.signals.log_ignored();
+        waited.map_err(|error| ServerError::new(format!("cannot poll for network events: {error}")))
     }
 }
 
-fn bind(config: &Config, port: u16, option: &str) -> Result<std::net::TcpListener, Refusal> {
+fn bind(config: &Config, port: u16, option: &str) -> Result<std::net::TcpListener, ServerError> {
     let shown = Address::new(&config.listen, port);
     let found = (config.listen.as_str(), port).to_socket_addrs().ok().and_then(|mut found| found.next());
     let Some(address) = found else {
-        return Err(Refusal::new(format!(
+        return Err(ServerError::new(format!(
             "cannot listen on {shown}: {} is not an address of this machine; change --listen",
             config.listen
         )));
     };
     listen(address).map_err(|error| {
-        Refusal::new(match error.kind() {
+        ServerError::new(match error.kind() {
             ErrorKind::AddrInUse => format!(
                 "cannot listen on {shown}: the port is in use by another process, possibly this node; stop that process or change {option}"
             ),

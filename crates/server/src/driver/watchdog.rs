@@ -1,6 +1,6 @@
 //! The watchdog: a thread that notices when a worker thread stays in one turn of its loop.
 //!
-//! A worker that computes for longer than `LOOK_EVERY` is *busy*, usually with a slow command. The
+//! A worker that computes for longer than `POLL_INTERVAL` is *busy*, usually with a slow command. The
 //! watchdog then sends busy notices to the peers in its place, so that they hold no election
 //! (`node::core::network::busy`). A worker that sleeps in a system call gets no notices, and fails over at
 //! once. After `MAX_BUSY_MS` in one turn a worker is *stuck*: the notices stop, and `/healthz`
@@ -16,9 +16,9 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 /// A worker's first notice leaves after one to two of these, well before an election timeout.
-const LOOK_EVERY: Duration = Duration::from_millis(40);
+const POLL_INTERVAL: Duration = Duration::from_millis(40);
 /// Checks are counted and not timed, so that a suspended process does not wake up as stuck.
-const LOOKS_UNTIL_STUCK: u64 = MAX_BUSY_MS / LOOK_EVERY.as_millis() as u64;
+const CHECKS_UNTIL_STUCK: u64 = MAX_BUSY_MS / POLL_INTERVAL.as_millis() as u64;
 
 /// What the watchdog and one worker share. It has a cache line of its own.
 #[derive(Debug, Default)]
@@ -56,26 +56,26 @@ impl Watchdog {
     }
 
     /// Checks all workers once. Returns whether the peers must get a busy notice.
-    fn look(
+    fn check(
         &self,
-        sightings: &mut [Sighting],
+        samples: &mut [Sample],
         mut is_computing: impl FnMut(&Slot, &mut u64) -> bool,
     ) -> bool {
         let (mut is_busy, mut is_stuck) = (false, false);
-        for (core, (slot, seen)) in self.slots.iter().zip(sightings).enumerate() {
+        for (core, (slot, seen)) in self.slots.iter().zip(samples).enumerate() {
             let turn = slot.turn.load(Ordering::Relaxed);
             if turn != seen.turn || turn.is_multiple_of(2) {
-                (seen.turn, seen.looks) = (turn, 0);
+                (seen.turn, seen.checks) = (turn, 0);
                 continue;
             }
-            seen.looks += 1;
-            if seen.looks == LOOKS_UNTIL_STUCK {
+            seen.checks += 1;
+            if seen.checks == CHECKS_UNTIL_STUCK {
                 tracing::error!(
                     "worker {core} has been stuck for {} s: its shards fail over, and /healthz fails; restart this node if it does not recover",
                     MAX_BUSY_MS / 1_000
                 );
             }
-            if seen.looks >= LOOKS_UNTIL_STUCK {
+            if seen.checks >= CHECKS_UNTIL_STUCK {
                 is_stuck = true;
             } else if is_computing(slot, &mut seen.cpu_ticks) {
                 is_busy = true;
@@ -90,19 +90,19 @@ impl Watchdog {
 
 /// The watchdog's last sample of one worker.
 #[derive(Clone, Copy, Debug, Default)]
-struct Sighting {
+struct Sample {
     turn: u64,
     /// Checks that have found it still in that turn.
-    looks: u64,
+    checks: u64,
     cpu_ticks: u64,
 }
 
 fn watch(watchdog: &Weak<Watchdog>, peers: &BusyNotices) {
-    let mut sightings = [Sighting::default(); MAX_CORES as usize];
+    let mut samples = [Sample::default(); MAX_CORES as usize];
     loop {
-        std::thread::sleep(LOOK_EVERY);
+        std::thread::sleep(POLL_INTERVAL);
         let Some(watchdog) = watchdog.upgrade() else { return };
-        if watchdog.look(&mut sightings, is_computing) {
+        if watchdog.check(&mut samples, is_computing) {
             peers.send();
         }
     }
@@ -184,22 +184,22 @@ mod tests {
 
     #[test]
     fn a_long_turn_is_busy_and_then_stuck_until_it_ends() {
-        let (watchdog, mut sightings) = (Arc::new(Watchdog::default()), [Sighting::default(); 2]);
-        let mut look = |is_computing: bool| watchdog.look(&mut sightings, |_, _| is_computing);
+        let (watchdog, mut samples) = (Arc::new(Watchdog::default()), [Sample::default(); 2]);
+        let mut check = |is_computing: bool| watchdog.check(&mut samples, |_, _| is_computing);
         let mut first = Watched::new(watchdog.clone(), CoreId(0));
         let mut second = Watched::new(watchdog.clone(), CoreId(1));
-        assert!(!look(true) && !look(true), "idle");
+        assert!(!check(true) && !check(true), "idle");
         for _ in 0..3 {
             second.begin_turn();
-            assert!(!look(true), "short turns");
+            assert!(!check(true), "short turns");
         }
-        assert!(!look(false), "asleep in a system call");
+        assert!(!check(false), "asleep in a system call");
         assert_eq!(first.take_busy_cores(), []);
-        assert!((2..LOOKS_UNTIL_STUCK).all(|_| look(true) && !watchdog.is_stuck()));
+        assert!((2..CHECKS_UNTIL_STUCK).all(|_| check(true) && !watchdog.is_stuck()));
         assert_eq!((first.take_busy_cores(), first.take_busy_cores()), (vec![CoreId(1)], vec![]));
-        assert!(!look(true) && watchdog.is_stuck());
+        assert!(!check(true) && watchdog.is_stuck());
         second.end_turn();
-        assert!(!look(true) && !watchdog.is_stuck());
+        assert!(!check(true) && !watchdog.is_stuck());
     }
 
     #[test]

@@ -6,7 +6,7 @@
 //! A command may only name cluster members, and a link needs two different ones. Validation happens
 //! before any request is sent, so an invalid command has no effect.
 
-use super::{Delay, Direction, Order};
+use super::{Delay, Direction, FaultRequest};
 use bytes::Bytes;
 use proto::ids::NodeId;
 use proto::limits::{DEFAULT_FAULT_PAUSE_MS, MAX_FAULT_DELAY_MS, MAX_FAULT_PAUSE_MS};
@@ -49,7 +49,7 @@ pub(crate) enum FaultErrorKind {
     /// Another node was started without `--allow-faults`; the others applied it.
     Partly,
     /// A node did not reply and may still apply it; the others applied it.
-    Unanswered,
+    NoReply,
 }
 
 /// Why a command failed, and the remedy.
@@ -58,28 +58,28 @@ pub(crate) struct FaultError {
     /// The kind of failure.
     pub kind: FaultErrorKind,
     /// The error message.
-    pub sentence: String,
+    pub message: String,
 }
 
 impl FaultError {
     /// Creates an error.
-    pub(crate) fn new(kind: FaultErrorKind, sentence: impl Into<String>) -> FaultError {
-        FaultError { kind, sentence: sentence.into() }
+    pub(crate) fn new(kind: FaultErrorKind, message: impl Into<String>) -> FaultError {
+        FaultError { kind, message: message.into() }
     }
 
-    pub(super) fn invalid(sentence: impl Into<String>) -> FaultError {
-        FaultError::new(FaultErrorKind::Invalid, sentence)
+    pub(super) fn invalid(message: impl Into<String>) -> FaultError {
+        FaultError::new(FaultErrorKind::Invalid, message)
     }
 }
 
 /// The request that a command translates to, and its recipients.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Plan {
-    pub order: Order,
+    pub request: FaultRequest,
     /// All recipients.
-    pub told: BTreeSet<NodeId>,
+    pub recipients: BTreeSet<NodeId>,
     /// The nodes that must reply for the command to succeed.
-    pub concerned: BTreeSet<NodeId>,
+    pub affected: BTreeSet<NodeId>,
 }
 
 const USAGE: &str =
@@ -154,20 +154,20 @@ impl FaultCommand {
     /// The request and its recipients in a cluster with these members.
     pub(super) fn plan(self, members: &BTreeSet<NodeId>) -> Result<Plan, FaultError> {
         let all = members.clone();
-        let plan = |order, concerned: &[NodeId]| Plan {
-            order,
-            told: all.clone(),
-            concerned: concerned.iter().copied().collect(),
+        let plan = |request, affected: &[NodeId]| Plan {
+            request,
+            recipients: all.clone(),
+            affected: affected.iter().copied().collect(),
         };
         Ok(match self {
-            FaultCommand::List => plan(Order::Tell, &[]),
+            FaultCommand::List => plan(FaultRequest::Query, &[]),
             FaultCommand::Cut(a, b) => {
                 pair(a, b, members)?;
-                plan(Order::Cut(Direction::both(a, b).into()), &[a, b])
+                plan(FaultRequest::Cut(Direction::both(a, b).into()), &[a, b])
             }
             FaultCommand::Oneway(from, to) => {
                 pair(from, to, members)?;
-                plan(Order::Cut(vec![Direction { from, to }]), &[from, to])
+                plan(FaultRequest::Cut(vec![Direction { from, to }]), &[from, to])
             }
             FaultCommand::Isolate(a) => {
                 member(a, members)?;
@@ -178,7 +178,7 @@ impl FaultCommand {
                         "cannot isolate the node: this cluster has only one node",
                     ));
                 }
-                plan(Order::Cut(directions), &members.iter().copied().collect::<Vec<_>>())
+                plan(FaultRequest::Cut(directions), &members.iter().copied().collect::<Vec<_>>())
             }
             FaultCommand::Delay(ms) => {
                 let pairs = all.iter().flat_map(|&a| all.range(a..).skip(1).map(move |&b| [a, b]));
@@ -188,20 +188,20 @@ impl FaultCommand {
                         "cannot delay links: this cluster has only one node",
                     ));
                 }
-                plan(Order::Delay(delays), &members.iter().copied().collect::<Vec<_>>())
+                plan(FaultRequest::Delay(delays), &members.iter().copied().collect::<Vec<_>>())
             }
             FaultCommand::DelayPair(a, b, ms) => {
                 pair(a, b, members)?;
-                plan(Order::Delay(vec![Delay { nodes: [a.min(b), a.max(b)], ms }]), &[a, b])
+                plan(FaultRequest::Delay(vec![Delay { nodes: [a.min(b), a.max(b)], ms }]), &[a, b])
             }
-            FaultCommand::Heal => plan(Order::HealAll, &members.iter().copied().collect::<Vec<_>>()),
+            FaultCommand::Heal => plan(FaultRequest::HealAll, &members.iter().copied().collect::<Vec<_>>()),
             FaultCommand::HealPair(a, b) => {
                 pair(a, b, members)?;
-                plan(Order::Heal(Direction::both(a, b).into()), &[a, b])
+                plan(FaultRequest::Heal(Direction::both(a, b).into()), &[a, b])
             }
             FaultCommand::Pause(a, ms) => {
                 member(a, members)?;
-                Plan { order: Order::Pause(ms), told: [a].into(), concerned: [a].into() }
+                Plan { request: FaultRequest::Pause(ms), recipients: [a].into(), affected: [a].into() }
             }
         })
     }
@@ -276,31 +276,31 @@ fn span_ms(text: &str) -> Result<u64, FaultError> {
 mod tests {
     use super::*;
 
-    fn said(line: &str) -> Result<FaultCommand, FaultErrorKind> {
+    fn parse(line: &str) -> Result<FaultCommand, FaultErrorKind> {
         let words: Vec<_> =
             line.split_whitespace().map(|word| Bytes::copy_from_slice(word.as_bytes())).collect();
         FaultCommand::from_words(&words).map_err(|error| error.kind)
     }
 
     #[test]
-    fn words_mean_wishes() {
+    fn valid_commands_are_parsed() {
         let (one, two) = (NodeId(1), NodeId(2));
-        assert_eq!(said(""), Ok(FaultCommand::List));
-        assert_eq!(said("list"), Ok(FaultCommand::List));
-        assert_eq!(said("CUT 1 2"), Ok(FaultCommand::Cut(one, two)));
-        assert_eq!(said("oneway 2 1"), Ok(FaultCommand::Oneway(two, one)));
-        assert_eq!(said("isolate 2"), Ok(FaultCommand::Isolate(two)));
-        assert_eq!(said("delay 10"), Ok(FaultCommand::Delay(10)));
-        assert_eq!(said("DELAY 1000 2 1"), Ok(FaultCommand::DelayPair(two, one, 1_000)));
-        assert_eq!(said("heal"), Ok(FaultCommand::Heal));
-        assert_eq!(said("heal 1 2"), Ok(FaultCommand::HealPair(one, two)));
-        assert_eq!(said("pause 2"), Ok(FaultCommand::Pause(two, DEFAULT_FAULT_PAUSE_MS)));
-        assert_eq!(said("pause 2 FOR 500ms"), Ok(FaultCommand::Pause(two, 500)));
-        assert_eq!(said("pause 2 for 5"), Ok(FaultCommand::Pause(two, 5_000)));
+        assert_eq!(parse(""), Ok(FaultCommand::List));
+        assert_eq!(parse("list"), Ok(FaultCommand::List));
+        assert_eq!(parse("CUT 1 2"), Ok(FaultCommand::Cut(one, two)));
+        assert_eq!(parse("oneway 2 1"), Ok(FaultCommand::Oneway(two, one)));
+        assert_eq!(parse("isolate 2"), Ok(FaultCommand::Isolate(two)));
+        assert_eq!(parse("delay 10"), Ok(FaultCommand::Delay(10)));
+        assert_eq!(parse("DELAY 1000 2 1"), Ok(FaultCommand::DelayPair(two, one, 1_000)));
+        assert_eq!(parse("heal"), Ok(FaultCommand::Heal));
+        assert_eq!(parse("heal 1 2"), Ok(FaultCommand::HealPair(one, two)));
+        assert_eq!(parse("pause 2"), Ok(FaultCommand::Pause(two, DEFAULT_FAULT_PAUSE_MS)));
+        assert_eq!(parse("pause 2 FOR 500ms"), Ok(FaultCommand::Pause(two, 500)));
+        assert_eq!(parse("pause 2 for 5"), Ok(FaultCommand::Pause(two, 5_000)));
     }
 
     #[test]
-    fn what_makes_no_sense_is_refused() {
+    fn invalid_commands_are_rejected() {
         for line in [
             "cut",
             "cut 1",
@@ -332,29 +332,29 @@ mod tests {
             "delay 10 for 5s",
             "delay 99999999999999999999",
         ] {
-            assert_eq!(said(line), Err(FaultErrorKind::Invalid), "{line}");
+            assert_eq!(parse(line), Err(FaultErrorKind::Invalid), "{line}");
         }
     }
 
     #[test]
-    fn only_members_can_be_meant_and_a_link_has_two_ends() {
+    fn commands_need_members_and_links_need_two_nodes() {
         let members: BTreeSet<_> = (1..=3).map(NodeId).collect();
-        let refusal = |line| said(line).expect("it parses").plan(&members).expect_err("rejected").sentence;
-        assert!(refusal("cut 1 4").contains("no node 4") && refusal("cut 1 4").contains("1, 2, 3"));
-        assert!(refusal("cut 2 2").contains("two different nodes"));
-        assert!(refusal("isolate 0").contains("no node 0"));
-        assert!(refusal("pause 9").contains("no node 9"));
-        assert!(refusal("delay 10 1 4").contains("no node 4"));
-        assert!(refusal("delay 10 2 2").contains("two different nodes"));
-        let plan = said("delay 10").expect("it parses").plan(&members).expect("it is possible");
+        let error = |line| parse(line).expect("it parses").plan(&members).expect_err("rejected").message;
+        assert!(error("cut 1 4").contains("no node 4") && error("cut 1 4").contains("1, 2, 3"));
+        assert!(error("cut 2 2").contains("two different nodes"));
+        assert!(error("isolate 0").contains("no node 0"));
+        assert!(error("pause 9").contains("no node 9"));
+        assert!(error("delay 10 1 4").contains("no node 4"));
+        assert!(error("delay 10 2 2").contains("two different nodes"));
+        let plan = parse("delay 10").expect("it parses").plan(&members).expect("it is possible");
         let pairs = [[1, 2], [1, 3], [2, 3]].map(|pair| Delay { nodes: pair.map(NodeId), ms: 10 });
-        assert_eq!((plan.order, plan.concerned), (Order::Delay(pairs.into()), members.clone()));
+        assert_eq!((plan.request, plan.affected), (FaultRequest::Delay(pairs.into()), members.clone()));
         assert!(FaultCommand::Delay(10).plan(&[NodeId(1)].into()).is_err());
         assert!(FaultCommand::new("cut", &[NodeId(1), NodeId(2)], None, Some(10)).is_err());
         assert!(FaultCommand::new("delay", &[], None, None).is_err());
-        let plan = said("isolate 3").expect("it parses").plan(&members).expect("it is possible");
-        assert_eq!(plan.concerned, members);
-        assert!(matches!(plan.order, Order::Cut(directions) if directions.len() == 4));
+        let plan = parse("isolate 3").expect("it parses").plan(&members).expect("it is possible");
+        assert_eq!(plan.affected, members);
+        assert!(matches!(plan.request, FaultRequest::Cut(directions) if directions.len() == 4));
         assert!(FaultCommand::Isolate(NodeId(1)).plan(&[NodeId(1)].into()).is_err());
     }
 }

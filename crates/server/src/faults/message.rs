@@ -24,11 +24,11 @@ use serde::{Deserialize, Serialize};
 const MAGIC: &[u8; 4] = b"QTO2";
 const HEADER_BYTES: usize = 8;
 /// The heartbeat of the accepting side of a connection.
-const LIFE_SIGN: u8 = 0;
+const HEARTBEAT: u8 = 0;
 
 /// A request to change or list a node's faults.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Order {
+pub(crate) enum FaultRequest {
     /// Cut these.
     Cut(Vec<Direction>),
     /// Heal these.
@@ -38,14 +38,14 @@ pub(crate) enum Order {
     /// Pause for this many milliseconds.
     Pause(u64),
     /// Only return the cuts and delays.
-    Tell,
+    Query,
     /// Delay these links.
     Delay(Vec<Delay>),
 }
 
 /// A node's active cuts and delays.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Known {
+pub(crate) struct ActiveFaults {
     /// Directions that are cut.
     pub cuts: Vec<Direction>,
     /// Links that are slow.
@@ -54,9 +54,9 @@ pub(crate) struct Known {
 
 /// A node's reply to a request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum OrderAnswer {
+pub(crate) enum FaultReply {
     /// The node applied the request and now has these faults.
-    Obeyed(Known),
+    Applied(ActiveFaults),
     /// The node was started without `--allow-faults`.
     NotAllowed,
 }
@@ -65,18 +65,18 @@ pub(crate) enum OrderAnswer {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum FaultMessage {
     /// A request.
-    Order {
+    Request {
         /// The sending node's number for its command.
         number: u64,
         /// The request itself.
-        order: Order,
+        request: FaultRequest,
     },
     /// The reply to a request.
-    Answer {
+    Reply {
         /// The number of the request.
         number: u64,
         /// The result.
-        answer: OrderAnswer,
+        answer: FaultReply,
     },
 }
 
@@ -93,7 +93,7 @@ impl FaultMessage {
 
     /// Takes the next message from the buffer; `None` if it is incomplete.
     pub(crate) fn take(buffer: &mut BytesMut) -> Result<Option<FaultMessage>, &'static str> {
-        let signs = buffer.iter().take_while(|&&byte| byte == LIFE_SIGN).count();
+        let signs = buffer.iter().take_while(|&&byte| byte == HEARTBEAT).count();
         buffer.advance(signs);
         let known = buffer.len().min(MAGIC.len());
         if buffer[..known] != MAGIC[..known] {
@@ -123,23 +123,23 @@ mod tests {
     use proto::ids::NodeId;
 
     #[test]
-    fn messages_arrive_as_they_were_said_however_they_are_cut_up() {
+    fn messages_round_trip_when_split_into_single_bytes() {
         let direction = Direction { from: NodeId(1), to: NodeId(300) };
         let delay = Delay { nodes: [NodeId(1), NodeId(300)], ms: 1_000 };
         let messages = [
-            FaultMessage::Order { number: 7, order: Order::Cut(vec![direction; 3]) },
-            FaultMessage::Order { number: u64::MAX, order: Order::Pause(5_000) },
-            FaultMessage::Order { number: 9, order: Order::Delay(vec![delay; 2]) },
-            FaultMessage::Answer {
+            FaultMessage::Request { number: 7, request: FaultRequest::Cut(vec![direction; 3]) },
+            FaultMessage::Request { number: u64::MAX, request: FaultRequest::Pause(5_000) },
+            FaultMessage::Request { number: 9, request: FaultRequest::Delay(vec![delay; 2]) },
+            FaultMessage::Reply {
                 number: 7,
-                answer: OrderAnswer::Obeyed(Known { cuts: vec![direction], delays: vec![delay] }),
+                answer: FaultReply::Applied(ActiveFaults { cuts: vec![direction], delays: vec![delay] }),
             },
-            FaultMessage::Answer { number: 8, answer: OrderAnswer::NotAllowed },
+            FaultMessage::Reply { number: 8, answer: FaultReply::NotAllowed },
         ];
-        let mut stream = vec![LIFE_SIGN; 2];
+        let mut stream = vec![HEARTBEAT; 2];
         for message in &messages {
             stream.extend_from_slice(&message.encode());
-            stream.push(LIFE_SIGN);
+            stream.push(HEARTBEAT);
         }
         let (mut buffer, mut heard) = (BytesMut::new(), Vec::new());
         for byte in stream {
@@ -153,26 +153,26 @@ mod tests {
     fn the_fullest_tables_fit_into_a_message() {
         let id = NodeId(u64::MAX);
         let ms = proto::limits::MAX_FAULT_DELAY_MS;
-        let known = Known {
+        let known = ActiveFaults {
             cuts: vec![Direction { from: id, to: id }; proto::limits::MAX_FAULT_CUTS],
             delays: vec![Delay { nodes: [id, id], ms }; proto::limits::MAX_FAULT_DELAYS],
         };
-        let message = FaultMessage::Answer { number: u64::MAX, answer: OrderAnswer::Obeyed(known) };
+        let message = FaultMessage::Reply { number: u64::MAX, answer: FaultReply::Applied(known) };
         assert!(message.encode().len() <= HEADER_BYTES + MAX_FAULT_MESSAGE_BYTES);
     }
 
     #[test]
-    fn hostile_bytes_are_refused() {
-        let order = FaultMessage::Order { number: 1, order: Order::HealAll }.encode();
+    fn malformed_input_is_rejected() {
+        let request = FaultMessage::Request { number: 1, request: FaultRequest::HealAll }.encode();
         let mut long = BytesMut::from(&b"QTO2\xff\xff\xff\xff"[..]);
         assert!(FaultMessage::take(&mut long).is_err());
         assert!(FaultMessage::take(&mut BytesMut::from(&b"GET /"[..])).is_err());
-        let mut more = BytesMut::from(&order[..]);
+        let mut more = BytesMut::from(&request[..]);
         more[4] += 1; // a payload with a byte too many
         more.extend_from_slice(b"x");
         assert!(FaultMessage::take(&mut more).is_err());
-        for end in 0..order.len() {
-            assert_eq!(FaultMessage::take(&mut BytesMut::from(&order[..end])), Ok(None));
+        for end in 0..request.len() {
+            assert_eq!(FaultMessage::take(&mut BytesMut::from(&request[..end])), Ok(None));
         }
     }
 }

@@ -15,7 +15,7 @@
 //! This module does no I/O: it takes replies and time, and produces requests.
 
 use super::command::{FaultCommand, FaultError, FaultErrorKind, Plan};
-use super::{Delay, Direction, Known, Order, OrderAnswer};
+use super::{Delay, Direction, ActiveFaults, FaultRequest, FaultReply};
 use proto::ids::{ConnectionId, NodeId, RequestId};
 use proto::limits::MAX_FAULT_COMMANDS;
 use proto::time::Mono;
@@ -26,11 +26,11 @@ use tokio::sync::oneshot;
 use utoipa::ToSchema;
 
 /// How long nodes have to reply in each step.
-const PATIENCE: Duration = Duration::from_secs(2);
+const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The client that sent a command.
 #[derive(Debug)]
-pub(crate) enum Asker {
+pub(crate) enum FaultClient {
     /// A Redis client.
     Resp(ConnectionId, RequestId),
     /// The HTTP thread.
@@ -41,7 +41,7 @@ pub(crate) enum Asker {
 #[derive(Debug)]
 pub(crate) struct Ended {
     /// The client that gets the result.
-    pub asker: Asker,
+    pub client: FaultClient,
     /// How the command ended.
     pub result: Result<Report, FaultError>,
     /// The nodes that did not reply. The driver drops the requests still queued for them.
@@ -85,19 +85,19 @@ pub(crate) struct NodeReport {
 
 #[derive(Debug)]
 struct Command {
-    asker: Asker,
+    client: FaultClient,
     command: FaultCommand,
     plan: Plan,
     /// Whether the command is in its second step.
-    is_ordered: bool,
-    answers: BTreeMap<NodeId, Said>,
+    is_sent: bool,
+    answers: BTreeMap<NodeId, NodeReply>,
     until: Mono,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Said {
+enum NodeReply {
     Down,
-    Answer(OrderAnswer),
+    Answer(FaultReply),
 }
 
 /// All commands in flight.
@@ -106,7 +106,7 @@ pub(crate) struct PendingFaults {
     me: NodeId,
     last_number: u64,
     commands: BTreeMap<u64, Command>,
-    orders: VecDeque<(NodeId, u64, Order)>,
+    requests: VecDeque<(NodeId, u64, FaultRequest)>,
     ended: Vec<Ended>,
 }
 
@@ -117,7 +117,7 @@ impl PendingFaults {
             me,
             last_number: 0,
             commands: BTreeMap::new(),
-            orders: VecDeque::new(),
+            requests: VecDeque::new(),
             ended: Vec::new(),
         }
     }
@@ -125,73 +125,73 @@ impl PendingFaults {
     /// Takes a command.
     pub(crate) fn begin(
         &mut self,
-        asker: Asker,
+        client: FaultClient,
         command: FaultCommand,
         members: &BTreeSet<NodeId>,
         is_allowed: bool,
         now: Mono,
     ) {
-        let refusal = if !is_allowed {
-            let sentence = "faults are not allowed on this node; for testing, start it with --allow-faults (as `quartet dev` does)";
-            Some(FaultError::new(FaultErrorKind::NotAllowed, sentence))
+        let error = if !is_allowed {
+            let message = "faults are not allowed on this node; for testing, start it with --allow-faults (as `quartet dev` does)";
+            Some(FaultError::new(FaultErrorKind::NotAllowed, message))
         } else if self.commands.len() >= MAX_FAULT_COMMANDS {
-            let sentence =
+            let message =
                 "too many fault commands are in progress on this node; retry in two seconds";
-            Some(FaultError::new(FaultErrorKind::NotReady, sentence))
+            Some(FaultError::new(FaultErrorKind::NotReady, message))
         } else {
             None
         };
-        let plan = match refusal.map_or_else(|| command.plan(members), Err) {
+        let plan = match error.map_or_else(|| command.plan(members), Err) {
             Ok(plan) => plan,
             Err(error) => {
-                self.ended.push(Ended { asker, result: Err(error), silent: Vec::new() });
+                self.ended.push(Ended { client, result: Err(error), silent: Vec::new() });
                 return;
             }
         };
         // This node is up, so it needs no query.
-        let runs = Said::Answer(OrderAnswer::Obeyed(Known::default()));
-        let answers = plan.concerned.get(&self.me).map(|me| (*me, runs)).into_iter().collect();
-        let command = Command { asker, command, plan, is_ordered: false, answers, until: now };
+        let runs = NodeReply::Answer(FaultReply::Applied(ActiveFaults::default()));
+        let answers = plan.affected.get(&self.me).map(|me| (*me, runs)).into_iter().collect();
+        let command = Command { client, command, plan, is_sent: false, answers, until: now };
         if command.unenforced(is_up).is_none() {
-            self.order(command, now);
+            self.send_request(command, now);
         } else {
-            let asked = command.unanswered(&command.plan.concerned);
-            self.send(command, &asked, &Order::Tell, now);
+            let asked = command.without_reply(&command.plan.affected);
+            self.send(command, &asked, &FaultRequest::Query, now);
         }
     }
 
     /// The second step. A node that is down gets no request.
-    fn order(&mut self, mut command: Command, now: Mono) {
-        command.is_ordered = true;
-        command.answers.retain(|_, said| *said == Said::Down);
-        let (told, order) = (command.unanswered(&command.plan.told), command.plan.order.clone());
-        self.send(command, &told, &order, now);
+    fn send_request(&mut self, mut command: Command, now: Mono) {
+        command.is_sent = true;
+        command.answers.retain(|_, reply| *reply == NodeReply::Down);
+        let (recipients, request) = (command.without_reply(&command.plan.recipients), command.plan.request.clone());
+        self.send(command, &recipients, &request, now);
     }
 
     /// Starts a step by sending a request to these nodes. It gets a new number, so that a late
     /// reply from the first step does not count for the second.
-    fn send(&mut self, mut command: Command, to: &[NodeId], order: &Order, now: Mono) {
+    fn send(&mut self, mut command: Command, to: &[NodeId], request: &FaultRequest, now: Mono) {
         self.last_number += 1;
-        command.until = now + PATIENCE;
+        command.until = now + REPLY_TIMEOUT;
         self.commands.insert(self.last_number, command);
         // This node comes last, so that the others have their requests before it pauses.
         let (own, others): (Vec<_>, Vec<_>) = to.iter().partition(|node| **node == self.me);
         let sent = others.into_iter().chain(own);
-        self.orders.extend(sent.map(|node| (node, self.last_number, order.clone())));
+        self.requests.extend(sent.map(|node| (node, self.last_number, request.clone())));
     }
 
     /// The next request to send, with its recipient and number.
-    pub(crate) fn next_order(&mut self) -> Option<(NodeId, u64, Order)> {
-        self.orders.pop_front()
+    pub(crate) fn next_request(&mut self) -> Option<(NodeId, u64, FaultRequest)> {
+        self.requests.pop_front()
     }
 
     /// Handles a node's reply.
-    pub(crate) fn answered(&mut self, from: NodeId, number: u64, answer: OrderAnswer, now: Mono) {
+    pub(crate) fn on_reply(&mut self, from: NodeId, number: u64, answer: FaultReply, now: Mono) {
         if let Some(command) = self.commands.get_mut(&number)
-            && command.plan.told.contains(&from)
+            && command.plan.recipients.contains(&from)
         {
-            command.answers.insert(from, Said::Answer(answer));
-            self.look(number, now);
+            command.answers.insert(from, NodeReply::Answer(answer));
+            self.advance(number, now);
         }
     }
 
@@ -200,10 +200,10 @@ impl PendingFaults {
         let numbers: Vec<_> = self.commands.keys().copied().collect();
         for number in numbers {
             let command = self.commands.get_mut(&number).expect("it was listed");
-            if command.plan.told.contains(&node) {
-                command.answers.entry(node).or_insert(Said::Down);
+            if command.plan.recipients.contains(&node) {
+                command.answers.entry(node).or_insert(NodeReply::Down);
             }
-            self.look(number, now);
+            self.advance(number, now);
         }
     }
 
@@ -216,7 +216,7 @@ impl PendingFaults {
             .map(|(number, _)| *number)
             .collect();
         for number in due {
-            self.look(number, now);
+            self.advance(number, now);
         }
     }
 
@@ -231,53 +231,53 @@ impl PendingFaults {
     }
 
     /// Ends a command's step if enough nodes have replied or it has timed out.
-    fn look(&mut self, number: u64, now: Mono) {
+    fn advance(&mut self, number: u64, now: Mono) {
         let Some(command) = self.commands.remove(&number) else { return };
-        if !command.is_ordered && command.unenforced(is_up).is_none() {
-            return self.order(command, now);
+        if !command.is_sent && command.unenforced(is_up).is_none() {
+            return self.send_request(command, now);
         }
-        let is_over = match command.is_ordered {
-            true => command.answers.len() == command.plan.told.len(),
+        let is_over = match command.is_sent {
+            true => command.answers.len() == command.plan.recipients.len(),
             false => command.unenforced(may_be_up).is_some(),
         };
         if !is_over && now < command.until {
             self.commands.insert(number, command);
             return;
         }
-        let silent = if command.is_ordered { command.unanswered(&command.plan.told) } else { Vec::new() };
+        let silent = if command.is_sent { command.without_reply(&command.plan.recipients) } else { Vec::new() };
         let result = command.failure().map_or_else(|| Ok(command.report(self.me)), Err);
-        self.ended.push(Ended { asker: command.asker, result, silent });
+        self.ended.push(Ended { client: command.client, result, silent });
     }
 }
 
-fn is_up(said: Option<&Said>) -> bool {
-    matches!(said, Some(Said::Answer(_)))
+fn is_up(reply: Option<&NodeReply>) -> bool {
+    matches!(reply, Some(NodeReply::Answer(_)))
 }
 
-fn may_be_up(said: Option<&Said>) -> bool {
-    said != Some(&Said::Down)
+fn may_be_up(reply: Option<&NodeReply>) -> bool {
+    reply != Some(&NodeReply::Down)
 }
 
 impl Command {
     /// Those of these nodes that have not replied.
-    fn unanswered(&self, nodes: &BTreeSet<NodeId>) -> Vec<NodeId> {
+    fn without_reply(&self, nodes: &BTreeSet<NodeId>) -> Vec<NodeId> {
         nodes.iter().filter(|node| !self.answers.contains_key(node)).copied().collect()
     }
 
     fn report(&self, me: NodeId) -> Report {
         let (mut cuts, mut delays) = (BTreeSet::new(), BTreeSet::new());
-        let nodes = self.plan.told.iter().map(|&node| {
+        let nodes = self.plan.recipients.iter().map(|&node| {
             let (answer, known) = match self.answers.get(&node) {
                 None => ("silent", None),
-                Some(Said::Down) => ("down", None),
-                Some(Said::Answer(OrderAnswer::NotAllowed)) => ("not allowed", None),
-                Some(Said::Answer(OrderAnswer::Obeyed(known))) => {
+                Some(NodeReply::Down) => ("down", None),
+                Some(NodeReply::Answer(FaultReply::NotAllowed)) => ("not allowed", None),
+                Some(NodeReply::Answer(FaultReply::Applied(known))) => {
                     cuts.extend(known.cuts.iter().copied());
                     delays.extend(known.delays.iter().copied());
                     ("ok", Some(known.clone()))
                 }
             };
-            let Known { cuts, delays } = known.clone().unwrap_or_default();
+            let ActiveFaults { cuts, delays } = known.clone().unwrap_or_default();
             NodeReport {
                 node,
                 answer,
@@ -293,37 +293,37 @@ impl Command {
 
     /// Why the command did not succeed, if it did not.
     fn failure(&self) -> Option<FaultError> {
-        if !self.is_ordered
-            && let Some(refusal) = self.unenforced(may_be_up)
+        if !self.is_sent
+            && let Some(error) = self.unenforced(may_be_up)
         {
-            return Some(refusal);
+            return Some(error);
         }
-        let who = |wanted: &dyn Fn(Option<&Said>) -> bool| -> Vec<NodeId> {
-            self.plan.concerned.iter().filter(|node| wanted(self.answers.get(node))).copied().collect()
+        let who = |wanted: &dyn Fn(Option<&NodeReply>) -> bool| -> Vec<NodeId> {
+            self.plan.affected.iter().filter(|node| wanted(self.answers.get(node))).copied().collect()
         };
-        let silent = who(&|said| said.is_none());
+        let silent = who(&|reply| reply.is_none());
         if !silent.is_empty() {
-            let done = match self.is_ordered {
+            let done = match self.is_sent {
                 false => ", and nothing was done",
-                true if self.plan.told.len() > silent.len() => " and may still apply it; the others have applied it",
+                true if self.plan.recipients.len() > silent.len() => " and may still apply it; the others have applied it",
                 true => " and may still apply it",
             };
             return Some(FaultError::new(
-                FaultErrorKind::Unanswered,
+                FaultErrorKind::NoReply,
                 format!(
                     "{} did not reply within {} s{done}: it may be paused, stopped or unreachable; check with `quartet fault list`, and retry when it is reachable",
                     named(&silent),
-                    PATIENCE.as_secs()
+                    REPLY_TIMEOUT.as_secs()
                 ),
             ));
         }
-        let refusing = who(&|said| said == Some(&Said::Answer(OrderAnswer::NotAllowed)));
-        if !refusing.is_empty() {
+        let rejecting = who(&|reply| reply == Some(&NodeReply::Answer(FaultReply::NotAllowed)));
+        if !rejecting.is_empty() {
             return Some(FaultError::new(
                 FaultErrorKind::Partly,
                 format!(
                     "{} was started without --allow-faults and rejected the fault, but other nodes applied it: undo it with `quartet fault heal`, or restart that node with --allow-faults",
-                    named(&refusing)
+                    named(&rejecting)
                 ),
             ));
         }
@@ -332,30 +332,30 @@ impl Command {
 
     /// The error if no node would enforce some part of the request. `runs` decides which nodes are
     /// up.
-    fn unenforced(&self, runs: fn(Option<&Said>) -> bool) -> Option<FaultError> {
+    fn unenforced(&self, runs: fn(Option<&NodeReply>) -> bool) -> Option<FaultError> {
         let is_up = |node: &NodeId| runs(self.answers.get(node));
-        match &self.plan.order {
-            Order::Cut(directions) => {
+        match &self.plan.request {
+            FaultRequest::Cut(directions) => {
                 let loose = directions.iter().find(|cut| !is_up(&cut.from) && !is_up(&cut.to))?;
-                let sentence = format!(
+                let message = format!(
                     "{} are down, and a cut needs at least one running end: start one of them first",
                     named(&[loose.from, loose.to])
                 );
-                Some(FaultError::invalid(sentence))
+                Some(FaultError::invalid(message))
             }
             // A node that is down delays nothing when it comes back, and the report shows it as
             // down. If all of them are down, there is no delay at all.
-            Order::Delay(_) => {
-                let is_nobody = !self.plan.concerned.iter().any(is_up);
-                let down: Vec<_> = self.plan.concerned.iter().copied().collect();
-                let sentence = format!("{} are down, and a delay needs at least one running end", named(&down));
-                is_nobody.then(|| FaultError::invalid(sentence))
+            FaultRequest::Delay(_) => {
+                let are_all_down = !self.plan.affected.iter().any(is_up);
+                let down: Vec<_> = self.plan.affected.iter().copied().collect();
+                let message = format!("{} are down, and a delay needs at least one running end", named(&down));
+                are_all_down.then(|| FaultError::invalid(message))
             }
-            Order::Pause(_) => {
-                let down = self.plan.concerned.iter().find(|node| !is_up(node))?;
+            FaultRequest::Pause(_) => {
+                let down = self.plan.affected.iter().find(|node| !is_up(node))?;
                 Some(FaultError::invalid(format!("{} is down: there is nothing to pause", named(&[*down]))))
             }
-            Order::Heal(_) | Order::HealAll | Order::Tell => None,
+            FaultRequest::Heal(_) | FaultRequest::HealAll | FaultRequest::Query => None,
         }
     }
 }
@@ -376,63 +376,63 @@ mod tests {
 
     const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 
-    struct Story {
-        desk: PendingFaults,
-        sent: Vec<(NodeId, u64, Order)>,
+    struct Fixture {
+        pending_faults: PendingFaults,
+        sent: Vec<(NodeId, u64, FaultRequest)>,
         now: Mono,
     }
 
-    impl Story {
+    impl Fixture {
         /// Node 1 gets the command, and allows faults.
-        fn begin(command: FaultCommand) -> Story {
-            let mut story =
-                Story { desk: PendingFaults::new(NodeId(1)), sent: Vec::new(), now: Mono::default() };
-            let asker = Asker::Resp(ConnectionId(1), RequestId(1));
-            story.desk.begin(asker, command, &NODES.into(), true, story.now);
-            story.send();
-            story
+        fn begin(command: FaultCommand) -> Fixture {
+            let mut fixture =
+                Fixture { pending_faults: PendingFaults::new(NodeId(1)), sent: Vec::new(), now: Mono::default() };
+            let client = FaultClient::Resp(ConnectionId(1), RequestId(1));
+            fixture.pending_faults.begin(client, command, &NODES.into(), true, fixture.now);
+            fixture.send();
+            fixture
         }
 
         /// Sends all queued requests. Node 1 applies them immediately.
         fn send(&mut self) {
-            while let Some((node, number, order)) = self.desk.next_order() {
-                self.sent.push((node, number, order));
+            while let Some((node, number, request)) = self.pending_faults.next_request() {
+                self.sent.push((node, number, request));
                 if node == NodeId(1) {
-                    self.obeys(1);
+                    self.applies(1);
                 }
             }
         }
 
         /// A node replies to the newest request that it received.
-        fn answers(&mut self, node: u64, answer: OrderAnswer) {
-            let order = self.sent.iter().rfind(|(to, ..)| *to == NodeId(node)).expect("it got one");
-            self.desk.answered(NodeId(node), order.1, answer, self.now);
+        fn answers(&mut self, node: u64, answer: FaultReply) {
+            let request = self.sent.iter().rfind(|(to, ..)| *to == NodeId(node)).expect("it got one");
+            self.pending_faults.on_reply(NodeId(node), request.1, answer, self.now);
             self.send();
         }
 
-        fn obeys(&mut self, node: u64) {
-            self.answers(node, OrderAnswer::Obeyed(Known::default()));
+        fn applies(&mut self, node: u64) {
+            self.answers(node, FaultReply::Applied(ActiveFaults::default()));
         }
 
         fn is_down(&mut self, node: u64) {
-            self.desk.is_down(NodeId(node), self.now);
+            self.pending_faults.is_down(NodeId(node), self.now);
             self.send();
         }
 
         fn time_is_over(&mut self) {
-            self.now = self.desk.deadline().expect("it waits");
-            self.desk.tick(self.now);
+            self.now = self.pending_faults.deadline().expect("it waits");
+            self.pending_faults.tick(self.now);
             self.send();
         }
 
         /// The nodes that received a request other than a query.
-        fn told(&self) -> Vec<u64> {
-            let orders = self.sent.iter().filter(|(.., order)| *order != Order::Tell);
-            orders.map(|(node, ..)| node.0).collect()
+        fn recipients(&self) -> Vec<u64> {
+            let requests = self.sent.iter().filter(|(.., request)| *request != FaultRequest::Query);
+            requests.map(|(node, ..)| node.0).collect()
         }
 
         fn end(&mut self) -> Option<Result<Report, FaultError>> {
-            self.desk.ended().pop().map(|ended| ended.result)
+            self.pending_faults.ended().pop().map(|ended| ended.result)
         }
 
         fn failure(&mut self) -> FaultError {
@@ -441,46 +441,46 @@ mod tests {
     }
 
     #[test]
-    fn a_command_ends_when_everyone_has_answered_and_not_before() {
-        let mut story = Story::begin(FaultCommand::Cut(NodeId(1), NodeId(2)));
-        assert_eq!(story.told(), [2, 3, 1]);
-        story.obeys(2);
-        story.obeys(2);
-        story.desk.answered(NodeId(9), 1, OrderAnswer::Obeyed(Known::default()), story.now);
+    fn a_command_ends_only_when_every_node_has_replied() {
+        let mut fixture = Fixture::begin(FaultCommand::Cut(NodeId(1), NodeId(2)));
+        assert_eq!(fixture.recipients(), [2, 3, 1]);
+        fixture.applies(2);
+        fixture.applies(2);
+        fixture.pending_faults.on_reply(NodeId(9), 1, FaultReply::Applied(ActiveFaults::default()), fixture.now);
         assert!(
-            story.end().is_none(),
+            fixture.end().is_none(),
             "a bystander is waited for, so that requests do not overtake each other"
         );
-        story.obeys(3);
-        let report = story.end().expect("it has ended").expect("it is done");
+        fixture.applies(3);
+        let report = fixture.end().expect("it has ended").expect("it is done");
         assert_eq!(report.done.as_deref(), Some("cut 1 2"));
         assert_eq!(report.nodes.len(), 3);
     }
 
     #[test]
     fn silence_is_unknown_where_it_matters_and_down_is_not_silence() {
-        let mut story = Story::begin(FaultCommand::Cut(NodeId(1), NodeId(2)));
-        story.obeys(3);
-        story.time_is_over();
-        let failure = story.failure();
-        assert_eq!(failure.kind, FaultErrorKind::Unanswered);
-        assert!(failure.sentence.starts_with("node 2 did not reply"), "{}", failure.sentence);
-        assert!(failure.sentence.contains("may still apply it; the others have"), "{}", failure.sentence);
+        let mut fixture = Fixture::begin(FaultCommand::Cut(NodeId(1), NodeId(2)));
+        fixture.applies(3);
+        fixture.time_is_over();
+        let failure = fixture.failure();
+        assert_eq!(failure.kind, FaultErrorKind::NoReply);
+        assert!(failure.message.starts_with("node 2 did not reply"), "{}", failure.message);
+        assert!(failure.message.contains("may still apply it; the others have"), "{}", failure.message);
 
-        let mut story = Story::begin(FaultCommand::Cut(NodeId(1), NodeId(2)));
-        story.obeys(2);
-        story.time_is_over();
-        let report = story.end().expect("it has ended").expect("a bystander's silence is no failure");
+        let mut fixture = Fixture::begin(FaultCommand::Cut(NodeId(1), NodeId(2)));
+        fixture.applies(2);
+        fixture.time_is_over();
+        let report = fixture.end().expect("it has ended").expect("a bystander's silence is no failure");
         assert_eq!(report.nodes[2].answer, "silent");
 
-        let mut story = Story::begin(FaultCommand::Cut(NodeId(1), NodeId(2)));
-        story.is_down(2);
-        story.obeys(3);
-        assert_eq!(story.end().expect("it has ended").expect("one end is enough").nodes[1].answer, "down");
+        let mut fixture = Fixture::begin(FaultCommand::Cut(NodeId(1), NodeId(2)));
+        fixture.is_down(2);
+        fixture.applies(3);
+        assert_eq!(fixture.end().expect("it has ended").expect("one end is enough").nodes[1].answer, "down");
     }
 
     #[test]
-    fn what_no_running_node_would_enforce_is_refused_and_on_nobodys_record() {
+    fn an_unenforceable_fault_is_rejected_and_not_recorded() {
         let (two, three) = (NodeId(2), NodeId(3));
         for command in [
             FaultCommand::Cut(two, three),
@@ -488,53 +488,53 @@ mod tests {
             FaultCommand::Isolate(three),
             FaultCommand::DelayPair(two, three, 10),
         ] {
-            let mut story = Story::begin(command);
-            story.is_down(2);
-            assert!(story.end().is_none(), "{command}: one end may run");
-            story.is_down(3);
-            assert!(story.failure().sentence.contains(" are down"), "{command}");
-            assert!(story.told().is_empty(), "{command}: {:?}", story.sent);
+            let mut fixture = Fixture::begin(command);
+            fixture.is_down(2);
+            assert!(fixture.end().is_none(), "{command}: one end may run");
+            fixture.is_down(3);
+            assert!(fixture.failure().message.contains(" are down"), "{command}");
+            assert!(fixture.recipients().is_empty(), "{command}: {:?}", fixture.sent);
         }
-        let mut story = Story::begin(FaultCommand::Pause(two, 1));
-        assert_eq!(story.sent.iter().map(|(node, ..)| *node).collect::<Vec<_>>(), [two]);
-        story.is_down(2);
-        assert!(story.failure().sentence.contains("nothing to pause"));
+        let mut fixture = Fixture::begin(FaultCommand::Pause(two, 1));
+        assert_eq!(fixture.sent.iter().map(|(node, ..)| *node).collect::<Vec<_>>(), [two]);
+        fixture.is_down(2);
+        assert!(fixture.failure().message.contains("nothing to pause"));
     }
 
     #[test]
-    fn an_order_leaves_as_soon_as_one_end_is_known_to_run() {
-        let mut story = Story::begin(FaultCommand::Cut(NodeId(2), NodeId(3)));
-        assert!(story.told().is_empty());
-        story.is_down(3);
-        let question = story.sent[0].1;
-        story.obeys(2);
-        assert_eq!(story.told(), [2, 1], "node 3 is down");
-        story.desk.answered(NodeId(2), question, OrderAnswer::NotAllowed, story.now);
-        assert!(story.end().is_none(), "that reply belongs to the first step");
-        story.obeys(2);
-        let report = story.end().expect("it has ended").expect("one end is enough");
+    fn a_request_is_sent_as_soon_as_one_end_is_up() {
+        let mut fixture = Fixture::begin(FaultCommand::Cut(NodeId(2), NodeId(3)));
+        assert!(fixture.recipients().is_empty());
+        fixture.is_down(3);
+        let question = fixture.sent[0].1;
+        fixture.applies(2);
+        assert_eq!(fixture.recipients(), [2, 1], "node 3 is down");
+        fixture.pending_faults.on_reply(NodeId(2), question, FaultReply::NotAllowed, fixture.now);
+        assert!(fixture.end().is_none(), "that reply belongs to the first step");
+        fixture.applies(2);
+        let report = fixture.end().expect("it has ended").expect("one end is enough");
         assert_eq!(report.nodes[2].answer, "down");
 
-        let mut story = Story::begin(FaultCommand::Cut(NodeId(2), NodeId(3)));
-        story.time_is_over();
-        let failure = story.failure();
-        assert_eq!(failure.kind, FaultErrorKind::Unanswered);
-        assert!(failure.sentence.starts_with("nodes 2 and 3 did not reply"), "{}", failure.sentence);
-        assert!(failure.sentence.contains("nothing was done") && story.told().is_empty());
+        let mut fixture = Fixture::begin(FaultCommand::Cut(NodeId(2), NodeId(3)));
+        fixture.time_is_over();
+        let failure = fixture.failure();
+        assert_eq!(failure.kind, FaultErrorKind::NoReply);
+        assert!(failure.message.starts_with("nodes 2 and 3 did not reply"), "{}", failure.message);
+        assert!(failure.message.contains("nothing was done") && fixture.recipients().is_empty());
     }
 
     #[test]
     fn a_node_that_allows_no_faults_is_named() {
-        let mut story = Story::begin(FaultCommand::Isolate(NodeId(3)));
-        story.obeys(2); // it runs, so each link of node 3 has an end that does
-        story.obeys(2);
-        story.answers(3, OrderAnswer::NotAllowed);
-        assert_eq!(story.failure().kind, FaultErrorKind::Partly);
-        let mut desk = PendingFaults::new(NodeId(1));
-        let asker = Asker::Resp(ConnectionId(1), RequestId(1));
-        desk.begin(asker, FaultCommand::List, &NODES.into(), false, Mono::default());
-        assert!(desk.next_order().is_none(), "no request is sent");
-        let error = desk.ended().pop().expect("it has ended").result.expect_err("rejected");
-        assert!(error.kind == FaultErrorKind::NotAllowed && error.sentence.contains("--allow-faults"));
+        let mut fixture = Fixture::begin(FaultCommand::Isolate(NodeId(3)));
+        fixture.applies(2); // it runs, so each link of node 3 has an end that does
+        fixture.applies(2);
+        fixture.answers(3, FaultReply::NotAllowed);
+        assert_eq!(fixture.failure().kind, FaultErrorKind::Partly);
+        let mut pending_faults = PendingFaults::new(NodeId(1));
+        let client = FaultClient::Resp(ConnectionId(1), RequestId(1));
+        pending_faults.begin(client, FaultCommand::List, &NODES.into(), false, Mono::default());
+        assert!(pending_faults.next_request().is_none(), "no request is sent");
+        let error = pending_faults.ended().pop().expect("it has ended").result.expect_err("rejected");
+        assert!(error.kind == FaultErrorKind::NotAllowed && error.message.contains("--allow-faults"));
     }
 }

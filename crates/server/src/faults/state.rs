@@ -7,7 +7,7 @@
 
 use super::cuts::Cuts;
 use super::delays::Delays;
-use super::{Delay, Direction, Known, Order, OrderAnswer};
+use super::{Delay, Direction, ActiveFaults, FaultRequest, FaultReply};
 use proto::ids::NodeId;
 use proto::limits::MAX_FAULT_PAUSE_MS;
 use serde::Serialize;
@@ -72,35 +72,35 @@ impl Faults {
     }
 
     /// Applies the request immediately; a pause begins with [`Faults::take_pause`].
-    pub(crate) fn obey(&mut self, order: &Order, giver: NodeId) -> OrderAnswer {
+    pub(crate) fn apply(&mut self, request: &FaultRequest, requester: NodeId) -> FaultReply {
         if !self.is_allowed {
-            return OrderAnswer::NotAllowed;
+            return FaultReply::NotAllowed;
         }
         let before = (self.cuts.clone(), self.delays.clone());
-        match order {
-            Order::Cut(directions) => self.cuts.cut(directions),
-            Order::Delay(delays) => self.delays.delay(delays),
-            Order::Heal(directions) => {
+        match request {
+            FaultRequest::Cut(directions) => self.cuts.cut(directions),
+            FaultRequest::Delay(delays) => self.delays.delay(delays),
+            FaultRequest::Heal(directions) => {
                 self.cuts.heal(directions);
                 self.delays.heal(directions);
             }
-            Order::HealAll => {
+            FaultRequest::HealAll => {
                 self.cuts.heal_all();
                 self.delays.heal_all();
             }
-            Order::Pause(ms) => self.pause = Some(Duration::from_millis((*ms).min(MAX_FAULT_PAUSE_MS))),
-            Order::Tell => {}
+            FaultRequest::Pause(ms) => self.pause = Some(Duration::from_millis((*ms).min(MAX_FAULT_PAUSE_MS))),
+            FaultRequest::Query => {}
         }
-        let now = Known { cuts: self.cuts.list(), delays: self.delays.list() };
+        let now = ActiveFaults { cuts: self.cuts.list(), delays: self.delays.list() };
         if (&self.cuts, &self.delays) != (&before.0, &before.1) {
             self.has_changed = true;
             let cuts = now.cuts.iter().map(|cut| format!("{}→{} cut", cut.from, cut.to));
             let slow = |delay: &Delay| format!("{}–{} {} ms", delay.nodes[0], delay.nodes[1], delay.ms);
             let shown: Vec<_> = cuts.chain(now.delays.iter().map(slow)).collect();
             let shown = if shown.is_empty() { "none".to_owned() } else { shown.join(", ") };
-            tracing::warn!("fault: node {giver} changed the link faults to: {shown}");
+            tracing::warn!("fault: node {requester} changed the link faults to: {shown}");
         }
-        OrderAnswer::Obeyed(now)
+        FaultReply::Applied(now)
     }
 
     /// Takes the requested pause.
@@ -109,7 +109,7 @@ impl Faults {
     }
 
     /// The view for the status, if it has changed since the last call.
-    pub(crate) fn take_news(&mut self) -> Option<FaultView> {
+    pub(crate) fn take_changes(&mut self) -> Option<FaultView> {
         std::mem::take(&mut self.has_changed).then(|| FaultView {
             allowed: self.is_allowed,
             cuts: self.cuts.list(),
@@ -123,35 +123,35 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_that_does_not_allow_faults_obeys_nothing() {
+    fn a_node_that_does_not_allow_faults_rejects_every_request() {
         let (one, two) = (NodeId(1), NodeId(2));
         let mut faults = Faults::new(false);
-        for order in [Order::Cut(Direction::both(one, two).into()), Order::Pause(1), Order::Tell] {
-            assert_eq!(faults.obey(&order, one), OrderAnswer::NotAllowed);
+        for request in [FaultRequest::Cut(Direction::both(one, two).into()), FaultRequest::Pause(1), FaultRequest::Query] {
+            assert_eq!(faults.apply(&request, one), FaultReply::NotAllowed);
         }
         assert!(!faults.is_cut(one, two) && faults.take_pause().is_none());
     }
 
     #[test]
-    fn orders_hold_until_they_are_healed_and_pauses_are_bounded() {
+    fn faults_last_until_healed_and_pauses_are_bounded() {
         let (one, two) = (NodeId(1), NodeId(2));
         let mut faults = Faults::new(true);
-        assert_eq!(faults.take_news().map(|view| view.cuts.len()), Some(0));
-        faults.obey(&Order::Cut(vec![Direction { from: one, to: two }]), one);
+        assert_eq!(faults.take_changes().map(|view| view.cuts.len()), Some(0));
+        faults.apply(&FaultRequest::Cut(vec![Direction { from: one, to: two }]), one);
         assert!(faults.is_cut(one, two) && !faults.is_cut(two, one));
-        assert_eq!(faults.take_news().map(|view| view.cuts.len()), Some(1));
-        faults.obey(&Order::Tell, one);
-        assert_eq!(faults.take_news(), None);
+        assert_eq!(faults.take_changes().map(|view| view.cuts.len()), Some(1));
+        faults.apply(&FaultRequest::Query, one);
+        assert_eq!(faults.take_changes(), None);
         let delay = Delay { nodes: [one, two], ms: 10 };
-        faults.obey(&Order::Delay(vec![delay]), one);
+        faults.apply(&FaultRequest::Delay(vec![delay]), one);
         assert_eq!(faults.delay(two, one), Some(Duration::from_millis(10)));
-        assert_eq!(faults.take_news().map(|view| view.delays), Some(vec![delay]));
-        faults.obey(&Order::Heal(Direction::both(one, two).into()), one);
+        assert_eq!(faults.take_changes().map(|view| view.delays), Some(vec![delay]));
+        faults.apply(&FaultRequest::Heal(Direction::both(one, two).into()), one);
         assert!(!faults.is_cut(one, two) && faults.delay(one, two).is_none());
-        faults.obey(&Order::Delay(vec![delay]), one);
-        assert_eq!(faults.obey(&Order::HealAll, two), OrderAnswer::Obeyed(Known::default()));
+        faults.apply(&FaultRequest::Delay(vec![delay]), one);
+        assert_eq!(faults.apply(&FaultRequest::HealAll, two), FaultReply::Applied(ActiveFaults::default()));
         assert!(!faults.is_cut(one, two) && faults.delay(one, two).is_none());
-        faults.obey(&Order::Pause(u64::MAX), one);
+        faults.apply(&FaultRequest::Pause(u64::MAX), one);
         assert_eq!(faults.take_pause(), Some(Duration::from_millis(MAX_FAULT_PAUSE_MS)));
         assert_eq!(faults.take_pause(), None);
     }

@@ -69,7 +69,7 @@ pub(crate) fn check(
     }
     let mut warnings = Vec::new();
     for change in &changes {
-        if let ChangeOutcome::Refused(why) = metadata.clone().apply(change) {
+        if let ChangeOutcome::Rejected(why) = metadata.clone().apply(change) {
             return Err(Rejected::Invalid(why.to_string()));
         }
         let impact = impact::assess(metadata, situation, change);
@@ -120,7 +120,7 @@ fn parse(words: &[&str], argv: &[Bytes]) -> Result<Vec<Change>, String> {
 mod tests {
     use super::*;
     use metadata::Address;
-    use metadata::bootstrap::{Founder, FoundingSet};
+    use metadata::bootstrap::{BootstrapNode, BootstrapSet};
     use metadata::state::PROTOCOL_SETTING;
     use proto::ids::ClusterId;
 
@@ -128,9 +128,9 @@ mod tests {
     fn checked(line: &str, protocol: u8) -> Result<Accepted, Rejected> {
         let member = |id: u16| {
             let at = |port| Address::new("127.0.0.1", port);
-            Founder { id: u128::from(id), peer: at(id), resp: at(id + 100), http: at(id + 200) }
+            BootstrapNode { id: u128::from(id), peer: at(id), resp: at(id + 100), http: at(id + 200) }
         };
-        let set = FoundingSet {
+        let set = BootstrapSet {
             cluster: ClusterId([1; 16]),
             token_key: [2; 32],
             members: (1..=3).map(member).collect(),

@@ -5,10 +5,10 @@
 //! byte every 500 ms, so that the peer can detect a dead link. It closes a member's link after
 //! three idle seconds, and a transient connection after fifteen.
 
-use super::handshake::{Handshake, HandshakeError, Hello, Progress, Purpose, Refused};
-use crate::faults::{FaultMessage, Faults, Order};
+use super::handshake::{Handshake, HandshakeError, Hello, Progress, Purpose, Rejection};
+use crate::faults::{FaultMessage, Faults, FaultRequest};
 use bytes::{Bytes, BytesMut};
-use metadata::bootstrap::FoundingMessage;
+use metadata::bootstrap::BootstrapMessage;
 use mio::net::TcpStream;
 use proto::frame::Frame;
 use proto::ids::NodeId;
@@ -25,7 +25,7 @@ pub(super) const SILENCE_TIMEOUT: Duration = Duration::from_secs(3);
 /// How often the accepting side sends a heartbeat.
 pub(super) const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(500);
 /// For connections with bootstrap messages or fault requests.
-const PASSING_IDLE_TIMEOUT: Duration = Duration::from_secs(15);
+const TRANSIENT_IDLE_TIMEOUT: Duration = Duration::from_secs(15);
 /// Bytes read from one link before the others have their turn.
 const READ_PER_TURN_BYTES: usize = 1024 * 1024;
 const HEARTBEAT: &[u8] = &[0];
@@ -47,7 +47,7 @@ pub(super) struct Accepted {
     /// timeout closes the connection.
     pub swallowed: Option<NodeId>,
     /// When the peer last showed that it is alive.
-    pub last_heard: Mono,
+    pub last_received: Mono,
     handshake: Handshake,
     buffer: BytesMut,
     out: BytesMut,
@@ -58,17 +58,17 @@ pub(super) struct Accepted {
 #[derive(Debug)]
 pub(super) enum Incoming {
     /// The handshake is done.
-    Joined(Hello),
+    Authenticated(Hello),
     /// A whole frame, not decoded.
     Frame(Bytes),
     /// A bootstrap message.
-    Founding(Box<FoundingMessage>),
+    Bootstrap(Box<BootstrapMessage>),
     /// A fault request.
-    Order {
+    Fault {
         /// The sender's number for it.
         number: u64,
         /// The request itself.
-        order: Order,
+        request: FaultRequest,
     },
 }
 
@@ -78,9 +78,9 @@ pub(super) enum Closing {
     /// It ended, or broke.
     Ended(String),
     /// The handshake failed.
-    Refused(HandshakeError),
+    Rejected(HandshakeError),
     /// The peer sent malformed data.
-    Nonsense(String),
+    Malformed(String),
 }
 
 impl Accepted {
@@ -96,7 +96,7 @@ impl Accepted {
             handshake,
             buffer: BytesMut::new(),
             out: BytesMut::new(),
-            last_heard: now,
+            last_received: now,
             last_heartbeat: now,
         }
     }
@@ -110,7 +110,7 @@ impl Accepted {
         scratch: &mut [u8],
         faults: &mut Faults,
         is_cut: impl Fn(&Faults, &Hello) -> bool,
-        wanted: impl Fn(&Hello) -> Option<Refused>,
+        wanted: impl Fn(&Hello) -> Option<Rejection>,
         mut take: impl FnMut(&mut Faults, Incoming),
     ) -> Result<usize, Closing> {
         let mut read = 0;
@@ -126,9 +126,9 @@ impl Accepted {
                     }
                     self.buffer.extend_from_slice(&scratch[..n]);
                     if !self.peer.as_ref().is_some_and(|hello| is_cut(faults, hello)) {
-                        self.last_heard = now;
+                        self.last_received = now;
                     }
-                    let result = self.understand(faults, &is_cut, &wanted, &mut take);
+                    let result = self.parse(faults, &is_cut, &wanted, &mut take);
                     self.write();
                     result?;
                 }
@@ -140,11 +140,11 @@ impl Accepted {
         Ok(read)
     }
 
-    fn understand(
+    fn parse(
         &mut self,
         faults: &mut Faults,
         is_cut: &impl Fn(&Faults, &Hello) -> bool,
-        wanted: &impl Fn(&Hello) -> Option<Refused>,
+        wanted: &impl Fn(&Hello) -> Option<Rejection>,
         take: &mut impl FnMut(&mut Faults, Incoming),
     ) -> Result<(), Closing> {
         let purpose = match &self.peer {
@@ -157,11 +157,11 @@ impl Accepted {
                     self.buffer.clear();
                     return Ok(());
                 }
-                match progress.map_err(Closing::Refused)? {
+                match progress.map_err(Closing::Rejected)? {
                     Progress::More => return Ok(()),
                     Progress::Done(hello) => {
                         let purpose = hello.purpose;
-                        take(faults, Incoming::Joined(hello.clone()));
+                        take(faults, Incoming::Authenticated(hello.clone()));
                         self.peer = Some(hello);
                         purpose
                     }
@@ -169,7 +169,7 @@ impl Accepted {
             }
         };
         while !self.buffer.is_empty() {
-            let Some(incoming) = self.next_whole(purpose).map_err(Closing::Nonsense)? else { break };
+            let Some(incoming) = self.next_whole(purpose).map_err(Closing::Malformed)? else { break };
             // The end of each frame is found even while the link is cut. So the frames after a
             // healing can be parsed, wherever the cut began.
             if !self.peer.as_ref().is_some_and(|hello| is_cut(faults, hello)) {
@@ -185,23 +185,23 @@ impl Accepted {
     /// The next complete message.
     fn next_whole(&mut self, purpose: Purpose) -> Result<Option<Incoming>, String> {
         let total = match purpose {
-            Purpose::Orders => {
+            Purpose::Faults => {
                 return match FaultMessage::take(&mut self.buffer)? {
-                    Some(FaultMessage::Order { number, order }) => {
-                        Ok(Some(Incoming::Order { number, order }))
+                    Some(FaultMessage::Request { number, request }) => {
+                        Ok(Some(Incoming::Fault { number, request }))
                     }
-                    Some(FaultMessage::Answer { .. }) => Err("expected a fault request, got a reply".to_owned()),
+                    Some(FaultMessage::Reply { .. }) => Err("expected a fault request, got a reply".to_owned()),
                     None => Ok(None),
                 };
             }
             Purpose::Frames => Frame::total_bytes(&self.buffer).map_err(|why| why.to_string())?,
-            Purpose::Founding => FoundingMessage::total_bytes(&self.buffer).map_err(|why| why.to_string())?,
+            Purpose::Bootstrap => BootstrapMessage::total_bytes(&self.buffer).map_err(|why| why.to_string())?,
         };
         let Some(total) = total.filter(|total| self.buffer.len() >= *total) else { return Ok(None) };
         let whole = self.buffer.split_to(total).freeze();
         Ok(Some(match purpose {
-            Purpose::Founding => Incoming::Founding(
-                FoundingMessage::decode(&whole).map(Box::new).map_err(|why| why.to_string())?,
+            Purpose::Bootstrap => Incoming::Bootstrap(
+                BootstrapMessage::decode(&whole).map(Box::new).map_err(|why| why.to_string())?,
             ),
             _ => Incoming::Frame(whole),
         }))
@@ -213,7 +213,7 @@ impl Accepted {
     }
 
     /// Sends bytes to the other side, at once.
-    pub(super) fn say(&mut self, bytes: &[u8]) {
+    pub(super) fn send_now(&mut self, bytes: &[u8]) {
         self.out.extend_from_slice(bytes);
         self.write();
     }
@@ -231,10 +231,10 @@ impl Accepted {
     pub(super) fn tick(&mut self, now: Mono) -> Result<(), Closing> {
         let (allowed, what) = match &self.peer {
             None => (HANDSHAKE_TIMEOUT, "the handshake timed out"),
-            Some(hello) if hello.purpose != Purpose::Frames => (PASSING_IDLE_TIMEOUT, "idle timeout"),
+            Some(hello) if hello.purpose != Purpose::Frames => (TRANSIENT_IDLE_TIMEOUT, "idle timeout"),
             Some(_) => (SILENCE_TIMEOUT, "heartbeat timeout"),
         };
-        if now - self.last_heard >= allowed {
+        if now - self.last_received >= allowed {
             return Err(Closing::Ended(what.into()));
         }
         if self.peer.is_some() && now - self.last_heartbeat >= HEARTBEAT_INTERVAL {

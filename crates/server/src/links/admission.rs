@@ -4,47 +4,47 @@
 //! It only sees peers that have proved the secret (`handshake`). Both sides log its rejections. It
 //! accepts every bootstrap connection, because `metadata::bootstrap` validates those messages.
 
-use super::Me;
-use super::handshake::{Hello, Purpose, RefusalKind, Refused};
+use super::LocalIdentity;
+use super::handshake::{Hello, Purpose, RejectionKind, Rejection};
 use super::proof::Role;
-use super::members::Sightings;
+use super::members::MemberTable;
 use proto::ids::NodeId;
 
 /// The inputs of the decision.
 pub(super) struct Admission<'a> {
-    pub me: &'a Me,
-    pub members: &'a Sightings,
+    pub me: &'a LocalIdentity,
+    pub members: &'a MemberTable,
     /// The hellos of the peers with which this node has a link.
     pub linked: Vec<Hello>,
 }
 
 /// The rejection of a connection that was meant for another node at this address. `inbound`
 /// compares this text with the one that peers send, so it must not change.
-pub(super) fn wrong_node(found: NodeId, wanted: NodeId) -> Refused {
-    let sentence = format!("this is node {found}, not node {wanted}; the address has moved");
-    Refused { kind: RefusalKind::Retry, sentence }
+pub(super) fn wrong_node(found: NodeId, wanted: NodeId) -> Rejection {
+    let message = format!("this is node {found}, not node {wanted}; the address has moved");
+    Rejection { kind: RejectionKind::Retry, message }
 }
 
 impl Admission<'_> {
     /// The rejection for the sender of this hello, or `None` to accept it.
-    pub(super) fn refuses(&self, role: Role, target: Option<NodeId>, hello: &Hello) -> Option<Refused> {
-        if hello.purpose == Purpose::Founding { None } else { self.refuses_member(role, target, hello) }
+    pub(super) fn rejects(&self, role: Role, target: Option<NodeId>, hello: &Hello) -> Option<Rejection> {
+        if hello.purpose == Purpose::Bootstrap { None } else { self.rejects_member(role, target, hello) }
     }
 
     /// Checks that the sender is the member that it claims to be, whatever the connection's
     /// purpose.
-    pub(super) fn refuses_member(
+    pub(super) fn rejects_member(
         &self,
         role: Role,
         target: Option<NodeId>,
         hello: &Hello,
-    ) -> Option<Refused> {
+    ) -> Option<Rejection> {
         let me = self.me;
-        let refused = |kind, sentence| Some(Refused { kind, sentence });
-        let retry = |sentence: String| refused(RefusalKind::Retry, sentence);
+        let rejection = |kind, message| Some(Rejection { kind, message });
+        let retry = |message: String| rejection(RejectionKind::Retry, message);
         let early = || {
-            let sentence = "one of the two nodes is not part of the cluster yet".to_owned();
-            refused(RefusalKind::Early, sentence)
+            let message = "one of the two nodes is not part of the cluster yet".to_owned();
+            rejection(RejectionKind::Early, message)
         };
         let Some(cluster) = me.cluster else { return early() };
         match hello.cluster {
@@ -57,7 +57,7 @@ impl Admission<'_> {
             None => return early(),
         }
         let asked = if role == Role::Accepter { hello.wanted } else { me.node };
-        if asked != me.node && (hello.purpose != Purpose::Founding || asked.0 != 0) {
+        if asked != me.node && (hello.purpose != Purpose::Bootstrap || asked.0 != 0) {
             return Some(wrong_node(me.node, asked));
         }
         if let Some(target) = target.filter(|target| *target != hello.node) {
@@ -70,8 +70,8 @@ impl Admission<'_> {
             if self.members.may_be_new(hello.node) {
                 return early(); // it has just joined, and this node's metadata is stale
             }
-            return refused(
-                RefusalKind::Removed,
+            return rejection(
+                RejectionKind::Removed,
                 format!(
                     "node {} was removed from the cluster; to let this machine join again, start it with an empty data directory",
                     hello.node
@@ -82,8 +82,8 @@ impl Admission<'_> {
         if let Some(twin) = twin {
             let at =
                 |hello: &Hello| hello.peer.as_ref().map_or("another address".into(), ToString::to_string);
-            return refused(
-                RefusalKind::Twice,
+            return rejection(
+                RejectionKind::Duplicate,
                 format!(
                     "node {} is already running at {}, and the process at {} has a copy of its data directory; a copy must not run beside its original, so stop that process",
                     hello.node,
@@ -93,8 +93,8 @@ impl Admission<'_> {
             );
         }
         if newest.incarnation > hello.incarnation {
-            return refused(
-                RefusalKind::OldIncarnation,
+            return rejection(
+                RejectionKind::OldIncarnation,
                 format!(
                     "node {} has already run with a newer incarnation ({}, this is {}), so this data directory is an old copy; start the node from its current data directory",
                     hello.node, newest.incarnation, hello.incarnation

@@ -52,7 +52,7 @@ impl Links {
         self.events.push(LinkEvent::Busy(node));
         for accepted in self.accepted.iter_mut().flatten() {
             if accepted.peer.as_ref().is_some_and(|peer| peer.node == node) {
-                accepted.last_heard = now;
+                accepted.last_received = now;
             }
         }
     }

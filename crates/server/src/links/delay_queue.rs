@@ -10,12 +10,12 @@ use std::time::Duration;
 
 /// The held frames, each with the time from which it may leave.
 #[derive(Debug, Default)]
-pub(super) struct Held {
+pub(super) struct DelayQueue {
     frames: VecDeque<(Mono, Bytes)>,
     bytes: usize,
 }
 
-impl Held {
+impl DelayQueue {
     /// Bytes that are held.
     pub(super) fn len_bytes(&self) -> usize {
         self.bytes
@@ -52,7 +52,7 @@ impl Held {
 
     /// Drops everything.
     pub(super) fn clear(&mut self) {
-        *self = Held::default();
+        *self = DelayQueue::default();
     }
 }
 
@@ -66,7 +66,7 @@ mod tests {
 
     #[test]
     fn frames_leave_in_order_and_none_before_its_time() {
-        let mut held = Held::default();
+        let mut held = DelayQueue::default();
         held.push(Bytes::from_static(b"one"), at(0), Duration::from_millis(30));
         held.push(Bytes::from_static(b"two"), at(10), Duration::from_millis(30));
         // With a shorter delay it still does not overtake.

@@ -8,9 +8,9 @@
 
 use super::accepted::{HANDSHAKE_TIMEOUT, SILENCE_TIMEOUT};
 use super::busy::BUSY;
-use super::handshake::{Handshake, HandshakeError, Hello, Progress, Refused};
-use super::delay_queue::Held;
-use super::write_queue::Outbox;
+use super::handshake::{Handshake, HandshakeError, Hello, Progress, Rejection};
+use super::delay_queue::DelayQueue;
+use super::write_queue::WriteQueue;
 use bytes::{Bytes, BytesMut};
 use metadata::Address;
 use mio::net::TcpStream;
@@ -24,7 +24,7 @@ use std::time::Duration;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const RESOLVE_TIMEOUT: Duration = Duration::from_secs(5);
 const FIRST_BACKOFF: Duration = Duration::from_millis(25);
-const LONGEST_BACKOFF: Duration = Duration::from_secs(1);
+const MAX_BACKOFF: Duration = Duration::from_secs(1);
 
 /// One connection to one address.
 #[derive(Debug)]
@@ -32,18 +32,18 @@ pub(super) struct Dialled {
     pub address: Address,
     pub state: State,
     pub is_readable: bool,
-    pub queue: Outbox,
+    pub queue: WriteQueue,
     /// An injected fault cuts the link (`faults`): frames are dropped, and heartbeats are ignored.
     pub is_cut: bool,
     /// The injected delay of each frame, if any.
     pub delay: Option<Duration>,
     /// The frames that are held back now.
-    pub held: Held,
+    pub held: DelayQueue,
     /// Bytes received after the handshake on a connection for fault requests. Other connections
     /// only receive heartbeats.
     pub answers: BytesMut,
     /// Whether this is a connection for fault requests.
-    pub is_for_orders: bool,
+    pub is_for_faults: bool,
     /// A busy notice was read and is not reported yet.
     pub has_busy_notice: bool,
     /// Whether the last byte from the other side was a busy notice.
@@ -51,8 +51,8 @@ pub(super) struct Dialled {
     candidates: Vec<SocketAddr>,
     failures: u32,
     /// How many of the latest attempts found the port closed.
-    refusals: usize,
-    last_complaint: String,
+    refused_attempts: usize,
+    last_error: String,
 }
 
 /// The state of the connection.
@@ -66,9 +66,9 @@ pub(super) enum State {
     /// The operating system connects.
     Connecting { stream: TcpStream, until: Mono },
     /// Hellos and verdicts.
-    Shaking { stream: TcpStream, handshake: Handshake, buffer: BytesMut, out: BytesMut, until: Mono },
+    Handshaking { stream: TcpStream, handshake: Handshake, buffer: BytesMut, out: BytesMut, until: Mono },
     /// Frames flow.
-    Up { stream: TcpStream, last_heard: Mono },
+    Up { stream: TcpStream, last_received: Mono },
 }
 
 /// The result of a read.
@@ -86,18 +86,18 @@ impl Dialled {
             address,
             state: State::Waiting { until: now },
             is_readable: false,
-            queue: Outbox::default(),
+            queue: WriteQueue::default(),
             is_cut: false,
             delay: None,
-            held: Held::default(),
+            held: DelayQueue::default(),
             answers: BytesMut::new(),
-            is_for_orders: false,
+            is_for_faults: false,
             has_busy_notice: false,
             is_peer_busy: false,
             candidates: Vec::new(),
             failures: 0,
-            refusals: 0,
-            last_complaint: String::new(),
+            refused_attempts: 0,
+            last_error: String::new(),
         }
     }
 
@@ -112,12 +112,12 @@ impl Dialled {
 
     /// Whether the port is closed at every IP address of the host.
     pub(super) fn is_refused(&self) -> bool {
-        self.refusals >= self.candidates.len().max(1)
+        self.refused_attempts >= self.candidates.len().max(1)
     }
 
     /// Records whether a failed attempt found the port closed.
-    pub(super) fn count_refusal(&mut self, is_refused: bool) {
-        self.refusals = if is_refused { self.refusals.saturating_add(1) } else { 0 };
+    pub(super) fn count_refused(&mut self, is_refused: bool) {
+        self.refused_attempts = if is_refused { self.refused_attempts.saturating_add(1) } else { 0 };
     }
 
     /// When it needs its next turn, even if no event comes.
@@ -126,8 +126,8 @@ impl Dialled {
             State::Waiting { until }
             | State::Resolving { until }
             | State::Connecting { until, .. }
-            | State::Shaking { until, .. } => *until,
-            State::Up { last_heard, .. } => *last_heard + SILENCE_TIMEOUT,
+            | State::Handshaking { until, .. } => *until,
+            State::Up { last_received, .. } => *last_received + SILENCE_TIMEOUT,
         }
     }
 
@@ -137,10 +137,10 @@ impl Dialled {
     }
 
     /// Whether a connection attempt is due or in progress.
-    pub(super) fn wants_an_answer(&self, now: Mono) -> bool {
+    pub(super) fn is_attempting(&self, now: Mono) -> bool {
         match self.state {
             State::Waiting { until } => now >= until,
-            State::Resolving { .. } | State::Connecting { .. } | State::Shaking { .. } => true,
+            State::Resolving { .. } | State::Connecting { .. } | State::Handshaking { .. } => true,
             State::Up { .. } => false,
         }
     }
@@ -157,17 +157,17 @@ impl Dialled {
         registry: &Registry,
         token: Token,
         now: Mono,
-    ) -> Result<(), Complaint> {
+    ) -> Result<(), LinkError> {
         self.candidates = found;
         let Some(&target) = self.candidates.get(self.failures as usize % self.candidates.len().max(1)) else {
-            return Err(Complaint::Broken(format!("cannot resolve host name {}", self.address.host)));
+            return Err(LinkError::Broken(format!("cannot resolve host name {}", self.address.host)));
         };
         let begun = (|| -> io::Result<TcpStream> {
             let mut stream = TcpStream::connect(target)?;
             registry.register(&mut stream, token, Interest::READABLE | Interest::WRITABLE)?;
             Ok(stream)
         })();
-        let stream = begun.map_err(|error| Complaint::connecting(&error))?;
+        let stream = begun.map_err(|error| LinkError::connecting(&error))?;
         self.state = State::Connecting { stream, until: now + CONNECT_TIMEOUT };
         Ok(())
     }
@@ -178,15 +178,15 @@ impl Dialled {
         &mut self,
         now: Mono,
         begin: impl FnOnce(bool, &mut BytesMut) -> Handshake,
-    ) -> Result<(), Complaint> {
+    ) -> Result<(), LinkError> {
         let State::Connecting { stream, .. } = &self.state else { return Ok(()) };
         if let Ok(Some(error)) | Err(error) = stream.take_error() {
-            return Err(Complaint::connecting(&error));
+            return Err(LinkError::connecting(&error));
         }
         let remote = match stream.peer_addr() {
             Ok(remote) => remote,
             Err(error) if error.kind() == ErrorKind::NotConnected => return Ok(()),
-            Err(error) => return Err(Complaint::connecting(&error)),
+            Err(error) => return Err(LinkError::connecting(&error)),
         };
         super::tune(stream);
         let mut out = BytesMut::new();
@@ -196,7 +196,7 @@ impl Dialled {
         let State::Connecting { stream, .. } = std::mem::replace(&mut self.state, waiting) else {
             unreachable!()
         };
-        self.state = State::Shaking { stream, handshake, buffer: BytesMut::new(), out, until };
+        self.state = State::Handshaking { stream, handshake, buffer: BytesMut::new(), out, until };
         self.is_readable = true;
         Ok(())
     }
@@ -206,56 +206,56 @@ impl Dialled {
         &mut self,
         now: Mono,
         scratch: &mut [u8],
-        wanted: impl Fn(&Hello) -> Option<Refused>,
-    ) -> Result<Step, Complaint> {
+        wanted: impl Fn(&Hello) -> Option<Rejection>,
+    ) -> Result<Step, LinkError> {
         let mut joined = None;
         while self.is_readable {
-            let (State::Shaking { stream, .. } | State::Up { stream, .. }) = &mut self.state else { break };
+            let (State::Handshaking { stream, .. } | State::Up { stream, .. }) = &mut self.state else { break };
             let n = match stream.read(scratch) {
-                Ok(0) => return Err(Complaint::Broken("the peer closed the connection".into())),
+                Ok(0) => return Err(LinkError::Broken("the peer closed the connection".into())),
                 Ok(n) => n,
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {
                     self.is_readable = false;
                     break;
                 }
                 Err(error) if error.kind() == ErrorKind::Interrupted => continue,
-                Err(error) => return Err(Complaint::Broken(error.to_string())),
+                Err(error) => return Err(LinkError::Broken(error.to_string())),
             };
             match &mut self.state {
                 State::Up { .. } if self.is_cut => {}
-                State::Up { last_heard, .. } if self.is_for_orders => {
-                    *last_heard = now;
+                State::Up { last_received, .. } if self.is_for_faults => {
+                    *last_received = now;
                     self.answers.extend_from_slice(&scratch[..n]);
                 }
                 // Other connections carry only heartbeats and busy notices in this direction.
-                State::Up { last_heard, stream } => {
-                    *last_heard = now;
+                State::Up { last_received, stream } => {
+                    *last_received = now;
                     self.has_busy_notice |= scratch[..n].contains(&BUSY);
                     let is_busy = scratch[n - 1] == BUSY;
                     if std::mem::replace(&mut self.is_peer_busy, is_busy) != is_busy {
                         super::limit_unacknowledged_time(stream, !is_busy);
                     }
                 }
-                State::Shaking { handshake, buffer, out, stream, .. } => {
+                State::Handshaking { handshake, buffer, out, stream, .. } => {
                     buffer.extend_from_slice(&scratch[..n]);
                     match handshake.receive(buffer, &wanted, out) {
                         Ok(Progress::More) => {}
                         Ok(Progress::Done(hello)) => joined = Some(hello),
                         Err(error) => {
                             let _ = stream.write(out); // sends the reason for the rejection
-                            return Err(Complaint::Handshake(error));
+                            return Err(LinkError::Handshake(error));
                         }
                     }
                 }
                 _ => {}
             }
-            if joined.is_some() && matches!(self.state, State::Shaking { .. }) {
+            if joined.is_some() && matches!(self.state, State::Handshaking { .. }) {
                 let waiting = State::Waiting { until: now };
-                if let State::Shaking { stream, .. } = std::mem::replace(&mut self.state, waiting) {
-                    self.state = State::Up { stream, last_heard: now };
+                if let State::Handshaking { stream, .. } = std::mem::replace(&mut self.state, waiting) {
+                    self.state = State::Up { stream, last_received: now };
                 }
                 self.failures = 0;
-                self.last_complaint.clear();
+                self.last_error.clear();
             }
         }
         Ok(joined.map_or(Step::Nothing, Step::Up))
@@ -302,7 +302,7 @@ impl Dialled {
             self.queue.push(frame);
         }
         match &mut self.state {
-            State::Shaking { stream, out, .. } if !out.is_empty() => match stream.write(out) {
+            State::Handshaking { stream, out, .. } if !out.is_empty() => match stream.write(out) {
                 Ok(n) => {
                     bytes::Buf::advance(out, n);
                     Ok(n)
@@ -318,37 +318,37 @@ impl Dialled {
     /// Ends this attempt. Returns the reason if it differs from the last one. `jitter` is between 0
     /// and 1.
     pub(super) fn fail(&mut self, now: Mono, why: String, jitter: f64) -> Option<String> {
-        let backoff = (FIRST_BACKOFF * 2u32.saturating_pow(self.failures.min(10))).min(LONGEST_BACKOFF);
+        let backoff = (FIRST_BACKOFF * 2u32.saturating_pow(self.failures.min(10))).min(MAX_BACKOFF);
         self.failures = self.failures.saturating_add(1);
         self.state = State::Waiting { until: now + backoff.mul_f64(0.5 + 0.5 * jitter) };
         self.queue.clear();
         self.held.clear();
         self.answers.clear();
         (self.is_readable, self.is_peer_busy) = (false, false);
-        if self.last_complaint == why {
+        if self.last_error == why {
             return None;
         }
-        self.last_complaint.clone_from(&why);
+        self.last_error.clone_from(&why);
         Some(why)
     }
 }
 
 /// Why an attempt ended.
 #[derive(Debug)]
-pub(super) enum Complaint {
+pub(super) enum LinkError {
     /// The connection ended.
     Broken(String),
     /// Nothing listens at the address.
-    NobodyThere(String),
+    ConnectionRefused(String),
     /// The handshake failed.
     Handshake(HandshakeError),
 }
 
-impl Complaint {
-    fn connecting(error: &io::Error) -> Complaint {
+impl LinkError {
+    fn connecting(error: &io::Error) -> LinkError {
         match error.kind() {
-            ErrorKind::ConnectionRefused => Complaint::NobodyThere(error.to_string()),
-            _ => Complaint::Broken(error.to_string()),
+            ErrorKind::ConnectionRefused => LinkError::ConnectionRefused(error.to_string()),
+            _ => LinkError::Broken(error.to_string()),
         }
     }
 }

@@ -10,7 +10,7 @@
 
 use super::dialled::State;
 use super::{LinkEvent, Links, Outgoing, Target};
-use crate::faults::{FaultMessage, Faults, Order, OrderAnswer};
+use crate::faults::{FaultMessage, Faults, FaultRequest, FaultReply};
 use bytes::Bytes;
 use metadata::Address;
 use proto::ids::NodeId;
@@ -19,26 +19,26 @@ use proto::time::Mono;
 use std::time::Duration;
 
 impl Links {
-    /// This node's faults. Local clients change them through [`Links::order`].
+    /// This node's faults. Local clients change them through [`Links::send_fault`].
     pub(crate) fn faults(&mut self) -> &mut Faults {
         &mut self.faults
     }
 
     /// Sends a fault request to a node. The local node applies it immediately and returns its
     /// reply. A peer's reply arrives as an event.
-    pub(crate) fn order(&mut self, to: NodeId, number: u64, order: &Order, now: Mono) -> Option<OrderAnswer> {
+    pub(crate) fn send_fault(&mut self, to: NodeId, number: u64, request: &FaultRequest, now: Mono) -> Option<FaultReply> {
         if to == self.me.node {
-            let answer = self.faults.obey(order, to);
+            let answer = self.faults.apply(request, to);
             self.faults_changed(now);
             return Some(answer);
         }
         let address = self.members.get(to)?.peer.clone();
-        let target = Target::Orders(to);
+        let target = Target::Faults(to);
         let at = self.outgoing.iter().position(|slot| slot.as_ref().is_some_and(|out| out.target == target));
         let at = at.or_else(|| self.open(target, address, now))?;
         let out = self.outgoing[at].as_mut().expect("it was found or made");
         out.last_used = now;
-        let bytes = FaultMessage::Order { number, order: order.clone() }.encode();
+        let bytes = FaultMessage::Request { number, request: request.clone() }.encode();
         if out.link.is_up() {
             out.link.send(bytes);
         } else if out.waiting.len() < MAX_FAULT_COMMANDS {
@@ -48,11 +48,11 @@ impl Links {
     }
 
     /// Drops the unsent fault requests for this node.
-    pub(crate) fn forget_orders(&mut self, to: NodeId) {
+    pub(crate) fn drop_fault_requests(&mut self, to: NodeId) {
         self.outgoing
             .iter_mut()
             .flatten()
-            .filter(|out| out.target == Target::Orders(to))
+            .filter(|out| out.target == Target::Faults(to))
             .for_each(|out| out.waiting.clear());
     }
 
@@ -60,8 +60,8 @@ impl Links {
     pub(super) fn is_cut(&self, target: &Target) -> bool {
         match target {
             Target::Member(node) => self.faults.is_cut(self.me.node, *node),
-            Target::Passing(address) => self.is_address_cut(address),
-            Target::Orders(_) => false,
+            Target::Transient(address) => self.is_address_cut(address),
+            Target::Faults(_) => false,
         }
     }
 
@@ -69,7 +69,7 @@ impl Links {
     pub(super) fn delay(&self, target: &Target) -> Option<Duration> {
         match target {
             Target::Member(node) => self.faults.delay(self.me.node, *node),
-            Target::Passing(_) | Target::Orders(_) => None,
+            Target::Transient(_) | Target::Faults(_) => None,
         }
     }
 
@@ -110,16 +110,16 @@ impl Links {
     }
 
     /// Reads the replies on a connection for fault requests.
-    pub(super) fn take_answers(&mut self, at: usize) -> Result<(), &'static str> {
-        let Some(Outgoing { target: Target::Orders(from), link, .. }) = &mut self.outgoing[at] else {
+    pub(super) fn take_fault_replies(&mut self, at: usize) -> Result<(), &'static str> {
+        let Some(Outgoing { target: Target::Faults(from), link, .. }) = &mut self.outgoing[at] else {
             return Ok(());
         };
         while let Some(message) = FaultMessage::take(&mut link.answers)? {
             match message {
-                FaultMessage::Answer { number, answer } => {
-                    self.events.push(LinkEvent::FaultAnswer { from: *from, number, answer });
+                FaultMessage::Reply { number, answer } => {
+                    self.events.push(LinkEvent::FaultReplied { from: *from, number, answer });
                 }
-                FaultMessage::Order { .. } => return Err("expected a fault reply, got a request"),
+                FaultMessage::Request { .. } => return Err("expected a fault reply, got a request"),
             }
         }
         Ok(())

@@ -35,7 +35,7 @@ const MAGIC: &[u8; 4] = b"QTH1";
 const HEADER_BYTES: usize = 8;
 /// The longest payload of a handshake.
 pub(crate) const MAX_HANDSHAKE_BYTES: usize = 2048;
-const MAX_SENTENCE_BYTES: usize = 1024;
+const MAX_MESSAGE_BYTES: usize = 1024;
 const HELLO: u8 = 1;
 const VERDICT: u8 = 2;
 
@@ -45,9 +45,9 @@ pub(crate) enum Purpose {
     /// Frames between two members of one cluster.
     Frames,
     /// Bootstrap messages, from any node that has the secret.
-    Founding,
+    Bootstrap,
     /// Fault requests and replies between two members of one cluster.
-    Orders,
+    Faults,
 }
 
 /// The identity of one side.
@@ -77,7 +77,7 @@ pub(crate) struct Hello {
 
 /// Why one side rejects the other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum RefusalKind {
+pub(crate) enum RejectionKind {
     /// Try again later: something may have changed.
     Retry,
     /// One of the two is not part of the cluster yet: it will be in a moment.
@@ -85,40 +85,40 @@ pub(crate) enum RefusalKind {
     /// The rejected node runs on an old copy of its data directory, and must stop.
     OldIncarnation,
     /// The rejecting node has a link to another process with the same node id.
-    Twice,
+    Duplicate,
     /// The rejected node was removed from the cluster, and must stop.
     Removed,
 }
 
 /// A rejection, as sent on the wire and logged by both sides.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Refused {
+pub(crate) struct Rejection {
     /// Determines how the rejected node reacts.
-    pub kind: RefusalKind,
+    pub kind: RejectionKind,
     /// The message for the log.
-    pub sentence: String,
+    pub message: String,
 }
 
 #[derive(Serialize, Deserialize)]
 struct Verdict {
     /// Empty without a secret.
     proof: Vec<u8>,
-    refused: Option<Refused>,
+    rejection: Option<Rejection>,
 }
 
 /// Why a handshake ended without a link.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum HandshakeError {
     /// The bytes are not those of a peer.
-    Nonsense(&'static str),
+    Malformed(&'static str),
     /// The peer's protocol version is not supported.
     Version(u8),
     /// This side rejects the peer. Send the bytes in the output buffer, then close.
-    WeRefuse(Refused),
+    Rejected(Rejection),
     /// The peer rejects this side.
-    TheyRefuse {
+    RejectedByPeer {
         /// Its rejection.
-        refused: Refused,
+        rejection: Rejection,
         /// Whether the rejection is authenticated: the peer has the secret, or none is needed.
         proven: bool,
     },
@@ -129,8 +129,8 @@ impl HandshakeError {
     pub(super) fn is_early(&self) -> bool {
         matches!(
             self,
-            HandshakeError::WeRefuse(refused) | HandshakeError::TheyRefuse { refused, .. }
-                if refused.kind == RefusalKind::Early
+            HandshakeError::Rejected(rejection) | HandshakeError::RejectedByPeer { rejection, .. }
+                if rejection.kind == RejectionKind::Early
         )
     }
 }
@@ -138,7 +138,7 @@ impl HandshakeError {
 impl fmt::Display for HandshakeError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            HandshakeError::Nonsense(what) => write!(f, "{what}; check that no client connects to the peer port"),
+            HandshakeError::Malformed(what) => write!(f, "{what}; check that no client connects to the peer port"),
             HandshakeError::Version(version) => {
                 write!(
                     f,
@@ -146,9 +146,9 @@ impl fmt::Display for HandshakeError {
                     Versions::OURS.newest
                 )
             }
-            HandshakeError::WeRefuse(refused) => write!(f, "rejected the peer: {}", refused.sentence),
-            HandshakeError::TheyRefuse { refused, .. } => {
-                write!(f, "the peer rejected this node: {}", refused.sentence)
+            HandshakeError::Rejected(rejection) => write!(f, "rejected the peer: {}", rejection.message),
+            HandshakeError::RejectedByPeer { rejection, .. } => {
+                write!(f, "the peer rejected this node: {}", rejection.message)
             }
         }
     }
@@ -201,14 +201,14 @@ impl Handshake {
     pub(crate) fn receive(
         &mut self,
         buffer: &mut BytesMut,
-        wanted: impl Fn(&Hello) -> Option<Refused>,
+        wanted: impl Fn(&Hello) -> Option<Rejection>,
         out: &mut BytesMut,
     ) -> Result<Progress, HandshakeError> {
         while let Some((kind, payload)) = take(buffer)? {
             match (kind, self.theirs.is_some()) {
                 (HELLO, false) => self.hello(payload, &wanted, out)?,
                 (VERDICT, true) => return self.verdict(&payload, &wanted, out).map(Progress::Done),
-                _ => return Err(HandshakeError::Nonsense("unexpected handshake message")),
+                _ => return Err(HandshakeError::Malformed("unexpected handshake message")),
             }
         }
         Ok(Progress::More)
@@ -217,7 +217,7 @@ impl Handshake {
     fn hello(
         &mut self,
         payload: Vec<u8>,
-        wanted: &impl Fn(&Hello) -> Option<Refused>,
+        wanted: &impl Fn(&Hello) -> Option<Rejection>,
         out: &mut BytesMut,
     ) -> Result<(), HandshakeError> {
         let theirs: Hello = decode(&payload)?;
@@ -231,18 +231,18 @@ impl Handshake {
         }
         let without_secret = self.without_secret(&theirs);
         let may_prove = without_secret.is_none();
-        let refused =
+        let rejection =
             without_secret.or_else(|| if self.role == Role::Dialler { wanted(&theirs) } else { None });
         self.theirs = Some((theirs, payload));
-        if self.role == Role::Dialler || refused.is_some() {
-            self.say(refused, may_prove, out)?;
+        if self.role == Role::Dialler || rejection.is_some() {
+            self.send_verdict(rejection, may_prove, out)?;
         }
         Ok(())
     }
 
     /// The rejection if only one side has a secret, or if a remote connection has none.
-    fn without_secret(&self, theirs: &Hello) -> Option<Refused> {
-        let sentence = match (self.secret.is_some(), theirs.has_secret) {
+    fn without_secret(&self, theirs: &Hello) -> Option<Rejection> {
+        let message = match (self.secret.is_some(), theirs.has_secret) {
             (true, false) => {
                 "one of the two nodes has no cluster secret; set the same secret on all nodes (--cluster-secret-file or QUARTET_CLUSTER_SECRET)"
             }
@@ -254,56 +254,56 @@ impl Handshake {
             }
             _ => return None,
         };
-        Some(Refused { kind: RefusalKind::Retry, sentence: sentence.to_owned() })
+        Some(Rejection { kind: RejectionKind::Retry, message: message.to_owned() })
     }
 
     fn verdict(
         &mut self,
         payload: &[u8],
-        wanted: &impl Fn(&Hello) -> Option<Refused>,
+        wanted: &impl Fn(&Hello) -> Option<Rejection>,
         out: &mut BytesMut,
     ) -> Result<Hello, HandshakeError> {
         let verdict: Verdict = decode(payload)?;
         let (theirs, _) = self.theirs.clone().expect("a verdict comes after a hello");
-        let said = postcard::to_stdvec(&verdict.refused).expect("writing to memory cannot fail");
+        let verdict_bytes = postcard::to_stdvec(&verdict.rejection).expect("writing to memory cannot fail");
         let proven = match &self.secret {
-            Some(secret) => secret.verify(self.role.other(), self.hellos(), &said, &verdict.proof),
+            Some(secret) => secret.verify(self.role.other(), self.hellos(), &verdict_bytes, &verdict.proof),
             None => self.is_loopback,
         };
-        if let Some(mut refused) = verdict.refused {
-            refused.sentence = printable(&refused.sentence);
-            return Err(HandshakeError::TheyRefuse { refused, proven });
+        if let Some(mut rejection) = verdict.rejection {
+            rejection.message = printable(&rejection.message);
+            return Err(HandshakeError::RejectedByPeer { rejection, proven });
         }
-        let refused = if proven {
+        let rejection = if proven {
             if self.role == Role::Accepter { wanted(&theirs) } else { None }
         } else {
-            let sentence = "the two nodes have different cluster secrets; set the same secret on all nodes (--cluster-secret-file or QUARTET_CLUSTER_SECRET)";
-            Some(Refused { kind: RefusalKind::Retry, sentence: sentence.to_owned() })
+            let message = "the two nodes have different cluster secrets; set the same secret on all nodes (--cluster-secret-file or QUARTET_CLUSTER_SECRET)";
+            Some(Rejection { kind: RejectionKind::Retry, message: message.to_owned() })
         };
         if self.role == Role::Accepter {
-            self.say(refused, proven, out)?;
-        } else if let Some(refused) = refused {
-            return Err(HandshakeError::WeRefuse(refused));
+            self.send_verdict(rejection, proven, out)?;
+        } else if let Some(rejection) = rejection {
+            return Err(HandshakeError::Rejected(rejection));
         }
         Ok(theirs)
     }
 
     /// Sends the verdict; returns an error if it is a rejection.
-    fn say(
+    fn send_verdict(
         &self,
-        refused: Option<Refused>,
+        rejection: Option<Rejection>,
         may_prove: bool,
         out: &mut BytesMut,
     ) -> Result<(), HandshakeError> {
-        let said = postcard::to_stdvec(&refused).expect("writing to memory cannot fail");
+        let verdict_bytes = postcard::to_stdvec(&rejection).expect("writing to memory cannot fail");
         let proof = match &self.secret {
-            Some(secret) if may_prove => secret.prove(self.role, self.hellos(), &said).to_vec(),
+            Some(secret) if may_prove => secret.prove(self.role, self.hellos(), &verdict_bytes).to_vec(),
             Some(_) => vec![0; PROOF_BYTES],
             None => Vec::new(),
         };
-        let verdict = Verdict { proof, refused: refused.clone() };
+        let verdict = Verdict { proof, rejection: rejection.clone() };
         put(out, VERDICT, &postcard::to_stdvec(&verdict).expect("writing to memory cannot fail"));
-        refused.map_or(Ok(()), |refused| Err(HandshakeError::WeRefuse(refused)))
+        rejection.map_or(Ok(()), |rejection| Err(HandshakeError::Rejected(rejection)))
     }
 
     fn hellos(&self) -> [&[u8]; 2] {
@@ -326,7 +326,7 @@ fn put(out: &mut BytesMut, kind: u8, payload: &[u8]) {
 fn take(buffer: &mut BytesMut) -> Result<Option<(u8, Vec<u8>)>, HandshakeError> {
     let known = buffer.len().min(4);
     if buffer[..known] != MAGIC[..known] {
-        return Err(HandshakeError::Nonsense("not a Quartet peer"));
+        return Err(HandshakeError::Malformed("not a Quartet peer"));
     }
     if buffer.len() < HEADER_BYTES {
         return Ok(None);
@@ -338,7 +338,7 @@ fn take(buffer: &mut BytesMut) -> Result<Option<(u8, Vec<u8>)>, HandshakeError> 
     }
     let length = usize::from(u16::from_le_bytes([buffer[6], buffer[7]]));
     if length > MAX_HANDSHAKE_BYTES {
-        return Err(HandshakeError::Nonsense("handshake message has an invalid length"));
+        return Err(HandshakeError::Malformed("handshake message has an invalid length"));
     }
     if buffer.len() < HEADER_BYTES + length {
         return Ok(None);
@@ -352,13 +352,13 @@ fn decode<T: for<'a> Deserialize<'a>>(payload: &[u8]) -> Result<T, HandshakeErro
     match postcard::take_from_bytes(payload) {
         // A newer build may append fields.
         Ok((value, _)) => Ok(value),
-        Err(_) => Err(HandshakeError::Nonsense("malformed handshake message")),
+        Err(_) => Err(HandshakeError::Malformed("malformed handshake message")),
     }
 }
 
 /// Sanitizes a peer's text for the log.
-fn printable(sentence: &str) -> String {
-    sentence.chars().take(MAX_SENTENCE_BYTES).map(|c| if c.is_control() { '?' } else { c }).collect()
+fn printable(message: &str) -> String {
+    message.chars().take(MAX_MESSAGE_BYTES).map(|c| if c.is_control() { '?' } else { c }).collect()
 }
 
 /// Takes bytes as the other side's, in each role, with a secret and without; for the fuzz targets.
@@ -425,11 +425,11 @@ mod tests {
     fn talk(
         secrets: [Option<&str>; 2],
         is_loopback: bool,
-        wanted: impl Fn(Role, &Hello) -> Option<Refused>,
+        wanted: impl Fn(Role, &Hello) -> Option<Rejection>,
     ) -> (End, End) {
         let secret = |at: usize| secrets[at].map(|text| Secret::new(text.into()));
         let (mut to_accepter, mut to_dialler) = (BytesMut::new(), BytesMut::new());
-        let mut nobody = BytesMut::new();
+        let mut no_output = BytesMut::new();
         let mut dialler = Handshake::new(
             Role::Dialler,
             hello(1, secrets[0].is_some()),
@@ -442,9 +442,9 @@ mod tests {
             hello(2, secrets[1].is_some()),
             secret(1),
             is_loopback,
-            &mut nobody,
+            &mut no_output,
         );
-        assert!(nobody.is_empty());
+        assert!(no_output.is_empty());
         let (mut ends, open) =
             ([None, None], |end: &Option<End>| matches!(end, None | Some(Ok(Progress::More))));
         for _ in 0..4 {
@@ -467,23 +467,23 @@ mod tests {
         (a, b)
     }
 
-    fn everyone(_: Role, _: &Hello) -> Option<Refused> {
+    fn everyone(_: Role, _: &Hello) -> Option<Rejection> {
         None
     }
 
-    fn refusal(kind: RefusalKind) -> Refused {
-        Refused { kind, sentence: "no".into() }
+    fn rejection(kind: RejectionKind) -> Rejection {
+        Rejection { kind, message: "no".into() }
     }
 
     #[test]
-    fn two_nodes_with_one_secret_find_together() {
+    fn two_nodes_with_the_same_secret_connect() {
         let (dialler, accepter) = talk([Some("s"), Some("s")], false, everyone);
         assert!(matches!(dialler, Ok(Progress::Done(hello)) if hello.node == NodeId(2)));
         assert!(matches!(accepter, Ok(Progress::Done(hello)) if hello.node == NodeId(1)));
     }
 
     #[test]
-    fn without_a_secret_only_loopback_will_do() {
+    fn without_a_secret_only_loopback_is_accepted() {
         let (dialler, accepter) = talk([None, None], true, everyone);
         assert!(dialler.is_ok() && accepter.is_ok());
         let (dialler, accepter) = talk([None, None], false, everyone);
@@ -492,10 +492,10 @@ mod tests {
     }
 
     #[test]
-    fn different_secrets_are_refused_on_both_sides_and_no_proof_is_handed_to_a_stranger() {
+    fn different_secrets_fail_on_both_sides_without_revealing_a_proof() {
         let (dialler, accepter) = talk([Some("s"), Some("t")], true, everyone);
-        assert!(matches!(accepter, Err(HandshakeError::WeRefuse(_))));
-        assert!(matches!(dialler, Err(HandshakeError::TheyRefuse { proven: false, .. })));
+        assert!(matches!(accepter, Err(HandshakeError::Rejected(_))));
+        assert!(matches!(dialler, Err(HandshakeError::RejectedByPeer { proven: false, .. })));
         let (dialler, accepter) = talk([None, Some("t")], true, everyone);
         assert!(dialler.is_err() && accepter.is_err());
         let (dialler, accepter) = talk([Some("s"), None], true, everyone);
@@ -503,23 +503,23 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_is_heard_by_the_other_side_with_its_proof() {
-        for refuser in [Role::Dialler, Role::Accepter] {
-            let wanted = |role, _: &Hello| (role == refuser).then(|| refusal(RefusalKind::OldIncarnation));
+    fn a_rejection_reaches_the_peer_with_its_proof() {
+        for rejecter in [Role::Dialler, Role::Accepter] {
+            let wanted = |role, _: &Hello| (role == rejecter).then(|| rejection(RejectionKind::OldIncarnation));
             let (dialler, accepter) = talk([Some("s"), Some("s")], false, wanted);
-            let (refused, refusing) =
-                if refuser == Role::Dialler { (accepter, dialler) } else { (dialler, accepter) };
-            assert_eq!(refusing, Err(HandshakeError::WeRefuse(refusal(RefusalKind::OldIncarnation))));
+            let (rejection, rejecting) =
+                if rejecter == Role::Dialler { (accepter, dialler) } else { (dialler, accepter) };
+            assert_eq!(rejecting, Err(HandshakeError::Rejected(rejection(RejectionKind::OldIncarnation))));
             let expected =
-                HandshakeError::TheyRefuse { refused: refusal(RefusalKind::OldIncarnation), proven: true };
-            assert_eq!(refused, Err(expected));
+                HandshakeError::RejectedByPeer { rejection: rejection(RejectionKind::OldIncarnation), proven: true };
+            assert_eq!(rejection, Err(expected));
         }
     }
 
     #[test]
-    fn the_next_build_is_let_in_whatever_else_it_says_and_the_one_after_it_is_not() {
+    fn a_newer_build_is_accepted_only_with_a_common_version() {
         let newest = Versions::OURS.newest;
-        let said = |oldest: u8, newest: u8| {
+        let verdict_bytes = |oldest: u8, newest: u8| {
             let later = Hello { speaks: Versions { oldest, newest }, ..hello(1, false) };
             let mut payload = postcard::to_stdvec(&later).expect("writing to memory cannot fail");
             payload.push(7);
@@ -530,13 +530,13 @@ mod tests {
             let mut accepter = Handshake::new(Role::Accepter, hello(2, false), None, true, &mut out);
             accepter.receive(&mut bytes, |_| None, &mut out)
         };
-        assert!(matches!(said(newest, newest + 1), Ok(Progress::More)));
-        let end = said(newest + 1, newest + 2);
+        assert!(matches!(verdict_bytes(newest, newest + 1), Ok(Progress::More)));
+        let end = verdict_bytes(newest + 1, newest + 2);
         assert!(matches!(end, Err(HandshakeError::Version(version)) if version == newest + 2), "{end:?}");
     }
 
     #[test]
-    fn hostile_bytes_are_refused_before_anything_is_kept() {
+    fn malformed_input_is_rejected_before_anything_is_stored() {
         let mut out = BytesMut::new();
         for bytes in [
             &b"GET / HTTP/1.1\r\n"[..],

@@ -7,7 +7,7 @@ use super::accepted::{Accepted, Closing, Incoming};
 use super::admission::{Admission, wrong_node};
 use super::handshake::{Handshake, HandshakeError, Hello, Purpose};
 use super::proof::Role;
-use super::{ACCEPTS_PER_TURN, LinkEvent, Links, MAX_ACCEPTED, MAX_STRANGERS, is_loopback, tune};
+use super::{ACCEPTS_PER_TURN, LinkEvent, Links, MAX_ACCEPTED, MAX_UNAUTHENTICATED, is_loopback, tune};
 use crate::faults::{FaultMessage, Faults};
 use bytes::BytesMut;
 use mio::{Interest, Registry, Token};
@@ -17,7 +17,7 @@ use std::io::ErrorKind;
 use std::time::Duration;
 
 /// How long to wait after an accept error whose end no event signals.
-const BETWEEN_ACCEPTS: Duration = Duration::from_secs(1);
+const ACCEPT_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Links {
     pub(super) fn accept(&mut self, registry: &Registry, now: Mono) {
@@ -38,20 +38,20 @@ impl Links {
                     self.may_accept = false;
                     if error.kind() != ErrorKind::WouldBlock {
                         // Out of descriptors: no event announces when there are some again.
-                        self.accept_again = Some(now + BETWEEN_ACCEPTS);
-                        self.complain(now, format_args!("cannot accept a peer's connection: {error}"));
+                        self.accept_again = Some(now + ACCEPT_RETRY_INTERVAL);
+                        self.warn_throttled(now, format_args!("cannot accept a peer's connection: {error}"));
                     }
                     return;
                 }
             };
-            let strangers = || {
+            let unauthenticated = || {
                 self.accepted
                     .iter()
                     .enumerate()
                     .filter(|(_, slot)| slot.as_ref().is_some_and(|a| a.peer.is_none()))
             };
-            if strangers().count() >= MAX_STRANGERS {
-                let oldest = strangers().map(|(at, _)| at).min_by_key(|&at| self.accepted_at(at));
+            if unauthenticated().count() >= MAX_UNAUTHENTICATED {
+                let oldest = unauthenticated().map(|(at, _)| at).min_by_key(|&at| self.accepted_at(at));
                 if let Some(oldest) = oldest {
                     self.accepted[oldest] = None;
                 }
@@ -63,7 +63,7 @@ impl Links {
                     self.accepted.len() - 1
                 }
                 None => {
-                    self.complain(now, format_args!("too many peer connections; closed one from {remote}"));
+                    self.warn_throttled(now, format_args!("too many peer connections; closed one from {remote}"));
                     continue;
                 }
             };
@@ -100,7 +100,7 @@ impl Links {
         let mut answers = Vec::new();
         // Fault requests are never cut: see `crate::faults`.
         let is_cut = |faults: &Faults, hello: &Hello| {
-            hello.purpose != Purpose::Orders && faults.is_cut(hello.node, me)
+            hello.purpose != Purpose::Faults && faults.is_cut(hello.node, me)
         };
         let result = link
             .read(
@@ -108,9 +108,9 @@ impl Links {
                 scratch,
                 faults,
                 is_cut,
-                |hello| admission.refuses(Role::Accepter, None, hello),
+                |hello| admission.rejects(Role::Accepter, None, hello),
                 |faults, incoming| match incoming {
-                    Incoming::Joined(hello) => {
+                    Incoming::Authenticated(hello) => {
                         from = Some(hello.node);
                         joined = Some(hello);
                     }
@@ -120,11 +120,11 @@ impl Links {
                             bytes,
                         });
                     }
-                    Incoming::Founding(message) => events.push(LinkEvent::Founding(message)),
-                    Incoming::Order { number, order } => {
-                        let giver = from.expect("fault requests follow the handshake");
-                        let answer = faults.obey(&order, giver);
-                        answers.push(FaultMessage::Answer { number, answer }.encode());
+                    Incoming::Bootstrap(message) => events.push(LinkEvent::Bootstrap(message)),
+                    Incoming::Fault { number, request } => {
+                        let requester = from.expect("fault requests follow the handshake");
+                        let answer = faults.apply(&request, requester);
+                        answers.push(FaultMessage::Reply { number, answer }.encode());
                     }
                 },
             )
@@ -132,15 +132,15 @@ impl Links {
                 self.metrics.peer_bytes_in.inc_by(n as u64);
                 link.tick(now)
             });
-        answers.iter().for_each(|answer| link.say(answer));
+        answers.iter().for_each(|answer| link.send_now(answer));
         if !answers.is_empty() {
             self.faults_changed(now);
         }
         if let Some(hello) = joined.as_ref().filter(|hello| hello.purpose != Purpose::Frames) {
-            self.met(Role::Accepter, hello, now);
+            self.on_transient_peer(Role::Accepter, hello, now);
         }
         if let Some(hello) = joined.filter(|hello| hello.purpose == Purpose::Frames) {
-            self.heard_of(&hello, now);
+            self.record_member(&hello, now);
             self.busy_notices.add(&link.stream);
             // The peer has connected again, so bytes on its older connection are of no use.
             for older in &mut self.accepted {
@@ -163,7 +163,7 @@ impl Links {
         let remote = link.remote;
         let wanted = link.claims().map_or(self.me.node, |hello| hello.wanted);
         match (closing, &link.peer) {
-            (Closing::Refused(error), _) if error.is_early() => {
+            (Closing::Rejected(error), _) if error.is_early() => {
                 // Only an authenticated peer gets this rejection.
                 if let (None, Some(Hello { cluster: Some(cluster), wanted, .. })) =
                     (self.me.cluster, link.claims())
@@ -175,11 +175,11 @@ impl Links {
             }
             // The dialler usually notices first that it has reached another node.
             (
-                Closing::Refused(
-                    HandshakeError::WeRefuse(refused) | HandshakeError::TheyRefuse { refused, proven: true },
+                Closing::Rejected(
+                    HandshakeError::Rejected(rejection) | HandshakeError::RejectedByPeer { rejection, proven: true },
                 ),
                 _,
-            ) if *refused == wrong_node(self.me.node, wanted) => {
+            ) if *rejection == wrong_node(self.me.node, wanted) => {
                 if self.former_members.is_due(wanted, now) {
                     tracing::warn!(
                         "peers are still connecting to node {wanted} at this address, which now belongs to node {}; this is expected after a replacement, until you run `quartet remove {wanted} --force`. If node {wanted} has only moved, start it at its new address",
@@ -187,12 +187,12 @@ impl Links {
                     );
                 }
             }
-            (Closing::Refused(error), _) => {
-                self.refused(error, now);
-                self.complain(now, format_args!("closed a peer connection from {remote}: {error}"));
+            (Closing::Rejected(error), _) => {
+                self.on_rejected(error, now);
+                self.warn_throttled(now, format_args!("closed a peer connection from {remote}: {error}"));
             }
-            (Closing::Nonsense(why), _) => {
-                self.complain(now, format_args!("closed the peer connection from {remote}: {why}"));
+            (Closing::Malformed(why), _) => {
+                self.warn_throttled(now, format_args!("closed the peer connection from {remote}: {why}"));
             }
             (Closing::Ended(why), Some(peer)) => {
                 tracing::debug!("the connection from node {} ({remote}) ended: {why}", peer.node);

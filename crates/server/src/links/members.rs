@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 
 /// The newest information about one member.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Sighting {
+pub(super) struct MemberEntry {
     /// Its newest incarnation.
     pub incarnation: Incarnation,
     /// Its peer address in that incarnation.
@@ -22,21 +22,21 @@ pub(super) struct Sighting {
 
 /// All members, this node included.
 #[derive(Debug, Default)]
-pub(super) struct Sightings {
-    members: BTreeMap<NodeId, Sighting>,
+pub(super) struct MemberTable {
+    members: BTreeMap<NodeId, MemberEntry>,
     newest: NodeId,
 }
 
-impl Sightings {
+impl MemberTable {
     /// Adopts the members in the metadata. Information from a handshake is kept unless the metadata
     /// has a newer incarnation.
     pub(super) fn set_members<'a>(&mut self, members: impl Iterator<Item = &'a Member>) {
         let before = std::mem::take(&mut self.members);
         for Member { node, incarnation, peer, .. } in members {
-            let told = Sighting { incarnation: *incarnation, peer: peer.clone() };
+            let listed = MemberEntry { incarnation: *incarnation, peer: peer.clone() };
             let newest = match before.get(node) {
                 Some(seen) if seen.incarnation >= *incarnation => seen.clone(),
-                _ => told,
+                _ => listed,
             };
             self.members.insert(*node, newest);
         }
@@ -51,11 +51,11 @@ impl Sightings {
         Some(peer.clone())
     }
 
-    pub(super) fn get(&self, node: NodeId) -> Option<&Sighting> {
+    pub(super) fn get(&self, node: NodeId) -> Option<&MemberEntry> {
         self.members.get(&node)
     }
 
-    pub(super) fn iter(&self) -> impl Iterator<Item = (NodeId, &Sighting)> {
+    pub(super) fn iter(&self) -> impl Iterator<Item = (NodeId, &MemberEntry)> {
         self.members.iter().map(|(node, seen)| (*node, seen))
     }
 

@@ -16,7 +16,7 @@
 //! Invariants:
 //!
 //! * No call blocks.
-//! * Unauthenticated connections are limited in number ([`MAX_STRANGERS`]), to a few kilobytes, and
+//! * Unauthenticated connections are limited in number ([`MAX_UNAUTHENTICATED`]), to a few kilobytes, and
 //!   to three seconds.
 //! * A peer's queue is bounded by `MAX_LINK_QUEUE_BYTES`.
 //! * Frames are passed on only from authenticated connections, under the authenticated node id.
@@ -40,18 +40,18 @@ mod members;
 mod throttle;
 
 pub(crate) use busy::BusyNotices;
-pub(crate) use write_queue::Outbox;
+pub(crate) use write_queue::WriteQueue;
 pub(crate) use throttle::Throttle;
 
-use crate::faults::{Faults, OrderAnswer};
+use crate::faults::{Faults, FaultReply};
 use crate::os::readiness::Readiness;
 use accepted::Accepted;
 use admission::Admission;
 use bytes::Bytes;
-use dialled::{Complaint, Dialled, State, Step};
-use metadata::bootstrap::FoundingMessage;
+use dialled::{LinkError, Dialled, State, Step};
+use metadata::bootstrap::BootstrapMessage;
 use metadata::{Address, MetadataState, Member};
-use handshake::{HandshakeError, Hello, Purpose, RefusalKind};
+use handshake::{HandshakeError, Hello, Purpose, RejectionKind};
 use mio::net::{TcpListener, TcpStream};
 use mio::{Interest, Registry, Token, Waker};
 use observe::metrics::Metrics;
@@ -61,7 +61,7 @@ use proto::limits::{MAX_NODES, MAX_RELAY_QUEUE_BYTES};
 use proto::time::Mono;
 use proto::versions::Versions;
 use resolver::Resolver;
-use members::Sightings;
+use members::MemberTable;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
@@ -69,17 +69,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// The limit on unauthenticated connections. A new one beyond it replaces the oldest.
-pub(crate) const MAX_STRANGERS: usize = 64;
-const MAX_ACCEPTED: usize = MAX_STRANGERS + 4 * MAX_NODES;
+pub(crate) const MAX_UNAUTHENTICATED: usize = 64;
+const MAX_ACCEPTED: usize = MAX_UNAUTHENTICATED + 4 * MAX_NODES;
 /// The limit on transient connections, which carry bootstrap messages or fault requests.
-const MAX_PASSING: usize = 128;
-const PASSING_IDLE_TIMEOUT: Duration = Duration::from_secs(10);
+const MAX_TRANSIENT: usize = 128;
+const TRANSIENT_IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 const ACCEPTS_PER_TURN: usize = 64;
 /// The operating system closes a connection after this long without an acknowledgement.
 const USER_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a node keeps running while peers reject it as a duplicate. After a power failure, peers
 /// consider the old process alive until its connection times out.
-const TWICE_TIMEOUT: Duration = Duration::from_secs(8);
+const DUPLICATE_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// Events that the links hand to the loop.
 #[derive(Debug)]
@@ -98,18 +98,18 @@ pub(crate) enum LinkEvent {
         bytes: Bytes,
     },
     /// A bootstrap message, from any node that has the secret.
-    Founding(Box<FoundingMessage>),
+    Bootstrap(Box<BootstrapMessage>),
     /// A node replied to a fault request.
-    FaultAnswer {
+    FaultReplied {
         /// The node.
         from: NodeId,
         /// The request's number.
         number: u64,
         /// Its reply.
-        answer: OrderAnswer,
+        answer: FaultReply,
     },
     /// A fault request cannot reach this node, because its address refuses connections.
-    NobodyThere(NodeId),
+    ConnectionRefused(NodeId),
     /// A cluster's member expects a peer at this address, but this node is not in a cluster yet.
     Expected {
         /// That cluster.
@@ -126,7 +126,7 @@ pub(crate) enum LinkEvent {
 
 /// This node's identity on its links.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Me {
+pub(crate) struct LocalIdentity {
     /// `None` before the node has bootstrapped or joined a cluster.
     pub cluster: Option<ClusterId>,
     /// 0 before the node has an id.
@@ -142,8 +142,8 @@ pub(crate) struct Me {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Target {
     Member(NodeId),
-    Passing(Address),
-    Orders(NodeId),
+    Transient(Address),
+    Faults(NodeId),
 }
 
 #[derive(Debug)]
@@ -163,10 +163,10 @@ struct Outgoing {
 pub(crate) struct Links {
     listener: TcpListener,
     first_token: usize,
-    me: Me,
-    members: Sightings,
+    me: LocalIdentity,
+    members: MemberTable,
     /// Since when peers have been rejecting this node as a duplicate.
-    twice_since: Option<Mono>,
+    duplicate_since: Option<Mono>,
     faults: Faults,
     secret: Option<Secret>,
     outgoing: Vec<Option<Outgoing>>,
@@ -199,9 +199,9 @@ impl Links {
         Ok(Links {
             listener,
             first_token,
-            me: Me::default(),
-            members: Sightings::default(),
-            twice_since: None,
+            me: LocalIdentity::default(),
+            members: MemberTable::default(),
+            duplicate_since: None,
             faults,
             secret,
             outgoing: Vec::new(),
@@ -219,11 +219,11 @@ impl Links {
     }
 
     /// How many tokens it uses.
-    pub(crate) const TOKENS: usize = 1 + MAX_NODES + MAX_PASSING + MAX_ACCEPTED;
-    const FIRST_ACCEPTED: usize = 1 + MAX_NODES + MAX_PASSING;
+    pub(crate) const TOKENS: usize = 1 + MAX_NODES + MAX_TRANSIENT + MAX_ACCEPTED;
+    const FIRST_ACCEPTED: usize = 1 + MAX_NODES + MAX_TRANSIENT;
 
     /// Sets this node's identity. Closes the links that were opened under the previous one.
-    pub(crate) fn set_me(&mut self, me: Me) {
+    pub(crate) fn set_identity(&mut self, me: LocalIdentity) {
         self.me = me;
         self.outgoing.clear();
         self.accepted.clear();
@@ -246,7 +246,7 @@ impl Links {
         for slot in &mut self.accepted {
             let peer = slot.as_ref().and_then(|accepted| accepted.peer.as_ref());
             if peer.is_some_and(|peer| {
-                peer.purpose != Purpose::Founding && self.members.get(peer.node).is_none()
+                peer.purpose != Purpose::Bootstrap && self.members.get(peer.node).is_none()
             }) {
                 *slot = None;
             }
@@ -288,11 +288,11 @@ impl Links {
 
     /// Sends a bootstrap message to an address, opening a connection if needed. Until that is up,
     /// only the newest message is kept.
-    pub(crate) fn send_founding(&mut self, to: &Address, message: &FoundingMessage, now: Mono) {
+    pub(crate) fn send_bootstrap(&mut self, to: &Address, message: &BootstrapMessage, now: Mono) {
         if self.is_address_cut(to) {
             return;
         }
-        let Some(outgoing) = self.passing(to, now) else { return };
+        let Some(outgoing) = self.transient(to, now) else { return };
         let bytes = message.encode();
         if outgoing.link.is_up() {
             outgoing.link.send(bytes);
@@ -372,35 +372,35 @@ impl Links {
             let Some(out) = &mut self.outgoing[at] else { continue };
             match out.link.write(now) {
                 Ok(n) => drop(self.metrics.peer_bytes_out.inc_by(n as u64)),
-                Err(error) => self.settle(at, Err(Complaint::Broken(error.to_string())), now),
+                Err(error) => self.settle(at, Err(LinkError::Broken(error.to_string())), now),
             }
         }
     }
 
     /// Handles a peer's rejection of this node, which may be fatal.
-    fn refused(&mut self, error: &HandshakeError, now: Mono) {
-        let HandshakeError::TheyRefuse { refused, proven: true } = error else { return };
-        let must_stop = match refused.kind {
-            RefusalKind::Removed => return self.events.push(LinkEvent::Removed(refused.sentence.clone())),
-            RefusalKind::OldIncarnation => true,
-            RefusalKind::Twice => now - *self.twice_since.get_or_insert(now) >= TWICE_TIMEOUT,
-            RefusalKind::Retry | RefusalKind::Early => false,
+    fn on_rejected(&mut self, error: &HandshakeError, now: Mono) {
+        let HandshakeError::RejectedByPeer { rejection, proven: true } = error else { return };
+        let must_stop = match rejection.kind {
+            RejectionKind::Removed => return self.events.push(LinkEvent::Removed(rejection.message.clone())),
+            RejectionKind::OldIncarnation => true,
+            RejectionKind::Duplicate => now - *self.duplicate_since.get_or_insert(now) >= DUPLICATE_TIMEOUT,
+            RejectionKind::Retry | RejectionKind::Early => false,
         };
         if must_stop {
-            self.events.push(LinkEvent::Outdated(refused.sentence.clone()));
+            self.events.push(LinkEvent::Outdated(rejection.message.clone()));
         }
     }
 
-    fn complain(&mut self, now: Mono, sentence: std::fmt::Arguments<'_>) {
+    fn warn_throttled(&mut self, now: Mono, message: std::fmt::Arguments<'_>) {
         match self.throttle.admit(now) {
-            Some(0) => tracing::warn!("{sentence}"),
-            Some(more) => tracing::warn!("{sentence} ({more} similar messages suppressed)"),
+            Some(0) => tracing::warn!("{message}"),
+            Some(more) => tracing::warn!("{message} ({more} similar messages suppressed)"),
             None => {}
         }
     }
 
     /// Records an authenticated member. If it has a new address, this node connects there.
-    fn heard_of(&mut self, hello: &Hello, now: Mono) {
+    fn record_member(&mut self, hello: &Hello, now: Mono) {
         let Some(address) = self.members.heard(hello).filter(|_| hello.node != self.me.node) else { return };
         tracing::info!("node {} has moved to {address}", hello.node);
         let target = Target::Member(hello.node);
@@ -438,10 +438,10 @@ impl Links {
 
     /// Handles the handshake of a transient connection. If the peer is a member, records its
     /// address.
-    fn met(&mut self, role: Role, hello: &Hello, now: Mono) {
+    fn on_transient_peer(&mut self, role: Role, hello: &Hello, now: Mono) {
         let admission = Admission { me: &self.me, members: &self.members, linked: self.linked() };
-        if admission.refuses_member(role, None, hello).is_none() {
-            self.heard_of(hello, now);
+        if admission.rejects_member(role, None, hello).is_none() {
+            self.record_member(hello, now);
         }
     }
 

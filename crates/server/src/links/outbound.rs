@@ -1,10 +1,10 @@
 //! Opens, reads and reconnects this node's outgoing peer connections.
 
 use super::admission::Admission;
-use super::dialled::{Complaint, Dialled, State, Step};
+use super::dialled::{LinkError, Dialled, State, Step};
 use super::handshake::{Handshake, Hello, Purpose};
 use super::proof::Role;
-use super::{LinkEvent, Links, MAX_PASSING, Outgoing, PASSING_IDLE_TIMEOUT, Target, resolver};
+use super::{LinkEvent, Links, MAX_TRANSIENT, Outgoing, TRANSIENT_IDLE_TIMEOUT, Target, resolver};
 use metadata::Address;
 use mio::{Registry, Token};
 use proto::limits::MAX_NODES;
@@ -14,7 +14,7 @@ impl Links {
     pub(super) fn open(&mut self, target: Target, address: Address, now: Mono) -> Option<usize> {
         let at = match self.outgoing.iter().position(Option::is_none) {
             Some(at) => at,
-            None if self.outgoing.len() < MAX_NODES + MAX_PASSING => {
+            None if self.outgoing.len() < MAX_NODES + MAX_TRANSIENT => {
                 self.outgoing.push(None);
                 self.outgoing.len() - 1
             }
@@ -23,14 +23,14 @@ impl Links {
         let mut link = Dialled::new(address, now);
         link.is_cut = self.is_cut(&target);
         link.set_delay(self.delay(&target));
-        link.is_for_orders = matches!(target, Target::Orders(_));
+        link.is_for_faults = matches!(target, Target::Faults(_));
         self.outgoing[at] = Some(Outgoing { target, link, peer: None, waiting: Vec::new(), last_used: now });
         Some(at)
     }
 
     /// The transient connection to an address, opened if necessary. `None` if there are too many.
-    pub(super) fn passing(&mut self, to: &Address, now: Mono) -> Option<&mut Outgoing> {
-        let target = Target::Passing(to.clone());
+    pub(super) fn transient(&mut self, to: &Address, now: Mono) -> Option<&mut Outgoing> {
+        let target = Target::Transient(to.clone());
         let at = self.outgoing.iter().position(|slot| slot.as_ref().is_some_and(|out| out.target == target));
         let at = at.or_else(|| self.open(target, to.clone(), now))?;
         let outgoing = self.outgoing[at].as_mut()?;
@@ -40,14 +40,14 @@ impl Links {
 
     pub(super) fn turn_outgoing(&mut self, at: usize, registry: &Registry, now: Mono, scratch: &mut [u8]) {
         let Some(out) = &mut self.outgoing[at] else { return };
-        if !matches!(out.target, Target::Member(_)) && now - out.last_used >= PASSING_IDLE_TIMEOUT {
+        if !matches!(out.target, Target::Member(_)) && now - out.last_used >= TRANSIENT_IDLE_TIMEOUT {
             self.outgoing[at] = None;
             return;
         }
         let token = Token(self.first_token + 1 + at);
         let mut result = Ok(Step::Nothing);
-        if out.link.is_cut && out.link.wants_an_answer(now) {
-            result = Err(Complaint::Broken("cut by a fault".into()));
+        if out.link.is_cut && out.link.is_attempting(now) {
+            result = Err(LinkError::Broken("cut by a fault".into()));
         } else if out.link.is_due(now) {
             match resolver::literal(&out.link.address) {
                 Some(found) => {
@@ -62,15 +62,15 @@ impl Links {
             let what = match out.link.state {
                 State::Resolving { .. } => "name resolution timed out",
                 State::Connecting { .. } => "the connection attempt timed out",
-                State::Shaking { .. } => "the handshake timed out",
+                State::Handshaking { .. } => "the handshake timed out",
                 _ => "heartbeat timeout",
             };
-            result = Err(Complaint::Broken(what.into()));
+            result = Err(LinkError::Broken(what.into()));
         } else if out.link.is_readable {
             let (target, purpose) = match out.target {
                 Target::Member(node) => (Some(node), Purpose::Frames),
-                Target::Passing(_) => (None, Purpose::Founding),
-                Target::Orders(node) => (Some(node), Purpose::Orders),
+                Target::Transient(_) => (None, Purpose::Bootstrap),
+                Target::Faults(node) => (Some(node), Purpose::Faults),
             };
             if matches!(out.link.state, State::Connecting { .. }) {
                 let hello = self.hello(purpose, target.unwrap_or_default());
@@ -87,20 +87,20 @@ impl Links {
                 let linked = if is_up { Vec::new() } else { self.linked() };
                 let admission = Admission { me: &self.me, members: &self.members, linked };
                 let out = self.outgoing[at].as_mut().expect("it is there");
-                let refuses = |hello: &Hello| admission.refuses(Role::Dialler, target, hello);
-                result = out.link.read(now, scratch, refuses);
+                let rejects = |hello: &Hello| admission.rejects(Role::Dialler, target, hello);
+                result = out.link.read(now, scratch, rejects);
                 self.take_busy_notice(at, now);
-                if purpose == Purpose::Orders
-                    && let Err(why) = self.take_answers(at)
+                if purpose == Purpose::Faults
+                    && let Err(why) = self.take_fault_replies(at)
                 {
-                    result = Err(Complaint::Broken(why.into()));
+                    result = Err(LinkError::Broken(why.into()));
                 }
             }
         }
         self.settle(at, result, now);
     }
 
-    pub(super) fn settle(&mut self, at: usize, result: Result<Step, Complaint>, now: Mono) {
+    pub(super) fn settle(&mut self, at: usize, result: Result<Step, LinkError>, now: Mono) {
         let jitter = self.jitter();
         let Some(out) = &mut self.outgoing[at] else { return };
         match result {
@@ -111,46 +111,46 @@ impl Links {
                     Target::Member(node) => {
                         tracing::debug!("linked to node {node} at {}", out.link.address);
                         self.events.push(LinkEvent::Up(node));
-                        self.twice_since = None;
-                        self.heard_of(&hello, now);
+                        self.duplicate_since = None;
+                        self.record_member(&hello, now);
                     }
-                    Target::Passing(_) | Target::Orders(_) => {
+                    Target::Transient(_) | Target::Faults(_) => {
                         Links::send_waiting(out);
-                        self.met(Role::Dialler, &hello, now);
+                        self.on_transient_peer(Role::Dialler, &hello, now);
                     }
                 }
             }
-            Err(complaint) => {
+            Err(failure) => {
                 if let (true, Target::Member(node)) = (out.link.is_up(), &out.target) {
                     self.events.push(LinkEvent::Down(*node));
                 }
-                if let (Complaint::NobodyThere(_), &Target::Orders(node)) = (&complaint, &out.target) {
-                    self.events.push(LinkEvent::NobodyThere(node));
+                if let (LinkError::ConnectionRefused(_), &Target::Faults(node)) = (&failure, &out.target) {
+                    self.events.push(LinkEvent::ConnectionRefused(node));
                     self.outgoing[at] = None;
                     return;
                 }
-                let why = match &complaint {
-                    Complaint::Broken(why) | Complaint::NobodyThere(why) => why.clone(),
-                    Complaint::Handshake(error) => error.to_string(),
+                let why = match &failure {
+                    LinkError::Broken(why) | LinkError::ConnectionRefused(why) => why.clone(),
+                    LinkError::Handshake(error) => error.to_string(),
                 };
-                let is_worth_a_line = matches!(&complaint, Complaint::Handshake(error) if !error.is_early());
-                out.link.count_refusal(matches!(complaint, Complaint::NobodyThere(_)));
+                let should_warn = matches!(&failure, LinkError::Handshake(error) if !error.is_early());
+                out.link.count_refused(matches!(failure, LinkError::ConnectionRefused(_)));
                 let news = out.link.fail(now, why, jitter);
                 let who = match &out.target {
-                    Target::Member(node) | Target::Orders(node) => {
+                    Target::Member(node) | Target::Faults(node) => {
                         format!("node {node} at {}", out.link.address)
                     }
-                    Target::Passing(address) => address.to_string(),
+                    Target::Transient(address) => address.to_string(),
                 };
                 if let Some(why) = news {
-                    if is_worth_a_line {
+                    if should_warn {
                         tracing::warn!("cannot connect to {who}: {why}");
                     } else {
                         tracing::debug!("cannot connect to {who}: {why}");
                     }
                 }
-                if let Complaint::Handshake(error) = &complaint {
-                    self.refused(error, now);
+                if let LinkError::Handshake(error) = &failure {
+                    self.on_rejected(error, now);
                 }
             }
         }

@@ -12,7 +12,7 @@ impl Links {
     /// The current state of the connection to an address. The first call opens it.
     pub(crate) fn probe(&mut self, address: &Address, now: Mono) -> Probe {
         let own_start = self.me.start;
-        let Some(outgoing) = self.passing(address, now) else { return Probe::Unreachable };
+        let Some(outgoing) = self.transient(address, now) else { return Probe::Unreachable };
         match outgoing.peer.as_ref().filter(|_| outgoing.link.is_up()) {
             Some(hello) if hello.start == own_start => Probe::Itself,
             Some(hello) => {

@@ -53,27 +53,27 @@ impl Secret {
         Secret(bytes)
     }
 
-    fn mac(&self, speaker: Role, hellos: [&[u8]; 2], said: &[u8]) -> Hmac<Sha256> {
+    fn mac(&self, sender: Role, hellos: [&[u8]; 2], verdict_bytes: &[u8]) -> Hmac<Sha256> {
         let mut mac = Hmac::<Sha256>::new_from_slice(&self.0).expect("HMAC takes a key of any length");
-        mac.update(match speaker {
+        mac.update(match sender {
             Role::Dialler => b"quartet peer link 1: dialler",
             Role::Accepter => b"quartet peer link 1: accepter",
         });
-        for part in [hellos[0], hellos[1], said] {
+        for part in [hellos[0], hellos[1], verdict_bytes] {
             mac.update(&(part.len() as u64).to_le_bytes());
             mac.update(part);
         }
         mac
     }
 
-    /// The proof that goes with `said`. `hellos`: the dialler's first.
-    pub(crate) fn prove(&self, speaker: Role, hellos: [&[u8]; 2], said: &[u8]) -> [u8; PROOF_BYTES] {
-        self.mac(speaker, hellos, said).finalize().into_bytes().into()
+    /// The proof that goes with `verdict_bytes`. `hellos`: the dialler's first.
+    pub(crate) fn prove(&self, sender: Role, hellos: [&[u8]; 2], verdict_bytes: &[u8]) -> [u8; PROOF_BYTES] {
+        self.mac(sender, hellos, verdict_bytes).finalize().into_bytes().into()
     }
 
     /// Verifies a proof in constant time.
-    pub(crate) fn verify(&self, speaker: Role, hellos: [&[u8]; 2], said: &[u8], proof: &[u8]) -> bool {
-        self.mac(speaker, hellos, said).verify_slice(proof).is_ok()
+    pub(crate) fn verify(&self, sender: Role, hellos: [&[u8]; 2], verdict_bytes: &[u8], proof: &[u8]) -> bool {
+        self.mac(sender, hellos, verdict_bytes).verify_slice(proof).is_ok()
     }
 }
 
@@ -82,7 +82,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_proof_holds_for_one_speaker_one_connection_and_one_secret() {
+    fn a_proof_is_valid_for_one_role_connection_and_secret() {
         let secret = Secret::new(b"s3cret".to_vec());
         let proof = secret.prove(Role::Dialler, [b"a", b"b"], b"yes");
         assert!(secret.verify(Role::Dialler, [b"a", b"b"], b"yes", &proof));

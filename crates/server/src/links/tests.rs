@@ -3,7 +3,7 @@
 
 use super::*;
 use crate::os::clock::Clock;
-use crate::faults::{Delay, Direction, Known, Order};
+use crate::faults::{Delay, Direction, ActiveFaults, FaultRequest};
 use mio::{Events, Poll};
 use proto::frame::Frame;
 use proto::limits::MAX_LINK_QUEUE_BYTES;
@@ -21,7 +21,7 @@ struct Node {
     links: Links,
     clock: Clock,
     at: SocketAddr,
-    heard: Vec<LinkEvent>,
+    received: Vec<LinkEvent>,
 }
 
 impl Node {
@@ -34,11 +34,11 @@ impl Node {
         let metrics = Arc::new(Metrics::new());
         let links = Links::new(listener, secret, poll.registry(), FIRST, &waker, &metrics, Faults::new(true))
             .expect("links");
-        Node { poll, events: Events::with_capacity(64), links, clock, at, heard: Vec::new() }
+        Node { poll, events: Events::with_capacity(64), links, clock, at, received: Vec::new() }
     }
 
     fn is(&mut self, node: u64, incarnation: u64) {
-        self.links.set_me(Me {
+        self.links.set_identity(LocalIdentity {
             cluster: Some(CLUSTER),
             node: NodeId(node),
             incarnation: Incarnation(incarnation),
@@ -58,7 +58,7 @@ impl Node {
         }
     }
 
-    fn say(&mut self, to: NodeId, frame: Bytes) {
+    fn send_now(&mut self, to: NodeId, frame: Bytes) {
         let now = self.clock.mono();
         self.links.send(to, frame, now);
     }
@@ -72,7 +72,7 @@ impl Node {
         }
         let now = self.clock.mono();
         let mut scratch = vec![0; 4096];
-        self.links.turn(self.poll.registry(), now, &mut scratch, &mut self.heard);
+        self.links.turn(self.poll.registry(), now, &mut scratch, &mut self.received);
         self.links.flush(now);
     }
 }
@@ -87,7 +87,7 @@ fn until(nodes: &mut [&mut Node], mut holds: impl FnMut(&mut [&mut Node]) -> boo
 }
 
 fn is_up(node: &Node, peer: u64) -> bool {
-    node.heard.iter().any(|event| matches!(event, LinkEvent::Up(up) if up.0 == peer))
+    node.received.iter().any(|event| matches!(event, LinkEvent::Up(up) if up.0 == peer))
 }
 
 fn pair(secrets: [Option<&str>; 2]) -> (Node, Node) {
@@ -116,13 +116,13 @@ fn frame(from: u64, to: u64) -> Bytes {
 }
 
 #[test]
-fn members_link_up_and_frames_arrive_under_the_name_of_whoever_proved_itself() {
+fn members_connect_and_frames_carry_the_authenticated_node_id() {
     let (mut one, mut two) = pair([Some("s"), Some("s")]);
     until(&mut [&mut one, &mut two], |nodes| is_up(nodes[0], 2) && is_up(nodes[1], 1));
-    one.say(NodeId(2), frame(1, 2));
-    one.say(NodeId(7), frame(1, 7)); // there is no such link: dropped
+    one.send_now(NodeId(2), frame(1, 2));
+    one.send_now(NodeId(7), frame(1, 7)); // there is no such link: dropped
     let arrived = |node: &Node| {
-        node.heard.iter().any(
+        node.received.iter().any(
             |event| matches!(event, LinkEvent::Frame { from: NodeId(1), bytes } if *bytes == frame(1, 2)),
         )
     };
@@ -132,7 +132,7 @@ fn members_link_up_and_frames_arrive_under_the_name_of_whoever_proved_itself() {
     let now = one.clock.mono();
     one.links.set_members(only.iter(), now);
     until(&mut [&mut one, &mut two], |nodes| {
-        nodes[0].heard.iter().any(|event| matches!(event, LinkEvent::Down(NodeId(2))))
+        nodes[0].received.iter().any(|event| matches!(event, LinkEvent::Down(NodeId(2))))
     });
 }
 
@@ -145,7 +145,7 @@ fn different_secrets_make_no_link() {
 }
 
 #[test]
-fn a_node_on_an_old_copy_of_its_folder_is_told_to_stop() {
+fn a_node_on_an_old_copy_of_its_data_dir_must_stop() {
     let clock = Clock::start();
     let (mut old, mut new) = (Node::new(None, clock), Node::new(None, clock));
     old.is(1, 3);
@@ -156,7 +156,7 @@ fn a_node_on_an_old_copy_of_its_folder_is_told_to_stop() {
     old.links.set_members(members[1..].iter(), now);
     until(&mut [&mut old, &mut new], |nodes| {
         nodes[0]
-            .heard
+            .received
             .iter()
             .any(|event| matches!(event, LinkEvent::Outdated(why) if why.contains("old copy")))
     });
@@ -164,14 +164,14 @@ fn a_node_on_an_old_copy_of_its_folder_is_told_to_stop() {
 }
 
 fn outdated(node: &Node) -> Option<&str> {
-    node.heard.iter().find_map(|event| match event {
+    node.received.iter().find_map(|event| match event {
         LinkEvent::Outdated(why) => Some(why.as_str()),
         _ => None,
     })
 }
 
 fn removed(node: &Node) -> Option<&str> {
-    node.heard.iter().find_map(|event| match event {
+    node.received.iter().find_map(|event| match event {
         LinkEvent::Removed(why) => Some(why.as_str()),
         _ => None,
     })
@@ -188,8 +188,8 @@ fn a_copy_beside_its_original_ends_itself_and_the_original_lives() {
     let members = [one.member(1, 1), two.member(2, 1)];
     copy.links.set_members(members.iter(), one.clock.mono());
     until(&mut [&mut one, &mut two, &mut copy], |nodes| {
-        nodes[0].say(NodeId(2), frame(1, 2));
-        nodes[1].say(NodeId(1), frame(2, 1));
+        nodes[0].send_now(NodeId(2), frame(1, 2));
+        nodes[1].send_now(NodeId(1), frame(2, 1));
         outdated(nodes[2]).is_some()
     });
     assert!(outdated(&copy).is_some_and(|why| why.contains("a copy must not run beside its original")));
@@ -198,7 +198,7 @@ fn a_copy_beside_its_original_ends_itself_and_the_original_lives() {
 }
 
 #[test]
-fn a_node_at_a_new_address_is_found_there_and_a_removed_one_is_told() {
+fn a_moved_node_is_found_and_a_removed_one_is_notified() {
     let (mut one, mut two) = pair([Some("s"), Some("s")]);
     // The others still have an address where nothing listens.
     let mut gone = one.member(1, 1);
@@ -213,7 +213,7 @@ fn a_node_at_a_new_address_is_found_there_and_a_removed_one_is_told() {
 }
 
 #[test]
-fn the_node_that_joined_last_is_told_too_that_it_was_removed() {
+fn the_newest_node_is_also_notified_of_its_removal() {
     let (mut one, mut two) = pair([Some("s"), Some("s")]);
     let left = [one.member(1, 1)];
     one.links.members.set_newest(NodeId(2));
@@ -227,7 +227,7 @@ fn nodes_of_two_clusters_do_not_link() {
     let (mut one, mut two) = pair([None, None]);
     let cluster = Some(ClusterId([6; 16]));
     let me = two.links.me.clone();
-    two.links.set_me(Me { cluster, ..me });
+    two.links.set_identity(LocalIdentity { cluster, ..me });
     let members = [one.member(1, 1), two.member(2, 1)];
     let now = one.clock.mono();
     two.links.set_members(members.iter(), now);
@@ -237,7 +237,7 @@ fn nodes_of_two_clusters_do_not_link() {
 }
 
 #[test]
-fn hostile_bytes_close_the_connection_and_strangers_stay_few() {
+fn malformed_input_closes_the_connection_and_unauthenticated_ones_are_limited() {
     let mut node = Node::new(None, Clock::start());
     node.is(1, 1);
     let mut hostile = std::net::TcpStream::connect(node.at).expect("connected");
@@ -248,35 +248,35 @@ fn hostile_bytes_close_the_connection_and_strangers_stay_few() {
         |_| !matches!(hostile.read(&mut [0]), Err(error) if error.kind() == ErrorKind::WouldBlock),
     );
     let silent: Vec<_> =
-        (0..MAX_STRANGERS + 20).map(|_| std::net::TcpStream::connect(node.at).expect("connected")).collect();
-    until(&mut [&mut node], |nodes| nodes[0].links.accepted.iter().flatten().count() >= MAX_STRANGERS);
+        (0..MAX_UNAUTHENTICATED + 20).map(|_| std::net::TcpStream::connect(node.at).expect("connected")).collect();
+    until(&mut [&mut node], |nodes| nodes[0].links.accepted.iter().flatten().count() >= MAX_UNAUTHENTICATED);
     (0..20).for_each(|_| node.turn());
-    assert_eq!(node.links.accepted.iter().flatten().count(), MAX_STRANGERS);
+    assert_eq!(node.links.accepted.iter().flatten().count(), MAX_UNAUTHENTICATED);
     // After the time limit they are gone.
     until(&mut [&mut node], |nodes| nodes[0].links.accepted.iter().flatten().count() == 0);
     drop(silent);
 }
 
 fn ups(node: &Node, peer: u64) -> usize {
-    node.heard.iter().filter(|event| matches!(event, LinkEvent::Up(up) if up.0 == peer)).count()
+    node.received.iter().filter(|event| matches!(event, LinkEvent::Up(up) if up.0 == peer)).count()
 }
 
 fn frames(node: &Node) -> usize {
-    node.heard.iter().filter(|event| matches!(event, LinkEvent::Frame { .. })).count()
+    node.received.iter().filter(|event| matches!(event, LinkEvent::Frame { .. })).count()
 }
 
 /// Applies a fault request from the node's own client.
-fn obeys(node: &mut Node, order: &Order) {
+fn applies(node: &mut Node, request: &FaultRequest) {
     let (me, now) = (node.links.me.node, node.clock.mono());
-    node.links.order(me, 0, order, now).expect("the local node replies immediately");
+    node.links.send_fault(me, 0, request, now).expect("the local node replies immediately");
 }
 
-fn what_one_says_to_two() -> Order {
-    Order::Cut(vec![Direction { from: NodeId(1), to: NodeId(2) }])
+fn cut_one_to_two() -> FaultRequest {
+    FaultRequest::Cut(vec![Direction { from: NodeId(1), to: NodeId(2) }])
 }
 
 #[test]
-fn a_cut_direction_carries_nothing_is_given_up_in_silence_and_comes_back() {
+fn a_cut_direction_drops_frames_times_out_and_reconnects_when_healed() {
     // Either end enforces it alone.
     for knows in [[true, true], [true, false], [false, true]] {
         let (mut one, mut two) = pair([Some("s"), Some("s")]);
@@ -284,14 +284,14 @@ fn a_cut_direction_carries_nothing_is_given_up_in_silence_and_comes_back() {
         for node in
             [&mut one, &mut two].into_iter().zip(knows).filter_map(|(node, knows)| knows.then_some(node))
         {
-            obeys(node, &what_one_says_to_two());
+            applies(node, &cut_one_to_two());
         }
         let is_down =
-            |node: &Node| node.heard.iter().any(|event| matches!(event, LinkEvent::Down(NodeId(2))));
+            |node: &Node| node.received.iter().any(|event| matches!(event, LinkEvent::Down(NodeId(2))));
         let begun = Instant::now();
         until(&mut [&mut one, &mut two], |nodes| {
-            nodes[0].say(NodeId(2), frame(1, 2));
-            nodes[1].say(NodeId(1), frame(2, 1));
+            nodes[0].send_now(NodeId(2), frame(1, 2));
+            nodes[1].send_now(NodeId(1), frame(2, 1));
             is_down(nodes[0])
         });
         assert!(begun.elapsed() > Duration::from_secs(1), "a cut is only detected by a timeout");
@@ -299,14 +299,14 @@ fn a_cut_direction_carries_nothing_is_given_up_in_silence_and_comes_back() {
         assert!(frames(&one) > 0, "the other way flows");
         let begun = Instant::now();
         until(&mut [&mut one, &mut two], |nodes| {
-            nodes[1].say(NodeId(1), frame(2, 1));
+            nodes[1].send_now(NodeId(1), frame(2, 1));
             begun.elapsed() > Duration::from_millis(1500)
         });
         assert_eq!((ups(&one, 2), ups(&two, 1)), (1, 1), "no handshake passes, and the other way is whole");
-        obeys(&mut one, &Order::HealAll);
-        obeys(&mut two, &Order::HealAll);
+        applies(&mut one, &FaultRequest::HealAll);
+        applies(&mut two, &FaultRequest::HealAll);
         until(&mut [&mut one, &mut two], |nodes| ups(nodes[0], 2) == 2);
-        one.say(NodeId(2), frame(1, 2));
+        one.send_now(NodeId(2), frame(1, 2));
         until(&mut [&mut one, &mut two], |nodes| frames(nodes[1]) == 1);
     }
 }
@@ -316,112 +316,112 @@ fn a_cut_that_is_healed_at_once_leaves_the_link_as_it_was() {
     let (mut one, mut two) = pair([None, None]);
     until(&mut [&mut one, &mut two], |nodes| is_up(nodes[0], 2) && is_up(nodes[1], 1));
     // Only the receiver drops, so that the frames are on their way.
-    obeys(&mut two, &what_one_says_to_two());
+    applies(&mut two, &cut_one_to_two());
     let begun = Instant::now();
     until(&mut [&mut one, &mut two], |nodes| {
-        nodes[0].say(NodeId(2), frame(1, 2));
+        nodes[0].send_now(NodeId(2), frame(1, 2));
         begun.elapsed() > Duration::from_millis(200)
     });
     assert_eq!(frames(&two), 0);
-    obeys(&mut two, &Order::HealAll);
-    one.say(NodeId(2), frame(1, 2));
+    applies(&mut two, &FaultRequest::HealAll);
+    one.send_now(NodeId(2), frame(1, 2));
     until(&mut [&mut one, &mut two], |nodes| frames(nodes[1]) > 0);
     assert_eq!(ups(&one, 2), 1);
 }
 
 /// Gives both nodes turns until `two` has received `wanted` frames.
-fn until_heard(one: &mut Node, two: &mut Node, wanted: usize) {
+fn until_received(one: &mut Node, two: &mut Node, wanted: usize) {
     until(&mut [one, two], |nodes| frames(nodes[1]) == wanted);
 }
 
 #[test]
 fn a_slow_link_holds_each_frame_at_the_end_that_sends_and_a_healed_one_none() {
     let slow = Duration::from_millis(150);
-    let order = Order::Delay(vec![Delay { nodes: [NodeId(1), NodeId(2)], ms: 150 }]);
+    let request = FaultRequest::Delay(vec![Delay { nodes: [NodeId(1), NodeId(2)], ms: 150 }]);
     let (mut one, mut two) = pair([None, None]);
     until(&mut [&mut one, &mut two], |nodes| is_up(nodes[0], 2) && is_up(nodes[1], 1));
     // Both ends have the delay, as after a command. Each holds the frames that it sends, and none
     // that it receives.
-    obeys(&mut one, &order);
-    obeys(&mut two, &order);
+    applies(&mut one, &request);
+    applies(&mut two, &request);
     let sent = Instant::now();
-    one.say(NodeId(2), frame(1, 2));
-    one.say(NodeId(2), frame(1, 2));
+    one.send_now(NodeId(2), frame(1, 2));
+    one.send_now(NodeId(2), frame(1, 2));
     assert!(one.links.deadline(one.clock.mono()) <= one.clock.mono() + slow, "the loop wakes for it");
-    until_heard(&mut one, &mut two, 2);
+    until_received(&mut one, &mut two, 2);
     assert!(sent.elapsed() >= slow);
     let sent = Instant::now();
-    two.say(NodeId(1), frame(2, 1));
-    until_heard(&mut two, &mut one, 1);
+    two.send_now(NodeId(1), frame(2, 1));
+    until_received(&mut two, &mut one, 1);
     assert!(sent.elapsed() >= slow);
     // The receiver alone holds nothing: the sender's frames leave at once.
-    obeys(&mut one, &Order::HealAll);
-    one.say(NodeId(2), frame(1, 2));
+    applies(&mut one, &FaultRequest::HealAll);
+    one.send_now(NodeId(2), frame(1, 2));
     one.turn();
     let held = |node: &Node| {
         node.links.outgoing.iter().flatten().map(|out| out.link.held.len_bytes()).sum::<usize>()
     };
     assert_eq!(held(&one), 0);
-    until_heard(&mut one, &mut two, 3);
+    until_received(&mut one, &mut two, 3);
     // Frames that are held when the delay ends leave before later ones; a cut drops them.
     let sent = Instant::now();
-    two.say(NodeId(1), frame(2, 1));
+    two.send_now(NodeId(1), frame(2, 1));
     two.turn();
     assert!(held(&two) > 0 || sent.elapsed() >= slow);
-    obeys(&mut two, &Order::HealAll);
+    applies(&mut two, &FaultRequest::HealAll);
     two.turn();
     assert_eq!(held(&two), 0);
-    until_heard(&mut two, &mut one, 2);
-    obeys(&mut one, &order);
-    one.say(NodeId(2), frame(1, 2));
-    obeys(&mut one, &what_one_says_to_two());
-    obeys(&mut one, &Order::HealAll);
-    one.say(NodeId(2), frame(1, 2));
-    until_heard(&mut one, &mut two, 4);
+    until_received(&mut two, &mut one, 2);
+    applies(&mut one, &request);
+    one.send_now(NodeId(2), frame(1, 2));
+    applies(&mut one, &cut_one_to_two());
+    applies(&mut one, &FaultRequest::HealAll);
+    one.send_now(NodeId(2), frame(1, 2));
+    until_received(&mut one, &mut two, 4);
     assert_eq!((ups(&one, 2), ups(&two, 1)), (1, 1));
 }
 
 #[test]
-fn what_a_slow_link_holds_counts_against_its_bound() {
+fn delayed_frames_count_against_the_queue_limit() {
     let (mut one, mut two) = pair([None, None]);
     until(&mut [&mut one, &mut two], |nodes| is_up(nodes[0], 2) && is_up(nodes[1], 1));
-    obeys(&mut one, &Order::Delay(vec![Delay { nodes: [NodeId(1), NodeId(2)], ms: 1_000 }]));
+    applies(&mut one, &FaultRequest::Delay(vec![Delay { nodes: [NodeId(1), NodeId(2)], ms: 1_000 }]));
     let large = Bytes::from(vec![0; MAX_LINK_QUEUE_BYTES / 4]); // shared, so it costs one quarter
-    (0..6).for_each(|_| one.say(NodeId(2), large.clone()));
+    (0..6).for_each(|_| one.send_now(NodeId(2), large.clone()));
     let link = &one.links.outgoing.iter().flatten().next().expect("a link").link;
     assert_eq!(link.held.len_bytes() + link.queue.len_bytes(), MAX_LINK_QUEUE_BYTES);
 }
 
 #[test]
-fn orders_pass_where_all_else_is_cut_and_a_node_where_nobody_listens_is_named() {
+fn fault_requests_bypass_cuts_and_a_refused_connection_is_reported() {
     let (mut one, mut two) = pair([Some("s"), Some("s")]);
     let both = [NodeId(1), NodeId(2)].map(|from| Direction { from, to: NodeId(3 - from.0) });
-    obeys(&mut two, &Order::Cut(both.into()));
+    applies(&mut two, &FaultRequest::Cut(both.into()));
     let begun = Instant::now();
     until(&mut [&mut one, &mut two], |_| begun.elapsed() > Duration::from_millis(300));
     assert!(!is_up(&one, 2) && !is_up(&two, 1));
     let answer = |node: &Node, wanted: u64| {
-        node.heard.iter().find_map(|event| match event {
-            LinkEvent::FaultAnswer { from: NodeId(2), number, answer } if *number == wanted => {
+        node.received.iter().find_map(|event| match event {
+            LinkEvent::FaultReplied { from: NodeId(2), number, answer } if *number == wanted => {
                 Some(answer.clone())
             }
             _ => None,
         })
     };
     let now = one.clock.mono();
-    assert_eq!(one.links.order(NodeId(2), 7, &Order::Tell, now), None);
-    one.links.order(NodeId(2), 8, &Order::HealAll, now);
+    assert_eq!(one.links.send_fault(NodeId(2), 7, &FaultRequest::Query, now), None);
+    one.links.send_fault(NodeId(2), 8, &FaultRequest::HealAll, now);
     until(&mut [&mut one, &mut two], |nodes| answer(nodes[0], 8).is_some());
-    assert_eq!(answer(&one, 7), Some(OrderAnswer::Obeyed(Known { cuts: both.into(), delays: vec![] })));
-    assert_eq!(answer(&one, 8), Some(OrderAnswer::Obeyed(Known::default())));
+    assert_eq!(answer(&one, 7), Some(FaultReply::Applied(ActiveFaults { cuts: both.into(), delays: vec![] })));
+    assert_eq!(answer(&one, 8), Some(FaultReply::Applied(ActiveFaults::default())));
     until(&mut [&mut one, &mut two], |nodes| is_up(nodes[0], 2) && is_up(nodes[1], 1));
 
     let mut gone = one.member(3, 1);
     gone.peer = Address::new("127.0.0.1", 1);
     let members = [one.member(1, 1), gone];
     one.links.set_members(members.iter(), now);
-    one.links.order(NodeId(3), 9, &Order::Tell, now);
+    one.links.send_fault(NodeId(3), 9, &FaultRequest::Query, now);
     until(&mut [&mut one], |nodes| {
-        nodes[0].heard.iter().any(|event| matches!(event, LinkEvent::NobodyThere(NodeId(3))))
+        nodes[0].received.iter().any(|event| matches!(event, LinkEvent::ConnectionRefused(NodeId(3))))
     });
 }

@@ -14,7 +14,7 @@ const REMINDER_PERIOD: Duration = Duration::from_secs(3600);
 #[derive(Debug, Default)]
 pub(crate) struct Throttle {
     since: Mono,
-    said: u32,
+    logged_lines: u32,
     held_back: u64,
 }
 
@@ -23,13 +23,13 @@ impl Throttle {
     pub(crate) fn admit(&mut self, now: Mono) -> Option<u64> {
         if now - self.since >= PERIOD {
             self.since = now;
-            self.said = 0;
+            self.logged_lines = 0;
         }
-        if self.said >= LINES_PER_PERIOD {
+        if self.logged_lines >= LINES_PER_PERIOD {
             self.held_back += 1;
             return None;
         }
-        self.said += 1;
+        self.logged_lines += 1;
         Some(std::mem::take(&mut self.held_back))
     }
 }
@@ -58,8 +58,8 @@ mod tests {
     fn a_flood_becomes_a_few_lines_and_a_count() {
         let mut throttle = Throttle::default();
         let start = Mono::default() + Duration::from_secs(5);
-        let said = (0..100).filter(|_| throttle.admit(start).is_some()).count();
-        assert_eq!(said, 5);
+        let logged_lines = (0..100).filter(|_| throttle.admit(start).is_some()).count();
+        assert_eq!(logged_lines, 5);
         assert_eq!(throttle.admit(start + PERIOD), Some(95));
     }
 

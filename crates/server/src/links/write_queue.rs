@@ -9,12 +9,12 @@ const SLICES_PER_WRITE: usize = 64;
 
 /// A queue of chunks.
 #[derive(Debug, Default)]
-pub(crate) struct Outbox {
+pub(crate) struct WriteQueue {
     chunks: VecDeque<Bytes>,
     bytes: usize,
 }
 
-impl Outbox {
+impl WriteQueue {
     /// Bytes that wait.
     pub(crate) fn len_bytes(&self) -> usize {
         self.bytes
@@ -105,15 +105,15 @@ mod tests {
 
     #[test]
     fn chunks_leave_in_order_across_short_writes() {
-        let mut outbox = Outbox::default();
+        let mut queue = WriteQueue::default();
         for chunk in ["abc", "", "defghijk", "lmnop"] {
-            outbox.push(Bytes::from_static(chunk.as_bytes()));
+            queue.push(Bytes::from_static(chunk.as_bytes()));
         }
         let mut slow = Slow(Vec::new());
-        assert_eq!(outbox.write_to(&mut slow).expect("written"), 12);
-        assert_eq!((slow.0.as_slice(), outbox.len_bytes()), (&b"abcdefghijkl"[..], 4));
+        assert_eq!(queue.write_to(&mut slow).expect("written"), 12);
+        assert_eq!((slow.0.as_slice(), queue.len_bytes()), (&b"abcdefghijkl"[..], 4));
         slow.0.clear();
-        outbox.write_to(&mut slow).expect("written");
-        assert_eq!((slow.0.as_slice(), outbox.is_empty()), (&b"mnop"[..], true));
+        queue.write_to(&mut slow).expect("written");
+        assert_eq!((slow.0.as_slice(), queue.is_empty()), (&b"mnop"[..], true));
     }
 }

@@ -10,18 +10,18 @@ use proto::limits::MAX_CONNECTIONS;
 use rustix::process::{Resource, getrlimit, setrlimit};
 
 /// Connections beyond the limit that a frontend accepts briefly, to send them an error.
-pub(crate) const FAREWELLS: usize = 64;
+pub(crate) const MAX_REJECTING: usize = 64;
 /// Ports, clocks, pipes, name lookups, `/proc`.
-const SUNDRIES: usize = 64;
+const MISC_DESCRIPTORS: usize = 64;
 /// Descriptors of each additional worker: a poll, its duplicate and a waker.
-const OF_SIBLING: usize = 3;
+const PER_EXTRA_WORKER: usize = 3;
 /// Descriptors that the node reserves: links, the files of both disk threads, and clients that are
 /// being rejected.
-const OWN: usize = Links::TOKENS + 2 * MAX_OPEN_FILES + 2 * FAREWELLS + SUNDRIES;
+const RESERVED: usize = Links::TOKENS + 2 * MAX_OPEN_FILES + 2 * MAX_REJECTING + MISC_DESCRIPTORS;
 
 /// Raises the limit as far as this process may, and returns how many clients may be connected at
 /// once.
-pub(crate) fn places(cores: u8) -> usize {
+pub(crate) fn raise_limit(cores: u8) -> usize {
     let limit = getrlimit(Resource::Nofile);
     if limit.current != limit.maximum {
         // On Linux this is the call `prlimit64`, which the service's filter lets through.
@@ -31,19 +31,19 @@ pub(crate) fn places(cores: u8) -> usize {
         }
     }
     let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
-    let places = places_within(limit, cores);
-    if places < MAX_CONNECTIONS {
+    let max_clients = max_clients_within(limit, cores);
+    if max_clients < MAX_CONNECTIONS {
         tracing::warn!(
-            "the file descriptor limit is {limit}, so at most {places} clients can connect instead of {MAX_CONNECTIONS}; raise the hard limit (`ulimit -Hn`, LimitNOFILE=)"
+            "the file descriptor limit is {limit}, so at most {max_clients} clients can connect instead of {MAX_CONNECTIONS}; raise the hard limit (`ulimit -Hn`, LimitNOFILE=)"
         );
     }
-    places
+    max_clients
 }
 
 /// How many clients a limit allows. The HTTP frontend may accept a tenth more.
-fn places_within(limit: u64, cores: u8) -> usize {
+fn max_clients_within(limit: u64, cores: u8) -> usize {
     let limit = usize::try_from(limit).unwrap_or(usize::MAX);
-    let own = OWN + OF_SIBLING * usize::from(cores.saturating_sub(1));
+    let own = RESERVED + PER_EXTRA_WORKER * usize::from(cores.saturating_sub(1));
     ((limit - own.min(limit / 2)) / 11 * 10).min(MAX_CONNECTIONS)
 }
 
@@ -52,12 +52,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_node_keeps_what_it_needs_and_half_of_little() {
-        assert_eq!(places_within(u64::MAX, 1), MAX_CONNECTIONS);
-        let places = places_within(4096, 1);
-        assert!(places + places / 10 + OWN <= 4096 && places > 2_900, "{places}");
-        assert_eq!(places_within(4096, 12), places - 30);
-        assert_eq!(places_within(256, 1), 110);
-        assert!((700..1_000).contains(&OWN), "{OWN} descriptors are reserved");
+    fn the_node_reserves_its_descriptors_up_to_half_of_the_limit() {
+        assert_eq!(max_clients_within(u64::MAX, 1), MAX_CONNECTIONS);
+        let max_clients = max_clients_within(4096, 1);
+        assert!(max_clients + max_clients / 10 + RESERVED <= 4096 && max_clients > 2_900, "{max_clients}");
+        assert_eq!(max_clients_within(4096, 12), max_clients - 30);
+        assert_eq!(max_clients_within(256, 1), 110);
+        assert!((700..1_000).contains(&RESERVED), "{RESERVED} descriptors are reserved");
     }
 }

@@ -16,44 +16,44 @@ use std::io::{self, ErrorKind};
 use std::time::{Duration, Instant};
 
 /// How long a busy loop spins without an event.
-const LONGEST_AWAKE: Duration = Duration::from_micros(100);
+const MAX_SPIN: Duration = Duration::from_micros(100);
 
 /// Remembers whether the last wait was short.
 #[derive(Debug, Default)]
-pub(crate) struct Waiting {
+pub(crate) struct Poller {
     is_busy: bool,
 }
 
-impl Waiting {
+impl Poller {
     /// Waits for events, for at most `at_most`.
     pub(crate) fn wait(&mut self, poll: &mut Poll, events: &mut Events, at_most: Duration) -> io::Result<()> {
         let begun = Instant::now();
         if self.is_busy {
-            let awake = LONGEST_AWAKE.min(at_most);
+            let spin = MAX_SPIN.min(at_most);
             loop {
-                look(poll, events, Duration::ZERO)?;
+                poll_once(poll, events, Duration::ZERO)?;
                 if !events.is_empty() {
                     return Ok(());
                 }
-                if begun.elapsed() >= awake {
+                if begun.elapsed() >= spin {
                     break;
                 }
                 std::thread::yield_now();
             }
-            if at_most <= LONGEST_AWAKE {
+            if at_most <= MAX_SPIN {
                 // The caller's time ended here. That does not show how quickly events come, so the
                 // loop stays busy.
                 return Ok(());
             }
         }
         let left = sleep_exactly(poll, at_most.saturating_sub(begun.elapsed()));
-        look(poll, events, left)?;
-        self.is_busy = !events.is_empty() && begun.elapsed() <= LONGEST_AWAKE;
+        poll_once(poll, events, left)?;
+        self.is_busy = !events.is_empty() && begun.elapsed() <= MAX_SPIN;
         Ok(())
     }
 }
 
-fn look(poll: &mut Poll, events: &mut Events, at_most: Duration) -> io::Result<()> {
+fn poll_once(poll: &mut Poll, events: &mut Events, at_most: Duration) -> io::Result<()> {
     match poll.poll(events, Some(at_most)) {
         Err(error) if error.kind() != ErrorKind::Interrupted => Err(error),
         _ => Ok(()),
@@ -90,27 +90,27 @@ mod tests {
         let waker = Waker::new(poll.registry(), Token(7)).expect("a waker");
         let mut events = Events::with_capacity(4);
         for is_busy in [false, true] {
-            let mut waiting = Waiting { is_busy };
+            let mut poller = Poller { is_busy };
             let span = Duration::from_micros(700);
             let begun = Instant::now();
-            waiting.wait(&mut poll, &mut events, span).expect("waited");
+            poller.wait(&mut poll, &mut events, span).expect("waited");
             assert!(events.is_empty() && begun.elapsed() >= span, "nothing came, and it waited");
-            assert!(!waiting.is_busy, "nothing came in time");
+            assert!(!poller.is_busy, "nothing came in time");
             // A wait in which this thread lost the CPU is not a quick one, and proves nothing.
             loop {
                 waker.wake().expect("woken");
                 let woken = Instant::now();
-                waiting.wait(&mut poll, &mut events, Duration::from_secs(60)).expect("waited");
+                poller.wait(&mut poll, &mut events, Duration::from_secs(60)).expect("waited");
                 let took = woken.elapsed();
                 assert_eq!(events.iter().map(mio::event::Event::token).collect::<Vec<_>>(), [Token(7)]);
-                if took <= LONGEST_AWAKE {
+                if took <= MAX_SPIN {
                     break;
                 }
                 assert!(begun.elapsed() < Duration::from_secs(60), "no event ends a wait quickly");
             }
-            assert!(waiting.is_busy, "it came at once");
-            waiting.wait(&mut poll, &mut events, Duration::from_micros(50)).expect("waited");
-            assert!(events.is_empty() && waiting.is_busy, "too short a wait to call it quiet");
+            assert!(poller.is_busy, "it came at once");
+            poller.wait(&mut poll, &mut events, Duration::from_micros(50)).expect("waited");
+            assert!(events.is_empty() && poller.is_busy, "too short a wait to call it quiet");
         }
     }
 }

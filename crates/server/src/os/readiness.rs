@@ -46,7 +46,7 @@ mod tests {
     use std::io::Write;
 
     /// The readiness of a socket to which these bytes were sent, the second ones as urgent data.
-    fn told(plain: &[u8], urgent: &[u8]) -> Readiness {
+    fn readiness_after(plain: &[u8], urgent: &[u8]) -> Readiness {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
         let mut client =
             std::net::TcpStream::connect(listener.local_addr().expect("bound")).expect("a connection");
@@ -68,7 +68,7 @@ mod tests {
     #[test]
     #[cfg(target_os = "linux")]
     fn with_urgent_data_a_short_read_does_not_mean_that_there_is_no_more() {
-        assert!(told(b"one", b"!").is_hung_up);
-        assert!(!told(b"one", b"").is_hung_up);
+        assert!(readiness_after(b"one", b"!").is_hung_up);
+        assert!(!readiness_after(b"one", b"").is_hung_up);
     }
 }

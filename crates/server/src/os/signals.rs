@@ -67,7 +67,7 @@ impl Signals {
 
     /// Logs the ignored signals that have arrived. It must be cheap, because the loop calls it in
     /// every turn; a signal wakes the loop.
-    pub(crate) fn tell_ignored(&self) {
+    pub(crate) fn log_ignored(&self) {
         for ((_, name), came) in IGNORED.iter().zip(&self.ignored) {
             if came.load(Ordering::Relaxed) && came.swap(false, Ordering::Relaxed) {
                 tracing::info!(

@@ -9,12 +9,12 @@
 //! `config` handles explicit addresses.
 
 use crate::config::{Config, is_unspecified};
-use crate::error::Refusal;
+use crate::error::ServerError;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 /// Sets `advertise` if the operator did not, and logs the choice. `before` is the host with which
 /// this node bootstrapped a cluster of several nodes.
-pub(crate) fn settle(config: &mut Config, before: Option<&str>) -> Result<(), Refusal> {
+pub(crate) fn settle(config: &mut Config, before: Option<&str>) -> Result<(), ServerError> {
     let ports = [&config.advertise_peer, &config.advertise_resp, &config.advertise_http];
     let is_named = config.advertise.is_some() || ports.iter().all(|named| named.is_some());
     if is_named || !is_unspecified(&config.listen) {
@@ -52,7 +52,7 @@ fn addresses() -> Vec<IpAddr> {
 }
 
 /// The first address that others may reach; loopback if there is none.
-fn choose(listen: &str, addresses: &[IpAddr], is_alone: bool) -> Result<IpAddr, Refusal> {
+fn choose(listen: &str, addresses: &[IpAddr], is_alone: bool) -> Result<IpAddr, ServerError> {
     let takes_ipv6 = listen.contains(':');
     let is_reachable = |ip: &&IpAddr| match ip {
         IpAddr::V4(ip) => !ip.is_loopback() && !ip.is_link_local() && !ip.is_unspecified(),
@@ -68,7 +68,7 @@ fn choose(listen: &str, addresses: &[IpAddr], is_alone: bool) -> Result<IpAddr, 
     };
     if !is_alone && found.len() > 1 {
         let all: Vec<String> = found.iter().map(IpAddr::to_string).collect();
-        return Err(Refusal::new(format!(
+        return Err(ServerError::new(format!(
             "cannot choose an address to advertise: this machine has several ({}); set --advertise to the one that the other nodes can reach",
             all.join(", ")
         )));
@@ -85,12 +85,12 @@ mod tests {
             addresses.iter().map(|address| address.parse().expect("an address")).collect();
         match choose(listen, &addresses, is_alone) {
             Ok(ip) => ip.to_string(),
-            Err(refusal) => refusal.to_string(),
+            Err(error) => error.to_string(),
         }
     }
 
     #[test]
-    fn the_first_address_that_others_may_reach_is_told() {
+    fn the_first_reachable_address_is_advertised() {
         let container = ["127.0.0.1", "::1", "fe80::42", "169.254.7.7", "fd00::2", "10.88.0.2", "10.99.0.2"];
         assert_eq!(chosen("0.0.0.0", &container, true), "10.88.0.2");
         assert_eq!(chosen("::", &container, true), "10.88.0.2");
@@ -101,9 +101,9 @@ mod tests {
     }
 
     #[test]
-    fn what_other_nodes_will_remember_is_not_guessed() {
+    fn a_cluster_member_with_several_addresses_needs_advertise() {
         assert_eq!(chosen("0.0.0.0", &["127.0.0.1", "10.0.0.7"], false), "10.0.0.7");
-        let refusal = chosen("0.0.0.0", &["10.0.0.7", "192.168.0.7"], false);
-        assert!(refusal.contains("(10.0.0.7, 192.168.0.7)") && refusal.contains("--advertise"), "{refusal}");
+        let error = chosen("0.0.0.0", &["10.0.0.7", "192.168.0.7"], false);
+        assert!(error.contains("(10.0.0.7, 192.168.0.7)") && error.contains("--advertise"), "{error}");
     }
 }

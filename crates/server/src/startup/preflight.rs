@@ -5,14 +5,14 @@
 //! * A member whose peer address has changed checks that its original is not running at the old
 //!   one. The other members reject a single copy, but copies of all members accept each other.
 
-use crate::driver::runtime::Body;
+use crate::driver::runtime::Runtime;
 use crate::config::Config;
-use crate::disk::FolderDisk;
-use crate::startup::bootstrap::{self, EntryAction, before_serving};
-use crate::links::Me;
-use crate::error::Refusal;
+use crate::disk::DataDirDisk;
+use crate::startup::bootstrap::{self, StartupAction, before_serving};
+use crate::links::LocalIdentity;
+use crate::error::ServerError;
 use metadata::MetadataState;
-use metadata::bootstrap::{Checked, FoundingSet, Probe, RestoreCheck};
+use metadata::bootstrap::{RestoreCheckOutput, BootstrapSet, Probe, RestoreCheck};
 use storage::disk::{Disk, DiskError};
 use storage::identity::Identity;
 
@@ -21,32 +21,32 @@ const CONFLICT_FILE: &str = "restore-conflict";
 
 /// Runs until a restored node may serve. `set` has this node as its only member.
 pub(crate) fn restored(
-    body: &mut Body,
+    runtime: &mut Runtime,
     config: &Config,
-    disk: &mut FolderDisk,
+    disk: &mut DataDirDisk,
     identity: &Identity,
-    set: &FoundingSet,
-) -> Result<(), Refusal> {
-    let failed = |error: DiskError| Refusal::new(format!("cannot start the node: {error}"));
+    set: &BootstrapSet,
+) -> Result<(), ServerError> {
+    let failed = |error: DiskError| ServerError::new(format!("cannot start the node: {error}"));
     let had_conflict = disk.len_bytes(CONFLICT_FILE).map_err(failed)?.is_some();
     // Other restored nodes must see in the handshake that this one has data.
     let (cluster, start) = (Some(identity.cluster), crate::os::random::number());
-    body.links.set_me(Me { cluster, node: identity.node, start, ..Me::default() });
+    runtime.links.set_identity(LocalIdentity { cluster, node: identity.node, start, ..LocalIdentity::default() });
     let me = set.members[0].clone();
     let mut check = RestoreCheck::new(me, set.clone(), &config.join, config.bootstrap_expect, had_conflict);
     before_serving(
-        body,
+        runtime,
         "this restored node is checking the nodes of --join",
         false,
         |links, now, message| {
             let outputs = check.step(now, message.as_ref(), |address| links.probe(address, now));
             let action = |output| match output {
-                Checked::Send { to, message } => Ok(EntryAction::Send(to, message)),
-                Checked::Waiting(reason) => Ok(EntryAction::Wait(reason)),
-                Checked::Passed => Ok(EntryAction::End(())),
-                Checked::Conflict(error) => {
+                RestoreCheckOutput::Send { to, message } => Ok(StartupAction::Send(to, message)),
+                RestoreCheckOutput::Waiting(reason) => Ok(StartupAction::Wait(reason)),
+                RestoreCheckOutput::Passed => Ok(StartupAction::End(())),
+                RestoreCheckOutput::Conflict(error) => {
                     bootstrap::replace(disk, CONFLICT_FILE, b"").map_err(failed)?;
-                    Err(Refusal::new(error))
+                    Err(ServerError::new(error))
                 }
             };
             outputs.into_iter().map(action).collect()
@@ -57,27 +57,27 @@ pub(crate) fn restored(
 
 /// Fails if this member has a new peer address and is still reachable at the old one.
 pub(crate) fn moved(
-    body: &mut Body,
+    runtime: &mut Runtime,
     config: &Config,
     identity: &Identity,
     metadata: &MetadataState,
-) -> Result<(), Refusal> {
+) -> Result<(), ServerError> {
     let [own, ..] = config.advertised();
     let Some(old) = metadata.members.get(&identity.node).map(|member| &member.peer) else { return Ok(()) };
     if *old == own || metadata.members.len() == 1 {
         return Ok(());
     }
     // Without a cluster in the handshake, no member takes this process for the real node.
-    body.links.set_me(Me { start: crate::os::random::number(), ..Me::default() });
-    before_serving(body, "this node is checking its previous address", false, |links, now, _| {
+    runtime.links.set_identity(LocalIdentity { start: crate::os::random::number(), ..LocalIdentity::default() });
+    before_serving(runtime, "this node is checking its previous address", false, |links, now, _| {
         match links.probe(old, now) {
             Probe::Pending => Ok(Vec::new()),
             Probe::Member { cluster, node } if (cluster, node) == (identity.cluster, identity.node) => {
-                Err(Refusal::new(format!(
+                Err(ServerError::new(format!(
                     "node {node} is already running at {old}, so this data directory is a copy; a copy must not run beside its original. To clone a cluster, use `quartet backup` and `quartet restore`"
                 )))
             }
-            _ => Ok(vec![EntryAction::End(())]),
+            _ => Ok(vec![StartupAction::End(())]),
         }
     })
 }

@@ -3,11 +3,11 @@
 //! The node creates the file `left`, so that a later start never serves stale data, even if no
 //! member can be reached.
 
-use crate::driver::runtime::Body;
+use crate::driver::runtime::Runtime;
 use crate::config::Config;
-use crate::disk::FolderDisk;
-use crate::startup::bootstrap::{self, EntryAction, before_serving};
-use crate::error::Refusal;
+use crate::disk::DataDirDisk;
+use crate::startup::bootstrap::{self, StartupAction, before_serving};
+use crate::error::ServerError;
 use proto::ids::NodeId;
 use storage::disk::Disk;
 
@@ -17,39 +17,39 @@ const LEFT_FILE: &str = "left";
 /// was removed earlier is not.
 pub(crate) fn finish(
     config: &Config,
-    disk: &mut FolderDisk,
-    refusal: Refusal,
+    disk: &mut DataDirDisk,
+    error: ServerError,
     was_member: bool,
-) -> Result<(), Refusal> {
+) -> Result<(), ServerError> {
     let recorded = bootstrap::replace(disk, LEFT_FILE, b"")
         .inspect_err(|error| tracing::warn!("cannot record that this node has left: {error}"));
     if was_member {
-        tracing::info!("stopping: {refusal}");
+        tracing::info!("stopping: {error}");
         Ok(())
     } else if config.wait_if_left && recorded.is_ok() {
-        Err(Refusal::until_next_start(refusal.to_string()))
+        Err(ServerError::until_next_start(error.to_string()))
     } else {
-        Err(refusal)
+        Err(error)
     }
 }
 
 /// Returns `Ok` unless the node has left. With `--wait-if-left` such a node waits here until a
 /// signal ends the process.
 pub(crate) fn check(
-    body: &mut Body,
+    runtime: &mut Runtime,
     config: &Config,
-    disk: &mut FolderDisk,
+    disk: &mut DataDirDisk,
     node: NodeId,
-) -> Result<(), Refusal> {
-    if disk.len_bytes(LEFT_FILE).map_err(|error| Refusal::new(error.to_string()))?.is_none() {
+) -> Result<(), ServerError> {
+    if disk.len_bytes(LEFT_FILE).map_err(|error| ServerError::new(error.to_string()))?.is_none() {
         return Ok(());
     }
     let why = format!(
         "node {node} was removed from the cluster; to let this machine join again, start it with an empty data directory"
     );
     if !config.wait_if_left {
-        return Err(Refusal::new(why));
+        return Err(ServerError::new(why));
     }
     tracing::warn!("{why}. Waiting without serving (--wait-if-left)");
-    before_serving(body, &why, false, |_, _, _| Ok(Vec::<EntryAction<()>>::new()))
+    before_serving(runtime, &why, false, |_, _, _| Ok(Vec::<StartupAction<()>>::new()))
 }

@@ -4,8 +4,8 @@
 //! then with `--join`, are three clusters.
 
 use crate::config::Config;
-use crate::disk::FolderDisk;
-use metadata::bootstrap::{FoundingSet, StoredFounding};
+use crate::disk::DataDirDisk;
+use metadata::bootstrap::{BootstrapSet, StoredBootstrap};
 use metadata::{Address, MetadataState};
 use std::path::Path;
 use storage::{metadata_copy, identity};
@@ -29,22 +29,22 @@ impl Layout {
 /// The layout of the cluster that a data directory belongs to. `None` if it has no readable
 /// identity.
 pub fn stored_layout(data: &Path) -> Option<Layout> {
-    let mut disk = FolderDisk::new(data);
-    let stored = StoredFounding::decode(&identity::load(&mut disk).ok()??.founding).ok()?;
+    let mut disk = DataDirDisk::new(data);
+    let stored = StoredBootstrap::decode(&identity::load(&mut disk).ok()??.founding).ok()?;
     Some(Layout::of(&stored_metadata(&mut disk, &stored.set)))
 }
 
 /// The cluster metadata as this node last stored it.
-pub(crate) fn stored_metadata(disk: &mut FolderDisk, set: &FoundingSet) -> MetadataState {
+pub(crate) fn stored_metadata(disk: &mut DataDirDisk, set: &BootstrapSet) -> MetadataState {
     let copy = metadata_copy::load(disk).ok().flatten();
     copy.and_then(|(_, bytes)| MetadataState::decode(&bytes).ok())
         .unwrap_or_else(|| MetadataState::genesis(set))
 }
 
 /// Logs a warning about options that have no effect. `has_served` is false at a node's first start.
-pub(crate) fn tell_ignored(config: &Config, metadata: &MetadataState, has_served: bool) {
-    if let Some(sentence) = ignored(config, metadata, has_served) {
-        tracing::warn!("{sentence}");
+pub(crate) fn log_ignored(config: &Config, metadata: &MetadataState, has_served: bool) {
+    if let Some(message) = ignored(config, metadata, has_served) {
+        tracing::warn!("{message}");
     }
 }
 
@@ -83,18 +83,18 @@ fn ignored(config: &Config, metadata: &MetadataState, has_served: bool) -> Optio
 #[cfg(test)]
 mod tests {
     use super::*;
-    use metadata::bootstrap::Founder;
+    use metadata::bootstrap::BootstrapNode;
     use proto::ids::ClusterId;
 
     fn cluster(nodes: u16) -> MetadataState {
         let at = |port| Address::new("127.0.0.1", port);
-        let members = (0..nodes).map(|i| Founder {
+        let members = (0..nodes).map(|i| BootstrapNode {
             id: i.into(),
             peer: at(7201 + i),
             resp: at(7001 + i),
             http: at(7101 + i),
         });
-        MetadataState::genesis(&FoundingSet {
+        MetadataState::genesis(&BootstrapSet {
             cluster: ClusterId([1; 16]),
             token_key: [2; 32],
             replicas: 3,
@@ -104,24 +104,24 @@ mod tests {
     }
 
     #[test]
-    fn a_start_that_asks_for_another_cluster_than_its_folder_belongs_to_is_told() {
+    fn options_that_contradict_the_data_dir_are_reported() {
         let mut config = Config::new("data".into());
         assert_eq!(ignored(&config, &cluster(1), true), None);
         config.join = vec![Address::new("127.0.0.1", 7201)];
         assert_eq!(ignored(&config, &cluster(1), true), None, "it names this node alone");
         config.join.push(Address::new("127.0.0.1", 7202));
         (config.bootstrap_expect, config.shards, config.replicas) = (Some(3), Some(32), None);
-        let sentence =
+        let message =
             ignored(&config, &cluster(1), true).expect("three machines, each started alone before");
-        assert!(sentence.contains("a cluster of 1 node with"), "{sentence}");
-        assert!(sentence.contains("--join and --bootstrap-expect 3 have no effect"), "{sentence}");
+        assert!(message.contains("a cluster of 1 node with"), "{message}");
+        assert!(message.contains("--join and --bootstrap-expect 3 have no effect"), "{message}");
         assert_eq!(ignored(&config, &cluster(3), true), None, "the same options as at bootstrap");
         assert_eq!(ignored(&config, &cluster(5), true), None, "the cluster has grown");
         assert_eq!(ignored(&config, &cluster(1), false), None, "a restored node that others will join");
         config.shards = Some(64);
-        let sentence = ignored(&config, &cluster(3), true).expect("the number of shards is fixed");
+        let message = ignored(&config, &cluster(3), true).expect("the number of shards is fixed");
         assert!(
-            sentence.contains("of 3 nodes with 32 shards") && sentence.contains("--shards 64 has no effect")
+            message.contains("of 3 nodes with 32 shards") && message.contains("--shards 64 has no effect")
         );
     }
 }

@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
 
 /// A message between worker threads.
-pub(crate) enum Post {
+pub(crate) enum ThreadMessage {
     /// From core to core.
     Mail(Mail),
     /// From frontend to frontend.
@@ -23,7 +23,7 @@ pub(crate) enum Post {
 }
 
 struct Address {
-    queue: Sender<(Post, usize)>,
+    queue: Sender<(ThreadMessage, usize)>,
     waker: Arc<Waker>,
     /// Whether the thread has already been woken, which saves a system call.
     is_woken: AtomicBool,
@@ -33,7 +33,7 @@ struct Address {
 /// The queue of one thread, and the addresses of all.
 pub(crate) struct Mailbox {
     me: usize,
-    queue: Receiver<(Post, usize)>,
+    queue: Receiver<(ThreadMessage, usize)>,
     addresses: Arc<[Address]>,
 }
 
@@ -56,25 +56,25 @@ impl Mailbox {
 
     /// Sends a message and wakes the receiving thread. This fails only while the process is
     /// exiting.
-    pub(super) fn send(&self, to: CoreId, post: Post) {
+    pub(super) fn send(&self, to: CoreId, thread_message: ThreadMessage) {
         let address = &self.addresses[to.index()];
-        let bytes = match &post {
-            Post::Mail(mail) => mail.weight_bytes(),
-            Post::Note(note) => note.weight_bytes(),
-            Post::Lend => 0,
+        let bytes = match &thread_message {
+            ThreadMessage::Mail(mail) => mail.weight_bytes(),
+            ThreadMessage::Note(note) => note.weight_bytes(),
+            ThreadMessage::Lend => 0,
         };
         address.bytes.fetch_add(bytes, Ordering::Relaxed);
-        if address.queue.send((post, bytes)).is_ok() && !address.is_woken.swap(true, Ordering::AcqRel) {
+        if address.queue.send((thread_message, bytes)).is_ok() && !address.is_woken.swap(true, Ordering::AcqRel) {
             let _ = address.waker.wake();
         }
     }
 
     /// Takes all received messages.
-    pub(super) fn take(&self) -> Vec<Post> {
+    pub(super) fn take(&self) -> Vec<ThreadMessage> {
         self.addresses[self.me].is_woken.swap(false, Ordering::AcqRel);
-        let taken = |(post, bytes)| {
+        let taken = |(thread_message, bytes)| {
             self.addresses[self.me].bytes.fetch_sub(bytes, Ordering::Relaxed);
-            post
+            thread_message
         };
         self.queue.try_iter().map(taken).collect()
     }

@@ -11,12 +11,12 @@
 mod mailbox;
 mod worker;
 
-pub(crate) use worker::Seat;
+pub(crate) use worker::Worker;
 
-use crate::driver::runtime::{Body, EVENTS_PER_POLL, RESP, SCRATCH_BYTES, WAKER};
+use crate::driver::runtime::{Runtime, EVENTS_PER_POLL, RESP, SCRATCH_BYTES, WAKER};
 use crate::frontends::resp::RespFrontend;
-use crate::os::poller::Waiting;
-use mailbox::{Mailbox, Post};
+use crate::os::poller::Poller;
+use mailbox::{Mailbox, ThreadMessage};
 use mio::{Events, Poll, Token, Waker};
 use node::core::Core;
 use proto::ids::CoreId;
@@ -35,32 +35,32 @@ const STACK_BYTES: usize = 8 * 1024 * 1024;
 
 /// One end of the channels over which a worker is lent and returned.
 struct Loan {
-    give: SyncSender<Seat>,
-    take: Receiver<Seat>,
+    give: SyncSender<Worker>,
+    take: Receiver<Worker>,
 }
 
 /// All worker threads except the first.
-pub(crate) struct OtherCores {
+pub(crate) struct WorkerThreads {
     loans: Vec<Loan>,
 }
 
-impl OtherCores {
+impl WorkerThreads {
     /// Starts the threads and returns the first worker.
-    pub(crate) fn start(cores: Vec<(Core, RespFrontend)>, body: &Body) -> io::Result<(Seat, OtherCores)> {
+    pub(crate) fn start(cores: Vec<(Core, RespFrontend)>, runtime: &Runtime) -> io::Result<(Worker, WorkerThreads)> {
         let polls = cores[1..].iter().map(|_| Poll::new()).collect::<io::Result<Vec<Poll>>>()?;
-        let mut wakers = vec![body.waker.clone()];
+        let mut wakers = vec![runtime.waker.clone()];
         for poll in &polls {
             wakers.push(Arc::new(Waker::new(poll.registry(), Token(WAKER))?));
         }
         let mut parts = cores.into_iter().zip(Mailbox::all(wakers));
-        let mut seat = |poll: &Poll| -> io::Result<Seat> {
+        let mut worker = |poll: &Poll| -> io::Result<Worker> {
             let ((core, resp), mailbox) = parts.next().expect("there is a core for each poll");
-            Ok(Seat::new(core, resp, mailbox, poll.registry().try_clone()?, body))
+            Ok(Worker::new(core, resp, mailbox, poll.registry().try_clone()?, runtime))
         };
-        let (first, mut loans) = (seat(&body.poll)?, Vec::new());
+        let (first, mut loans) = (worker(&runtime.poll)?, Vec::new());
         for poll in polls {
-            let (seat, (lend, lent), (give_back, given_back)) =
-                (seat(&poll)?, sync_channel(1), sync_channel(1));
+            let (worker, (lend, lent), (give_back, given_back)) =
+                (worker(&poll)?, sync_channel(1), sync_channel(1));
             loans.push(Loan { give: give_back, take: lent });
             let loan = Loan { give: lend, take: given_back };
             std::thread::Builder::new()
@@ -68,59 +68,56 @@ impl OtherCores {
                 .stack_size(STACK_BYTES)
                 .spawn(move || {
                     // The other workers depend on this one's messages, so the whole process exits.
-                    if catch_unwind(AssertUnwindSafe(|| serve(seat, poll, &loan))).is_err() {
+                    if catch_unwind(AssertUnwindSafe(|| serve(worker, poll, &loan))).is_err() {
                         std::process::exit(PANICKED);
                     }
                 })?;
         }
-        Ok((first, OtherCores { loans }))
+        Ok((first, WorkerThreads { loans }))
     }
 
     /// Waits until each thread has finished its turn, and takes its worker. A thread whose worker
     /// is not returned exits when `self` is dropped.
-    pub(crate) fn borrow(&self, first: &Seat) -> Vec<Seat> {
-        first.core.layout().siblings().for_each(|core| first.mailbox.send(core, Post::Lend));
+    pub(crate) fn borrow(&self, first: &Worker) -> Vec<Worker> {
+        first.core.layout().siblings().for_each(|core| first.mailbox.send(core, ThreadMessage::Lend));
         self.loans.iter().map(|loan| loan.take.recv().expect("the threads end together")).collect()
     }
 
     /// Returns the workers, which resumes their threads.
-    pub(crate) fn give_back(&self, seats: Vec<Seat>) {
-        for (loan, seat) in self.loans.iter().zip(seats) {
-            loan.give.send(seat).expect("the threads end together");
+    pub(crate) fn give_back(&self, workers: Vec<Worker>) {
+        for (loan, worker) in self.loans.iter().zip(workers) {
+            loan.give.send(worker).expect("the threads end together");
         }
     }
 }
 
-fn serve(mut seat: Seat, mut poll: Poll, loan: &Loan) -> Option<()> {
-    let (mut events, mut waiting) = (Events::with_capacity(EVENTS_PER_POLL), Waiting::default());
+fn serve(mut worker: Worker, mut poll: Poll, loan: &Loan) -> Option<()> {
+    let (mut events, mut poller) = (Events::with_capacity(EVENTS_PER_POLL), Poller::default());
     let mut scratch = vec![0; SCRATCH_BYTES];
-    seat.watched.attach();
+    worker.watched.attach();
     loop {
-        let rest = if seat.resp.has_pending_work() {
-            Duration::ZERO
-        } else {
-            seat.next_deadline() - seat.clock.mono()
-        };
-        waiting.wait(&mut poll, &mut events, rest).expect("cannot poll for network events");
-        seat.watched.begin_turn();
+        let rest =
+            if worker.resp.has_pending_work() { Duration::ZERO } else { worker.next_deadline() - worker.clock.mono() };
+        poller.wait(&mut poll, &mut events, rest).expect("cannot poll for network events");
+        worker.watched.begin_turn();
         for event in events.iter().filter(|event| event.token().0 >= RESP) {
-            seat.resp.ready(event.token().0, event.into());
+            worker.resp.ready(event.token().0, event.into());
         }
-        let now = seat.clock.now();
-        seat.take_posts(now);
-        match seat.mailbox.is_any_full() {
+        let now = worker.clock.now();
+        worker.receive_messages(now);
+        match worker.mailbox.is_any_full() {
             true => std::thread::sleep(PAUSE_WHILE_FULL),
-            false => seat.read_clients(now, &mut scratch),
+            false => worker.read_clients(now, &mut scratch),
         }
-        seat.drain();
-        seat.flush();
-        seat.watched.end_turn();
-        if std::mem::take(&mut seat.is_wanted) {
-            loan.give.send(seat).ok()?;
-            seat = loan.take.recv().ok()?;
+        worker.drain();
+        worker.flush();
+        worker.watched.end_turn();
+        if std::mem::take(&mut worker.is_wanted) {
+            loan.give.send(worker).ok()?;
+            worker = loan.take.recv().ok()?;
         }
-        if seat.resp.needs_all_workers() {
-            seat.mailbox.send(CoreId::FIRST, Post::Lend);
+        if worker.resp.needs_all_workers() {
+            worker.mailbox.send(CoreId::FIRST, ThreadMessage::Lend);
         }
     }
 }

@@ -1,7 +1,7 @@
 //! A worker: one core with its Redis clients, and the steps that all threads' turns share.
 
-use super::mailbox::{Mailbox, Post};
-use crate::driver::runtime::Body;
+use super::mailbox::{Mailbox, ThreadMessage};
+use crate::driver::runtime::Runtime;
 use crate::os::clock::Clock;
 use crate::frontends::resp::{RespFrontend, Sibling};
 use crate::driver::watchdog::Watched;
@@ -15,11 +15,11 @@ use proto::time::{Mono, Now};
 use std::mem::ManuallyDrop;
 
 /// The state that one worker thread owns.
-pub(crate) struct Seat {
+pub(crate) struct Worker {
     /// Never dropped: it lives until the process exits, and freeing a large state takes seconds.
     pub core: ManuallyDrop<Core>,
     pub resp: RespFrontend,
-    /// Whether a `Post::Lend` has arrived.
+    /// Whether a `ThreadMessage::Lend` has arrived.
     pub is_wanted: bool,
     pub mailbox: Mailbox,
     pub watched: Watched,
@@ -27,16 +27,16 @@ pub(crate) struct Seat {
     registry: Registry,
 }
 
-impl Seat {
+impl Worker {
     pub(super) fn new(
         core: Core,
         resp: RespFrontend,
         mailbox: Mailbox,
         registry: Registry,
-        body: &Body,
-    ) -> Seat {
-        let (watched, clock) = (Watched::new(body.watchdog.clone(), core.layout().me), body.clock);
-        Seat { core: ManuallyDrop::new(core), resp, is_wanted: false, mailbox, watched, clock, registry }
+        runtime: &Runtime,
+    ) -> Worker {
+        let (watched, clock) = (Watched::new(runtime.watchdog.clone(), core.layout().me), runtime.clock);
+        Worker { core: ManuallyDrop::new(core), resp, is_wanted: false, mailbox, watched, clock, registry }
     }
 
     /// The latest moment at which it needs a turn.
@@ -46,15 +46,15 @@ impl Seat {
 
     /// Handles messages from other threads. Client disconnects come first, so that no message
     /// starts a pop for a client that is known to be gone.
-    pub(crate) fn take_posts(&mut self, now: Now) {
+    pub(crate) fn receive_messages(&mut self, now: Now) {
         self.resp.trace().set_now(now);
         self.step_orders(now);
         self.report_busy_cores(now);
-        for post in self.mailbox.take() {
-            match post {
-                Post::Mail(mail) => self.core.step(now, Input::Mail(mail)),
-                Post::Note(note) => self.resp.receive_message(note, &self.registry, &mut self.core, now),
-                Post::Lend => self.is_wanted = true,
+        for thread_message in self.mailbox.take() {
+            match thread_message {
+                ThreadMessage::Mail(mail) => self.core.step(now, Input::Mail(mail)),
+                ThreadMessage::Note(note) => self.resp.receive_message(note, &self.registry, &mut self.core, now),
+                ThreadMessage::Lend => self.is_wanted = true,
             }
         }
     }
@@ -78,24 +78,24 @@ impl Seat {
     }
 
     /// Runs these workers' parked commands, which need the whole node.
-    pub(crate) fn run_parked(seats: &mut [&mut Seat], now: Now) {
-        for at in 0..seats.len() {
-            let (before, [seat, after @ ..]) = seats.split_at_mut(at) else { return };
+    pub(crate) fn run_parked(workers: &mut [&mut Worker], now: Now) {
+        for at in 0..workers.len() {
+            let (before, [worker, after @ ..]) = workers.split_at_mut(at) else { return };
             let others = before.iter_mut().chain(after);
             let mut others: Vec<_> =
-                others.map(|Seat { core, resp, .. }| Sibling { core, frontend: resp }).collect();
-            seat.resp.run_parked(&mut seat.core, &mut others, now);
-            seat.step_orders(now);
+                others.map(|Worker { core, resp, .. }| Sibling { core, frontend: resp }).collect();
+            worker.resp.run_parked(&mut worker.core, &mut others, now);
+            worker.step_orders(now);
         }
     }
 
     /// Runs a command that another node has relayed, on the first of these workers.
-    pub(crate) fn run_relayed(seats: &mut [&mut Seat], row: &Row, argv: &[Bytes], now: Now) -> Reply {
-        let (seat, others) = seats.split_first_mut().expect("a node has a core");
+    pub(crate) fn run_relayed(workers: &mut [&mut Worker], row: &Row, argv: &[Bytes], now: Now) -> Reply {
+        let (worker, others) = workers.split_first_mut().expect("a node has a core");
         let mut others: Vec<_> =
-            others.iter_mut().map(|Seat { core, resp, .. }| Sibling { core, frontend: resp }).collect();
-        let reply = seat.resp.run_relayed(row, argv, &seat.core, &mut others, now);
-        seat.step_orders(now);
+            others.iter_mut().map(|Worker { core, resp, .. }| Sibling { core, frontend: resp }).collect();
+        let reply = worker.resp.run_relayed(row, argv, &worker.core, &mut others, now);
+        worker.step_orders(now);
         reply
     }
 
@@ -121,7 +121,7 @@ impl Seat {
             }
             Output::Changed { changes } => self.resp.changed(&changes),
             Output::Push { to, message } => self.resp.push(&to, &message, &mut self.core, self.clock.now()),
-            Output::Mail { to, mail } => self.mailbox.send(to, Post::Mail(mail)),
+            Output::Mail { to, mail } => self.mailbox.send(to, ThreadMessage::Mail(mail)),
             other => unreachable!("{other:?} is for the driver"),
         }
     }
@@ -130,7 +130,7 @@ impl Seat {
     /// client's next command.
     pub(crate) fn flush(&mut self) {
         for (to, note) in self.resp.take_messages() {
-            self.mailbox.send(to, Post::Note(note));
+            self.mailbox.send(to, ThreadMessage::Note(note));
         }
         self.resp.flush(&mut self.core, self.clock.now());
     }

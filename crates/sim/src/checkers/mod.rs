@@ -33,7 +33,7 @@ use crate::world::cores::Node;
 use crate::world::schedule::Instant;
 use crate::world::{World, id_of};
 use checker::{Fate, History, OpName, Status};
-use metadata::bootstrap::FoundingSet;
+use metadata::bootstrap::BootstrapSet;
 use node::core::Core;
 use proto::ids::{GroupId, LogIndex};
 use proto::tentative::Dot;
@@ -121,7 +121,7 @@ impl Checkers {
     }
 
     /// Records that a node has bootstrapped a cluster. Fails if it differs from the first one.
-    pub(crate) fn bootstrapped(&mut self, set: &FoundingSet) -> Result<(), Failure> {
+    pub(crate) fn bootstrapped(&mut self, set: &BootstrapSet) -> Result<(), Failure> {
         self.one_cluster.bootstrapped(set)
     }
 

@@ -1,16 +1,16 @@
 //! Checks that all initial members bootstrap the same cluster.
 
 use crate::runner::verdict::Failure;
-use metadata::bootstrap::FoundingSet;
+use metadata::bootstrap::BootstrapSet;
 
 /// The first bootstrap set that was confirmed.
 #[derive(Default)]
 pub(super) struct OneCluster {
-    first: Option<FoundingSet>,
+    first: Option<BootstrapSet>,
 }
 
 impl OneCluster {
-    pub(super) fn bootstrapped(&mut self, set: &FoundingSet) -> Result<(), Failure> {
+    pub(super) fn bootstrapped(&mut self, set: &BootstrapSet) -> Result<(), Failure> {
         let first = self.first.get_or_insert_with(|| set.clone());
         if first == set {
             return Ok(());

@@ -18,7 +18,7 @@ use crate::world::bootstrap;
 use crate::world::disk::SimDisk;
 use crate::world::random::Random;
 use crate::world::schedule::{MILLISECOND, SECOND};
-use metadata::bootstrap::FoundingSet;
+use metadata::bootstrap::BootstrapSet;
 use node::core::disk::restore::{self, RestoreError};
 use node::planted::Planted;
 use proto::ids::ClusterId;
@@ -49,7 +49,7 @@ pub(super) fn run(world: &mut World, random: &mut Random) {
         },
         ..world.params.clone()
     };
-    let set = FoundingSet {
+    let set = BootstrapSet {
         cluster: ClusterId(u128::from(!params.seed).to_le_bytes()),
         ..bootstrap::ready_set(&params)
     };
@@ -88,7 +88,7 @@ pub(super) fn run(world: &mut World, random: &mut Random) {
 fn restore(
     backup: &Backup,
     disk: &mut SimDisk,
-    set: FoundingSet,
+    set: BootstrapSet,
     params: &Params,
     planted: Planted,
 ) -> Result<(), String> {

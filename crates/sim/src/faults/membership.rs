@@ -19,7 +19,7 @@ use crate::world::disk::SimDisk;
 use crate::world::random::Random;
 use crate::world::schedule::{Instant, MILLISECOND};
 use crate::world::{Event, World, id_of};
-use metadata::bootstrap::{FoundingSet, StoredFounding};
+use metadata::bootstrap::{BootstrapSet, StoredBootstrap};
 use metadata::state::{Change, MetadataState};
 use node::io::Input;
 use proto::ids::{Incarnation, LogIndex, NodeId};
@@ -92,13 +92,13 @@ impl Operator {
 /// Writes the identity and a copy of the cluster metadata to the empty disk of a joining node.
 pub(crate) fn store_welcome(
     disk: &mut SimDisk,
-    set: FoundingSet,
+    set: BootstrapSet,
     node: NodeId,
     index: LogIndex,
     metadata: &MetadataState,
 ) {
     let cluster = set.cluster;
-    let founding = StoredFounding { set, founded: true }.encode();
+    let founding = StoredBootstrap { set, bootstrapped: true }.encode();
     let identity = Identity { cluster, node, incarnation: Incarnation(0), cores: 1, founding };
     let copy = storage::metadata_copy::store_ops(index, &metadata.encode());
     storage::identity::store(disk, &identity).expect("a new disk is writable");

@@ -7,7 +7,7 @@
 use crate::world::World;
 use crate::world::random::Random;
 use crate::world::schedule::SECOND;
-use metadata::placement::{Placement, Seat};
+use metadata::placement::{Placement, PlannedReplica};
 use metadata::state::Change;
 use node::io::Input;
 use proto::ids::{GroupId, NodeId, ReplicaId};
@@ -45,7 +45,7 @@ pub(crate) fn exchange(group: GroupId, placement: &Placement, from: NodeId, to: 
     if placement.next.is_some() || placement.now.on(to).is_some() {
         return None;
     }
-    let seat = |replica: &ReplicaId| if *replica == leaving { Seat::New(to) } else { Seat::Kept(*replica) };
+    let seat = |replica: &ReplicaId| if *replica == leaving { PlannedReplica::New(to) } else { PlannedReplica::Kept(*replica) };
     Some(Change::Move {
         group,
         from: placement.now.clone(),

@@ -21,7 +21,7 @@ use crate::world::random::Random;
 use crate::world::schedule::{Instant, MILLISECOND, SECOND, Schedule};
 use crate::world::{id_of, number_of};
 use bytes::Bytes;
-use metadata::bootstrap::FoundingSet;
+use metadata::bootstrap::BootstrapSet;
 use node::config::Config;
 use node::core::Core;
 use node::event::Event as Observation;
@@ -96,7 +96,7 @@ pub(super) struct Cluster {
     #[cfg(feature = "planted")]
     pub(super) planted: node::planted::Planted,
     pub(super) schedule: Schedule<Event>,
-    pub(super) set: FoundingSet,
+    pub(super) set: BootstrapSet,
     pub(super) machines: Vec<Machine>,
     pub(super) controls: Vec<MachineControls>,
     pub(super) links: Links,
@@ -144,7 +144,7 @@ impl Cluster {
                 _ => return Err(format!("unknown cluster setting '{key}'")),
             }
         }
-        let set = FoundingSet {
+        let set = BootstrapSet {
             cluster: ClusterId([5; 16]),
             token_key: [7; 32],
             members: (0..nodes).map(bootstrap::initial_member).collect(),

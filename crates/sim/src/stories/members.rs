@@ -8,7 +8,7 @@ use crate::faults::membership::store_welcome;
 use crate::world::bootstrap;
 use crate::world::id_of;
 use crate::world::schedule::{MILLISECOND, SECOND};
-use metadata::bootstrap::Founder;
+use metadata::bootstrap::BootstrapNode;
 use metadata::moves::obstacles;
 use metadata::placement::Placement;
 use metadata::state::Change;
@@ -108,7 +108,7 @@ impl Cluster {
         }
         let id = bootstrap::initial_member(node).id;
         let newcomer =
-            Founder { id, ..bootstrap::initial_member(self.controls[node].address_of.unwrap_or(node)) };
+            BootstrapNode { id, ..bootstrap::initial_member(self.controls[node].address_of.unwrap_or(node)) };
         self.change(&Change::Admit { newcomer })?;
         let (index, metadata) = self.asked()?.1.metadata_copy();
         if metadata.admitted(id) != Some(id_of(node)) {

@@ -10,7 +10,7 @@
 use crate::params::Params;
 use crate::world::random::Random;
 use metadata::Address;
-use metadata::bootstrap::{Drawn, Founder, FoundingSet, StoredFounding, Wanted};
+use metadata::bootstrap::{ProposedIdentity, BootstrapNode, BootstrapSet, StoredBootstrap, BootstrapOptions};
 use metadata::state::Member;
 use proto::ids::{ClusterId, Incarnation, NodeId};
 use storage::disk::{Disk, DiskError};
@@ -32,8 +32,8 @@ pub fn node_at(address: &Address) -> Option<usize> {
 }
 
 /// A node as an initial member.
-pub fn initial_member(node: usize) -> Founder {
-    Founder {
+pub fn initial_member(node: usize) -> BootstrapNode {
+    BootstrapNode {
         id: 1_000 + node as u128,
         peer: peer_address(node),
         resp: Address::new(format!("node-{node}"), 7_001),
@@ -42,8 +42,8 @@ pub fn initial_member(node: usize) -> Founder {
 }
 
 /// The prepared bootstrap set, for runs that do not bootstrap by messages.
-pub fn ready_set(params: &Params) -> FoundingSet {
-    FoundingSet {
+pub fn ready_set(params: &Params) -> BootstrapSet {
+    BootstrapSet {
         cluster: ClusterId(u128::from(params.seed).to_le_bytes()),
         token_key: [7; 32],
         members: (0..params.initial_members()).map(initial_member).collect(),
@@ -53,9 +53,9 @@ pub fn ready_set(params: &Params) -> FoundingSet {
 }
 
 /// The bootstrap settings of an initial member: the addresses of all nodes, or only of the first.
-pub fn wanted(params: &Params, random: &mut Random) -> Wanted {
+pub fn wanted(params: &Params, random: &mut Random) -> BootstrapOptions {
     let known = if random.chance(1, 2) { params.initial_members() } else { 1 };
-    Wanted {
+    BootstrapOptions {
         expect: params.initial_members(),
         join: (0..known).map(peer_address).collect(),
         replicas: params.replicas as u32,
@@ -64,24 +64,24 @@ pub fn wanted(params: &Params, random: &mut Random) -> Wanted {
 }
 
 /// The random values that an initial member draws at startup.
-pub fn drawn(random: &mut Random) -> Drawn {
+pub fn drawn(random: &mut Random) -> ProposedIdentity {
     let mut cluster = [0; 16];
     cluster[..8].copy_from_slice(&random.bits().to_le_bytes());
-    Drawn { cluster: ClusterId(cluster), token_key: [9; 32] }
+    ProposedIdentity { cluster: ClusterId(cluster), token_key: [9; 32] }
 }
 
 /// The stored bootstrap record, if there is one.
-pub fn load_stored(disk: &mut dyn Disk) -> Option<StoredFounding> {
+pub fn load_stored(disk: &mut dyn Disk) -> Option<StoredBootstrap> {
     let length = disk.len_bytes(BOOTSTRAP_FILE).expect("a simulated disk reads")?;
     let bytes = disk.read(BOOTSTRAP_FILE, 0, length).expect("a simulated disk reads");
-    Some(StoredFounding::decode(&bytes).expect("a renamed file is complete"))
+    Some(StoredBootstrap::decode(&bytes).expect("a renamed file is complete"))
 }
 
 /// Durably stores the bootstrap record.
 ///
 /// # Errors
 /// The disk failed.
-pub fn store(disk: &mut dyn Disk, stored: &StoredFounding) -> Result<(), DiskError> {
+pub fn store(disk: &mut dyn Disk, stored: &StoredBootstrap) -> Result<(), DiskError> {
     disk.create(BOOTSTRAP_TEMPORARY_FILE, 0)?;
     disk.write(BOOTSTRAP_TEMPORARY_FILE, 0, &stored.encode())?;
     disk.sync(BOOTSTRAP_TEMPORARY_FILE)?;
@@ -97,19 +97,19 @@ pub fn store(disk: &mut dyn Disk, stored: &StoredFounding) -> Result<(), DiskErr
 pub fn next_start(
     disk: &mut dyn Disk,
     node: usize,
-    ready: Option<&FoundingSet>,
-) -> Result<Option<(Identity, FoundingSet)>, String> {
+    ready: Option<&BootstrapSet>,
+) -> Result<Option<(Identity, BootstrapSet)>, String> {
     let found = storage::identity::load(disk).map_err(|error| error.to_string())?;
     let (mut identity, set) = match (found, ready) {
         (Some(identity), _) => {
-            let stored = StoredFounding::decode(&identity.founding).map_err(|error| error.to_string())?;
+            let stored = StoredBootstrap::decode(&identity.founding).map_err(|error| error.to_string())?;
             (identity, stored.set)
         }
         (None, Some(set)) => {
             let node = set
                 .node_id_of(initial_member(node).id)
                 .ok_or("an initial member is missing from its bootstrap set")?;
-            let founding = StoredFounding { set: set.clone(), founded: true }.encode();
+            let founding = StoredBootstrap { set: set.clone(), bootstrapped: true }.encode();
             let fresh =
                 Identity { cluster: set.cluster, node, incarnation: Incarnation(0), cores: 1, founding };
             (fresh, set.clone())
@@ -123,6 +123,6 @@ pub fn next_start(
 
 /// A node's entry in the cluster metadata, for one incarnation.
 pub fn member(node: usize, id: NodeId, incarnation: Incarnation) -> Member {
-    let Founder { peer, resp, http, .. } = initial_member(node);
+    let BootstrapNode { peer, resp, http, .. } = initial_member(node);
     Member { node: id, incarnation, peer, resp, http }
 }

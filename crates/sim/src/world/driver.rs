@@ -21,7 +21,7 @@ use crate::world::{Answer, Event, World, id_of, number_of};
 use bytes::Bytes;
 use checker::shiviz::{Host, Stamp};
 use metadata::bootstrap::{
-    Founding, FoundingMessage, FoundingSet, Input as FoundingInput, Output as FoundingOutput,
+    BootstrapRound, BootstrapMessage, BootstrapSet, Input as FoundingInput, Output as FoundingOutput,
 };
 use node::config::Config;
 use node::core::Core;
@@ -56,7 +56,7 @@ impl World {
             Ok(None) => {
                 let stored = bootstrap::load_stored(&mut machine.disk);
                 let wanted = bootstrap::wanted(&self.params, &mut random);
-                let round = Founding::new(
+                let round = BootstrapRound::new(
                     bootstrap::initial_member(node),
                     wanted,
                     bootstrap::drawn(&mut random),
@@ -69,7 +69,7 @@ impl World {
         }
     }
 
-    fn start_core(&mut self, node: usize, identity: storage::identity::Identity, set: FoundingSet) {
+    fn start_core(&mut self, node: usize, identity: storage::identity::Identity, set: BootstrapSet) {
         let clocks_now = self.machines[node].clocks.now(self.now());
         let incarnation = identity.incarnation;
         let member = bootstrap::member(node, identity.node, incarnation);
@@ -379,7 +379,7 @@ impl World {
 
     // Bootstrap
 
-    pub(crate) fn bootstrap_arrives(&mut self, to: usize, message: FoundingMessage) {
+    pub(crate) fn bootstrap_arrives(&mut self, to: usize, message: BootstrapMessage) {
         let Some(process) = &self.machines[to].process else { return };
         if let Program::Bootstrapping(_) = process.program {
             self.bootstrap_steps(to, FoundingInput::Message(message));
@@ -396,12 +396,12 @@ impl World {
     }
 
     /// The bootstrap state of a node that already serves, loaded from its disk.
-    fn stored_bootstrap_round(&mut self, node: usize) -> Option<Founding> {
+    fn stored_bootstrap_round(&mut self, node: usize) -> Option<BootstrapRound> {
         let machine = &mut self.machines[node];
         let stored = bootstrap::load_stored(&mut machine.disk)?;
         let mut random = machine.random.fork("latecomers", 0);
         let wanted = bootstrap::wanted(&self.params, &mut random);
-        Some(Founding::new(
+        Some(BootstrapRound::new(
             bootstrap::initial_member(node),
             wanted,
             bootstrap::drawn(&mut random),
@@ -421,7 +421,7 @@ impl World {
         while let Some(output) = round.drain() {
             if let FoundingOutput::Store(stored) = &output {
                 if let Err(error) = bootstrap::store(&mut machine.disk, stored) {
-                    outputs.push(FoundingOutput::Refused(error.to_string()));
+                    outputs.push(FoundingOutput::Failed(error.to_string()));
                     break;
                 }
                 round.step(mono, FoundingInput::Stored);
@@ -432,8 +432,8 @@ impl World {
         for output in outputs {
             match output {
                 FoundingOutput::Send { to, message } => self.send_bootstrap(node, &to, message),
-                FoundingOutput::Founded(set) => self.bootstrapped(node, set),
-                FoundingOutput::Refused(why) => {
+                FoundingOutput::Bootstrapped(set) => self.bootstrapped(node, set),
+                FoundingOutput::Failed(why) => {
                     self.fail(Failure::safety(
                         "initial members with equal settings bootstrap a cluster",
                         why,
@@ -452,7 +452,7 @@ impl World {
         self.step_at(node, now.after(BOOTSTRAP_TICK_NS));
     }
 
-    fn send_bootstrap(&mut self, node: usize, to: &metadata::Address, message: FoundingMessage) {
+    fn send_bootstrap(&mut self, node: usize, to: &metadata::Address, message: BootstrapMessage) {
         let Some(to) = bootstrap::node_at(to) else { return };
         for delay in self.network.send(node, to, 200) {
             let message = Box::new(message.clone());
@@ -460,7 +460,7 @@ impl World {
         }
     }
 
-    fn bootstrapped(&mut self, node: usize, set: FoundingSet) {
+    fn bootstrapped(&mut self, node: usize, set: BootstrapSet) {
         self.note(node, "founded", || set.cluster.to_string());
         if let Err(failure) = self.checkers.bootstrapped(&set) {
             self.fail(failure);

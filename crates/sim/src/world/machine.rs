@@ -12,7 +12,7 @@ use crate::world::cores::{Cores, Node};
 use crate::world::disk::SimDisk;
 use crate::world::random::Random;
 use crate::world::schedule::Instant;
-use metadata::bootstrap::Founding;
+use metadata::bootstrap::BootstrapRound;
 use node::io::Input;
 use proto::ids::ConnectionId;
 use proto::time::Now;
@@ -22,7 +22,7 @@ use storage::disk::{DiskJob, Lane};
 /// What a process runs: the bootstrap protocol or a core.
 pub enum Program {
     /// It is bootstrapping with the other initial members.
-    Bootstrapping(Box<Founding>),
+    Bootstrapping(Box<BootstrapRound>),
     /// It serves.
     Core(Box<Cores>),
 }

@@ -45,7 +45,7 @@ use crate::world::random::Random;
 use crate::world::schedule::{Instant, MILLISECOND, SECOND, Schedule};
 use bytes::Bytes;
 use checker::shiviz::Stamp;
-use metadata::bootstrap::{FoundingMessage, FoundingSet};
+use metadata::bootstrap::{BootstrapMessage, BootstrapSet};
 use proto::ids::{ConnectionId, NodeId, RequestId};
 use proto::outcome::{Achieved, Outcome};
 use proto::tentative::Dot;
@@ -59,7 +59,7 @@ pub(crate) enum Event {
     /// A frame reaches a machine.
     Arrives { to: usize, from: usize, bytes: Bytes, stamp: Stamp },
     /// A bootstrap message reaches a machine.
-    BootstrapArrives { to: usize, message: Box<FoundingMessage> },
+    BootstrapArrives { to: usize, message: Box<BootstrapMessage> },
     /// A process steps its core with the inputs that have come. Only valid while the step is still
     /// due at this instant.
     Steps { node: usize, process: u64 },
@@ -153,7 +153,7 @@ pub struct World {
     pub(crate) coverage: Coverage,
     pub(crate) trace: Trace,
     pub(crate) random: Random,
-    pub(crate) ready_set: Option<FoundingSet>,
+    pub(crate) ready_set: Option<BootstrapSet>,
     /// Whether a client's next move is in the schedule.
     pub(crate) client_plans: Vec<bool>,
     pub(crate) processes: u64,

@@ -13,8 +13,8 @@ mod diagnostics;
 mod receive;
 mod send;
 
-use super::message::FoundingMessage;
-use super::set::{Founder, FoundingSet, StoredFounding};
+use super::message::BootstrapMessage;
+use super::set::{BootstrapNode, BootstrapSet, StoredBootstrap};
 use crate::address::Address;
 use proto::ids::ClusterId;
 use proto::limits::{MAX_NODES, MAX_REPLICAS, MAX_SHARDS};
@@ -31,15 +31,15 @@ const FRESH_ROUNDS: u64 = 10;
 const KEPT_ROUNDS: u64 = 50;
 /// A view at most this many rounds behind the newest was reordered in transit. If it is further
 /// behind, the sender has restarted.
-const OVERTAKEN_ROUNDS: u64 = 1_000;
+const REORDERED_ROUNDS: u64 = 1_000;
 /// Maximum number of this node's aliases that are kept for each peer.
-const ALIASES_PER_FOUNDER: usize = 8;
+const MAX_ALIASES_PER_PEER: usize = 8;
 /// Minimum interval between status messages.
-const SENTENCE: Duration = Duration::from_secs(1);
+const STATUS_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The operator's options for the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Wanted {
+pub struct BootstrapOptions {
     /// The number of initial members, this node included. 1 to `MAX_NODES`.
     pub expect: usize,
     /// Peer addresses of some of the others; may name this node too.
@@ -53,7 +53,7 @@ pub struct Wanted {
 /// Random values that the driver generates at every start. The cluster adopts them if this node
 /// proposes the set.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Drawn {
+pub struct ProposedIdentity {
     /// The id that the cluster would get.
     pub cluster: ClusterId,
     /// The key with which the cluster would sign tokens.
@@ -65,7 +65,7 @@ pub struct Drawn {
 #[allow(clippy::large_enum_variant)] // there are only a few each second, and callers read better without a box
 pub enum Input {
     /// A bootstrap message arrived. It contains the sender's id and reply address.
-    Message(FoundingMessage),
+    Message(BootstrapMessage),
     /// A timer tick, about every 100 ms.
     Tick,
     /// The driver has made the latest [`Output::Store`] durable.
@@ -81,62 +81,62 @@ pub enum Output {
         /// The address to connect to.
         to: Address,
         /// The message.
-        message: FoundingMessage,
+        message: BootstrapMessage,
     },
     /// Persist this, then return [`Input::Stored`]. Messages that depend on it, and the next
     /// `Store`, follow only after that input.
-    Store(StoredFounding),
+    Store(StoredBootstrap),
     /// The cluster exists, and that fact is durable. Emitted once per start. The driver must keep
     /// passing in messages, so that slower nodes get replies.
-    Founded(FoundingSet),
+    Bootstrapped(BootstrapSet),
     /// The cluster already exists without this data directory. Join it through these peer addresses
     /// (`joining`). Nothing follows.
     Join(Vec<Address>),
     /// A status message that explains the wait. At most one a second, and only if it changed.
     Waiting(String),
     /// Bootstrap failed with this error. Nothing follows.
-    Refused(String),
+    Failed(String),
 }
 
 /// One node's bootstrap state machine.
-pub struct Founding {
-    me: Founder,
-    wanted: Wanted,
-    drawn: Drawn,
+pub struct BootstrapRound {
+    me: BootstrapNode,
+    options: BootstrapOptions,
+    identity: ProposedIdentity,
     /// The first round of this start; random, so that echoes of an earlier start never count.
     first_round: u64,
     round: u64,
     next_round_at: Option<Mono>,
     /// The newest view from each peer address.
-    heard: BTreeMap<Address, Heard>,
+    heard: BTreeMap<Address, PeerView>,
     /// Addresses learned from peers' views, each with the local round in which it was last seen.
-    rumours: BTreeMap<Address, u64>,
+    learned_addresses: BTreeMap<Address, u64>,
     /// Other addresses of this node or of known peers, each with the local round in which it was
     /// last seen.
     aliases: BTreeMap<Address, u64>,
     /// Whether `--join` names this node, under any of its addresses.
     is_listed: bool,
     /// The local round in which another node last claimed this node's address.
-    rival_at_round: Option<u64>,
+    address_conflict_round: Option<u64>,
     /// The contents of the bootstrap file.
-    stored: Option<StoredFounding>,
+    stored: Option<StoredBootstrap>,
     /// The `Store` output that is not durable yet.
-    storing: Option<StoredFounding>,
+    storing: Option<StoredBootstrap>,
     /// Members of the stored set whose confirmation has arrived.
     confirmed_by: BTreeSet<u128>,
     /// The choice that was last sent to all.
-    told_choice: Vec<u128>,
-    said_founded: bool,
+    sent_choice: Vec<u128>,
+    has_reported_completion: bool,
     /// The last output was `Join` or `Failed`.
     is_over: bool,
-    sentence: String,
-    sentence_at: Option<Mono>,
+    status: String,
+    status_at: Option<Mono>,
     outputs: VecDeque<Output>,
 }
 
 /// The newest view from one peer address.
-struct Heard {
-    view: FoundingMessage,
+struct PeerView {
+    view: BootstrapMessage,
     /// The local round in which it arrived.
     at_round: u64,
     /// The newest of this node's rounds that the sender had received.
@@ -145,32 +145,32 @@ struct Heard {
     dialed: BTreeMap<Address, u64>,
 }
 
-impl Founding {
+impl BootstrapRound {
     /// Creates the state machine, resuming from the stored set after a restart. The options apply
     /// only until a set is confirmed. The first step produces the first outputs.
-    pub fn new(me: Founder, wanted: Wanted, drawn: Drawn, stored: Option<StoredFounding>) -> Founding {
-        let seed: [u8; 8] = drawn.cluster.0[..8].try_into().expect("eight bytes");
+    pub fn new(me: BootstrapNode, options: BootstrapOptions, identity: ProposedIdentity, stored: Option<StoredBootstrap>) -> BootstrapRound {
+        let seed: [u8; 8] = identity.cluster.0[..8].try_into().expect("eight bytes");
         let first_round = u64::from_le_bytes(seed) >> 1;
-        Founding {
+        BootstrapRound {
             confirmed_by: stored.iter().map(|_| me.id).collect(),
-            is_listed: wanted.join.contains(&me.peer),
+            is_listed: options.join.contains(&me.peer),
             me,
-            wanted,
-            drawn,
+            options,
+            identity,
             first_round,
             round: first_round,
             next_round_at: None,
             heard: BTreeMap::new(),
-            rumours: BTreeMap::new(),
+            learned_addresses: BTreeMap::new(),
             aliases: BTreeMap::new(),
-            rival_at_round: None,
+            address_conflict_round: None,
             stored,
             storing: None,
-            told_choice: Vec::new(),
-            said_founded: false,
+            sent_choice: Vec::new(),
+            has_reported_completion: false,
             is_over: false,
-            sentence: String::new(),
-            sentence_at: None,
+            status: String::new(),
+            status_at: None,
             outputs: VecDeque::new(),
         }
     }
@@ -185,8 +185,8 @@ impl Founding {
         }
         if !self.is_over {
             match input {
-                Input::Message(view) => self.hear(view),
-                Input::Stored => self.is_stored(),
+                Input::Message(view) => self.on_view(view),
+                Input::Stored => self.on_stored(),
                 Input::Tick => {}
             }
         }
@@ -202,26 +202,26 @@ impl Founding {
     }
 
     /// The bootstrap set, once bootstrap has durably completed on this node.
-    pub fn founded(&self) -> Option<&FoundingSet> {
-        self.stored.as_ref().filter(|stored| stored.founded).map(|stored| &stored.set)
+    pub fn bootstrapped(&self) -> Option<&BootstrapSet> {
+        self.stored.as_ref().filter(|stored| stored.bootstrapped).map(|stored| &stored.set)
     }
 
     fn begin(&mut self, now: Mono) {
         self.next_round_at = Some(now);
-        self.sentence_at = Some(now);
+        self.status_at = Some(now);
         if let Some(stored) = &self.stored {
             if stored.set.member(self.me.id).is_none() {
-                self.refuse(diagnostics::foreign_founding_file());
-            } else if stored.founded {
-                self.say_founded();
+                self.fail(diagnostics::foreign_bootstrap_file());
+            } else if stored.bootstrapped {
+                self.report_completion();
             }
-        } else if let Err(why) = self.check_wishes() {
-            self.refuse(why);
+        } else if let Err(why) = self.check_options() {
+            self.fail(why);
         }
     }
 
-    fn check_wishes(&self) -> Result<(), String> {
-        let Wanted { expect, replicas, shards, .. } = self.wanted;
+    fn check_options(&self) -> Result<(), String> {
+        let BootstrapOptions { expect, replicas, shards, .. } = self.options;
         self.me.check()?;
         if !(1..=MAX_NODES).contains(&expect) {
             return Err(format!("--bootstrap-expect {expect}: must be between 1 and {MAX_NODES}"));
@@ -235,16 +235,16 @@ impl Founding {
         Ok(())
     }
 
-    fn founded_if_all_confirmed(&mut self) {
+    fn complete_if_all_confirmed(&mut self) {
         let Some(stored) = &self.stored else { return };
         let all = stored.set.members.iter().all(|member| self.confirmed_by.contains(&member.id));
-        if all && !stored.founded && self.storing.is_none() {
+        if all && !stored.bootstrapped && self.storing.is_none() {
             let set = stored.set.clone();
-            self.store(StoredFounding { set, founded: true });
+            self.store(StoredBootstrap { set, bootstrapped: true });
         }
     }
 
-    fn store(&mut self, what: StoredFounding) {
+    fn store(&mut self, what: StoredBootstrap) {
         assert!(self.storing.is_none(), "a store is already in progress");
         assert!(
             self.stored.as_ref().is_none_or(|stored| stored.set == what.set),
@@ -255,34 +255,34 @@ impl Founding {
         self.storing = Some(what);
     }
 
-    fn is_stored(&mut self) {
+    fn on_stored(&mut self) {
         let Some(what) = self.storing.take() else { return };
-        let founded = what.founded;
+        let bootstrapped = what.bootstrapped;
         self.stored = Some(what);
         self.confirmed_by.insert(self.me.id);
-        if founded {
-            self.say_founded();
+        if bootstrapped {
+            self.report_completion();
         }
-        self.tell_all();
-        self.founded_if_all_confirmed();
+        self.broadcast();
+        self.complete_if_all_confirmed();
     }
 
-    fn say_founded(&mut self) {
-        if let Some(set) = self.founded().cloned()
-            && !self.said_founded
+    fn report_completion(&mut self) {
+        if let Some(set) = self.bootstrapped().cloned()
+            && !self.has_reported_completion
         {
-            self.said_founded = true;
-            self.outputs.push_back(Output::Founded(set));
+            self.has_reported_completion = true;
+            self.outputs.push_back(Output::Bootstrapped(set));
         }
     }
 
-    fn refuse(&mut self, why: String) {
+    fn fail(&mut self, why: String) {
         self.is_over = true;
-        self.outputs.push_back(Output::Refused(why));
+        self.outputs.push_back(Output::Failed(why));
     }
 
 }
 
-fn ids_of(founders: &[Founder]) -> Vec<u128> {
-    founders.iter().map(|founder| founder.id).collect()
+fn ids_of(nodes: &[BootstrapNode]) -> Vec<u128> {
+    nodes.iter().map(|node| node.id).collect()
 }

@@ -4,7 +4,7 @@ use super::world::{Random, World};
 use crate::bootstrap::*;
 
 #[test]
-fn hostile_bytes_are_refused_without_a_panic() {
+fn corrupt_input_is_rejected_without_a_panic() {
     let mut world = World::new(15, 3, 3);
     world.start_all();
     let mut messages = Vec::new();
@@ -27,8 +27,8 @@ fn hostile_bytes_are_refused_without_a_panic() {
             bytes.truncate(random.below(bytes.len() as u64) as usize);
             file.truncate(random.below(file.len() as u64) as usize);
         }
-        let _ = FoundingMessage::decode(&bytes);
-        let _ = StoredFounding::decode(&file);
+        let _ = BootstrapMessage::decode(&bytes);
+        let _ = StoredBootstrap::decode(&file);
         // Repeat with valid checksums, to exercise the code behind the checksum test.
         if bytes.len() >= HEADER_BYTES {
             bytes[..8].copy_from_slice(b"QTB1\x01\0\0\0");
@@ -36,7 +36,7 @@ fn hostile_bytes_are_refused_without_a_panic() {
             bytes[8..12].copy_from_slice(&length.to_le_bytes());
             let sum = crc32c::crc32c_append(crc32c::crc32c(&bytes[..12]), &bytes[HEADER_BYTES..]);
             bytes[12..16].copy_from_slice(&sum.to_le_bytes());
-            if let Ok(message) = FoundingMessage::decode(&bytes) {
+            if let Ok(message) = BootstrapMessage::decode(&bytes) {
                 world.step(0, Input::Message(message));
             }
         }
@@ -44,13 +44,13 @@ fn hostile_bytes_are_refused_without_a_panic() {
             let sum = crc32c::crc32c(&file[5..]);
             file[..1].copy_from_slice(&[1]);
             file[1..5].copy_from_slice(&sum.to_le_bytes());
-            let _ = StoredFounding::decode(&file);
+            let _ = StoredBootstrap::decode(&file);
         }
     }
-    assert_eq!(FoundingMessage::decode(b"QTF1").unwrap_err(), MessageError::Magic);
-    assert!(FoundingMessage::decode(b"GET / HTTP/1.1\r\n\r\n").is_err());
+    assert_eq!(BootstrapMessage::decode(b"QTF1").unwrap_err(), MessageError::Magic);
+    assert!(BootstrapMessage::decode(b"GET / HTTP/1.1\r\n\r\n").is_err());
     assert_eq!(
-        FoundingMessage::total_bytes(b"QTB1\x01\0\0\0\xff\xff\xff\xff\0\0\0\0"),
+        BootstrapMessage::total_bytes(b"QTB1\x01\0\0\0\xff\xff\xff\xff\0\0\0\0"),
         Err(MessageError::Length)
     );
 }

@@ -7,13 +7,13 @@ use crate::state::MetadataState;
 use proto::ids::NodeId;
 
 #[test]
-fn in_quiet_weather_a_cluster_is_founded_within_three_seconds() {
+fn without_faults_bootstrap_completes_within_three_seconds() {
     for count in 1..=9 {
         for seed in 0..20 {
             let mut world = World::new(seed, count, count);
             world.start_all();
             world.run(30);
-            assert!(world.nodes.iter().all(|node| node.founded.is_some()), "{count} nodes, seed {seed}");
+            assert!(world.nodes.iter().all(|node| node.bootstrapped.is_some()), "{count} nodes, seed {seed}");
         }
     }
 }
@@ -24,18 +24,18 @@ fn a_node_alone_is_a_cluster_of_one_at_once() {
     world.joins[0].clear();
     world.start(0);
     world.run(10);
-    let set = world.nodes[0].founded.clone().unwrap();
+    let set = world.nodes[0].bootstrapped.clone().unwrap();
     assert_eq!(set.node_id_of(world.nodes[0].id), Some(NodeId(1)));
     assert_eq!(MetadataState::genesis(&set).members.len(), 1);
 }
 
 #[test]
-fn a_founder_that_dies_founds_nothing_and_is_named() {
+fn a_dead_initial_member_blocks_bootstrap_and_is_logged() {
     let mut world = World::new(3, 3, 3);
     world.start(0);
     world.start(1);
     world.run(40);
-    assert!(world.founded.is_empty());
+    assert!(world.bootstrapped.is_empty());
     for at in [0, 1] {
         let waiting = &world.nodes[at].waiting;
         assert!(waiting.contains("3 nodes"), "{waiting}");
@@ -48,16 +48,16 @@ fn a_founder_that_dies_founds_nothing_and_is_named() {
     }
     world.crash(2);
     world.run(60);
-    assert!(world.founded.is_empty());
+    assert!(world.bootstrapped.is_empty());
     let dead = world.nodes[2].address.to_string();
     assert!(world.nodes[..2].iter().all(|node| node.waiting.contains(&format!("No reply from {dead}"))));
     world.start(2);
     world.run(20);
-    assert!(world.nodes.iter().all(|node| node.founded.is_some()));
+    assert!(world.nodes.iter().all(|node| node.bootstrapped.is_some()));
 }
 
 #[test]
-fn a_member_that_missed_the_founding_learns_it_after_its_restart() {
+fn a_member_that_missed_the_end_of_bootstrap_completes_after_a_restart() {
     let mut world = World::new(5, 3, 3);
     world.start_all();
     // Node 0 confirms, and receives nothing more.
@@ -67,9 +67,9 @@ fn a_member_that_missed_the_founding_learns_it_after_its_restart() {
     world.cut.extend([(1, 0), (2, 0)]);
     world.run(30);
     assert!(
-        world.nodes[0].founded.is_none()
-            && world.nodes[1].founded.is_some()
-            && world.nodes[2].founded.is_some()
+        world.nodes[0].bootstrapped.is_none()
+            && world.nodes[1].bootstrapped.is_some()
+            && world.nodes[2].bootstrapped.is_some()
     );
     world.crash(0);
     world.crash(1);
@@ -77,39 +77,39 @@ fn a_member_that_missed_the_founding_learns_it_after_its_restart() {
     world.run(100);
     world.start(0);
     world.run(10);
-    assert_eq!(world.nodes[0].founded, world.nodes[2].founded);
+    assert_eq!(world.nodes[0].bootstrapped, world.nodes[2].bootstrapped);
     // A node that completed bootstrap reports that at its next start, even if no peer is up.
     world.crash(0);
     world.crash(2);
     world.start(0);
     world.run(2);
-    assert!(world.nodes[0].founded.is_some());
+    assert!(world.nodes[0].bootstrapped.is_some());
 }
 
 #[test]
-fn a_newcomer_and_a_node_that_lost_its_disk_join_a_founded_cluster() {
+fn a_new_node_and_a_node_that_lost_its_disk_join_an_existing_cluster() {
     let mut world = World::new(7, 4, 3);
     world.joins = vec![world.nodes.iter().map(|node| node.address.clone()).collect(); 4];
     for at in 0..3 {
         world.start(at);
     }
     world.run(30);
-    let key = world.founded[0].token_key;
+    let key = world.bootstrapped[0].token_key;
     world.start(3);
     world.run(10);
-    assert_eq!(world.nodes[3].joined.as_ref(), world.founded.first());
+    assert_eq!(world.nodes[3].joined.as_ref(), world.bootstrapped.first());
     // A member that joined later also replies. It is the only one running.
     (0..3).for_each(|at| world.crash(at));
     world.wipe(1);
     world.start(1);
     while world.nodes[1].joining.is_none() {
-        let secret_told = world.wire.iter().any(|(.., bytes)| bytes.windows(32).any(|window| window == key));
-        assert!(!secret_told, "the cluster's key was sent to a non-member");
+        let is_key_leaked = world.wire.iter().any(|(.., bytes)| bytes.windows(32).any(|window| window == key));
+        assert!(!is_key_leaked, "the cluster's key was sent to a non-member");
         assert!(world.now_ms < 60_000, "{}", world.nodes[1].waiting);
         world.tick();
     }
     world.run(10);
-    assert_eq!(world.nodes[1].joined.as_ref(), world.founded.first());
+    assert_eq!(world.nodes[1].joined.as_ref(), world.bootstrapped.first());
 }
 
 #[test]
@@ -131,11 +131,11 @@ fn a_node_that_is_listed_under_another_name_does_not_wait_for_every_address() {
         vec![Address::new("first", 1), world.nodes[1].address.clone(), Address::new("future", 1)];
     world.start_all();
     world.run(30);
-    assert_eq!(world.founded.len(), 1, "{}", world.nodes[0].waiting);
+    assert_eq!(world.bootstrapped.len(), 1, "{}", world.nodes[0].waiting);
 }
 
 #[test]
-fn nobody_is_told_to_empty_folders_while_a_silent_member_may_serve() {
+fn emptying_is_not_advised_while_an_unreachable_member_may_be_serving() {
     let mut world = World::new(21, 5, 5);
     world.joins = vec![world.nodes.iter().map(|node| node.address.clone()).collect(); 5];
     world.start_all();
@@ -146,7 +146,7 @@ fn nobody_is_told_to_empty_folders_while_a_silent_member_may_serve() {
     // disk and is the only one that reaches node 0.
     world.cut.extend((1..5).map(|other| (other, 0)));
     world.run(30);
-    assert!(world.nodes[0].founded.is_none() && world.nodes[1].founded.is_some());
+    assert!(world.nodes[0].bootstrapped.is_none() && world.nodes[1].bootstrapped.is_some());
     world.cut.clear();
     for other in 1..5 {
         world.crash(other);
@@ -166,46 +166,46 @@ fn nobody_is_told_to_empty_folders_while_a_silent_member_may_serve() {
     assert!(!world.nodes[4].waiting.contains("empty"), "{}", world.nodes[4].waiting);
     world.start(1);
     world.run(20);
-    assert!(world.nodes[0].founded.is_some());
+    assert!(world.nodes[0].bootstrapped.is_some());
 }
 
 #[test]
-fn different_wishes_are_named_with_both_values() {
-    for (wish, words) in [
+fn mismatched_options_are_logged_with_both_values() {
+    for (options, words) in [
         (
-            Wanted { expect: 5, join: Vec::new(), replicas: 3, shards: 8 },
+            BootstrapOptions { expect: 5, join: Vec::new(), replicas: 3, shards: 8 },
             "--bootstrap-expect 5, this node with 3",
         ),
-        (Wanted { expect: 3, join: Vec::new(), replicas: 5, shards: 8 }, "--replicas 5, this node with 3"),
-        (Wanted { expect: 3, join: Vec::new(), replicas: 3, shards: 9 }, "--shards 9, this node with 8"),
+        (BootstrapOptions { expect: 3, join: Vec::new(), replicas: 5, shards: 8 }, "--replicas 5, this node with 3"),
+        (BootstrapOptions { expect: 3, join: Vec::new(), replicas: 3, shards: 9 }, "--shards 9, this node with 8"),
     ] {
         let mut world = World::new(9, 3, 3);
         world.start(0);
         world.start(1);
         let join = world.joins[2].clone();
-        world.start_with(2, Wanted { join, ..wish });
+        world.start_with(2, BootstrapOptions { join, ..options });
         world.run(30);
-        assert!(world.founded.is_empty());
+        assert!(world.bootstrapped.is_empty());
         assert!(world.nodes[0].waiting.contains(words), "{}", world.nodes[0].waiting);
     }
 }
 
 #[test]
-fn a_copied_data_folder_is_refused() {
+fn a_cloned_data_dir_is_rejected() {
     for seed in 0..50 {
         let mut world = World::new(seed, 3, 3);
         world.nodes[2].id = world.nodes[1].id;
         world.start_all();
         world.run(40);
-        assert!(world.founded.is_empty());
-        let mut refusals = world.nodes.iter().filter_map(|node| node.refused.as_ref()).peekable();
-        assert!(refusals.peek().is_some(), "seed {seed}");
-        assert!(refusals.all(|why| why.contains("copy of this data directory")));
+        assert!(world.bootstrapped.is_empty());
+        let mut failures = world.nodes.iter().filter_map(|node| node.failure.as_ref()).peekable();
+        assert!(failures.peek().is_some(), "seed {seed}");
+        assert!(failures.all(|why| why.contains("copy of this data directory")));
     }
 }
 
 #[test]
-fn other_names_of_a_node_are_seen_through() {
+fn aliases_of_a_node_are_recognized() {
     let mut world = World::new(11, 3, 3);
     let names: Vec<Address> =
         ["alpha", "localhost", "0-first", "z"].iter().map(|name| Address::new(*name, 1)).collect();
@@ -214,18 +214,18 @@ fn other_names_of_a_node_are_seen_through() {
     world.joins = vec![names.iter().cloned().chain(others).collect(); 3];
     world.start_all();
     world.run(30);
-    assert!(world.nodes.iter().all(|node| node.founded.is_some()), "{}", world.nodes[1].waiting);
+    assert!(world.nodes.iter().all(|node| node.bootstrapped.is_some()), "{}", world.nodes[1].waiting);
 }
 
 #[test]
-fn two_nodes_that_claim_one_address_are_told() {
+fn an_address_conflict_is_logged() {
     let mut world = World::new(13, 2, 2);
     world.joins = vec![vec![world.nodes[1].address.clone()], vec![world.nodes[0].address.clone()]];
     world.start(0);
     world.tick();
     let mut rival =
-        world.wire.iter().map(|(.., bytes)| FoundingMessage::decode(bytes).unwrap()).next().unwrap();
-    rival.founder.id ^= 1;
+        world.wire.iter().map(|(.., bytes)| BootstrapMessage::decode(bytes).unwrap()).next().unwrap();
+    rival.sender.id ^= 1;
     for _ in 0..20 {
         world.step(0, Input::Message(rival.clone()));
         world.tick();

@@ -3,7 +3,7 @@
 use super::world::{Random, World};
 use std::ops::Range;
 
-fn storm(seed: u64, wipes: bool, extra: usize) -> World {
+fn random_run(seed: u64, wipes: bool, extra: usize) -> World {
     let mut random = Random(seed ^ 0xf0);
     let expect = 1 + random.below(6) as usize;
     let mut world = World::new(
@@ -12,10 +12,10 @@ fn storm(seed: u64, wipes: bool, extra: usize) -> World {
         expect,
     );
     world.loss = random.below(50);
-    world.doubling = random.below(30);
+    world.duplication = random.below(30);
     world.delay_ms = 1 + random.below(1_500);
     for _ in 0..random.below(150) {
-        world.hurt(wipes);
+        world.inject_fault(wipes);
         world.tick();
     }
     world.heal();
@@ -23,27 +23,27 @@ fn storm(seed: u64, wipes: bool, extra: usize) -> World {
 }
 
 #[test]
-fn through_loss_and_crashes_n_nodes_found_exactly_one_cluster() {
+fn n_nodes_bootstrap_exactly_one_cluster_despite_loss_and_crashes() {
     crashes(0..500);
 }
 
 fn crashes(seeds: Range<u64>) {
     for seed in seeds {
-        let mut world = storm(seed, false, 0);
+        let mut world = random_run(seed, false, 0);
         world.run(80);
         assert_eq!(
-            world.founded.len(),
+            world.bootstrapped.len(),
             1,
             "seed {seed}: {:?}",
             world.nodes.iter().map(|n| &n.waiting).collect::<Vec<_>>()
         );
         for node in &world.nodes {
             assert_eq!(
-                node.founded.as_ref(),
-                world.founded.first(),
+                node.bootstrapped.as_ref(),
+                world.bootstrapped.first(),
                 "seed {seed}: {} {:?}",
                 node.waiting,
-                node.refused
+                node.failure
             );
         }
     }
@@ -55,9 +55,9 @@ fn lost_disks_never_make_two_clusters_and_are_named() {
 }
 
 fn lost_disks(seeds: Range<u64>) {
-    let (mut founded, mut stuck) = (0, 0);
+    let (mut bootstrapped, mut stuck) = (0, 0);
     for seed in seeds {
-        let mut world = storm(seed, true, 0);
+        let mut world = random_run(seed, true, 0);
         world.run(80);
         // A delayed message from a cluster whose disks are all lost may have made a node try to
         // join it. The operator restarts that node.
@@ -66,7 +66,7 @@ fn lost_disks(seeds: Range<u64>) {
         if world.is_stuck() {
             stuck += 1;
             for node in &world.nodes {
-                let said = node.refused.as_ref().unwrap_or(&node.waiting);
+                let said = node.failure.as_ref().unwrap_or(&node.waiting);
                 assert!(
                     node.cluster().is_some()
                         || said.contains("empty")
@@ -77,44 +77,44 @@ fn lost_disks(seeds: Range<u64>) {
                 );
             }
         } else {
-            founded += 1;
+            bootstrapped += 1;
             for node in &world.nodes {
                 let set = node.cluster();
                 assert!(
-                    set.is_some() && set == world.founded.last(),
+                    set.is_some() && set == world.bootstrapped.last(),
                     "seed {seed}: {} {} {:?} {:?} bootstrapped {}",
                     node.address,
                     node.waiting,
-                    node.refused,
+                    node.failure,
                     set,
-                    world.founded.len()
+                    world.bootstrapped.len()
                 );
             }
         }
     }
     assert!(
-        founded > stuck && stuck * 100 > founded,
-        "too few or too many faults: {founded} bootstrapped, {stuck} stuck"
+        bootstrapped > stuck && stuck * 100 > bootstrapped,
+        "too few or too many faults: {bootstrapped} bootstrapped, {stuck} stuck"
     );
 }
 
 #[test]
-fn with_more_nodes_than_expected_n_found_the_cluster_and_the_others_join() {
+fn with_more_nodes_than_expected_n_bootstrap_and_the_others_join() {
     more_nodes(0..500);
 }
 
 fn more_nodes(seeds: Range<u64>) {
-    let (mut founded, mut stuck) = (0, 0);
+    let (mut bootstrapped, mut stuck) = (0, 0);
     for seed in seeds {
-        let mut world = storm(seed, false, 3);
+        let mut world = random_run(seed, false, 3);
         world.run(80);
-        let inside = world.nodes.iter().filter(|node| node.founded.is_some()).count();
+        let inside = world.nodes.iter().filter(|node| node.bootstrapped.is_some()).count();
         if inside == 0 {
             stuck += 1;
             assert!(world.nodes.iter().all(|node| !node.waiting.is_empty()), "seed {seed}");
         } else {
-            founded += 1;
-            assert_eq!(inside, world.wanted.expect * world.founded.len(), "seed {seed}");
+            bootstrapped += 1;
+            assert_eq!(inside, world.wanted.expect * world.bootstrapped.len(), "seed {seed}");
             let is_member =
                 |address| world.nodes.iter().any(|it| it.address == address && it.cluster().is_some());
             let is_crowded = world.nodes.len() >= 2 * world.wanted.expect;
@@ -126,11 +126,11 @@ fn more_nodes(seeds: Range<u64>) {
             }
         }
     }
-    assert!(stuck * 50 < founded, "{founded} bootstrapped, {stuck} stuck");
+    assert!(stuck * 50 < bootstrapped, "{bootstrapped} bootstrapped, {stuck} stuck");
 }
 
 #[test]
-fn additional_nodes_and_new_disks_join_and_never_found_a_second_cluster() {
+fn additional_nodes_and_new_disks_join_and_never_bootstrap_a_second_cluster() {
     one_command_line(0..300);
 }
 
@@ -145,7 +145,7 @@ fn one_command_line(seeds: Range<u64>) {
         world.joins = vec![world.nodes[..expect].iter().map(|node| node.address.clone()).collect(); count];
         (0..expect).for_each(|at| world.start(at));
         world.run(30);
-        assert_eq!(world.founded.len(), 1, "seed {seed}");
+        assert_eq!(world.bootstrapped.len(), 1, "seed {seed}");
         (world.loss, world.delay_ms) = (random.below(30), 1 + random.below(500));
         // The node that keeps its disk may be down for the whole time.
         if random.percent(50) {
@@ -153,7 +153,7 @@ fn one_command_line(seeds: Range<u64>) {
             world.cut.extend((0..count).map(|other| (0, other)));
         }
         for _ in 0..random.below(150) {
-            world.hurt(false);
+            world.inject_fault(false);
             if random.percent(8) {
                 let at = 1 + random.below(count as u64 - 1) as usize;
                 world.wipe(at);
@@ -163,9 +163,9 @@ fn one_command_line(seeds: Range<u64>) {
         }
         world.heal();
         world.run(30);
-        assert_eq!(world.founded.len(), 1, "seed {seed}: a second cluster");
+        assert_eq!(world.bootstrapped.len(), 1, "seed {seed}: a second cluster");
         for node in &world.nodes {
-            assert_eq!(node.cluster(), world.founded.first(), "seed {seed}: {}", node.waiting);
+            assert_eq!(node.cluster(), world.bootstrapped.first(), "seed {seed}: {}", node.waiting);
         }
     }
 }
@@ -184,16 +184,16 @@ fn five_nodes_that_start_at_once_and_expect_three_form_one_cluster() {
             world.run(pause);
         }
         world.run(60);
-        assert_eq!(world.founded.len(), 1, "seed {seed}");
+        assert_eq!(world.bootstrapped.len(), 1, "seed {seed}");
         for node in &world.nodes {
-            assert_eq!(node.cluster(), world.founded.first(), "seed {seed}: {}", node.waiting);
+            assert_eq!(node.cluster(), world.bootstrapped.first(), "seed {seed}: {}", node.waiting);
         }
     }
 }
 
 #[test]
 #[ignore = "soak: slow"]
-fn twenty_thousand_further_storms_of_each_kind() {
+fn twenty_thousand_more_seeds_of_each_kind() {
     crashes(500..20_500);
     lost_disks(500..20_500);
     more_nodes(500..20_500);

@@ -1,6 +1,6 @@
 //! Restored nodes that start, crash and restart in any order, over links that fail.
 
-use super::world::{Random, World, at, founder};
+use super::world::{Random, World, at, bootstrap_node};
 use crate::address::Address;
 use crate::bootstrap::*;
 use proto::ids::{ClusterId, NodeId};
@@ -10,9 +10,9 @@ fn address(node: usize) -> Address {
     at(1 + node as u16)
 }
 
-fn restored_set(me: &Address) -> FoundingSet {
-    let (cluster, members) = (ClusterId([me.port as u8; 16]), vec![founder(u128::from(me.port), me)]);
-    FoundingSet { cluster, token_key: [0; 32], members, replicas: 3, shards: 8 }
+fn restored_set(me: &Address) -> BootstrapSet {
+    let (cluster, members) = (ClusterId([me.port as u8; 16]), vec![bootstrap_node(u128::from(me.port), me)]);
+    BootstrapSet { cluster, token_key: [0; 32], members, replicas: 3, shards: 8 }
 }
 
 fn check(me: &Address, join: &[Address], had_conflict: bool) -> RestoreCheck {
@@ -55,8 +55,8 @@ fn at_most_one_of_three_restored_nodes_serves() {
                 _ => Probe::Member { cluster: ClusterId([to.port as u8; 16]), node: NodeId(1) },
             };
             match running.step(millis(100 * step), None, probe).pop() {
-                Some(Checked::Passed) => (node.check, node.serves) = (None, true),
-                Some(Checked::Conflict(_)) => (node.check, node.had_conflict) = (None, true),
+                Some(RestoreCheckOutput::Passed) => (node.check, node.serves) = (None, true),
+                Some(RestoreCheckOutput::Conflict(_)) => (node.check, node.had_conflict) = (None, true),
                 _ if random.percent(10) => node.check = None,
                 _ => {}
             }
@@ -75,38 +75,38 @@ fn a_closed_port_is_not_enough_after_a_conflict_or_with_a_partial_list() {
     let result = |join: &[Address], had_conflict, probe| {
         check(&address(0), join, had_conflict).step(millis(1), None, |_| probe).pop()
     };
-    assert_eq!(result(&all, false, Probe::Closed), Some(Checked::Passed));
-    assert_eq!(result(&all, true, Probe::Itself), Some(Checked::Passed));
+    assert_eq!(result(&all, false, Probe::Closed), Some(RestoreCheckOutput::Passed));
+    assert_eq!(result(&all, true, Probe::Itself), Some(RestoreCheckOutput::Passed));
     assert_eq!(result(&all, false, Probe::Pending), None);
     for waiting in [
         result(&all, true, Probe::Closed),
         result(&all[..2], false, Probe::Closed),
         result(&all, false, Probe::Unreachable),
     ] {
-        assert!(matches!(&waiting, Some(Checked::Waiting(why)) if why.contains("10.0.0.1:2")), "{waiting:?}");
+        assert!(matches!(&waiting, Some(RestoreCheckOutput::Waiting(why)) if why.contains("10.0.0.1:2")), "{waiting:?}");
     }
 }
 
 #[test]
-fn empty_nodes_leave_the_founding_round_before_the_restored_node_serves() {
+fn empty_nodes_stop_bootstrapping_before_the_restored_node_serves() {
     for seed in 0..50 {
         let mut world = World::new(seed, 3, 3);
         let join: Vec<Address> = world.nodes.iter().map(|node| node.address.clone()).collect();
         let mut check = check(&join[0], &join, false);
         world.joins = vec![join.clone(); 3];
-        world.founded.push(restored_set(&join[0]));
+        world.bootstrapped.push(restored_set(&join[0]));
         (1..3).for_each(|at| world.start(at));
         let mut outputs = Vec::new();
-        while outputs.last() != Some(&Checked::Passed) {
+        while outputs.last() != Some(&RestoreCheckOutput::Passed) {
             assert!(world.now_ms < 60_000, "seed {seed}");
             let now = millis(world.now_ms);
             outputs = check.step(now, None, |_| Probe::Empty);
             for (.., bytes) in world.wire.iter().filter(|(_, _, to, _)| *to == join[0]) {
                 outputs
-                    .extend(check.step(now, FoundingMessage::decode(bytes).ok().as_ref(), |_| Probe::Empty));
+                    .extend(check.step(now, BootstrapMessage::decode(bytes).ok().as_ref(), |_| Probe::Empty));
             }
             for output in &outputs {
-                if let Checked::Send { to, message } = output
+                if let RestoreCheckOutput::Send { to, message } = output
                     && !world.random.percent(30)
                 {
                     world.wire.push((world.now_ms, 0, to.clone(), message.encode().to_vec()));

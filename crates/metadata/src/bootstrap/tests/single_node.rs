@@ -6,45 +6,45 @@ use crate::address::Address;
 use proto::ids::ClusterId;
 use proto::time::Mono;
 
-struct Lone {
-    founding: Founding,
+struct SingleNode {
+    bootstrap: BootstrapRound,
     now: Mono,
     /// The newest round that it sent.
     round: u64,
     outputs: Vec<Output>,
 }
 
-fn founder(number: u16) -> Founder {
+fn bootstrap_node(number: u16) -> BootstrapNode {
     let at = |offset: u16| Address::new("10.0.0.1", 7_000 + number + offset);
-    Founder { id: 900 + u128::from(number), peer: at(0), resp: at(100), http: at(200) }
+    BootstrapNode { id: 900 + u128::from(number), peer: at(0), resp: at(100), http: at(200) }
 }
 
-fn set(cluster: u8, members: &[u16]) -> FoundingSet {
-    FoundingSet {
+fn set(cluster: u8, members: &[u16]) -> BootstrapSet {
+    BootstrapSet {
         cluster: ClusterId([cluster; 16]),
         token_key: [cluster; 32],
-        members: members.iter().map(|&number| founder(number)).collect(),
+        members: members.iter().map(|&number| bootstrap_node(number)).collect(),
         replicas: 3,
         shards: 8,
     }
 }
 
-impl Lone {
+impl SingleNode {
     /// Node 1 of three, which has the addresses of nodes 2 and 3.
-    fn new(stored: Option<FoundingSet>) -> Lone {
-        let join = vec![founder(2).peer, founder(3).peer];
-        let drawn = Drawn { cluster: ClusterId([1; 16]), token_key: [1; 32] };
-        let wanted = Wanted { expect: 3, join, replicas: 3, shards: 8 };
-        let stored = stored.map(|set| StoredFounding { set, founded: false });
-        let founding = Founding::new(founder(1), wanted, drawn, stored);
-        let mut lone = Lone { founding, now: Mono(0), round: 0, outputs: Vec::new() };
-        lone.pass_ms(0);
-        lone
+    fn new(stored: Option<BootstrapSet>) -> SingleNode {
+        let join = vec![bootstrap_node(2).peer, bootstrap_node(3).peer];
+        let drawn = ProposedIdentity { cluster: ClusterId([1; 16]), token_key: [1; 32] };
+        let wanted = BootstrapOptions { expect: 3, join, replicas: 3, shards: 8 };
+        let stored = stored.map(|set| StoredBootstrap { set, bootstrapped: false });
+        let bootstrap = BootstrapRound::new(bootstrap_node(1), wanted, drawn, stored);
+        let mut single = SingleNode { bootstrap, now: Mono(0), round: 0, outputs: Vec::new() };
+        single.pass_ms(0);
+        single
     }
 
     fn step(&mut self, input: Input) {
-        self.founding.step(self.now, input);
-        while let Some(output) = self.founding.drain() {
+        self.bootstrap.step(self.now, input);
+        while let Some(output) = self.bootstrap.drain() {
             if let Output::Send { message, .. } = &output {
                 self.round = message.round;
             }
@@ -58,28 +58,28 @@ impl Lone {
     }
 
     /// Delivers a message from a peer that has just received from this node.
-    fn hear(&mut self, from: &Founder, stage: Stage) {
+    fn deliver(&mut self, from: &BootstrapNode, stage: Stage) {
         let round = self.round;
-        self.hear_with_echo(from, stage, Some(round));
+        self.deliver_with_echo(from, stage, Some(round));
     }
 
-    fn hear_with_echo(&mut self, from: &Founder, stage: Stage, echo: Option<u64>) {
-        let view = FoundingMessage {
-            founder: from.clone(),
+    fn deliver_with_echo(&mut self, from: &BootstrapNode, stage: Stage, echo: Option<u64>) {
+        let view = BootstrapMessage {
+            sender: from.clone(),
             expect: 3,
             replicas: 3,
             shards: 8,
             round: self.round,
-            dialed: founder(1).peer,
-            answers: Vec::new(),
-            heard: echo.iter().map(|&echo| (founder(1).id, echo)).collect(),
+            dialed: bootstrap_node(1).peer,
+            aliases: Vec::new(),
+            heard: echo.iter().map(|&echo| (bootstrap_node(1).id, echo)).collect(),
             knows: Vec::new(),
             stage,
         };
         self.step(Input::Message(view));
     }
 
-    fn stores(&self) -> Vec<&StoredFounding> {
+    fn stores(&self) -> Vec<&StoredBootstrap> {
         self.outputs
             .iter()
             .filter_map(|output| if let Output::Store(what) = output { Some(what) } else { None })
@@ -87,30 +87,30 @@ impl Lone {
     }
 
     fn agree(&mut self, echo: impl Fn(u64) -> Option<u64>) {
-        let choice: Vec<u128> = [1, 2, 3].map(|number| founder(number).id).to_vec();
+        let choice: Vec<u128> = [1, 2, 3].map(|number| bootstrap_node(number).id).to_vec();
         for number in [2, 3] {
             let echo = echo(self.round);
-            self.hear_with_echo(&founder(number), Stage::Seeking { choice: choice.clone() }, echo);
+            self.deliver_with_echo(&bootstrap_node(number), Stage::Seeking { choice: choice.clone() }, echo);
         }
     }
 }
 
 #[test]
 fn a_confirmation_of_another_set_is_not_counted() {
-    let mut lone = Lone::new(Some(set(5, &[1, 2, 3])));
-    lone.hear(&founder(2), Stage::Confirmed { set: set(5, &[1, 2, 3]) });
-    lone.hear(&founder(3), Stage::Confirmed { set: set(6, &[1, 3, 4]) });
+    let mut single = SingleNode::new(Some(set(5, &[1, 2, 3])));
+    single.deliver(&bootstrap_node(2), Stage::Confirmed { set: set(5, &[1, 2, 3]) });
+    single.deliver(&bootstrap_node(3), Stage::Confirmed { set: set(6, &[1, 3, 4]) });
     // The same cluster id, but other members: not the set that was confirmed here.
-    lone.hear(&founder(3), Stage::Confirmed { set: set(5, &[1, 3, 4]) });
-    assert_eq!(lone.stores(), Vec::<&StoredFounding>::new());
-    lone.hear(&founder(3), Stage::Confirmed { set: set(5, &[1, 2, 3]) });
-    assert_eq!(lone.stores(), [&StoredFounding { set: set(5, &[1, 2, 3]), founded: true }]);
+    single.deliver(&bootstrap_node(3), Stage::Confirmed { set: set(5, &[1, 3, 4]) });
+    assert_eq!(single.stores(), Vec::<&StoredBootstrap>::new());
+    single.deliver(&bootstrap_node(3), Stage::Confirmed { set: set(5, &[1, 2, 3]) });
+    assert_eq!(single.stores(), [&StoredBootstrap { set: set(5, &[1, 2, 3]), bootstrapped: true }]);
     assert!(
-        !lone.outputs.iter().any(|output| matches!(output, Output::Founded(_))),
+        !single.outputs.iter().any(|output| matches!(output, Output::Bootstrapped(_))),
         "bootstrapped before it is durable"
     );
-    lone.step(Input::Stored);
-    assert!(lone.outputs.iter().any(|output| matches!(output, Output::Founded(_))));
+    single.step(Input::Stored);
+    assert!(single.outputs.iter().any(|output| matches!(output, Output::Bootstrapped(_))));
 }
 
 #[test]
@@ -118,11 +118,11 @@ fn only_fresh_echoes_make_a_proposal() {
     let echoes: [fn(u64) -> Option<u64>; 4] =
         [|_| None, |round| Some(round.wrapping_sub(1_000)), |round| Some(round + 1), |_| Some(0)];
     for echo in echoes {
-        let mut lone = Lone::new(None);
-        lone.agree(echo);
-        assert!(lone.stores().is_empty());
+        let mut single = SingleNode::new(None);
+        single.agree(echo);
+        assert!(single.stores().is_empty());
     }
-    let mut late = Lone::new(None);
+    let mut late = SingleNode::new(None);
     let early = late.round;
     for _ in 0..20 {
         late.pass_ms(200);
@@ -130,30 +130,30 @@ fn only_fresh_echoes_make_a_proposal() {
     late.agree(|_| Some(early));
     assert!(late.stores().is_empty(), "a four-second-old echo was accepted");
     late.agree(Some);
-    assert_eq!(late.stores(), [&StoredFounding { set: set(1, &[1, 2, 3]), founded: false }]);
+    assert_eq!(late.stores(), [&StoredBootstrap { set: set(1, &[1, 2, 3]), bootstrapped: false }]);
 }
 
 #[test]
-fn a_proposal_waits_until_all_say_the_same_choice() {
-    let mut lone = Lone::new(None);
-    let other = vec![founder(2).id, founder(3).id, founder(4).id];
-    lone.hear(&founder(2), Stage::Seeking { choice: other });
-    lone.hear(&founder(3), Stage::Seeking { choice: Vec::new() });
-    assert!(lone.stores().is_empty());
-    lone.agree(Some);
-    assert_eq!(lone.stores().len(), 1);
+fn a_proposal_waits_until_all_send_the_same_choice() {
+    let mut single = SingleNode::new(None);
+    let other = vec![bootstrap_node(2).id, bootstrap_node(3).id, bootstrap_node(4).id];
+    single.deliver(&bootstrap_node(2), Stage::Seeking { choice: other });
+    single.deliver(&bootstrap_node(3), Stage::Seeking { choice: Vec::new() });
+    assert!(single.stores().is_empty());
+    single.agree(Some);
+    assert_eq!(single.stores().len(), 1);
 }
 
 #[test]
-fn only_a_set_that_was_wanted_and_whose_folders_are_there_is_confirmed() {
-    let offer = |set: &FoundingSet| {
-        let mut lone = Lone::new(None);
-        lone.hear(&founder(2), Stage::Confirmed { set: set.clone() });
-        lone.stores().len()
+fn only_a_set_with_matching_options_and_data_dirs_is_confirmed() {
+    let offer = |set: &BootstrapSet| {
+        let mut single = SingleNode::new(None);
+        single.deliver(&bootstrap_node(2), Stage::Confirmed { set: set.clone() });
+        single.stores().len()
     };
     assert_eq!(offer(&set(5, &[1, 2, 3])), 1);
-    assert_eq!(offer(&FoundingSet { replicas: 5, ..set(5, &[1, 2, 3]) }), 0);
-    assert_eq!(offer(&FoundingSet { shards: 9, ..set(5, &[1, 2, 3]) }), 0);
+    assert_eq!(offer(&BootstrapSet { replicas: 5, ..set(5, &[1, 2, 3]) }), 0);
+    assert_eq!(offer(&BootstrapSet { shards: 9, ..set(5, &[1, 2, 3]) }), 0);
     assert_eq!(offer(&set(5, &[1, 2])), 0);
     assert_eq!(offer(&set(5, &[1, 2, 3, 4])), 0);
     assert_eq!(offer(&set(5, &[2, 3, 4])), 0);
@@ -161,59 +161,59 @@ fn only_a_set_that_was_wanted_and_whose_folders_are_there_is_confirmed() {
     moved.members[0].http.port += 1;
     assert_eq!(offer(&moved), 0);
 
-    let mut lone = Lone::new(None);
-    let replacement = Founder { id: 77, ..founder(3) };
-    lone.hear(&replacement, Stage::Seeking { choice: Vec::new() });
-    lone.hear(&founder(2), Stage::Confirmed { set: set(5, &[1, 2, 3]) });
-    assert!(lone.stores().is_empty(), "confirmed with a data directory that was replaced");
+    let mut single = SingleNode::new(None);
+    let replacement = BootstrapNode { id: 77, ..bootstrap_node(3) };
+    single.deliver(&replacement, Stage::Seeking { choice: Vec::new() });
+    single.deliver(&bootstrap_node(2), Stage::Confirmed { set: set(5, &[1, 2, 3]) });
+    assert!(single.stores().is_empty(), "confirmed with a data directory that was replaced");
 }
 
 #[test]
 fn nothing_is_confirmed_twice() {
-    let mut lone = Lone::new(None);
-    lone.hear(&founder(2), Stage::Confirmed { set: set(5, &[1, 2, 3]) });
-    lone.hear(&founder(3), Stage::Confirmed { set: set(6, &[1, 2, 3]) });
-    lone.step(Input::Stored);
-    lone.hear(&founder(3), Stage::Confirmed { set: set(6, &[1, 2, 3]) });
-    lone.step(Input::Stored);
-    assert_eq!(lone.stores(), [&StoredFounding { set: set(5, &[1, 2, 3]), founded: false }]);
+    let mut single = SingleNode::new(None);
+    single.deliver(&bootstrap_node(2), Stage::Confirmed { set: set(5, &[1, 2, 3]) });
+    single.deliver(&bootstrap_node(3), Stage::Confirmed { set: set(6, &[1, 2, 3]) });
+    single.step(Input::Stored);
+    single.deliver(&bootstrap_node(3), Stage::Confirmed { set: set(6, &[1, 2, 3]) });
+    single.step(Input::Stored);
+    assert_eq!(single.stores(), [&StoredBootstrap { set: set(5, &[1, 2, 3]), bootstrapped: false }]);
 }
 
 #[test]
-fn in_a_crowd_every_address_must_answer_first() {
-    let mut lone = Lone::new(None);
-    lone.hear(&founder(4), Stage::Seeking { choice: Vec::new() });
-    lone.hear(&founder(5), Stage::Seeking { choice: Vec::new() });
+fn with_2n_addresses_every_address_must_reply_first() {
+    let mut single = SingleNode::new(None);
+    single.deliver(&bootstrap_node(4), Stage::Seeking { choice: Vec::new() });
+    single.deliver(&bootstrap_node(5), Stage::Seeking { choice: Vec::new() });
     // Node 6 has sent a view, but does not receive from this node. There are six addresses, so
     // two sets of three could be disjoint.
-    lone.hear_with_echo(&founder(6), Stage::Seeking { choice: Vec::new() }, None);
-    lone.agree(Some);
-    assert!(lone.stores().is_empty());
-    lone.hear(&founder(6), Stage::Seeking { choice: Vec::new() });
-    assert_eq!(lone.stores().len(), 1);
+    single.deliver_with_echo(&bootstrap_node(6), Stage::Seeking { choice: Vec::new() }, None);
+    single.agree(Some);
+    assert!(single.stores().is_empty());
+    single.deliver(&bootstrap_node(6), Stage::Seeking { choice: Vec::new() });
+    assert_eq!(single.stores().len(), 1);
 }
 
 #[test]
 fn while_another_set_is_unsettled_nothing_is_proposed() {
-    let mut lone = Lone::new(None);
+    let mut single = SingleNode::new(None);
     let members = set(6, &[4, 5, 6]).members;
-    lone.hear(
-        &founder(4),
-        Stage::Elsewhere { cluster: ClusterId([6; 16]), members: members.clone(), founded: false },
+    single.deliver(
+        &bootstrap_node(4),
+        Stage::OtherCluster { cluster: ClusterId([6; 16]), members: members.clone(), bootstrapped: false },
     );
-    lone.agree(Some);
-    assert!(lone.stores().is_empty());
-    lone.hear(&founder(4), Stage::Elsewhere { cluster: ClusterId([6; 16]), members, founded: true });
-    assert_eq!(lone.outputs.last(), Some(&Output::Join([2, 3, 4].map(|it| founder(it).peer).to_vec())));
+    single.agree(Some);
+    assert!(single.stores().is_empty());
+    single.deliver(&bootstrap_node(4), Stage::OtherCluster { cluster: ClusterId([6; 16]), members, bootstrapped: true });
+    assert_eq!(single.outputs.last(), Some(&Output::Join([2, 3, 4].map(|it| bootstrap_node(it).peer).to_vec())));
 }
 
 #[test]
-fn a_confirmed_node_joins_another_cluster_only_if_its_own_set_cannot_be_founded() {
-    let joins = |from: u16, founders: &[u16]| {
-        let mut lone = Lone::new(Some(set(5, &[1, 2, 3])));
-        let members = set(6, founders).members;
-        lone.hear(&founder(from), Stage::Elsewhere { cluster: ClusterId([6; 16]), members, founded: true });
-        lone.outputs.iter().any(|output| matches!(output, Output::Join(_)))
+fn a_confirmed_node_joins_another_cluster_only_if_its_own_set_cannot_complete() {
+    let joins = |from: u16, initial_members: &[u16]| {
+        let mut single = SingleNode::new(Some(set(5, &[1, 2, 3])));
+        let members = set(6, initial_members).members;
+        single.deliver(&bootstrap_node(from), Stage::OtherCluster { cluster: ClusterId([6; 16]), members, bootstrapped: true });
+        single.outputs.iter().any(|output| matches!(output, Output::Join(_)))
     };
     assert!(joins(4, &[3, 4, 5]), "node 3 has bootstrapped the other cluster");
     assert!(joins(3, &[4, 5, 6]), "node 3 has joined the other cluster");
@@ -221,8 +221,8 @@ fn a_confirmed_node_joins_another_cluster_only_if_its_own_set_cannot_be_founded(
 }
 
 #[test]
-fn an_old_copy_of_a_founders_data_directory_does_not_join() {
-    let mut lone = Lone::new(None);
-    lone.hear(&founder(2), Stage::Founded { set: set(5, &[1, 2, 3]) });
-    assert!(matches!(lone.outputs.last(), Some(Output::Refused(why)) if why.contains("old copy")));
+fn an_old_copy_of_an_initial_members_data_dir_does_not_join() {
+    let mut single = SingleNode::new(None);
+    single.deliver(&bootstrap_node(2), Stage::Bootstrapped { set: set(5, &[1, 2, 3]) });
+    assert!(matches!(single.outputs.last(), Some(Output::Failed(why)) if why.contains("old copy")));
 }

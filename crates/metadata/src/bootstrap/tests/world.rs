@@ -35,37 +35,37 @@ pub(super) struct Node {
     pub(super) address: Address,
     /// Kept on disk.
     pub(super) id: u128,
-    pub(super) stored: Option<StoredFounding>,
+    pub(super) stored: Option<StoredBootstrap>,
     /// The cluster that has admitted it.
-    pub(super) joined: Option<FoundingSet>,
+    pub(super) joined: Option<BootstrapSet>,
     pub(super) is_up: bool,
     /// Set from the end of its bootstrap attempt until it is admitted.
     pub(super) joining: Option<Joining>,
     /// `None` while the node is down, is joining or has joined.
-    pub(super) running: Option<Founding>,
+    pub(super) running: Option<BootstrapRound>,
     /// A store that is not durable yet.
-    pub(super) storing: Option<StoredFounding>,
-    pub(super) founded: Option<FoundingSet>,
-    pub(super) refused: Option<String>,
+    pub(super) storing: Option<StoredBootstrap>,
+    pub(super) bootstrapped: Option<BootstrapSet>,
+    pub(super) failure: Option<String>,
     pub(super) waiting: String,
-    pub(super) waiting_said_ms: Vec<u64>,
+    pub(super) status_times_ms: Vec<u64>,
 }
 
 pub(super) struct World {
     pub(super) random: Random,
     pub(super) now_ms: u64,
-    pub(super) wanted: Wanted,
+    pub(super) wanted: BootstrapOptions,
     pub(super) joins: Vec<Vec<Address>>,
     pub(super) nodes: Vec<Node>,
     /// The time of arrival, the sending node, the address, the bytes.
     pub(super) wire: Vec<(u64, usize, Address, Vec<u8>)>,
     pub(super) cut: BTreeSet<(usize, usize)>,
     pub(super) loss: u64,
-    pub(super) doubling: u64,
+    pub(super) duplication: u64,
     pub(super) delay_ms: u64,
     /// Every durable confirmation so far.
-    pub(super) confirmations: BTreeMap<u128, FoundingSet>,
-    pub(super) founded: Vec<FoundingSet>,
+    pub(super) confirmations: BTreeMap<u128, BootstrapSet>,
+    pub(super) bootstrapped: Vec<BootstrapSet>,
     /// The ids of lost data directories.
     pub(super) wiped: BTreeSet<u128>,
     /// Aliases of node 0's address.
@@ -76,8 +76,8 @@ pub(super) fn at(port: u16) -> Address {
     Address::new("10.0.0.1", port)
 }
 
-pub(super) fn founder(id: u128, peer: &Address) -> Founder {
-    Founder {
+pub(super) fn bootstrap_node(id: u128, peer: &Address) -> BootstrapNode {
+    BootstrapNode {
         id,
         peer: peer.clone(),
         resp: Address::new(peer.host.clone(), peer.port + 100),
@@ -87,8 +87,8 @@ pub(super) fn founder(id: u128, peer: &Address) -> Founder {
 
 impl Node {
     /// The cluster that it has bootstrapped or joined.
-    pub(super) fn cluster(&self) -> Option<&FoundingSet> {
-        self.founded.as_ref().or(self.joined.as_ref())
+    pub(super) fn cluster(&self) -> Option<&BootstrapSet> {
+        self.bootstrapped.as_ref().or(self.joined.as_ref())
     }
 }
 
@@ -110,10 +110,10 @@ impl World {
                 joining: None,
                 running: None,
                 storing: None,
-                founded: None,
-                refused: None,
+                bootstrapped: None,
+                failure: None,
                 waiting: String::new(),
-                waiting_said_ms: Vec::new(),
+                status_times_ms: Vec::new(),
             })
             .collect();
         // Either every node has all addresses, or each has one: of its neighbour in a ring, or of
@@ -129,43 +129,43 @@ impl World {
         World {
             random,
             now_ms: 5_000,
-            wanted: Wanted { expect, join: Vec::new(), replicas: 3, shards: 8 },
+            wanted: BootstrapOptions { expect, join: Vec::new(), replicas: 3, shards: 8 },
             joins,
             nodes,
             wire: Vec::new(),
             cut: BTreeSet::new(),
             loss: 0,
-            doubling: 0,
+            duplication: 0,
             delay_ms: 20,
             confirmations: BTreeMap::new(),
-            founded: Vec::new(),
+            bootstrapped: Vec::new(),
             wiped: BTreeSet::new(),
             names_of_first: Vec::new(),
         }
     }
 
     pub(super) fn start(&mut self, at: usize) {
-        let wanted = Wanted { join: self.joins[at].clone(), ..self.wanted.clone() };
+        let wanted = BootstrapOptions { join: self.joins[at].clone(), ..self.wanted.clone() };
         self.start_with(at, wanted);
     }
 
-    pub(super) fn start_with(&mut self, at: usize, wanted: Wanted) {
-        let mut drawn = Drawn { cluster: ClusterId::default(), token_key: [0; 32] };
+    pub(super) fn start_with(&mut self, at: usize, wanted: BootstrapOptions) {
+        let mut drawn = ProposedIdentity { cluster: ClusterId::default(), token_key: [0; 32] };
         for byte in drawn.cluster.0.iter_mut().chain(&mut drawn.token_key) {
             *byte = self.random.next() as u8;
         }
         let node = &mut self.nodes[at];
         // The stored set goes through its bytes, as on a real disk.
-        let stored = node.stored.as_ref().map(|stored| StoredFounding::decode(&stored.encode()).unwrap());
-        let me = founder(node.id, &node.address);
-        node.running = node.joined.is_none().then(|| Founding::new(me, wanted, drawn, stored));
+        let stored = node.stored.as_ref().map(|stored| StoredBootstrap::decode(&stored.encode()).unwrap());
+        let me = bootstrap_node(node.id, &node.address);
+        node.running = node.joined.is_none().then(|| BootstrapRound::new(me, wanted, drawn, stored));
         node.is_up = true;
         node.joining = None;
         node.storing = None;
-        node.founded = None;
-        node.refused = None;
+        node.bootstrapped = None;
+        node.failure = None;
         node.waiting.clear();
-        node.waiting_said_ms.clear();
+        node.status_times_ms.clear();
     }
 
     pub(super) fn crash(&mut self, at: usize) {
@@ -184,16 +184,16 @@ impl World {
         let fresh = u128::from(self.random.next());
         let node = &mut self.nodes[at];
         self.wiped.insert(std::mem::replace(&mut node.id, fresh));
-        (node.stored, node.founded, node.joined) = (None, None, None);
+        (node.stored, node.bootstrapped, node.joined) = (None, None, None);
     }
 
-    fn make_durable(&mut self, at: usize, what: StoredFounding) {
+    fn make_durable(&mut self, at: usize, what: StoredBootstrap) {
         let node = &mut self.nodes[at];
         let former = self.confirmations.insert(node.id, what.set.clone());
         assert!(former.is_none_or(|former| former == what.set), "one data directory confirmed two sets");
         assert_eq!(
             what.set.member(node.id),
-            Some(&founder(node.id, &node.address)),
+            Some(&bootstrap_node(node.id, &node.address)),
             "confirmed a set without itself"
         );
         node.stored = Some(what);
@@ -202,7 +202,7 @@ impl World {
     pub(super) fn step(&mut self, at: usize, input: Input) {
         let now = Mono(self.now_ms * 1_000_000);
         if let Input::Message(message) = &input
-            && self.answer_as_member(at, message)
+            && self.reply_as_member(at, message)
         {
             return;
         }
@@ -211,35 +211,35 @@ impl World {
         }
         let Some(running) = &mut self.nodes[at].running else { return };
         running.step(now, input);
-        while let Some(output) = self.nodes[at].running.as_mut().and_then(Founding::drain) {
-            assert!(self.nodes[at].refused.is_none(), "output after a failure");
+        while let Some(output) = self.nodes[at].running.as_mut().and_then(BootstrapRound::drain) {
+            assert!(self.nodes[at].failure.is_none(), "output after a failure");
             match output {
                 Output::Send { to, message } => self.post(at, to, &message),
                 Output::Store(what) => {
                     assert!(self.nodes[at].storing.is_none(), "two things to store at once");
                     self.nodes[at].storing = Some(what);
                 }
-                Output::Founded(set) => self.judge_founded(at, set),
+                Output::Bootstrapped(set) => self.check_bootstrapped(at, set),
                 Output::Join(addresses) => {
                     let node = &mut self.nodes[at];
-                    assert!(node.founded.is_none() && !self.founded.is_empty(), "nothing to join");
+                    assert!(node.bootstrapped.is_none() && !self.bootstrapped.is_empty(), "nothing to join");
                     assert_eq!(node.running.take().unwrap().drain(), None);
-                    node.joining = Some(Joining::new(founder(node.id, &node.address), addresses));
+                    node.joining = Some(Joining::new(bootstrap_node(node.id, &node.address), addresses));
                 }
-                Output::Waiting(sentence) => {
-                    assert!(sentence.ends_with('.') && sentence != self.nodes[at].waiting);
-                    self.nodes[at].waiting = sentence;
+                Output::Waiting(status) => {
+                    assert!(status.ends_with('.') && status != self.nodes[at].waiting);
+                    self.nodes[at].waiting = status;
                     let now_ms = self.now_ms;
-                    let said = &mut self.nodes[at].waiting_said_ms;
+                    let said = &mut self.nodes[at].status_times_ms;
                     assert!(
                         said.last().is_none_or(|last| now_ms - last >= 1_000),
                         "more than one status message a second"
                     );
                     said.push(now_ms);
                 }
-                Output::Refused(why) => {
-                    assert!(self.nodes[at].founded.is_none(), "failed after bootstrap completed: {why}");
-                    self.nodes[at].refused = Some(why);
+                Output::Failed(why) => {
+                    assert!(self.nodes[at].bootstrapped.is_none(), "failed after bootstrap completed: {why}");
+                    self.nodes[at].failure = Some(why);
                 }
             }
         }
@@ -247,16 +247,16 @@ impl World {
 
     /// Replies like a serving node. Returns false if the message is for the bootstrap state
     /// machine.
-    fn answer_as_member(&mut self, at: usize, message: &FoundingMessage) -> bool {
+    fn reply_as_member(&mut self, at: usize, message: &BootstrapMessage) -> bool {
         let node = &self.nodes[at];
         let Some(set) = node.cluster().filter(|_| node.is_up).cloned() else { return false };
-        let (me, to) = (founder(node.id, &node.address), message.founder.peer.clone());
-        let is_for_round = node.running.is_some() && set.member(message.founder.id).is_some();
+        let (me, to) = (bootstrap_node(node.id, &node.address), message.sender.peer.clone());
+        let is_for_round = node.running.is_some() && set.member(message.sender.id).is_some();
         let answer = if message.stage == Stage::Joining {
             let (node, index, metadata) = (NodeId(99), LogIndex(1), Default::default());
-            FoundingMessage::about_joining(me, to.clone(), Stage::Welcome { set, node, index, metadata })
+            BootstrapMessage::about_joining(me, to.clone(), Stage::Welcome { set, node, index, metadata })
         } else if message.stage.is_bootstrapping() && !is_for_round {
-            FoundingMessage::cluster_exists(me, to.clone(), &set)
+            BootstrapMessage::cluster_exists(me, to.clone(), &set)
         } else {
             return false;
         };
@@ -268,12 +268,12 @@ impl World {
         let message = if let Input::Message(message) = input { Some(message) } else { None };
         for output in self.nodes[at].joining.as_mut().unwrap().step(now, message) {
             match output {
-                Joined::Send { to, message } => self.post(at, to, &message),
-                Joined::Waiting(sentence) => self.nodes[at].waiting = sentence,
-                Joined::Welcome(welcome) => {
+                JoinOutput::Send { to, message } => self.post(at, to, &message),
+                JoinOutput::Waiting(status) => self.nodes[at].waiting = status,
+                JoinOutput::Welcome(welcome) => {
                     let node = &mut self.nodes[at];
-                    let is_founder = self.founded.iter().any(|set| set.member(node.id).is_some());
-                    assert!(!is_founder, "an initial member has joined as a new node");
+                    let is_initial_member = self.bootstrapped.iter().any(|set| set.member(node.id).is_some());
+                    assert!(!is_initial_member, "an initial member has joined as a new node");
                     (node.joining, node.joined) = (None, Some(welcome.set));
                 }
             }
@@ -281,10 +281,10 @@ impl World {
     }
 
     /// Safety: every member durably confirmed the set, and no data directory is in two clusters.
-    fn judge_founded(&mut self, at: usize, set: FoundingSet) {
+    fn check_bootstrapped(&mut self, at: usize, set: BootstrapSet) {
         assert_eq!(
             self.nodes[at].stored,
-            Some(StoredFounding { set: set.clone(), founded: true }),
+            Some(StoredBootstrap { set: set.clone(), bootstrapped: true }),
             "bootstrapped, but not on disk"
         );
         for member in &set.members {
@@ -297,25 +297,25 @@ impl World {
             let has_joined = self.nodes.iter().any(|node| node.id == member.id && node.joined.is_some());
             assert!(!has_joined, "{} has joined one cluster and bootstraps another", member.peer);
         }
-        for other in self.founded.iter().filter(|other| **other != set) {
+        for other in self.bootstrapped.iter().filter(|other| **other != set) {
             let shared = other.members.iter().find(|member| set.member(member.id).is_some());
             assert!(shared.is_none(), "two clusters share {shared:?}");
             let common_address = other.members.iter().any(|a| set.members.iter().any(|b| a.peer == b.peer));
             assert!(common_address || self.nodes.len() >= 2 * self.wanted.expect, "two clusters");
         }
-        self.nodes[at].founded = Some(set.clone());
-        if !self.founded.contains(&set) {
-            self.founded.push(set);
+        self.nodes[at].bootstrapped = Some(set.clone());
+        if !self.bootstrapped.contains(&set) {
+            self.bootstrapped.push(set);
         }
     }
 
-    fn post(&mut self, from: usize, to: Address, message: &FoundingMessage) {
+    fn post(&mut self, from: usize, to: Address, message: &BootstrapMessage) {
         let bytes = message.encode();
-        assert_eq!(FoundingMessage::decode(&bytes).as_ref(), Ok(message));
+        assert_eq!(BootstrapMessage::decode(&bytes).as_ref(), Ok(message));
         if self.random.percent(self.loss) {
             return;
         }
-        for _ in 0..=u64::from(self.random.percent(self.doubling)) {
+        for _ in 0..=u64::from(self.random.percent(self.duplication)) {
             let due = self.now_ms + 1 + self.random.below(self.delay_ms);
             self.wire.push((due, from, to.clone(), bytes.to_vec()));
         }
@@ -339,7 +339,7 @@ impl World {
         for (_, from, to, bytes) in due {
             let Some(to) = self.node_at(&to) else { continue };
             if !self.cut.contains(&(from, to)) {
-                self.step(to, Input::Message(FoundingMessage::decode(&bytes).unwrap()));
+                self.step(to, Input::Message(BootstrapMessage::decode(&bytes).unwrap()));
             }
         }
         for at in 0..self.nodes.len() {
@@ -366,7 +366,7 @@ impl World {
         }
     }
 
-    pub(super) fn hurt(&mut self, wipes: bool) {
+    pub(super) fn inject_fault(&mut self, wipes: bool) {
         let count = self.nodes.len() as u64;
         let at = self.random.below(count) as usize;
         match self.random.below(100) {
@@ -387,7 +387,7 @@ impl World {
 
     pub(super) fn heal(&mut self) {
         self.cut.clear();
-        (self.loss, self.doubling, self.delay_ms) = (0, 0, 20);
+        (self.loss, self.duplication, self.delay_ms) = (0, 0, 20);
         for at in 0..self.nodes.len() {
             if !self.nodes[at].is_up {
                 self.start(at);
@@ -398,7 +398,7 @@ impl World {
     /// Restarts the nodes that have stopped, or are still trying to join.
     pub(super) fn restart_outsiders(&mut self) {
         for at in 0..self.nodes.len() {
-            if self.nodes[at].refused.is_some() || self.nodes[at].joining.is_some() {
+            if self.nodes[at].failure.is_some() || self.nodes[at].joining.is_some() {
                 self.start(at);
             }
         }

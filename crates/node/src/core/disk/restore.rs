@@ -12,7 +12,7 @@ use crate::consensus::founding_point;
 use crate::state_machine::StateMachine;
 use bytes::Bytes;
 use metadata::Change;
-use metadata::bootstrap::{FoundingSet, StoredFounding};
+use metadata::bootstrap::{BootstrapSet, StoredBootstrap};
 use metadata::map::{ShardMap, ShardPlacement};
 use proto::hlc::Timestamp;
 use proto::ids::{GroupId, Incarnation, LogIndex, NodeId, ReplicaId, ReplicaNumber, Term};
@@ -58,7 +58,7 @@ pub fn empty_shard(place: &ShardPlacement) -> StateMachine {
 /// The disk failed, or a state could not be had. The folder is then of no use.
 pub fn restore<E>(
     disk: &mut dyn Disk,
-    set: FoundingSet,
+    set: BootstrapSet,
     changes: &[Change],
     segment_sizes: SegmentSizes,
     mut state_of: impl FnMut(&ShardPlacement) -> Result<StateMachine, E>,
@@ -83,7 +83,7 @@ pub fn restore<E>(
         storage::disk::run(disk, &ops).map_err(RestoreError::folder)?;
         log.completed(batch);
     }
-    let founding = StoredFounding { set, founded: true }.encode();
+    let founding = StoredBootstrap { set, bootstrapped: true }.encode();
     let identity = Identity { cluster, node, incarnation, cores: 1, founding };
     identity::store(disk, &identity).map_err(RestoreError::folder)
 }

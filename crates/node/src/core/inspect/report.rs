@@ -12,7 +12,7 @@ use crate::group::applied_entry::AppliedEntry;
 use crate::resources::status::{
     MetadataPlacement, GroupStatus, LocalKey, LogStatus, NodeStatus, ShardStatus, Status, Whereabouts,
 };
-use metadata::bootstrap::FoundingSet;
+use metadata::bootstrap::BootstrapSet;
 use metadata::placement::Placement;
 use metadata::routing::Routing;
 use metadata::state::MetadataState;
@@ -79,7 +79,7 @@ impl Core {
     }
 
     /// The set that founded the cluster.
-    pub fn founding(&self) -> &FoundingSet {
+    pub fn founding(&self) -> &BootstrapSet {
         &self.config.founding
     }
 

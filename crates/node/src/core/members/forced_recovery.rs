@@ -32,7 +32,7 @@ pub(in crate::core) fn wanted(
     metadata: &MetadataState,
     (here, gone): (Option<ReplicaId>, Option<ReplicaId>),
 ) -> Option<ReplicaId> {
-    let new = metadata.membership.groups.get(&id)?.refounded()?;
+    let new = metadata.membership.groups.get(&id)?.force_recovered()?;
     let is_newer = |old: Option<ReplicaId>| old.is_none_or(|old| old.number() < new.number());
     (new.node() == me && is_newer(here) && is_newer(gone)).then_some(new)
 }

@@ -247,7 +247,7 @@ impl Core {
         let changing = |(id, group): (&GroupId, &crate::group::Group)| {
             let placement = self.metadata.membership.groups.get(id)?;
             let is_settled = placement.next.is_none()
-                && placement.refounded().is_none()
+                && placement.force_recovered().is_none()
                 && group.replica_ref().has(&placement.now);
             (group.view().leads && !is_settled).then_some(*id)
         };
@@ -259,7 +259,7 @@ impl Core {
             if let Some(Report { at, seats }) = report.flatten()
                 && is_due(&mut self.comings.reported, id, self.now.mono)
             {
-                self.propose_to_metadata(&Change::Configured { group: id, at, seats });
+                self.propose_to_metadata(&Change::Configured { group: id, at, replicas: seats });
             }
         }
     }

@@ -133,7 +133,7 @@ fn problem(error: FaultError) -> Problem {
         FaultErrorKind::Unanswered => (StatusCode::GATEWAY_TIMEOUT, "unknown"),
     };
     let maybe_applied = matches!(error.kind, FaultErrorKind::Partly | FaultErrorKind::Unanswered);
-    Problem { maybe_applied, ..Problem::new(status, code, error.sentence) }
+    Problem { maybe_applied, ..Problem::new(status, code, error.message) }
 }
 
 /// Parses bodies as the handlers do; for the fuzz targets.

@@ -2,7 +2,7 @@
 //! calls, and a one-shot channel for each reply.
 
 use crate::admin;
-use crate::faults::{Asker, FaultCommand, FaultError, FaultErrorKind, FaultView, Report, StatusWithFaults};
+use crate::faults::{FaultClient, FaultCommand, FaultError, FaultErrorKind, FaultView, Report, StatusWithFaults};
 use crate::frontends::cluster_changes::{self, Accepted, Rejected};
 use crate::frontends::resp::{class_of, foreign_connection, members};
 use bytes::Bytes;
@@ -73,7 +73,7 @@ pub(crate) struct Calls {
     request_count: u64,
     metrics: Arc<Metrics>,
     tally: Tally,
-    fault_commands: Vec<(Asker, FaultCommand)>,
+    fault_commands: Vec<(FaultClient, FaultCommand)>,
     admin_requests: Vec<(admin::Client, admin::Request)>,
     faults: Arc<FaultView>,
     has_been_ready: bool,
@@ -208,7 +208,7 @@ impl Calls {
                     drop(responder.send(checked));
                 }
                 Call::Fault { command, responder } => {
-                    self.fault_commands.push((Asker::Http(responder), command))
+                    self.fault_commands.push((FaultClient::Http(responder), command))
                 }
                 Call::Doctor { responder } => {
                     self.admin_requests.push((admin::Client::Http(responder), admin::Request::Doctor))
@@ -286,7 +286,7 @@ impl Calls {
     }
 
     /// Fault commands since the last call.
-    pub(crate) fn fault_commands(&mut self) -> Vec<(Asker, FaultCommand)> {
+    pub(crate) fn fault_commands(&mut self) -> Vec<(FaultClient, FaultCommand)> {
         std::mem::take(&mut self.fault_commands)
     }
 

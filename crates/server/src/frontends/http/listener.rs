@@ -9,7 +9,7 @@ use super::handoff::Handoff;
 use super::pause::{PauseControl, PauseGuard};
 use super::problem::Problem;
 use super::{Settings, router};
-use crate::os::descriptors::FAREWELLS;
+use crate::os::descriptors::MAX_REJECTING;
 use axum::http::StatusCode;
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};

@@ -281,7 +281,7 @@ impl RespFrontend {
             _ => None,
         };
         connection.session.consistency.fill(&mut parsed.request);
-        self.shared.trace.asked(connection.trace_number(), argv);
+        self.shared.trace.record_command(connection.trace_number(), argv);
         match self.submit(connection, parsed, meta, ReplyTransform::Unchanged, core, now) {
             Ok(request) => {
                 connection.awaited = awaited.map(|awaited| (request, awaited));

@@ -260,7 +260,7 @@ impl RespFrontend {
         if found.id != connection {
             return;
         }
-        self.shared.trace.answered(connection.0 >> INDEX_BITS, &outcome);
+        self.shared.trace.record_outcome(connection.0 >> INDEX_BITS, &outcome);
         if !self.shared.client_caches.is_empty() {
             self.shared.client_caches.completed(connection, request, &outcome, &achieved);
         }

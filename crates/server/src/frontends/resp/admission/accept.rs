@@ -22,7 +22,7 @@ const ACCEPTS_PER_TURN: usize = 128;
 /// How long a client may take to close its side after its last reply.
 pub(crate) const LINGER_TIMEOUT: Duration = Duration::from_secs(5);
 /// This many clients beyond the limit are accepted briefly, to send them the error.
-pub(crate) const MAX_LINGERING: usize = crate::os::descriptors::FAREWELLS;
+pub(crate) const MAX_LINGERING: usize = crate::os::descriptors::MAX_REJECTING;
 const FULL: &str = "ERR max number of clients reached";
 
 /// An accepted client. It already counts as an open connection.

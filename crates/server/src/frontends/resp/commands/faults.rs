@@ -71,5 +71,5 @@ fn error_reply(error: &FaultError) -> Reply {
         // As with writes, it may have taken effect or may still do so.
         FaultErrorKind::Unanswered => "UNKNOWN",
     };
-    Reply::error(format!("{word} {}", error.sentence))
+    Reply::error(format!("{word} {}", error.message))
 }

@@ -10,7 +10,7 @@ use crate::frontends::cluster_changes::{self, Rejected};
 use crate::frontends::resp::state::context::Context;
 use bytes::Bytes;
 use metadata::moves;
-use metadata::placement::Seats;
+use metadata::placement::ReplicaSet;
 use metadata::state::MetadataState;
 use node::core::Core;
 use node::core::inspect::whole_node::WholeNode;
@@ -66,7 +66,7 @@ pub(crate) fn overview(node: &WholeNode<&Core>, now: Now) -> serde_json::Value {
 
 /// One sentence for each replica move in progress.
 fn moves_in_progress(metadata: &MetadataState) -> Vec<String> {
-    let nodes = |seats: &Seats| -> String {
+    let nodes = |seats: &ReplicaSet| -> String {
         seats.iter().map(|replica| replica.node().to_string()).collect::<Vec<_>>().join(", ")
     };
     let groups = metadata.membership.groups.iter();

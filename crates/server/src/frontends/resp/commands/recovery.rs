@@ -65,7 +65,7 @@ fn check(
         argv.iter().skip(3).map(|word| std::str::from_utf8(word).ok()?.parse().ok()).collect();
     let what = argv.get(2).map(|word| word.to_ascii_lowercase()).unwrap_or_default();
     let checked = |change: Change| match metadata.clone().apply(&change) {
-        ChangeOutcome::Refused(why) => Err(Reply::error(format!("ERR {why}"))),
+        ChangeOutcome::Rejected(why) => Err(Reply::error(format!("ERR {why}"))),
         _ => Ok(Input::Change { change }),
     };
     match (&what[..], numbers.as_deref()) {
@@ -142,7 +142,7 @@ fn check_quorum_is_lost(
 mod tests {
     use super::*;
     use metadata::Address;
-    use metadata::bootstrap::{Founder, FoundingSet};
+    use metadata::bootstrap::{BootstrapNode, BootstrapSet};
     use proto::ids::ClusterId;
 
     /// Three members in these states, as node 1 sees them.
@@ -172,10 +172,10 @@ mod tests {
     fn reply(members: &[NodeStatus], is_starting: bool, arguments: &str) -> String {
         let member = |id: u16| {
             let at = |port| Address::new("127.0.0.1", port);
-            Founder { id: u128::from(id), peer: at(id), resp: at(id + 100), http: at(id + 200) }
+            BootstrapNode { id: u128::from(id), peer: at(id), resp: at(id + 100), http: at(id + 200) }
         };
         let initial = (1..=3).map(member).collect();
-        let set = FoundingSet {
+        let set = BootstrapSet {
             cluster: ClusterId([1; 16]),
             token_key: [2; 32],
             members: initial,

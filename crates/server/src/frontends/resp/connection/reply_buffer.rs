@@ -1,7 +1,7 @@
 //! The output buffer of one client. Small replies are copied into one buffer; large values are held
 //! by reference, so the state and this buffer share them until they are written.
 
-use crate::links::Outbox;
+use crate::links::WriteQueue;
 use bytes::{Buf, Bytes, BytesMut};
 use proto::reply::Reply;
 use proto::resp::{Version, encode};
@@ -16,7 +16,7 @@ const KEPT_BYTES: usize = 16 * 1024;
 /// Replies that wait to be written.
 #[derive(Debug, Default)]
 pub(crate) struct ReplyBuffer {
-    chunks: Outbox,
+    chunks: WriteQueue,
     tail: BytesMut,
     /// The chunks that other buffers have too (`broadcast`): where each ends, and its length.
     shared: VecDeque<(u64, usize)>,
