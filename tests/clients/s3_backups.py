@@ -115,7 +115,7 @@ def test_a_bucket_keeps_backups_and_a_cluster_begins_with_one(cluster):
         file.write_bytes(content)
         for command in (["backup", PLACE, "--verify"], ["restore", PLACE, "--data", f"{data}/other"]):
             code, _, said = quartet(environment, *command)
-            holds(code == 3 and f"{PLACE}/{third}/snapshot-" in said and "nothing was taken" in said, said)
+            holds(code == 3 and f"{PLACE}/{third}/snapshot-" in said and "nothing was restored" in said, said)
         code, _, said = quartet({**environment, "AWS_ACCESS_KEY_ID": "nobody"}, "backup", PLACE, "--verify")
         holds(code == 3 and "InvalidAccessKeyId" in said, said)
     with Wire(cluster.resp(0)) as wire:

@@ -114,7 +114,7 @@ fn a_node_survives_ignored_signals_and_a_closed_log_pipe() {
     let pid = Pid::from_child(&node.0);
     kill_process(pid, Signal::HUP).expect("it runs");
     let mut log = BufReader::new(node.0.stderr.take().expect("it is piped")).lines().map_while(Result::ok);
-    assert!(log.any(|line| line.contains("SIGHUP changes nothing")));
+    assert!(log.any(|line| line.contains("ignoring SIGHUP")));
     drop(log);
     for signal in [Signal::USR1, Signal::USR2, Signal::HUP] {
         kill_process(pid, signal).expect("it runs");
@@ -173,9 +173,9 @@ fn signals_stop_a_node_whose_disk_hangs_without_losing_acknowledged_writes() {
 
     let mut log = BufReader::new(node.0.stderr.take().expect("it is piped")).lines().map_while(Result::ok);
     kill_process(Pid::from_child(&node.0), Signal::TERM).expect("it runs");
-    assert!(log.any(|line| line.contains("waiting for the disk, which is still writing the log")));
+    assert!(log.any(|line| line.contains("waiting for the disk to finish writing the log")));
     kill_process(Pid::from_child(&node.0), Signal::TERM).expect("it runs");
-    assert!(log.any(|line| line.contains("stopping at once: the disk has not finished writing the log")));
+    assert!(log.any(|line| line.contains("stopping immediately: the disk has not finished writing the log")));
     expect_clean_exit(&mut node);
     let answer = BufReader::new(stream).lines().next().and_then(Result::ok);
     assert_ne!(answer.as_deref(), Some("+OK"), "it is not durable");

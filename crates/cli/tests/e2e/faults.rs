@@ -145,7 +145,7 @@ fn a_paused_node_does_not_respond_and_resumes_by_itself() {
     let output = fault(&cluster, 3, &["heal"]);
     if begun.elapsed() < Duration::from_secs(6) {
         expect_exit(&output, 4);
-        assert!(stderr(&output).contains("node 2 did not answer"), "{}", stderr(&output));
+        assert!(stderr(&output).contains("node 2 did not reply"), "{}", stderr(&output));
     }
     waiting.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
     let mut answer = String::new();

@@ -60,7 +60,7 @@ fn a_failed_coordinator_is_replaced_and_the_trace_shows_it() {
         "request-vote",
         "became leader of the metadata group in term",
         "append",
-        "asks: SET color",
+        "sends: SET color",
         gone.as_str(),
     ] {
         assert!(

@@ -145,7 +145,7 @@ fn a_backup_restored_on_three_nodes_never_becomes_several_clusters() {
     // A rejected node does not take over while the others are down.
     let kept = rejected[0];
     let mut nodes = vec![spawn(&cluster, kept, 0, &[])];
-    until("it waits", || log(&cluster, kept).contains("No answer from"));
+    until("it waits", || log(&cluster, kept).contains("No reply from"));
     assert_eq!(probe(&cluster, kept, NODE), Some(503));
     for node in (0..3).filter(|node| *node != kept) {
         std::fs::remove_dir_all(cluster.data(node)).expect("removed");
@@ -172,7 +172,7 @@ fn node_readiness_survives_a_lost_quorum_and_ends_with_the_stop_signal() {
     assert_one_cluster(&cluster, 0..1, 0);
     terminate(&others[0]);
     assert_eq!(exit_code(&mut others[0]), Some(0));
-    assert!(log(&cluster, 1).contains("handing leadership over"));
+    assert!(log(&cluster, 1).contains("transferring leadership"));
     terminate(&first);
     assert_eq!(exit_code(&mut first), Some(0));
 

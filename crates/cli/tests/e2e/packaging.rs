@@ -45,8 +45,8 @@ fn the_container_command_starts_a_node_and_logs_its_address() {
     assert!(may.status.success(), "this test needs root, unshare and ip");
     assert_eq!(words_of("ENTRYPOINT "), ["/usr/bin/quartet"]);
     for (address, advertised, logged) in [
-        ("", "127.0.0.1", "no address but loopback"),
-        ("192.0.2.77", "192.0.2.77", "tells clients and peers to reach it at 192.0.2.77"),
+        ("", "127.0.0.1", "only a loopback address"),
+        ("192.0.2.77", "192.0.2.77", "advertising 192.0.2.77 to clients and peers"),
     ] {
         let mut container = Command::new("unshare");
         container.args(["--net", "--mount", "--fork", "--kill-child", "sh", "-c", IN_A_CONTAINER, "sh"]);

@@ -105,7 +105,7 @@ fn unsafe_changes_are_rejected_and_a_replacement_is_not_ready_until_it_votes() {
     nodes[2] = Some(Node(start.spawn().expect("the node starts")));
     cluster.until(2, "the replacement", |status| status["taking_over"] == 5);
     let probe = get(&cluster.address(2, 100), "/readyz");
-    assert!(probe.status == 503 && probe.text().contains("does not vote yet"), "{}", probe.text());
+    assert!(probe.status == 503 && probe.text().contains("is not yet a voter"), "{}", probe.text());
     expect_exit(&cluster.quartet(0, &["plan", "--resume"]), 0);
     wait_until_ready(&cluster, 2);
     cluster.until(0, "the takeover", |status| {
@@ -114,10 +114,10 @@ fn unsafe_changes_are_rejected_and_a_replacement_is_not_ready_until_it_votes() {
             && status["nodes"][1]["leaving"] == "no"
     });
     let logged = || std::fs::read_to_string(&log).expect("a log");
-    until("peers dial the old member", || logged().contains("still look for node 3"));
+    until("peers dial the old member", || logged().contains("still connecting to node 3"));
     let text = logged();
     let is_raw = |line: &str| line.contains("closed a peer connection") && line.contains("not node 3");
-    assert!(text.matches("still look for node 3").count() == 1 && !text.lines().any(is_raw), "{text}");
+    assert!(text.matches("still connecting to node 3").count() == 1 && !text.lines().any(is_raw), "{text}");
 }
 
 #[test]

@@ -227,5 +227,5 @@ fn killed_nodes_restart_with_other_numbers_of_workers() {
 
     let rejected = run(&mut start(&grown.data(3), 1, &["--cores", "0"]), b"");
     expect_exit(&rejected, 2);
-    assert!(stderr(&rejected).contains("--cores 0: choose 1 to 32"), "{}", stderr(&rejected));
+    assert!(stderr(&rejected).contains("--cores 0: must be between 1 and 32"), "{}", stderr(&rejected));
 }
