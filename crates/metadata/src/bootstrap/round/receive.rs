@@ -3,7 +3,7 @@
 use super::{MAX_ALIASES_PER_PEER, BootstrapRound, PeerView, KEPT_ROUNDS, REORDERED_ROUNDS, Output, diagnostics, ids_of};
 use crate::address::Address;
 use crate::bootstrap::{BootstrapNode, BootstrapMessage, BootstrapSet, Stage, StoredBootstrap};
-use proto::limits::MAX_FOUNDING_ADDRESSES;
+use proto::limits::MAX_BOOTSTRAP_ADDRESSES;
 use std::collections::BTreeSet;
 
 impl BootstrapRound {
@@ -77,12 +77,12 @@ impl BootstrapRound {
             return;
         }
         for asked in view.aliases.iter().filter(|asked| *asked != peer) {
-            if self.aliases.len() < MAX_FOUNDING_ADDRESSES || self.aliases.contains_key(asked) {
+            if self.aliases.len() < MAX_BOOTSTRAP_ADDRESSES || self.aliases.contains_key(asked) {
                 self.aliases.insert(asked.clone(), self.round);
             }
         }
         for address in &view.knows {
-            if self.learned_addresses.len() < MAX_FOUNDING_ADDRESSES || self.learned_addresses.contains_key(address) {
+            if self.learned_addresses.len() < MAX_BOOTSTRAP_ADDRESSES || self.learned_addresses.contains_key(address) {
                 self.learned_addresses.insert(address.clone(), self.round);
             }
         }
@@ -90,7 +90,7 @@ impl BootstrapRound {
             heard.view.sender.id == view.sender.id
                 && (1..=REORDERED_ROUNDS).contains(&heard.view.round.saturating_sub(view.round))
         });
-        if is_reordered || (!self.heard.contains_key(peer) && self.heard.len() >= MAX_FOUNDING_ADDRESSES) {
+        if is_reordered || (!self.heard.contains_key(peer) && self.heard.len() >= MAX_BOOTSTRAP_ADDRESSES) {
             return;
         }
         let echo = view.heard.iter().find(|(id, _)| *id == self.me.id).map(|&(_, round)| round);
@@ -155,6 +155,6 @@ impl BootstrapRound {
         }
         let all: BTreeSet<Address> = self.targets().into_iter().chain(self.options.join.clone()).collect();
         self.is_over = true;
-        self.outputs.push_back(Output::Join(all.into_iter().take(MAX_FOUNDING_ADDRESSES).collect()));
+        self.outputs.push_back(Output::Join(all.into_iter().take(MAX_BOOTSTRAP_ADDRESSES).collect()));
     }
 }

@@ -3,7 +3,7 @@
 use super::{BootstrapRound, KEPT_ROUNDS, Output, STATUS_INTERVAL, diagnostics, ids_of};
 use crate::address::Address;
 use crate::bootstrap::{BootstrapMessage, Stage, StoredBootstrap};
-use proto::limits::MAX_FOUNDING_ADDRESSES;
+use proto::limits::MAX_BOOTSTRAP_ADDRESSES;
 use proto::time::Mono;
 use std::collections::BTreeSet;
 
@@ -45,7 +45,7 @@ impl BootstrapRound {
             .collect();
         all.into_iter()
             .filter(|address| **address != self.me.peer && !self.aliases.contains_key(address))
-            .take(MAX_FOUNDING_ADDRESSES)
+            .take(MAX_BOOTSTRAP_ADDRESSES)
             .cloned()
             .collect()
     }
