@@ -389,15 +389,15 @@ mod tests {
         assert!(all[0].starts_with("Node 1 should lead 11 of the 32 shards: shards 0, 3, 6"), "{all:?}");
         let without = explain(&map, &BTreeSet::from([NodeId(1), NodeId(2)]));
         assert!(
-            without.iter().any(|lines| lines == "Node 3 is not eligible, so it should lead no shards."),
+            without.iter().any(|line| line == "Node 3 is not eligible, so it should lead no shards."),
             "{without:?}"
         );
-        assert!(without.iter().any(|lines| lines.starts_with("Node 1 takes over")), "{without:?}");
+        assert!(without.iter().any(|line| line.starts_with("Node 1 takes over")), "{without:?}");
         let leaderless = explain(&even(2, 1, 4), &BTreeSet::from([NodeId(1)]));
         assert!(
             leaderless
                 .iter()
-                .any(|lines| lines == "No leader is possible for shards 1 and 3: no eligible node has a replica."),
+                .any(|line| line == "No leader is possible for shards 1 and 3: no eligible node has a replica."),
             "{leaderless:?}"
         );
     }

@@ -407,14 +407,14 @@ fn machine(from: &mut dyn Files, file: &ShardFile) -> Result<StateMachine, Serve
 }
 
 /// The bootstrap set of the new one-node cluster.
-fn bootstrap_set(initial_member: u128, manifest: &Manifest, options: Options) -> BootstrapSet {
+fn bootstrap_set(id: u128, manifest: &Manifest, options: Options) -> BootstrapSet {
     // Placeholder addresses, which the first start replaces. No process listens on these ports.
     let at = |port| Address::new("127.0.0.1", port);
     let count = u32::try_from(manifest.shards.len()).expect("as many as a map has");
     BootstrapSet {
         cluster: ClusterId(crate::os::random::bytes()),
         token_key: crate::os::random::bytes(),
-        members: vec![BootstrapNode { id: initial_member, peer: at(1), resp: at(2), http: at(3) }],
+        members: vec![BootstrapNode { id, peer: at(1), resp: at(2), http: at(3) }],
         replicas: options.replicas.unwrap_or(manifest.replicas),
         shards: options.shards.unwrap_or(count),
     }

@@ -507,19 +507,19 @@ mod tests {
         for rejecter in [Role::Dialler, Role::Accepter] {
             let wanted = |role, _: &Hello| (role == rejecter).then(|| rejection(RejectionKind::OldIncarnation));
             let (dialler, accepter) = talk([Some("s"), Some("s")], false, wanted);
-            let (rejection, rejecting) =
+            let (rejected, rejecting) =
                 if rejecter == Role::Dialler { (accepter, dialler) } else { (dialler, accepter) };
             assert_eq!(rejecting, Err(HandshakeError::Rejected(rejection(RejectionKind::OldIncarnation))));
             let expected =
                 HandshakeError::RejectedByPeer { rejection: rejection(RejectionKind::OldIncarnation), proven: true };
-            assert_eq!(rejection, Err(expected));
+            assert_eq!(rejected, Err(expected));
         }
     }
 
     #[test]
     fn a_newer_build_is_accepted_only_with_a_common_version() {
         let newest = Versions::OURS.newest;
-        let verdict_bytes = |oldest: u8, newest: u8| {
+        let receive = |oldest: u8, newest: u8| {
             let later = Hello { speaks: Versions { oldest, newest }, ..hello(1, false) };
             let mut payload = postcard::to_stdvec(&later).expect("writing to memory cannot fail");
             payload.push(7);
@@ -530,8 +530,8 @@ mod tests {
             let mut accepter = Handshake::new(Role::Accepter, hello(2, false), None, true, &mut out);
             accepter.receive(&mut bytes, |_| None, &mut out)
         };
-        assert!(matches!(verdict_bytes(newest, newest + 1), Ok(Progress::More)));
-        let end = verdict_bytes(newest + 1, newest + 2);
+        assert!(matches!(receive(newest, newest + 1), Ok(Progress::More)));
+        let end = receive(newest + 1, newest + 2);
         assert!(matches!(end, Err(HandshakeError::Version(version)) if version == newest + 2), "{end:?}");
     }
 

@@ -156,9 +156,9 @@ fn store_first(disk: &mut DataDirDisk, set: &BootstrapSet, node: NodeId) -> Resu
 
 /// Stores the identity of an initial member after bootstrap.
 fn first_start(disk: &mut DataDirDisk, set: BootstrapSet, bootstrap: Box<BootstrapRound>) -> Result<Membership, ServerError> {
-    let initial_member = bootstrap::data_dir_id(disk)?;
+    let id = bootstrap::data_dir_id(disk)?;
     let node =
-        set.node_id_of(initial_member).ok_or_else(|| ServerError::new("the cluster was bootstrapped without this node"))?;
+        set.node_id_of(id).ok_or_else(|| ServerError::new("the cluster was bootstrapped without this node"))?;
     let identity = store_first(disk, &set, node)?;
     Ok((identity, set, Some(bootstrap)))
 }

@@ -130,9 +130,9 @@ fn problem(error: FaultError) -> Problem {
         FaultErrorKind::Invalid => (StatusCode::BAD_REQUEST, "bad_fault"),
         FaultErrorKind::NotAllowed | FaultErrorKind::Partly => (StatusCode::FORBIDDEN, "faults_not_allowed"),
         FaultErrorKind::NotReady => (StatusCode::SERVICE_UNAVAILABLE, "not_ready"),
-        FaultErrorKind::Unanswered => (StatusCode::GATEWAY_TIMEOUT, "unknown"),
+        FaultErrorKind::NoReply => (StatusCode::GATEWAY_TIMEOUT, "unknown"),
     };
-    let maybe_applied = matches!(error.kind, FaultErrorKind::Partly | FaultErrorKind::Unanswered);
+    let maybe_applied = matches!(error.kind, FaultErrorKind::Partly | FaultErrorKind::NoReply);
     Problem { maybe_applied, ..Problem::new(status, code, error.message) }
 }
 

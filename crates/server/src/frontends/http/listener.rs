@@ -165,7 +165,7 @@ async fn serve(
         };
         if connections.len() >= limit {
             metrics.connections_refused.inc();
-            if connections.len() < limit + FAREWELLS {
+            if connections.len() < limit + MAX_REJECTING {
                 connections.spawn(reject_connection(stream));
             }
             continue;

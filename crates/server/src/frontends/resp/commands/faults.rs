@@ -69,7 +69,7 @@ fn error_reply(error: &FaultError) -> Reply {
         FaultErrorKind::Invalid | FaultErrorKind::NotAllowed | FaultErrorKind::Partly => "ERR",
         FaultErrorKind::NotReady => "TRYAGAIN",
         // As with writes, it may have taken effect or may still do so.
-        FaultErrorKind::Unanswered => "UNKNOWN",
+        FaultErrorKind::NoReply => "UNKNOWN",
     };
     Reply::error(format!("{word} {}", error.message))
 }
