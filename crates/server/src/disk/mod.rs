@@ -236,7 +236,7 @@ impl Disk for DataDirDisk {
     fn create(&mut self, file: &str, len_bytes: u64) -> Result<(), DiskError> {
         let path = self.path(file);
         let make = || -> io::Result<File> {
-            let mut options = crate::disk::private::file_options();
+            let mut options = private::file_options();
             options.read(true).write(true).create(true).truncate(true);
             let mut made = self.open_with(|| options.open(&path))?;
             let mut left = len_bytes;

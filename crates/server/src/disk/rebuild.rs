@@ -133,7 +133,7 @@ mod tests {
         let mut disk = DataDirDisk::new(dir.path());
         let now = folder::load(&mut disk).expect("whole").expect("there");
         assert!(now.number == 2 && now.nonce != 0 && now.phase == Phase::Empty);
-        assert_eq!(disk.list().expect("listed"), [storage::folder::FOLDER_FILE, ID_FILE, "identity"]);
+        assert_eq!(disk.list().expect("listed"), [folder::FOLDER_FILE, ID_FILE, "identity"]);
         // A second rebuild increments the number again, and does not collide with the first set of
         // files.
         assert_eq!(empty(dir.path()).expect("emptied").files, 0);

@@ -21,7 +21,7 @@ use crate::world::{Answer, Event, World, id_of, number_of};
 use bytes::Bytes;
 use checker::shiviz::{Host, Stamp};
 use metadata::bootstrap::{
-    BootstrapRound, BootstrapMessage, BootstrapSet, Input as FoundingInput, Output as FoundingOutput,
+    BootstrapRound, BootstrapMessage, BootstrapSet, Input as BootstrapInput, Output as BootstrapOutput,
 };
 use node::config::Config;
 use node::core::Core;
@@ -172,7 +172,7 @@ impl World {
         }
         match &process.program {
             Program::Core(_) => self.core_steps(node),
-            Program::Bootstrapping(_) => self.bootstrap_steps(node, FoundingInput::Tick),
+            Program::Bootstrapping(_) => self.bootstrap_steps(node, BootstrapInput::Tick),
         }
     }
 
@@ -382,13 +382,13 @@ impl World {
     pub(crate) fn bootstrap_arrives(&mut self, to: usize, message: BootstrapMessage) {
         let Some(process) = &self.machines[to].process else { return };
         if let Program::Bootstrapping(_) = process.program {
-            self.bootstrap_steps(to, FoundingInput::Message(message));
+            self.bootstrap_steps(to, BootstrapInput::Message(message));
         } else if let Some(mut answering) = self.stored_bootstrap_round(to) {
             // A bootstrapped node still replies to initial members that start late.
             let mono = self.machines[to].clocks.now(self.now()).mono;
-            answering.step(mono, FoundingInput::Message(message));
+            answering.step(mono, BootstrapInput::Message(message));
             while let Some(output) = answering.drain() {
-                if let FoundingOutput::Send { to: address, message } = output {
+                if let BootstrapOutput::Send { to: address, message } = output {
                     self.send_bootstrap(to, &address, message);
                 }
             }
@@ -409,7 +409,7 @@ impl World {
         ))
     }
 
-    fn bootstrap_steps(&mut self, node: usize, input: FoundingInput) {
+    fn bootstrap_steps(&mut self, node: usize, input: BootstrapInput) {
         let now = self.now();
         let machine = &mut self.machines[node];
         let mono = machine.clocks.now(now).mono;
@@ -419,34 +419,34 @@ impl World {
         round.step(mono, input);
         let mut outputs = Vec::new();
         while let Some(output) = round.drain() {
-            if let FoundingOutput::Store(stored) = &output {
+            if let BootstrapOutput::Store(stored) = &output {
                 if let Err(error) = bootstrap::store(&mut machine.disk, stored) {
-                    outputs.push(FoundingOutput::Failed(error.to_string()));
+                    outputs.push(BootstrapOutput::Failed(error.to_string()));
                     break;
                 }
-                round.step(mono, FoundingInput::Stored);
+                round.step(mono, BootstrapInput::Stored);
             } else {
                 outputs.push(output);
             }
         }
         for output in outputs {
             match output {
-                FoundingOutput::Send { to, message } => self.send_bootstrap(node, &to, message),
-                FoundingOutput::Bootstrapped(set) => self.bootstrapped(node, set),
-                FoundingOutput::Failed(why) => {
+                BootstrapOutput::Send { to, message } => self.send_bootstrap(node, &to, message),
+                BootstrapOutput::Bootstrapped(set) => self.bootstrapped(node, set),
+                BootstrapOutput::Failed(why) => {
                     self.fail(Failure::safety(
                         "initial members with equal settings bootstrap a cluster",
                         why,
                     ));
                 }
-                FoundingOutput::Join(_) => {
+                BootstrapOutput::Join(_) => {
                     let why = format!("node {} was left out", id_of(node));
                     self.fail(Failure::safety(
                         "initial members with equal settings bootstrap a cluster",
                         why,
                     ));
                 }
-                FoundingOutput::Waiting(_) | FoundingOutput::Store(_) => {}
+                BootstrapOutput::Waiting(_) | BootstrapOutput::Store(_) => {}
             }
         }
         self.step_at(node, now.after(BOOTSTRAP_TICK_NS));
