@@ -4,7 +4,7 @@
 use crate::cluster::MemoryDisk;
 use bytes::Bytes;
 use metadata::address::Address;
-use metadata::bootstrap::{BOOTSTRAP_VERSION, BootstrapNode, BootstrapMessage, BootstrapSet};
+use metadata::bootstrap::{BOOTSTRAP_VERSION, BootstrapMessage, BootstrapNode, BootstrapSet};
 use metadata::state::MetadataState;
 use node::config::Config;
 use node::core::Core;

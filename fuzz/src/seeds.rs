@@ -6,7 +6,7 @@
 use crate::cluster::{Cluster, text};
 use crate::{clients, disk, peers};
 use metadata::address::Address;
-use metadata::bootstrap::{BootstrapNode, BootstrapMessage, Stage};
+use metadata::bootstrap::{BootstrapMessage, BootstrapNode, Stage};
 use proto::hlc::Timestamp;
 use proto::ids::NodeId;
 use proto::peer::{ConsensusKind, Message};

@@ -173,10 +173,7 @@ impl fmt::Display for Rejection {
                 "setting exceeds the limits: names have 1 to {MAX_SETTING_NAME_BYTES} bytes, values at most {MAX_SETTING_VALUE_BYTES} bytes, and there are at most {MAX_SETTINGS} settings"
             ),
             Rejection::Full => {
-                write!(
-                    f,
-                    "the cluster has reached its limit of {MAX_NODES} nodes; remove a node first"
-                )
+                write!(f, "the cluster has reached its limit of {MAX_NODES} nodes; remove a node first")
             }
             Rejection::ZoneTooLong => write!(f, "zone name is too long; the limit is {MAX_ZONE_BYTES} bytes"),
             Rejection::UnknownGroup(group) => write!(f, "there is no group {group}"),
@@ -193,7 +190,9 @@ impl fmt::Display for Rejection {
                     "node {node} still has replicas; drain it first, or remove it by force if it is lost"
                 )
             }
-            Rejection::LastNode(node) => write!(f, "node {node} is the only node that can hold the data; add a node first"),
+            Rejection::LastNode(node) => {
+                write!(f, "node {node} is the only node that can hold the data; add a node first")
+            }
             Rejection::Unreadable => f.write_str("cannot decode the cluster metadata"),
             Rejection::BadReplicas => write!(f, "replicas must be a number from 1 to {MAX_REPLICAS}"),
         }

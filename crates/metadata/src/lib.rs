@@ -9,9 +9,9 @@
 //! durability. Consensus belongs to `node`, links and files to `server`.
 
 pub mod address;
+pub mod bootstrap;
 pub mod capacity;
 pub mod change;
-pub mod bootstrap;
 pub mod map;
 mod membership;
 pub mod moves;
@@ -27,4 +27,4 @@ pub use address::Address;
 pub use map::{ShardMap, ShardPlacement};
 pub use placement::{Placement, PlannedReplica, ReplicaSet};
 pub use routing::Routing;
-pub use state::{Change, ChangeOutcome, MetadataState, Member};
+pub use state::{Change, ChangeOutcome, Member, MetadataState};

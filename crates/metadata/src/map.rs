@@ -61,10 +61,7 @@ impl ShardMap {
     /// If there is no node, a node is named twice, or a number is outside its limits.
     pub fn even(nodes: &[NodeId], replication_factor: u32, shard_count: u32) -> ShardMap {
         assert!(!nodes.is_empty(), "a shard map needs a node");
-        assert!(
-            (1..=MAX_SHARDS).contains(&shard_count),
-            "{shard_count} shards; expected 1 to {MAX_SHARDS}"
-        );
+        assert!((1..=MAX_SHARDS).contains(&shard_count), "{shard_count} shards; expected 1 to {MAX_SHARDS}");
         let replica_count = nodes.len().min(replication_factor as usize);
         let bound = |shard: u32| shard * u32::from(SLOT_COUNT) / shard_count;
         let slot = |number: u32| Slot(u16::try_from(number).expect("below the slot count"));
@@ -73,7 +70,9 @@ impl ShardMap {
                 shard: ShardId(shard),
                 first_slot: slot(bound(shard)),
                 last_slot: slot(bound(shard + 1) - 1),
-                replicas: (0..replica_count).map(|copy| nodes[(shard as usize + copy) % nodes.len()]).collect(),
+                replicas: (0..replica_count)
+                    .map(|copy| nodes[(shard as usize + copy) % nodes.len()])
+                    .collect(),
             })
             .collect();
         let map = ShardMap { epoch: 1, replication_factor, shards };

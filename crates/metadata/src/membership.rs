@@ -2,10 +2,10 @@
 //!
 //! Invariant: a rejected change leaves the state untouched.
 
-use crate::change::{ChangeOutcome, Rejection};
 use crate::bootstrap::BootstrapNode;
+use crate::change::{ChangeOutcome, Rejection};
 use crate::placement::{Placement, PlannedReplica, ReplicaSet};
-use crate::state::{MetadataState, Member, Membership};
+use crate::state::{Member, Membership, MetadataState};
 use proto::ids::{GroupId, Incarnation, LogIndex, NodeId, ReplicaId, ReplicaNumber};
 use proto::limits::{MAX_NODES, MAX_REPLICAS, MAX_ZONE_BYTES};
 use proto::versions::Versions;
@@ -71,7 +71,9 @@ impl MetadataState {
             return Rejected(Rejection::ConfigurationChanged(group));
         }
         let all = || voters.iter().chain(learners);
-        if let Some(unknown) = all().map(|planned| planned.node()).find(|node| !self.members.contains_key(node)) {
+        if let Some(unknown) =
+            all().map(|planned| planned.node()).find(|node| !self.members.contains_key(node))
+        {
             return Rejected(Rejection::UnknownNode(unknown));
         }
         let nodes: BTreeSet<NodeId> = all().map(|planned| planned.node()).collect();
@@ -130,7 +132,12 @@ impl MetadataState {
     }
 
     /// Records the configuration that a group's leader reports. The newest report wins.
-    pub(crate) fn configured(&mut self, group: GroupId, at: LogIndex, replicas: &ReplicaSet) -> ChangeOutcome {
+    pub(crate) fn configured(
+        &mut self,
+        group: GroupId,
+        at: LogIndex,
+        replicas: &ReplicaSet,
+    ) -> ChangeOutcome {
         // A leader may have started a change before it was cancelled. So a group may have a replica
         // on a node that has since been removed. Earlier versions reject such a report.
         let may_have_left = self.protocol() >= Versions::COMPLETED;

@@ -77,7 +77,10 @@ pub fn explain(map: &ShardMap, eligible: &BTreeSet<NodeId>) -> Vec<String> {
                 && (homes[at] == node || eligible.contains(&homes[at]))
         });
         if !levelled.is_empty() {
-            lines.push(format!("Node {node} leads {} instead of the first replica, to balance leadership.", runs(&levelled)));
+            lines.push(format!(
+                "Node {node} leads {} instead of the first replica, to balance leadership.",
+                runs(&levelled)
+            ));
         }
     }
     let headless = shards_where(&|at| plan[at].is_none());
@@ -397,7 +400,8 @@ mod tests {
         assert!(
             leaderless
                 .iter()
-                .any(|line| line == "No leader is possible for shards 1 and 3: no eligible node has a replica."),
+                .any(|line| line
+                    == "No leader is possible for shards 1 and 3: no eligible node has a replica."),
             "{leaderless:?}"
         );
     }

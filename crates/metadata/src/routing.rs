@@ -7,7 +7,7 @@
 //! Invariant: a hint for a group is only ever replaced by one of a newer term.
 
 use crate::map::{ShardMap, ShardPlacement};
-use crate::state::{MetadataState, Member};
+use crate::state::{Member, MetadataState};
 use proto::ids::{GroupId, NodeId, ShardId, Slot, Term};
 use std::collections::BTreeMap;
 

@@ -2,8 +2,8 @@
 //! replicas created with the optimum.
 
 use metadata::address::Address;
-use metadata::capacity::{Capacities, Capacity};
 use metadata::bootstrap::{BootstrapNode, BootstrapSet};
+use metadata::capacity::{Capacities, Capacity};
 use metadata::moves::{Situation, plan};
 use metadata::placement::PlannedReplica;
 use metadata::routing::Routing;
@@ -16,7 +16,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 fn bootstrap_node(number: u16) -> BootstrapNode {
     let at = |port| Address::new("127.0.0.1", port);
-    BootstrapNode { id: u128::from(number), peer: at(number), resp: at(number + 1_000), http: at(number + 2_000) }
+    BootstrapNode {
+        id: u128::from(number),
+        peer: at(number),
+        resp: at(number + 1_000),
+        http: at(number + 2_000),
+    }
 }
 
 /// A cluster with the given numbers of initial and joined members.
@@ -53,7 +58,8 @@ pub(crate) fn settle(state: &mut MetadataState, situation: &Situation) -> usize 
                     filled += voters.iter().chain(&learners).filter(is_new).count();
                 }
                 let placement = state.membership.groups[&group].clone();
-                let (at, replicas) = (LogIndex(placement.at.0 + 1), placement.next.expect("a move is pending"));
+                let (at, replicas) =
+                    (LogIndex(placement.at.0 + 1), placement.next.expect("a move is pending"));
                 assert_eq!(state.apply(&Change::Configured { group, at, replicas }), ChangeOutcome::Applied);
             }
         }
@@ -123,7 +129,11 @@ fn growth_ends_evenly_and_fills_no_more_replicas_than_the_best_placement_needs()
                     continue; // one voter and one learner
                 }
                 let filled = settle(&mut state, &Situation::default());
-                assert!(votes(&state).iter().all(|votes| votes.len() == replica_count), "{:?}", votes(&state));
+                assert!(
+                    votes(&state).iter().all(|votes| votes.len() == replica_count),
+                    "{:?}",
+                    votes(&state)
+                );
                 let loads = loads(&state);
                 let (most, least) = (loads.values().max(), loads.values().min());
                 let what = format!("{initial_members} and {newcomers} nodes, {shards} shards: {loads:?}");
@@ -168,12 +178,14 @@ fn a_move_that_a_lost_node_holds_up_gives_way_to_the_repair() {
         let group = GroupId(1);
         let from = state.membership.groups[&group].now.clone();
         let [kept, lost, leaving] = from.voters[..] else { panic!("three replicas") };
-        let voters = vec![PlannedReplica::Kept(kept), PlannedReplica::Kept(lost), PlannedReplica::New(NodeId(4))];
+        let voters =
+            vec![PlannedReplica::Kept(kept), PlannedReplica::Kept(lost), PlannedReplica::New(NodeId(4))];
         let change = Change::Move { group, from, voters, learners: Vec::new() };
         assert_eq!(state.apply(&change), ChangeOutcome::Applied);
         let silent = BTreeSet::from([lost.node()]);
         let mut situation = Situation { silent: silent.clone(), ..Situation::default() };
-        let is_cancel = |planned: &metadata::moves::Planned| matches!(planned.change, Change::CancelMove { .. });
+        let is_cancel =
+            |planned: &metadata::moves::Planned| matches!(planned.change, Change::CancelMove { .. });
         assert!(!plan(&state, &situation).iter().any(is_cancel), "it may come back");
         if is_removed {
             assert_eq!(
@@ -204,7 +216,11 @@ fn a_replica_that_came_to_a_node_that_has_left_is_replaced() {
     let mut state = upgraded(cluster(3, 2, 1));
     let (group, node) = (GroupId(1), NodeId(5));
     let from = state.membership.groups[&group].now.clone();
-    let voters = vec![PlannedReplica::Kept(from.voters[0]), PlannedReplica::Kept(from.voters[1]), PlannedReplica::New(node)];
+    let voters = vec![
+        PlannedReplica::Kept(from.voters[0]),
+        PlannedReplica::Kept(from.voters[1]),
+        PlannedReplica::New(node),
+    ];
     let change = Change::Move { group, from, voters, learners: Vec::new() };
     assert_eq!(state.apply(&change), ChangeOutcome::Applied);
     let next = state.membership.groups[&group].next.clone().expect("a move is pending");

@@ -19,7 +19,11 @@ fn set() -> BootstrapSet {
     BootstrapSet {
         cluster: ClusterId([3; 16]),
         token_key: [5; 32],
-        members: vec![bootstrap_node("a.example", 1 << 100), bootstrap_node("b.example", 7), bootstrap_node("c.example", 9)],
+        members: vec![
+            bootstrap_node("a.example", 1 << 100),
+            bootstrap_node("b.example", 7),
+            bootstrap_node("c.example", 9),
+        ],
         replicas: 3,
         shards: 4,
     }
@@ -86,7 +90,11 @@ fn changes_of_members() -> Vec<(&'static str, Change)> {
     let group = GroupId(1);
     let replica = |number, node| ReplicaId::of(ReplicaNumber(number), NodeId(node));
     let from = ReplicaSet::new(vec![replica(0, 1), replica(0, 2), replica(0, 3)], Vec::new());
-    let voters = vec![PlannedReplica::Kept(replica(0, 1)), PlannedReplica::Kept(replica(0, 2)), PlannedReplica::New(NodeId(4))];
+    let voters = vec![
+        PlannedReplica::Kept(replica(0, 1)),
+        PlannedReplica::Kept(replica(0, 2)),
+        PlannedReplica::New(NodeId(4)),
+    ];
     let next = ReplicaSet::new(vec![replica(0, 1), replica(0, 2), replica(1, 4)], Vec::new());
     vec![
         ("admit", Change::Admit { newcomer: bootstrap_node("d.example", 11) }),

@@ -87,7 +87,11 @@ fn a_removed_node_that_is_still_a_member_does_not_block_an_upgrade() {
     cluster.until("all use the old version", |cluster| protocols(cluster) == [old; 8]);
     cluster.kill(7);
     let from = metadata(&cluster).membership.groups[&group].now.clone();
-    let voters = vec![PlannedReplica::Kept(from.voters[0]), PlannedReplica::Kept(from.voters[1]), PlannedReplica::New(node)];
+    let voters = vec![
+        PlannedReplica::Kept(from.voters[0]),
+        PlannedReplica::Kept(from.voters[1]),
+        PlannedReplica::New(node),
+    ];
     let changes =
         [Change::Move { group, from, voters, learners: Vec::new() }, Change::Remove { node, force: true }];
     cluster.inputs.extend(changes.map(|change| (0, Input::Change { change })));

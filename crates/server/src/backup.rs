@@ -7,9 +7,9 @@
 //! [`Files`] locates the files. The `backup` command fetches them from the nodes.
 
 use crate::disk::DataDirDisk;
-use crate::startup::bootstrap;
-use crate::error::ServerError;
 use crate::disk::restore_target::Target;
+use crate::error::ServerError;
+use crate::startup::bootstrap;
 use bytes::Bytes;
 use metadata::bootstrap::{BootstrapNode, BootstrapSet};
 use metadata::map::{ShardMap, ShardPlacement};
@@ -148,7 +148,9 @@ impl Files for PathBuf {
         let path = self.join(MANIFEST);
         let bytes = std::fs::read(&path).map_err(|error| {
             let name = path.display();
-            ServerError::new(format!("cannot read {name}: {error}; specify a directory created by `quartet backup`"))
+            ServerError::new(format!(
+                "cannot read {name}: {error}; specify a directory created by `quartet backup`"
+            ))
         })?;
         Manifest::parse(&bytes, &path.display().to_string())
     }
@@ -301,9 +303,8 @@ pub fn verify(from: &mut dyn Files, mut each: impl FnMut(&ShardFile)) -> Result<
 fn read(from: &mut dyn Files, file: &ShardFile) -> Result<snapshot::Snapshot, ServerError> {
     let dir = from.dir_with(file)?;
     let place = from.place(file);
-    let rejected = |why: String| {
-        ServerError::new(format!("{place}: {why}; nothing was restored, use another backup"))
-    };
+    let rejected =
+        |why: String| ServerError::new(format!("{place}: {why}; nothing was restored, use another backup"));
     file.compare_checksum(&dir).map_err(rejected)?;
     snapshot::read(&mut ReadOnly(&dir), file.group(), LogIndex(file.index))
         .map_err(|error| rejected(described(error)))
@@ -343,7 +344,9 @@ pub fn restore(
     let restored = restore::restore(&mut disk, set, &changes, SegmentSizes::default(), state_of);
     drop(disk);
     restored.map_err(|error| match error {
-        RestoreError::Folder(why) => ServerError::new(format!("cannot restore into {}: {why}", data.display())),
+        RestoreError::Folder(why) => {
+            ServerError::new(format!("cannot restore into {}: {why}", data.display()))
+        }
         RestoreError::State(error) => error,
     })?;
     target.finish()?;
@@ -352,7 +355,10 @@ pub fn restore(
 }
 
 /// The changes that give a new cluster the backup's settings, and the resulting metadata.
-fn setting_changes(manifest: &Manifest, set: &BootstrapSet) -> Result<(Vec<Change>, MetadataState), ServerError> {
+fn setting_changes(
+    manifest: &Manifest,
+    set: &BootstrapSet,
+) -> Result<(Vec<Change>, MetadataState), ServerError> {
     let (mut changes, mut metadata) = (Vec::new(), MetadataState::genesis(set));
     for (name, value) in manifest.settings.iter().filter(|(name, _)| *name != PROTOCOL_SETTING) {
         let change = Change::Setting { name: name.clone(), value: value.clone() };
@@ -402,7 +408,9 @@ fn machine(from: &mut dyn Files, file: &ShardFile) -> Result<StateMachine, Serve
     let slots = found.slots.into_iter().map(|(slot, state)| (slot, Arc::new(state))).collect();
     match machine.restore(slots, &found.tables) {
         true => Ok(machine),
-        false => Err(ServerError::new(format!("{}: its tables are invalid; use another backup", from.place(file)))),
+        false => {
+            Err(ServerError::new(format!("{}: its tables are invalid; use another backup", from.place(file))))
+        }
     }
 }
 

@@ -162,7 +162,9 @@ impl Config {
             let Some(address) = address else { continue };
             address.check().map_err(|why| ServerError::new(format!("{option}: {why}")))?;
             if is_unspecified(&address.host) {
-                return reject(format!("{option} {address}: cannot connect to a wildcard address; use this node's reachable address"));
+                return reject(format!(
+                    "{option} {address}: cannot connect to a wildcard address; use this node's reachable address"
+                ));
             }
         }
         let host = self.advertised_host();
@@ -227,9 +229,7 @@ impl Config {
         }
         for (what, bytes) in [("password", &self.password), ("cluster secret", &self.secret)] {
             if bytes.as_ref().is_some_and(Vec::is_empty) {
-                return reject(format!(
-                    "the {what} is empty; set a value, or omit the option"
-                ));
+                return reject(format!("the {what} is empty; set a value, or omit the option"));
             }
         }
         Ok(())
@@ -289,10 +289,13 @@ mod tests {
     fn invalid_options_are_rejected_with_a_remedy() {
         assert!(error_of(|c| c.advertise = Some("::".into())).contains("--advertise"));
         assert!(error_of(|c| c.http_port = c.resp_port).contains("three different ports"));
-        assert!(error_of(|c| c.level_ports = vec![(Ladder::default(), c.http_port)]).contains("already used"));
+        assert!(
+            error_of(|c| c.level_ports = vec![(Ladder::default(), c.http_port)]).contains("already used")
+        );
         assert!(error_of(|c| c.level_ports = vec![(Ladder::default(), 7011); 2]).contains("already used"));
         assert!(
-            error_of(|c| c.level_ports = vec![(Ladder::default(), 0)]).contains("--level-port linearizable=0")
+            error_of(|c| c.level_ports = vec![(Ladder::default(), 0)])
+                .contains("--level-port linearizable=0")
         );
         assert!(error_of(|c| c.peer_port = 0).contains("--peer-port"));
         assert!(error_of(|c| c.bootstrap_expect = Some(3)).contains("--join"));

@@ -14,9 +14,9 @@
 //! Invariant: the file is always the old one or the new one, whole. Not here: who moves the files,
 //! and where to (`server::rebuild`).
 
-use crate::metadata_copy::METADATA_FILE;
 use crate::disk::{Disk, DiskError};
 use crate::identity::IDENTITY_FILE;
+use crate::metadata_copy::METADATA_FILE;
 use std::fmt;
 
 /// The name of the file.

@@ -14,11 +14,11 @@
 //! Invariants: everything here is deterministic. Every byte that reaches a disk goes through
 //! `disk::Disk`. Not here: what commands do to values (`node`).
 
-pub mod metadata_copy;
 pub mod disk;
 pub mod disk_conformance;
 pub mod folder;
 pub mod identity;
 pub mod log;
+pub mod metadata_copy;
 pub mod snapshot;
 pub mod state;

@@ -81,7 +81,9 @@ impl Joining {
                     self.is_over = true;
                     out.push(JoinOutput::Welcome(Welcome { set, node, index, metadata }));
                 }
-                Stage::Rejected { why } => self.last_reply = Some(format!("{peer} rejected the request: {why}.")),
+                Stage::Rejected { why } => {
+                    self.last_reply = Some(format!("{peer} rejected the request: {why}."))
+                }
                 Stage::Joining => self.last_reply = Some(format!("{peer} is also waiting to join.")),
                 Stage::Seeking { .. } | Stage::Confirmed { .. } => {
                     self.last_reply = Some(format!(

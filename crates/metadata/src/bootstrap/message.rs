@@ -158,7 +158,8 @@ impl BootstrapMessage {
     /// Notifies a node that is still bootstrapping that the cluster of `set` exists. Any member may
     /// send this. It does not contain the set's key.
     pub fn cluster_exists(sender: BootstrapNode, dialed: Address, set: &BootstrapSet) -> BootstrapMessage {
-        let stage = Stage::OtherCluster { cluster: set.cluster, members: set.members.clone(), bootstrapped: true };
+        let stage =
+            Stage::OtherCluster { cluster: set.cluster, members: set.members.clone(), bootstrapped: true };
         BootstrapMessage::about_joining(sender, dialed, stage)
     }
 

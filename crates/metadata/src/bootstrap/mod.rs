@@ -47,6 +47,6 @@ mod tests;
 
 pub use joining::{JoinOutput, Joining, Welcome};
 pub use message::{BOOTSTRAP_VERSION, BootstrapMessage, HEADER_BYTES, MessageError, Stage};
-pub use restored::{RestoreCheckOutput, Probe, RestoreCheck};
-pub use round::{ProposedIdentity, BootstrapRound, Input, Output, BootstrapOptions};
+pub use restored::{Probe, RestoreCheck, RestoreCheckOutput};
+pub use round::{BootstrapOptions, BootstrapRound, Input, Output, ProposedIdentity};
 pub use set::{BootstrapNode, BootstrapSet, StoredBootstrap};

@@ -110,7 +110,9 @@ impl RestoreCheck {
         for (address, result) in &mut self.peers {
             let before = std::mem::replace(result, probe(address));
             match *result {
-                Probe::Member { cluster, .. } => return vec![RestoreCheckOutput::Conflict(conflict(address, cluster))],
+                Probe::Member { cluster, .. } => {
+                    return vec![RestoreCheckOutput::Conflict(conflict(address, cluster))];
+                }
                 Probe::Empty if before != Probe::Empty => {
                     self.quiet_at = now + QUIET;
                     to_notify.push(address.clone());

@@ -90,7 +90,8 @@ impl<'a> Forecast<'a> {
         let removed = &planner.state.membership.removed;
         let lacks_quorum = |now: &ReplicaSet, _: &Target| {
             let voters = voter_nodes(now);
-            let left = voters.iter().filter(|voter| planner.is_reachable(**voter) && !removed.contains(voter));
+            let left =
+                voters.iter().filter(|voter| planner.is_reachable(**voter) && !removed.contains(voter));
             voters.contains(&node) && 2 * left.count() <= voters.len()
         };
         let (mut warnings, mut danger) = (self.reduced_tolerance(), None);

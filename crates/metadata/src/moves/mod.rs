@@ -166,7 +166,9 @@ impl<'a> Planner<'a> {
     /// The nodes that could take a new replica of a group, if it fits there.
     fn candidates(&self, now: &ReplicaSet) -> impl Iterator<Item = NodeId> {
         let hosts = self.hosts.iter().copied();
-        hosts.filter(move |node| now.on(*node).is_none() && self.is_reachable(*node) && self.budget.knows(*node))
+        hosts.filter(move |node| {
+            now.on(*node).is_none() && self.is_reachable(*node) && self.budget.knows(*node)
+        })
     }
 
     fn load(&self, node: NodeId) -> usize {
@@ -205,8 +207,10 @@ impl<'a> Planner<'a> {
     /// A future voter on a silent node, if another node could take its place.
     fn avoidable_wait(&self, group: GroupId, placement: &Placement, next: &ReplicaSet) -> Option<ReplicaId> {
         let now = &placement.now;
-        let silent =
-            next.voters.iter().find(|voter| !now.voters.contains(voter) && !self.is_reachable(voter.node()))?;
+        let silent = next
+            .voters
+            .iter()
+            .find(|voter| !now.voters.contains(voter) && !self.is_reachable(voter.node()))?;
         let mut others = self.candidates(now).filter(|node| next.on(*node).is_none());
         others.any(|node| self.budget.fits(group, node, now)).then_some(*silent)
     }

@@ -26,7 +26,11 @@ pub(super) struct Target {
 
 impl Target {
     fn unchanged(now: &ReplicaSet, shortage: Option<Shortage>) -> Target {
-        Target { replicas: now.iter().map(PlannedReplica::Kept).collect(), voters: now.voters.len(), shortage }
+        Target {
+            replicas: now.iter().map(PlannedReplica::Kept).collect(),
+            voters: now.voters.len(),
+            shortage,
+        }
     }
 
     pub(super) fn voter_nodes(&self) -> Vec<NodeId> {
@@ -37,8 +41,9 @@ impl Target {
     pub(super) fn is_reached(&self, now: &ReplicaSet) -> bool {
         let (voters, learners) = self.replicas.split_at(self.voters);
         let is_same = |target: &[PlannedReplica], current: &[ReplicaId]| {
- target.len() == current.len() && current.iter().all(|replica| target.contains(&PlannedReplica::Kept(*replica)))
-};
+            target.len() == current.len()
+                && current.iter().all(|replica| target.contains(&PlannedReplica::Kept(*replica)))
+        };
         is_same(voters, &now.voters) && is_same(learners, &now.learners)
     }
 }
@@ -146,7 +151,12 @@ impl Planner<'_> {
 
     /// The node for one more replica: a successor of one of the group's nodes, or else the least
     /// loaded node in the zone with the fewest replicas of the group.
-    fn best_node(&self, group: GroupId, now: &ReplicaSet, replicas: &[PlannedReplica]) -> Result<NodeId, Shortage> {
+    fn best_node(
+        &self,
+        group: GroupId,
+        now: &ReplicaSet,
+        replicas: &[PlannedReplica],
+    ) -> Result<NodeId, Shortage> {
         let taken = || replicas.iter().map(|planned| planned.node());
         let free = || self.candidates(now).filter(|node| taken().all(|other| other != *node));
         let is_successor =
@@ -163,7 +173,9 @@ fn reason(group: GroupId, now: &ReplicaSet, target: &Target) -> String {
     let replicas = &target.replicas;
     let new: Vec<String> = replicas
         .iter()
-        .filter_map(|planned| if let PlannedReplica::New(node) = planned { Some(node.to_string()) } else { None })
+        .filter_map(
+            |planned| if let PlannedReplica::New(node) = planned { Some(node.to_string()) } else { None },
+        )
         .collect();
     let gone: Vec<String> = now
         .iter()

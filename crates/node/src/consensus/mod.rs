@@ -22,8 +22,8 @@ mod view;
 
 use crate::marks::{Mark, reached};
 use bytes::Bytes;
-use metadata::placement::ReplicaSet;
 use election::Contest;
+use metadata::placement::ReplicaSet;
 use proto::ids::{GroupId, LogIndex, NodeId, ReplicaId, Term};
 use proto::peer::{Configuration, ConsensusEntry, ConsensusKind, ConsensusMessage, SnapshotPoint};
 use raft::eraftpb::{ConfChangeV2, Message, MessageType, Snapshot};

@@ -156,7 +156,13 @@ enum Step {
     Voters(Vec<Reconfiguration>),
 }
 
-fn next_step(replica: &Replica, seats: &ReplicaSet, goal: &ReplicaSet, last: LogIndex, planted: Planted) -> Step {
+fn next_step(
+    replica: &Replica,
+    seats: &ReplicaSet,
+    goal: &ReplicaSet,
+    last: LogIndex,
+    planted: Planted,
+) -> Step {
     if let Some(new) = goal.iter().find(|wanted| !seats.has(*wanted)) {
         return Step::Learners(Reconfiguration::Follow(new));
     }

@@ -138,8 +138,9 @@ impl Admin {
                 }
                 Request::Doctor if self.waiting.len() < MAX_DOCTOR_REQUESTS => self.waiting.push(client),
                 Request::Doctor => {
-                    let why =
-                        format!("TRYAGAIN {MAX_DOCTOR_REQUESTS} clients are already waiting for a health check");
+                    let why = format!(
+                        "TRYAGAIN {MAX_DOCTOR_REQUESTS} clients are already waiting for a health check"
+                    );
                     host.reply(client, Reply::error(why));
                 }
             }
@@ -186,7 +187,8 @@ impl Admin {
         }
         let relayed = self.pending.values().filter(|pending| pending.to == to && pending.client.is_some());
         if relayed.count() >= MAX_RELAYED_COMMANDS {
-            let why = format!("TRYAGAIN {MAX_RELAYED_COMMANDS} relayed commands are already waiting for node {to}");
+            let why =
+                format!("TRYAGAIN {MAX_RELAYED_COMMANDS} relayed commands are already waiting for node {to}");
             return host.reply(client, Reply::error(why));
         }
         self.send(Pending { to, until: now + RELAY_TIMEOUT, client: Some(client) }, address, words, host);
@@ -219,8 +221,7 @@ impl Admin {
                     return;
                 }
                 Some(Check { clients, survey, .. }) => {
-                    let json =
-                        serde_json::to_vec(&survey.report()).expect("the report serializes to JSON");
+                    let json = serde_json::to_vec(&survey.report()).expect("the report serializes to JSON");
                     let reply = Reply::bulk(json);
                     clients.into_iter().for_each(|client| host.reply(client, reply.clone()));
                 }

@@ -18,7 +18,12 @@ struct NodeHost<'a, 'b> {
 
 impl Admin {
     /// Handles these requests and those of all Redis frontends, and any pending work.
-    pub(crate) fn turn(&mut self, workers: &mut [&mut Worker], mut requests: Vec<(Client, Request)>, now: Now) {
+    pub(crate) fn turn(
+        &mut self,
+        workers: &mut [&mut Worker],
+        mut requests: Vec<(Client, Request)>,
+        now: Now,
+    ) {
         requests.extend(workers.iter_mut().flat_map(|worker| worker.resp.admin_requests()));
         self.work(requests, &mut NodeHost { workers, now }, now.mono);
     }

@@ -42,7 +42,9 @@ pub fn empty(data: &Path) -> Result<Emptied, ServerError> {
     let _lock = DataDirLock::take(data)?;
     mark(data)?;
     let done = finish(data)?;
-    done.ok_or_else(|| ServerError::new("the data directory changed during the rebuild; run the command again"))
+    done.ok_or_else(|| {
+        ServerError::new("the data directory changed during the rebuild; run the command again")
+    })
 }
 
 /// Marks the directory to be emptied. From then on no node starts on its current contents.
@@ -59,9 +61,9 @@ pub(crate) fn finish(data: &Path) -> Result<Option<Emptied>, ServerError> {
     if marked.phase != Phase::Clearing {
         return Ok(None);
     }
-    let identity = identity::load(&mut disk)
-        .map_err(to_error)?
-        .ok_or_else(|| ServerError::new("the file `identity` is missing from the data directory; restore it"))?;
+    let identity = identity::load(&mut disk).map_err(to_error)?.ok_or_else(|| {
+        ServerError::new("the file `identity` is missing from the data directory; restore it")
+    })?;
     let files = folder::to_set_aside(&mut disk).map_err(to_error)?;
     let aside = make_aside(data)?;
     for file in &files {
@@ -93,7 +95,10 @@ fn make_aside(data: &Path) -> Result<PathBuf, ServerError> {
             Ok(()) => return Ok(aside),
             Err(error) if error.kind() == std::io::ErrorKind::AlreadyExists => {}
             Err(error) => {
-                return Err(ServerError::new(format!("cannot create directory {}: {error}", aside.display())));
+                return Err(ServerError::new(format!(
+                    "cannot create directory {}: {error}",
+                    aside.display()
+                )));
             }
         }
     }

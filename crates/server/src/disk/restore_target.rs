@@ -8,9 +8,9 @@
 //! written last. A directory with the marker and without an identity is an interrupted restore. No
 //! node starts on it, and the next restore clears it.
 
-use crate::disk::sync_dir;
 use crate::disk::lock::{DataDirLock, LOCK_FILE};
 use crate::disk::private;
+use crate::disk::sync_dir;
 use crate::error::ServerError;
 use crate::startup::bootstrap::ID_FILE;
 use std::io::{self, ErrorKind};
@@ -186,8 +186,7 @@ mod tests {
 
     #[test]
     fn an_interrupted_restore_blocks_a_start_and_is_cleared_by_the_next() {
-        let dir =
-            dir_with(&[MARKER_FILE, ID_FILE, "snapshot-1-2.qs", "identity.tmp", ".profile"]);
+        let dir = dir_with(&[MARKER_FILE, ID_FILE, "snapshot-1-2.qs", "identity.tmp", ".profile"]);
         let path = dir.path();
         assert!(check_finished(path).unwrap_err().to_string().contains("interrupted"));
         let target = Target::begin(path).unwrap();

@@ -36,11 +36,7 @@ pub(crate) struct DiskThreads {
 impl DiskThreads {
     /// Starts both threads.
     #[allow(clippy::disallowed_methods)] // the core bounds its jobs; bounded channels both ways could deadlock
-    pub(crate) fn start(
-        dir: &Path,
-        waker: &Arc<Waker>,
-        metrics: &Arc<Metrics>,
-    ) -> io::Result<DiskThreads> {
+    pub(crate) fn start(dir: &Path, waker: &Arc<Waker>, metrics: &Arc<Metrics>) -> io::Result<DiskThreads> {
         let (finished, done) = channel();
         let free_bytes = Arc::new(AtomicU64::new(UNKNOWN_BYTES));
         let mut threads = Vec::new();
@@ -55,8 +51,7 @@ impl DiskThreads {
                 // may take as long as writing to it.
                 free_space: (!counted).then(|| (dir.to_owned(), free_bytes.clone())),
             };
-            let thread =
-                std::thread::Builder::new().name(name.into()).spawn(move || state.work(&waiting))?;
+            let thread = std::thread::Builder::new().name(name.into()).spawn(move || state.work(&waiting))?;
             threads.push((writes, thread));
             Ok(jobs)
         };

@@ -125,7 +125,10 @@ fn progress(survey: &Survey, groups: &[Group], found: &mut Vec<Finding>) {
 fn voter_counts(survey: &Survey, groups: &[Group], found: &mut Vec<Finding>) {
     let first = survey.first();
     let too_few = match first.active().count() {
-        1 => Some(("the cluster has one node: if it fails, all data is unavailable", "start two more with --join")),
+        1 => Some((
+            "the cluster has one node: if it fails, all data is unavailable",
+            "start two more with --join",
+        )),
         2 => Some(("the cluster has two nodes: one failure can stop writes", "start a third with --join")),
         _ => None,
     };

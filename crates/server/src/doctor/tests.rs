@@ -136,7 +136,10 @@ fn one_or_two_nodes_are_too_few() {
 #[test]
 fn a_node_that_is_down_puts_its_groups_at_risk() {
     let text = Cluster::of(3).down(3).finds(&["quorum_at_risk", "node_down"]);
-    assert_contains(&text, "one more failure can stop 2 shards and the metadata group, because node 3 cannot vote");
+    assert_contains(
+        &text,
+        "one more failure can stop 2 shards and the metadata group, because node 3 cannot vote",
+    );
     assert_contains(&text, "node 3 is silent; start it");
     Cluster::of(4).down(4).finds(&["node_down"]);
 }
@@ -145,7 +148,10 @@ fn a_node_that_is_down_puts_its_groups_at_risk() {
 fn a_removed_node_counts_until_its_replicas_are_replaced() {
     let removed =
         |nodes| Cluster::of(nodes).down(nodes as usize).member(nodes as usize, "leaving", json!("removed"));
-    assert_contains(&removed(3).finds(&["quorum_at_risk", "node_down"]), "3 of its replicas are not replaced");
+    assert_contains(
+        &removed(3).finds(&["quorum_at_risk", "node_down"]),
+        "3 of its replicas are not replaced",
+    );
     removed(4).finds(&[]);
 }
 
@@ -166,7 +172,10 @@ fn a_replaced_member_does_not_count_as_a_node() {
 #[test]
 fn lost_quorums_come_first() {
     let kinds = ["shard_quorum_lost", "metadata_quorum_lost", "node_down", "node_down"];
-    assert_contains(&Cluster::of(3).down(2).down(3).finds(&kinds), "no quorum for 2 shards, because nodes 2, 3 cannot");
+    assert_contains(
+        &Cluster::of(3).down(2).down(3).finds(&kinds),
+        "no quorum for 2 shards, because nodes 2, 3 cannot",
+    );
 }
 
 #[test]
@@ -174,7 +183,10 @@ fn the_metadata_group_can_lose_its_quorum_while_all_shards_serve() {
     let cluster = Cluster::placed(5, [&[1, 2, 3], &[1, 2, 3]], &[1, 4, 5]).down(4).down(5);
     let kinds = ["metadata_quorum_lost", "node_down", "node_down"];
     assert_contains(&cluster.finds(&kinds), "because nodes 4, 5 cannot vote");
-    assert_contains(&cluster.all(lose_metadata_leader).all(make_old).finds(&kinds), "because nodes 4, 5 cannot vote");
+    assert_contains(
+        &cluster.all(lose_metadata_leader).all(make_old).finds(&kinds),
+        "because nodes 4, 5 cannot vote",
+    );
 }
 
 #[test]
@@ -189,8 +201,14 @@ fn an_old_cluster_does_not_lose_its_metadata_quorum_with_a_learner() {
 fn a_group_without_a_leader_is_named() {
     let shard = Cluster::of(3).at(1, |status| status["shards"][1]["leader"] = Value::Null);
     assert_contains(&shard.finds(&["no_leader"]), "no leader for shard 1");
-    assert_contains(&Cluster::of(3).all(lose_metadata_leader).finds(&["no_leader"]), "for the metadata group");
-    assert_contains(&Cluster::of(3).at(2, |status| status["ready"] = json!(false)).finds(&["node_not_ready"]), "node 2");
+    assert_contains(
+        &Cluster::of(3).all(lose_metadata_leader).finds(&["no_leader"]),
+        "for the metadata group",
+    );
+    assert_contains(
+        &Cluster::of(3).at(2, |status| status["ready"] = json!(false)).finds(&["node_not_ready"]),
+        "node 2",
+    );
 }
 
 #[test]
@@ -204,7 +222,10 @@ fn a_node_that_rebuilds_cannot_vote() {
     cluster.down(2).finds(&["shard_quorum_lost", "quorum_at_risk", "node_rebuilding", "node_down"]);
     let metadata =
         Cluster::of(3).at(3, |status| (status["rebuilding"], status["directory"]) = (json!(1), Value::Null));
-    assert_contains(&metadata.finds(&["quorum_at_risk", "node_rebuilding"]), "replicas of the metadata group");
+    assert_contains(
+        &metadata.finds(&["quorum_at_risk", "node_rebuilding"]),
+        "replicas of the metadata group",
+    );
 }
 
 #[test]
@@ -273,9 +294,15 @@ fn a_drain_of_one_of_three_leaves_a_single_voter() {
 
 #[test]
 fn too_few_or_an_even_number_of_voters_are_named() {
-    assert_contains(&Cluster::placed(4, [&[1, 2, 3, 4], &[1, 2, 3]], &[1, 2, 3]).finds(&["even_voters"]), "for shard 0");
+    assert_contains(
+        &Cluster::placed(4, [&[1, 2, 3, 4], &[1, 2, 3]], &[1, 2, 3]).finds(&["even_voters"]),
+        "for shard 0",
+    );
     let pair = Cluster::placed(3, [&[1, 2], &[1, 2]], &[1, 2]).member(3, "leaving", json!("drains"));
-    assert_contains(&pair.finds(&["two_voters"]), "one failure loses the quorum; run `quartet drain 3 --undo`");
+    assert_contains(
+        &pair.finds(&["two_voters"]),
+        "one failure loses the quorum; run `quartet drain 3 --undo`",
+    );
     let five = |nodes| Cluster::of(nodes).all(|status| status["replication_factor"] = json!(5));
     assert_contains(&five(5).finds(&["under_replicated"]), "configured 5 voters for 2 shards");
     five(3).finds(&[]);
@@ -285,12 +312,18 @@ fn too_few_or_an_even_number_of_voters_are_named() {
 fn a_zone_must_not_hold_a_majority() {
     let both = ["shard_zone_risk", "metadata_zone_risk"];
     let text = Cluster::of(3).zones("aab").finds(&both);
-    assert_contains(&text, "a failure of zone a (nodes 1, 2) would stop 2 shards; run nodes in at least three zones");
+    assert_contains(
+        &text,
+        "a failure of zone a (nodes 1, 2) would stop 2 shards; run nodes in at least three zones",
+    );
     Cluster::of(3).zones("aaa").finds(&both);
     Cluster::of(3).zones("a").finds(&[]);
     let spread: [&[u64]; 2] = [&[1, 2, 3], &[4, 5, 6]];
     let crowded = Cluster::placed(6, spread, &[1, 2, 4]).zones("abcabc");
-    assert_contains(&crowded.finds(&["metadata_zone_risk"]), "zone a (nodes 1, 4) would stop the metadata group");
+    assert_contains(
+        &crowded.finds(&["metadata_zone_risk"]),
+        "zone a (nodes 1, 4) would stop the metadata group",
+    );
     crowded.all(make_old).finds(&["metadata_zone_risk"]);
     Cluster::placed(6, spread, &[1, 2, 3, 4, 5]).zones("abcabc").finds(&[]);
 }
@@ -298,7 +331,10 @@ fn a_zone_must_not_hold_a_majority() {
 #[test]
 fn memory_is_checked_against_the_limit() {
     let limited = |mib: u64| Cluster::of(3).at(2, |status| status["memory_limit_bytes"] = json!(mib * MIB));
-    assert_contains(&limited(20).finds(&["memory_full"]), "node 2 uses 20.0 MiB of its memory limit of 20.0 MiB");
+    assert_contains(
+        &limited(20).finds(&["memory_full"]),
+        "node 2 uses 20.0 MiB of its memory limit of 20.0 MiB",
+    );
     limited(22).finds(&["memory_low"]);
     limited(23).finds(&[]);
 }
@@ -323,7 +359,10 @@ fn a_new_node_is_too_small_before_it_is_filled() {
 #[test]
 fn disks_clocks_and_paused_moves_are_named() {
     for (state, kind) in [("out", "disk_full"), ("low", "disk_low"), ("stalled", "disk_stalled")] {
-        assert_contains(&Cluster::of(3).at(2, |status| status["disk"] = json!(state)).finds(&[kind]), "disk of node 2");
+        assert_contains(
+            &Cluster::of(3).at(2, |status| status["disk"] = json!(state)).finds(&[kind]),
+            "disk of node 2",
+        );
     }
     assert_contains(
         &Cluster::of(3).member(2, "clock_ahead_ms", json!(9_000)).finds(&["clock_wrong"]),
@@ -340,7 +379,10 @@ fn disks_clocks_and_paused_moves_are_named() {
 fn a_node_without_the_password_of_the_others_exposes_all_keys() {
     let protect = |status: &mut Value| status["has_password"] = json!(true);
     let cluster = Cluster::of(3).at(1, protect).at(2, protect);
-    assert_contains(&cluster.finds(&["password_missing"]), "through node 3: a password is set only on nodes 1, 2");
+    assert_contains(
+        &cluster.finds(&["password_missing"]),
+        "through node 3: a password is set only on nodes 1, 2",
+    );
     let mut survey = cluster.at(3, make_old).survey();
     finds(&survey, &[]);
     assert_eq!(survey.unknown_passwords(), [3]);

@@ -10,7 +10,7 @@
 
 use crate::links::Links;
 use metadata::Address;
-use metadata::bootstrap::{BootstrapNode, BootstrapMessage, Stage};
+use metadata::bootstrap::{BootstrapMessage, BootstrapNode, Stage};
 use metadata::state::{Change, ChangeOutcome};
 use node::core::Core;
 use node::io::Input;

@@ -22,22 +22,22 @@ pub(crate) mod runtime;
 pub(crate) mod watchdog;
 
 use crate::admin::Admin;
-use runtime::{Runtime, LINKS, RESP, SIGNALS};
-use crate::workers::{WorkerThreads, Worker};
 use crate::disk::threads::DiskThreads;
+use crate::error::ServerError;
 use crate::faults::{FaultClient, FaultCommand, PendingFaults};
 use crate::frontends::resp::{FaultRequest, is_foreign};
-use discovery::Discovery;
 use crate::links::LinkEvent;
-use crate::error::ServerError;
-use not_ready::Unready;
+use crate::workers::{Worker, WorkerThreads};
+use discovery::Discovery;
 use metadata::bootstrap::{BootstrapRound, Input as BootstrapInput, Output as BootstrapOutput, Stage};
 use mio::Token;
 use node::core::Core;
 use node::core::inspect::whole_node::WholeNode;
 use node::io::{Busy, Input, Output};
+use not_ready::Unready;
 use proto::ids::NodeId;
 use proto::time::{Mono, Now};
+use runtime::{LINKS, RESP, Runtime, SIGNALS};
 use std::time::Duration;
 
 /// How long the core may take to transfer its leaderships and fsync.
@@ -170,7 +170,8 @@ impl Driver {
             self.runtime.links.flush(now.mono);
             self.worker.flush();
             let now = self.runtime.clock.now();
-            if let Some(ready) = ready.take_if(|_| self.worker.core.is_ready() && !self.is_settling(now.mono)) {
+            if let Some(ready) = ready.take_if(|_| self.worker.core.is_ready() && !self.is_settling(now.mono))
+            {
                 self.settles_until = None;
                 ready();
             }
@@ -212,8 +213,13 @@ impl Driver {
             Phase::Draining { .. } => now + DRAIN_POLL_INTERVAL,
         };
         let pending_faults = self.pending_faults.deadline().unwrap_or(stop);
-        let first =
-            [self.worker.next_deadline(), self.runtime.links.deadline(now), self.next_bootstrap_tick, stop, pending_faults];
+        let first = [
+            self.worker.next_deadline(),
+            self.runtime.links.deadline(now),
+            self.next_bootstrap_tick,
+            stop,
+            pending_faults,
+        ];
         first.into_iter().fold(now + MAX_SLEEP, Mono::min) - now
     }
 
@@ -262,7 +268,9 @@ impl Driver {
                         self.discovery.handle_join(&message.sender, &mut self.worker.core, links, now);
                     }
                     (stage, _) if stage.is_about_joining() => {}
-                    (_, Some(bootstrap)) if self.worker.core.founding().member(message.sender.id).is_some() => {
+                    (_, Some(bootstrap))
+                        if self.worker.core.founding().member(message.sender.id).is_some() =>
+                    {
                         bootstrap.step(now.mono, BootstrapInput::Message(*message));
                     }
                     (stage, _) if stage.is_bootstrapping() => {
@@ -419,11 +427,14 @@ impl Driver {
         let Some(bootstrap) = &mut self.bootstrap else { return Ok(()) };
         while let Some(output) = bootstrap.drain() {
             match output {
-                BootstrapOutput::Send { to, message } => self.runtime.links.send_bootstrap(&to, &message, now),
+                BootstrapOutput::Send { to, message } => {
+                    self.runtime.links.send_bootstrap(&to, &message, now)
+                }
                 BootstrapOutput::Failed(message) => return Err(ServerError::new(message)),
                 // The bootstrap file and the identity file already contain this.
                 BootstrapOutput::Store(_) => bootstrap.step(now, BootstrapInput::Stored),
-                BootstrapOutput::Bootstrapped(_) | BootstrapOutput::Join(_) | BootstrapOutput::Waiting(_) => {}
+                BootstrapOutput::Bootstrapped(_) | BootstrapOutput::Join(_) | BootstrapOutput::Waiting(_) => {
+                }
             }
         }
         Ok(())
@@ -436,7 +447,8 @@ impl Driver {
         let asked = asked
             .into_iter()
             .map(|(connection, request, command)| (FaultClient::Resp(connection, request), command));
-        let asked: Vec<(FaultClient, FaultCommand)> = asked.chain(self.runtime.calls.fault_commands()).collect();
+        let asked: Vec<(FaultClient, FaultCommand)> =
+            asked.chain(self.runtime.calls.fault_commands()).collect();
         let links = &mut self.runtime.links;
         for (client, command) in asked {
             let members = self.worker.core.metadata().members.keys().copied().collect();
@@ -451,7 +463,9 @@ impl Driver {
             }
         }
         if let Some(view) = links.faults().take_changes().map(std::sync::Arc::new) {
-            self.with_all(|workers, _| workers.iter_mut().for_each(|worker| worker.resp.show_faults(view.clone())));
+            self.with_all(|workers, _| {
+                workers.iter_mut().for_each(|worker| worker.resp.show_faults(view.clone()))
+            });
             self.runtime.calls.show_faults(view);
         }
         for ended in self.pending_faults.ended() {

@@ -104,8 +104,7 @@ fn waits_for(status: &Status) -> String {
     if reasons.is_empty() {
         reasons.push("a failover is in progress".to_owned());
     }
-    let advice =
-        if unreachable.is_empty() { "" } else { "; start those nodes, or check the network" };
+    let advice = if unreachable.is_empty() { "" } else { "; start those nodes, or check the network" };
     format!("this node is not ready: {}{advice}", reasons.join("; "))
 }
 

@@ -3,18 +3,18 @@
 //! Every port is bound here, before the node stores an identity or bootstraps a cluster. So a port
 //! that is in use fails the start without side effects.
 
-use crate::os::clock::Clock;
 use crate::config::Config;
-use crate::os::descriptors;
+use crate::driver::watchdog::Watchdog;
+use crate::error::ServerError;
 use crate::faults::Faults;
 use crate::frontends::http::{Calls, HttpThread, Settings as HttpSettings, channel};
 use crate::frontends::password::Password;
 use crate::links::proof::Secret;
 use crate::links::{Links, is_loopback};
-use crate::error::ServerError;
-use crate::os::signals::Signals;
+use crate::os::clock::Clock;
+use crate::os::descriptors;
 use crate::os::poller::Poller;
-use crate::driver::watchdog::Watchdog;
+use crate::os::signals::Signals;
 use metadata::Address;
 use mio::net::TcpListener;
 use mio::{Events, Interest, Poll, Token, Waker};

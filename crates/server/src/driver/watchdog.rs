@@ -56,11 +56,7 @@ impl Watchdog {
     }
 
     /// Checks all workers once. Returns whether the peers must get a busy notice.
-    fn check(
-        &self,
-        samples: &mut [Sample],
-        mut is_computing: impl FnMut(&Slot, &mut u64) -> bool,
-    ) -> bool {
+    fn check(&self, samples: &mut [Sample], mut is_computing: impl FnMut(&Slot, &mut u64) -> bool) -> bool {
         let (mut is_busy, mut is_stuck) = (false, false);
         for (core, (slot, seen)) in self.slots.iter().zip(samples).enumerate() {
             let turn = slot.turn.load(Ordering::Relaxed);

@@ -123,7 +123,9 @@ impl FaultCommand {
             ("delay", &[a, b]) => FaultCommand::DelayPair(a, b, delay_ms(ms)?),
             ("pause", &[a]) => FaultCommand::Pause(a, span.map_or(Ok(DEFAULT_FAULT_PAUSE_MS), span_ms)?),
             ("cut" | "oneway", _) => {
-                return Err(FaultError::invalid(format!("{name} requires two nodes, for example: {name} 1 2")));
+                return Err(FaultError::invalid(format!(
+                    "{name} requires two nodes, for example: {name} 1 2"
+                )));
             }
             ("isolate" | "pause", _) => {
                 return Err(FaultError::invalid(format!("{name} requires one node, for example: {name} 3")));
@@ -184,9 +186,7 @@ impl FaultCommand {
                 let pairs = all.iter().flat_map(|&a| all.range(a..).skip(1).map(move |&b| [a, b]));
                 let delays: Vec<_> = pairs.map(|nodes| Delay { nodes, ms }).collect();
                 if delays.is_empty() {
-                    return Err(FaultError::invalid(
-                        "cannot delay links: this cluster has only one node",
-                    ));
+                    return Err(FaultError::invalid("cannot delay links: this cluster has only one node"));
                 }
                 plan(FaultRequest::Delay(delays), &members.iter().copied().collect::<Vec<_>>())
             }
@@ -227,9 +227,7 @@ impl fmt::Display for FaultCommand {
 fn node(word: &str) -> Result<NodeId, FaultError> {
     word.parse().map(NodeId).map_err(|_| {
         let shown: String = word.chars().take(32).collect();
-        FaultError::invalid(format!(
-            "invalid node id '{shown}': use a number such as 2; {USAGE}"
-        ))
+        FaultError::invalid(format!("invalid node id '{shown}': use a number such as 2; {USAGE}"))
     })
 }
 

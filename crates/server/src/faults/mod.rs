@@ -49,6 +49,6 @@ mod state;
 pub(crate) use command::{FaultCommand, FaultError, FaultErrorKind};
 pub(crate) use cuts::Direction;
 pub(crate) use delays::Delay;
-pub(crate) use message::{FaultMessage, ActiveFaults, FaultRequest, FaultReply};
+pub(crate) use message::{ActiveFaults, FaultMessage, FaultReply, FaultRequest};
 pub(crate) use pending::{FaultClient, PendingFaults, Report};
 pub(crate) use state::{FaultView, Faults, StatusWithFaults};

@@ -15,7 +15,7 @@
 //! This module does no I/O: it takes replies and time, and produces requests.
 
 use super::command::{FaultCommand, FaultError, FaultErrorKind, Plan};
-use super::{Delay, Direction, ActiveFaults, FaultRequest, FaultReply};
+use super::{ActiveFaults, Delay, Direction, FaultReply, FaultRequest};
 use proto::ids::{ConnectionId, NodeId, RequestId};
 use proto::limits::MAX_FAULT_COMMANDS;
 use proto::time::Mono;
@@ -135,8 +135,7 @@ impl PendingFaults {
             let message = "faults are not allowed on this node; for testing, start it with --allow-faults (as `quartet dev` does)";
             Some(FaultError::new(FaultErrorKind::NotAllowed, message))
         } else if self.commands.len() >= MAX_FAULT_COMMANDS {
-            let message =
-                "too many fault commands are in progress on this node; retry in two seconds";
+            let message = "too many fault commands are in progress on this node; retry in two seconds";
             Some(FaultError::new(FaultErrorKind::NotReady, message))
         } else {
             None
@@ -164,7 +163,8 @@ impl PendingFaults {
     fn send_request(&mut self, mut command: Command, now: Mono) {
         command.is_sent = true;
         command.answers.retain(|_, reply| *reply == NodeReply::Down);
-        let (recipients, request) = (command.without_reply(&command.plan.recipients), command.plan.request.clone());
+        let (recipients, request) =
+            (command.without_reply(&command.plan.recipients), command.plan.request.clone());
         self.send(command, &recipients, &request, now);
     }
 
@@ -244,7 +244,8 @@ impl PendingFaults {
             self.commands.insert(number, command);
             return;
         }
-        let silent = if command.is_sent { command.without_reply(&command.plan.recipients) } else { Vec::new() };
+        let silent =
+            if command.is_sent { command.without_reply(&command.plan.recipients) } else { Vec::new() };
         let result = command.failure().map_or_else(|| Ok(command.report(self.me)), Err);
         self.ended.push(Ended { client: command.client, result, silent });
     }
@@ -305,7 +306,9 @@ impl Command {
         if !silent.is_empty() {
             let done = match self.is_sent {
                 false => ", and nothing was done",
-                true if self.plan.recipients.len() > silent.len() => " and may still apply it; the others have applied it",
+                true if self.plan.recipients.len() > silent.len() => {
+                    " and may still apply it; the others have applied it"
+                }
                 true => " and may still apply it",
             };
             return Some(FaultError::new(
@@ -348,7 +351,8 @@ impl Command {
             FaultRequest::Delay(_) => {
                 let are_all_down = !self.plan.affected.iter().any(is_up);
                 let down: Vec<_> = self.plan.affected.iter().copied().collect();
-                let message = format!("{} are down, and a delay needs at least one running end", named(&down));
+                let message =
+                    format!("{} are down, and a delay needs at least one running end", named(&down));
                 are_all_down.then(|| FaultError::invalid(message))
             }
             FaultRequest::Pause(_) => {
@@ -385,8 +389,11 @@ mod tests {
     impl Fixture {
         /// Node 1 gets the command, and allows faults.
         fn begin(command: FaultCommand) -> Fixture {
-            let mut fixture =
-                Fixture { pending_faults: PendingFaults::new(NodeId(1)), sent: Vec::new(), now: Mono::default() };
+            let mut fixture = Fixture {
+                pending_faults: PendingFaults::new(NodeId(1)),
+                sent: Vec::new(),
+                now: Mono::default(),
+            };
             let client = FaultClient::Resp(ConnectionId(1), RequestId(1));
             fixture.pending_faults.begin(client, command, &NODES.into(), true, fixture.now);
             fixture.send();
@@ -446,7 +453,12 @@ mod tests {
         assert_eq!(fixture.recipients(), [2, 3, 1]);
         fixture.applies(2);
         fixture.applies(2);
-        fixture.pending_faults.on_reply(NodeId(9), 1, FaultReply::Applied(ActiveFaults::default()), fixture.now);
+        fixture.pending_faults.on_reply(
+            NodeId(9),
+            1,
+            FaultReply::Applied(ActiveFaults::default()),
+            fixture.now,
+        );
         assert!(
             fixture.end().is_none(),
             "a bystander is waited for, so that requests do not overtake each other"

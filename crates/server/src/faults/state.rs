@@ -7,7 +7,7 @@
 
 use super::cuts::Cuts;
 use super::delays::Delays;
-use super::{Delay, Direction, ActiveFaults, FaultRequest, FaultReply};
+use super::{ActiveFaults, Delay, Direction, FaultReply, FaultRequest};
 use proto::ids::NodeId;
 use proto::limits::MAX_FAULT_PAUSE_MS;
 use serde::Serialize;
@@ -88,7 +88,9 @@ impl Faults {
                 self.cuts.heal_all();
                 self.delays.heal_all();
             }
-            FaultRequest::Pause(ms) => self.pause = Some(Duration::from_millis((*ms).min(MAX_FAULT_PAUSE_MS))),
+            FaultRequest::Pause(ms) => {
+                self.pause = Some(Duration::from_millis((*ms).min(MAX_FAULT_PAUSE_MS)))
+            }
             FaultRequest::Query => {}
         }
         let now = ActiveFaults { cuts: self.cuts.list(), delays: self.delays.list() };
@@ -126,7 +128,9 @@ mod tests {
     fn a_node_that_does_not_allow_faults_rejects_every_request() {
         let (one, two) = (NodeId(1), NodeId(2));
         let mut faults = Faults::new(false);
-        for request in [FaultRequest::Cut(Direction::both(one, two).into()), FaultRequest::Pause(1), FaultRequest::Query] {
+        for request in
+            [FaultRequest::Cut(Direction::both(one, two).into()), FaultRequest::Pause(1), FaultRequest::Query]
+        {
             assert_eq!(faults.apply(&request, one), FaultReply::NotAllowed);
         }
         assert!(!faults.is_cut(one, two) && faults.take_pause().is_none());

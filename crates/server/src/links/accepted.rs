@@ -6,7 +6,7 @@
 //! three idle seconds, and a transient connection after fifteen.
 
 use super::handshake::{Handshake, HandshakeError, Hello, Progress, Purpose, Rejection};
-use crate::faults::{FaultMessage, Faults, FaultRequest};
+use crate::faults::{FaultMessage, FaultRequest, Faults};
 use bytes::{Bytes, BytesMut};
 use metadata::bootstrap::BootstrapMessage;
 use mio::net::TcpStream;
@@ -190,12 +190,16 @@ impl Accepted {
                     Some(FaultMessage::Request { number, request }) => {
                         Ok(Some(Incoming::Fault { number, request }))
                     }
-                    Some(FaultMessage::Reply { .. }) => Err("expected a fault request, got a reply".to_owned()),
+                    Some(FaultMessage::Reply { .. }) => {
+                        Err("expected a fault request, got a reply".to_owned())
+                    }
                     None => Ok(None),
                 };
             }
             Purpose::Frames => Frame::total_bytes(&self.buffer).map_err(|why| why.to_string())?,
-            Purpose::Bootstrap => BootstrapMessage::total_bytes(&self.buffer).map_err(|why| why.to_string())?,
+            Purpose::Bootstrap => {
+                BootstrapMessage::total_bytes(&self.buffer).map_err(|why| why.to_string())?
+            }
         };
         let Some(total) = total.filter(|total| self.buffer.len() >= *total) else { return Ok(None) };
         let whole = self.buffer.split_to(total).freeze();

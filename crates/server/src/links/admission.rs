@@ -5,9 +5,9 @@
 //! accepts every bootstrap connection, because `metadata::bootstrap` validates those messages.
 
 use super::LocalIdentity;
-use super::handshake::{Hello, Purpose, RejectionKind, Rejection};
-use super::proof::Role;
+use super::handshake::{Hello, Purpose, Rejection, RejectionKind};
 use super::members::MemberTable;
+use super::proof::Role;
 use proto::ids::NodeId;
 
 /// The inputs of the decision.
@@ -64,7 +64,10 @@ impl Admission<'_> {
             return Some(wrong_node(hello.node, target));
         }
         if hello.node == me.node {
-            return retry(format!("both nodes are node {}, so one of the two data directories is a copy; stop that node", me.node));
+            return retry(format!(
+                "both nodes are node {}, so one of the two data directories is a copy; stop that node",
+                me.node
+            ));
         }
         let Some(newest) = self.members.get(hello.node) else {
             if self.members.may_be_new(hello.node) {

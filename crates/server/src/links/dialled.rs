@@ -8,8 +8,8 @@
 
 use super::accepted::{HANDSHAKE_TIMEOUT, SILENCE_TIMEOUT};
 use super::busy::BUSY;
-use super::handshake::{Handshake, HandshakeError, Hello, Progress, Rejection};
 use super::delay_queue::DelayQueue;
+use super::handshake::{Handshake, HandshakeError, Hello, Progress, Rejection};
 use super::write_queue::WriteQueue;
 use bytes::{Bytes, BytesMut};
 use metadata::Address;
@@ -210,7 +210,9 @@ impl Dialled {
     ) -> Result<Step, LinkError> {
         let mut joined = None;
         while self.is_readable {
-            let (State::Handshaking { stream, .. } | State::Up { stream, .. }) = &mut self.state else { break };
+            let (State::Handshaking { stream, .. } | State::Up { stream, .. }) = &mut self.state else {
+                break;
+            };
             let n = match stream.read(scratch) {
                 Ok(0) => return Err(LinkError::Broken("the peer closed the connection".into())),
                 Ok(n) => n,

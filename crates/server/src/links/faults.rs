@@ -10,7 +10,7 @@
 
 use super::dialled::State;
 use super::{LinkEvent, Links, Outgoing, Target};
-use crate::faults::{FaultMessage, Faults, FaultRequest, FaultReply};
+use crate::faults::{FaultMessage, FaultReply, FaultRequest, Faults};
 use bytes::Bytes;
 use metadata::Address;
 use proto::ids::NodeId;
@@ -26,7 +26,13 @@ impl Links {
 
     /// Sends a fault request to a node. The local node applies it immediately and returns its
     /// reply. A peer's reply arrives as an event.
-    pub(crate) fn send_fault(&mut self, to: NodeId, number: u64, request: &FaultRequest, now: Mono) -> Option<FaultReply> {
+    pub(crate) fn send_fault(
+        &mut self,
+        to: NodeId,
+        number: u64,
+        request: &FaultRequest,
+        now: Mono,
+    ) -> Option<FaultReply> {
         if to == self.me.node {
             let answer = self.faults.apply(request, to);
             self.faults_changed(now);

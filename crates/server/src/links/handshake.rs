@@ -138,7 +138,9 @@ impl HandshakeError {
 impl fmt::Display for HandshakeError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            HandshakeError::Malformed(what) => write!(f, "{what}; check that no client connects to the peer port"),
+            HandshakeError::Malformed(what) => {
+                write!(f, "{what}; check that no client connects to the peer port")
+            }
             HandshakeError::Version(version) => {
                 write!(
                     f,
@@ -505,13 +507,16 @@ mod tests {
     #[test]
     fn a_rejection_reaches_the_peer_with_its_proof() {
         for rejecter in [Role::Dialler, Role::Accepter] {
-            let wanted = |role, _: &Hello| (role == rejecter).then(|| rejection(RejectionKind::OldIncarnation));
+            let wanted =
+                |role, _: &Hello| (role == rejecter).then(|| rejection(RejectionKind::OldIncarnation));
             let (dialler, accepter) = talk([Some("s"), Some("s")], false, wanted);
             let (rejected, rejecting) =
                 if rejecter == Role::Dialler { (accepter, dialler) } else { (dialler, accepter) };
             assert_eq!(rejecting, Err(HandshakeError::Rejected(rejection(RejectionKind::OldIncarnation))));
-            let expected =
-                HandshakeError::RejectedByPeer { rejection: rejection(RejectionKind::OldIncarnation), proven: true };
+            let expected = HandshakeError::RejectedByPeer {
+                rejection: rejection(RejectionKind::OldIncarnation),
+                proven: true,
+            };
             assert_eq!(rejected, Err(expected));
         }
     }

@@ -63,7 +63,10 @@ impl Links {
                     self.accepted.len() - 1
                 }
                 None => {
-                    self.warn_throttled(now, format_args!("too many peer connections; closed one from {remote}"));
+                    self.warn_throttled(
+                        now,
+                        format_args!("too many peer connections; closed one from {remote}"),
+                    );
                     continue;
                 }
             };
@@ -176,7 +179,8 @@ impl Links {
             // The dialler usually notices first that it has reached another node.
             (
                 Closing::Rejected(
-                    HandshakeError::Rejected(rejection) | HandshakeError::RejectedByPeer { rejection, proven: true },
+                    HandshakeError::Rejected(rejection)
+                    | HandshakeError::RejectedByPeer { rejection, proven: true },
                 ),
                 _,
             ) if *rejection == wrong_node(self.me.node, wanted) => {

@@ -26,32 +26,33 @@
 mod accepted;
 mod admission;
 mod busy;
-mod dialled;
-pub(crate) mod handshake;
 mod delay_queue;
-mod inbound;
+mod dialled;
 mod faults;
+pub(crate) mod handshake;
+mod inbound;
+mod members;
 mod outbound;
-mod write_queue;
 mod probe;
 pub(crate) mod proof;
 mod resolver;
-mod members;
 mod throttle;
+mod write_queue;
 
 pub(crate) use busy::BusyNotices;
-pub(crate) use write_queue::WriteQueue;
 pub(crate) use throttle::Throttle;
+pub(crate) use write_queue::WriteQueue;
 
-use crate::faults::{Faults, FaultReply};
+use crate::faults::{FaultReply, Faults};
 use crate::os::readiness::Readiness;
 use accepted::Accepted;
 use admission::Admission;
 use bytes::Bytes;
-use dialled::{LinkError, Dialled, State, Step};
-use metadata::bootstrap::BootstrapMessage;
-use metadata::{Address, MetadataState, Member};
+use dialled::{Dialled, LinkError, State, Step};
 use handshake::{HandshakeError, Hello, Purpose, RejectionKind};
+use members::MemberTable;
+use metadata::bootstrap::BootstrapMessage;
+use metadata::{Address, Member, MetadataState};
 use mio::net::{TcpListener, TcpStream};
 use mio::{Interest, Registry, Token, Waker};
 use observe::metrics::Metrics;
@@ -61,7 +62,6 @@ use proto::limits::{MAX_NODES, MAX_RELAY_QUEUE_BYTES};
 use proto::time::Mono;
 use proto::versions::Versions;
 use resolver::Resolver;
-use members::MemberTable;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
@@ -444,7 +444,6 @@ impl Links {
             self.record_member(hello, now);
         }
     }
-
 }
 
 /// Whether a connection stays on this machine.

@@ -1,7 +1,7 @@
 //! Opens, reads and reconnects this node's outgoing peer connections.
 
 use super::admission::Admission;
-use super::dialled::{LinkError, Dialled, State, Step};
+use super::dialled::{Dialled, LinkError, State, Step};
 use super::handshake::{Handshake, Hello, Purpose};
 use super::proof::Role;
 use super::{LinkEvent, Links, MAX_TRANSIENT, Outgoing, TRANSIENT_IDLE_TIMEOUT, Target, resolver};

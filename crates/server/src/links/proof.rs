@@ -72,7 +72,13 @@ impl Secret {
     }
 
     /// Verifies a proof in constant time.
-    pub(crate) fn verify(&self, sender: Role, hellos: [&[u8]; 2], verdict_bytes: &[u8], proof: &[u8]) -> bool {
+    pub(crate) fn verify(
+        &self,
+        sender: Role,
+        hellos: [&[u8]; 2],
+        verdict_bytes: &[u8],
+        proof: &[u8],
+    ) -> bool {
         self.mac(sender, hellos, verdict_bytes).verify_slice(proof).is_ok()
     }
 }

@@ -2,8 +2,8 @@
 //! Several nodes share one thread and take turns, so a test that hangs fails with a message.
 
 use super::*;
+use crate::faults::{ActiveFaults, Delay, Direction, FaultRequest};
 use crate::os::clock::Clock;
-use crate::faults::{Delay, Direction, ActiveFaults, FaultRequest};
 use mio::{Events, Poll};
 use proto::frame::Frame;
 use proto::limits::MAX_LINK_QUEUE_BYTES;
@@ -247,8 +247,9 @@ fn malformed_input_closes_the_connection_and_unauthenticated_ones_are_limited() 
         &mut [&mut node],
         |_| !matches!(hostile.read(&mut [0]), Err(error) if error.kind() == ErrorKind::WouldBlock),
     );
-    let silent: Vec<_> =
-        (0..MAX_UNAUTHENTICATED + 20).map(|_| std::net::TcpStream::connect(node.at).expect("connected")).collect();
+    let silent: Vec<_> = (0..MAX_UNAUTHENTICATED + 20)
+        .map(|_| std::net::TcpStream::connect(node.at).expect("connected"))
+        .collect();
     until(&mut [&mut node], |nodes| nodes[0].links.accepted.iter().flatten().count() >= MAX_UNAUTHENTICATED);
     (0..20).for_each(|_| node.turn());
     assert_eq!(node.links.accepted.iter().flatten().count(), MAX_UNAUTHENTICATED);
@@ -412,7 +413,10 @@ fn fault_requests_bypass_cuts_and_a_refused_connection_is_reported() {
     assert_eq!(one.links.send_fault(NodeId(2), 7, &FaultRequest::Query, now), None);
     one.links.send_fault(NodeId(2), 8, &FaultRequest::HealAll, now);
     until(&mut [&mut one, &mut two], |nodes| answer(nodes[0], 8).is_some());
-    assert_eq!(answer(&one, 7), Some(FaultReply::Applied(ActiveFaults { cuts: both.into(), delays: vec![] })));
+    assert_eq!(
+        answer(&one, 7),
+        Some(FaultReply::Applied(ActiveFaults { cuts: both.into(), delays: vec![] }))
+    );
     assert_eq!(answer(&one, 8), Some(FaultReply::Applied(ActiveFaults::default())));
     until(&mut [&mut one, &mut two], |nodes| is_up(nodes[0], 2) && is_up(nodes[1], 1));
 

@@ -5,16 +5,16 @@
 //! confirmed. `metadata::bootstrap` makes the decisions; this module persists them and sends the
 //! messages. Meanwhile Redis clients get `-LOADING`, and HTTP data requests get 503.
 
-use crate::driver::runtime::{Runtime, LINKS, RESP};
 use crate::config::Config;
 use crate::disk::DataDirDisk;
+use crate::driver::runtime::{LINKS, RESP, Runtime};
+use crate::error::ServerError;
 use crate::frontends::resp::EarlyClients;
 use crate::links::{LinkEvent, Links};
-use crate::error::ServerError;
 use metadata::Address;
 use metadata::bootstrap::{
-    ProposedIdentity, BootstrapNode, BootstrapRound, BootstrapMessage, BootstrapSet, Input, JoinOutput, Joining, Output, StoredBootstrap,
-    BootstrapOptions, Welcome,
+    BootstrapMessage, BootstrapNode, BootstrapOptions, BootstrapRound, BootstrapSet, Input, JoinOutput,
+    Joining, Output, ProposedIdentity, StoredBootstrap, Welcome,
 };
 use mio::{Interest, Token};
 use proto::ids::ClusterId;
@@ -59,14 +59,14 @@ pub(crate) fn data_dir_id(disk: &mut DataDirDisk) -> Result<u128, ServerError> {
         let text = std::str::from_utf8(&bytes).ok().map(str::trim);
         return match text.and_then(|text| u128::from_str_radix(text, 16).ok()) {
             Some(id) if text.is_some_and(|text| text.len() == 32) => Ok(id),
-            _ => {
-                Err(unreadable(ID_FILE, "it is damaged; restore the data directory, or start with an empty one"))
-            }
+            _ => Err(unreadable(
+                ID_FILE,
+                "it is damaged; restore the data directory, or start with an empty one",
+            )),
         };
     }
     let id = u128::from_le_bytes(crate::os::random::bytes());
-    replace(disk, ID_FILE, format!("{id:032x}\n").as_bytes())
-        .map_err(|error| unreadable(ID_FILE, error))?;
+    replace(disk, ID_FILE, format!("{id:032x}\n").as_bytes()).map_err(|error| unreadable(ID_FILE, error))?;
     Ok(id)
 }
 
@@ -141,7 +141,8 @@ pub(crate) fn run(
         }
         Ok(actions)
     })?;
-    Ok(end.map_or_else(BootstrapResult::Exists, |set| BootstrapResult::Bootstrapped(set, Box::new(bootstrap))))
+    Ok(end
+        .map_or_else(BootstrapResult::Exists, |set| BootstrapResult::Bootstrapped(set, Box::new(bootstrap))))
 }
 
 /// A node without `--join` bootstraps alone, but listens briefly first. If its volume is not
@@ -204,7 +205,9 @@ pub(crate) fn before_serving<T>(
         let mut actions = Vec::new();
         for event in link_events.drain(..) {
             match event {
-                LinkEvent::Bootstrap(message) => actions.extend(step(&mut runtime.links, now, Some(*message))?),
+                LinkEvent::Bootstrap(message) => {
+                    actions.extend(step(&mut runtime.links, now, Some(*message))?)
+                }
                 LinkEvent::Outdated(message) | LinkEvent::Removed(message) => {
                     return Err(ServerError::new(message));
                 }

@@ -7,24 +7,24 @@ mod preflight;
 mod removal;
 pub(crate) mod stored_settings;
 
-use crate::driver::runtime::{Runtime, RESP};
 use crate::config::Config;
-use crate::workers::WorkerThreads;
 use crate::disk::DataDirDisk;
+use crate::disk::lock::DataDirLock;
+use crate::disk::rebuild;
 use crate::disk::threads::DiskThreads;
 use crate::driver::Driver;
+use crate::driver::discovery::Discovery;
+use crate::driver::runtime::{RESP, Runtime};
+use crate::error::ServerError;
 use crate::faults::FaultView;
-use bootstrap::BootstrapResult;
 use crate::frontends::resp::{
     Buffers, ClientCaches, Latency, Listener, Rates, RespFrontend, ScriptCache, Settings, Shared, SlowLog,
 };
-use crate::driver::discovery::Discovery;
 use crate::links::LocalIdentity;
-use crate::disk::lock::DataDirLock;
-use crate::disk::rebuild;
-use crate::error::ServerError;
 use crate::trace::Trace;
-use metadata::bootstrap::{BootstrapRound, BootstrapSet, StoredBootstrap, BootstrapOptions, Welcome};
+use crate::workers::WorkerThreads;
+use bootstrap::BootstrapResult;
+use metadata::bootstrap::{BootstrapOptions, BootstrapRound, BootstrapSet, StoredBootstrap, Welcome};
 use metadata::{Address, Member};
 use node::core::Core;
 use node::core::inspect::info_stats::Figures;
@@ -32,8 +32,8 @@ use proto::commands::consistency::Consistency;
 use proto::ids::{Incarnation, NodeId};
 use std::mem::ManuallyDrop;
 use std::sync::Arc;
-use storage::metadata_copy;
 use storage::identity::{self, Identity};
+use storage::metadata_copy;
 
 /// The number of write-ahead logs in a data directory. All workers share one.
 const LOGS: u16 = 1;
@@ -69,7 +69,8 @@ pub fn run(mut config: Config) -> Result<(), ServerError> {
                 None if !bootstrap::has_confirmed(&mut disk)? => {
                     join_cluster(&mut runtime, &config, &mut disk, config.join.clone())?
                 }
-                expect => match bootstrap::run(&mut runtime, &config, &mut disk, expect.unwrap_or_default())? {
+                expect => match bootstrap::run(&mut runtime, &config, &mut disk, expect.unwrap_or_default())?
+                {
                     BootstrapResult::Bootstrapped(set, bootstrap) => first_start(&mut disk, set, bootstrap)?,
                     BootstrapResult::Exists(at) => {
                         tracing::info!("the cluster is already bootstrapped; joining it as a new node");
@@ -155,10 +156,15 @@ fn store_first(disk: &mut DataDirDisk, set: &BootstrapSet, node: NodeId) -> Resu
 }
 
 /// Stores the identity of an initial member after bootstrap.
-fn first_start(disk: &mut DataDirDisk, set: BootstrapSet, bootstrap: Box<BootstrapRound>) -> Result<Membership, ServerError> {
+fn first_start(
+    disk: &mut DataDirDisk,
+    set: BootstrapSet,
+    bootstrap: Box<BootstrapRound>,
+) -> Result<Membership, ServerError> {
     let id = bootstrap::data_dir_id(disk)?;
-    let node =
-        set.node_id_of(id).ok_or_else(|| ServerError::new("the cluster was bootstrapped without this node"))?;
+    let node = set
+        .node_id_of(id)
+        .ok_or_else(|| ServerError::new("the cluster was bootstrapped without this node"))?;
     let identity = store_first(disk, &set, node)?;
     Ok((identity, set, Some(bootstrap)))
 }
@@ -176,8 +182,9 @@ fn restart(
             identity.cores
         )));
     }
-    let mut stored = StoredBootstrap::decode(&identity.founding)
-        .map_err(|why| ServerError::new(format!("the file `identity` in the data directory is damaged: {why}")))?;
+    let mut stored = StoredBootstrap::decode(&identity.founding).map_err(|why| {
+        ServerError::new(format!("the file `identity` in the data directory is damaged: {why}"))
+    })?;
     removal::check(runtime, config, disk, identity.node)?;
     let id = bootstrap::data_dir_id(disk)?;
     let known = stored.set.member(id).filter(|_| stored.set.members.len() > 1);
@@ -269,7 +276,14 @@ fn with_frontends(
     }
     let with_frontend = |core| {
         let listeners = std::mem::take(&mut listeners);
-        let front = RespFrontend::new(listeners, RESP, runtime.poll.registry(), &core, runtime.open.clone(), shared())?;
+        let front = RespFrontend::new(
+            listeners,
+            RESP,
+            runtime.poll.registry(),
+            &core,
+            runtime.open.clone(),
+            shared(),
+        )?;
         Ok((core, front))
     };
     cores.into_iter().map(with_frontend).collect()

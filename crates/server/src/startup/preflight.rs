@@ -5,14 +5,14 @@
 //! * A member whose peer address has changed checks that its original is not running at the old
 //!   one. The other members reject a single copy, but copies of all members accept each other.
 
-use crate::driver::runtime::Runtime;
 use crate::config::Config;
 use crate::disk::DataDirDisk;
-use crate::startup::bootstrap::{self, StartupAction, before_serving};
-use crate::links::LocalIdentity;
+use crate::driver::runtime::Runtime;
 use crate::error::ServerError;
+use crate::links::LocalIdentity;
+use crate::startup::bootstrap::{self, StartupAction, before_serving};
 use metadata::MetadataState;
-use metadata::bootstrap::{RestoreCheckOutput, BootstrapSet, Probe, RestoreCheck};
+use metadata::bootstrap::{BootstrapSet, Probe, RestoreCheck, RestoreCheckOutput};
 use storage::disk::{Disk, DiskError};
 use storage::identity::Identity;
 
@@ -31,7 +31,12 @@ pub(crate) fn restored(
     let had_conflict = disk.len_bytes(CONFLICT_FILE).map_err(failed)?.is_some();
     // Other restored nodes must see in the handshake that this one has data.
     let (cluster, start) = (Some(identity.cluster), crate::os::random::number());
-    runtime.links.set_identity(LocalIdentity { cluster, node: identity.node, start, ..LocalIdentity::default() });
+    runtime.links.set_identity(LocalIdentity {
+        cluster,
+        node: identity.node,
+        start,
+        ..LocalIdentity::default()
+    });
     let me = set.members[0].clone();
     let mut check = RestoreCheck::new(me, set.clone(), &config.join, config.bootstrap_expect, had_conflict);
     before_serving(
@@ -68,16 +73,18 @@ pub(crate) fn moved(
         return Ok(());
     }
     // Without a cluster in the handshake, no member takes this process for the real node.
-    runtime.links.set_identity(LocalIdentity { start: crate::os::random::number(), ..LocalIdentity::default() });
-    before_serving(runtime, "this node is checking its previous address", false, |links, now, _| {
-        match links.probe(old, now) {
-            Probe::Pending => Ok(Vec::new()),
-            Probe::Member { cluster, node } if (cluster, node) == (identity.cluster, identity.node) => {
-                Err(ServerError::new(format!(
-                    "node {node} is already running at {old}, so this data directory is a copy; a copy must not run beside its original. To clone a cluster, use `quartet backup` and `quartet restore`"
-                )))
-            }
-            _ => Ok(vec![StartupAction::End(())]),
+    runtime
+        .links
+        .set_identity(LocalIdentity { start: crate::os::random::number(), ..LocalIdentity::default() });
+    before_serving(runtime, "this node is checking its previous address", false, |links, now, _| match links
+        .probe(old, now)
+    {
+        Probe::Pending => Ok(Vec::new()),
+        Probe::Member { cluster, node } if (cluster, node) == (identity.cluster, identity.node) => {
+            Err(ServerError::new(format!(
+                "node {node} is already running at {old}, so this data directory is a copy; a copy must not run beside its original. To clone a cluster, use `quartet backup` and `quartet restore`"
+            )))
         }
+        _ => Ok(vec![StartupAction::End(())]),
     })
 }

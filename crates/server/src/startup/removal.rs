@@ -3,11 +3,11 @@
 //! The node creates the file `left`, so that a later start never serves stale data, even if no
 //! member can be reached.
 
-use crate::driver::runtime::Runtime;
 use crate::config::Config;
 use crate::disk::DataDirDisk;
-use crate::startup::bootstrap::{self, StartupAction, before_serving};
+use crate::driver::runtime::Runtime;
 use crate::error::ServerError;
+use crate::startup::bootstrap::{self, StartupAction, before_serving};
 use proto::ids::NodeId;
 use storage::disk::Disk;
 

@@ -8,7 +8,7 @@ use crate::disk::DataDirDisk;
 use metadata::bootstrap::{BootstrapSet, StoredBootstrap};
 use metadata::{Address, MetadataState};
 use std::path::Path;
-use storage::{metadata_copy, identity};
+use storage::{identity, metadata_copy};
 
 /// How a cluster divides and replicates its data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -111,8 +111,7 @@ mod tests {
         assert_eq!(ignored(&config, &cluster(1), true), None, "it names this node alone");
         config.join.push(Address::new("127.0.0.1", 7202));
         (config.bootstrap_expect, config.shards, config.replicas) = (Some(3), Some(32), None);
-        let message =
-            ignored(&config, &cluster(1), true).expect("three machines, each started alone before");
+        let message = ignored(&config, &cluster(1), true).expect("three machines, each started alone before");
         assert!(message.contains("a cluster of 1 node with"), "{message}");
         assert!(message.contains("--join and --bootstrap-expect 3 have no effect"), "{message}");
         assert_eq!(ignored(&config, &cluster(3), true), None, "the same options as at bootstrap");

@@ -64,7 +64,9 @@ impl Mailbox {
             ThreadMessage::Lend => 0,
         };
         address.bytes.fetch_add(bytes, Ordering::Relaxed);
-        if address.queue.send((thread_message, bytes)).is_ok() && !address.is_woken.swap(true, Ordering::AcqRel) {
+        if address.queue.send((thread_message, bytes)).is_ok()
+            && !address.is_woken.swap(true, Ordering::AcqRel)
+        {
             let _ = address.waker.wake();
         }
     }

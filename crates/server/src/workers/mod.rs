@@ -13,7 +13,7 @@ mod worker;
 
 pub(crate) use worker::Worker;
 
-use crate::driver::runtime::{Runtime, EVENTS_PER_POLL, RESP, SCRATCH_BYTES, WAKER};
+use crate::driver::runtime::{EVENTS_PER_POLL, RESP, Runtime, SCRATCH_BYTES, WAKER};
 use crate::frontends::resp::RespFrontend;
 use crate::os::poller::Poller;
 use mailbox::{Mailbox, ThreadMessage};
@@ -46,7 +46,10 @@ pub(crate) struct WorkerThreads {
 
 impl WorkerThreads {
     /// Starts the threads and returns the first worker.
-    pub(crate) fn start(cores: Vec<(Core, RespFrontend)>, runtime: &Runtime) -> io::Result<(Worker, WorkerThreads)> {
+    pub(crate) fn start(
+        cores: Vec<(Core, RespFrontend)>,
+        runtime: &Runtime,
+    ) -> io::Result<(Worker, WorkerThreads)> {
         let polls = cores[1..].iter().map(|_| Poll::new()).collect::<io::Result<Vec<Poll>>>()?;
         let mut wakers = vec![runtime.waker.clone()];
         for poll in &polls {
@@ -96,8 +99,11 @@ fn serve(mut worker: Worker, mut poll: Poll, loan: &Loan) -> Option<()> {
     let mut scratch = vec![0; SCRATCH_BYTES];
     worker.watched.attach();
     loop {
-        let rest =
-            if worker.resp.has_pending_work() { Duration::ZERO } else { worker.next_deadline() - worker.clock.mono() };
+        let rest = if worker.resp.has_pending_work() {
+            Duration::ZERO
+        } else {
+            worker.next_deadline() - worker.clock.mono()
+        };
         poller.wait(&mut poll, &mut events, rest).expect("cannot poll for network events");
         worker.watched.begin_turn();
         for event in events.iter().filter(|event| event.token().0 >= RESP) {

@@ -2,9 +2,9 @@
 
 use super::mailbox::{Mailbox, ThreadMessage};
 use crate::driver::runtime::Runtime;
-use crate::os::clock::Clock;
-use crate::frontends::resp::{RespFrontend, Sibling};
 use crate::driver::watchdog::Watched;
+use crate::frontends::resp::{RespFrontend, Sibling};
+use crate::os::clock::Clock;
 use bytes::Bytes;
 use mio::Registry;
 use node::core::Core;
@@ -53,7 +53,9 @@ impl Worker {
         for thread_message in self.mailbox.take() {
             match thread_message {
                 ThreadMessage::Mail(mail) => self.core.step(now, Input::Mail(mail)),
-                ThreadMessage::Note(note) => self.resp.receive_message(note, &self.registry, &mut self.core, now),
+                ThreadMessage::Note(note) => {
+                    self.resp.receive_message(note, &self.registry, &mut self.core, now)
+                }
                 ThreadMessage::Lend => self.is_wanted = true,
             }
         }

@@ -45,7 +45,9 @@ pub(crate) fn exchange(group: GroupId, placement: &Placement, from: NodeId, to: 
     if placement.next.is_some() || placement.now.on(to).is_some() {
         return None;
     }
-    let seat = |replica: &ReplicaId| if *replica == leaving { PlannedReplica::New(to) } else { PlannedReplica::Kept(*replica) };
+    let seat = |replica: &ReplicaId| {
+        if *replica == leaving { PlannedReplica::New(to) } else { PlannedReplica::Kept(*replica) }
+    };
     Some(Change::Move {
         group,
         from: placement.now.clone(),

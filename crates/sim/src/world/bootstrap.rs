@@ -10,7 +10,7 @@
 use crate::params::Params;
 use crate::world::random::Random;
 use metadata::Address;
-use metadata::bootstrap::{ProposedIdentity, BootstrapNode, BootstrapSet, StoredBootstrap, BootstrapOptions};
+use metadata::bootstrap::{BootstrapNode, BootstrapOptions, BootstrapSet, ProposedIdentity, StoredBootstrap};
 use metadata::state::Member;
 use proto::ids::{ClusterId, Incarnation, NodeId};
 use storage::disk::{Disk, DiskError};

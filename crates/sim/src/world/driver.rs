@@ -21,7 +21,7 @@ use crate::world::{Answer, Event, World, id_of, number_of};
 use bytes::Bytes;
 use checker::shiviz::{Host, Stamp};
 use metadata::bootstrap::{
-    BootstrapRound, BootstrapMessage, BootstrapSet, Input as BootstrapInput, Output as BootstrapOutput,
+    BootstrapMessage, BootstrapRound, BootstrapSet, Input as BootstrapInput, Output as BootstrapOutput,
 };
 use node::config::Config;
 use node::core::Core;

@@ -1,8 +1,8 @@
 //! Determines which peers are reachable, chooses the initial members, and proposes the set.
 
-use super::{FRESH_ROUNDS, BootstrapRound, PeerView, ids_of};
+use super::{BootstrapRound, FRESH_ROUNDS, PeerView, ids_of};
 use crate::address::Address;
-use crate::bootstrap::{BootstrapNode, BootstrapMessage, BootstrapSet, Stage, StoredBootstrap};
+use crate::bootstrap::{BootstrapMessage, BootstrapNode, BootstrapSet, Stage, StoredBootstrap};
 use std::collections::BTreeSet;
 
 impl BootstrapRound {

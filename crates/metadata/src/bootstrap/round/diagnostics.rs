@@ -1,8 +1,8 @@
 //! Bootstrap messages for the operator: why a node is waiting or has failed, and what to do.
 
 use super::BootstrapRound;
-use crate::bootstrap::{BootstrapNode, BootstrapMessage, BootstrapSet, Stage};
 use crate::address::Address;
+use crate::bootstrap::{BootstrapMessage, BootstrapNode, BootstrapSet, Stage};
 use std::fmt::Display;
 
 /// Why the node is waiting. Never empty.
@@ -48,8 +48,11 @@ fn seeking(bootstrap: &BootstrapRound) -> String {
     clones.sort_unstable();
     clones.dedup();
     for clone in clones {
-        let places: Vec<&Address> =
-            bootstrap.reachable().filter(|view| view.sender.id == clone).map(|view| &view.sender.peer).collect();
+        let places: Vec<&Address> = bootstrap
+            .reachable()
+            .filter(|view| view.sender.id == clone)
+            .map(|view| &view.sender.peer)
+            .collect();
         parts.push(format!(
             "{} are running on clones of one data directory: restart one of them with an empty data directory.",
             list(&places)
@@ -174,7 +177,10 @@ fn cannot_confirm(bootstrap: &BootstrapRound, view: &BootstrapMessage, set: &Boo
 }
 
 fn unconfirmed(bootstrap: &BootstrapRound, set: &BootstrapSet) -> String {
-    let mut parts = vec![format!("Bootstrap is incomplete. This node has confirmed the initial members {}.", peers(&set.members))];
+    let mut parts = vec![format!(
+        "Bootstrap is incomplete. This node has confirmed the initial members {}.",
+        peers(&set.members)
+    )];
     let others = || set.members.iter().filter(|member| member.id != bootstrap.me.id);
     let (mut silent, mut replaced, mut bound_elsewhere) = (Vec::new(), Vec::new(), Vec::new());
     // Nodes that are known to be waiting like this one, so their data directories can be emptied.
@@ -185,16 +191,15 @@ fn unconfirmed(bootstrap: &BootstrapRound, set: &BootstrapSet) -> String {
         match bootstrap.fresh(peer).map(|heard| &heard.view) {
             None => {
                 silent.push(peer);
-                let known = if confirmed {
-                    "which has confirmed"
-                } else {
-                    "whose confirmation has not arrived"
-                };
+                let known =
+                    if confirmed { "which has confirmed" } else { "whose confirmation has not arrived" };
                 parts.push(format!("No reply from {peer}, {known}: restart it with its data directory."));
             }
             Some(view) if view.sender.id != member.id => {
                 replaced.push(peer);
-                parts.push(format!("{peer} is running on a different data directory than before: restore the original one."));
+                parts.push(format!(
+                    "{peer} is running on a different data directory than before: restore the original one."
+                ));
             }
             Some(_) if confirmed => waiting.push(peer),
             Some(view) => match &view.stage {

@@ -148,7 +148,12 @@ struct PeerView {
 impl BootstrapRound {
     /// Creates the state machine, resuming from the stored set after a restart. The options apply
     /// only until a set is confirmed. The first step produces the first outputs.
-    pub fn new(me: BootstrapNode, options: BootstrapOptions, identity: ProposedIdentity, stored: Option<StoredBootstrap>) -> BootstrapRound {
+    pub fn new(
+        me: BootstrapNode,
+        options: BootstrapOptions,
+        identity: ProposedIdentity,
+        stored: Option<StoredBootstrap>,
+    ) -> BootstrapRound {
         let seed: [u8; 8] = identity.cluster.0[..8].try_into().expect("eight bytes");
         let first_round = u64::from_le_bytes(seed) >> 1;
         BootstrapRound {
@@ -280,7 +285,6 @@ impl BootstrapRound {
         self.is_over = true;
         self.outputs.push_back(Output::Failed(why));
     }
-
 }
 
 fn ids_of(nodes: &[BootstrapNode]) -> Vec<u128> {

@@ -1,8 +1,11 @@
 //! Handles the views that peers send.
 
-use super::{MAX_ALIASES_PER_PEER, BootstrapRound, PeerView, KEPT_ROUNDS, REORDERED_ROUNDS, Output, diagnostics, ids_of};
+use super::{
+    BootstrapRound, KEPT_ROUNDS, MAX_ALIASES_PER_PEER, Output, PeerView, REORDERED_ROUNDS, diagnostics,
+    ids_of,
+};
 use crate::address::Address;
-use crate::bootstrap::{BootstrapNode, BootstrapMessage, BootstrapSet, Stage, StoredBootstrap};
+use crate::bootstrap::{BootstrapMessage, BootstrapNode, BootstrapSet, Stage, StoredBootstrap};
 use proto::limits::MAX_BOOTSTRAP_ADDRESSES;
 use std::collections::BTreeSet;
 
@@ -18,7 +21,8 @@ impl BootstrapRound {
         }
         let is_new =
             self.heard.get(&view.sender.peer).is_none_or(|heard| heard.view.sender.id != view.sender.id);
-        let replies_immediately = if self.bootstrapped().is_some() { !view.stage.is_bootstrapped() } else { is_new };
+        let replies_immediately =
+            if self.bootstrapped().is_some() { !view.stage.is_bootstrapped() } else { is_new };
         self.record_view(&view);
         match &view.stage {
             Stage::Seeking { .. }
@@ -82,7 +86,9 @@ impl BootstrapRound {
             }
         }
         for address in &view.knows {
-            if self.learned_addresses.len() < MAX_BOOTSTRAP_ADDRESSES || self.learned_addresses.contains_key(address) {
+            if self.learned_addresses.len() < MAX_BOOTSTRAP_ADDRESSES
+                || self.learned_addresses.contains_key(address)
+            {
                 self.learned_addresses.insert(address.clone(), self.round);
             }
         }

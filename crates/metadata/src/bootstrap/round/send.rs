@@ -73,9 +73,11 @@ impl BootstrapRound {
                     None => set.members.iter().any(|member| member.peer == *to),
                 };
                 match (belongs, bootstrapped) {
-                    (false, &bootstrapped) => {
-                        Stage::OtherCluster { cluster: set.cluster, members: set.members.clone(), bootstrapped }
-                    }
+                    (false, &bootstrapped) => Stage::OtherCluster {
+                        cluster: set.cluster,
+                        members: set.members.clone(),
+                        bootstrapped,
+                    },
                     (true, false) => Stage::Confirmed { set: set.clone() },
                     (true, true) => Stage::Bootstrapped { set: set.clone() },
                 }

@@ -103,7 +103,8 @@ fn a_new_node_and_a_node_that_lost_its_disk_join_an_existing_cluster() {
     world.wipe(1);
     world.start(1);
     while world.nodes[1].joining.is_none() {
-        let is_key_leaked = world.wire.iter().any(|(.., bytes)| bytes.windows(32).any(|window| window == key));
+        let is_key_leaked =
+            world.wire.iter().any(|(.., bytes)| bytes.windows(32).any(|window| window == key));
         assert!(!is_key_leaked, "the cluster's key was sent to a non-member");
         assert!(world.now_ms < 60_000, "{}", world.nodes[1].waiting);
         world.tick();
@@ -176,8 +177,14 @@ fn mismatched_options_are_logged_with_both_values() {
             BootstrapOptions { expect: 5, join: Vec::new(), replicas: 3, shards: 8 },
             "--bootstrap-expect 5, this node with 3",
         ),
-        (BootstrapOptions { expect: 3, join: Vec::new(), replicas: 5, shards: 8 }, "--replicas 5, this node with 3"),
-        (BootstrapOptions { expect: 3, join: Vec::new(), replicas: 3, shards: 9 }, "--shards 9, this node with 8"),
+        (
+            BootstrapOptions { expect: 3, join: Vec::new(), replicas: 5, shards: 8 },
+            "--replicas 5, this node with 3",
+        ),
+        (
+            BootstrapOptions { expect: 3, join: Vec::new(), replicas: 3, shards: 9 },
+            "--shards 9, this node with 8",
+        ),
     ] {
         let mut world = World::new(9, 3, 3);
         world.start(0);

@@ -6,7 +6,7 @@
 
 mod bytes;
 mod cases;
-mod restored;
 mod randomized;
+mod restored;
 mod single_node;
 mod world;

@@ -83,7 +83,10 @@ fn a_closed_port_is_not_enough_after_a_conflict_or_with_a_partial_list() {
         result(&all[..2], false, Probe::Closed),
         result(&all, false, Probe::Unreachable),
     ] {
-        assert!(matches!(&waiting, Some(RestoreCheckOutput::Waiting(why)) if why.contains("10.0.0.1:2")), "{waiting:?}");
+        assert!(
+            matches!(&waiting, Some(RestoreCheckOutput::Waiting(why)) if why.contains("10.0.0.1:2")),
+            "{waiting:?}"
+        );
     }
 }
 

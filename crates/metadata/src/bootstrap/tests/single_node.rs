@@ -1,8 +1,8 @@
 //! One node with handcrafted messages from its peers. These tests cover rules that randomized runs
 //! rarely reach.
 
-use crate::bootstrap::*;
 use crate::address::Address;
+use crate::bootstrap::*;
 use proto::ids::ClusterId;
 use proto::time::Mono;
 
@@ -203,8 +203,14 @@ fn while_another_set_is_unsettled_nothing_is_proposed() {
     );
     single.agree(Some);
     assert!(single.stores().is_empty());
-    single.deliver(&bootstrap_node(4), Stage::OtherCluster { cluster: ClusterId([6; 16]), members, bootstrapped: true });
-    assert_eq!(single.outputs.last(), Some(&Output::Join([2, 3, 4].map(|it| bootstrap_node(it).peer).to_vec())));
+    single.deliver(
+        &bootstrap_node(4),
+        Stage::OtherCluster { cluster: ClusterId([6; 16]), members, bootstrapped: true },
+    );
+    assert_eq!(
+        single.outputs.last(),
+        Some(&Output::Join([2, 3, 4].map(|it| bootstrap_node(it).peer).to_vec()))
+    );
 }
 
 #[test]
@@ -212,7 +218,10 @@ fn a_confirmed_node_joins_another_cluster_only_if_its_own_set_cannot_complete() 
     let joins = |from: u16, initial_members: &[u16]| {
         let mut single = SingleNode::new(Some(set(5, &[1, 2, 3])));
         let members = set(6, initial_members).members;
-        single.deliver(&bootstrap_node(from), Stage::OtherCluster { cluster: ClusterId([6; 16]), members, bootstrapped: true });
+        single.deliver(
+            &bootstrap_node(from),
+            Stage::OtherCluster { cluster: ClusterId([6; 16]), members, bootstrapped: true },
+        );
         single.outputs.iter().any(|output| matches!(output, Output::Join(_)))
     };
     assert!(joins(4, &[3, 4, 5]), "node 3 has bootstrapped the other cluster");

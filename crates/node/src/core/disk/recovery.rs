@@ -400,11 +400,7 @@ fn founder(node: NodeId) -> ReplicaId {
 }
 
 /// The state machine of a group before its first entry.
-pub(in crate::core) fn empty_machine(
-    id: GroupId,
-    genesis: &MetadataState,
-    planted: Planted,
-) -> StateMachine {
+pub(in crate::core) fn empty_machine(id: GroupId, genesis: &MetadataState, planted: Planted) -> StateMachine {
     match id.shard().and_then(|shard| genesis.map.placement(shard)) {
         Some(placement) => {
             let count = placement.last_slot.0 - placement.first_slot.0 + 1;

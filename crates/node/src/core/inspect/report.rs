@@ -10,7 +10,7 @@ use crate::core::Core;
 use crate::group::Group;
 use crate::group::applied_entry::AppliedEntry;
 use crate::resources::status::{
-    MetadataPlacement, GroupStatus, LocalKey, LogStatus, NodeStatus, ShardStatus, Status, Whereabouts,
+    GroupStatus, LocalKey, LogStatus, MetadataPlacement, NodeStatus, ShardStatus, Status, Whereabouts,
 };
 use metadata::bootstrap::BootstrapSet;
 use metadata::placement::Placement;

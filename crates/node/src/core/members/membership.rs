@@ -96,8 +96,7 @@ impl Core {
     fn start_again_to_refound(&mut self) {
         let (now, log) = (self.now.mono, &self.log);
         let is_wanted = |id: &GroupId| {
-            forced_recovery::wanted(*id, self.me, &self.metadata, (log.replica(*id), log.gone(*id)))
-                .is_some()
+            forced_recovery::wanted(*id, self.me, &self.metadata, (log.replica(*id), log.gone(*id))).is_some()
         };
         if !self.metadata.membership.groups.keys().any(is_wanted) {
             return;

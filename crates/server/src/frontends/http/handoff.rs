@@ -2,7 +2,9 @@
 //! calls, and a one-shot channel for each reply.
 
 use crate::admin;
-use crate::faults::{FaultClient, FaultCommand, FaultError, FaultErrorKind, FaultView, Report, StatusWithFaults};
+use crate::faults::{
+    FaultClient, FaultCommand, FaultError, FaultErrorKind, FaultView, Report, StatusWithFaults,
+};
 use crate::frontends::cluster_changes::{self, Accepted, Rejected};
 use crate::frontends::resp::{class_of, foreign_connection, members};
 use bytes::Bytes;

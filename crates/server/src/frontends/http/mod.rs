@@ -35,8 +35,8 @@ mod settings;
 pub(crate) use handoff::{Calls, Handoff, channel};
 pub(crate) use listener::HttpThread;
 
-use crate::frontends::password::Password;
 use crate::driver::watchdog::Watchdog;
+use crate::frontends::password::Password;
 use axum::Router;
 use axum::extract::{DefaultBodyLimit, Request, State};
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};

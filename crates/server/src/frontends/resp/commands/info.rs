@@ -6,8 +6,8 @@
 //! node (`node::core::inspect::info_stats`).
 
 use super::connection_commands::REDIS_VERSION;
-use crate::os::clock;
 use crate::frontends::resp::state::context::Context;
+use crate::os::clock;
 use crate::os::memory::{Resident, resident};
 use bytes::Bytes;
 use node::core::inspect::info_stats::Figures;

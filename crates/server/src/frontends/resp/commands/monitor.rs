@@ -3,9 +3,9 @@
 //! Admin commands and commands that can contain a password are omitted, and long ones are
 //! truncated. A client that reads too slowly is disconnected, like a subscriber.
 
-use crate::os::clock;
 use crate::frontends::resp::connection::Connection;
 use crate::frontends::resp::{RespFrontend, SiblingMessage, index_of};
+use crate::os::clock;
 use bytes::Bytes;
 use node::core::Core;
 use proto::commands::Row;

@@ -2,10 +2,10 @@
 //! QUARTET FAULT in `faults`.
 
 use super::{backup, info, keyspace_notifications, members, recovery};
-use crate::os::clock;
 use crate::faults::StatusWithFaults;
 use crate::frontends::resp::connection::dispatch::misrouted;
 use crate::frontends::resp::state::context::Context;
+use crate::os::clock;
 use bytes::Bytes;
 use node::state_machine::types::glob;
 use proto::commands::{

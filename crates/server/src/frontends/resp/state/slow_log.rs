@@ -6,8 +6,8 @@
 //! time, so they are logged only with `slowlog-log-slower-than 0`.
 
 use super::settings::Settings;
-use crate::os::clock;
 use crate::frontends::resp::connection::Connection;
+use crate::os::clock;
 use bytes::Bytes;
 use proto::commands::number::parse_i64;
 use proto::commands::{Family, Row, ServerCommand};
